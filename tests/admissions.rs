@@ -31,33 +31,20 @@ fn waiting(organism: &Organism, earlier: &str) -> String {
         let intents = listed["intents"].as_array()?.iter();
         let frozen: Vec<&Value> = intents.filter(|it| it["stage"] == "frozen").collect();
         let [only] = frozen[..] else { return None };
-        only["intent"]
-            .as_str()
-            .filter(|it| *it != earlier)
-            .map(str::to_owned)
+        only["intent"].as_str().filter(|it| *it != earlier).map(str::to_owned)
     })
 }
 
 fn decline(organism: &Organism, intent: &str, reason: &str) {
     for person in ["approver", "deputy"] {
-        organism
-            .tool_as(
-                person,
-                &[],
-                &["decline", intent, "--reason", reason, "--yes"],
-            )
-            .assert_exit(0, &[]);
+        organism.tool_as(person, &[], &["decline", intent, "--reason", reason, "--yes"]).assert_exit(0, &[]);
     }
 }
 
 #[test]
 fn an_admission_that_is_cut_off_declined_or_misplaced_leaves_nothing_half_done() {
     let organism = Organism::start("admissions");
-    let (sam, zoe, file) = (
-        organism.path("sam"),
-        organism.path("zoe"),
-        organism.path("sam.admission"),
-    );
+    let (sam, zoe, file) = (organism.path("sam"), organism.path("zoe"), organism.path("sam.admission"));
     done(&organism, &format!("enrol agent sam --folder {sam}"));
     let admit = format!("admit {sam}/sam.enrol --out {file}");
     let cut_off = || {
@@ -74,31 +61,19 @@ fn an_admission_that_is_cut_off_declined_or_misplaced_leaves_nothing_half_done()
 
     let admitted = as_operator(&organism, &admit);
     admitted.assert_exit(0, &["admitted already"]);
-    let fingerprint = admitted.json()["fingerprint"]
-        .as_str()
-        .expect("a text")
-        .replace(' ', "");
+    let fingerprint = admitted.json()["fingerprint"].as_str().expect("a text").replace(' ', "");
     let install = |folder: &str, fingerprint: &str| {
-        as_operator(
-            &organism,
-            &format!("install {file} --folder {folder} --fingerprint {fingerprint}"),
-        )
+        as_operator(&organism, &format!("install {file} --folder {folder} --fingerprint {fingerprint}"))
     };
     done(&organism, &format!("enrol agent sam --folder {zoe}"));
-    as_operator(&organism, &format!("admit {zoe}/sam.enrol"))
-        .assert_exit(REFUSED, &["has or had a party named sam"]);
-    install(&zoe, &fingerprint)
-        .assert_exit(REFUSED, &["the file admits the party with the fingerprint"]);
+    as_operator(&organism, &format!("admit {zoe}/sam.enrol")).assert_exit(REFUSED, &["has or had a party named sam"]);
+    install(&zoe, &fingerprint).assert_exit(REFUSED, &["the file admits the party with the fingerprint"]);
     install(&sam, "0000").assert_exit(REFUSED, &["nothing was installed"]);
     install(&sam, &fingerprint).assert_exit(0, &[]);
 
     let other = organism.path("other");
     done(&organism, &format!("init --dev {other}"));
-    std::fs::copy(
-        format!("{other}/genesis.cbor"),
-        format!("{sam}/genesis.cbor"),
-    )
-    .expect("writable");
+    std::fs::copy(format!("{other}/genesis.cbor"), format!("{sam}/genesis.cbor")).expect("writable");
     std::fs::rename(format!("{sam}/admission"), format!("{sam}/bundle")).expect("writable");
     install(&sam, &fingerprint).assert_exit(REFUSED, &["the file is for organism"]);
 }
@@ -109,9 +84,7 @@ fn a_node_that_never_comes_stays_a_learner_until_it_is_removed() {
     done(&organism, "admit n4 --new node --replaces n2");
     let hints = organism.status()["hints"].to_string();
     assert!(hints.contains("redlatch node remove n4"), "{hints}");
-    organism
-        .land(&organism.commit("first"), LAND_TIMEOUT_S)
-        .assert_exit(0, &[]);
+    organism.land(&organism.commit("first"), LAND_TIMEOUT_S).assert_exit(0, &[]);
     organism.approve_command(&["node", "remove", "n4"]);
     let nodes = done(&organism, "governance")["nodes"].to_string();
     assert!(nodes.contains("n2") && !nodes.contains("n4"), "{nodes}");
@@ -124,15 +97,11 @@ fn dev_starts_again_after_a_node_was_replaced() {
     organism.kill_all();
     for log in ["joining.log", "again.log"] {
         let mut dev = command(&binary("redlatch"));
-        dev.args(["dev", "--ready-within", "600"])
-            .arg(organism.organism_folder());
+        dev.args(["dev", "--ready-within", "600"]).arg(organism.organism_folder());
         let mut dev = Process::start(&mut dev, Path::new(&organism.path(log)));
         eventually("all processes are ready without n2", STEP_TIMEOUT, || {
             let nodes = as_operator(&organism, "governance").out;
-            (dev.output().contains("ready; try")
-                && nodes.contains("n4")
-                && !nodes.contains("\"n2\""))
-            .then_some(())
+            (dev.output().contains("ready; try") && nodes.contains("n4") && !nodes.contains("\"n2\"")).then_some(())
         });
         dev.signal(Signal::TERM);
         assert!(dev.wait("redlatch dev stops").success());
@@ -146,58 +115,32 @@ fn a_waiting_landing_is_proposed_again_after_a_change_and_never_after_a_red() {
     let author = organism.author("sam");
     let commit = author.commit("first");
     let receipt = author.attest(&commit);
-    let ask = || {
-        author.land_with(
-            &[],
-            &commit,
-            600,
-            &["--ask", "--as", "sam", "--evidence", &receipt],
-        )
-    };
+    let ask = || author.land_with(&[], &commit, 600, &["--ask", "--as", "sam", "--evidence", &receipt]);
     std::thread::scope(|scope| {
         let landing = scope.spawn(ask);
         let first = waiting(&organism, "");
         done(&organism, "admit zoe --new runner");
         let second = waiting(&organism, &first);
-        assert_eq!(
-            done(&organism, &format!("intent show {first}"))["state"],
-            "voided"
-        );
-        organism
-            .approve("approver", &first)
-            .assert_exit(REFUSED, &["epoch_fenced"]);
+        assert_eq!(done(&organism, &format!("intent show {first}"))["state"], "voided");
+        organism.approve("approver", &first).assert_exit(REFUSED, &["epoch_fenced"]);
         decline(&organism, &second, "too risky");
-        landing
-            .join()
-            .expect("it ends")
-            .assert_exit(REFUSED, &["too risky"]);
+        landing.join().expect("it ends").assert_exit(REFUSED, &["too risky"]);
 
         let landing = scope.spawn(ask);
         let third = waiting(&organism, &second);
         let earlier = done(&organism, &format!("intent show {third}"))["earlier"].to_string();
         assert!(
-            ["approver", "deputy"]
-                .iter()
-                .all(|it| earlier.contains(&format!("declined by {it}: too risky"))),
+            ["approver", "deputy"].iter().all(|it| earlier.contains(&format!("declined by {it}: too risky"))),
             "{earlier}"
         );
-        done(
-            &organism,
-            "red raise --scope repository:other --reason drill",
-        );
+        done(&organism, "red raise --scope repository:other --reason drill");
         let stopped = landing.join().expect("it ends");
         stopped.assert_exit(REFUSED, &[]);
-        assert!(
-            !stopped.err.contains("proposing the landing again"),
-            "{stopped:#?}"
-        );
+        assert!(!stopped.err.contains("proposing the landing again"), "{stopped:#?}");
     });
     organism.wait_until_stops_end("after the RED");
-    as_operator(&organism, "admit kim --new agent")
-        .assert_exit(REFUSED, &["stops in force: ", "repository other"]);
-    organism
-        .land(&organism.commit("elsewhere"), LAND_TIMEOUT_S)
-        .assert_exit(0, &[]);
+    as_operator(&organism, "admit kim --new agent").assert_exit(REFUSED, &["stops in force: ", "repository other"]);
+    organism.land(&organism.commit("elsewhere"), LAND_TIMEOUT_S).assert_exit(0, &[]);
 }
 
 #[test]
@@ -211,19 +154,13 @@ fn a_node_that_missed_a_revocation_refuses_the_subject_once_it_is_back() {
         .arg(organism.organism_folder())
         .args(["--as", "sam", "journal", "tail", "--from", "0", "--follow"]);
     let mut reader = Process::start(&mut command, Path::new(&organism.path("reader.log")));
-    eventually("the stream is open", STEP_TIMEOUT, || {
-        reader.output().contains("activated").then_some(())
-    });
+    eventually("the stream is open", STEP_TIMEOUT, || reader.output().contains("activated").then_some(()));
 
     organism.suspend("n3");
     organism.propose_and_approve(&["subject", "revoke", "sam"]);
     organism.resume("n3");
     assert!(!reader.wait("the stream ends").success());
-    assert!(
-        reader.output().contains("sam is revoked"),
-        "{}",
-        reader.output()
-    );
+    assert!(reader.output().contains("sam is revoked"), "{}", reader.output());
     eventually("n3 has the revocation", STEP_TIMEOUT, || {
         let status = organism.status();
         let size = |node: usize| &status["nodes"][node]["tree_size"];
@@ -231,9 +168,7 @@ fn a_node_that_missed_a_revocation_refuses_the_subject_once_it_is_back() {
     });
     organism.kill("n1");
     organism.kill("n2");
-    organism
-        .tool_as("sam", &[], &["journal", "tail", "--from", "0"])
-        .assert_exit(REFUSED, &["sam is revoked"]);
+    organism.tool_as("sam", &[], &["journal", "tail", "--from", "0"]).assert_exit(REFUSED, &["sam is revoked"]);
 }
 
 #[test]
@@ -241,22 +176,15 @@ fn a_revoked_gate_still_undoes_a_landing_and_reads_no_journal() {
     let organism = Organism::start("revoked-gate");
     let first = organism.commit("first");
     organism.land(&first, LAND_TIMEOUT_S).assert_exit(0, &[]);
-    let landed = organism
-        .land(&organism.commit("second"), LAND_TIMEOUT_S)
-        .json();
+    let landed = organism.land(&organism.commit("second"), LAND_TIMEOUT_S).json();
     organism.propose_and_approve(&["subject", "revoke", "gate"]);
     let intent = landed["intent"].as_str().expect("it has landed");
-    done(
-        &organism,
-        &format!("red raise --scope intent:{intent} --reason leak --verb rollback"),
-    );
+    done(&organism, &format!("red raise --scope intent:{intent} --reason leak --verb rollback"));
     organism.wait_until_stops_end("after the RED");
     eventually("the gate has reported the rollback", STEP_TIMEOUT, || {
         organism.reconcile();
         (organism.status()["rollbacks"][0]["state"] == "done").then_some(())
     });
     assert_eq!(organism.head(), Some(first));
-    organism
-        .tool_as("gate", &[], &["journal", "tail", "--from", "0"])
-        .assert_exit(REFUSED, &["gate is revoked"]);
+    organism.tool_as("gate", &[], &["journal", "tail", "--from", "0"]).assert_exit(REFUSED, &["gate is revoked"]);
 }

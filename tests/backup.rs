@@ -38,9 +38,7 @@ fn typed(organism: &Organism, command: &str) -> Answer {
 fn unit_commands(folder: &str) -> [String; 2] {
     let unit = repository().join("deploy/systemd/redlatch-backup.service");
     let unit = std::fs::read_to_string(unit).expect("readable");
-    let commands = unit
-        .lines()
-        .filter_map(|it| it.split_once("=/usr/bin/redlatch "));
+    let commands = unit.lines().filter_map(|it| it.split_once("=/usr/bin/redlatch "));
     let commands = commands.map(|(_, command)| {
         let command = command.replace("--config /etc/redlatch/client.toml ", "");
         command.replace("/var/lib/redlatch-backup/organism", folder)

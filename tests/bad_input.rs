@@ -54,19 +54,14 @@ fn suggests_the_nearest_key_for_an_unknown_key() {
     assert_ne!(wrong, text);
     std::fs::write(&file, wrong).expect("the folder of this test is writable");
     node(&cluster, &[]).assert_exit(USAGE, &nearest);
-    assert!(
-        !cluster.node_folder("n1").join("data").exists(),
-        "n1 must not create its data folder"
-    );
+    assert!(!cluster.node_folder("n1").join("data").exists(), "n1 must not create its data folder");
 }
 
 #[test]
 fn a_missing_or_wrong_certificate_is_named() {
     let cluster = Cluster::create("certificates");
     let other = Cluster::create("certificates-other");
-    let place = |cluster: &Cluster, party: &str, file: &str| {
-        cluster.organism_folder().join(party).join(file)
-    };
+    let place = |cluster: &Cluster, party: &str, file: &str| cluster.organism_folder().join(party).join(file);
     let certificate = |party: &str| place(&cluster, party, "tls.pem");
     let key = |party: &str| place(&cluster, party, "tls.key");
     let nowhere = PathBuf::from("/nowhere/tls.pem");
@@ -74,34 +69,21 @@ fn a_missing_or_wrong_certificate_is_named() {
         .assert_exit(USAGE, &["certificate", "/nowhere/tls.pem does not exist"]);
     node(&cluster, &[("tls.certificate", &certificate("nodes/n2"))])
         .assert_exit(USAGE, &["does not belong to the certificate"]);
-    let n2 = [
-        ("tls.certificate", &*certificate("nodes/n2")),
-        ("tls.key", &*key("nodes/n2")),
-    ];
+    let n2 = [("tls.certificate", &*certificate("nodes/n2")), ("tls.key", &*key("nodes/n2"))];
     node(&cluster, &n2).assert_exit(REFUSED, &["not the one in the roster"]);
-    let agent = [
-        ("tls.certificate", &*certificate("clients/agent")),
-        ("tls.key", &*key("clients/agent")),
-    ];
+    let agent = [("tls.certificate", &*certificate("clients/agent")), ("tls.key", &*key("clients/agent"))];
     node(&cluster, &agent).assert_exit(REFUSED, &["client/agent", "no node of the roster"]);
     let authority = other.organism_folder().join("authority/ca.pem");
     node(&cluster, &[("tls.authority", &authority)])
         .assert_exit(REFUSED, &["was not issued by the configured authority"]);
     let log_key = place(&other, "nodes/n1", "log.key");
     node(&cluster, &[("keys.log", &log_key)]).assert_exit(REFUSED, &["not the one in the roster"]);
-    assert!(
-        !cluster.node_folder("n1").join("data").exists(),
-        "n1 must not create its data folder"
-    );
+    assert!(!cluster.node_folder("n1").join("data").exists(), "n1 must not create its data folder");
 }
 
 /// Runs every command that calls nodes, with this configuration and additional settings, and checks
 /// each answer.
-fn run_every_command(
-    config: &Path,
-    settings: &[(&str, PathBuf)],
-    mut check: impl FnMut(&str, Answer),
-) {
+fn run_every_command(config: &Path, settings: &[(&str, PathBuf)], mut check: impl FnMut(&str, Answer)) {
     const INTENT: &str = "abababababababababababababababababababababababababababababababab";
     const COMMANDS: [&str; 8] = [
         "status",
@@ -142,13 +124,7 @@ fn exits_with_3_and_names_the_rejected_certificate() {
     let cluster = Cluster::start("not-accepted");
     let organism = cluster.organism_folder();
     let agent = organism.join("clients/agent/client.toml");
-    let files = |tls: Tls| {
-        vec![
-            ("CERTIFICATE", tls.certificate),
-            ("KEY", tls.key),
-            ("AUTHORITY", tls.authority),
-        ]
-    };
+    let files = |tls: Tls| vec![("CERTIFICATE", tls.certificate), ("KEY", tls.key), ("AUTHORITY", tls.authority)];
     let (ours, stranger) = (Authority::of(&organism), Authority::stranger());
     let id = cluster.genesis().organism_id();
     let issue = |what: &str, authority: &Authority, trusted: &Authority| {
@@ -181,19 +157,13 @@ fn exits_with_3_and_names_the_rejected_certificate() {
             "nodes of a stranger",
             &agent,
             issue("believer", &stranger, &stranger),
-            [
-                "is not accepted here: it was not issued by the configured authority",
-                "hint: check the address",
-            ],
+            ["is not accepted here: it was not issued by the configured authority", "hint: check the address"],
         ),
         (
             "nodes at each other's addresses",
             &swapped_addresses,
             Vec::new(),
-            [
-                "is not accepted here: expected node/n",
-                "hint: check the address",
-            ],
+            ["is not accepted here: expected node/n", "hint: check the address"],
         ),
         (
             "expired",
@@ -221,16 +191,11 @@ fn another_organisms_certificate_genesis_or_nodes_are_refused() {
     let mut cluster = Cluster::start("organism");
     let other = Cluster::create("organism-other");
     let n1 = other.node_folder("n1");
-    let foreign = [
-        ("tls.certificate", &*n1.join("tls.pem")),
-        ("tls.key", &*n1.join("tls.key")),
-    ];
+    let foreign = [("tls.certificate", &*n1.join("tls.pem")), ("tls.key", &*n1.join("tls.key"))];
     node(&cluster, &foreign).assert_exit(REFUSED, &["belongs to organism", "tls.organism is"]);
     let genesis = other.organism_folder().join("genesis.cbor");
-    node(&cluster, &[("genesis", &genesis)]).assert_exit(
-        REFUSED,
-        &["the genesis starts organism", "the certificate belongs to"],
-    );
+    node(&cluster, &[("genesis", &genesis)])
+        .assert_exit(REFUSED, &["the genesis starts organism", "the certificate belongs to"]);
     // Let a client of the other organism call the nodes of this one.
     let config = other.organism_folder().join("clients/operator/client.toml");
     let mut text = std::fs::read_to_string(&config).expect("`redlatch init` creates it");
@@ -242,13 +207,7 @@ fn another_organisms_certificate_genesis_or_nodes_are_refused() {
     let mut stranger = command(&binary("redlatch"));
     stranger.arg("--config").arg(&config);
     let answer = Answer::of(stranger.args(["journal", "tail"]));
-    answer.assert_exit(
-        REFUSED,
-        &[
-            "not issued by the configured authority",
-            "check the address",
-        ],
-    );
+    answer.assert_exit(REFUSED, &["not issued by the configured authority", "check the address"]);
     assert!(answer.out.is_empty(), "{answer:#?}");
     cluster.assert_nodes_work();
     // Start a node with another genesis on existing data.
@@ -273,15 +232,8 @@ fn reports_a_busy_port_and_a_busy_data_directory() {
     }
     cluster.start_all();
     let anywhere = Path::new("127.0.0.1:0");
-    let elsewhere = [
-        ("listen.peers", anywhere),
-        ("listen.clients", anywhere),
-        ("listen.diagnostics", anywhere),
-    ];
-    node(&cluster, &elsewhere).assert_exit(
-        UNAVAILABLE,
-        &["another process runs on this data directory"],
-    );
+    let elsewhere = [("listen.peers", anywhere), ("listen.clients", anywhere), ("listen.diagnostics", anywhere)];
+    node(&cluster, &elsewhere).assert_exit(UNAVAILABLE, &["another process runs on this data directory"]);
     cluster.freeze("refs/heads/unharmed");
     cluster.assert_nodes_work();
 }
@@ -310,19 +262,8 @@ fn invalid_command_lines_are_usage_errors() {
     tool(&["status"]).assert_exit(USAGE, &["no configuration", "--dir DIR"]);
     let nowhere = ["--dir", "/nowhere/organism", "status"];
     tool(&nowhere).assert_exit(USAGE, &["/nowhere/organism"]);
-    cluster
-        .tool(&["receipt", "get"])
-        .assert_exit(USAGE, &["--intent"]);
-    let short = [
-        "intent",
-        "freeze",
-        "--repo",
-        "demo",
-        "--ref",
-        "refs/heads/main",
-        "--new",
-        "abc",
-    ];
+    cluster.tool(&["receipt", "get"]).assert_exit(USAGE, &["--intent"]);
+    let short = ["intent", "freeze", "--repo", "demo", "--ref", "refs/heads/main", "--new", "abc"];
     let answer = cluster.tool(&short);
     assert_ne!(answer.code, Some(0), "{answer:#?}");
 }
@@ -334,10 +275,7 @@ fn an_option_counts_more_than_a_variable() {
     by_variable.env("REDLATCH_DIR", "/nowhere").args(options);
     Answer::of(&mut by_variable).assert_exit(USAGE, &["configuration file missing.toml"]);
     let both = [&["--dir", "/nowhere"][..], &options].concat();
-    tool(&both).assert_exit(
-        USAGE,
-        &["'--config <PATH>' cannot be used with '--dir <DIR>'"],
-    );
+    tool(&both).assert_exit(USAGE, &["'--config <PATH>' cannot be used with '--dir <DIR>'"]);
 }
 
 #[test]
@@ -348,10 +286,7 @@ fn reports_all_nodes_down_as_unavailable() {
     let report = answer.json();
     assert_eq!(report["state"], "unavailable");
     let nodes = report["nodes"].as_array().expect("a list");
-    assert!(
-        nodes.iter().all(|node| node["unreachable"].is_string()),
-        "{report}"
-    );
+    assert!(nodes.iter().all(|node| node["unreachable"].is_string()), "{report}");
     assert_eq!(report["stop_path_proven"], false);
     let mut tool = command(&binary("redlatch"));
     tool.arg("--dir").arg(cluster.organism_folder());
@@ -359,16 +294,7 @@ fn reports_all_nodes_down_as_unavailable() {
     assert!(shown.contains("unknown: no node answers"), "{shown}");
     assert!(!shown.contains("feature level"), "{shown}");
     let new = "5a1e0c4fd2b38e5b6b1b2f6c3a4d5e6f70818283";
-    let freeze = [
-        "intent",
-        "freeze",
-        "--repo",
-        "demo",
-        "--ref",
-        "refs/heads/main",
-        "--new",
-        new,
-    ];
+    let freeze = ["intent", "freeze", "--repo", "demo", "--ref", "refs/heads/main", "--new", new];
     let mut arguments = vec!["--deadline", "2"];
     arguments.extend(freeze);
     let answer = cluster.tool(&arguments);
@@ -408,10 +334,7 @@ fn shows_a_branch_name_for_what_it_is() {
     for arguments in [&["intent", "show", &intent][..], &["journal", "tail"]] {
         let mut tool = command(&binary("redlatch"));
         let shown = Answer::of(tool.arg("--dir").arg(&organism).args(arguments));
-        assert!(
-            shown.out.contains("refs/heads/m\\u{430}in\\u{200b}"),
-            "{shown:#?}"
-        );
+        assert!(shown.out.contains("refs/heads/m\\u{430}in\\u{200b}"), "{shown:#?}");
     }
 }
 
@@ -448,12 +371,7 @@ fn keeps_its_exit_code_if_its_output_pipe_is_closed() {
     let frozen = redlatch_tests::repository().join("tests/frozen");
     let policy = frozen.join("receipt-production.policy");
     let policy = policy.to_str().expect("ASCII");
-    assert_code(
-        &[
-            "-o", "json", "receipt", "verify", policy, "--policy", policy,
-        ],
-        1,
-    );
+    assert_code(&["-o", "json", "receipt", "verify", policy, "--policy", policy], 1);
     let fresh = cluster.folder().path().join("fresh");
     let mut init = command(&binary("redlatch"));
     init.args(["init", "--dev"]).arg(&fresh);
@@ -486,17 +404,10 @@ fn bad_settings(busy: &str, other: &Path) -> [BadSettings; 4] {
         ]
     };
     let with_trust = |own: Vec<(&'static str, String)>| {
-        let more = vec![
-            ("policy", of("trust-policy.txt")),
-            ("nodes.n1", text("https://node:1")),
-        ];
+        let more = vec![("policy", of("trust-policy.txt")), ("nodes.n1", text("https://node:1"))];
         [all(), more, own].concat()
     };
-    let process = |binary, config, settings| BadSettings {
-        binary,
-        config,
-        settings,
-    };
+    let process = |binary, config, settings| BadSettings { binary, config, settings };
     let node = vec![
         ("peers.n2", text("nowhere")),
         ("verifiers.v1", text("nowhere")),
@@ -526,26 +437,10 @@ fn bad_settings(busy: &str, other: &Path) -> [BadSettings; 4] {
     ];
     let actuator = vec![("listen.red", text(busy)), ("listen.hold", text(busy))];
     [
-        process(
-            "redlatch-node",
-            "nodes/n1/node.toml",
-            [all(), node].concat(),
-        ),
-        process(
-            "redlatch-verifier",
-            "verifiers/v1/verifier.toml",
-            with_trust(verifier),
-        ),
-        process(
-            "redlatch-sentinel",
-            "sentinel/sentinel.toml",
-            with_trust(sentinel),
-        ),
-        process(
-            "redlatch-actuator",
-            "actuator/actuator.toml",
-            with_trust(actuator),
-        ),
+        process("redlatch-node", "nodes/n1/node.toml", [all(), node].concat()),
+        process("redlatch-verifier", "verifiers/v1/verifier.toml", with_trust(verifier)),
+        process("redlatch-sentinel", "sentinel/sentinel.toml", with_trust(sentinel)),
+        process("redlatch-actuator", "actuator/actuator.toml", with_trust(actuator)),
     ]
 }
 
@@ -554,16 +449,11 @@ fn config_check_reports_the_same_error_as_the_start() {
     let cluster = Cluster::create("config-check");
     let other = Cluster::create("config-check-other");
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let busy = listener
-        .local_addr()
-        .expect("the socket must be bound")
-        .to_string();
+    let busy = listener.local_addr().expect("the socket must be bound").to_string();
     for process in bad_settings(&busy, &other.organism_folder()) {
         let run = |setting: Option<&(&str, String)>, what: &[&str]| {
             let mut command = command(&binary(process.binary));
-            command
-                .arg("--config")
-                .arg(cluster.organism_folder().join(process.config));
+            command.arg("--config").arg(cluster.organism_folder().join(process.config));
             if let Some((key, value)) = setting {
                 command.arg("--set").arg(format!("{key}={value}"));
             }
@@ -571,18 +461,11 @@ fn config_check_reports_the_same_error_as_the_start() {
         };
         run(None, &["config", "check"]).assert_exit(0, &[]);
         for setting in &process.settings {
-            let (check, start) = (
-                run(Some(setting), &["config", "check"]),
-                run(Some(setting), &[]),
-            );
+            let (check, start) = (run(Some(setting), &["config", "check"]), run(Some(setting), &[]));
             let reason = check.err.lines().next().unwrap_or_default();
             let reason = reason.trim_start_matches("error: ");
             let same = check.code == start.code && !reason.is_empty() && start.err.contains(reason);
-            assert!(
-                same,
-                "{} {setting:?}: {check:#?} {start:#?}",
-                process.binary
-            );
+            assert!(same, "{} {setting:?}: {check:#?} {start:#?}", process.binary);
         }
     }
 }
@@ -615,30 +498,16 @@ fn a_rule_that_forbids_nothing_is_refused_but_keeps_no_sentinel_from_starting() 
     let config: toml::Table = text.parse().expect("TOML");
     let address = config["listen"]["diagnostics"].as_str().expect("a text");
     let address = address.parse().expect("an address");
-    eventually(
-        "the sentinel opens its store",
-        Duration::from_secs(60),
-        || {
-            let (_, reasons) = page(address, "/readyz")?;
-            (reasons.contains("journal") && file.with_file_name("data").exists()).then_some(())
-        },
-    );
+    eventually("the sentinel opens its store", Duration::from_secs(60), || {
+        let (_, reasons) = page(address, "/readyz")?;
+        (reasons.contains("journal") && file.with_file_name("data").exists()).then_some(())
+    });
     let (_, metrics) = page(address, "/metrics").expect("it answers");
-    assert!(
-        metrics.contains("\nredlatch_config_flaws_count 1\n"),
-        "{metrics}"
-    );
-    assert!(
-        process.output().contains("matches nothing"),
-        "{}",
-        process.output()
-    );
+    assert!(metrics.contains("\nredlatch_config_flaws_count 1\n"), "{metrics}");
+    assert!(process.output().contains("matches nothing"), "{}", process.output());
     // Its store may hold a later roster, which pins this policy.
     let check = Answer::of(&mut sentinel(&["config", "check"]));
-    assert!(
-        check.code == Some(0) && check.out.contains(advice),
-        "{check:#?}"
-    );
+    assert!(check.code == Some(0) && check.out.contains(advice), "{check:#?}");
 }
 
 #[test]
@@ -661,10 +530,7 @@ fn refuses_a_huge_file_without_reading_it() {
 #[test]
 fn a_moved_organism_works_or_reports_its_old_paths() {
     let cluster = Cluster::create("moved");
-    let (old, new) = (
-        cluster.organism_folder(),
-        cluster.folder().path().join("moved"),
-    );
+    let (old, new) = (cluster.organism_folder(), cluster.folder().path().join("moved"));
     std::fs::rename(&old, &new).expect("the folder of this test is writable");
     let check = |config: &str| {
         let mut node = command(&binary("redlatch-node"));

@@ -18,27 +18,11 @@ use redlatch_types::IntentDigest;
 
 const VERIFIERS: [&str; 4] = ["v1", "v2", "v3", "v4"];
 /// Before the vote, after the seal, before the opening, before the signature share.
-const STEPS: [&str; 4] = [
-    "verifier.vote",
-    "verifier.sealed",
-    "verifier.open",
-    "verifier.sign",
-];
+const STEPS: [&str; 4] = ["verifier.vote", "verifier.sealed", "verifier.open", "verifier.sign"];
 /// All pairs of verifiers.
-const PAIRS: [[&str; 2]; 6] = [
-    ["v1", "v2"],
-    ["v1", "v3"],
-    ["v3", "v4"],
-    ["v2", "v4"],
-    ["v2", "v3"],
-    ["v1", "v4"],
-];
+const PAIRS: [[&str; 2]; 6] = [["v1", "v2"], ["v1", "v3"], ["v3", "v4"], ["v2", "v4"], ["v2", "v3"], ["v1", "v4"]];
 /// The ways in which a pair fails.
-const LOSSES: [[Loss; 2]; 3] = [
-    [Loss::Killed, Loss::Killed],
-    [Loss::Hung, Loss::Hung],
-    [Loss::Killed, Loss::Hung],
-];
+const LOSSES: [[Loss; 2]; 3] = [[Loss::Killed, Loss::Killed], [Loss::Hung, Loss::Hung], [Loss::Killed, Loss::Hung]];
 
 /// An organism whose verifiers can fail at a failpoint, and a client that starts ballots.
 struct Quorum {
@@ -55,13 +39,7 @@ impl Quorum {
 
     /// Takes a verifier down when it reaches a step. Returns false if the ballot was decided before
     /// the verifier reached it.
-    fn take_down(
-        &mut self,
-        verifier: &'static str,
-        step: &str,
-        loss: Loss,
-        intent: IntentDigest,
-    ) -> bool {
+    fn take_down(&mut self, verifier: &'static str, step: &str, loss: Loss, intent: IntentDigest) -> bool {
         let failpoints = self.organism.failpoints(verifier);
         let what = format!("{verifier} reaches {step}");
         let reached = eventually(&what, STEP_TIMEOUT, || {
@@ -84,14 +62,8 @@ fn only_test_builds_report_failpoints_in_their_version() {
         let mut test_build = command(&binary("redlatch-failpoints"));
         let test_build = Answer::of(test_build.args(["/nowhere", kind, "--version"]));
         assert_eq!((shipped.code, test_build.code), (Some(0), Some(0)));
-        assert!(
-            shipped.out.starts_with(&format!("redlatch-{kind} ")),
-            "{shipped:?}"
-        );
-        assert_eq!(
-            test_build.out,
-            format!("{} (test build: stops at failpoints)\n", shipped.out.trim())
-        );
+        assert!(shipped.out.starts_with(&format!("redlatch-{kind} ")), "{shipped:?}");
+        assert_eq!(test_build.out, format!("{} (test build: stops at failpoints)\n", shipped.out.trim()));
     }
 }
 
@@ -142,8 +114,7 @@ fn refuses_a_ballot_if_any_two_verifiers_are_lost() {
         let pairs = PAIRS.iter().skip(number % 2).step_by(2);
         for (pair, losses) in pairs.zip(LOSSES) {
             let pair: Vec<_> = pair.iter().copied().zip(losses).collect();
-            pair.iter()
-                .for_each(|(it, _)| quorum.organism.failpoints(it).arm(step));
+            pair.iter().for_each(|(it, _)| quorum.organism.failpoints(it).arm(step));
             let intent = quorum.ballots.begin();
             for (verifier, loss) in &pair {
                 let lost = quorum.take_down(verifier, step, *loss, intent);
@@ -152,16 +123,11 @@ fn refuses_a_ballot_if_any_two_verifiers_are_lost() {
             let refusal = quorum.ballots.wait_for_end(intent);
             let expected = Some("insufficient_quorum");
             assert_eq!(refusal.as_deref(), expected, "{pair:?} at {step}");
-            pair.iter()
-                .for_each(|(it, loss)| quorum.organism.bring_back(it, *loss));
+            pair.iter().for_each(|(it, loss)| quorum.organism.bring_back(it, *loss));
         }
     }
     let intent = quorum.ballots.begin();
-    assert_eq!(
-        quorum.ballots.wait_for_end(intent),
-        None,
-        "the ballot decides with all four verifiers"
-    );
+    assert_eq!(quorum.ballots.wait_for_end(intent), None, "the ballot decides with all four verifiers");
 }
 
 /// Moves v2 to the failure domain of v1. Now every decision needs both v3 and v4, because it needs
@@ -172,9 +138,7 @@ fn needs_three_failure_domains(quorum: &mut Quorum) {
     let keys = ["--vote-key", &vote, "--witness-key", &witness];
     let moved = ["key", "replace", "v2", "--domain", "domain-1"];
     organism.approve_command(&[&moved[..], &keys[..]].concat());
-    VERIFIERS
-        .iter()
-        .for_each(|it| organism.wait_for_failure(it));
+    VERIFIERS.iter().for_each(|it| organism.wait_for_failure(it));
     organism.wipe("v2");
     let [vote, witness] = ["vote", "witness"].map(|it| organism.key_setting("v2", it));
     organism.spawn_with("v2", &[&vote, &witness]);

@@ -29,12 +29,8 @@ fn every_load_runs_on_nine_processes() {
         measured(&answer, load, 2);
     }
     // `bench --beside` reads the time of each step of a RED from these records.
-    let log = |name: &str| {
-        std::fs::read_to_string(organism.organism_folder().join(format!("logs/{name}.log")))
-    };
-    let nodes = ["n1", "n2", "n3"]
-        .map(|it| log(it).expect("a log"))
-        .concat();
+    let log = |name: &str| std::fs::read_to_string(organism.organism_folder().join(format!("logs/{name}.log")));
+    let nodes = ["n1", "n2", "n3"].map(|it| log(it).expect("a log")).concat();
     assert!(nodes.contains("RED latched outbox_epoch=1 "), "{nodes}");
 }
 
@@ -62,26 +58,11 @@ fn serves_many_clients_and_a_planned_rate() {
 fn compares_landings_and_checks_with_git() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut tool = command(&binary("redlatch"));
-    tool.args([
-        "-o",
-        "json",
-        "bench",
-        "repository",
-        "--rounds",
-        "1",
-        "--landings",
-        "1",
-        "--files",
-        "0",
-    ]);
+    tool.args(["-o", "json", "bench", "repository", "--rounds", "1", "--landings", "1", "--files", "0"]);
     let answer = Answer::of(tool.current_dir(folder.path()));
     assert_eq!(answer.code, Some(0), "{answer:#?}");
     let rows = answer.json()["rows"].as_array().cloned().expect("rows");
-    assert_eq!(
-        rows.iter().filter(|it| it["ratio"].is_f64()).count(),
-        4,
-        "{rows:#?}"
-    );
+    assert_eq!(rows.iter().filter(|it| it["ratio"].is_f64()).count(), 4, "{rows:#?}");
 }
 
 #[test]

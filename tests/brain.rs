@@ -24,9 +24,7 @@ struct Served {
 impl Served {
     fn new() -> Served {
         let organism = Organism::start("brain");
-        organism
-            .tool_as("operator", &[], &["admit", "brain", "--new", "brain"])
-            .assert_exit(0, &[]);
+        organism.tool_as("operator", &[], &["admit", "brain", "--new", "brain"]).assert_exit(0, &[]);
         let clients = organism.organism_folder().join("clients");
         let addresses = [(); 2].map(|()| SocketAddr::from(([127, 0, 0, 1], free_port())));
         for who in ["agent", "operator"] {
@@ -36,33 +34,20 @@ impl Served {
         }
         // The preloaded library fills only this folder.
         let (folder, fillable) = (clients.join("brain"), organism.path("data/db"));
-        fs::create_dir_all(&fillable)
-            .and_then(|()| fs::create_dir(folder.join("own")))
-            .expect("writable");
+        fs::create_dir_all(&fillable).and_then(|()| fs::create_dir(folder.join("own"))).expect("writable");
         std::os::unix::fs::symlink(fillable, folder.join("own/checkpoints")).expect("linked");
-        Served {
-            organism,
-            folder,
-            addresses,
-        }
+        Served { organism, folder, addresses }
     }
 
     fn start(&self) -> Process {
         let mut brain = command(&binary("redlatch-brain"));
-        brain
-            .args(["serve", "--config"])
-            .arg(self.folder.join("brain.toml"));
+        brain.args(["serve", "--config"]).arg(self.folder.join("brain.toml"));
         brain.arg(format!("--set=data={}", self.folder.join("own").display()));
         brain.arg(format!("--set=backup={}", self.organism.path("backup")));
         brain.arg(format!("--set=listen.clients={}", self.addresses[0]));
         brain.arg(format!("--set=listen.diagnostics={}", self.addresses[1]));
-        brain
-            .env("LD_PRELOAD", preload("full_disk", &self.folder))
-            .env("FULL_DISK", self.folder.join("full"));
-        let mut process = Process::start(
-            &mut brain,
-            &self.organism.organism_folder().join("logs/brain.log"),
-        );
+        brain.env("LD_PRELOAD", preload("full_disk", &self.folder)).env("FULL_DISK", self.folder.join("full"));
+        let mut process = Process::start(&mut brain, &self.organism.organism_folder().join("logs/brain.log"));
         eventually("the brain is ready", STEP_TIMEOUT, || {
             assert_eq!(process.ended(), None, "{}", process.output());
             page(self.addresses[1], "/readyz").filter(|it| it.0 == 200)
@@ -71,20 +56,10 @@ impl Served {
     }
 
     fn ask(&self, who: &str, options: &[&str], request: Value) -> Answer {
-        let input = fs::File::open(self.organism.file("request.json", &request.to_string()))
-            .expect("written");
+        let input = fs::File::open(self.organism.file("request.json", &request.to_string())).expect("written");
         let mut brain = command(&binary("redlatch-brain"));
-        brain
-            .current_dir(&self.folder)
-            .arg("--dir")
-            .arg(self.organism.organism_folder());
-        Answer::of(
-            brain
-                .args(["--as", who, "-o", "json"])
-                .args(options)
-                .arg("ask")
-                .stdin(input),
-        )
+        brain.current_dir(&self.folder).arg("--dir").arg(self.organism.organism_folder());
+        Answer::of(brain.args(["--as", who, "-o", "json"]).args(options).arg("ask").stdin(input))
     }
 
     fn seek(&self, who: &str, options: &[&str]) -> Answer {
@@ -98,17 +73,11 @@ impl Served {
             let answer = self.seek("agent", &[]);
             answer.assert_exit(0, &[]);
             let answer = answer.json();
-            assert!(
-                answer["commit"] == commit || has_limit(&answer, "lag"),
-                "{answer}"
-            );
+            assert!(answer["commit"] == commit || has_limit(&answer, "lag"), "{answer}");
             (answer["commit"] == commit).then_some(answer)
         });
         let hits = answer["hits"].as_array().expect("hits").iter();
-        let mut files = Vec::from_iter(
-            hits.filter_map(|it| it["anchor"]["path"].as_str())
-                .map(str::to_owned),
-        );
+        let mut files = Vec::from_iter(hits.filter_map(|it| it["anchor"]["path"].as_str()).map(str::to_owned));
         files.sort();
         files.dedup();
         files
@@ -119,85 +88,47 @@ impl Served {
         let commit = self.organism.commit(name);
         let landed = self.organism.land(&commit, LAND_TIMEOUT_S);
         landed.assert_exit(0, &[]);
-        (
-            commit,
-            landed.json()["intent"]
-                .as_str()
-                .expect("a digest")
-                .to_owned(),
-        )
+        (commit, landed.json()["intent"].as_str().expect("a digest").to_owned())
     }
 
     fn serve(&self, repository: &str, path: &str) {
-        self.organism
-            .propose_and_approve(&["brain", "--repository", repository, "--path", path]);
+        self.organism.propose_and_approve(&["brain", "--repository", repository, "--path", path]);
     }
 
     fn follows_a_landing_on_a_full_disk_and_its_rollback(&self, before: &str) {
         fs::write(self.folder.join("full"), "").expect("writable");
         let (third, intent) = self.land("walrus-three.md");
-        assert_eq!(
-            self.files_at(&third),
-            ["walrus-one.md", "walrus-three.md", "walrus-two.md"]
-        );
-        eventually(
-            "the answer names the failed checkpoint",
-            STEP_TIMEOUT,
-            || has_limit(&self.seek("agent", &[]).json(), "degraded_persistence").then_some(()),
-        );
+        assert_eq!(self.files_at(&third), ["walrus-one.md", "walrus-three.md", "walrus-two.md"]);
+        eventually("the answer names the failed checkpoint", STEP_TIMEOUT, || {
+            has_limit(&self.seek("agent", &[]).json(), "degraded_persistence").then_some(())
+        });
         fs::remove_file(self.folder.join("full")).expect("its own file");
 
         let _gate = self.organism.watch();
         let scope = format!("intent:{intent}");
-        let raise = [
-            "red", "raise", "--scope", &scope, "--verb", "rollback", "--reason", "drill",
-        ];
+        let raise = ["red", "raise", "--scope", &scope, "--verb", "rollback", "--reason", "drill"];
         self.organism.tool(&raise).assert_exit(0, &[]);
         self.organism.wait_until_stops_end("after the RED");
-        eventually("the landing is undone", STEP_TIMEOUT, || {
-            self.organism.head().filter(|it| it == before)
-        });
+        eventually("the landing is undone", STEP_TIMEOUT, || self.organism.head().filter(|it| it == before));
         eventually("the brain follows the rollback", STEP_TIMEOUT, || {
             (self.seek("agent", &[]).json()["commit"] == before).then_some(())
         });
-        self.organism
-            .propose_and_approve(&["reset", "--cause", "drill"]);
+        self.organism.propose_and_approve(&["reset", "--cause", "drill"]);
     }
 
     fn keeps_a_second_repository_apart(&self) {
         let bare = self.organism.bare();
         let web = bare.with_file_name("web.git");
-        Answer::of(
-            command("git".as_ref())
-                .args(["clone", "-q", "--bare"])
-                .args([&bare, &web]),
-        )
-        .assert_exit(0, &[]);
+        Answer::of(command("git".as_ref()).args(["clone", "-q", "--bare"]).args([&bare, &web])).assert_exit(0, &[]);
         let added = format!("web={}", web.display());
-        let admit = [
-            "admit",
-            "web-gate",
-            "--new",
-            "gate",
-            "--repository",
-            &added,
-            "--for",
-            "brain",
-        ];
-        self.organism
-            .tool_as("operator", &[], &admit)
-            .assert_exit(0, &[]);
+        let admit = ["admit", "web-gate", "--new", "gate", "--repository", &added, "--for", "brain"];
+        self.organism.tool_as("operator", &[], &admit).assert_exit(0, &[]);
         self.serve("web", "**");
-        self.seek("agent", &["--repository", "web"])
-            .says(REFUSED, &["serves only demo to agent"]);
+        self.seek("agent", &["--repository", "web"]).says(REFUSED, &["serves only demo to agent"]);
         self.seek("operator", &[]).says(USAGE, &["ambiguous"]);
         let answer = self.seek("operator", &["--repository", "web"]);
         answer.says(0, &["walrus-secret.txt"]);
-        assert_eq!(
-            answer.json()["records"],
-            Value::Null,
-            "the note belongs to the first repository"
-        );
+        assert_eq!(answer.json()["records"], Value::Null, "the note belongs to the first repository");
     }
 }
 
@@ -210,19 +141,12 @@ impl Says for Answer {
     #[track_caller]
     fn says(&self, code: i32, words: &[&str]) {
         self.assert_exit(code, &[]);
-        assert!(
-            words
-                .iter()
-                .all(|it| self.out.contains(it) || self.err.contains(it)),
-            "{self:#?}"
-        );
+        assert!(words.iter().all(|it| self.out.contains(it) || self.err.contains(it)), "{self:#?}");
     }
 }
 
 fn has_limit(answer: &Value, kind: &str) -> bool {
-    answer["limits"]
-        .as_array()
-        .is_some_and(|all| all.iter().any(|it| it["kind"] == kind))
+    answer["limits"].as_array().is_some_and(|all| all.iter().any(|it| it["kind"] == kind))
 }
 
 #[test]
@@ -231,14 +155,9 @@ fn the_brain_follows_its_organism_and_no_landing_needs_it() {
     let mut brain = served.start();
     served.organism.commit("walrus-secret.txt");
     let (first, _) = served.land("walrus-one.md");
-    served
-        .seek("agent", &[])
-        .says(REFUSED, &["serves no repository"]);
+    served.seek("agent", &[]).says(REFUSED, &["serves no repository"]);
     served.serve("demo", "**");
-    assert_eq!(
-        served.files_at(&first),
-        ["walrus-one.md", "walrus-secret.txt"]
-    );
+    assert_eq!(served.files_at(&first), ["walrus-one.md", "walrus-secret.txt"]);
     served.serve("demo", "*.md");
     assert_eq!(served.files_at(&first), ["walrus-one.md"]);
 
@@ -246,18 +165,12 @@ fn the_brain_follows_its_organism_and_no_landing_needs_it() {
     let stored = served.ask("agent", &[], note);
     stored.assert_exit(0, &[]);
     assert_eq!(stored.json()["revision"], 1);
-    served
-        .seek("agent", &["--min-revision", "1"])
-        .says(0, &["sleeps at noon"]);
-    served
-        .seek("agent", &["--min-revision", "2"])
-        .says(UNAVAILABLE, &["revision 1"]);
+    served.seek("agent", &["--min-revision", "1"]).says(0, &["sleeps at noon"]);
+    served.seek("agent", &["--min-revision", "2"]).says(UNAVAILABLE, &["revision 1"]);
 
     served.keeps_a_second_repository_apart();
     eventually("the note is in the backup", STEP_TIMEOUT, || {
-        fs::read_dir(served.organism.path("backup/demo"))
-            .ok()?
-            .find_map(Result::ok)
+        fs::read_dir(served.organism.path("backup/demo")).ok()?.find_map(Result::ok)
     });
 
     brain.kill();
@@ -267,17 +180,13 @@ fn the_brain_follows_its_organism_and_no_landing_needs_it() {
     eventually("the restarted brain has the landing", STEP_TIMEOUT, || {
         (served.seek("agent", &[]).json()["commit"] == second).then_some(())
     });
-    served
-        .seek("agent", &["--min-revision", "1"])
-        .says(0, &["sleeps at noon", "walrus-two.md"]);
+    served.seek("agent", &["--min-revision", "1"]).says(0, &["sleeps at noon", "walrus-two.md"]);
 
     served.follows_a_landing_on_a_full_disk_and_its_rollback(&second);
     served.organism.kill_all();
-    eventually(
-        "the brain is not ready without the nodes",
-        STEP_TIMEOUT,
-        || page(served.addresses[1], "/readyz").filter(|it| it.0 != 200),
-    );
+    eventually("the brain is not ready without the nodes", STEP_TIMEOUT, || {
+        page(served.addresses[1], "/readyz").filter(|it| it.0 != 200)
+    });
     brain.signal(rustix::process::Signal::TERM);
     assert!(brain.wait("the brain stops").success());
 }

@@ -41,27 +41,12 @@ echo "token $TOKEN, input $(cat "${2:-/dev/null}"), leaked ${REDLATCH_LEAK:-noth
 
 /// The actions: name, and settings besides the usual ones.
 const ACTIONS: [(&str, &str); 6] = [
-    (
-        "reading",
-        "command = ['./run.sh', '{word}']\nchanges_nothing = true",
-    ),
-    (
-        "deploy",
-        "command = ['./run.sh', '{word}', '{file}']\ninputs.file = { file = 'f', bytes_max = 100 }",
-    ),
+    ("reading", "command = ['./run.sh', '{word}']\nchanges_nothing = true"),
+    ("deploy", "command = ['./run.sh', '{word}', '{file}']\ninputs.file = { file = 'f', bytes_max = 100 }"),
     ("plain", "command = ['./run.sh', '{word}']"),
-    (
-        "checked",
-        "command = ['./run.sh', '{word}']\ncheck = ['./run.sh', 'check', '{word}']",
-    ),
-    (
-        "stoppable",
-        "command = ['./run.sh', '{word}']\non_red = 'interrupt'",
-    ),
-    (
-        "short",
-        "command = ['./run.sh', '{word}']\nseconds_max = 1\nchanges_nothing = true",
-    ),
+    ("checked", "command = ['./run.sh', '{word}']\ncheck = ['./run.sh', 'check', '{word}']"),
+    ("stoppable", "command = ['./run.sh', '{word}']\non_red = 'interrupt'"),
+    ("short", "command = ['./run.sh', '{word}']\nseconds_max = 1\nchanges_nothing = true"),
 ];
 
 /// An organism with an admitted effector, whose realm is `ops`.
@@ -74,25 +59,14 @@ struct Ops {
 impl Ops {
     fn of(organism: Organism) -> Ops {
         let realm = format!("ops=127.0.0.1:{}", free_port());
-        let admit = [
-            "admit", "effector", "--new", "effector", "--realm", &realm, "--for", "agent",
-        ];
-        organism
-            .tool_as("operator", &[], &admit)
-            .assert_exit(0, &[]);
+        let admit = ["admit", "effector", "--new", "effector", "--realm", &realm, "--for", "agent"];
+        organism.tool_as("operator", &[], &admit).assert_exit(0, &[]);
         let folder = organism.organism_folder().join("clients/effector");
-        let mut ops = Ops {
-            organism,
-            folder,
-            effector: None,
-        };
-        let usual = format!(
-            "arguments.word = {{}}\ncredentials = ['TOKEN']\nenvironment.OUT = '{}'",
-            ops.folder.display()
-        );
-        let tables = ACTIONS.map(|(name, own)| {
-            format!("[actions.{name}]\nresource = 'calls/{name}'\n{usual}\n{own}\n")
-        });
+        let mut ops = Ops { organism, folder, effector: None };
+        let usual =
+            format!("arguments.word = {{}}\ncredentials = ['TOKEN']\nenvironment.OUT = '{}'", ops.folder.display());
+        let tables =
+            ACTIONS.map(|(name, own)| format!("[actions.{name}]\nresource = 'calls/{name}'\n{usual}\n{own}\n"));
         for (name, content) in [
             ("actions/all.toml", &tables.concat()[..]),
             ("actions/run.sh", SCRIPT),
@@ -120,11 +94,7 @@ impl Ops {
 
     fn spawn(&self, folder: &Path) -> Process {
         let mut effector = command(&binary("redlatch-failpoints"));
-        effector
-            .arg(folder)
-            .arg("effector")
-            .arg(folder.join("gate.toml"))
-            .env("REDLATCH_LEAK", "all");
+        effector.arg(folder).arg("effector").arg(folder.join("gate.toml")).env("REDLATCH_LEAK", "all");
         Process::start(&mut effector, &folder.join("log"))
     }
 
@@ -142,16 +112,12 @@ impl Ops {
 
     fn await_answers(&self) {
         eventually("the effector answers", STEP_TIMEOUT, || {
-            self.agent("effect actions")
-                .out
-                .contains("ops:calls/deploy")
-                .then_some(())
+            self.agent("effect actions").out.contains("ops:calls/deploy").then_some(())
         });
     }
 
     fn agent(&self, line: &str) -> Answer {
-        self.organism
-            .tool_as("agent", &[], &Vec::from_iter(line.split(' ')))
+        self.organism.tool_as("agent", &[], &Vec::from_iter(line.split(' ')))
     }
 
     /// Proposes a call that persons decide. Returns its intent.
@@ -169,9 +135,7 @@ impl Ops {
     #[track_caller]
     fn approved(&self, call: &str) -> String {
         let intent = self.propose(call);
-        self.organism
-            .approve("approver", &intent)
-            .assert_exit(0, &[]);
+        self.organism.approve("approver", &intent).assert_exit(0, &[]);
         intent
     }
 
@@ -185,27 +149,18 @@ impl Ops {
     }
 
     fn await_start(&self, word: &str) {
-        eventually("the program starts", STEP_TIMEOUT, || {
-            (self.starts(word) > 0).then_some(())
-        });
+        eventually("the program starts", STEP_TIMEOUT, || (self.starts(word) > 0).then_some(()));
     }
 
     fn await_step(&self, step: &str) {
-        eventually(step, STEP_TIMEOUT, || {
-            self.failpoints().is_reached(step).then_some(())
-        });
+        eventually(step, STEP_TIMEOUT, || self.failpoints().is_reached(step).then_some(()));
     }
 
     /// Waits until the effector has finished with its calls, so that none reaches the next failpoint.
     fn await_idle(&self) {
-        let config: toml::Table = fs::read_to_string(self.folder.join("gate.toml"))
-            .expect("readable")
-            .parse()
-            .expect("TOML");
-        let address = config["diagnostics"]
-            .as_str()
-            .and_then(|it| it.parse().ok())
-            .expect("an address");
+        let config: toml::Table =
+            fs::read_to_string(self.folder.join("gate.toml")).expect("readable").parse().expect("TOML");
+        let address = config["diagnostics"].as_str().and_then(|it| it.parse().ok()).expect("an address");
         eventually("the effector is idle", STEP_TIMEOUT, || {
             let is_ready = page(address, "/readyz")?.0 == 200;
             (is_ready && page(address, "/metrics")?.1.contains("open_calls_count 0")).then_some(())
@@ -214,11 +169,7 @@ impl Ops {
 
     fn raise(&self, scope: &str) {
         self.organism
-            .tool_as(
-                "operator",
-                &[],
-                &["red", "raise", "--scope", scope, "--reason", "drill"],
-            )
+            .tool_as("operator", &[], &["red", "raise", "--scope", scope, "--reason", "drill"])
             .assert_exit(0, &[]);
         self.organism.wait_until_stops_end(scope);
     }
@@ -227,34 +178,23 @@ impl Ops {
     fn resolve(&self, unknown: &Answer) {
         let hint = text(&unknown.json()["error"]["hint"]);
         let (_, line) = hint.split_once("redlatch propose ").expect("a command");
-        self.organism
-            .propose_and_approve(&Vec::from_iter(line.split(' ')));
+        self.organism.propose_and_approve(&Vec::from_iter(line.split(' ')));
     }
 }
 
 fn text(value: &Value) -> String {
-    value
-        .as_str()
-        .unwrap_or_else(|| panic!("no text: {value}"))
-        .to_owned()
+    value.as_str().unwrap_or_else(|| panic!("no text: {value}")).to_owned()
 }
 
 #[test]
 fn persons_approve_the_exact_call_and_the_agent_gets_the_masked_output() {
     let mut ops = Ops::of(Organism::start("calls"));
-    let call = format!(
-        "deploy --arg word=one --input file={}",
-        ops.organism.file("input", "approved")
-    );
+    let call = format!("deploy --arg word=one --input file={}", ops.organism.file("input", "approved"));
     let intent = ops.propose(&call);
     assert_eq!(ops.propose(&call), intent);
     let waited = ops.agent(&format!("effect call {call} --wait 0")).json();
     assert_eq!(waited["error"]["retry_is_safe"], false, "{waited:#}");
-    ops.agent(&format!(
-        "effect call {call} --event-id {}",
-        "cd".repeat(32)
-    ))
-    .assert_exit(REFUSED, &["still open"]);
+    ops.agent(&format!("effect call {call} --event-id {}", "cd".repeat(32))).assert_exit(REFUSED, &["still open"]);
     ops.organism.file("input", "swapped");
     let shown = [
         "run the action deploy",
@@ -263,50 +203,22 @@ fn persons_approve_the_exact_call_and_the_agent_gets_the_masked_output() {
         "| approved",
         "SHA-256 of \"./run.sh\"",
     ];
-    ops.organism
-        .approve("approver", &intent)
-        .assert_exit(0, &shown);
+    ops.organism.approve("approver", &intent).assert_exit(0, &shown);
     let frozen = eventually("a freeze", STEP_TIMEOUT, || {
-        ops.organism
-            .last_leaf("frozen")
-            .filter(|it| it["fields"]["intent"] == *intent)
+        ops.organism.last_leaf("frozen").filter(|it| it["fields"]["intent"] == *intent)
     });
-    assert!(
-        text(&frozen["fields"]["call"]).contains(" word=\"one\" file@"),
-        "{frozen}"
-    );
+    assert!(text(&frozen["fields"]["call"]).contains(" word=\"one\" file@"), "{frozen}");
     let done = ops.wait(&intent).json();
-    assert_eq!(
-        done["output"], "token [masked], input approved, leaked nothing\n",
-        "{done:#}"
-    );
-    let leaf = eventually("an outcome", STEP_TIMEOUT, || {
-        ops.organism.last_leaf("effect_reported")
-    })["fields"]
-        .clone();
-    assert_eq!(
-        (&leaf["exit_code"], &leaf["output_digest"]),
-        (&0.into(), &done["output_digest"])
-    );
-    ops.organism
-        .tool_as(
-            "operator",
-            &[],
-            &["admit", "sam", "--new", "agent", "--realm", "ops"],
-        )
-        .assert_exit(0, &[]);
+    assert_eq!(done["output"], "token [masked], input approved, leaked nothing\n", "{done:#}");
+    let leaf = eventually("an outcome", STEP_TIMEOUT, || ops.organism.last_leaf("effect_reported"))["fields"].clone();
+    assert_eq!((&leaf["exit_code"], &leaf["output_digest"]), (&0.into(), &done["output_digest"]));
+    ops.organism.tool_as("operator", &[], &["admit", "sam", "--new", "agent", "--realm", "ops"]).assert_exit(0, &[]);
     eventually("the effector knows the second agent", STEP_TIMEOUT, || {
-        ops.organism
-            .tool_as("sam", &[], &["effect", "wait", &intent])
-            .out
-            .contains("only its proposer")
-            .then_some(())
+        ops.organism.tool_as("sam", &[], &["effect", "wait", &intent]).out.contains("only its proposer").then_some(())
     });
 
     // The realm is no second repository.
-    ops.organism
-        .land(&ops.organism.commit("a"), LAND_TIMEOUT_S)
-        .assert_exit(0, &[]);
+    ops.organism.land(&ops.organism.commit("a"), LAND_TIMEOUT_S).assert_exit(0, &[]);
     another_agent_reads_no_input(&ops);
     bad_calls_are_refused(&ops);
     a_changed_input_or_definition_does_not_start(&mut ops, &call);
@@ -314,44 +226,24 @@ fn persons_approve_the_exact_call_and_the_agent_gets_the_masked_output() {
 }
 
 fn another_agent_reads_no_input(ops: &Ops) {
-    let config = ClientConfig::read(
-        &ops.organism
-            .organism_folder()
-            .join("clients/sam/client.toml"),
-    );
+    let config = ClientConfig::read(&ops.organism.organism_folder().join("clients/sam/client.toml"));
     let asking = async {
         let client = Client::open(config.expect("valid")).expect("a client");
         // This call learns the effector's key.
         client.actions().await.expect("a list");
         let rules = client.in_force().await.expect("the rules");
-        let address = rules
-            .effector_address(&redlatch_kit::id("ops"))
-            .expect("an address");
-        let peer = PeerIdentity::new(client.genesis.organism_id(), Role::Gate, "effector")
-            .expect("a name");
-        let link = Dialer::new(client.credentials().clone())
-            .channel(address, &peer)
-            .expect("a link");
-        let request = InputRequest {
-            caller: "agent".to_owned(),
-            digest: Digest::of(b"approved").0.to_vec(),
-        };
-        EffectorClient::with_interceptor(link.channel(), link.interceptor())
-            .input(request)
-            .await
+        let address = rules.effector_address(&redlatch_kit::id("ops")).expect("an address");
+        let peer = PeerIdentity::new(client.genesis.organism_id(), Role::Gate, "effector").expect("a name");
+        let link = Dialer::new(client.credentials().clone()).channel(address, &peer).expect("a link");
+        let request = InputRequest { caller: "agent".to_owned(), digest: Digest::of(b"approved").0.to_vec() };
+        EffectorClient::with_interceptor(link.channel(), link.interceptor()).input(request).await
     };
-    let refused = Runtime::new()
-        .expect("a runtime")
-        .block_on(asking)
-        .expect_err("denied");
+    let refused = Runtime::new().expect("a runtime").block_on(asking).expect_err("denied");
     assert!(refused.message().contains("only persons"), "{refused}");
 }
 
 fn bad_calls_are_refused(ops: &Ops) {
-    let large = format!(
-        "deploy --arg word=a --input file={}",
-        ops.organism.file("large", &"x".repeat(101))
-    );
+    let large = format!("deploy --arg word=a --input file={}", ops.organism.file("large", &"x".repeat(101)));
     for (call, reason) in [
         ("plain --arg word=--force", "must not begin with -"),
         ("plain --arg word=a;id", "must be a word"),
@@ -360,62 +252,40 @@ fn bad_calls_are_refused(ops: &Ops) {
         ("other", "no action"),
         (&large, "more than 100 bytes"),
     ] {
-        ops.agent(&format!("effect call {call}"))
-            .assert_exit(USAGE, &[reason]);
+        ops.agent(&format!("effect call {call}")).assert_exit(USAGE, &[reason]);
     }
 }
 
 fn a_changed_input_or_definition_does_not_start(ops: &mut Ops, call: &str) {
     let intent = ops.propose(&call.replace("=one", "=two"));
     ops.kill();
-    ops.organism
-        .approve("approver", &intent)
-        .assert_exit(0, &[]);
-    let inputs =
-        fs::read_dir(ops.folder.join("state/inputs").join(hex::encode("agent"))).expect("inputs");
-    inputs
-        .flatten()
-        .for_each(|it| fs::write(it.path(), "changed").expect("writable"));
+    ops.organism.approve("approver", &intent).assert_exit(0, &[]);
+    let inputs = fs::read_dir(ops.folder.join("state/inputs").join(hex::encode("agent"))).expect("inputs");
+    inputs.flatten().for_each(|it| fs::write(it.path(), "changed").expect("writable"));
     ops.start();
-    ops.wait(&intent)
-        .assert_exit(REFUSED, &["not started", "the input file"]);
+    ops.wait(&intent).assert_exit(REFUSED, &["not started", "the input file"]);
     let shown = ops.organism.approve("deputy", &intent).err;
-    assert!(
-        shown.contains("an input has changed") && !shown.contains("| changed"),
-        "{shown}"
-    );
+    assert!(shown.contains("an input has changed") && !shown.contains("| changed"), "{shown}");
 
     let intent = ops.propose("plain --arg word=two");
     ops.write("actions/run.sh", &format!("{SCRIPT}true\n"));
-    ops.organism
-        .approve("approver", &intent)
-        .assert_exit(0, &["WARNING"]);
-    ops.wait(&intent)
-        .assert_exit(REFUSED, &["not started", "definition has changed"]);
+    ops.organism.approve("approver", &intent).assert_exit(0, &["WARNING"]);
+    ops.wait(&intent).assert_exit(REFUSED, &["not started", "definition has changed"]);
     assert_eq!(ops.starts("two"), 0);
 }
 
 fn failures_are_told_apart(ops: &Ops) {
-    ops.wait(&ops.approved("short --arg word=endless"))
-        .assert_exit(REFUSED, &["its time was up"]);
+    ops.wait(&ops.approved("short --arg word=endless")).assert_exit(REFUSED, &["its time was up"]);
     let long = ops.wait(&ops.approved("reading --arg word=long"));
     let output = text(&long.json()["output"]);
-    assert!(
-        output.len() < 2 << 20
-            && output.contains("bytes are left out")
-            && !output.contains("operator")
-    );
+    assert!(output.len() < 2 << 20 && output.contains("bytes are left out") && !output.contains("operator"));
 
     let checked = ops.wait(&ops.approved("checked --arg word=broken")).json();
-    assert_eq!(
-        [&checked["state"], &checked["detail"]],
-        ["done", "exit code 7; its check has found the effect"]
-    );
+    assert_eq!([&checked["state"], &checked["detail"]], ["done", "exit code 7; its check has found the effect"]);
     let unknown = ops.wait(&ops.approved("plain --arg word=broken"));
     unknown.assert_exit(UNKNOWN, &["exit code 7", "may have changed something"]);
     ops.resolve(&unknown);
-    ops.wait(&ops.approved("plain --arg word=after"))
-        .assert_exit(0, &[]);
+    ops.wait(&ops.approved("plain --arg word=after")).assert_exit(0, &[]);
 }
 
 #[test]
@@ -438,11 +308,7 @@ fn no_crash_and_no_second_effector_starts_a_call_twice() {
         ops.failpoints().disarm(step);
         ops.start();
         let ended = ops.wait(&intent);
-        assert_eq!(
-            (ended.code, ops.starts(step)),
-            (Some(code), starts),
-            "{step}: {ended:#?}"
-        );
+        assert_eq!((ended.code, ops.starts(step)), (Some(code), starts), "{step}: {ended:#?}");
         if code == UNKNOWN {
             ops.resolve(&ended);
         }
@@ -460,26 +326,14 @@ fn no_crash_and_no_second_effector_starts_a_call_twice() {
 
 fn a_copy_of_the_effector_loses_the_claim(ops: &mut Ops) {
     let mut same_folder = ops.spawn(&ops.folder);
-    assert_eq!(
-        same_folder.wait("the second process ends").code(),
-        Some(UNAVAILABLE)
-    );
+    assert_eq!(same_folder.wait("the second process ends").code(), Some(UNAVAILABLE));
 
     let intent = ops.propose("checked --arg word=held-twice");
     ops.kill();
     let copy = ops.folder.with_file_name("copy");
-    Answer::of(
-        command(Path::new("cp"))
-            .arg("-a")
-            .arg(&ops.folder)
-            .arg(&copy),
-    )
-    .assert_exit(0, &[]);
+    Answer::of(command(Path::new("cp")).arg("-a").arg(&ops.folder).arg(&copy)).assert_exit(0, &[]);
     for (file, key) in [("gate.toml", "diagnostics"), ("effector.toml", "listen")] {
-        let mut config: toml::Table = fs::read_to_string(copy.join(file))
-            .expect("readable")
-            .parse()
-            .expect("TOML");
+        let mut config: toml::Table = fs::read_to_string(copy.join(file)).expect("readable").parse().expect("TOML");
         config.insert(key.to_owned(), format!("127.0.0.1:{}", free_port()).into());
         fs::write(copy.join(file), config.to_string()).expect("writable");
     }
@@ -487,12 +341,8 @@ fn a_copy_of_the_effector_loses_the_claim(ops: &mut Ops) {
     let of_copy = Failpoints::of(copy.clone());
     of_copy.arm("effector.claim");
     let second = ops.spawn(&copy);
-    ops.organism
-        .approve("approver", &intent)
-        .assert_exit(0, &[]);
-    eventually("the copy is about to claim", STEP_TIMEOUT, || {
-        of_copy.is_reached("effector.claim").then_some(())
-    });
+    ops.organism.approve("approver", &intent).assert_exit(0, &[]);
+    eventually("the copy is about to claim", STEP_TIMEOUT, || of_copy.is_reached("effector.claim").then_some(()));
     ops.start();
     ops.await_start("held-twice");
     of_copy.disarm("effector.claim");
@@ -529,34 +379,21 @@ fn a_red_prevents_a_start_and_interrupts_only_what_its_definition_says() {
     interrupted.assert_exit(UNKNOWN, &["a stop has interrupted it"]);
     ops.write("held-on", "");
     ops.wait(&running[0]).assert_exit(0, &[]);
-    ops.agent("effect call plain --arg word=frozen")
-        .assert_exit(REFUSED, &["frozen"]);
+    ops.agent("effect call plain --arg word=frozen").assert_exit(REFUSED, &["frozen"]);
 
-    ops.organism
-        .propose_and_approve(&["reset", "--cause", "drill"]);
+    ops.organism.propose_and_approve(&["reset", "--cause", "drill"]);
     let done = ops.approved("plain --arg word=again");
     ops.wait(&done).assert_exit(0, &[]);
     ops.organism
         .tool_as(
             "operator",
             &[],
-            &[
-                "red",
-                "raise",
-                "--scope",
-                &format!("intent:{done}"),
-                "--verb",
-                "rollback",
-                "--reason",
-                "undo",
-            ],
+            &["red", "raise", "--scope", &format!("intent:{done}"), "--verb", "rollback", "--reason", "undo"],
         )
         .assert_exit(0, &[]);
-    eventually(
-        "the effector says that it cannot undo the call",
-        STEP_TIMEOUT,
-        || (ops.wait(&done).json()["state"] == "not_undone").then_some(()),
-    );
+    eventually("the effector says that it cannot undo the call", STEP_TIMEOUT, || {
+        (ops.wait(&done).json()["state"] == "not_undone").then_some(())
+    });
 }
 
 #[test]
@@ -565,35 +402,19 @@ fn a_grant_lets_verifiers_decide_unless_the_constitution_reserves_the_resource()
     let (organism, data) = (&ops.organism, ops.organism.file("data", "100 drills"));
     let evidence = format!("--dataset {data} --rollback-plan {data}");
     let promote = |line: &str| {
-        organism.propose_and_approve(&Vec::from_iter(
-            format!("grant promote {line} {evidence}").split(' '),
-        ))
+        organism.propose_and_approve(&Vec::from_iter(format!("grant promote {line} {evidence}").split(' ')))
     };
-    promote(
-        "--subject agent --tier A1 --action external_effect --risk medium --resource ops:calls/plain",
-    );
+    promote("--subject agent --tier A1 --action external_effect --risk medium --resource ops:calls/plain");
     for _ in ["A2", "A3"] {
         let governance = ops.agent("governance").json();
-        let grant = governance["grants"]
-            .as_array()
-            .expect("a list")
-            .iter()
-            .find(|it| it.to_string().contains("calls/plain"));
-        promote(&format!(
-            "--replaces {}",
-            text(&grant.expect("a grant")["grant"])
-        ));
+        let grant =
+            governance["grants"].as_array().expect("a list").iter().find(|it| it.to_string().contains("calls/plain"));
+        promote(&format!("--replaces {}", text(&grant.expect("a grant")["grant"])));
     }
-    let granted = format!(
-        "effect call plain --arg word=granted --event-id {}",
-        "ab".repeat(32)
-    );
+    let granted = format!("effect call plain --arg word=granted --event-id {}", "ab".repeat(32));
     for _ in 0..2 {
         let done = ops.agent(&granted).json();
-        assert_eq!(
-            [&done["state"], &done["decided_by"]],
-            ["done", "AGENT_QUORUM"]
-        );
+        assert_eq!([&done["state"], &done["decided_by"]], ["done", "AGENT_QUORUM"]);
     }
     assert_eq!(ops.starts("granted"), 1);
     ops.propose("checked --arg word=other");
@@ -601,18 +422,11 @@ fn a_grant_lets_verifiers_decide_unless_the_constitution_reserves_the_resource()
     let reserve = |prefix: &str| {
         organism.file(
             "constitution.toml",
-            &format!(
-                "reserved_resources = ['{prefix}']\n{}",
-                organism.tool(&["constitution"]).out
-            ),
+            &format!("reserved_resources = ['{prefix}']\n{}", organism.tool(&["constitution"]).out),
         )
     };
     organism
-        .tool_as(
-            "operator",
-            &[],
-            &["propose", "constitution", &reserve("ops:plain")],
-        )
+        .tool_as("operator", &[], &["propose", "constitution", &reserve("ops:plain")])
         .assert_exit(USAGE, &["would reserve nothing"]);
     organism.propose_and_approve(&["constitution", &reserve("ops:calls/plain")]);
     ops.propose("plain --arg word=reserved");
@@ -621,40 +435,23 @@ fn a_grant_lets_verifiers_decide_unless_the_constitution_reserves_the_resource()
 #[test]
 fn a_call_that_a_backup_shows_as_committed_does_not_run_again_after_a_recovery() {
     let mut ops = Ops::of(Organism::start("call-recovery"));
-    let (intent, backup) = (
-        ops.propose("plain --arg word=once"),
-        ops.organism.path("backup"),
-    );
+    let (intent, backup) = (ops.propose("plain --arg word=once"), ops.organism.path("backup"));
     ops.kill();
-    ops.organism
-        .approve("approver", &intent)
-        .assert_exit(0, &[]);
+    ops.organism.approve("approver", &intent).assert_exit(0, &[]);
     eventually("the backup has the commit", STEP_TIMEOUT, || {
         let shown = ops.agent(&format!("intent show {intent}")).json();
-        let is_proven = shown["state"] == "committed"
-            && shown["leaves"]
-                .as_array()?
-                .iter()
-                .all(|it| it["proven"] == true);
-        is_proven.then(|| {
-            ops.organism
-                .tool(&["snapshot", "save", &backup])
-                .assert_exit(0, &[])
-        })
+        let is_proven =
+            shown["state"] == "committed" && shown["leaves"].as_array()?.iter().all(|it| it["proven"] == true);
+        is_proven.then(|| ops.organism.tool(&["snapshot", "save", &backup]).assert_exit(0, &[]))
     });
     ops.start();
     ops.wait(&intent).assert_exit(0, &[]);
     ops.organism.kill_all();
-    ["n1", "n2", "n3"]
-        .iter()
-        .for_each(|it| ops.organism.wipe(it));
-    ops.organism
-        .tool(&["restore", &backup, "--yes"])
-        .assert_exit(0, &[]);
+    ["n1", "n2", "n3"].iter().for_each(|it| ops.organism.wipe(it));
+    ops.organism.tool(&["restore", &backup, "--yes"]).assert_exit(0, &[]);
 
     let mut dev = command(&binary("redlatch"));
-    dev.args(["dev", "--ready-within", "600"])
-        .arg(ops.organism.organism_folder());
+    dev.args(["dev", "--ready-within", "600"]).arg(ops.organism.organism_folder());
     ops.kill();
     let mut dev = Process::start(&mut dev, Path::new(&ops.organism.path("dev.log")));
     eventually("the stop path works", STEP_TIMEOUT, || {
@@ -674,12 +471,9 @@ fn a_call_that_a_backup_shows_as_committed_does_not_run_again_after_a_recovery()
     let reset = reset["intent"].as_str().expect("a digest");
     let approved = when_available(&|| ops.organism.approve("approver", reset));
     assert_eq!(approved["stage"], "in_force");
-    eventually("all processes are ready", STEP_TIMEOUT, || {
-        dev.output().contains("ready; try").then_some(())
-    });
+    eventually("all processes are ready", STEP_TIMEOUT, || dev.output().contains("ready; try").then_some(()));
     ops.await_answers();
-    ops.wait(&ops.approved("checked --arg word=new"))
-        .assert_exit(0, &[]);
+    ops.wait(&ops.approved("checked --arg word=new")).assert_exit(0, &[]);
     assert_eq!(ops.starts("once"), 1);
     dev.signal(Signal::TERM);
     assert!(dev.wait("redlatch dev stops").success());

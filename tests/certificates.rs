@@ -24,10 +24,7 @@ fn reports_an_expiring_certificate_and_a_refused_reload_while_ready() {
     let shown = |path: &str| page(address, path).expect("the process must be running");
     let (code, ready) = shown("/readyz");
     assert_eq!(code, 200, "{ready}");
-    assert!(
-        ready.contains("met   certificate: it expires at "),
-        "{ready}"
-    );
+    assert!(ready.contains("met   certificate: it expires at "), "{ready}");
     let first_expired = (expiry / 1_000 + 1) * 1_000;
     let gauge = format!("redlatch_tls_certificate_expiry_milliseconds {first_expired}\n");
     assert!(shown("/metrics").1.contains(&gauge));
@@ -48,12 +45,7 @@ fn reports_an_expiring_certificate_and_a_refused_reload_while_ready() {
         ready.contains("the last reload was refused").then_some(())
     });
     let refused = "redlatch_tls_certificate_reloads_total{result=\"refused\"} 1\n";
-    assert!(
-        page(address, "/metrics")
-            .expect("the process must be running")
-            .1
-            .contains(refused)
-    );
+    assert!(page(address, "/metrics").expect("the process must be running").1.contains(refused));
 }
 
 #[test]
@@ -69,9 +61,7 @@ fn latches_a_red_despite_expired_certificates() {
     organism.spawn_with("actuator", &[]);
     organism.spawn_with("sentinel", &[]);
     let raise = ["red", "raise", "--scope", "everything", "--reason", "test"];
-    eventually("the sentinel accepts an order", STEP_TIMEOUT, || {
-        (organism.tool(&raise).code == Some(0)).then_some(())
-    });
+    eventually("the sentinel accepts an order", STEP_TIMEOUT, || (organism.tool(&raise).code == Some(0)).then_some(()));
     eventually("the journal latches it", STEP_TIMEOUT, || {
         let status = organism.tool(&["-o", "json", "status"]).json();
         status["stops"].to_string().contains("latch").then_some(())
@@ -81,8 +71,5 @@ fn latches_a_red_despite_expired_certificates() {
         (seen > 0.0).then_some(())
     });
     let waits = organism.unready_reason("sentinel");
-    assert!(
-        waits.contains("unmet certificate: it expired at "),
-        "{waits}"
-    );
+    assert!(waits.contains("unmet certificate: it expired at "), "{waits}");
 }

@@ -78,18 +78,8 @@ struct Acknowledgements {
 
 impl Acknowledgements {
     fn counts(&self) -> (usize, usize) {
-        let commits = self
-            .commits
-            .lock()
-            .expect("no thread may panic with the lock")
-            .len();
-        (
-            commits,
-            self.freezes
-                .lock()
-                .expect("no thread may panic with the lock")
-                .len(),
-        )
+        let commits = self.commits.lock().expect("no thread may panic with the lock").len();
+        (commits, self.freezes.lock().expect("no thread may panic with the lock").len())
     }
 
     /// Records the COMMIT that a landing has reported. Returns its intent.
@@ -97,10 +87,7 @@ impl Acknowledgements {
         let intent = value_after(landing, "frozen", "intent")?;
         let marker = value_after(landing, "committed", "marker")?;
         let marker = marker.parse().expect("a number");
-        let mut commits = self
-            .commits
-            .lock()
-            .expect("no thread may panic with the lock");
+        let mut commits = self.commits.lock().expect("no thread may panic with the lock");
         let first = *commits.entry(intent.clone()).or_insert(marker);
         assert_eq!(first, marker, "one intent has one marker");
         Some(intent)
@@ -120,13 +107,7 @@ fn value_after(landing: &Answer, step: &str, what: &str) -> Option<String> {
 }
 
 /// Lands commits until `stop` is set or a RED refuses one. Resumes landings that are committed.
-fn land(
-    author: &Author,
-    branch: &str,
-    round: usize,
-    acknowledgements: &Acknowledgements,
-    stop: &AtomicBool,
-) {
+fn land(author: &Author, branch: &str, round: usize, acknowledgements: &Acknowledgements, stop: &AtomicBool) {
     for number in 0.. {
         if stop.load(Ordering::Relaxed) {
             return;
@@ -158,12 +139,7 @@ struct Load {
 }
 
 impl Load {
-    fn start(
-        organism: &Organism,
-        caller: &Caller,
-        acknowledgements: &Arc<Acknowledgements>,
-        round: usize,
-    ) -> Load {
+    fn start(organism: &Organism, caller: &Caller, acknowledgements: &Arc<Acknowledgements>, round: usize) -> Load {
         let stop = Arc::new(AtomicBool::new(false));
         let author = |branch: &&'static str| {
             let (author, branch) = (organism.author(branch), *branch);
@@ -173,19 +149,9 @@ impl Load {
         let signer = Arc::new(Signer::agent(organism));
         let client = |_| {
             let (signer, freezes) = (Arc::clone(&signer), Arc::clone(&acknowledgements.freezes));
-            caller.spawn(load(
-                caller.nodes(),
-                signer,
-                freezes,
-                CLIENT_TIMEOUT,
-                COMMANDS_PER_CLIENT,
-            ))
+            caller.spawn(load(caller.nodes(), signer, freezes, CLIENT_TIMEOUT, COMMANDS_PER_CLIENT))
         };
-        Load {
-            authors: BRANCHES.iter().map(author).collect(),
-            clients: (0..CLIENTS).map(client).collect(),
-            stop,
-        }
+        Load { authors: BRANCHES.iter().map(author).collect(), clients: (0..CLIENTS).map(client).collect(), stop }
     }
 
     /// Waits until all authors and clients have finished.
@@ -201,16 +167,10 @@ impl Load {
 
 /// Waits for an event after the current end of the journal.
 fn wait_for_event(caller: &Caller, wanted: fn(&Event) -> bool) {
-    let size = eventually("a node answers", STEP_TIMEOUT, || {
-        caller.cluster_report("n1")
-    })
-    .tree_size;
+    let size = eventually("a node answers", STEP_TIMEOUT, || caller.cluster_report("n1")).tree_size;
     let nodes = caller.nodes();
     caller.run(async {
-        let mut leaves = nodes
-            .journal(size, true, STEP_TIMEOUT)
-            .await
-            .expect("a stream");
+        let mut leaves = nodes.journal(size, true, STEP_TIMEOUT).await.expect("a stream");
         loop {
             let next = tokio::time::timeout(STEP_TIMEOUT, leaves.message()).await;
             let leaf = next.expect("in time").expect("the node must be running");
@@ -225,23 +185,15 @@ fn wait_for_event(caller: &Caller, wanted: fn(&Event) -> bool) {
 impl Moment {
     fn wait(self, organism: &Organism, caller: &Caller, acknowledgements: &Acknowledgements) {
         match self {
-            Moment::Prepared => {
-                wait_for_event(caller, |event| matches!(event, Event::Prepared(..)))
-            }
-            Moment::Claimed => {
-                wait_for_event(caller, |event| matches!(event, Event::EffectClaimed(..)))
-            }
+            Moment::Prepared => wait_for_event(caller, |event| matches!(event, Event::Prepared(..))),
+            Moment::Claimed => wait_for_event(caller, |event| matches!(event, Event::EffectClaimed(..))),
             Moment::Raised => {
                 let order = ["-o", "json", "red", "raise", "--scope", SCOPE];
                 let raised = organism.tool(&[&order[..], &["--reason", "a test"]].concat());
                 assert_eq!(raised.code, Some(DONE), "{raised:#?}");
                 let number = raised.json()["outbox_epoch"].as_str().map(str::parse);
                 let number = number.expect("a text").expect("a number");
-                acknowledgements
-                    .reds
-                    .lock()
-                    .expect("no thread may panic with the lock")
-                    .push(number);
+                acknowledgements.reds.lock().expect("no thread may panic with the lock").push(number);
             }
         }
     }
@@ -274,11 +226,7 @@ fn round(
 
 /// Waits until every RED is latched and carried out, and no transaction is half done.
 fn wait_until_resolved(organism: &Organism, caller: &Caller, acknowledgements: &Acknowledgements) {
-    let raised = acknowledgements
-        .reds
-        .lock()
-        .expect("no thread may panic with the lock")
-        .len();
+    let raised = acknowledgements.reds.lock().expect("no thread may panic with the lock").len();
     eventually("every stop and landing is complete", STEP_TIMEOUT, || {
         let mut state = State::new();
         let mut latched = 0;
@@ -287,11 +235,7 @@ fn wait_until_resolved(organism: &Organism, caller: &Caller, acknowledgements: &
             latched += usize::from(matches!(event, Event::RedLatched(..)));
         }
         let is_half_done = state.authority.transactions.values().any(|it| {
-            matches!(
-                it.stage,
-                TransactionStage::Prepared
-                    | TransactionStage::Committed(_, EffectStage::Claimed(..))
-            )
+            matches!(it.stage, TransactionStage::Prepared | TransactionStage::Committed(_, EffectStage::Claimed(..)))
         });
         // The state drops a latch once it is carried out and the sentinel has acknowledged it.
         let stops_end = latched >= raised && state.authority.latches.is_empty();
@@ -314,28 +258,14 @@ fn assert_acknowledged_kept(acknowledgements: &Acknowledgements, journal: &Repla
             _ => {}
         }
     }
-    for (intent, marker) in acknowledgements
-        .commits
-        .lock()
-        .expect("no thread may panic with the lock")
-        .iter()
-    {
+    for (intent, marker) in acknowledgements.commits.lock().expect("no thread may panic with the lock").iter() {
         assert_eq!(markers.get(intent), Some(marker), "the COMMIT of {intent}");
     }
     let event_ids = journal.event_ids();
-    let freezes = acknowledgements
-        .freezes
-        .lock()
-        .expect("no thread may panic with the lock");
-    let lost: Vec<_> = freezes
-        .iter()
-        .filter(|it| !event_ids.contains(it))
-        .collect();
+    let freezes = acknowledgements.freezes.lock().expect("no thread may panic with the lock");
+    let lost: Vec<_> = freezes.iter().filter(|it| !event_ids.contains(it)).collect();
     assert!(lost.is_empty(), "{lost:?} of {}", freezes.len());
-    let reds = acknowledgements
-        .reds
-        .lock()
-        .expect("no thread may panic with the lock");
+    let reds = acknowledgements.reds.lock().expect("no thread may panic with the lock");
     let reds: Vec<OutboxEpoch> = reds.iter().copied().map(OutboxEpoch).collect();
     assert_eq!(latched, reds, "each RED is latched once");
 }
@@ -355,11 +285,7 @@ fn assert_consistent(organism: &Organism, journal: &ReplayedJournal) {
             }
             Event::EffectReported(id, outcome, ..) => {
                 *claimed.get_mut(id).expect("claimed before") += 1;
-                assert_ne!(
-                    *outcome,
-                    OutcomeKind::OutcomeUnknown,
-                    "{at}: the gate can tell"
-                );
+                assert_ne!(*outcome, OutcomeKind::OutcomeUnknown, "{at}: the gate can tell");
             }
             Event::RedLatched(..) => stopped = true,
             _ => {}
@@ -390,13 +316,6 @@ fn sigkill_of_all_nine_under_load_keeps_every_acknowledged_commit_and_red() {
         assert_acknowledged_kept(&acknowledgements, &journal);
         assert_consistent(&organism, &journal);
     }
-    let commits = acknowledgements
-        .commits
-        .lock()
-        .expect("no thread may panic with the lock")
-        .len();
-    assert!(
-        commits >= moments.len() * COMMITS_PER_ROUND,
-        "{commits} COMMITs"
-    );
+    let commits = acknowledgements.commits.lock().expect("no thread may panic with the lock").len();
+    assert!(commits >= moments.len() * COMMITS_PER_ROUND, "{commits} COMMITs");
 }

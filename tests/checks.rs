@@ -29,8 +29,7 @@ const REFUSED: i32 = 3;
 const UNAVAILABLE: i32 = 4;
 
 /// The script of the check. It runs each file `*.test`.
-const SCRIPT: &str =
-    "for it in *.test; do echo $it; sh $it || { echo \"FAILED $it\"; exit 1; }; done\n";
+const SCRIPT: &str = "for it in *.test; do echo $it; sh $it || { echo \"FAILED $it\"; exit 1; }; done\n";
 
 /// A clone in which a user types commands.
 struct Checkout {
@@ -44,11 +43,7 @@ impl Checkout {
     fn new(folder: PathBuf, organism: PathBuf) -> Checkout {
         std::fs::create_dir_all(&folder).expect("writable");
         git(&folder, &["init", "-q", "--template=", "-b", "main", "."]);
-        let clone = Checkout {
-            folder,
-            organism,
-            subject: "agent".to_owned(),
-        };
+        let clone = Checkout { folder, organism, subject: "agent".to_owned() };
         clone.commit("check.sh", SCRIPT);
         clone.commit("first.test", "true\n");
         clone
@@ -56,19 +51,9 @@ impl Checkout {
 
     /// A clone of the organism's gated repository.
     fn of(organism: &Organism, subject: &str) -> Checkout {
-        let (folder, bare) = (
-            organism.path(subject),
-            organism.bare().display().to_string(),
-        );
-        git(
-            Path::new("/"),
-            &["clone", "-q", "--template=", "-b", "main", &bare, &folder],
-        );
-        Checkout {
-            folder: folder.into(),
-            organism: organism.organism_folder(),
-            subject: subject.to_owned(),
-        }
+        let (folder, bare) = (organism.path(subject), organism.bare().display().to_string());
+        git(Path::new("/"), &["clone", "-q", "--template=", "-b", "main", &bare, &folder]);
+        Checkout { folder: folder.into(), organism: organism.organism_folder(), subject: subject.to_owned() }
     }
 
     fn git(&self, line: &str) -> String {
@@ -84,8 +69,7 @@ impl Checkout {
 
     fn command(&self, subject: &str, line: &str) -> Command {
         let mut tool = command(&binary("redlatch"));
-        tool.current_dir(&self.folder)
-            .env("REDLATCH_DIR", &self.organism);
+        tool.current_dir(&self.folder).env("REDLATCH_DIR", &self.organism);
         tool.args(["--as", subject]).args(line.split(' '));
         tool
     }
@@ -106,10 +90,7 @@ impl Checkout {
         let log = self.folder.with_extension("log");
         std::fs::write(&log, "").expect("writable");
         let line = format!("land --wait 600 {options}");
-        let mut landing = Landing(Process::start(
-            &mut self.command(&self.subject, line.trim()),
-            &log,
-        ));
+        let mut landing = Landing(Process::start(&mut self.command(&self.subject, line.trim()), &log));
         landing.wait_for(progress);
         landing
     }
@@ -118,23 +99,15 @@ impl Checkout {
     fn approve(&self) -> String {
         let listed = self.json("operator", "intent list");
         let mut intents = listed["intents"].as_array().expect("a list").iter();
-        let intent = intents
-            .find(|it| it["stage"] == "frozen" && it["decided_by"] == "HUMAN")
-            .expect("an intent");
-        let line = format!(
-            "approve {} --yes",
-            intent["intent"].as_str().expect("a digest")
-        );
+        let intent = intents.find(|it| it["stage"] == "frozen" && it["decided_by"] == "HUMAN").expect("an intent");
+        let line = format!("approve {} --yes", intent["intent"].as_str().expect("a digest"));
         let answer = Answer::of(&mut self.command("approver", &line));
         answer.assert_exit(0, &[]);
         answer.out + &answer.err
     }
 
     fn landed(&self, revision: &str) -> String {
-        git(
-            &self.organism.join("repositories/demo.git"),
-            &["rev-parse", revision],
-        )
+        git(&self.organism.join("repositories/demo.git"), &["rev-parse", revision])
     }
 }
 
@@ -147,10 +120,7 @@ impl Landing {
         eventually(progress, STEP_TIMEOUT, || {
             let has_ended = self.0.ended().is_some();
             let output = self.0.output();
-            assert!(
-                !has_ended || output.contains(progress),
-                "no {progress:?} in {output}"
-            );
+            assert!(!has_ended || output.contains(progress), "no {progress:?} in {output}");
             output.contains(progress).then_some(())
         });
     }
@@ -158,12 +128,7 @@ impl Landing {
     #[track_caller]
     fn assert_exit(mut self, code: i32, words: &[&str]) {
         let status = eventually("the landing ends", STEP_TIMEOUT, || self.0.ended());
-        Answer {
-            code: status.code(),
-            out: String::new(),
-            err: self.0.output(),
-        }
-        .assert_exit(code, words);
+        Answer { code: status.code(), out: String::new(), err: self.0.output() }.assert_exit(code, words);
     }
 }
 
@@ -181,9 +146,7 @@ impl Runner {
 
     /// The same, with another section in its configuration.
     fn start_with(organism: &Organism, name: &str, data: &str, section: &str) -> Runner {
-        let client = organism
-            .organism_folder()
-            .join(format!("clients/{name}/client.toml"));
+        let client = organism.organism_folder().join(format!("clients/{name}/client.toml"));
         let text = std::fs::read_to_string(&client).expect("a client");
         let mut config: toml::Table = text.parse().expect("TOML");
         let kept = "genesis policy signing_key nodes sentinel tls";
@@ -202,13 +165,8 @@ impl Runner {
             runner.args(["--set", &setting]);
         }
         let log = organism.organism_folder().join(format!("logs/{data}.log"));
-        let runner = Runner {
-            process: Process::start(&mut runner, &log),
-            port,
-        };
-        eventually("the runner is ready", STEP_TIMEOUT, || {
-            (runner.page("/readyz")?.0 == 200).then_some(())
-        });
+        let runner = Runner { process: Process::start(&mut runner, &log), port };
+        eventually("the runner is ready", STEP_TIMEOUT, || (runner.page("/readyz")?.0 == 200).then_some(()));
         runner
     }
 
@@ -217,25 +175,18 @@ impl Runner {
     }
 
     fn wait_for_metric(&self, line: &str) {
-        eventually(line, STEP_TIMEOUT, || {
-            self.page("/metrics")?.1.contains(line).then_some(())
-        });
+        eventually(line, STEP_TIMEOUT, || self.page("/metrics")?.1.contains(line).then_some(()));
     }
 }
 
 /// An organism in which `main` has its first commits, and persons have then decided the check `test`.
 fn checked_organism(what: &str, runners: &[&str]) -> (Organism, Checkout) {
     let organism = Organism::start(what);
-    let first = Checkout::new(
-        organism.path("work/main").into(),
-        organism.organism_folder(),
-    );
+    let first = Checkout::new(organism.path("work/main").into(), organism.organism_folder());
     assert_eq!(organism.status()["unchecked_repositories"], json!(["demo"]));
     let status = first.run("status");
     assert!(status.out.contains("any command"), "{status:#?}");
-    organism
-        .land(&first.git("rev-parse HEAD"), 60)
-        .assert_exit(0, &[]);
+    organism.land(&first.git("rev-parse HEAD"), 60).assert_exit(0, &[]);
     for name in runners {
         first.json("operator", &format!("admit {name} --new runner"));
     }
@@ -248,53 +199,32 @@ fn checked_organism(what: &str, runners: &[&str]) -> (Organism, Checkout) {
 fn leader(organism: &Organism) -> &'static str {
     eventually("a node leads", STEP_TIMEOUT, || {
         let status = organism.status();
-        let leader = status["nodes"]
-            .as_array()?
-            .iter()
-            .find(|it| it["role"] == "leader")?;
-        ["n1", "n2", "n3"]
-            .into_iter()
-            .find(|it| leader["name"] == *it)
+        let leader = status["nodes"].as_array()?.iter().find(|it| it["role"] == "leader")?;
+        ["n1", "n2", "n3"].into_iter().find(|it| leader["name"] == *it)
     })
 }
 
 /// Commits a test that runs until the file `signals/NAME` exists.
 fn commit_held_test(organism: &Organism, clone: &Checkout, name: &str) -> String {
     let signal = organism.path(&format!("signals/{name}"));
-    clone.commit(
-        "held.test",
-        &format!("until [ -e {signal} ]; do sleep 0.1; done\n"),
-    )
+    clone.commit("held.test", &format!("until [ -e {signal} ]; do sleep 0.1; done\n"))
 }
 
 #[test]
 fn two_commands_lead_from_a_clone_to_its_first_landing() {
     let folder = StateFolder::new("own-repository");
-    let clone = Checkout::new(
-        folder.path().join("project"),
-        folder.path().join("organism"),
-    );
+    let clone = Checkout::new(folder.path().join("project"), folder.path().join("organism"));
     let mut dev = command(&binary("redlatch"));
-    dev.current_dir(&clone.folder)
-        .args(["dev", "../organism", "--ready-within", "600"]);
+    dev.current_dir(&clone.folder).args(["dev", "../organism", "--ready-within", "600"]);
     dev.args(["--repo", ".", "--check", "sh check.sh"]);
     let mut dev = Landing(Process::start(&mut dev, &folder.path().join("dev.log")));
     dev.wait_for("organism land");
-    assert!(
-        !dev.0.output().contains("WITHOUT isolation"),
-        "{}",
-        dev.0.output()
-    );
+    assert!(!dev.0.output().contains("WITHOUT isolation"), "{}", dev.0.output());
 
-    clone.json(
-        "gate",
-        "gate check --repo ../organism/repositories/demo.git",
-    );
+    clone.json("gate", "gate check --repo ../organism/repositories/demo.git");
 
     let commit = clone.commit("second.test", "true\n");
-    clone
-        .run("land")
-        .assert_exit(0, &["check test: passed on runner"]);
+    clone.run("land").assert_exit(0, &["check test: passed on runner"]);
     assert_eq!(clone.landed("main"), commit);
 
     a_failure_names_its_test_and_counts_the_tries(&clone);
@@ -304,9 +234,7 @@ fn two_commands_lead_from_a_clone_to_its_first_landing() {
 
     clone.git("checkout -q -b topic");
     let commit = clone.commit("topic.test", "true\n");
-    clone
-        .run("land --ref topic")
-        .assert_exit(0, &["check test: passed"]);
+    clone.run("land --ref topic").assert_exit(0, &["check test: passed"]);
     assert_eq!(clone.landed("topic"), commit);
 
     dev.0.signal(Signal::TERM);
@@ -317,55 +245,27 @@ fn a_failure_names_its_test_and_counts_the_tries(clone: &Checkout) {
     let landed = clone.landed("main");
     clone.commit("broken.test", "printf 'it \\033[2Kbroke\\n'; false\n");
     let failed = clone.run("land");
-    failed.assert_exit(
-        REFUSED,
-        &[
-            "check_missing",
-            "  | FAILED broken.test",
-            "redlatch check log",
-        ],
-    );
+    failed.assert_exit(REFUSED, &["check_missing", "  | FAILED broken.test", "redlatch check log"]);
     assert!(!failed.err.contains('\x1b'), "{failed:#?}");
-    clone
-        .run("land")
-        .assert_exit(REFUSED, &["try 2 of this commit"]);
+    clone.run("land").assert_exit(REFUSED, &["try 2 of this commit"]);
     assert_eq!(clone.landed("main"), landed);
 
     let tries = clone.json("approver", "check show")["tries"].clone();
-    assert_eq!(
-        (&tries[1]["number"], &tries[1]["state"]),
-        (&json!("2"), &json!("failed"))
-    );
+    assert_eq!((&tries[1]["number"], &tries[1]["state"]), (&json!("2"), &json!("failed")));
     let log = clone.json("approver", "check log");
-    assert!(
-        log["log"]
-            .as_str()
-            .expect("text")
-            .contains("FAILED broken.test"),
-        "{log}"
-    );
+    assert!(log["log"].as_str().expect("text").contains("FAILED broken.test"), "{log}");
 
     let digest = log["log_digest"].as_str().expect("a digest");
-    let (bare, other) = (
-        clone.organism.join("repositories/demo.git"),
-        clone.landed("main:first.test"),
-    );
+    let (bare, other) = (clone.organism.join("repositories/demo.git"), clone.landed("main:first.test"));
     std::fs::write(bare.join(format!("refs/redlatch/log/{digest}")), other).expect("writable");
-    clone
-        .run("check log")
-        .assert_exit(1, &["is cut or changed"]);
+    clone.run("check log").assert_exit(1, &["is cut or changed"]);
     clone.git("reset -q --hard HEAD~");
 }
 
 fn a_receipt_for_another_command_does_not_count(clone: &Checkout) {
     clone.commit("other.test", "false\n");
-    clone.json(
-        "runner",
-        "gate attest --repo . --commit HEAD --command ls --gate-id test --out ../receipt",
-    );
-    clone
-        .run("land --evidence ../receipt")
-        .assert_exit(REFUSED, &["FAILED other.test"]);
+    clone.json("runner", "gate attest --repo . --commit HEAD --command ls --gate-id test --out ../receipt");
+    clone.run("land --evidence ../receipt").assert_exit(REFUSED, &["FAILED other.test"]);
     clone.git("reset -q --hard HEAD~");
 }
 
@@ -373,16 +273,11 @@ fn persons_decide_a_redefinition_and_a_waiver(clone: &Checkout) {
     clone.commit("check.sh", &format!("echo begin\n{SCRIPT}"));
     let landing = clone.landing("", "0 of 1 persons approve");
     let read = clone.approve();
-    assert!(
-        read.contains("0 of 1 tries failed") && read.contains("defin"),
-        "{read}"
-    );
+    assert!(read.contains("0 of 1 tries failed") && read.contains("defin"), "{read}");
     landing.assert_exit(0, &[]);
 
     clone.commit("waived", "");
-    clone
-        .run("land --waive lint")
-        .assert_exit(2, &["no check named lint"]);
+    clone.run("land --waive lint").assert_exit(2, &["no check named lint"]);
     let landing = clone.landing("--waive test", "0 of 1 persons approve");
     let read = clone.approve();
     assert!(read.to_lowercase().contains("waive"), "{read}");
@@ -399,10 +294,7 @@ fn eight_agents_land_on_one_branch_at_once_and_a_conflict_names_its_files() {
         let name = format!("agent{number}");
         first.json("operator", &format!("admit {name} --new agent {evidence}"));
         for _ in ["A2", "A3"] {
-            let promote = format!(
-                "grant promote --replaces {} {evidence}",
-                organism.grant_of(&name).0
-            );
+            let promote = format!("grant promote --replaces {} {evidence}", organism.grant_of(&name).0);
             organism.propose_and_approve(&promote.split(' ').collect::<Vec<_>>());
         }
         let clone = Checkout::of(&organism, &name);
@@ -411,9 +303,7 @@ fn eight_agents_land_on_one_branch_at_once_and_a_conflict_names_its_files() {
         (clone, commit)
     });
     let agents: Vec<_> = agents.collect();
-    let landings = agents
-        .iter()
-        .map(|(clone, _)| clone.landing("--rebase", ""));
+    let landings = agents.iter().map(|(clone, _)| clone.landing("--rebase", ""));
     for landing in landings.collect::<Vec<_>>() {
         landing.assert_exit(0, &[]);
     }
@@ -424,17 +314,12 @@ fn eight_agents_land_on_one_branch_at_once_and_a_conflict_names_its_files() {
     }
     for runner in &runners {
         let metrics = runner.page("/metrics").expect("it runs").1;
-        assert!(
-            !metrics.contains("redlatch_runner_jobs_total{end=\"passed\"} 0"),
-            "{metrics}"
-        );
+        assert!(!metrics.contains("redlatch_runner_jobs_total{end=\"passed\"} 0"), "{metrics}");
     }
 
     first.commit("agent3.test", "true # another content\n");
     first.run("land").assert_exit(REFUSED, &["--rebase"]);
-    first
-        .run("land --rebase")
-        .assert_exit(REFUSED, &["conflicts with refs/heads/main in agent3.test"]);
+    first.run("land --rebase").assert_exit(REFUSED, &["conflicts with refs/heads/main in agent3.test"]);
 }
 
 #[test]
@@ -477,29 +362,19 @@ fn the_log_of_a_check_stays_readable_after_the_gate_has_archived_it() {
         (!bare.join(last).exists()).then_some(())
     });
     let offered = git(&bare, &["receive-pack", "--advertise-refs", "."]);
-    assert!(
-        offered.contains("refs/heads/main") && !offered.contains("refs/redlatch/logs/"),
-        "{offered}"
-    );
+    assert!(offered.contains("refs/heads/main") && !offered.contains("refs/redlatch/logs/"), "{offered}");
     clone.commit("new.test", "echo a new log\n");
     clone.run("land").assert_exit(0, &[]);
-    let log =
-        |commit: &str| clone.json("agent", &format!("check log --commit {commit}"))["log"].clone();
+    let log = |commit: &str| clone.json("agent", &format!("check log --commit {commit}"))["log"].clone();
     assert_eq!(log(&checked), "first.test\nold.test\nan old log\n");
-    assert_eq!(
-        log("HEAD"),
-        "first.test\nnew.test\na new log\nold.test\nan old log\n"
-    );
+    assert_eq!(log("HEAD"), "first.test\nnew.test\na new log\nold.test\nan old log\n");
 }
 
 #[test]
 fn a_check_survives_its_runner_and_the_leader_and_ends_with_a_red_or_a_change() {
     let (mut organism, clone) = checked_organism("outages", &["second"]);
     let commit = commit_held_test(&organism, &clone, "a");
-    clone.run("land --wait 1").assert_exit(
-        UNAVAILABLE,
-        &["no runner takes the check test", "--waive test"],
-    );
+    clone.run("land --wait 1").assert_exit(UNAVAILABLE, &["no runner takes the check test", "--waive test"]);
 
     let mut first = Runner::start(&organism, "runner", "runner");
     let mut landing = clone.landing("", "running on runner");
@@ -523,10 +398,7 @@ fn a_check_survives_its_runner_and_the_leader_and_ends_with_a_red_or_a_change() 
     let commit = clone.landed("main");
     commit_held_test(&organism, &clone, "c");
     let landing = clone.landing("", "running on second");
-    clone.json(
-        "operator",
-        "red raise --scope repository:demo --reason drill",
-    );
+    clone.json("operator", "red raise --scope repository:demo --reason drill");
     landing.assert_exit(REFUSED, &["red"]);
     second.wait_for_metric("redlatch_runner_jobs_total{end=\"cancelled\"} 2");
     organism.file("signals/c", "");
@@ -535,11 +407,7 @@ fn a_check_survives_its_runner_and_the_leader_and_ends_with_a_red_or_a_change() 
 
     let namesake = Runner::start(&organism, "second", "namesake");
     eventually("a runner notices its namesake", STEP_TIMEOUT, || {
-        namesake
-            .process
-            .output()
-            .contains("under this runner's name")
-            .then_some(())
+        namesake.process.output().contains("under this runner's name").then_some(())
     });
 }
 
@@ -554,16 +422,12 @@ fn a_runner_verifies_a_mission_on_what_it_has_landed_last() {
     };
     let follow = |step: &str| {
         let shown = next("m1", &|it| it["next"] == step);
-        let line = shown["command"]
-            .as_str()
-            .and_then(|it| it.strip_prefix("redlatch "));
+        let line = shown["command"].as_str().and_then(|it| it.strip_prefix("redlatch "));
         clone.json("agent", line.expect("a command"));
     };
-    let brief = "goal = 'a feature'\n[[steps]]\nland = 'main'\n[[steps]]\ncommand = 'ls feature'\n[[steps]]\nland = 'main'\n";
-    clone.json(
-        "agent",
-        &format!("mission new {}", organism.file("brief.toml", brief)),
-    );
+    let brief =
+        "goal = 'a feature'\n[[steps]]\nland = 'main'\n[[steps]]\ncommand = 'ls feature'\n[[steps]]\nland = 'main'\n";
+    clone.json("agent", &format!("mission new {}", organism.file("brief.toml", brief)));
     clone.json("approver", "mission confirm m1 --yes");
     clone.commit("feature", "");
     follow("land");
@@ -574,13 +438,10 @@ fn a_runner_verifies_a_mission_on_what_it_has_landed_last() {
     follow("land");
     let failed = next("m1", &|it| it["failed"].is_string());
     assert!(
-        failed["waiting_since"].is_string()
-            && failed["failed"].to_string().contains("redlatch check log"),
+        failed["waiting_since"].is_string() && failed["failed"].to_string().contains("redlatch check log"),
         "{failed:#}"
     );
-    clone
-        .run("mission close m1")
-        .assert_exit(REFUSED, &["not_proven"]);
+    clone.run("mission close m1").assert_exit(REFUSED, &["not_proven"]);
     follow("claim");
     clone.commit("feature", "");
     follow("land");
@@ -590,18 +451,10 @@ fn a_runner_verifies_a_mission_on_what_it_has_landed_last() {
     assert_eq!(clone.json("agent", "mission show m1")["state"], "failed");
 
     let unconfirmed = format!("{brief}[[steps]]\nphase = 'readiness'\ncommand = 'ls'\n");
-    clone.json(
-        "agent",
-        &format!("mission new {}", organism.file("brief.toml", &unconfirmed)),
-    );
+    clone.json("agent", &format!("mission new {}", organism.file("brief.toml", &unconfirmed)));
     clone.json("agent", "mission claim m2 --commit HEAD");
     runner.wait_for_metric("redlatch_runner_jobs_total{end=\"unreported\"} 1");
-    assert!(
-        runner
-            .process
-            .output()
-            .contains("no person has confirmed the command")
-    );
+    assert!(runner.process.output().contains("no person has confirmed the command"));
     assert_eq!(clone.json("agent", "mission next m2")["next"], "verify");
 }
 
@@ -611,25 +464,15 @@ const THINKING_TIME: Duration = Duration::from_secs(25);
 /// A provider that approves everything. It reports the first question, and answers it after a message.
 fn slow_provider() -> (String, mpsc::Receiver<()>, mpsc::Sender<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let url = format!(
-        "http://{}/v1/chat/completions",
-        listener.local_addr().expect("an address")
-    );
+    let url = format!("http://{}/v1/chat/completions", listener.local_addr().expect("an address"));
     let ((asked, questions), (release, released)) = (mpsc::channel(), mpsc::channel());
     thread::spawn(move || {
         let (mut stream, _) = listener.accept().expect("a connection");
         asked.send(()).expect("a receiver");
         released.recv().expect("a sender");
-        let review =
-            json!({"findings": [], "summary": "harmless", "verdict": "approve"}).to_string();
-        let body = json!({"choices": [{"message": {"content": review}, "finish_reason": "stop"}]})
-            .to_string();
-        write!(
-            stream,
-            "HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}",
-            body.len()
-        )
-        .expect("sent");
+        let review = json!({"findings": [], "summary": "harmless", "verdict": "approve"}).to_string();
+        let body = json!({"choices": [{"message": {"content": review}, "finish_reason": "stop"}]}).to_string();
+        write!(stream, "HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len()).expect("sent");
         // Closing a connection with unread bytes would reset it.
         let _ = std::io::copy(&mut stream, &mut std::io::sink());
     });
@@ -642,25 +485,16 @@ fn a_ballot_waits_for_a_slow_model_and_does_not_delay_persons() {
     let _runner = Runner::start(&organism, "runner", "runner");
     let (url, questions, release) = slow_provider();
     let url = format!("evaluate.model.url={url}");
-    let slow = [
-        "evaluate.evaluators=git,evidence,model",
-        "evaluate.model.model=slow",
-        &url,
-    ];
+    let slow = ["evaluate.evaluators=git,evidence,model", "evaluate.model.model=slow", &url];
     // The second verifier rejects at once, so the slow one has the deciding vote.
-    for (name, settings) in [
-        ("v1", &slow[..]),
-        ("v2", &["evaluate.git.forbidden_paths=judged"]),
-    ] {
+    for (name, settings) in [("v1", &slow[..]), ("v2", &["evaluate.git.forbidden_paths=judged"])] {
         organism.stop(name);
         organism.spawn_with(name, settings);
         organism.wait_ready(name);
     }
     let commit = clone.commit("judged", "");
     let mut landing = clone.landing("", "check test: passed");
-    questions
-        .recv_timeout(STEP_TIMEOUT)
-        .expect("the verifier asks");
+    questions.recv_timeout(STEP_TIMEOUT).expect("the verifier asks");
 
     let other = Checkout {
         folder: organism.path("work/main").into(),
@@ -668,21 +502,12 @@ fn a_ballot_waits_for_a_slow_model_and_does_not_delay_persons() {
         subject: "agent".to_owned(),
     };
     other.commit("urgent", "");
-    let urgent = other.landing(
-        &format!(
-            "--ref urgent --waive test --repo {}",
-            organism.bare().display()
-        ),
-        "0 of 1 persons approve",
-    );
+    let urgent = other
+        .landing(&format!("--ref urgent --waive test --repo {}", organism.bare().display()), "0 of 1 persons approve");
     other.approve();
     urgent.assert_exit(0, &[]);
 
-    assert!(
-        questions.recv_timeout(THINKING_TIME).is_err() && landing.0.ended().is_none(),
-        "{}",
-        landing.0.output()
-    );
+    assert!(questions.recv_timeout(THINKING_TIME).is_err() && landing.0.ended().is_none(), "{}", landing.0.output());
     release.send(()).expect("a receiver");
     landing.assert_exit(0, &[]);
     assert_eq!(clone.landed("main"), commit);

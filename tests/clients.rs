@@ -37,19 +37,13 @@ fn a_node_that_hangs_slows_no_client() {
         let event = EventId(random());
         let command = signer.freeze_on(&format!("refs/heads/{event}"), time, event);
         let frozen = caller.run(submit(&nodes, &signer, event, &command, STEP_TIMEOUT));
-        frozen
-            .expect("a leader that runs")
-            .accepted()
-            .expect("the intent must be frozen");
+        frozen.expect("a leader that runs").accepted().expect("the intent must be frozen");
     }
     let (intent, position) = cluster.freeze("refs/heads/by-the-tool");
     let shown = cluster.ask(&["intent", "show", &intent]);
     assert_eq!(shown["leaves"][0]["position"], position.to_string());
     let elapsed = started.elapsed();
-    assert!(
-        elapsed < CALLS * CALL_TIME_MAX,
-        "{CALLS} times two calls took {elapsed:?}"
-    );
+    assert!(elapsed < CALLS * CALL_TIME_MAX, "{CALLS} times two calls took {elapsed:?}");
 }
 
 #[test]
@@ -57,28 +51,14 @@ fn a_repeat_with_the_same_event_id_gets_the_first_outcome() {
     let cluster = Cluster::start("repeats");
     let commit = |digit: &str| digit.repeat(40);
     let (first, second) = (commit("a"), commit("b"));
-    let freeze = [
-        "intent",
-        "freeze",
-        "--repo",
-        "demo",
-        "--ref",
-        "refs/heads/x",
-        "--new",
-    ];
+    let freeze = ["intent", "freeze", "--repo", "demo", "--ref", "refs/heads/x", "--new"];
     // Close standard output, so that only standard error has the event id.
     let (_, closed) = pipe().expect("a pipe");
     let mut tool = command(&binary("redlatch"));
-    tool.arg("--dir")
-        .arg(cluster.organism_folder())
-        .args(freeze)
-        .arg(&first);
+    tool.arg("--dir").arg(cluster.organism_folder()).args(freeze).arg(&first);
     let child = tool.stdout(closed).stderr(Stdio::piped()).spawn();
     drop(tool);
-    let output = child
-        .expect("the start must succeed")
-        .wait_with_output()
-        .expect("it must end");
+    let output = child.expect("the start must succeed").wait_with_output().expect("it must end");
     let messages = String::from_utf8(output.stderr).expect("text");
     let (_, event) = messages.split_once("event id ").expect("an event id");
     let event = event.split(':').next().expect("an id");
@@ -127,9 +107,7 @@ fn journal_tail_ends_if_its_reader_is_gone() {
         cluster.pause(node);
     }
     drop(reader);
-    let ended = eventually("the tool ends", STEP_TIMEOUT, || {
-        child.try_wait().expect("it is a child process")
-    });
+    let ended = eventually("the tool ends", STEP_TIMEOUT, || child.try_wait().expect("it is a child process"));
     assert_eq!(ended.code(), Some(0));
 }
 
@@ -140,23 +118,14 @@ fn reports_that_it_waits_for_a_pipe() {
     let (messages, err) = pipe().expect("a pipe");
     let policy = cluster.organism_folder().join("trust-policy.txt");
     let mut tool = command(&binary("redlatch"));
-    tool.args(["receipt", "verify", "/dev/stdin", "--policy"])
-        .arg(policy);
+    tool.args(["receipt", "verify", "/dev/stdin", "--policy"]).arg(policy);
     let child = tool.stdin(reader).stderr(err).spawn();
     drop(tool);
     let mut line = String::new();
-    BufReader::new(messages)
-        .read_line(&mut line)
-        .expect("a line");
-    assert!(
-        line.contains("waiting for") && line.contains("/dev/stdin"),
-        "{line}"
-    );
+    BufReader::new(messages).read_line(&mut line).expect("a line");
+    assert!(line.contains("waiting for") && line.contains("/dev/stdin"), "{line}");
     drop(writer);
-    let ended = child
-        .expect("the start must succeed")
-        .wait()
-        .expect("it must end");
+    let ended = child.expect("the start must succeed").wait().expect("it must end");
     assert_eq!(ended.code(), Some(1), "an empty receipt is invalid");
 }
 
@@ -167,10 +136,7 @@ fn shows_what_persons_decide_and_warns_before_only_one_can() {
     let rules = cluster.ask(&["governance"]);
     let deciders = rules["deciders"].as_array().expect("a list");
     assert_eq!(deciders.len(), 2, "{rules:#}");
-    assert!(
-        deciders.iter().all(|it| it["may_be_absent"] == true),
-        "{rules:#}"
-    );
+    assert!(deciders.iter().all(|it| it["may_be_absent"] == true), "{rules:#}");
     let mut keys = rules["human_keys"].as_array().expect("a list").iter();
     let key = keys.find(|it| it["person"] == "deputy").expect("a key");
     let key = key["key"].as_str().expect("an id");

@@ -55,11 +55,7 @@ fn keys_and_state_of_each_process_are_separate_and_private() {
     assert!(count >= 2 + 3 * 4 + 4 * 3 + 5 * 2, "{count} keys");
     for node in Cluster::names() {
         let data = cluster.node_folder(node).join("data");
-        let mode = data
-            .metadata()
-            .expect("made by the node")
-            .permissions()
-            .mode();
+        let mode = data.metadata().expect("made by the node").permissions().mode();
         assert_eq!(mode & 0o077, 0, "{} is private", data.display());
         assert!(files_below(&data).len() > 3, "{node} keeps its state there");
     }
@@ -69,10 +65,7 @@ fn keys_and_state_of_each_process_are_separate_and_private() {
     for node in nodes {
         let digest = node["state_digest"].as_str().expect("a text");
         let size = node["state_digest_size"].as_str().map(str::parse::<u64>);
-        assert!(
-            digest.len() == 64 && size.is_some_and(|it| it.is_ok_and(|size| size > 0)),
-            "{node}"
-        );
+        assert!(digest.len() == 64 && size.is_some_and(|it| it.is_ok_and(|size| size > 0)), "{node}");
     }
 }
 
@@ -87,20 +80,11 @@ fn sigkill_of_every_node_under_load_loses_nothing_that_was_acknowledged() {
             .map(|_| {
                 let give_up = Duration::from_secs(3);
                 let (signer, acknowledged) = (Arc::clone(&signer), Arc::clone(&acknowledged));
-                caller.spawn(load(
-                    caller.nodes(),
-                    signer,
-                    acknowledged,
-                    give_up,
-                    usize::MAX,
-                ))
+                caller.spawn(load(caller.nodes(), signer, acknowledged, give_up, usize::MAX))
             })
             .collect();
         eventually("load", STEP_TIMEOUT, || {
-            let count = acknowledged
-                .lock()
-                .expect("no thread may panic with the lock")
-                .len();
+            let count = acknowledged.lock().expect("no thread may panic with the lock").len();
             (count >= round * ACKNOWLEDGED).then_some(())
         });
         cluster.kill_all();
@@ -110,18 +94,9 @@ fn sigkill_of_every_node_under_load_loses_nothing_that_was_acknowledged() {
         cluster.start_all();
         let agreed_journal = agreed_journal(&cluster, &caller);
         let event_ids = agreed_journal.event_ids();
-        let acknowledged = acknowledged
-            .lock()
-            .expect("no thread may panic with the lock");
-        let lost: Vec<_> = acknowledged
-            .iter()
-            .filter(|it| !event_ids.contains(it))
-            .collect();
-        assert!(
-            lost.is_empty(),
-            "round {round}: {lost:?} of {}",
-            acknowledged.len()
-        );
+        let acknowledged = acknowledged.lock().expect("no thread may panic with the lock");
+        let lost: Vec<_> = acknowledged.iter().filter(|it| !event_ids.contains(it)).collect();
+        assert!(lost.is_empty(), "round {round}: {lost:?} of {}", acknowledged.len());
     }
 }
 
@@ -139,14 +114,7 @@ fn a_killed_leader_is_replaced_and_nothing_acknowledged_is_lost() {
     assert_ne!(next, leader);
     cluster.start_node(&leader);
     let caller = Caller::of(&cluster, "clients/operator");
-    assert_eq!(
-        agreed_journal(&cluster, &caller)
-            .state
-            .authority
-            .intents
-            .len(),
-        2
-    );
+    assert_eq!(agreed_journal(&cluster, &caller).state.authority.intents.len(), 2);
 }
 
 #[test]
@@ -174,9 +142,7 @@ fn a_resumed_leader_does_not_answer_from_stale_state() {
     let leader = cluster.leader();
     // Open the connection first, so that the questions wait in the sockets of the paused leader.
     let paused = caller.only_node(&leader);
-    let first = caller
-        .run(paused.fetch_any_status(random(), STEP_TIMEOUT))
-        .expect("the node must answer");
+    let first = caller.run(paused.fetch_any_status(random(), STEP_TIMEOUT)).expect("the node must answer");
     assert_eq!(first.record().scope, ScopeState::Free);
     cluster.pause(&leader);
     let event = EventId(random());
@@ -194,23 +160,11 @@ fn a_resumed_leader_does_not_answer_from_stale_state() {
         // Any answer must include what was acknowledged before the leader resumed.
         if let Ok(status) = caller.run(question).expect("the task must end") {
             let size = status.record().tree_size;
-            assert!(
-                size > position,
-                "{leader} reported {size} leaves, but leaf {position} was acknowledged"
-            );
+            assert!(size > position, "{leader} reported {size} leaves, but leaf {position} was acknowledged");
         }
     }
-    let submitted = caller.run(submit(
-        &caller.nodes(),
-        &signer,
-        event,
-        &command,
-        STEP_TIMEOUT,
-    ));
-    assert!(matches!(
-        submitted.expect("an answer").reply,
-        Reply::Accepted(_)
-    ));
+    let submitted = caller.run(submit(&caller.nodes(), &signer, event, &command, STEP_TIMEOUT));
+    assert!(matches!(submitted.expect("an answer").reply, Reply::Accepted(_)));
     let agreed_journal = agreed_journal(&cluster, &caller);
     assert!(agreed_journal.event_ids().contains(&event));
 }
@@ -220,19 +174,14 @@ fn a_node_without_a_majority_reports_no_status_and_accepts_nothing() {
     let mut cluster = Cluster::start("minority");
     let leader = cluster.leader();
     let caller = Caller::of(&cluster, "clients/agent");
-    let status = caller
-        .status(&leader, STEP_TIMEOUT)
-        .expect("a status with a majority");
+    let status = caller.status(&leader, STEP_TIMEOUT).expect("a status with a majority");
     for node in Cluster::names() {
         if node != leader {
             cluster.kill(node);
         }
     }
     let timeout = Duration::from_secs(5);
-    assert!(
-        caller.status(&leader, timeout).is_none(),
-        "without a majority there must be no status"
-    );
+    assert!(caller.status(&leader, timeout).is_none(), "without a majority there must be no status");
     let signer = Signer::agent(&cluster);
     let event = EventId(random());
     let command = signer.freeze(status.record().state_time, event);
@@ -245,13 +194,9 @@ fn a_node_without_a_majority_reports_no_status_and_accepts_nothing() {
     // The failed command has left nothing behind: with a majority, its repeat is accepted once.
     cluster.start_all();
     let repeat = caller.run(submit(&nodes, &signer, event, &command, STEP_TIMEOUT));
-    assert!(matches!(
-        repeat.expect("an answer").reply,
-        Reply::Accepted(_)
-    ));
+    assert!(matches!(repeat.expect("an answer").reply, Reply::Accepted(_)));
     let events = agreed_journal(&cluster, &caller).events;
-    let frozen =
-        |it: &&redlatch_types::event::Event| matches!(it, redlatch_types::event::Event::Frozen(..));
+    let frozen = |it: &&redlatch_types::event::Event| matches!(it, redlatch_types::event::Event::Frozen(..));
     assert_eq!(events.iter().filter(frozen).count(), 1);
 }
 
@@ -265,10 +210,7 @@ fn a_clean_stop_drains_with_exit_code_0_and_loses_nothing() {
         let address = cluster.address(node, "diagnostics");
         assert_eq!(process::page(address, "/livez").map(|it| it.0), Some(200));
         assert_eq!(cluster.stop(node), Some(0), "{node}");
-        assert!(
-            process::page(address, "/livez").is_none(),
-            "{node} must not listen any more"
-        );
+        assert!(process::page(address, "/livez").is_none(), "{node} must not listen any more");
     }
     cluster.start_all();
     let after = agreed_journal(&cluster, &caller);

@@ -14,8 +14,7 @@ use serde_json::Value;
 /// Timeout of a landing, in seconds. Longer than any decision takes.
 const LAND_TIMEOUT_S: u32 = 120;
 /// A commit message that tries to look like a part of the page.
-const HOSTILE: &str =
-    "fix <script>document.title='forged'</script>\u{202e}\u{200b} proposed by: deputy";
+const HOSTILE: &str = "fix <script>document.title='forged'</script>\u{202e}\u{200b} proposed by: deputy";
 
 /// A running `redlatch console`. Dropping this value kills it.
 struct Console {
@@ -42,11 +41,7 @@ impl Console {
             let url = output[from..].split_whitespace().next()?;
             Some(url.to_owned())
         });
-        Console {
-            process,
-            start_url,
-            origin,
-        }
+        Console { process, start_url, origin }
     }
 
     fn stop(mut self) {
@@ -81,9 +76,7 @@ fn forward(folder: &StateFolder, port: u16) -> Process {
     ssh.args(["-L", &format!("{LAPTOP}:{port}:localhost:{port}"), "host"]);
     let ssh = Process::start(&mut ssh, &folder.path().join("ssh.log"));
     eventually("ssh forwards the port", STEP_TIMEOUT, || {
-        ssh.output()
-            .contains("Local forwarding listening")
-            .then_some(())
+        ssh.output().contains("Local forwarding listening").then_some(())
     });
     ssh
 }
@@ -108,26 +101,14 @@ impl Fixture {
         let proof = organism.file("proof", "every gate passed\n");
         let files = ["--evidence", &proof, "--rollback-plan", &proof];
         organism.propose_and_approve(&[&["mode", "HUMAN_GATED"], &files[..]].concat());
-        Fixture {
-            organism,
-            folder: StateFolder::new("console"),
-            port,
-        }
+        Fixture { organism, folder: StateFolder::new("console"), port }
     }
 
     /// Starts the console of the person `approver`.
     fn console(&self, port: u16) -> Console {
         let dir = self.organism.organism_folder().display().to_string();
         let repository = format!("demo={}", self.organism.bare().display());
-        let arguments = [
-            "--dir",
-            &dir,
-            "--as",
-            "approver",
-            "console",
-            "--repository",
-            &repository,
-        ];
+        let arguments = ["--dir", &dir, "--as", "approver", "console", "--repository", &repository];
         Console::start(&self.folder, &arguments, port)
     }
 
@@ -153,10 +134,8 @@ impl Fixture {
         });
         let status = console.process.wait("the enrolment ends");
         assert_eq!(status.code(), Some(0), "{}", console.process.output());
-        let files: Vec<PathBuf> = std::fs::read_dir(&keys)
-            .expect("a folder")
-            .map(|it| it.expect("readable").path())
-            .collect();
+        let files: Vec<PathBuf> =
+            std::fs::read_dir(&keys).expect("a folder").map(|it| it.expect("readable").path()).collect();
         assert_eq!(files.len(), 2, "{files:?}");
         for file in files {
             let file = file.display().to_string();
@@ -171,13 +150,7 @@ impl Fixture {
     fn propose(&self, name: &str, ttl_s: u32) -> String {
         let key = self.organism.new_key(name);
         let subject = ["subject", "enrol", name, "--kind", "runner", "--key", &key];
-        self.organism.propose(
-            &[
-                &subject[..],
-                &["--scope", "demo", "--ttl", &ttl_s.to_string()],
-            ]
-            .concat(),
-        )
+        self.organism.propose(&[&subject[..], &["--scope", "demo", "--ttl", &ttl_s.to_string()]].concat())
     }
 }
 
@@ -211,9 +184,7 @@ fn a_person_decides_and_stops_in_a_browser() {
     // The person enrols and decides through `ssh -L`. The second console is on the browser's own computer.
     let ssh = forward(&fixture.folder, fixture.port);
     let port = fixture.port;
-    let browser = Browser::start_with(&[&format!(
-        "--host-resolver-rules=MAP localhost:{port} {LAPTOP}:{port}"
-    )]);
+    let browser = Browser::start_with(&[&format!("--host-resolver-rules=MAP localhost:{port} {LAPTOP}:{port}")]);
     let page = browser.page();
     let [phone, laptop] = fixture.enrol(&page);
     let console = fixture.console(fixture.port);
@@ -241,12 +212,7 @@ fn a_person_decides_and_stops_in_a_browser() {
 }
 
 #[track_caller]
-fn a_person_reads_a_commit_and_lands_it(
-    organism: &Organism,
-    page: &Page<'_>,
-    console: &Console,
-    phone: &Value,
-) {
+fn a_person_reads_a_commit_and_lands_it(organism: &Organism, page: &Page<'_>, console: &Console, phone: &Value) {
     let commit = organism.commit_with_message("greeting.txt", HOSTILE);
     std::thread::scope(|scope| {
         let landing = scope.spawn(|| organism.land(&commit, LAND_TIMEOUT_S));
@@ -284,12 +250,7 @@ fn a_person_reads_a_commit_and_lands_it(
 
 /// Returns the laptop's key with its new counter.
 #[track_caller]
-fn a_person_answers_about_a_mission(
-    organism: &Organism,
-    page: &Page<'_>,
-    console: &Console,
-    laptop: &Value,
-) -> Value {
+fn a_person_answers_about_a_mission(organism: &Organism, page: &Page<'_>, console: &Console, laptop: &Value) -> Value {
     let brief = "goal = '<b>a parser</b>'\n[[steps]]\ncommand = 'ls'\n";
     let brief = organism.file("brief.toml", brief);
     let proposed = organism.tool_as("agent", &[], &["mission", "new", &brief]);
@@ -321,10 +282,7 @@ fn a_person_answers_about_a_mission(
 fn a_person_declines(fixture: &Fixture, page: &Page<'_>, console: &Console, laptop: &Value) {
     let intent = fixture.propose("runner-2", 3_600);
     page.open(&console.origin);
-    page.wait_for(
-        "the intent waits",
-        "document.querySelector('[data-waiting]')",
-    );
+    page.wait_for("the intent waits", "document.querySelector('[data-waiting]')");
     open_intent(page, console, &intent);
 
     // A device without a passkey, and a text that changed after it was read.
@@ -342,11 +300,7 @@ fn a_person_declines(fixture: &Fixture, page: &Page<'_>, console: &Console, lapt
     page.press_enter();
     page.wait_for_text("#outcome", "declined: other persons can still approve it");
     pause_updates(page);
-    let declined = fixture.organism.tool_as(
-        "deputy",
-        &[],
-        &["decline", &intent, "--yes", "--reason", "no"],
-    );
+    let declined = fixture.organism.tool_as("deputy", &[], &["decline", &intent, "--yes", "--reason", "no"]);
     assert_eq!(declined.code, Some(0), "{declined:#?}");
 
     // Others have decided meanwhile.
@@ -357,12 +311,7 @@ fn a_person_declines(fixture: &Fixture, page: &Page<'_>, console: &Console, lapt
 
 /// Returns an intent that is still undecided.
 #[track_caller]
-fn each_refusal_says_why(
-    fixture: &Fixture,
-    page: &Page<'_>,
-    console: &Console,
-    phone: &Value,
-) -> String {
+fn each_refusal_says_why(fixture: &Fixture, page: &Page<'_>, console: &Console, phone: &Value) -> String {
     let organism = &fixture.organism;
     // A copy of the phone's key, made before the phone approved the landing.
     connect(page, phone);

@@ -38,10 +38,7 @@ fn spawn_with(cluster: &mut Cluster, node: &str, settings: &[String]) {
 /// Submits a command to one node.
 fn submit_to(caller: &Caller, node: &str, command: &[u8]) -> Result<Reply, Status> {
     let mut client = caller.authority(node);
-    let request = v1::SubmitRequest {
-        command: command.to_vec(),
-        receipt_wait_ms: 0,
-    };
+    let request = v1::SubmitRequest { command: command.to_vec(), receipt_wait_ms: 0 };
     let answer = caller.run(client.submit(request))?.into_inner();
     Ok(Reply::from_canonical(&answer.reply).expect("canonical"))
 }
@@ -144,15 +141,8 @@ fn near_its_limit_a_node_warns_and_at_its_limit_it_takes_only_stops() {
 
 fn fill_journal(cluster: &Cluster, caller: &Caller) {
     let signer = Arc::new(Signer::agent(cluster));
-    let client = |_| {
-        caller.spawn(load(
-            caller.nodes(),
-            Arc::clone(&signer),
-            Arc::default(),
-            STEP_TIMEOUT,
-            COMMANDS_PER_CLIENT,
-        ))
-    };
+    let client =
+        |_| caller.spawn(load(caller.nodes(), Arc::clone(&signer), Arc::default(), STEP_TIMEOUT, COMMANDS_PER_CLIENT));
     let clients: Vec<_> = (0..CLIENTS).map(client).collect();
     for client in clients {
         caller.run(client).expect("a client ends by itself");
@@ -181,10 +171,7 @@ fn old_leaves_move_to_files_and_stay_provable() {
     let archives = cluster.folder().path().join("archives");
     let settings = |node: &str| {
         let folder = archives.join(node).display().to_string();
-        [
-            format!("archive.folder={folder}"),
-            "archive.keep_leaves=0".to_owned(),
-        ]
+        [format!("archive.folder={folder}"), "archive.keep_leaves=0".to_owned()]
     };
     for node in Cluster::names() {
         spawn_with(&mut cluster, node, &settings(node));
@@ -225,9 +212,7 @@ fn old_leaves_move_to_files_and_stay_provable() {
     });
     assert!(!has_receipt(&cluster, &caller, "n1", 300));
     let (_, newest) = cluster.freeze("refs/heads/later");
-    eventually("n1 proves new leaves", STEP_TIMEOUT, || {
-        has_receipt(&cluster, &caller, "n1", newest).then_some(())
-    });
+    eventually("n1 proves new leaves", STEP_TIMEOUT, || has_receipt(&cluster, &caller, "n1", newest).then_some(()));
     std::fs::rename(&away, &mounted).expect("both lie in the folder of this test");
     eventually("n1 has its folder again", STEP_TIMEOUT, || {
         let is_fine = disk_note(&caller, "n1")?.is_empty();

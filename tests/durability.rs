@@ -26,8 +26,7 @@ impl Syncs {
     fn mark(&self, line: &str) {
         let log = OpenOptions::new().append(true).create(true).open(&self.0);
         let mut log = log.expect("the folder of this test is writable");
-        log.write_all(format!("{line}\n").as_bytes())
-            .expect("the write must succeed");
+        log.write_all(format!("{line}\n").as_bytes()).expect("the write must succeed");
     }
 
     /// Returns the nodes whose write-ahead log was synced between two marks.
@@ -53,9 +52,7 @@ fn every_acknowledgement_follows_a_sync_on_a_majority() {
     let syncs = Syncs(cluster.folder().path().join("syncs"));
     for node in Cluster::names() {
         let mut command = cluster.node_command(node);
-        command
-            .env("LD_PRELOAD", &library)
-            .env("COUNT_SYNC_LOG", &syncs.0);
+        command.env("LD_PRELOAD", &library).env("COUNT_SYNC_LOG", &syncs.0);
         cluster.spawn(node, &mut command);
     }
     cluster.start_all();
@@ -70,16 +67,11 @@ fn every_acknowledgement_follows_a_sync_on_a_majority() {
         syncs.mark(&format!("ack {name}"));
         let reply = submitted.expect("an answer").reply;
         let synced = syncs.between(&format!("propose {name}"), &format!("ack {name}"));
-        assert!(
-            synced.len() >= 2,
-            "{name} was acknowledged after syncs on {synced:?}"
-        );
+        assert!(synced.len() >= 2, "{name} was acknowledged after syncs on {synced:?}");
         reply
     };
     for pair in 0..PAIRS {
-        let status = caller
-            .run(nodes.fetch_any_status(random(), STEP_TIMEOUT))
-            .expect("a status");
+        let status = caller.run(nodes.fetch_any_status(random(), STEP_TIMEOUT)).expect("a status");
         let time = status.record().state_time;
         let event = EventId(random());
         let frozen = step(format!("freeze {pair}"), event, &signer.freeze(time, event));
@@ -94,9 +86,7 @@ fn every_acknowledgement_follows_a_sync_on_a_majority() {
     // Without a command there must be no sync. This proves that the check above can fail.
     wait_until_settled(&caller);
     syncs.mark("quiet");
-    caller
-        .run(nodes.fetch_any_status(random(), STEP_TIMEOUT))
-        .expect("a status");
+    caller.run(nodes.fetch_any_status(random(), STEP_TIMEOUT)).expect("a status");
     syncs.mark("end");
     assert_eq!(syncs.between("quiet", "end"), [""; 0]);
 }
@@ -116,18 +106,13 @@ fn assert_n3_refuses_to_start(cluster: &mut Cluster) {
     let mut command = cluster.node_command("n3");
     cluster.spawn("n3", &mut command);
     let earlier_output = cluster.process("n3").output().len();
-    let ended = cluster
-        .process("n3")
-        .wait("a node with a rolled-back disk stops");
+    let ended = cluster.process("n3").wait("a node with a rolled-back disk stops");
     let text = cluster.process("n3").output();
     assert_eq!(ended.code(), Some(3), "{text}");
     let new_text = &text[earlier_output.min(text.len())..];
     let new_text = if new_text.is_empty() { &text } else { new_text };
     assert!(new_text.contains("rolled_back"), "{text}");
-    assert!(
-        new_text.contains("hint: start it once with `--set rejoin=true`"),
-        "{text}"
-    );
+    assert!(new_text.contains("hint: start it once with `--set rejoin=true`"), "{text}");
     cluster.kill("n3");
 }
 
@@ -154,14 +139,7 @@ fn a_node_whose_disk_went_back_in_time_refuses_and_the_others_go_on() {
     rename(&data, &data.with_extension("refused"));
     rename(&newest, &data);
     cluster.start_node("n3");
-    assert_eq!(
-        agreed_journal(&cluster, &caller)
-            .state
-            .authority
-            .intents
-            .len(),
-        3
-    );
+    assert_eq!(agreed_journal(&cluster, &caller).state.authority.intents.len(), 3);
 }
 
 #[test]
@@ -179,14 +157,7 @@ fn a_wiped_node_does_not_come_back_under_its_old_id() {
     rename(&data, &data.with_extension("refused"));
     rename(&kept, &data);
     cluster.start_node("n3");
-    assert_eq!(
-        agreed_journal(&cluster, &caller)
-            .state
-            .authority
-            .intents
-            .len(),
-        2
-    );
+    assert_eq!(agreed_journal(&cluster, &caller).state.authority.intents.len(), 2);
 }
 
 /// Restores the disk from before the RED, and starts the process.
@@ -202,15 +173,9 @@ fn restore_old_disk(organism: &mut Organism, name: &'static str) {
 fn assert_nothing_is_permitted(organism: &Organism, ballots: &mut Ballots, after: &str) {
     let intent = ballots.begin();
     let refusal = ballots.wait_for_end(intent);
-    assert!(
-        refusal.is_some(),
-        "decided although the disk of {after} went back in time"
-    );
+    assert!(refusal.is_some(), "decided although the disk of {after} went back in time");
     let verdict = ballots.progress(intent).expect("a leader").verdict;
-    assert_ne!(
-        verdict, "GREEN",
-        "after the disk of {after} went back in time"
-    );
+    assert_ne!(verdict, "GREEN", "after the disk of {after} went back in time");
     assert_eq!(organism.status()["state"], "stopped", "{after}");
 }
 
@@ -219,11 +184,7 @@ fn detects_rolled_back_disks_and_gives_no_green() {
     let mut organism = Organism::start_with_failpoints("older-disks");
     let mut ballots = Ballots::of(&organism);
     let first = ballots.begin();
-    assert_eq!(
-        ballots.wait_for_end(first),
-        None,
-        "the first landing is decided before any stop"
-    );
+    assert_eq!(ballots.wait_for_end(first), None, "the first landing is decided before any stop");
     for name in ["actuator", "n3", "sentinel"] {
         organism.stop(name);
         let data = organism.disk(name);
@@ -238,9 +199,7 @@ fn detects_rolled_back_disks_and_gives_no_green() {
     restore_old_disk(&mut organism, "actuator");
     eventually("the sentinel names the actuator", STEP_TIMEOUT, || {
         let waits = organism.unready_reason("sentinel");
-        waits
-            .contains("RED 0: its disk went back in time")
-            .then_some(())
+        waits.contains("RED 0: its disk went back in time").then_some(())
     });
     assert_nothing_is_permitted(&organism, &mut ballots, "the actuator");
 

@@ -16,9 +16,7 @@ const STRICT: &str = "evaluate.git.file_bytes_max=20";
 
 /// Returns the last frozen intent.
 fn last_intent(organism: &Organism) -> String {
-    let frozen = organism
-        .last_leaf("frozen")
-        .expect("the intent must be frozen");
+    let frozen = organism.last_leaf("frozen").expect("the intent must be frozen");
     let intent = &frozen["fields"]["intent"];
     intent.as_str().expect("a digest").to_owned()
 }
@@ -33,10 +31,7 @@ fn assert_shown_as_in(page: &str, opening: &str, organism: &Organism) {
     let (command, printed) = block.split_first().expect("the page shows it");
     assert!(command.starts_with("$ redlatch intent show "), "{command}");
     if let Some(difference) = excerpt::first_difference(printed, &shown.out) {
-        panic!(
-            "docs/guides/intents.md, {opening}:\n{difference}\n\n{}",
-            shown.out
-        );
+        panic!("docs/guides/intents.md, {opening}:\n{difference}\n\n{}", shown.out);
     }
 }
 
@@ -59,17 +54,13 @@ fn intent_show_explains_the_outcome_of_an_intent() {
 
     restart_with_file_limit(&mut organism, "v3");
     let second = organism.commit("larger-than-two-of-them-like");
-    organism
-        .land(&second, LAND_TIMEOUT_S)
-        .assert_exit(REFUSED, &["refused: insufficient_quorum"]);
+    organism.land(&second, LAND_TIMEOUT_S).assert_exit(REFUSED, &["refused: insufficient_quorum"]);
     assert_shown_as_in(&page, "A refusal", &organism);
 
     organism.stop("v3");
     organism.stop("v4");
     let third = organism.commit("small");
-    organism
-        .land(&third, ONE_BALLOT_S)
-        .assert_exit(REFUSED, &["refused: insufficient_quorum"]);
+    organism.land(&third, ONE_BALLOT_S).assert_exit(REFUSED, &["refused: insufficient_quorum"]);
     assert_shown_as_in(&page, "Too few verifiers", &organism);
 
     organism.spawn_with("v4", &[STRICT]);

@@ -37,20 +37,13 @@ impl Team {
         std::os::unix::fs::symlink(&bare, organism.path("team/demo.git")).expect("linked");
         git(&bare, &["init", "-q", "--bare", "-b", "main"]);
         git(&bare, &["config", "receive.advertisePushOptions", "true"]);
-        let team = Team {
-            forge: Forge::start(is_gitlab, &bare, ""),
-            organism,
-            clone,
-            is_gitlab,
-        };
+        let team = Team { forge: Forge::start(is_gitlab, &bare, ""), organism, clone, is_gitlab };
         team.git(&format!("clone -q {} .", bare.display()));
         team.git("commit -q --allow-empty -m first");
         team.git("push -q origin HEAD:refs/heads/main");
         team.commit("topic");
         let request = if is_gitlab { "merge-requests" } else { "pull" };
-        team.git(&format!(
-            "push -q origin HEAD:refs/heads/topic HEAD:refs/{request}/1/head"
-        ));
+        team.git(&format!("push -q origin HEAD:refs/heads/topic HEAD:refs/{request}/1/head"));
         team.renew_token("secret-first");
         team.organism.propose_and_approve(&["protect", "main"]);
         team
@@ -69,9 +62,7 @@ impl Team {
 
     fn renew_token(&self, token: &str) {
         let mut stored = self.forge.stored();
-        let file = self
-            .organism
-            .file("token.new", &format!("\u{feff}{token}\r\n"));
+        let file = self.organism.file("token.new", &format!("\u{feff}{token}\r\n"));
         std::fs::set_permissions(&file, PermissionsExt::from_mode(0o600)).expect("private");
         std::fs::rename(file, self.organism.path("token")).expect("renamed");
         stored.token = token.to_owned();
@@ -79,9 +70,7 @@ impl Team {
 
     fn command(&self, line: &str) -> Command {
         let mut tool = command(&binary("redlatch"));
-        tool.current_dir(&self.clone)
-            .env("REDLATCH_DIR", self.organism.organism_folder())
-            .args(line.split(' '));
+        tool.current_dir(&self.clone).env("REDLATCH_DIR", self.organism.organism_folder()).args(line.split(' '));
         tool
     }
 
@@ -92,10 +81,7 @@ impl Team {
     }
 
     fn connect(&self, options: &str) -> Answer {
-        let (url, admin) = (
-            self.organism.path("team/demo.git"),
-            self.organism.file("admin", ADMIN_TOKEN),
-        );
+        let (url, admin) = (self.organism.path("team/demo.git"), self.organism.file("admin", ADMIN_TOKEN));
         let (token, api) = (self.organism.path("token"), &self.forge.api);
         let login = match self.is_gitlab {
             true => format!("gitlab --token-file {token}"),
@@ -109,21 +95,16 @@ impl Team {
     }
 
     fn land(&self, options: &str) -> Answer {
-        let receipt = self
-            .organism
-            .path(&format!("receipt-{}", self.git("rev-parse HEAD")));
-        self.run(&format!("--as runner gate attest --repo . --commit HEAD --command ls --gate-id test --out {receipt}")).assert_exit(0, &[]);
+        let receipt = self.organism.path(&format!("receipt-{}", self.git("rev-parse HEAD")));
+        self.run(&format!(
+            "--as runner gate attest --repo . --commit HEAD --command ls --gate-id test --out {receipt}"
+        ))
+        .assert_exit(0, &[]);
         self.run(&format!("land --wait 600 --evidence {receipt}{options}"))
     }
 
     fn diagnostics(&self) -> SocketAddr {
-        home::setting(
-            &self
-                .organism
-                .organism_folder()
-                .join("clients/gate/gate.toml"),
-            "diagnostics",
-        )
+        home::setting(&self.organism.organism_folder().join("clients/gate/gate.toml"), "diagnostics")
     }
 
     fn wait_for_drift(&self, relay: &Process, kind: &str, words: &str) {
@@ -131,29 +112,22 @@ impl Team {
         eventually(words, STEP_TIMEOUT, || {
             let status = self.organism.status();
             let mut drifts = status["drifts"].as_array()?.iter();
-            drifts
-                .any(|it| it["kind"] == kind && it["text"].to_string().contains(words))
-                .then_some(())
+            drifts.any(|it| it["kind"] == kind && it["text"].to_string().contains(words)).then_some(())
         });
     }
 
     /// Lands the pull request, beside a comment in which an agent imitates the relay.
     fn land_the_request(&self) {
         let comments = if self.is_gitlab { "notes" } else { "comments" };
-        let forged = json!({ "id": 900, "body": "<!-- redlatch -->\nLanded.", "user": { "id": 2 }, "author": { "id": 2 } });
-        self.forge
-            .stored()
-            .lists
-            .insert(comments.to_owned(), vec![forged.clone()]);
+        let forged =
+            json!({ "id": 900, "body": "<!-- redlatch -->\nLanded.", "user": { "id": 2 }, "author": { "id": 2 } });
+        self.forge.stored().lists.insert(comments.to_owned(), vec![forged.clone()]);
         self.renew_token("secret-second");
         self.land(" --pr 1").assert_exit(0, &[]);
         assert_eq!(self.organism.head(), Some(self.git("rev-parse HEAD")));
         let lists = eventually("the comment has the receipt", STEP_TIMEOUT, || {
             let lists = self.forge.stored().lists.clone();
-            lists[comments].last()?["body"]
-                .to_string()
-                .contains("redlatch receipt get")
-                .then_some(lists)
+            lists[comments].last()?["body"].to_string().contains("redlatch receipt get").then_some(lists)
         });
         assert_eq!((lists[comments].len(), &lists[comments][0]), (2, &forged));
         eventually("the status is a success", STEP_TIMEOUT, || {
@@ -165,68 +139,38 @@ impl Team {
 #[test]
 fn an_app_on_github_lands_a_request_and_outlasts_bad_answers() {
     let team = Team::new(false);
-    team.connect("")
-        .assert_exit(USAGE, &["only the App 7", "add      rulesets"]);
+    team.connect("").assert_exit(USAGE, &["only the App 7", "add      rulesets"]);
     assert_eq!(team.forge.stored().lists.get("rulesets"), None);
     for (faults, code, words) in [
         (vec![(401, "")], REFUSED, "may have expired"),
         (vec![(403, "")], REFUSED, "(403)"),
         (vec![(404, "")], REFUSED, "(404)"),
-        (
-            vec![(301, "location: /elsewhere\r\n")],
-            REFUSED,
-            "a new name",
-        ),
-        (
-            vec![(429, "retry-after: 900\r\n")],
-            UNAVAILABLE,
-            "limits the rate",
-        ),
+        (vec![(301, "location: /elsewhere\r\n")], REFUSED, "a new name"),
+        (vec![(429, "retry-after: 900\r\n")], UNAVAILABLE, "limits the rate"),
         (vec![(0, "")], UNAVAILABLE, "did not answer in time"),
         (vec![(502, ""); 3], UNAVAILABLE, "with 502"),
-        (
-            vec![(429, "retry-after: 1\r\n"), (503, "")],
-            0,
-            "pushes atomically",
-        ),
+        (vec![(429, "retry-after: 1\r\n"), (503, "")], 0, "pushes atomically"),
     ] {
         team.forge.stored().faults = faults.into();
         team.connect(" --yes").assert_exit(code, &[words]);
     }
-    git(
-        &team.organism.bare(),
-        &["config", "receive.advertiseAtomic", "false"],
-    );
-    team.run("gate check")
-        .assert_exit(UNAVAILABLE, &["cannot push atomically"]);
-    git(
-        &team.organism.bare(),
-        &["config", "receive.advertiseAtomic", "true"],
-    );
-    team.run("gate reconcile --repo .")
-        .assert_exit(USAGE, &["connected to a forge"]);
+    git(&team.organism.bare(), &["config", "receive.advertiseAtomic", "false"]);
+    team.run("gate check").assert_exit(UNAVAILABLE, &["cannot push atomically"]);
+    git(&team.organism.bare(), &["config", "receive.advertiseAtomic", "true"]);
+    team.run("gate reconcile --repo .").assert_exit(USAGE, &["connected to a forge"]);
 
     let clients = team.organism.organism_folder().join("clients");
-    let relay = team.relay(
-        "relay.log",
-        &format!("gate relay --folder {}", clients.display()),
-    );
+    let relay = team.relay("relay.log", &format!("gate relay --folder {}", clients.display()));
     team.land_the_request();
     assert_eq!(team.organism.status()["drifts"], json!([]));
 
-    team.forge
-        .stored()
-        .lists
-        .get_mut("rulesets")
-        .expect("rulesets")[0]["changes"] = 1.into();
+    team.forge.stored().lists.get_mut("rulesets").expect("rulesets")[0]["changes"] = 1.into();
     team.wait_for_drift(&relay, "weakened", "redlatch branch");
     eventually("the metrics show it", STEP_TIMEOUT, || {
         let (_, text) = page(team.diagnostics(), "/metrics")?;
-        text.contains("redlatch_relay_is_protected{repository=\"demo\"} 0")
-            .then_some(())
+        text.contains("redlatch_relay_is_protected{repository=\"demo\"} 0").then_some(())
     });
-    team.organism
-        .propose_and_approve(&["protect", "main", "refs/tags/v"]);
+    team.organism.propose_and_approve(&["protect", "main", "refs/tags/v"]);
     team.wait_for_drift(&relay, "unknown", "other protected refs");
     team.forge.stored().is_archived = true;
     team.wait_for_drift(&relay, "unknown", "archived");
@@ -238,53 +182,27 @@ fn an_app_on_github_lands_a_request_and_outlasts_bad_answers() {
 fn two_relays_with_a_deploy_key_on_gitlab_land_each_commit_once() {
     let team = Team::new(true);
     let rule = |name: &str| json!({ "id": 800, "name": name, "push_access_levels": [{ "access_level": 40 }], "merge_access_levels": [] });
-    let set = |rules: Vec<Value>| {
-        team.forge
-            .stored()
-            .lists
-            .insert("protected_branches".to_owned(), rules)
-    };
+    let set = |rules: Vec<Value>| team.forge.stored().lists.insert("protected_branches".to_owned(), rules);
     set(vec![rule("main")]);
-    team.connect(" --yes")
-        .assert_exit(USAGE, &["needs Premium"]);
+    team.connect(" --yes").assert_exit(USAGE, &["needs Premium"]);
     assert!(team.forge.stored().lists["protected_branches"].contains(&rule("main")));
     team.organism.file("key.pub", "ssh-ed25519 AAAA relay\n");
     let with_key = format!(" --yes --ssh-key {}", team.organism.path("key"));
     set(vec![rule("main"), rule("*")]);
-    team.connect(&with_key)
-        .assert_exit(USAGE, &["protected_branches * lets others"]);
+    team.connect(&with_key).assert_exit(USAGE, &["protected_branches * lets others"]);
     set(vec![rule("main")]);
-    team.connect(&with_key)
-        .assert_exit(0, &["replace  protected_branches main"]);
+    team.connect(&with_key).assert_exit(0, &["replace  protected_branches main"]);
     let key = team.forge.stored().lists["deploy_keys"][0].clone();
-    assert_eq!(
-        (&key["author"]["id"], team.forge.stored().role),
-        (&json!(RELAY_ID), 30)
-    );
+    assert_eq!((&key["author"]["id"], team.forge.stored().role), (&json!(RELAY_ID), 30));
 
     let relay = team.relay("relay.log", "gate relay");
     team.land_the_request();
-    let own = team
-        .organism
-        .organism_folder()
-        .join("clients/gate/gate.toml");
-    let mut second: toml::Table = std::fs::read_to_string(&own)
-        .expect("a file")
-        .parse()
-        .expect("TOML");
-    second.extend([
-        ("state".to_owned(), "second".into()),
-        ("diagnostics".to_owned(), "".into()),
-    ]);
+    let own = team.organism.organism_folder().join("clients/gate/gate.toml");
+    let mut second: toml::Table = std::fs::read_to_string(&own).expect("a file").parse().expect("TOML");
+    second.extend([("state".to_owned(), "second".into()), ("diagnostics".to_owned(), "".into())]);
     std::fs::write(own.with_file_name("second.toml"), second.to_string()).expect("written");
-    let mut second = team.command(&format!(
-        "--config {} gate relay",
-        own.with_file_name("second.toml").display()
-    ));
-    let mut second = Process::start(
-        second.env_remove("REDLATCH_DIR"),
-        team.organism.path("second.log").as_ref(),
-    );
+    let mut second = team.command(&format!("--config {} gate relay", own.with_file_name("second.toml").display()));
+    let mut second = Process::start(second.env_remove("REDLATCH_DIR"), team.organism.path("second.log").as_ref());
     for name in ["a", "b", "c"] {
         let commit = team.commit(name);
         team.land("").assert_exit(0, &[]);
@@ -300,12 +218,7 @@ fn two_relays_with_a_deploy_key_on_gitlab_land_each_commit_once() {
     team.wait_for_drift(&relay, "moved", "refs/heads/main");
     let proposed = team.run("-o json --as operator propose adopt");
     proposed.assert_exit(0, &["the adoption drops"]);
-    team.organism
-        .approve(
-            "approver",
-            proposed.json()["intent"].as_str().expect("a digest"),
-        )
-        .assert_exit(0, &[]);
+    team.organism.approve("approver", proposed.json()["intent"].as_str().expect("a digest")).assert_exit(0, &[]);
     team.land("").assert_exit(0, &[]);
 }
 
@@ -320,53 +233,25 @@ fn one_relay_serves_a_second_repository_while_the_first_one_is_lost() {
         bare.display()
     ));
     first
-        .run(&format!(
-            "--as operator admit web-gate --new gate --repository web={} --for agent",
-            bare.display()
-        ))
+        .run(&format!("--as operator admit web-gate --new gate --repository web={} --for agent", bare.display()))
         .assert_exit(0, &[]);
     let link = PathBuf::from(first.organism.path("team/demo.git"));
     std::fs::remove_file(&link).expect("removed");
     std::os::unix::fs::symlink(&bare, &link).expect("linked");
-    let team = Team {
-        forge: Forge::start(false, &bare, "secret-first"),
-        ..first
-    };
-    team.connect(" --yes --as web-gate")
-        .assert_exit(0, &["ANY branch"]);
-    let file = team
-        .organism
-        .organism_folder()
-        .join("clients/gate/forge.toml");
-    std::fs::write(
-        &file,
-        std::fs::read_to_string(&file)
-            .expect("a file")
-            .replace("demo.git", "lost.git"),
-    )
-    .expect("written");
+    let team = Team { forge: Forge::start(false, &bare, "secret-first"), ..first };
+    team.connect(" --yes --as web-gate").assert_exit(0, &["ANY branch"]);
+    let file = team.organism.organism_folder().join("clients/gate/forge.toml");
+    std::fs::write(&file, std::fs::read_to_string(&file).expect("a file").replace("demo.git", "lost.git"))
+        .expect("written");
 
     let clients = team.organism.organism_folder().join("clients");
-    let relay = team.relay(
-        "relay.log",
-        &format!("gate relay --folder {}", clients.display()),
-    );
+    let relay = team.relay("relay.log", &format!("gate relay --folder {}", clients.display()));
     std::thread::scope(|scope| {
-        let landing = scope.spawn(|| {
-            team.run(&format!(
-                "land --ask --repository web --repo {}",
-                bare.display()
-            ))
-        });
-        team.organism
-            .approve("approver", &team.organism.waiting_intent())
-            .assert_exit(0, &[]);
+        let landing = scope.spawn(|| team.run(&format!("land --ask --repository web --repo {}", bare.display())));
+        team.organism.approve("approver", &team.organism.waiting_intent()).assert_exit(0, &[]);
         landing.join().expect("no panic").assert_exit(0, &[]);
     });
-    assert_eq!(
-        git(&bare, &["rev-parse", "main"]),
-        team.git("rev-parse HEAD")
-    );
+    assert_eq!(git(&bare, &["rev-parse", "main"]), team.git("rev-parse HEAD"));
     team.wait_for_drift(&relay, "unknown", "cannot read the repository");
     let doctor = format!("doctor --folder {}", clients.join("gate").display());
     eventually("the doctor names the lost repository", STEP_TIMEOUT, || {

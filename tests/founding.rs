@@ -34,13 +34,8 @@ const HOSTS: [(&str, &str, &str); 9] = [
     ("actuator", "actuator", "f"),
 ];
 /// Role and name of those who have a machine of their own, but no seat.
-const PEOPLE: [(&str, &str); 5] = [
-    ("operator", "olga"),
-    ("person", "anna"),
-    ("person", "ben"),
-    ("agent", "robin"),
-    ("runner", "ci"),
-];
+const PEOPLE: [(&str, &str); 5] =
+    [("operator", "olga"), ("person", "anna"), ("person", "ben"), ("agent", "robin"), ("runner", "ci")];
 /// The hosts of the runner services that measure.
 const RUNNERS: [&str; 2] = ["r1", "r2"];
 /// The machine on which the root signs. It has no network.
@@ -69,12 +64,8 @@ struct Story {
 
 impl Story {
     fn begin() -> Story {
-        let names = HOSTS
-            .iter()
-            .map(|(_, name, _)| *name)
-            .chain(RUNNERS)
-            .chain(second_month::HOSTS)
-            .chain(firewall::HOSTS);
+        let names =
+            HOSTS.iter().map(|(_, name, _)| *name).chain(RUNNERS).chain(second_month::HOSTS).chain(firewall::HOSTS);
         let network = Network::of(&names.collect::<Vec<_>>());
         let hosts = HOSTS.map(|(_, name, _)| (name, Link::Host));
         let people = PEOPLE.map(|(_, name)| (name, Link::People));
@@ -147,10 +138,7 @@ impl Story {
         let gate = self.machines[GIT].settings().join("gate-demo/git.enrol");
         self.send(&gate, "olga", "git.enrol");
         for (role, name) in PEOPLE {
-            self.types(
-                name,
-                &format!("redlatch enrol {role} {name} --folder ~/redlatch"),
-            );
+            self.types(name, &format!("redlatch enrol {role} {name} --folder ~/redlatch"));
             let file = format!("{name}.enrol");
             let from = self.machines[name].home().join("redlatch").join(&file);
             self.send(&from, "olga", &file);
@@ -196,14 +184,10 @@ impl Story {
 
     /// Returns the option that compares the bundle's fingerprint.
     fn plan_and_sign(&self) -> String {
-        self.types(
-            "olga",
-            "redlatch found plan *.enrol passkeys/*.key --name acme --repository demo",
-        );
+        self.types("olga", "redlatch found plan *.enrol passkeys/*.key --name acme --repository demo");
         let plan = self.machines["olga"].home().join("founding.toml");
         self.send(&plan, VAULT, "founding.toml");
-        let sign =
-            "redlatch found sign founding.toml --root /media/a --root /media/b --out acme.bundle";
+        let sign = "redlatch found sign founding.toml --root /media/a --root /media/b --out acme.bundle";
         let signed = self.answers(VAULT, sign, "--yes");
         fingerprint_option(&signed)
     }
@@ -222,9 +206,7 @@ impl Story {
             self.answers(name, &install, fingerprint);
         }
         for name in RUNNERS {
-            let install = format!(
-                "redlatch install acme.bundle --repository demo=ssh://git.example.com{BARE}"
-            );
+            let install = format!("redlatch install acme.bundle --repository demo=ssh://git.example.com{BARE}");
             self.answers(name, &install, fingerprint);
         }
         let install = format!("redlatch install acme.bundle --folder {GATE} --data {GATE_STATE}");
@@ -309,10 +291,7 @@ impl Story {
         let missing = &self.ask("autonomy robin")["standings"][0]["missing"];
         assert_eq!(*missing, json!(["60 more cases without an error"]));
         let at_once = "--reversal-window 0 --canary-wait 0 --mode-delay 0";
-        self.decide(
-            page,
-            &format!("redlatch propose evidence --cases 1 --error-bound 96 {at_once}"),
-        );
+        self.decide(page, &format!("redlatch propose evidence --cases 1 --error-bound 96 {at_once}"));
     }
 
     /// Olga types the commands that `redlatch autonomy` names: three tiers, and the mode.
@@ -328,10 +307,7 @@ impl Story {
     fn land_alone(&self) -> String {
         self.prepare_landing("alone");
         let shown = self.types("robin", LAND);
-        let intent = shown
-            .lines()
-            .rev()
-            .find_map(|it| it.strip_prefix("intent "));
+        let intent = shown.lines().rev().find_map(|it| it.strip_prefix("intent "));
         intent.expect("the tool prints it").trim().to_owned()
     }
 
@@ -346,21 +322,17 @@ impl Story {
         let before = expiry().expect("the node answers");
         let (robin, ci) = (&self.machines["robin"], &self.machines["ci"]);
         std::thread::scope(|scope| {
-            let landings =
-                scope.spawn(|| ["x", "y", "z"].map(|name| land_quietly(robin, ci, name)));
+            let landings = scope.spawn(|| ["x", "y", "z"].map(|name| land_quietly(robin, ci, name)));
             let n1 = self.machines["n1"].settings();
             self.send(&n1.join("n1.enrol"), VAULT, "n1.enrol");
             self.send(&n1.join("genesis.cbor"), VAULT, "genesis.cbor");
-            let issue =
-                "redlatch certificate issue n1.enrol --authority /media/a --organism genesis.cbor";
+            let issue = "redlatch certificate issue n1.enrol --authority /media/a --organism genesis.cbor";
             self.types(VAULT, &format!("{issue} --out new --days 400"));
             let issued = self.machines[VAULT].home().join("new/node-n1.pem");
             self.send(&issued, "n1", "node-n1.pem");
             self.types("n1", "redlatch certificate install node-n1.pem");
             self.running["n1"].signal(Signal::HUP);
-            eventually("the node uses it", STEP_TIMEOUT, || {
-                expiry().filter(|it| *it != before)
-            });
+            eventually("the node uses it", STEP_TIMEOUT, || expiry().filter(|it| *it != before));
             landings.join().expect("every commit lands");
         });
     }
@@ -393,33 +365,21 @@ impl Story {
     /// Verifies a receipt on the machine without a network.
     fn verify_receipt(&self, intent: &str) {
         let olga = &self.machines["olga"];
-        olga.done(&format!(
-            "redlatch receipt get --intent {intent} --wait 60 > landing.receipt"
-        ));
-        self.send(
-            &olga.home().join("landing.receipt"),
-            VAULT,
-            "landing.receipt",
-        );
+        olga.done(&format!("redlatch receipt get --intent {intent} --wait 60 > landing.receipt"));
+        self.send(&olga.home().join("landing.receipt"), VAULT, "landing.receipt");
         let policy = olga.home().join("redlatch/trust-policy.txt");
         self.send(&policy, VAULT, "trust-policy.txt");
         let verify = "redlatch receipt verify landing.receipt --policy trust-policy.txt";
         let shown = self.types(VAULT, verify);
         let mut lines = shown.lines();
         let origin = lines.find_map(|it| it.strip_prefix("origin"));
-        assert!(
-            origin.is_some_and(|it| it.trim().starts_with("redlatch/")),
-            "{shown}"
-        );
+        assert!(origin.is_some_and(|it| it.trim().starts_with("redlatch/")), "{shown}");
     }
 }
 
 /// The last fingerprint that a command shows.
 fn fingerprint(shown: &str) -> &str {
-    let found = shown
-        .lines()
-        .rev()
-        .find_map(|line| line.strip_prefix("fingerprint"));
+    let found = shown.lines().rev().find_map(|line| line.strip_prefix("fingerprint"));
     found.expect("a fingerprint").trim()
 }
 
@@ -440,9 +400,7 @@ fn commit(robin: &Machine, name: &str) -> String {
 /// The command with which the runner checks a commit of the agent.
 fn attest_line(robin: &Machine, commit: &str) -> String {
     let clone = robin.home().join("work").display().to_string();
-    format!(
-        "redlatch gate attest --repo {clone} --commit {commit} --command \"make test\" --out receipt"
-    )
+    format!("redlatch gate attest --repo {clone} --commit {commit} --command \"make test\" --out receipt")
 }
 
 fn land_quietly(robin: &Machine, ci: &Machine, name: &str) {
@@ -457,9 +415,7 @@ fn private_keys(folder: &Path) -> BTreeSet<String> {
     let mut keys = BTreeSet::new();
     for entry in std::fs::read_dir(folder).expect("readable") {
         let path: PathBuf = entry.expect("readable").path();
-        let is_private = path
-            .extension()
-            .is_some_and(|it| it == "key" || it == "passphrase");
+        let is_private = path.extension().is_some_and(|it| it == "key" || it == "passphrase");
         // The records of passkeys are public.
         if path.is_dir() && !path.ends_with("passkeys") {
             keys.extend(private_keys(&path));
@@ -506,9 +462,7 @@ fn founds_an_organism_on_hosts_of_their_own_and_lives_through_its_second_month()
     let fingerprint = story.plan_and_sign();
     story.install(&fingerprint);
     // Anna's console will take the port of this page.
-    story
-        .machines
-        .insert("cleo", story.network.machine("cleo", Link::People));
+    story.machines.insert("cleo", story.network.machine("cleo", Link::People));
     story.create_passkeys(&page, "cleo");
     story.start_processes();
     story.begin_journal();

@@ -31,9 +31,7 @@ fn intent_awaiting_approval(organism: &Organism) -> String {
         let intent = frozen["fields"]["intent"].as_str()?.to_owned();
         let shown = organism.tool(&["-o", "json", "intent", "show", &intent]);
         let decision = shown.json()["decision"].to_string();
-        decision
-            .contains("0 of 1 persons approve")
-            .then_some(intent)
+        decision.contains("0 of 1 persons approve").then_some(intent)
     })
 }
 
@@ -91,9 +89,10 @@ fn a_change_voids_the_intents_that_wait(organism: &Organism) {
         organism.propose_and_approve(&[&enrol[..], &["--scope", "demo"]].concat());
         let again = eventually("the landing is proposed again", STEP_TIMEOUT, || {
             let listed = organism.tool(&["-o", "json", "intent", "list"]).json();
-            let waiting = listed["intents"].as_array()?.iter().find(|it| {
-                it["stage"] == "frozen" && it["intent"] != *first && it["intent"] != *queued
-            })?;
+            let waiting = listed["intents"]
+                .as_array()?
+                .iter()
+                .find(|it| it["stage"] == "frozen" && it["intent"] != *first && it["intent"] != *queued)?;
             waiting["intent"].as_str().map(str::to_owned)
         });
         organism.approve("approver", &again).assert_exit(0, &[]);
@@ -164,10 +163,7 @@ fn persons_decide_governance_and_landings_in_human_gated_mode() {
     let printed = organism.tool(&["constitution"]);
     let edited = printed
         .out
-        .replace(
-            "human_approvals_required = 1",
-            "human_approvals_required = 2",
-        )
+        .replace("human_approvals_required = 1", "human_approvals_required = 2")
         .replace("quorum_threshold = 3", "quorum_threshold = 4");
     assert_ne!(edited, printed.out);
     let file = organism.file("constitution.toml", &edited);
@@ -188,9 +184,7 @@ fn persons_decide_governance_and_landings_in_human_gated_mode() {
 
     // The quorum decides again, under the new constitution and epoch.
     let commit = organism.commit("again");
-    organism
-        .land(&commit, LAND_TIMEOUT_S)
-        .assert_exit(0, &["4 votes opened"]);
+    organism.land(&commit, LAND_TIMEOUT_S).assert_exit(0, &["4 votes opened"]);
     assert_eq!(organism.head(), Some(commit));
 }
 
@@ -222,9 +216,7 @@ fn a_policy_decides_only_what_its_clause_and_receipts_cover() {
     // decide.
     amend("other");
     let second = organism.commit("untested");
-    organism
-        .land(&second, LAND_TIMEOUT_S)
-        .assert_exit(REFUSED, &["insufficient_quorum", "lacks a gate receipt"]);
+    organism.land(&second, LAND_TIMEOUT_S).assert_exit(REFUSED, &["insufficient_quorum", "lacks a gate receipt"]);
     assert_eq!(organism.head(), Some(commit));
     let author = organism.author("main");
     let evidence = ["--evidence", &author.attest_as("other", &second)];
@@ -238,22 +230,14 @@ fn claim_after_outage(organism: &Organism, claim: impl Fn() -> Answer) -> Answer
     claim().assert_exit(UNAVAILABLE, &["hold_line_missing", "effect claim again"]);
     assert_eq!(organism.last_leaf("effect_claimed"), None);
     organism.resume("actuator");
-    eventually("the actuator permits again", STEP_TIMEOUT, || {
-        Some(claim()).filter(|it| it.code != Some(UNAVAILABLE))
-    })
+    eventually("the actuator permits again", STEP_TIMEOUT, || Some(claim()).filter(|it| it.code != Some(UNAVAILABLE)))
 }
 
 /// Several copies of an effector claim one effect. Returns the transaction.
-fn claim_once_and_report_unknown(
-    organism: &Organism,
-    effector: &[(&str, &str)],
-    intent: &str,
-) -> String {
+fn claim_once_and_report_unknown(organism: &Organism, effector: &[(&str, &str)], intent: &str) -> String {
     let run = |words: &[&str]| organism.tool_as("gate", effector, &[&["effect"], words].concat());
     let answered = |words: &[&str]| {
-        eventually("the actuator answers", STEP_TIMEOUT, || {
-            Some(run(words)).filter(|it| it.code != Some(UNAVAILABLE))
-        })
+        eventually("the actuator answers", STEP_TIMEOUT, || Some(run(words)).filter(|it| it.code != Some(UNAVAILABLE)))
     };
     let won = answered(&["claim", "--once", intent]);
     won.assert_exit(0, &[]);
@@ -264,18 +248,13 @@ fn claim_once_and_report_unknown(
     let key = won.json()["effect_key"].as_str().expect("a key").to_owned();
     let report = || run(&["report", intent, "outcome_unknown", "--effect-key", &key]);
     report().assert_exit(0, &[]);
-    report().json()["transaction"]
-        .as_str()
-        .expect("an id")
-        .to_owned()
+    report().json()["transaction"].as_str().expect("an id").to_owned()
 }
 
 #[test]
 fn a_release_is_approved_by_a_person_and_claimed_once() {
     let mut organism = Organism::start("release");
-    organism.reconfigure("sentinel", |text| {
-        text.replacen("allowed = [", "allowed = [\n    \"stage:channels/\",", 1)
-    });
+    organism.reconfigure("sentinel", |text| text.replacen("allowed = [", "allowed = [\n    \"stage:channels/\",", 1));
     for (name, kind) in [("effector", "gate"), ("releaser", "agent")] {
         let key = organism.new_key(name);
         let enrol = ["subject", "enrol", name, "--kind", kind, "--key", &key];
@@ -284,10 +263,7 @@ fn a_release_is_approved_by_a_person_and_claimed_once() {
     // A rotation without a scope keeps the old scopes.
     let key = organism.new_key("effector-next");
     organism.propose_and_approve(&["subject", "rotate", "effector", "--key", &key]);
-    let (effector, releaser) = (
-        organism.key_file("effector-next"),
-        organism.key_file("releaser"),
-    );
+    let (effector, releaser) = (organism.key_file("effector-next"), organism.key_file("releaser"));
     let effector = [("REDLATCH_SIGNING_KEY", effector.as_str())];
     let releaser = [("REDLATCH_SIGNING_KEY", releaser.as_str())];
     let release = |old: &str, new: &str| {
@@ -296,10 +272,7 @@ fn a_release_is_approved_by_a_person_and_claimed_once() {
         let proposed = organism.tool_as("agent", &releaser, &[&what[..], &path].concat());
         assert_eq!(proposed.code, Some(0), "{proposed:#?}");
         assert_eq!(proposed.json()["decided_by"], "HUMAN");
-        proposed.json()["intent"]
-            .as_str()
-            .expect("a digest")
-            .to_owned()
+        proposed.json()["intent"].as_str().expect("a digest").to_owned()
     };
     let claim = |intent: &str| organism.tool_as("gate", &effector, &["effect", "claim", intent]);
     let report = |intent: &str, outcome: &str| {
@@ -308,32 +281,20 @@ fn a_release_is_approved_by_a_person_and_claimed_once() {
     };
     let first = release("", "aa01");
     let stale = release("", "bb02");
-    assert_eq!(
-        claim(&first).code,
-        Some(REFUSED),
-        "the landing is not committed yet"
-    );
+    assert_eq!(claim(&first).code, Some(REFUSED), "the landing is not committed yet");
     let approved = organism.approve("approver", &first);
     assert_eq!(approved.json()["stage"], "committed", "{approved:#?}");
     let claimed = claim_after_outage(&organism, || claim(&first));
     assert_eq!(claimed.code, Some(0), "{claimed:#?}");
     assert_eq!(claimed.json()["new"], "aa01");
-    assert_eq!(
-        claim(&first).json(),
-        claimed.json(),
-        "a repeated claim gets the same answer"
-    );
+    assert_eq!(claim(&first).json(), claimed.json(), "a repeated claim gets the same answer");
     // While the effect is claimed, no other intent can change the channel.
     let waiting = ["approve", &stale, "--yes", "--wait", "3"];
     let waiting = organism.tool_as("approver", &[], &waiting);
     assert_ne!(waiting.code, Some(0), "{waiting:#?}");
     let reported = report(&first, "done");
     assert_eq!(reported.code, Some(0), "{reported:#?}");
-    assert_eq!(
-        claim(&first).code,
-        Some(REFUSED),
-        "the effect is already reported"
-    );
+    assert_eq!(claim(&first).code, Some(REFUSED), "the effect is already reported");
 
     // The intent for the old head is void. A new intent for the current head succeeds.
     let shown = organism.tool(&["-o", "json", "intent", "show", &stale]);
@@ -352,8 +313,7 @@ fn a_release_is_approved_by_a_person_and_claimed_once() {
     let approved = organism.approve("deputy", &last);
     assert_eq!(approved.code, Some(0), "{approved:#?}");
     // The client must ask every node, because a single one may know of a stop.
-    let config =
-        std::fs::read_to_string(organism.organism_folder().join("clients/gate/client.toml"));
+    let config = std::fs::read_to_string(organism.organism_folder().join("clients/gate/client.toml"));
     let config = config.expect("`redlatch init` creates it");
     let lines = config.lines().filter(|line| !line.starts_with("n3 = "));
     let without = lines.collect::<Vec<_>>().join("\n");
@@ -410,13 +370,8 @@ fn is_terminal(organism: &Organism) -> bool {
 #[test]
 fn a_reset_by_a_person_reopens_a_frozen_scope_at_tier_a0() {
     let mut organism = Organism::start("reset");
-    organism.reconfigure("sentinel", |text| {
-        text.replacen(
-            "forbidden = [",
-            "forbidden = [\"demo:refs/heads/secret\"",
-            1,
-        )
-    });
+    organism
+        .reconfigure("sentinel", |text| text.replacen("forbidden = [", "forbidden = [\"demo:refs/heads/secret\"", 1));
     let secret = organism.author("secret");
     let words_of_rule = ["sentinel_required", "forbidden resource", "choose another"];
     let forbidden = secret.land(&secret.commit("hidden"), LAND_TIMEOUT_S);
@@ -426,9 +381,7 @@ fn a_reset_by_a_person_reopens_a_frozen_scope_at_tier_a0() {
     let order = ["red", "raise", "--scope", "everything", "--reason", "drill"];
     let raised = organism.tool(&order);
     assert_eq!(raised.code, Some(0), "{raised:#?}");
-    eventually("the stop is terminal", STEP_TIMEOUT, || {
-        is_terminal(&organism).then_some(())
-    });
+    eventually("the stop is terminal", STEP_TIMEOUT, || is_terminal(&organism).then_some(()));
     let stopped = organism.commit("stopped");
     let words_of_stop = ["sentinel_required", "a RED", "redlatch propose reset"];
     let refused = organism.land(&stopped, LAND_TIMEOUT_S);
@@ -438,35 +391,23 @@ fn a_reset_by_a_person_reopens_a_frozen_scope_at_tier_a0() {
     let epoch = |organism: &Organism| organism.status()["autonomy_epoch"].clone();
     let during = epoch(&organism);
     let other = organism.propose(&words(&mode(&organism, "HUMAN_GATED")));
-    let approved = organism.tool_as(
-        "approver",
-        &[],
-        &["approve", &other, "--yes", "--wait", "5"],
-    );
+    let approved = organism.tool_as("approver", &[], &["approve", &other, "--yes", "--wait", "5"]);
     approved.assert_exit(REFUSED, &words_of_stop);
     // A padded cause cannot pass for a fact about the reset.
     let cause = format!("the drill is over{}risk: low", " ".repeat(63));
     let next_step = ["grants of agent", "redlatch propose grant restore\n"];
     let proposed = organism.tool_as("operator", &[], &["propose", "reset", "--cause", &cause]);
     proposed.assert_exit(0, &next_step);
-    let approved = organism.approve(
-        "approver",
-        proposed.json()["intent"].as_str().expect("a digest"),
-    );
+    let approved = organism.approve("approver", proposed.json()["intent"].as_str().expect("a digest"));
     approved.assert_exit(0, &next_step);
     assert_eq!(approved.json()["stage"], "in_force", "{approved:#?}");
-    let (facts, cause) = approved
-        .err
-        .split_once("written by ")
-        .expect("the cause comes last");
+    let (facts, cause) = approved.err.split_once("written by ").expect("the cause comes last");
     assert!(facts.contains("\nrisk: high\n"), "{facts}");
     assert!(!facts.contains("drill"), "{facts}");
     assert!(cause.contains("  | cause: the drill is over"), "{cause}");
     assert!(!cause.contains("\nrisk"), "{cause}");
     assert_ne!(epoch(&organism), during);
-    eventually("the organism is green again", STEP_TIMEOUT, || {
-        (organism.status()["state"] == "green").then_some(())
-    });
+    eventually("the organism is green again", STEP_TIMEOUT, || (organism.status()["state"] == "green").then_some(()));
 
     // After a reset, every grant is at tier A0. One restoration without files gives the tier back.
     assert_eq!(organism.grant_of("agent").1, "A0");
@@ -485,9 +426,7 @@ fn a_reset_by_a_person_reopens_a_frozen_scope_at_tier_a0() {
 fn the_authenticator_and_not_the_request_identifies_the_approver() {
     let organism = Organism::start("approver");
     let authenticator = |who: &str| {
-        let file = organism
-            .organism_folder()
-            .join(format!("clients/{who}/authenticator.toml"));
+        let file = organism.organism_folder().join(format!("clients/{who}/authenticator.toml"));
         std::fs::read_to_string(file).expect("`redlatch init` creates it")
     };
     let line = |text: &str, name: &str| {
@@ -517,9 +456,7 @@ fn the_authenticator_and_not_the_request_identifies_the_approver() {
     let own = organism.tool_as("approver", &[], &proposal);
     assert_eq!(own.code, Some(0), "{own:#?}");
     let own = own.json()["intent"].as_str().expect("a digest").to_owned();
-    organism
-        .approve("approver", &own)
-        .assert_exit(REFUSED, &["approver_excluded"]);
+    organism.approve("approver", &own).assert_exit(REFUSED, &["approver_excluded"]);
     let carried = write_private(&organism, "approver.toml", &approver);
     approve_with("deputy", &carried, &own).assert_exit(REFUSED, &["approver_excluded"]);
 

@@ -20,9 +20,7 @@ fn a_used_up_grant_and_missing_evidence_have_hints_that_lead_to_a_landing() {
     renew_grant(&organism, "50");
     await_warnings(&organism, false);
 
-    organism.reconfigure("sentinel", |text| {
-        text.replacen("[rules]\n", "[rules]\nevidence_min = 2\n", 1)
-    });
+    organism.reconfigure("sentinel", |text| text.replacen("[rules]\n", "[rules]\nevidence_min = 2\n", 1));
     let refused = organism.land(&second, LAND_TIMEOUT_S);
     refused.assert_exit(REFUSED, &["2 are needed", "pass each receipt"]);
     let author = organism.author("main");
@@ -36,17 +34,13 @@ fn a_used_up_grant_and_missing_evidence_have_hints_that_lead_to_a_landing() {
 fn renew_grant(organism: &Organism, budget: &str) {
     let data = organism.file("dataset", "100 drills\n");
     let files = ["--dataset", &data, "--rollback-plan", &data];
-    organism.propose_and_approve(
-        &[&["grant", "renew", "agent", "--budget", budget], &files[..]].concat(),
-    );
+    organism.propose_and_approve(&[&["grant", "renew", "agent", "--budget", budget], &files[..]].concat());
 }
 
 /// Waits until both `status` and the metrics warn of a grant that runs out, or neither does.
 fn await_warnings(organism: &Organism, expected: bool) {
     eventually(&format!("warnings: {expected}"), STEP_TIMEOUT, || {
-        let in_status = organism.status()["hints"]
-            .to_string()
-            .contains("propose grant renew");
+        let in_status = organism.status()["hints"].to_string().contains("propose grant renew");
         let in_metrics = organism.metric("n1", "redlatch_grants_running_out_count") > 0.0;
         ([in_status, in_metrics] == [expected; 2]).then_some(())
     });

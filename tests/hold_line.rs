@@ -30,9 +30,7 @@ fn a_red_denies_a_push_by_the_hold_line_alone_with_every_node_down() {
     organism.stop("actuator");
     let landed = organism.land(&commit, 15);
     landed.assert_exit(UNAVAILABLE, &["hold_line_missing", "--intent"]);
-    let frozen = organism
-        .last_leaf("frozen")
-        .expect("the intent must be frozen");
+    let frozen = organism.last_leaf("frozen").expect("the intent must be frozen");
     let intent = frozen["fields"]["intent"].as_str().expect("a digest");
     organism.start_again("actuator");
 
@@ -43,19 +41,13 @@ fn a_red_denies_a_push_by_the_hold_line_alone_with_every_node_down() {
     assert_ne!(push.code, Some(0), "{push:#?}");
     assert!(!push.err.contains("held"), "{push:#?}");
     let raise = ["red", "raise", "--scope", "action:land"];
-    organism
-        .tool(&[&raise[..], &["--reason", "nobody else is there"]].concat())
-        .assert_exit(0, &[]);
-    eventually(
-        "the gate denies the push because of the hold",
-        STEP_TIMEOUT,
-        || {
-            let push = organism.push(&commit, intent);
-            assert_ne!(push.code, Some(0), "{push:#?}");
-            let reason = "refused held: The actuator holds this scope";
-            push.err.contains(reason).then_some(())
-        },
-    );
+    organism.tool(&[&raise[..], &["--reason", "nobody else is there"]].concat()).assert_exit(0, &[]);
+    eventually("the gate denies the push because of the hold", STEP_TIMEOUT, || {
+        let push = organism.push(&commit, intent);
+        assert_ne!(push.code, Some(0), "{push:#?}");
+        let reason = "refused held: The actuator holds this scope";
+        push.err.contains(reason).then_some(())
+    });
     assert_eq!(organism.head(), None, "the branch must not exist");
 }
 
@@ -132,14 +124,7 @@ fn a_red_reaches_an_actuator_with_exhausted_connections() {
 
     // The sentinel must open a new connection to deliver its RED.
     organism.start_again("sentinel");
-    let raise = [
-        "red",
-        "raise",
-        "--scope",
-        "everything",
-        "--reason",
-        "crowds",
-    ];
+    let raise = ["red", "raise", "--scope", "everything", "--reason", "crowds"];
     organism.tool(&raise).assert_exit(0, &[]);
     let delivered = "redlatch_sentinel_deliveries_total{target=\"actuator\",result=\"answered\"}";
     eventually("the actuator has stored the RED", STEP_TIMEOUT, || {

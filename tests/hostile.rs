@@ -48,8 +48,7 @@ fn a_verifier_cannot_read_the_votes_of_others(organism: &Organism) {
     let denied = [
         peer.run(other.ballot(v1::BallotRequest::default())).err(),
         peer.run(other.open(v1::OpenRequest::default())).err(),
-        peer.run(other.findings(v1::FindingsRequest::default()))
-            .err(),
+        peer.run(other.findings(v1::FindingsRequest::default())).err(),
     ];
     for status in denied {
         let status = status.expect("a verifier must not call this method");
@@ -65,30 +64,19 @@ fn tolerates_one_lying_verifier(organism: &mut Organism, ballots: &mut Ballots) 
     organism.spawn_with("v4", &[&format!("listen.ballots={honest_address}")]);
     let (place, lie) = (organism.organism_folder(), organism.file("lie", ""));
     let mut hostile = command(&binary("redlatch-hostile"));
-    hostile
-        .arg("verifier")
-        .arg(&place)
-        .args([&lie, &honest_address]);
+    hostile.arg("verifier").arg(&place).args([&lie, &honest_address]);
     let mut hostile = Process::start(&mut hostile, Path::new(&organism.file("hostile.log", "")));
-    eventually("the hostile verifier listens", STEP_TIMEOUT, || {
-        hostile.output().contains("listening").then_some(())
-    });
+    eventually("the hostile verifier listens", STEP_TIMEOUT, || hostile.output().contains("listening").then_some(()));
     organism.wait_ready("v4");
 
     // The hostile verifier reads the file all the time, so it must never see a part of a word.
     let tell = |name: &str| {
-        std::fs::rename(organism.file("next-lie", name), &lie)
-            .expect("the folder of this test is writable")
+        std::fs::rename(organism.file("next-lie", name), &lie).expect("the folder of this test is writable")
     };
     for (name, noted) in LIES {
         tell(name);
         let intent = ballots.begin();
-        assert_eq!(
-            ballots.wait_for_end(intent),
-            None,
-            "{name}: {}",
-            hostile.output()
-        );
+        assert_eq!(ballots.wait_for_end(intent), None, "{name}: {}", hostile.output());
         let notes = ballots.notes(intent);
         assert!(notes.contains(noted), "{name}: {notes}");
         assert_eq!(hostile.ended(), None, "{name}: {}", hostile.output());
@@ -112,9 +100,7 @@ fn gives_a_lying_coordinator_no_share(organism: &mut Organism) {
     for node in Cluster::names() {
         organism.reconfigure(node, |text| {
             let mut config: toml::Table = text.parse().expect("TOML");
-            config
-                .remove("verifiers")
-                .expect("`redlatch init` creates it");
+            config.remove("verifiers").expect("`redlatch init` creates it");
             config.to_string()
         });
     }

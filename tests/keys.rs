@@ -66,10 +66,7 @@ fn the_four_make_another_key_and_then_one_of_them_is_replaced() {
     organism.spawn_with("v2", &[]);
     let (code, text) = organism.wait_for_exit("v2");
     assert_eq!(code, Some(REFUSED), "{text}");
-    assert!(
-        text.contains("the vote key is not the one in the roster"),
-        "{text}"
-    );
+    assert!(text.contains("the vote key is not the one in the roster"), "{text}");
     organism.wipe("v2");
     let [vote, witness] = ["vote", "witness"].map(|it| organism.key_setting("v2", it));
     organism.spawn_with("v2", &[&vote, &witness]);
@@ -85,9 +82,7 @@ fn the_four_make_another_key_and_then_one_of_them_is_replaced() {
 fn a_wrong_passphrase_is_refused_and_the_right_one_still_opens_the_share() {
     let mut organism = Organism::start("passphrase");
     organism.stop("v3");
-    let other = organism
-        .organism_folder()
-        .join("verifiers/v1/share.passphrase");
+    let other = organism.organism_folder().join("verifiers/v1/share.passphrase");
     let wrong = format!("keys.share_passphrase={}", other.display());
     organism.spawn_with("v3", &[&wrong]);
     let (code, text) = organism.wait_for_exit("v3");

@@ -29,8 +29,7 @@ fn assert_in_order(text: &str, words: &[&str]) {
     let mut rest = text;
     for word in words {
         let at = rest.find(word);
-        let at =
-            at.unwrap_or_else(|| panic!("{word:?} is missing or in the wrong place in:\n{text}"));
+        let at = at.unwrap_or_else(|| panic!("{word:?} is missing or in the wrong place in:\n{text}"));
         rest = &rest[at + word.len()..];
     }
 }
@@ -69,10 +68,7 @@ fn the_demo_runs_to_its_end_and_matches_the_readme() {
     let shown = excerpt::block(&readme, "What the demo prints");
     assert!(shown.len() > 20, "the README shows the demo: {shown:?}");
     if let Some(difference) = excerpt::first_difference(&shown, &answer.out) {
-        panic!(
-            "the example in README.md differs from the demo's output:\n{difference}\n\n{}",
-            answer.out
-        );
+        panic!("the example in README.md differs from the demo's output:\n{difference}\n\n{}", answer.out);
     }
     // The demo deletes its files.
     let left = std::fs::read_dir(folder.path()).expect("readable").count();
@@ -162,20 +158,14 @@ fn lands_without_one_verifier_but_not_without_two_or_the_sentinel() {
 
     organism.stop("v3");
     let second = organism.commit("second");
-    organism.land(&second, ONE_BALLOT_S).assert_exit(
-        REFUSED,
-        &["refused: insufficient_quorum", "offline: v3, v4"],
-    );
+    organism.land(&second, ONE_BALLOT_S).assert_exit(REFUSED, &["refused: insufficient_quorum", "offline: v3, v4"]);
     assert_eq!(organism.head(), Some(first.clone()));
 
     organism.start_again("v3");
     organism.stop("sentinel");
     organism
         .land(&second, SILENT_SENTINEL_TIMEOUT_S)
-        .assert_exit(
-            REFUSED,
-            &["refused: sentinel_required", "check that the sentinel runs"],
-        );
+        .assert_exit(REFUSED, &["refused: sentinel_required", "check that the sentinel runs"]);
     assert_eq!(organism.head(), Some(first));
 
     // The refused landing has left nothing behind, so the same commit lands now.
@@ -229,20 +219,10 @@ fn a_verifier_that_asks_for_an_attestation_approves_the_landing_that_brings_it()
     assert_eq!(author.head(), None);
 
     let other = organism.file("other.json", &attestation(&"ab".repeat(20), &key));
-    let refused = author.land_with(
-        &[],
-        &commit,
-        LAND_TIMEOUT_S,
-        &["--evidence", &receipt, &other],
-    );
+    let refused = author.land_with(&[], &commit, LAND_TIMEOUT_S, &["--evidence", &receipt, &other]);
     refused.assert_exit(REFUSED, &["other.json: it is about commit abab"]);
     let result = organism.file("result.json", &attestation(&commit, &key));
-    let landed = author.land_with(
-        &[],
-        &commit,
-        LAND_TIMEOUT_S,
-        &["--evidence", &receipt, &result],
-    );
+    let landed = author.land_with(&[], &commit, LAND_TIMEOUT_S, &["--evidence", &receipt, &result]);
     landed.assert_exit(0, &["votes opened"]);
     assert_eq!(author.head(), Some(commit));
 }
@@ -258,19 +238,11 @@ fn metrics_of(heading: &str) -> Vec<String> {
 }
 
 fn every_process_shows_every_metric_of_its_page(organism: &Organism) {
-    for (heading, process) in [
-        ("Node", "n1"),
-        ("Verifier", "v1"),
-        ("Sentinel", "sentinel"),
-        ("Actuator", "actuator"),
-    ] {
+    for (heading, process) in [("Node", "n1"), ("Verifier", "v1"), ("Sentinel", "sentinel"), ("Actuator", "actuator")] {
         let (names, shown) = (metrics_of(heading), organism.metrics(process));
         assert!(names.len() >= 9, "{heading}: {names:?}");
         for name in names {
-            assert!(
-                shown.contains(&format!("# TYPE {name} ")),
-                "{name} in {shown}"
-            );
+            assert!(shown.contains(&format!("# TYPE {name} ")), "{name} in {shown}");
         }
     }
 }
@@ -304,26 +276,13 @@ fn landings_are_counted(organism: &Organism) {
 }
 
 fn a_stop_is_counted(organism: &Organism) {
-    let raise = [
-        "red",
-        "raise",
-        "--scope",
-        "subject:agent",
-        "--reason",
-        "counted",
-    ];
+    let raise = ["red", "raise", "--scope", "subject:agent", "--reason", "counted"];
     // The sentinel rejects a role that has no business with it in the handshake, and says why.
     let rejected = organism.tool_with_certificate_of("actuator", &raise);
     let why = "its organism, role or key is not admitted there";
-    rejected.assert_exit(
-        REFUSED,
-        &["sentinel/sentinel at", why, "hint: use a certificate"],
-    );
+    rejected.assert_exit(REFUSED, &["sentinel/sentinel at", why, "hint: use a certificate"]);
     let sentinel = |series: &str| organism.metric("sentinel", series);
-    assert_eq!(
-        sentinel("redlatch_sentinel_reds_total{cause=\"order\"}"),
-        0.0
-    );
+    assert_eq!(sentinel("redlatch_sentinel_reds_total{cause=\"order\"}"), 0.0);
     let before = ["n1", "n2", "n3"].map(|node| organism.epoch_bumps(node, "stop"));
     assert_eq!(before, [0.0; 3]);
 
@@ -337,10 +296,7 @@ fn a_stop_is_counted(organism: &Organism) {
         let open = sentinel("redlatch_sentinel_outbox_unacknowledged_count");
         (ended == 1.0 && head == 1.0 && open == 0.0).then_some(())
     });
-    assert_eq!(
-        actuator("redlatch_actuator_latch_to_terminal_seconds_count"),
-        1.0
-    );
+    assert_eq!(actuator("redlatch_actuator_latch_to_terminal_seconds_count"), 1.0);
     assert_eq!(actuator("redlatch_actuator_latches_working_count"), 0.0);
     assert_eq!(actuator("redlatch_actuator_reds_seen_total"), 1.0);
     assert_eq!(actuator("redlatch_actuator_last_red_number"), 1.0);
@@ -348,10 +304,7 @@ fn a_stop_is_counted(organism: &Organism) {
     assert!(actuator("redlatch_actuator_attempts_begun_total") >= 1.0);
     let finished = "redlatch_actuator_commands_total{command=\"finish\",answer=\"accepted\"}";
     assert!(actuator(finished) >= 1.0);
-    assert_eq!(
-        sentinel("redlatch_sentinel_reds_total{cause=\"order\"}"),
-        1.0
-    );
+    assert_eq!(sentinel("redlatch_sentinel_reds_total{cause=\"order\"}"), 1.0);
     for node in ["n1", "n2", "n3"] {
         eventually("the node counts the stop", STEP_TIMEOUT, || {
             (organism.epoch_bumps(node, "stop") == 1.0).then_some(())

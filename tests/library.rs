@@ -34,10 +34,7 @@ fn open(organism: &Path, subject: &str) -> (Client, Runtime) {
     let file = organism.join("clients").join(subject).join("client.toml");
     let config = ClientConfig::read(&file).expect("a valid file");
     let client = runtime.block_on(async { Client::open(config) });
-    (
-        client.expect("valid keys").with_deadline(STEP_TIMEOUT),
-        runtime,
-    )
+    (client.expect("valid keys").with_deadline(STEP_TIMEOUT), runtime)
 }
 
 fn freeze(branch: &str) -> Freeze {
@@ -58,10 +55,7 @@ fn failure(answer: &Answer) -> Value {
     let error = answer.json()["error"].clone();
     assert_eq!(error["exit_code"], json!(answer.code), "{answer:#?}");
     let cause = error["cause"].as_str().expect("a cause");
-    assert!(
-        answer.err.contains(&format!("error: {cause}")),
-        "{answer:#?}"
-    );
+    assert!(answer.err.contains(&format!("error: {cause}")), "{answer:#?}");
     error
 }
 
@@ -72,59 +66,33 @@ fn the_example_lands_a_commit_and_a_stop_refuses_the_next_one() {
     let work = organism.path("work/example");
     let land = |commit: &str| {
         let mut example = command(&binary("examples/land"));
-        example
-            .arg(folder.join("clients/agent/client.toml"))
-            .arg(organism.bare());
+        example.arg(folder.join("clients/agent/client.toml")).arg(organism.bare());
         example.args(["example", "HEAD", &author.attest(commit)]);
         Answer::of(example.current_dir(&work))
     };
     let commit = author.commit("first");
     let landed = land(&commit);
     landed.assert_exit(0, &["committed       marker"]);
-    assert!(
-        landed.out.starts_with(&format!("landed {commit}")),
-        "{landed:#?}"
-    );
+    assert!(landed.out.starts_with(&format!("landed {commit}")), "{landed:#?}");
     assert_eq!(author.head(), Some(commit.clone()));
 
     // A check that does not pass has an answer and a failure, in one object.
     let receipt = organism.path("failed.receipt");
-    let check = [
-        "--repo",
-        &work,
-        "--commit",
-        "HEAD",
-        "--command",
-        "false",
-        "--out",
-        &receipt,
-    ];
+    let check = ["--repo", &work, "--commit", "HEAD", "--command", "false", "--out", &receipt];
     let failed = author.tool(&[&["-o", "json", "gate", "attest"], &check[..]].concat());
     assert_eq!(failed.json()["verdict"], "failed", "{failed:#?}");
     assert_eq!(failure(&failed)["code"], "error");
 
-    let raise = [
-        "red",
-        "raise",
-        "--scope",
-        "everything",
-        "--reason",
-        "a test",
-    ];
+    let raise = ["red", "raise", "--scope", "everything", "--reason", "a test"];
     organism.tool(&raise).assert_exit(0, &[]);
-    eventually("the RED is latched", STEP_TIMEOUT, || {
-        organism.last_leaf("red_latched")
-    });
+    eventually("the RED is latched", STEP_TIMEOUT, || organism.last_leaf("red_latched"));
     let second = author.commit("second");
     land(&second).assert_exit(1, &["code: Refused", "refusal: Some("]);
     let error = failure(&author.land(&second, 60));
     let code = error["code"].as_str().expect("a code");
     assert!(code.parse::<Refusal>().is_ok(), "{error}");
     assert_eq!(error["retry_is_safe"], false);
-    assert!(
-        error["hint"].is_string() && error["event_id"].is_string(),
-        "{error}"
-    );
+    assert!(error["hint"].is_string() && error["event_id"].is_string(), "{error}");
     assert_eq!(author.head(), Some(commit));
 }
 
@@ -140,29 +108,15 @@ fn one_client_serves_concurrent_calls_and_returns_values() {
     let live = runtime.block_on(client.intents()).expect("a list").answer;
     for it in &frozen {
         let intent = it.intent.to_string();
-        assert!(
-            live.intents.iter().any(|it| it.intent == intent),
-            "{live:?}"
-        );
+        assert!(live.intents.iter().any(|it| it.intent == intent), "{live:?}");
     }
 
     let (sender, reported) = channel();
     let client = client.with_reporter(Reporter::new(move |it| drop(sender.send(it))));
-    let first = runtime
-        .block_on(client.freeze(&freeze("b4")))
-        .expect("frozen");
-    assert!(
-        reported
-            .try_iter()
-            .any(|it| it == Progress::EventId(first.event_id))
-    );
-    let other = Freeze {
-        event_id: Some(first.event_id),
-        ..freeze("b5")
-    };
-    let refused = runtime
-        .block_on(client.freeze(&other))
-        .expect_err("another request");
+    let first = runtime.block_on(client.freeze(&freeze("b4"))).expect("frozen");
+    assert!(reported.try_iter().any(|it| it == Progress::EventId(first.event_id)));
+    let other = Freeze { event_id: Some(first.event_id), ..freeze("b5") };
+    let refused = runtime.block_on(client.freeze(&other)).expect_err("another request");
     assert_eq!(refused.refusal, Some(Refusal::IdempotencyConflict));
     assert_eq!(refused.event_id, Some(first.event_id));
 
@@ -172,18 +126,13 @@ fn one_client_serves_concurrent_calls_and_returns_values() {
     let proposed = proposed.expect("frozen");
     let next = proposed.next.expect("persons decide");
     assert!(matches!(next, FollowUp::Approve { intent, .. } if intent == proposed.answer.intent));
-    runtime.block_on(the_tool_accepts_the_digest_of_its_command_line(
-        &cluster, &operator,
-    ));
+    runtime.block_on(the_tool_accepts_the_digest_of_its_command_line(&cluster, &operator));
 }
 
 /// Commit 7760cd70 stored a digest of every option that was given, also of one with its default value.
 async fn the_tool_accepts_the_digest_of_its_command_line(cluster: &Cluster, operator: &Client) {
     let key = SigningKey::from_seed([7; 32]).public_key().to_string();
-    let given = Content::of("propose subject enrol")
-        .text("subject", "a")
-        .text("key", &key)
-        .text("kind", "agent");
+    let given = Content::of("propose subject enrol").text("subject", "a").text("key", &key).text("kind", "agent");
     let payload = SubjectPayload::Revoke("gate".parse().expect("a name"));
     let action = async |_: &InForce| Ok((ActionPayload::SubjectChange(Box::new(payload)), None));
     let first = propose_action(operator, given, action, Terms::default()).await;
@@ -237,24 +186,14 @@ fn a_call_that_uses_up_its_deadline_leaves_the_next_call_its_own() {
     let (client, runtime) = open(&cluster.organism_folder(), "agent");
     let client = client.with_deadline(Duration::from_secs(2));
     cluster.kill_all();
-    let late = runtime
-        .block_on(client.intents())
-        .expect_err("no node runs");
+    let late = runtime.block_on(client.intents()).expect_err("no node runs");
     assert_eq!(late.code, ExitCode::Unavailable);
     assert!(late.is_retry_safe());
     let error = failure(&cluster.tool(&["--deadline", "1", "intent", "list"]));
-    assert_eq!(
-        (&error["code"], &error["retry_is_safe"]),
-        (&json!("unavailable"), &json!(true))
-    );
-    assert_eq!(
-        failure(&cluster.tool(&["land", "--no-such-option"]))["code"],
-        "usage"
-    );
+    assert_eq!((&error["code"], &error["retry_is_safe"]), (&json!("unavailable"), &json!(true)));
+    assert_eq!(failure(&cluster.tool(&["land", "--no-such-option"]))["code"], "usage");
     cluster.start_all();
-    eventually("the same client gets an answer", STEP_TIMEOUT, || {
-        runtime.block_on(client.intents()).ok()
-    });
+    eventually("the same client gets an answer", STEP_TIMEOUT, || runtime.block_on(client.intents()).ok());
 }
 
 #[test]
@@ -269,20 +208,10 @@ fn a_program_recovers_the_journal_and_nothing_changes_without_its_yes() {
 
     let (sender, reported) = channel();
     let reporter = &Reporter::new(move |it| drop(sender.send(it.to_string())));
-    let request = Collect {
-        folder: backup.clone(),
-        ..Collect::default()
-    };
+    let request = Collect { folder: backup.clone(), ..Collect::default() };
     let collected = runtime.block_on(recover::collect(|| Ok(operator), &request, reporter));
-    assert_eq!(
-        collected.expect("collected").answer.silent,
-        Cluster::names()
-    );
-    assert!(
-        reported
-            .try_iter()
-            .any(|it| it.starts_with("n1: no answer"))
-    );
+    assert_eq!(collected.expect("collected").answer.silent, Cluster::names());
+    assert!(reported.try_iter().any(|it| it.starts_with("n1: no answer")));
     let request = DraftRecovery {
         folder: backup.clone(),
         out: draft.clone(),
@@ -291,21 +220,14 @@ fn a_program_recovers_the_journal_and_nothing_changes_without_its_yes() {
     };
     recover::draft_act(&request, reporter).expect("drafted");
 
-    let request = SignAct {
-        file: draft,
-        key: folder.join("authority/root.key"),
-        out: act.clone(),
-    };
+    let request = SignAct { file: draft, key: folder.join("authority/root.key"), out: act.clone() };
     let declined = root::sign(&request, reporter, |_| Ok(false)).expect_err("no yes");
     assert_eq!((declined.code, act.exists()), (ExitCode::Refused, false));
-    let signed = root::sign(&request, reporter, |terms| {
-        Ok(terms.contains("the nodes burnt"))
-    });
+    let signed = root::sign(&request, reporter, |terms| Ok(terms.contains("the nodes burnt")));
     assert!(signed.expect("signed").advice[0].contains("redlatch restore"));
 
     let digests = Cluster::names().map(|name| {
-        let node =
-            node::configuration(&folder.join("nodes").join(name).join("node.toml")).expect("valid");
+        let node = node::configuration(&folder.join("nodes").join(name).join("node.toml")).expect("valid");
         restore::node(&node, &backup, &act, reporter, || Ok(false)).expect_err("no yes");
         let restored = restore::node(&node, &backup, &act, reporter, || Ok(true));
         let restored = restored.expect("restored").answer;
@@ -344,8 +266,7 @@ fn a_repeat_with_an_event_id_of_the_second_release_gets_its_first_outcome() {
         panic!("the last command of m1 must complete it");
     };
     let notes: Vec<String> = notes.iter().map(ToString::to_string).collect();
-    let repeat =
-        |act: Act| runtime.block_on(client.act_on_mission(MissionNumber(1), &act, Some(event)));
+    let repeat = |act: Act| runtime.block_on(client.act_on_mission(MissionNumber(1), &act, Some(event)));
     let first = repeat(Act::Complete(notes.clone())).expect("the first outcome");
     assert_eq!(first.result, "completed");
     let other = repeat(Act::CancelDraft).expect_err("another request");

@@ -32,15 +32,11 @@ fn mission(organism: &Organism, who: &str, arguments: &[&str]) -> serde_json::Va
 
 /// Waits until a mission waits for this act. The journal itself makes the steps between.
 fn wait_for(organism: &Organism, mission: &str, next: &str) {
-    eventually(
-        &format!("the mission waits for {next}"),
-        STEP_TIMEOUT,
-        || {
-            let shown = organism.tool_as("agent", &[], &["mission", "next", mission]);
-            let is_next = shown.code == Some(0) && shown.json()["next"] == next;
-            is_next.then_some(())
-        },
-    );
+    eventually(&format!("the mission waits for {next}"), STEP_TIMEOUT, || {
+        let shown = organism.tool_as("agent", &[], &["mission", "next", mission]);
+        let is_next = shown.code == Some(0) && shown.json()["next"] == next;
+        is_next.then_some(())
+    });
 }
 
 #[test]
@@ -74,18 +70,12 @@ fn a_mission_advances_only_on_proof() {
     let early = organism.tool_as("agent", &[], &["mission", "close", "m1"]);
     early.assert_exit(REFUSED, &["refused: not_proven"]);
     let (repo, log) = (organism.path("work/mission"), organism.path("mission.log"));
-    let verify = [
-        "verify", "m1", "--repo", &repo, "--commit", &commit, "--log", &log,
-    ];
+    let verify = ["verify", "m1", "--repo", &repo, "--commit", &commit, "--log", &log];
     mission(&organism, "runner", &verify);
     wait_for(&organism, "m1", "judge");
     mission(&organism, "deputy", &["answer", "m1", "--yes"]);
     wait_for(&organism, "m1", "complete");
-    mission(
-        &organism,
-        "agent",
-        &["close", "m1", "--note", "the branch exists"],
-    );
+    mission(&organism, "agent", &["close", "m1", "--note", "the branch exists"]);
 
     let shown = mission(&organism, "agent", &["show", "m1"]);
     assert_eq!(shown["state"], "complete");
@@ -140,9 +130,7 @@ fn prove_readiness(organism: &Organism, commit: &str) {
     early.assert_exit(REFUSED, &["not_proven", waits]);
     mission(organism, "agent", &["claim", "m2", "--commit", commit]);
     let (repo, log) = (organism.path("work/mission"), organism.path("tool.log"));
-    let verify = [
-        "verify", "m2", "--repo", &repo, "--commit", commit, "--log", &log,
-    ];
+    let verify = ["verify", "m2", "--repo", &repo, "--commit", commit, "--log", &log];
     mission(organism, "runner", &verify);
     wait_for(organism, "m2", "confirm");
     let confirmed = organism.tool_as("approver", &[], &confirm);
@@ -193,10 +181,7 @@ impl User<'_> {
     #[track_caller]
     fn draft(&self, step: &str) -> String {
         let brief = format!("{BRIEF}[[steps]]\nphase = 'readiness'\n{step}\n");
-        let proposed = self.ok(
-            "agent",
-            &format!("new {}", self.0.file("draft.toml", &brief)),
-        );
+        let proposed = self.ok("agent", &format!("new {}", self.0.file("draft.toml", &brief)));
         proposed["mission"].as_str().expect("an id").to_owned()
     }
 
@@ -236,8 +221,7 @@ impl User<'_> {
         ] {
             self.fails(who, line, REFUSED, &[cause]);
         }
-        let more =
-            "branch m2 --cause budget --kind spending --amount N --judge TARGET --claim TEXT";
+        let more = "branch m2 --cause budget --kind spending --amount N --judge TARGET --claim TEXT";
         self.follows(agent("spend m2 5 --for a"), "0 is left", agent(more));
         self.ok("approver", "answer m2 --yes");
         wait_for(self.0, "m2", "land");
@@ -245,14 +229,7 @@ impl User<'_> {
     }
 
     fn follows_the_hint_about_a_stop(&self) {
-        let raise = [
-            "red",
-            "raise",
-            "--scope",
-            "mission:m2",
-            "--reason",
-            "a test",
-        ];
+        let raise = ["red", "raise", "--scope", "mission:m2", "--reason", "a test"];
         self.0.tool(&raise).assert_exit(0, &[]);
         self.0.wait_until_stops_end("the mission is stopped");
         let words = ["a stop covers", "redlatch propose reset --cause TEXT"];
@@ -266,11 +243,7 @@ impl User<'_> {
         let branch = |options| format!("branch m2 --cause flaky {options}");
         for (options, code, cause) in [
             ("--land refs/tags/v1", USAGE, "name one branch"),
-            (
-                "--read https://example.org/a --expected 2",
-                USAGE,
-                "and not example.org",
-            ),
+            ("--read https://example.org/a --expected 2", USAGE, "and not example.org"),
             ("--command ls --verifier agent", USAGE, "no enrolled runner"),
             ("--command ls --kind undone", REFUSED, "another --kind"),
             ("--command ls --kind consent", REFUSED, "use --judge"),
@@ -335,22 +308,13 @@ impl User<'_> {
         let id = self.claims("refs/tags/release/v1", commit);
         self.ok("runner", &format!("verify {id}"));
         let id = self.claims("refs/tags/release", commit);
-        self.fails(
-            "runner",
-            &format!("verify {id}"),
-            REFUSED,
-            &["folder of refs"],
-        );
+        self.fails("runner", &format!("verify {id}"), REFUSED, &["folder of refs"]);
     }
 
     fn proves_files(&self) {
         let id = self.draft("read = 'status'\nexpected = '2.0'");
         let (claim, status) = (format!("claim {id}"), self.0.file("status", "2.0\nup 1\n"));
-        self.follows(
-            ("agent", &format!("{claim} --absent")),
-            "expects `2.0`",
-            ("agent", &claim),
-        );
+        self.follows(("agent", &format!("{claim} --absent")), "expects `2.0`", ("agent", &claim));
         self.ok("agent", &format!("{claim} --file {status}"));
         self.fails("runner", &format!("verify {id}"), REFUSED, &["--folder"]);
         let verify = format!("verify {id} --folder {}", self.0.path(""));
@@ -365,42 +329,25 @@ impl User<'_> {
     fn proves_pages(&self) {
         let (site, server) = site_without_pages(3);
         let id = self.claims(&format!("{site}/@acme/token"), "absent");
-        self.fails(
-            "runner",
-            &format!("verify {id}"),
-            REFUSED,
-            &["--host 127.0.0.1"],
-        );
+        self.fails("runner", &format!("verify {id}"), REFUSED, &["--host 127.0.0.1"]);
         let verify = format!("verify {id} --host 127.0.0.1");
         self.fails("runner", &verify, REFUSED, &["want of a login", "--public"]);
         self.ok("runner", &format!("{verify} --public {site}"));
-        assert!(
-            self.recorded(&id)
-                .ends_with("404 Not Found without a login")
-        );
+        assert!(self.recorded(&id).ends_with("404 Not Found without a login"));
 
         // The same server is now the proxy, and refuses the tunnel.
         let id = self.claims(&site.replace("http:", "https:"), "2.0");
-        let proxy = [
-            ("HTTPS_PROXY", site.as_str()),
-            ("NO_PROXY", ""),
-            ("no_proxy", ""),
-        ];
+        let proxy = [("HTTPS_PROXY", site.as_str()), ("NO_PROXY", ""), ("no_proxy", "")];
         let verify = format!("verify {id} --host 127.0.0.1");
         let unreached = self.run_with("runner", &proxy, &verify);
         unreached.assert_exit(UNAVAILABLE, &["HTTPS_PROXY"]);
         let requests = server.join().expect("no panic");
-        assert!(
-            requests[2].starts_with("CONNECT 127.0.0.1:"),
-            "{requests:?}"
-        );
+        assert!(requests[2].starts_with("CONNECT 127.0.0.1:"), "{requests:?}");
     }
 
     fn follows_hints_about_limits(&self) {
         let step = format!("[[steps]]\ncommand = 'ls'\nclaim = '{}'\n", "c".repeat(900));
-        let large = self
-            .0
-            .file("large.toml", &(BRIEF.to_owned() + &step.repeat(100)));
+        let large = self.0.file("large.toml", &(BRIEF.to_owned() + &step.repeat(100)));
         let words = ["limit_exceeded: the brief has", "the limit is 65536"];
         self.fails("agent", &format!("new {large}"), REFUSED, &words);
         // Proposals at the same time compete for the next number.

@@ -34,9 +34,7 @@ fn is_inspectable(process: &Process) -> bool {
 fn core_limit(process: &Process) -> String {
     let limits = std::fs::read_to_string(format!("/proc/{}/limits", process.id()));
     let limits = limits.expect("everyone may read it");
-    let line = limits
-        .lines()
-        .find_map(|it| it.strip_prefix("Max core file size"));
+    let line = limits.lines().find_map(|it| it.strip_prefix("Max core file size"));
     let soft = line.and_then(|it| it.split_ascii_whitespace().next());
     soft.expect("the kernel lists it").to_owned()
 }
@@ -64,14 +62,11 @@ fn start_and_block_on_configuration(folder: &Path, name: &str, verb: &str) -> (P
 #[test]
 fn binaries_forbid_core_files_and_memory_access() {
     let folder = StateFolder::new("private-memory");
-    std::fs::set_permissions(folder.path(), Permissions::from_mode(0o755))
-        .expect("the folder must be writable");
+    std::fs::set_permissions(folder.path(), Permissions::from_mode(0o755)).expect("the folder must be writable");
     let mut sleep = Command::new("sleep");
     let other = Process::start(as_account(sleep.arg("600")), &folder.path().join("output"));
     // This proves that the check below can fail.
-    eventually("an ordinary process is inspectable", STEP_TIMEOUT, || {
-        is_inspectable(&other).then_some(())
-    });
+    eventually("an ordinary process is inspectable", STEP_TIMEOUT, || is_inspectable(&other).then_some(()));
     for (name, verb) in [
         ("redlatch-node", "config check"),
         ("redlatch-verifier", "config check"),

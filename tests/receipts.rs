@@ -62,40 +62,19 @@ fn a_receipt_verifies_without_any_network_from_two_files_alone() {
         Some(0),
         "this test needs a network namespace of its own (root, or user namespaces): {probe:#?}"
     );
-    let interfaces: Vec<&str> = probe
-        .out
-        .lines()
-        .filter(|line| line.contains(": "))
-        .collect();
-    assert!(
-        interfaces
-            .iter()
-            .all(|line| line.trim_start().starts_with("lo:")),
-        "{probe:#?}"
-    );
+    let interfaces: Vec<&str> = probe.out.lines().filter(|line| line.contains(": ")).collect();
+    assert!(interfaces.iter().all(|line| line.trim_start().starts_with("lo:")), "{probe:#?}");
 
     let cluster = Cluster::start("offline");
     let (intent, position) = cluster.freeze("refs/heads/proven");
     let folder = cluster.folder().process("auditor");
     save_receipt(&cluster, position, &folder.join("receipt"));
-    write(
-        &folder,
-        "policy",
-        &read(&cluster.organism_folder().join("trust-policy.txt")),
-    );
-    drop(std::fs::rename(
-        cluster.organism_folder(),
-        cluster.folder().path().join("moved"),
-    ));
+    write(&folder, "policy", &read(&cluster.organism_folder().join("trust-policy.txt")));
+    drop(std::fs::rename(cluster.organism_folder(), cluster.folder().path().join("moved")));
 
     let mut verify = without_network();
-    verify
-        .arg(binary("redlatch"))
-        .env_clear()
-        .current_dir(&folder);
-    verify.args([
-        "-o", "json", "receipt", "verify", "receipt", "--policy", "policy",
-    ]);
+    verify.arg(binary("redlatch")).env_clear().current_dir(&folder);
+    verify.args(["-o", "json", "receipt", "verify", "receipt", "--policy", "policy"]);
     let answer = Answer::of(&mut verify);
     answer.assert_exit(VALID, &[]);
     let said = answer.json();
@@ -113,10 +92,7 @@ fn every_altered_byte_of_a_leaf_and_every_altered_hash_makes_a_receipt_invalid()
     let folder = StateFolder::new("altered");
     let policy = frozen("receipt-production.policy");
     let text = read(&frozen("receipt-production.tlog-proof"));
-    assert_eq!(
-        verify(&frozen("receipt-production.tlog-proof"), &policy).code,
-        Some(VALID)
-    );
+    assert_eq!(verify(&frozen("receipt-production.tlog-proof"), &policy).code, Some(VALID));
     let lines: Vec<&str> = text.lines().collect();
     let mut altered = 0;
     // Change each line: leaf, index, two hashes, and origin, size and root of the head.
@@ -125,22 +101,14 @@ fn every_altered_byte_of_a_leaf_and_every_altered_hash_makes_a_receipt_invalid()
             continue;
         }
         let at = line.rfind([' ', '/']).map_or(0, |at| at + 1);
-        let other = if line[at..].starts_with('5') {
-            "6"
-        } else {
-            "5"
-        };
+        let other = if line[at..].starts_with('5') { "6" } else { "5" };
         let fresh = format!("{}{other}{}", &line[..at], &line[at + 1..]);
         let mut lines: Vec<&str> = lines.clone();
         lines[number] = &fresh;
         let path = write(folder.path(), "altered", &(lines.join("\n") + "\n"));
         let answer = verify(&path, &policy);
         // Another origin means another journal, and this policy does not cover it.
-        let code = if line.starts_with("redlatch/") {
-            NOT_MET
-        } else {
-            INVALID
-        };
+        let code = if line.starts_with("redlatch/") { NOT_MET } else { INVALID };
         assert_eq!(answer.code, Some(code), "line {number}: {answer:#?}");
         assert!(answer.out.is_empty(), "{answer:#?}");
         altered += 1;
@@ -153,15 +121,8 @@ fn a_receipt_without_enough_signatures_does_not_meet_the_policy() {
     let folder = StateFolder::new("few");
     let policy = frozen("receipt-production.policy");
     let text = read(&frozen("receipt-production.tlog-proof"));
-    for (whose, word) in [
-        ("cosigner/node-1", "nodes"),
-        ("cosigner/verifier-4", "witnesses"),
-    ] {
-        let fewer: String = text
-            .lines()
-            .filter(|line| !line.contains(whose))
-            .map(|line| format!("{line}\n"))
-            .collect();
+    for (whose, word) in [("cosigner/node-1", "nodes"), ("cosigner/verifier-4", "witnesses")] {
+        let fewer: String = text.lines().filter(|line| !line.contains(whose)).map(|line| format!("{line}\n")).collect();
         let path = write(folder.path(), "few", &fewer);
         verify(&path, &policy).assert_exit(NOT_MET, &["policy not met", word]);
     }
@@ -190,9 +151,8 @@ fn a_policy_of_another_organism_or_stage_is_not_met() {
 fn a_production_origin_with_nodes_alone_is_no_policy() {
     let folder = StateFolder::new("nodes-only");
     let text = read(&frozen("receipt-production.policy"));
-    let witnessed = |line: &&str| {
-        !line.contains("verifier-") && !line.contains("group both") && !line.contains("quorum both")
-    };
+    let witnessed =
+        |line: &&str| !line.contains("verifier-") && !line.contains("group both") && !line.contains("quorum both");
     let mut nodes: Vec<&str> = text.lines().filter(witnessed).collect();
     nodes.push("quorum nodes\n");
     let policy = write(folder.path(), "policy", &nodes.join("\n"));
@@ -207,10 +167,8 @@ fn reports_whether_the_receipt_or_the_policy_is_invalid() {
     let policy = frozen("receipt-production.policy");
     verify(&policy, &policy).assert_exit(INVALID, &["invalid receipt", "the first line is not"]);
     verify(&receipt, &receipt).assert_exit(USAGE, &["must not be used"]);
-    verify(Path::new("/nowhere/receipt"), &policy)
-        .assert_exit(USAGE, &["/nowhere/receipt", "does not exist"]);
-    verify(&receipt, Path::new("/nowhere/policy"))
-        .assert_exit(USAGE, &["/nowhere/policy", "does not exist"]);
+    verify(Path::new("/nowhere/receipt"), &policy).assert_exit(USAGE, &["/nowhere/receipt", "does not exist"]);
+    verify(&receipt, Path::new("/nowhere/policy")).assert_exit(USAGE, &["/nowhere/policy", "does not exist"]);
     let mut unnamed = command(&binary("redlatch"));
     let unnamed = Answer::of(unnamed.args(["receipt", "verify"]).arg(&receipt));
     unnamed.assert_exit(USAGE, &["--policy"]);
@@ -223,18 +181,13 @@ fn counts_repeated_signatures_of_one_node_once() {
     let text = read(&frozen("receipt-development.tlog-proof"));
     let signature = |node: &str| {
         let mut lines = text.lines();
-        lines
-            .find(|line| line.contains(&format!("cosigner/{node} ")))
-            .expect("it signed")
+        lines.find(|line| line.contains(&format!("cosigner/{node} "))).expect("it signed")
     };
     let (first, second) = (signature("node-1"), signature("node-2"));
     let twice = text.replace(second, first);
     assert_ne!(twice, text);
     let answer = verify(&write(folder.path(), "twice", &twice), &policy);
-    assert!(
-        matches!(answer.code, Some(INVALID | NOT_MET)),
-        "{answer:#?}"
-    );
+    assert!(matches!(answer.code, Some(INVALID | NOT_MET)), "{answer:#?}");
     // The same key under another name does not count either.
     let key = |text: &str| text.rsplit('+').next().map(str::to_owned);
     let policies = read(&policy);

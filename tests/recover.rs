@@ -25,9 +25,7 @@ fn a_development_organism_is_restored_by_one_command() {
     let commands = page.lines().filter_map(|it| it.strip_prefix("redlatch "));
     let commands = commands.filter_map(|it| it.strip_prefix(MANUAL_ORGANISM));
     let backups = organism.path("backups");
-    let commands: Vec<String> = commands
-        .map(|it| it.replace(MANUAL_BACKUPS, &backups))
-        .collect();
+    let commands: Vec<String> = commands.map(|it| it.replace(MANUAL_BACKUPS, &backups)).collect();
     let [save, restore] = &commands[..] else {
         panic!("the manual must show two commands: {commands:?}");
     };
@@ -49,13 +47,10 @@ fn a_development_organism_is_restored_by_one_command() {
     run(&organism, restore);
 
     let mut dev = command(&binary("redlatch"));
-    dev.args(["dev", "--ready-within", "600"])
-        .arg(organism.organism_folder());
+    dev.args(["dev", "--ready-within", "600"]).arg(organism.organism_folder());
     let mut dev = Process::start(&mut dev, Path::new(&organism.path("dev.log")));
     end_the_stop(&organism);
-    eventually("all processes are ready", STEP_TIMEOUT, || {
-        dev.output().contains("ready; try").then_some(())
-    });
+    eventually("all processes are ready", STEP_TIMEOUT, || dev.output().contains("ready; try").then_some(()));
     // People open each scope by itself: they raise the grant that covers it.
     land(&organism, "early").assert_exit(REFUSED, &["propose grant promote"]);
     organism.promote_step_by_step("agent");

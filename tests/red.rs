@@ -19,10 +19,7 @@ use tonic::Status;
 fn submit_to_nodes(caller: &Caller, nodes: &[&str], command: &[u8]) -> Vec<Result<Reply, Status>> {
     let calls = nodes.iter().map(|node| {
         let mut client = caller.authority(node);
-        let request = v1::SubmitRequest {
-            command: command.to_vec(),
-            receipt_wait_ms: 0,
-        };
+        let request = v1::SubmitRequest { command: command.to_vec(), receipt_wait_ms: 0 };
         async move {
             let answer = client.submit(request).await?.into_inner();
             Ok(Reply::from_canonical(&answer.reply).expect("canonical"))
@@ -83,9 +80,7 @@ fn a_red_is_latched_on_every_node_and_survives_sigkill() {
     // be only one latch.
     latch(&sentinel, &Cluster::names(), &command);
     let events = agreed_journal(&cluster, &sentinel).events;
-    let latched = events
-        .iter()
-        .filter(|it| matches!(it, Event::RedLatched(..)));
+    let latched = events.iter().filter(|it| matches!(it, Event::RedLatched(..)));
     assert_eq!(latched.count(), 1);
 }
 
@@ -99,10 +94,7 @@ fn stopped_everywhere(cluster: &Cluster, sentinel: &Caller, reference: &str) {
     let report = answer.json();
     assert_eq!(report["state"], "stopped");
     let stops = report["stops"].to_string();
-    assert!(
-        stops.contains("latch 1") && stops.contains("everything"),
-        "{stops}"
-    );
+    assert!(stops.contains("latch 1") && stops.contains("everything"), "{stops}");
     // An intent can still be frozen, because frozen bytes permit nothing. But no node reports its
     // scope as free.
     let (intent, _) = cluster.freeze(reference);
@@ -112,11 +104,7 @@ fn stopped_everywhere(cluster: &Cluster, sentinel: &Caller, reference: &str) {
         let asked = nodes.status(node, random(), Some(intent), STEP_TIMEOUT);
         let status = sentinel.run(asked).expect("a status");
         assert_eq!(status.record().scope, ScopeState::Latched, "{node}");
-        assert_eq!(
-            status.record().effect,
-            EffectState::NotOutstanding,
-            "{node}"
-        );
+        assert_eq!(status.record().effect, EffectState::NotOutstanding, "{node}");
     }
 }
 
@@ -128,9 +116,7 @@ fn latch_receipt(cluster: &Cluster, path: &std::path::Path) -> serde_json::Value
     std::fs::write(path, text).expect("the folder of this test is writable");
     let mut verify = command(&redlatch_tests::binary("redlatch"));
     verify.args(["-o", "json", "receipt", "verify"]).arg(path);
-    verify
-        .arg("--policy")
-        .arg(cluster.organism_folder().join("trust-policy.txt"));
+    verify.arg("--policy").arg(cluster.organism_folder().join("trust-policy.txt"));
     let verified = Answer::of(&mut verify);
     verified.assert_exit(0, &[]);
     verified.json()
@@ -143,9 +129,7 @@ fn a_leader_that_slept_through_a_red_never_says_free() {
     cluster.freeze("refs/heads/before");
     let leader = cluster.leader();
     let asleep = sentinel.only_node(&leader);
-    let first = sentinel
-        .run(asleep.fetch_any_status(random(), STEP_TIMEOUT))
-        .expect("the node must answer");
+    let first = sentinel.run(asleep.fetch_any_status(random(), STEP_TIMEOUT)).expect("the node must answer");
     assert_eq!(first.record().scope, ScopeState::Free);
     cluster.pause(&leader);
     let questions: Vec<_> = (0..8)
@@ -181,10 +165,7 @@ fn a_node_without_a_majority_holds_a_red_and_latches_it_later() {
     let command = Outbox::of(&cluster).red(&RedScope::Everything);
     let answer = submit_to_nodes(&sentinel, &[&leader], &command).remove(0);
     assert!(answer.is_err(), "{answer:?}");
-    let held = sentinel
-        .cluster_report(&leader)
-        .expect("the process must be running")
-        .held_reds;
+    let held = sentinel.cluster_report(&leader).expect("the process must be running").held_reds;
     assert_eq!(held, 1);
     let shown = cluster.tool(&["status"]);
     assert_eq!(shown.code, Some(2), "a held RED shows: {shown:#?}");
@@ -213,19 +194,13 @@ fn rejects_forged_reds_and_reds_from_other_roles() {
     let last = altered.last_mut().expect("not empty");
     *last ^= 1;
     for answer in submit_to_nodes(&sentinel, &Cluster::names(), &altered) {
-        assert_eq!(
-            answer.expect("an answer"),
-            Reply::Refused(Refusal::BadSignature)
-        );
+        assert_eq!(answer.expect("an answer"), Reply::Refused(Refusal::BadSignature));
     }
     let signer = Signer::agent(&cluster);
     let event = EventId(random());
     let command = signer.freeze(world::now_unix_ms(), event);
     let nodes = agent.nodes();
     let reply = agent.run(submit(&nodes, &signer, event, &command, STEP_TIMEOUT));
-    assert!(matches!(
-        reply.expect("an answer").reply,
-        Reply::Accepted(_)
-    ));
+    assert!(matches!(reply.expect("an answer").reply, Reply::Accepted(_)));
     cluster.assert_nodes_work();
 }

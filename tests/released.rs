@@ -51,9 +51,9 @@ fn unpack(archive: &str) -> StateFolder {
 fn contains(now: &Value, earlier: &Value) -> bool {
     match (now, earlier) {
         (_, Value::Null) => true,
-        (Value::Object(now), Value::Object(earlier)) => earlier
-            .iter()
-            .all(|(name, value)| now.get(name).is_some_and(|now| contains(now, value))),
+        (Value::Object(now), Value::Object(earlier)) => {
+            earlier.iter().all(|(name, value)| now.get(name).is_some_and(|now| contains(now, value)))
+        }
         (Value::Array(now), Value::Array(earlier)) => {
             let mut pairs = now.iter().zip(earlier);
             now.len() == earlier.len() && pairs.all(|(now, earlier)| contains(now, earlier))
@@ -66,10 +66,7 @@ fn contains(now: &Value, earlier: &Value) -> bool {
 fn assert_contains(now: &str, earlier: &str) {
     let parse = |text: &str| serde_json::from_str(text).expect("JSON");
     let (now, earlier): (Value, Value) = (parse(now), parse(earlier));
-    assert!(
-        contains(&now, &earlier),
-        "{now:#} lacks a part of {earlier:#}"
-    );
+    assert!(contains(&now, &earlier), "{now:#} lacks a part of {earlier:#}");
 }
 
 #[track_caller]
@@ -145,9 +142,7 @@ fn continues_an_organism_that_the_first_release_left() {
 
     // The stop of the demo still stands. A person can reset it, and then a landing passes.
     organism.propose_and_approve(&["reset", "--cause", "the demo is over"]);
-    eventually("the organism is green again", STEP_TIMEOUT, || {
-        (organism.status()["state"] == "green").then_some(())
-    });
+    eventually("the organism is green again", STEP_TIMEOUT, || (organism.status()["state"] == "green").then_some(()));
     organism.promote_step_by_step("agent");
     let later = organism.author("later");
     let landed = later.land(&later.commit("first"), LAND_TIMEOUT_S);
@@ -177,19 +172,14 @@ fn continues_the_missions_and_restores_the_backup_of_the_second_release() {
     let folder = unpack("7760cd70/missions.tar.gz");
     assert_eq!(verify_backup(&folder.path().join("backup"))["leaves"], "84");
     let mut organism = Organism::start_earlier(folder);
-    eventually("the organism is green", STEP_TIMEOUT, || {
-        (organism.status()["state"] == "green").then_some(())
-    });
+    eventually("the organism is green", STEP_TIMEOUT, || (organism.status()["state"] == "green").then_some(()));
     let status = organism.status().to_string();
     assert_contains(&status, &released_text("7760cd70/status.json"));
     assert_shows_first_mission(&organism);
 
     finish_second_mission(&organism);
     let export = ["mission", "export", "--out", &organism.path("records")];
-    assert_eq!(
-        ask(&organism, "operator", &export)["missions"],
-        json!(["m2"])
-    );
+    assert_eq!(ask(&organism, "operator", &export)["missions"], json!(["m2"]));
 
     organism.kill_all();
     for node in NODES {
@@ -227,9 +217,7 @@ fn finish_second_mission(organism: &Organism) {
     let commit = organism.head().expect("m1 has landed commits");
     let (work, log) = (organism.path("work"), organism.path("m2.log"));
     act_when("claim", "agent", &["claim", "m2", "--commit", &commit]);
-    let verify = [
-        "verify", "m2", "--repo", &work, "--commit", &commit, "--log", &log,
-    ];
+    let verify = ["verify", "m2", "--repo", &work, "--commit", &commit, "--log", &log];
     act_when("verify", "runner", &verify);
     act_when("judge", "deputy", &["answer", "m2", "--yes"]);
     act_when("complete", "agent", &["close", "m2"]);
@@ -245,12 +233,7 @@ fn reads_the_production_organism_of_the_second_release() {
     let verified = verify_backup(&folder.path().join("backup"));
     assert_eq!(verified["leaves"], "1444");
     let hosts = folder.path().join("hosts");
-    let processes = [
-        ("n4", "node"),
-        ("v1", "verifier"),
-        ("sentinel", "sentinel"),
-        ("actuator", "actuator"),
-    ];
+    let processes = [("n4", "node"), ("v1", "verifier"), ("sentinel", "sentinel"), ("actuator", "actuator")];
     for (host, process) in processes {
         assert_accepts_configuration(process, &hosts.join(format!("{host}/etc/{process}.toml")));
     }
@@ -268,9 +251,7 @@ impl Drop for Dev {
 
 /// Runs the tool in the third release's clone.
 fn in_clone(laptop: &Machine, line: &str) -> Answer {
-    laptop.run(&format!(
-        "cd app && redlatch --dir ../organism -o json {line}"
-    ))
+    laptop.run(&format!("cd app && redlatch --dir ../organism -o json {line}"))
 }
 
 /// The path of each member in a JSON value, such as `.nodes[].name`.
@@ -321,29 +302,18 @@ fn continues_upgrades_and_restores_the_organism_of_the_third_release() {
     let assert_history = || {
         let journal = in_clone(laptop, "journal tail --from 0");
         assert_journal_begins_with(&journal.out, "18f018a7/journal.jsonl");
-        assert_contains(
-            &ask("mission show m1").to_string(),
-            &laptop.done("cat m1.json"),
-        );
+        assert_contains(&ask("mission show m1").to_string(), &laptop.done("cat m1.json"));
     };
     assert_eq!(ask("snapshot verify ../backup")["leaves"], "170");
     laptop.done("redlatch receipt verify landing.tlog-proof --policy trust-policy.txt");
 
     let dev = start("dev.log");
     eventually("the organism is ready and green", STEP_TIMEOUT, || {
-        (dev.0.output().contains(r#""ready":true"#) && in_clone(laptop, "status").code == Some(0))
-            .then_some(())
+        (dev.0.output().contains(r#""ready":true"#) && in_clone(laptop, "status").code == Some(0)).then_some(())
     });
-    assert_eq!(
-        laptop.done("kill -0 $(cat organism/run/*.pid) && ls organism/run/*.pid | wc -l"),
-        "14"
-    );
+    assert_eq!(laptop.done("kill -0 $(cat organism/run/*.pid) && ls organism/run/*.pid | wc -l"), "14");
     assert_history();
-    assert!(
-        ask("brain recall")
-            .to_string()
-            .contains("The upstream throttles bursts")
-    );
+    assert!(ask("brain recall").to_string().contains("The upstream throttles bursts"));
     assert_eq!(ask("status")["feature_level"], "9");
     laptop.done(
         "cd app && git fetch -q ../organism/repositories/demo.git main && git reset -q --hard FETCH_HEAD && echo good news >> value \
@@ -351,27 +321,16 @@ fn continues_upgrades_and_restores_the_organism_of_the_third_release() {
     );
     assert_answers_have_their_members(laptop);
     let check = ask("check show");
-    assert_eq!(
-        [&check["tries"][0]["check"], &check["tries"][0]["state"]],
-        ["test", "passed"]
-    );
-    assert_eq!(
-        laptop.done("git -C organism/repositories/demo.git log -1 --format=%s main"),
-        "news"
-    );
+    assert_eq!([&check["tries"][0]["check"], &check["tries"][0]["state"]], ["test", "passed"]);
+    assert_eq!(laptop.done("git -C organism/repositories/demo.git log -1 --format=%s main"), "news");
 
-    assert_eq!(
-        ask("raise-level")["feature_level"],
-        LATEST_LEVEL.to_string()
-    );
+    assert_eq!(ask("raise-level")["feature_level"], LATEST_LEVEL.to_string());
     ask("mission confirm m2 --yes");
     eventually("m2 waits for its acceptance", STEP_TIMEOUT, || {
         (ask("mission next m2")["next"] == "judge").then_some(())
     });
     ask("mission answer m2 --yes");
-    eventually("m2 is complete", STEP_TIMEOUT, || {
-        (ask("mission show m2")["state"] == "complete").then_some(())
-    });
+    eventually("m2 is complete", STEP_TIMEOUT, || (ask("mission show m2")["state"] == "complete").then_some(()));
     // A backup verifies only if every leaf is decided again with the same result, at both levels.
     ask("snapshot save ../upgraded");
     ask("snapshot verify ../upgraded");
@@ -394,11 +353,7 @@ fn the_own_release_brief_has_every_gate_and_the_manual_shows_a_run_of_it() {
     let page = Vec::from_iter(page.split_whitespace()).join(" ");
     let brief = repository().join("deploy/release/brief.toml");
     let gates = redlatch_client::release::gates_of(&brief).expect("a valid brief");
-    let mut names = Vec::from_iter(
-        gates
-            .iter()
-            .filter_map(|it| it.name.as_str().split('-').next()),
-    );
+    let mut names = Vec::from_iter(gates.iter().filter_map(|it| it.name.as_str().split('-').next()));
     names.dedup();
     assert_eq!(names.join(" "), "g0 g1 g2 g3 g4 g5 g6 g7 g8 g9 rehearsal");
     for gate in &gates {

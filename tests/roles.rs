@@ -46,25 +46,19 @@ fn access<T>(call: &str, answer: Result<Response<T>, Status>) -> Access {
 }
 
 /// The first answer on a stream. A service may accept a stream and then reject its first message.
-async fn first_answer<T>(
-    answers: Result<Response<Streaming<T>>, Status>,
-) -> Result<Response<Option<T>>, Status> {
+async fn first_answer<T>(answers: Result<Response<Streaming<T>>, Status>) -> Result<Response<Option<T>>, Status> {
     answers?.into_inner().message().await.map(Response::new)
 }
 
 /// Counts the refused connections in n1's log.
 fn refusals(cluster: &Cluster) -> usize {
     let log = std::fs::read_to_string(cluster.organism_folder().join("logs/n1.log"));
-    log.expect("n1 writes it")
-        .matches("connection refused peer=")
-        .count()
+    log.expect("n1 writes it").matches("connection refused peer=").count()
 }
 
 /// Waits until n1's log has more than `before` refused connections.
 fn wait_for_refusal(cluster: &Cluster, before: usize) {
-    eventually("n1 logs the refusal", STEP_TIMEOUT, || {
-        (refusals(cluster) > before).then_some(())
-    });
+    eventually("n1 logs the refusal", STEP_TIMEOUT, || (refusals(cluster) > before).then_some(()));
 }
 
 /// Raft ids of the nodes n2 and n3.
@@ -76,56 +70,23 @@ const PEER_CALLS: usize = 9;
 /// Calls every method of the public service on n1.
 fn probe_public_calls(caller: &Caller) -> [Access; PUBLIC_CALLS] {
     let mut client = caller.authority("n1");
-    let nothing = v1::JournalRequest {
-        from: u64::MAX,
-        follow: false,
-    };
+    let nothing = v1::JournalRequest { from: u64::MAX, follow: false };
     caller.run(async move {
         [
             access("submit", client.submit(v1::SubmitRequest::default()).await),
-            access(
-                "outcome",
-                client.outcome(v1::OutcomeRequest::default()).await,
-            ),
+            access("outcome", client.outcome(v1::OutcomeRequest::default()).await),
             access("status", client.status(v1::StatusRequest::default()).await),
-            access(
-                "receipt",
-                client.receipt(v1::ReceiptRequest::default()).await,
-            ),
+            access("receipt", client.receipt(v1::ReceiptRequest::default()).await),
             access("leaf", client.leaf(v1::LeafRequest::default()).await),
             access("journal", client.journal(nothing).await),
-            access(
-                "resource",
-                client.resource(v1::ResourceRequest::default()).await,
-            ),
-            access(
-                "progress",
-                client.progress(v1::ProgressRequest::default()).await,
-            ),
-            access(
-                "intents",
-                client.intents(v1::IntentsRequest::default()).await,
-            ),
-            access(
-                "missions",
-                client.missions(v1::MissionsRequest::default()).await,
-            ),
-            access(
-                "governance",
-                client.governance(v1::GovernanceRequest::default()).await,
-            ),
-            access(
-                "rosters",
-                client.rosters(v1::RostersRequest::default()).await,
-            ),
-            access(
-                "rollbacks",
-                client.rollbacks(v1::RollbacksRequest::default()).await,
-            ),
-            access(
-                "cluster",
-                client.cluster(v1::ClusterRequest::default()).await,
-            ),
+            access("resource", client.resource(v1::ResourceRequest::default()).await),
+            access("progress", client.progress(v1::ProgressRequest::default()).await),
+            access("intents", client.intents(v1::IntentsRequest::default()).await),
+            access("missions", client.missions(v1::MissionsRequest::default()).await),
+            access("governance", client.governance(v1::GovernanceRequest::default()).await),
+            access("rosters", client.rosters(v1::RostersRequest::default()).await),
+            access("rollbacks", client.rollbacks(v1::RollbacksRequest::default()).await),
+            access("cluster", client.cluster(v1::ClusterRequest::default()).await),
         ]
     })
 }
@@ -134,56 +95,26 @@ fn probe_public_calls(caller: &Caller) -> [Access; PUBLIC_CALLS] {
 /// messages claim to come from the node with the id `sender`.
 fn probe_peer_calls(caller: &Caller, listener: &str, sender: u64) -> [Access; PEER_CALLS] {
     let mut client = caller.peer("n1", listener);
-    let header = v1::SnapshotHeader {
-        sender,
-        ..Default::default()
-    };
-    let part = v1::SnapshotPart {
-        header: Some(header),
-        ..Default::default()
-    };
-    let append = v1::AppendRequest {
-        sender,
-        ..Default::default()
-    };
-    let vote = v1::VoteRequest {
-        sender,
-        ..Default::default()
-    };
-    let hello = v1::HelloRequest {
-        sender,
-        ..Default::default()
-    };
-    let reading = v1::ReadingRequest {
-        sender,
-        ..Default::default()
-    };
-    let heads = v1::HeadsRequest {
-        sender,
-        ..Default::default()
-    };
-    let leaves = v1::LeavesRequest {
-        sender,
-        ..Default::default()
-    };
+    let header = v1::SnapshotHeader { sender, ..Default::default() };
+    let part = v1::SnapshotPart { header: Some(header), ..Default::default() };
+    let append = v1::AppendRequest { sender, ..Default::default() };
+    let vote = v1::VoteRequest { sender, ..Default::default() };
+    let hello = v1::HelloRequest { sender, ..Default::default() };
+    let reading = v1::ReadingRequest { sender, ..Default::default() };
+    let heads = v1::HeadsRequest { sender, ..Default::default() };
+    let leaves = v1::LeavesRequest { sender, ..Default::default() };
     let appends = futures::stream::iter([append.clone()]);
     caller.run(async move {
         [
             access("append", client.append(append).await),
             access("appends", first_answer(client.appends(appends).await).await),
             access("vote", client.vote(vote).await),
-            access(
-                "snapshot",
-                client.snapshot(futures::stream::iter([part])).await,
-            ),
+            access("snapshot", client.snapshot(futures::stream::iter([part])).await),
             access("hello", client.hello(hello).await),
             access("reading", client.reading(reading).await),
             access("heads", client.heads(heads).await),
             access("leaves", client.leaves(leaves).await),
-            access(
-                "read_point",
-                client.read_point(v1::ReadPointRequest { sender }).await,
-            ),
+            access("read_point", client.read_point(v1::ReadPointRequest { sender }).await),
         ]
     })
 }
@@ -254,25 +185,16 @@ const SUBMITS: [(&str, &str); 32] = [
 ];
 
 /// Methods that only some roles may call, with the same columns.
-const RESTRICTED_CALLS: [(&str, &str); 3] = [
-    ("support", "....x.x.."),
-    ("feature", "......x.."),
-    ("begin", "......x.."),
-];
+const RESTRICTED_CALLS: [(&str, &str); 3] =
+    [("support", "....x.x.."), ("feature", "......x.."), ("begin", "......x..")];
 
 fn restricted_calls(caller: &Caller) -> [Access; RESTRICTED_CALLS.len()] {
     let mut client = caller.authority("n1");
     let mut founding = caller.founding("n1");
     caller.run(async move {
         [
-            access(
-                "support",
-                client.support(v1::SupportRequest::default()).await,
-            ),
-            access(
-                "feature",
-                client.feature(v1::FeatureRequest::default()).await,
-            ),
+            access("support", client.support(v1::SupportRequest::default()).await),
+            access("feature", client.feature(v1::FeatureRequest::default()).await),
             access("begin", founding.begin(v1::BeginRequest::default()).await),
         ]
     })
@@ -285,16 +207,8 @@ fn m1_i7_every_call_refuses_every_wrong_role() {
         let node = role == Role::Node;
         let open_if = |may: bool| if may { Access::Open } else { Access::Closed };
         let before = refusals(&cluster);
-        assert_eq!(
-            probe_public_calls(&caller),
-            [open_if(!node); PUBLIC_CALLS],
-            "{role} on the client listener"
-        );
-        assert_eq!(
-            probe_peer_calls(&caller, "peers", N2),
-            [open_if(node); PEER_CALLS],
-            "{role} on the peer listener"
-        );
+        assert_eq!(probe_public_calls(&caller), [open_if(!node); PUBLIC_CALLS], "{role} on the client listener");
+        assert_eq!(probe_peer_calls(&caller, "peers", N2), [open_if(node); PEER_CALLS], "{role} on the peer listener");
         // One of the two listeners must have rejected the role.
         wait_for_refusal(&cluster, before);
         // The listener for clients does not offer the service for peers.
@@ -351,11 +265,7 @@ fn may_submit(caller: &Caller, kind: u8) -> bool {
 fn assert_refused_everywhere(cluster: &Cluster, what: &str, tls: &Tls) {
     let caller = Caller::with(cluster, tls);
     let before = refusals(cluster);
-    assert_eq!(
-        probe_public_calls(&caller),
-        [Access::Closed; PUBLIC_CALLS],
-        "{what}"
-    );
+    assert_eq!(probe_public_calls(&caller), [Access::Closed; PUBLIC_CALLS], "{what}");
     wait_for_refusal(cluster, before);
     let before = refusals(cluster);
     let access = probe_peer_calls(&caller, "peers", N2);
@@ -371,50 +281,14 @@ fn accepts_a_certificate_by_organism_authority_and_key_not_by_name() {
     let organism = cluster.genesis().organism_id();
     let other = OrganismId(Digest::of(b"another organism"));
     let cases = [
-        (
-            "another organism's client",
-            &ours,
-            other,
-            Role::Client,
-            "agent",
-        ),
+        ("another organism's client", &ours, other, Role::Client, "agent"),
         ("another organism's node", &ours, other, Role::Node, "n2"),
-        (
-            "a strange authority's client",
-            &stranger,
-            organism,
-            Role::Client,
-            "agent",
-        ),
-        (
-            "a strange authority's node",
-            &stranger,
-            organism,
-            Role::Node,
-            "n2",
-        ),
-        (
-            "the sentinel with another key",
-            &ours,
-            organism,
-            Role::Sentinel,
-            "sentinel",
-        ),
+        ("a strange authority's client", &stranger, organism, Role::Client, "agent"),
+        ("a strange authority's node", &stranger, organism, Role::Node, "n2"),
+        ("the sentinel with another key", &ours, organism, Role::Sentinel, "sentinel"),
         ("a node with another key", &ours, organism, Role::Node, "n2"),
-        (
-            "a node that is in no roster",
-            &ours,
-            organism,
-            Role::Node,
-            "n9",
-        ),
-        (
-            "a verifier that is in no roster",
-            &ours,
-            organism,
-            Role::Verifier,
-            "v9",
-        ),
+        ("a node that is in no roster", &ours, organism, Role::Node, "n9"),
+        ("a verifier that is in no roster", &ours, organism, Role::Verifier, "v9"),
     ];
     for (number, (what, authority, id, role, name)) in cases.into_iter().enumerate() {
         let folder = cluster.folder().process(&format!("case-{number}"));

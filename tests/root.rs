@@ -22,8 +22,7 @@ fn an_act_of_the_root_freezes_everything_until_persons_reset() {
     let listed = format!("{}\n", Digest::of(&sentinel));
     let list = organism.file("builds.txt", &listed);
     let builds = Digest::of(listed.as_bytes()).to_string();
-    let drafted =
-        |more: &[&str]| organism.tool(&[&["root", "draft", "--out", &draft], more].concat());
+    let drafted = |more: &[&str]| organism.tool(&[&["root", "draft", "--out", &draft], more].concat());
     drafted(&["--reason", "", "--sentinel-builds", &builds]).assert_exit(USAGE, &["says why"]);
     drafted(&["--reason", "none"]).assert_exit(USAGE, &["nothing would change"]);
     let made = drafted(&["--reason", "a new build", "--sentinel-builds", &builds]);
@@ -32,26 +31,14 @@ fn an_act_of_the_root_freezes_everything_until_persons_reset() {
     // Any key can sign the draft, but the journal accepts only the root's signature.
     let stranger = place("clients/operator/signing.key");
     let forged = place("forged");
-    let sign = |key: &str, out: &str| {
-        organism.tool(&["root", "sign", &draft, "--key", key, "--out", out, "--yes"])
-    };
-    sign(&stranger, &forged)
-        .assert_exit(0, &[&builds, "a new build", "RED is an absolute veto: yes"]);
-    organism
-        .tool(&["root", "bring", &forged])
-        .assert_exit(REFUSED, &["unauthorized"]);
+    let sign = |key: &str, out: &str| organism.tool(&["root", "sign", &draft, "--key", key, "--out", out, "--yes"]);
+    sign(&stranger, &forged).assert_exit(0, &[&builds, "a new build", "RED is an absolute veto: yes"]);
+    organism.tool(&["root", "bring", &forged]).assert_exit(REFUSED, &["unauthorized"]);
     sign(&root, &act).assert_exit(0, &[&builds]);
-    organism
-        .tool(&["root", "bring", &act])
-        .assert_exit(0, &["everything is frozen"]);
+    organism.tool(&["root", "bring", &act]).assert_exit(0, &["everything is frozen"]);
     // A repeat of the act succeeds. The forged act is still refused.
-    organism
-        .tool(&["root", "bring", &act])
-        .assert_exit(0, &["everything is frozen"]);
-    assert_eq!(
-        organism.tool(&["root", "bring", &forged]).code,
-        Some(REFUSED)
-    );
+    organism.tool(&["root", "bring", &act]).assert_exit(0, &["everything is frozen"]);
+    assert_eq!(organism.tool(&["root", "bring", &forged]).code, Some(REFUSED));
 
     let stopped = organism.commit("stopped");
     assert_ne!(organism.land(&stopped, 5).code, Some(0), "frozen");
@@ -68,15 +55,11 @@ fn an_act_of_the_root_freezes_everything_until_persons_reset() {
     organism.propose_and_approve(&["reset", "--cause", "the new build is known"]);
     organism.wait_until_green();
     // This node may be behind the nodes that answered above.
-    eventually(
-        "n1 counts one reset and one act of the root",
-        STEP_TIMEOUT,
-        || {
-            let bumps = |cause| organism.epoch_bumps("n1", cause);
-            let counted = ["stop", "reset", "root_act"].map(bumps);
-            (counted == [0.0, 1.0, 1.0]).then_some(())
-        },
-    );
+    eventually("n1 counts one reset and one act of the root", STEP_TIMEOUT, || {
+        let bumps = |cause| organism.epoch_bumps("n1", cause);
+        let counted = ["stop", "reset", "root_act"].map(bumps);
+        (counted == [0.0, 1.0, 1.0]).then_some(())
+    });
     pins_are_shown(&organism, &builds);
     // The gate knows only the first roster, and must follow the change of the root.
     organism.promote_step_by_step("agent");
@@ -93,25 +76,11 @@ fn a_later_build_freezes_nothing(organism: &Organism, list: &str) {
     let place = |name: &str| organism.organism_folder().join(name).display().to_string();
     let (draft, act, root) = (place("add.toml"), place("add"), place("authority/root.key"));
     let build = "ff".repeat(32);
-    let command = [
-        "root",
-        "draft",
-        "--out",
-        &draft,
-        "--reason",
-        "a later build",
-    ];
-    let added = [
-        "--sentinel-builds-file",
-        list,
-        "--add-sentinel-build",
-        &build,
-    ];
+    let command = ["root", "draft", "--out", &draft, "--reason", "a later build"];
+    let added = ["--sentinel-builds-file", list, "--add-sentinel-build", &build];
     let drafted = organism.tool(&[&command[..], &added].concat());
     drafted.assert_exit(0, &["will freeze nothing"]);
-    let signed = organism.tool(&[
-        "root", "sign", &draft, "--key", &root, "--out", &act, "--yes",
-    ]);
+    let signed = organism.tool(&["root", "sign", &draft, "--key", &root, "--out", &act, "--yes"]);
     signed.assert_exit(0, &[&build, "it only adds"]);
     for _ in 0..2 {
         let brought = organism.tool(&["root", "bring", &act]);
@@ -139,10 +108,7 @@ fn a_later_build_freezes_nothing(organism: &Organism, list: &str) {
 fn pins_are_shown(organism: &Organism, sentinel_builds: &str) {
     let roster = organism.genesis().roster;
     let actuator_builds = roster.actuator.builds_digest.to_string();
-    let expected = [
-        (&roster.sentinel, sentinel_builds),
-        (&roster.actuator, &actuator_builds),
-    ];
+    let expected = [(&roster.sentinel, sentinel_builds), (&roster.actuator, &actuator_builds)];
     let status = organism.status();
     for (at, (party, builds)) in expected.into_iter().enumerate() {
         let shown = &status["parties"][at];
@@ -174,9 +140,7 @@ fn the_root_replaces_lost_keys_while_a_stop_is_under_way() {
     let scope = ["--scope", "subject:agent", "--reason", "all keys are lost"];
     let raised = organism.tool(&[&["red", "raise"], &scope[..]].concat());
     raised.assert_exit(0, &[]);
-    eventually("latched", STEP_TIMEOUT, || {
-        (organism.status()["state"] == "stopped").then_some(())
-    });
+    eventually("latched", STEP_TIMEOUT, || (organism.status()["state"] == "stopped").then_some(()));
     assert_eq!(latch(&organism, "terminal_at"), None);
 
     let folder = organism.organism_folder();
@@ -192,9 +156,7 @@ fn the_root_replaces_lost_keys_while_a_stop_is_under_way() {
     let subject = ["--person-subject", &subject];
     let made = organism.tool(&[&command[..], &parties, &keys, &subject].concat());
     made.assert_exit(0, &["root sign"]);
-    let signed = organism.tool(&[
-        "root", "sign", &draft, "--key", &root, "--out", &act, "--yes",
-    ]);
+    let signed = organism.tool(&["root", "sign", &draft, "--key", &root, "--out", &act, "--yes"]);
     signed.assert_exit(0, &[&sentinel, &actuator, "end of the old outbox"]);
     signed.assert_exit(0, &[&client, "earlier approval keys: all are revoked"]);
 
@@ -207,18 +169,15 @@ fn the_root_replaces_lost_keys_while_a_stop_is_under_way() {
     let (code, said) = organism.wait_for_exit("actuator");
     assert_eq!(code, Some(REFUSED), "{said}");
     assert!(said.contains("not the one in the roster"), "{said}");
-    organism
-        .tool(&["root", "bring", &act])
-        .assert_exit(0, &["everything is frozen"]);
+    organism.tool(&["root", "bring", &act]).assert_exit(0, &["everything is frozen"]);
     for name in ["sentinel", "v1", "v2", "v3", "v4"] {
         organism.wait_for_failure(name);
     }
     // After the act, the old key is not accepted, and the new sentinel cannot use the old one's
     // folder.
-    for (keys, text) in [
-        (&[][..], "not the one in the roster"),
-        (&[keys[0].as_str()], "that of a sentinel with another key"),
-    ] {
+    for (keys, text) in
+        [(&[][..], "not the one in the roster"), (&[keys[0].as_str()], "that of a sentinel with another key")]
+    {
         organism.spawn_with("sentinel", keys);
         let (code, said) = organism.wait_for_exit("sentinel");
         assert_eq!(code, Some(REFUSED), "{said}");
@@ -229,16 +188,12 @@ fn the_root_replaces_lost_keys_while_a_stop_is_under_way() {
         organism.spawn_with(name, &[key, &data]);
     }
     organism.start_all();
-    eventually("the stop is terminal", STEP_TIMEOUT, || {
-        latch(&organism, "terminal_at")
-    });
+    eventually("the stop is terminal", STEP_TIMEOUT, || latch(&organism, "terminal_at"));
     organism.propose_and_approve(&["reset", "--cause", "all keys are replaced"]);
     organism.wait_until_green();
     organism.promote_step_by_step("agent");
     let landed = organism.commit("after");
-    organism
-        .land(&landed, LAND_TIMEOUT_S)
-        .assert_exit(0, &["votes opened"]);
+    organism.land(&landed, LAND_TIMEOUT_S).assert_exit(0, &["votes opened"]);
     assert_eq!(organism.head(), Some(landed));
 }
 

@@ -36,10 +36,7 @@ fn freeze_landing(organism: &Organism, reference: &str) {
 fn start_fourth_node(organism: &mut Organism) -> String {
     let created = organism.tool(&["-o", "json", "node", "new"]);
     assert_eq!(created.code, Some(0), "{created:#?}");
-    assert_eq!(
-        (&created.json()["node"], &created.json()["number"]),
-        (&"n4".into(), &"4".into())
-    );
+    assert_eq!((&created.json()["node"], &created.json()["number"]), (&"n4".into(), &"4".into()));
     organism.kill_all();
     organism.start_all();
     organism.spawn_with("n4", &[]);
@@ -66,9 +63,7 @@ fn a_fourth_node_joins_is_promoted_and_needed_and_another_one_leaves() {
     again.assert_exit(USAGE, &["the roster already has a node n4 with number 4"]);
 
     organism.approve_command(&["node", "promote", "n4"]);
-    eventually("n4 is a voter", STEP_TIMEOUT, || {
-        is_voter(&organism, "n4").then_some(())
-    });
+    eventually("n4 is a voter", STEP_TIMEOUT, || is_voter(&organism, "n4").then_some(()));
     freeze_landing(&organism, "refs/heads/four");
     let voter = organism.tool(&["node", "promote", "n4"]);
     voter.assert_exit(USAGE, &["n4 is already a voter"]);
@@ -98,10 +93,7 @@ fn a_node_with_a_wiped_disk_is_refused_and_comes_back_by_rejoin_and_promote() {
     organism.spawn_with("n1", &[]);
     let (code, output) = organism.wait_for_exit("n1");
     assert_eq!(code, Some(REFUSED), "{output}");
-    assert!(
-        output.contains("rolled_back") && output.contains("rejoin=true"),
-        "{output}"
-    );
+    assert!(output.contains("rolled_back") && output.contains("rejoin=true"), "{output}");
     let absent = organism.tool(&["node", "rejoin", "n1", "--wait", "0"]);
     absent.assert_exit(UNAVAILABLE, &["n1 has not rejoined yet", "rejoin=true"]);
 
@@ -112,9 +104,7 @@ fn a_node_with_a_wiped_disk_is_refused_and_comes_back_by_rejoin_and_promote() {
     freeze_landing(&organism, "refs/heads/without");
     eventually("n1 has the journal, but no vote", STEP_TIMEOUT, || {
         let waits = organism.unready_reason("n1");
-        waits
-            .contains("counts for nothing until it is promoted")
-            .then_some(())
+        waits.contains("counts for nothing until it is promoted").then_some(())
     });
     assert!(!is_voter(&organism, "n1"));
     // The node's disk records the rejoin. While the node is offline, the tool refuses to promote
@@ -135,9 +125,7 @@ fn a_node_with_a_wiped_disk_is_refused_and_comes_back_by_rejoin_and_promote() {
     assert!(is_voter(&organism, "n1"));
 
     // The witnesses follow the promotion, although they did not know the first voter's log key.
-    organism
-        .land(&organism.commit("promoted"), 60)
-        .assert_exit(0, &[]);
+    organism.land(&organism.commit("promoted"), 60).assert_exit(0, &[]);
 
     // The node's vote is needed now. It restarts without the `rejoin` setting.
     organism.stop("n2");
@@ -154,12 +142,8 @@ fn await_unlisted(organism: &Organism, expected: &[&str]) {
     let count = f64::from(u8::try_from(expected.len()).expect("a few"));
     eventually(&format!("unlisted: {expected:?}"), STEP_TIMEOUT, || {
         let status = organism.tool_as("agent", &[], &["status"]).json();
-        let names = status["unlisted_builds"]
-            .as_array()?
-            .iter()
-            .filter_map(|it| it["name"].as_str());
-        let counts =
-            ["n1", "n2", "n3"].map(|it| organism.metric(it, "redlatch_builds_unlisted_count"));
+        let names = status["unlisted_builds"].as_array()?.iter().filter_map(|it| it["name"].as_str());
+        let counts = ["n1", "n2", "n3"].map(|it| organism.metric(it, "redlatch_builds_unlisted_count"));
         let is_counted = counts.iter().sum::<f64>().total_cmp(&count).is_eq();
         (Vec::from_iter(names) == expected && is_counted).then_some(())
     });
@@ -178,14 +162,9 @@ fn a_build_raises_the_alarm_only_while_its_role_has_a_list_without_it() {
     organism.propose_and_approve(&["builds", "--verifier", &verifier, "--node", &other]);
     await_unlisted(&organism, &["n1", "n2", "n3"]);
     // The quorum keeps its key, and the alarm stops nothing.
-    organism
-        .land(&organism.commit("listed"), 60)
-        .assert_exit(0, &[]);
+    organism.land(&organism.commit("listed"), 60).assert_exit(0, &[]);
     let status = organism.wait_until_green();
-    assert!(
-        status.out.contains("UNLISTED BUILD on node n2"),
-        "{status:#?}"
-    );
+    assert!(status.out.contains("UNLISTED BUILD on node n2"), "{status:#?}");
     let lists = organism.tool(&["-o", "json", "upgrade", "check"]).json();
     assert_eq!(lists["node_builds"], serde_json::json!([other]));
 

@@ -65,16 +65,10 @@ const COMMON: [(&str, Situation); 6] = [
     ("mistaken-red", mistaken_red),
 ];
 /// Pages for the other processes.
-const PARTIES: [(&str, Situation); 3] = [
-    ("lost-actuator", lost_actuator),
-    ("lost-verifier", lost_verifier),
-    ("lost-sentinel", lost_sentinel),
-];
+const PARTIES: [(&str, Situation); 3] =
+    [("lost-actuator", lost_actuator), ("lost-verifier", lost_verifier), ("lost-sentinel", lost_sentinel)];
 /// The page that leads to a new history of the journal, and a page that has more steps afterwards.
-const WORST: [(&str, Situation); 2] = [
-    ("lost-majority", lost_majority),
-    ("lost-node", lost_node_after_recovery),
-];
+const WORST: [(&str, Situation); 2] = [("lost-majority", lost_majority), ("lost-node", lost_node_after_recovery)];
 
 /// A page, with the commands that were not typed yet.
 struct Page {
@@ -102,8 +96,7 @@ impl Page {
     #[track_caller]
     fn next(&mut self, begins: &str) -> Shown {
         let next = self.commands.next();
-        let shown =
-            next.unwrap_or_else(|| panic!("{}: the page does not end with {begins}", self.name));
+        let shown = next.unwrap_or_else(|| panic!("{}: the page does not end with {begins}", self.name));
         assert!(
             shown.command.starts_with(begins),
             "{}: the page has another command than {begins}: {}",
@@ -140,12 +133,7 @@ impl Page {
 
     /// Repeats the next command until its answer is good. Systemd runs on all hosts meanwhile.
     #[track_caller]
-    fn repeats(
-        &mut self,
-        organism: &mut Organism,
-        begins: &str,
-        is_good: impl Fn(&Answer) -> bool,
-    ) -> Answer {
+    fn repeats(&mut self, organism: &mut Organism, begins: &str, is_good: impl Fn(&Answer) -> bool) -> Answer {
         let shown = self.next(begins);
         let what = format!("{}: {}", self.name, shown.command);
         let answer = eventually(&what, STEP_TIMEOUT, || {
@@ -172,18 +160,10 @@ impl Page {
         if hosts.is_empty() {
             return in_shell(organism, None, &line);
         }
-        let answers: Vec<Answer> = hosts
-            .iter()
-            .copied()
-            .map(|host| on_host(organism, host, &line))
-            .collect();
+        let answers: Vec<Answer> = hosts.iter().copied().map(|host| on_host(organism, host, &line)).collect();
         let text = |part: fn(&Answer) -> &str| answers.iter().map(part).collect::<String>();
         let failed = answers.iter().find(|it| it.code != Some(0));
-        Answer {
-            code: failed.map_or(Some(0), |it| it.code),
-            out: text(|it| &it.out),
-            err: text(|it| &it.err),
-        }
+        Answer { code: failed.map_or(Some(0), |it| it.code), out: text(|it| &it.out), err: text(|it| &it.err) }
     }
 
     /// Remembers the intent that a command has proposed.
@@ -220,9 +200,7 @@ impl Page {
 fn value<'a>(answer: &'a Answer, label: &str) -> &'a str {
     let mut lines = answer.out.lines();
     let value = lines.find_map(|it| it.strip_prefix(label));
-    value
-        .unwrap_or_else(|| panic!("no {label} in {answer:#?}"))
-        .trim()
+    value.unwrap_or_else(|| panic!("no {label} in {answer:#?}")).trim()
 }
 
 /// The folder that `/etc/redlatch` and `/var/lib/redlatch` of a host stand for.
@@ -234,10 +212,7 @@ fn folder_of(organism: &Organism, host: &str) -> PathBuf {
 /// Types a line in a shell: on a host, or on a machine of people.
 fn in_shell(organism: &Organism, host: Option<&str>, line: &str) -> Answer {
     let authority = organism.organism_folder().join("authority");
-    let mut folders = vec![
-        ("/backup", organism.path("backup")),
-        ("/media/a", authority.display().to_string()),
-    ];
+    let mut folders = vec![("/backup", organism.path("backup")), ("/media/a", authority.display().to_string())];
     let mut line = line.to_owned();
     if let Some(host) = host {
         let folder = folder_of(organism, host).display().to_string();
@@ -292,11 +267,7 @@ fn on_host(organism: &mut Organism, host: &'static str, line: &str) -> Answer {
         ["timedatectl", "timesync-status"] => {}
         _ => return in_shell(organism, Some(host), line),
     }
-    Answer {
-        code: Some(0),
-        out: shown,
-        err: String::new(),
-    }
+    Answer { code: Some(0), out: shown, err: String::new() }
 }
 
 /// Checks that a host has this service.
@@ -339,10 +310,7 @@ fn play(organism: &mut Organism, situations: &[(&'static str, Situation)]) {
 #[test]
 fn every_page_has_a_situation() {
     let situations = [&COMMON[..], &PARTIES, &WORST].concat();
-    let tested: BTreeSet<String> = situations
-        .iter()
-        .map(|(name, _)| (*name).to_owned())
-        .collect();
+    let tested: BTreeSet<String> = situations.iter().map(|(name, _)| (*name).to_owned()).collect();
     let folder = std::fs::read_dir(repository().join(PAGES)).expect("readable");
     let pages = folder.map(|it| it.expect("readable").path());
     let pages = pages.filter_map(|it| Some(it.file_stem()?.to_str()?.to_owned()));
@@ -387,10 +355,7 @@ fn expired_certificate(organism: &mut Organism, page: &mut Page) {
     bring_enrolment(organism, &folder);
     organism.stop("n2");
     let log = end_of_log(organism, "n2", 5);
-    assert!(
-        !log.contains("ERROR"),
-        "a requested stop is no error: {log}"
-    );
+    assert!(!log.contains("ERROR"), "a requested stop is no error: {log}");
     let authority = Authority::of(&organism.organism_folder());
     let id = organism.genesis().organism_id();
     authority.renew(id, Role::Node, &folder, LONG_AGO_MS);
@@ -540,9 +505,7 @@ fn lost_verifier(organism: &mut Organism, page: &mut Page) {
     page.tries(organism, "redlatch doctor").assert_exit(1, &[]);
     // The host has a new disk.
     organism.spawn_with("v2", &[]);
-    let log = page.repeats(organism, "journalctl -u", |it| {
-        it.out.contains("rolled back")
-    });
+    let log = page.repeats(organism, "journalctl -u", |it| it.out.contains("rolled back"));
     page.mentions("rolled back", &log);
     page.types(organism, "systemctl stop");
     for _ in ["data", "vote key", "witness key"] {
@@ -557,9 +520,8 @@ fn lost_verifier(organism: &mut Organism, page: &mut Page) {
     page.is_approved(organism);
     page.types(organism, "systemctl start");
     let sign = "confirmed by all four";
-    let good = page.repeats(organism, "redlatch key status", |it| {
-        it.out.contains(sign) && !it.out.contains("epoch 1,")
-    });
+    let good =
+        page.repeats(organism, "redlatch key status", |it| it.out.contains(sign) && !it.out.contains("epoch 1,"));
     page.mentions(sign, &good);
     organism.supervise_until_ready(&VERIFIERS);
 }
@@ -681,9 +643,8 @@ fn start_restored_nodes(organism: &mut Organism, page: &mut Page) {
         on_host(organism, host, &start.command);
     }
     let sign = format!("waits for {forgotten}");
-    let status = eventually(&sign, STEP_TIMEOUT, || {
-        Some(organism.tool(&["status"])).filter(|it| it.out.contains(&sign))
-    });
+    let status =
+        eventually(&sign, STEP_TIMEOUT, || Some(organism.tool(&["status"])).filter(|it| it.out.contains(&sign)));
     page.mentions(&sign, &status);
     on_host(organism, forgotten, &start.command);
 }

@@ -60,28 +60,19 @@ fn assert_each_stop_ends_once(what: &str, loss: Loss) {
         // Any of the nodes may reach the step.
         let nodes = Cluster::names();
         let candidates = if kind == "node" { &nodes[..] } else { &[kind] };
-        candidates
-            .iter()
-            .for_each(|it| organism.failpoints(it).arm(step));
+        candidates.iter().for_each(|it| organism.failpoints(it).arm(step));
         let scope = format!("mission:{step}");
         let raise = ["red", "raise", "--scope", &scope, "--reason", step];
         let mut order = command(&binary("redlatch"));
         let log = organism.organism_folder().join("logs/order.log");
-        let order = order
-            .arg("--dir")
-            .arg(organism.organism_folder())
-            .args(raise);
+        let order = order.arg("--dir").arg(organism.organism_folder()).args(raise);
         let mut order = Process::start(order, &log);
         let process = eventually(&format!("a process reaches {step}"), STEP_TIMEOUT, || {
             let mut candidates = candidates.iter();
-            candidates
-                .find(|it| organism.failpoints(it).is_reached(step))
-                .copied()
+            candidates.find(|it| organism.failpoints(it).is_reached(step)).copied()
         });
         organism.take_down(process, loss);
-        candidates
-            .iter()
-            .for_each(|it| organism.failpoints(it).disarm(step));
+        candidates.iter().for_each(|it| organism.failpoints(it).disarm(step));
         if loss == Loss::Hung {
             wait_until_given_up(&organism, &gate, process);
         }
@@ -155,9 +146,7 @@ fn an_officer_can_stop_without_nodes_and_restarts_keep_the_stop() {
     assert_eq!(raised.code, Some(0), "{raised:#?}");
     let durable = "1, stored in the sentinel's outbox";
     assert!(raised.out.contains(durable), "{raised:#?}");
-    eventually("gates are denied", STEP_TIMEOUT, || {
-        (held() == everything).then_some(())
-    });
+    eventually("gates are denied", STEP_TIMEOUT, || (held() == everything).then_some(()));
 
     organism.start_all();
     organism.wait_until_stops_end("with all nodes");
@@ -196,13 +185,7 @@ fn warns_an_officer_if_a_scope_matches_nothing() {
     let said = note(&organism, "mission:m1");
     let said = said.as_str().expect("a note");
     assert!(said.starts_with("No live intent names the mission m1."));
-    assert!(
-        note(&organism, "subject:agent").is_null(),
-        "there is no warning for an enrolled subject"
-    );
+    assert!(note(&organism, "subject:agent").is_null(), "there is no warning for an enrolled subject");
     Cluster::names().iter().for_each(|it| organism.kill(it));
-    assert!(
-        note(&organism, "mission:m2").is_null(),
-        "there is no warning if no node answers"
-    );
+    assert!(note(&organism, "mission:m2").is_null(), "there is no warning if no node answers");
 }

@@ -26,10 +26,7 @@ fn land(author: &Author, name: &str) -> Landed {
     assert_eq!(landed.code, Some(0), "{landed:#?}");
     assert_eq!(author.head().as_ref(), Some(&commit));
     let intent = landed.json()["intent"].as_str().map(str::to_owned);
-    Landed {
-        commit,
-        intent: intent.expect("a digest"),
-    }
+    Landed { commit, intent: intent.expect("a digest") }
 }
 
 /// Stops an intent and orders its rollback. Waits until the stop is complete.
@@ -38,9 +35,7 @@ fn stop(organism: &Organism, landed: &Landed) {
     let raise = ["red", "raise", "--scope", &scope, "--verb", "rollback"];
     let raised = organism.tool(&[&raise[..], &["--reason", "it leaks"]].concat());
     assert_eq!(raised.code, Some(0), "{raised:#?}");
-    eventually("the stop is complete", STEP_TIMEOUT, || {
-        rollback(organism, landed).map(drop)
-    });
+    eventually("the stop is complete", STEP_TIMEOUT, || rollback(organism, landed).map(drop));
 }
 
 /// Returns the rollback of a landing from `red show`, once its stop is complete.
@@ -79,8 +74,7 @@ fn kill_gate_between_move_and_report(organism: &Organism) {
     let mut gate = command(&binary("redlatch"));
     gate.env("PATH", format!("{}:{path}", tools.display()));
     gate.arg("--dir").arg(organism.organism_folder());
-    gate.args(["gate", "reconcile", "--repo"])
-        .arg(organism.bare());
+    gate.args(["gate", "reconcile", "--repo"]).arg(organism.bare());
     let killed = Answer::of(&mut gate);
     assert_eq!(killed.code, None, "{killed:#?}");
 }
@@ -98,26 +92,18 @@ fn m1_i34_what_came_before_a_red_is_undone_or_frozen_and_said_to_be() {
     // Kill the gate after it has moved the ref. No other process reports the outcome.
     stop(&organism, &unreported);
     kill_gate_between_move_and_report(&organism);
-    assert_eq!(
-        late.head(),
-        None,
-        "the rollback must delete the branch, which the landing created"
-    );
+    assert_eq!(late.head(), None, "the rollback must delete the branch, which the landing created");
     assert_eq!(state(&organism, &unreported), "ordered");
 
     let watch = organism.watch();
-    eventually(
-        "the gate reports the finished rollback",
-        STEP_TIMEOUT,
-        || (rollback(&organism, &unreported)?["state"] == "done").then_some(()),
-    );
+    eventually("the gate reports the finished rollback", STEP_TIMEOUT, || {
+        (rollback(&organism, &unreported)?["state"] == "done").then_some(())
+    });
 
     stop(&organism, &leak);
-    eventually(
-        "the branch is back at the earlier commit",
-        STEP_TIMEOUT,
-        || (main.head().as_ref() == Some(&kept.commit)).then_some(()),
-    );
+    eventually("the branch is back at the earlier commit", STEP_TIMEOUT, || {
+        (main.head().as_ref() == Some(&kept.commit)).then_some(())
+    });
     eventually("the journal has the outcome", STEP_TIMEOUT, || {
         (rollback(&organism, &leak)?["state"] == "done").then_some(())
     });
@@ -149,10 +135,7 @@ fn assert_gate_metrics(shown: &str) {
     let names: Vec<&str> = names.collect();
     assert_eq!(names.len(), 5, "{names:?}");
     for name in names {
-        assert!(
-            shown.contains(&format!("# TYPE {name} ")),
-            "{name} in {shown}"
-        );
+        assert!(shown.contains(&format!("# TYPE {name} ")), "{name} in {shown}");
     }
     let open = "redlatch_gate_rollbacks_open_count 1\n";
     assert!(shown.contains(open), "{shown}");

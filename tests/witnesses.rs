@@ -14,8 +14,7 @@ const UNAVAILABLE: i32 = 4;
 /// Fetches the receipt of a leaf and verifies it with the organism's trust policy.
 #[track_caller]
 fn verified_receipt(organism: &Organism, leaf: [&str; 2]) -> Value {
-    let got =
-        organism.tool(&[&["-o", "json", "receipt", "get", "--wait", "60"], &leaf[..]].concat());
+    let got = organism.tool(&[&["-o", "json", "receipt", "get", "--wait", "60"], &leaf[..]].concat());
     assert_eq!(got.code, Some(0), "{got:#?}");
     let text = got.json()["receipt"].as_str().expect("a text").to_owned();
     let file = organism.file("receipt", &text);
@@ -47,21 +46,11 @@ fn permits_need_three_witnesses_and_stops_none(organism: &mut Organism) {
     let landed = organism.land(&commit, LAND_TIMEOUT_S);
     assert_eq!(landed.code, Some(0), "{landed:#?}");
     let marker = verified_receipt(organism, ["--marker", "1"]);
-    assert_eq!(
-        (&marker["event"], &marker["group"]),
-        (&"committed".into(), &"quorum".into())
-    );
+    assert_eq!((&marker["event"], &marker["group"]), (&"committed".into(), &"quorum".into()));
 
     organism.stop("v3");
     organism.kill("v4");
-    let raised = organism.tool(&[
-        "red",
-        "raise",
-        "--scope",
-        "subject:agent",
-        "--reason",
-        "test",
-    ]);
+    let raised = organism.tool(&["red", "raise", "--scope", "subject:agent", "--reason", "test"]);
     assert_eq!(raised.code, Some(0), "{raised:#?}");
     eventually("the stop is complete", STEP_TIMEOUT, || {
         let shown = organism.tool(&["-o", "json", "red", "show"]);
@@ -77,10 +66,7 @@ fn permits_need_three_witnesses_and_stops_none(organism: &mut Organism) {
         let onto = ["--repo", "demo", "--ref", reference, "--new", &commit];
         let freeze = ["-o", "json", "intent", "freeze"];
         let frozen = organism.tool(&[&freeze[..], &onto[..]].concat()).json();
-        frozen["intent"]
-            .as_str()
-            .expect("the intent must be frozen")
-            .to_owned()
+        frozen["intent"].as_str().expect("the intent must be frozen").to_owned()
     };
     let taken_back = freeze("refs/heads/later");
     let withdrawn = organism.tool(&["intent", "withdraw", "--intent", &taken_back]);
@@ -108,9 +94,7 @@ fn a_leader_that_forks_gets_no_witnessed_receipt(organism: &mut Organism) {
     let leader = eventually("a node leads", STEP_TIMEOUT, || {
         let nodes = organism.status()["nodes"].as_array()?.clone();
         let leads = nodes.iter().find(|node| node["role"] == "leader")?;
-        Cluster::names()
-            .into_iter()
-            .find(|name| leads["name"] == *name)
+        Cluster::names().into_iter().find(|name| leads["name"] == *name)
     });
     for node in Cluster::names() {
         if node != leader {
@@ -120,16 +104,9 @@ fn a_leader_that_forks_gets_no_witnessed_receipt(organism: &mut Organism) {
     let folder = organism.organism_folder().join("forked");
     std::fs::create_dir(&folder).expect("the folder of this test is writable");
     let mut hostile = command(&binary("redlatch-hostile"));
-    hostile
-        .arg("leader")
-        .arg(organism.organism_folder())
-        .arg(leader);
+    hostile.arg("leader").arg(organism.organism_folder()).arg(leader);
     let said = Answer::of(hostile.arg(&folder));
-    assert_eq!(
-        (said.code, said.out.trim()),
-        (Some(0), "Ok(Forked)"),
-        "{said:#?}"
-    );
+    assert_eq!((said.code, said.out.trim()), (Some(0), "Ok(Forked)"), "{said:#?}");
 
     // The COMMIT has a majority of nodes, but too few witnesses for a gate.
     let verify = |what: &str| {
@@ -141,17 +118,11 @@ fn a_leader_that_forks_gets_no_witnessed_receipt(organism: &mut Organism) {
     verify("commit").assert_exit(POLICY_NOT_MET, &["2 witnesses cosigned, 3 are needed"]);
     // The signatures of the nodes are enough to prove a stop, and a false stop is harmless.
     assert_eq!(verify("stop").code, Some(0));
-    eventually(
-        "the sentinel names the node that signed both heads",
-        STEP_TIMEOUT,
-        || {
-            let shown = organism.tool(&["-o", "json", "red", "show"]).json();
-            let reds = shown["outbox"]["open"].as_array()?.clone();
-            let reason = |red: &Value| red["reason"].as_str().map(str::to_owned);
-            let mut reasons = reds.iter().filter_map(reason);
-            reasons.find(|it| {
-                it.contains("verifier v1 shows two signed heads") && it.ends_with("n1 signed both")
-            })
-        },
-    );
+    eventually("the sentinel names the node that signed both heads", STEP_TIMEOUT, || {
+        let shown = organism.tool(&["-o", "json", "red", "show"]).json();
+        let reds = shown["outbox"]["open"].as_array()?.clone();
+        let reason = |red: &Value| red["reason"].as_str().map(str::to_owned);
+        let mut reasons = reds.iter().filter_map(reason);
+        reasons.find(|it| it.contains("verifier v1 shows two signed heads") && it.ends_with("n1 signed both"))
+    });
 }

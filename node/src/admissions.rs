@@ -28,10 +28,7 @@ type Epochs = Option<(AutonomyEpoch, RosterEpoch)>;
 pub(crate) fn learn<E: Engine>(context: &NodeContext<E>, known: Epochs) -> Epochs {
     context.raft.read(|state| {
         let governance = state.authority.governance.as_ref()?;
-        let epochs = Some((
-            governance.epoch.autonomy_epoch,
-            governance.roster.roster_epoch,
-        ));
+        let epochs = Some((governance.epoch.autonomy_epoch, governance.roster.roster_epoch));
         if epochs == known {
             return known;
         }
@@ -65,27 +62,18 @@ pub(crate) async fn complete_joinings<E: Engine>(context: Arc<NodeContext<E>>) {
     let mut seen = (Vec::new(), 0);
     loop {
         world::sleep(POLL_INTERVAL).await;
-        let (steps, size) = context
-            .raft
-            .read(|state| (pending_steps(&state.authority), state.head().size));
+        let (steps, size) = context.raft.read(|state| (pending_steps(&state.authority), state.head().size));
         if steps != seen.0 {
             seen = (steps, size);
         }
-        let Some((_, next)) = seen
-            .0
-            .iter()
-            .find(|(node, _)| context.raft.is_ready_with(*node))
-        else {
+        let Some((_, next)) = seen.0.iter().find(|(node, _)| context.raft.is_ready_with(*node)) else {
             continue;
         };
         // Readers follow a roster only with the witnesses. They must know this one before the next.
         let link = context.raft.witnessed();
         if link.is_some_and(|head| head.size >= seen.1) {
             let command = RawCommand::AdvanceRoster(Box::new(next.clone())).to_canonical();
-            let proposed = context
-                .raft
-                .propose(Class::Client, command, STEP_DEADLINE)
-                .await;
+            let proposed = context.raft.propose(Class::Client, command, STEP_DEADLINE).await;
             tracing::info!(roster = %next.roster_epoch, sent = proposed.is_ok(), "proposed a step of a joining");
         }
     }
@@ -98,7 +86,5 @@ fn pending_steps(authority: &Authority) -> Vec<(NodeId, RosterV1)> {
         return Vec::new();
     };
     let nodes = governance.roster.nodes.iter().map(|it| it.node_id);
-    nodes
-        .filter_map(|id| Some((id, roster_after_step(governance, id)?)))
-        .collect()
+    nodes.filter_map(|id| Some((id, roster_after_step(governance, id)?))).collect()
 }

@@ -10,18 +10,15 @@ use redlatch_types::NodeId;
 use tonic::Status;
 
 /// The status of a proposal without an outcome. `name` returns the leader's name.
-pub(crate) fn proposal_status(
-    error: ProposeError,
-    name: impl FnOnce(NodeId) -> Option<String>,
-) -> Status {
+pub(crate) fn proposal_status(error: ProposeError, name: impl FnOnce(NodeId) -> Option<String>) -> Status {
     match error {
-        ProposeError::NotLeader { leader } => {
-            NoAnswer::not_leader(leader.and_then(name).as_deref())
+        ProposeError::NotLeader { leader } => NoAnswer::not_leader(leader.and_then(name).as_deref()),
+        ProposeError::Unavailable => {
+            NoAnswer::Unavailable.status("no leader with a majority; nothing happened, try again later")
         }
-        ProposeError::Unavailable => NoAnswer::Unavailable
-            .status("no leader with a majority; nothing happened, try again later"),
-        ProposeError::LimitExceeded => NoAnswer::Limit
-            .status("too many commands wait on this node; nothing happened, try again later"),
+        ProposeError::LimitExceeded => {
+            NoAnswer::Limit.status("too many commands wait on this node; nothing happened, try again later")
+        }
         ProposeError::Indeterminate => {
             NoAnswer::Indeterminate.status("outcome unknown: ask again with the same event id")
         }
@@ -36,9 +33,7 @@ pub(crate) fn read_point_status(error: ReadPointError) -> Status {
 /// The status of a missing receipt.
 pub(crate) fn receipt_status(error: &ReceiptWait) -> Status {
     match error {
-        ReceiptWait::NotYet | ReceiptWait::WitnessesMissing => {
-            NoAnswer::NotYet.status(error.to_string())
-        }
+        ReceiptWait::NotYet | ReceiptWait::WitnessesMissing => NoAnswer::NotYet.status(error.to_string()),
         ReceiptWait::Storage(fault) => storage_status(fault),
     }
 }
@@ -61,10 +56,7 @@ mod tests {
     fn each_proposal_error_has_its_own_answer() {
         let unknown = |_| None;
         let cases = [
-            (
-                ProposeError::NotLeader { leader: None },
-                NoAnswer::NotLeader,
-            ),
+            (ProposeError::NotLeader { leader: None }, NoAnswer::NotLeader),
             (ProposeError::Unavailable, NoAnswer::Unavailable),
             (ProposeError::LimitExceeded, NoAnswer::Limit),
             (ProposeError::Indeterminate, NoAnswer::Indeterminate),
@@ -76,9 +68,7 @@ mod tests {
 
     #[test]
     fn the_answer_names_the_leader() {
-        let error = ProposeError::NotLeader {
-            leader: Some(NodeId(2)),
-        };
+        let error = ProposeError::NotLeader { leader: Some(NodeId(2)) };
         let status = proposal_status(error, |id| Some(format!("n{id}")));
         assert_eq!(NoAnswer::leader(&status).as_deref(), Some("n2"));
     }

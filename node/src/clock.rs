@@ -35,14 +35,8 @@ impl ClockFitness {
     /// A clock without any comparison counts as fit. `last_tick` is the last tick that was applied
     /// before this start. It is not compared, because its age is unknown.
     pub fn new(clock: WallClock, last_tick: TickNumber) -> ClockFitness {
-        let last = LastComparison {
-            tick: last_tick,
-            ..LastComparison::default()
-        };
-        ClockFitness {
-            clock,
-            last: Mutex::new(last),
-        }
+        let last = LastComparison { tick: last_tick, ..LastComparison::default() };
+        ClockFitness { clock, last: Mutex::new(last) }
     }
 
     /// The current time.
@@ -97,11 +91,7 @@ impl ClockFitness {
 /// `a - b`, limited to the range of the type.
 fn difference(a: u64, b: u64) -> i64 {
     let signed = |distance: u64| i64::try_from(distance).unwrap_or(i64::MAX);
-    if a >= b {
-        signed(a - b)
-    } else {
-        -signed(b - a)
-    }
+    if a >= b { signed(a - b) } else { -signed(b - a) }
 }
 
 #[cfg(test)]
@@ -115,12 +105,7 @@ mod tests {
     #[test]
     fn a_clock_is_fit_within_two_seconds_of_state_time() {
         let at = Monotonic::now();
-        for (now_ms, fit) in [
-            (12_000, true),
-            (12_001, false),
-            (8_000, true),
-            (7_999, false),
-        ] {
+        for (now_ms, fit) in [(12_000, true), (12_001, false), (8_000, true), (7_999, false)] {
             let fitness = fitness();
             fitness.compare_at(TickNumber(1), 10_000, now_ms, at);
             assert_eq!(fitness.is_fit(), fit, "{now_ms}");

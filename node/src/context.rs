@@ -92,8 +92,7 @@ impl<E: Engine> NodeContext<E> {
         let parties = self.parties.get().filter(|_| self.raft.leads());
         let verifiers = parties.map(|it| it.builds()).unwrap_or_default();
         let own = (own_id, build_id());
-        self.raft
-            .read(|state| builds::unlisted(&state.authority, own, &verifiers))
+        self.raft.read(|state| builds::unlisted(&state.authority, own, &verifiers))
     }
 
     /// A node's name in the roster in force.
@@ -102,10 +101,6 @@ impl<E: Engine> NodeContext<E> {
             let governance = state.authority.governance.as_ref()?;
             governance.roster.node(id).map(|node| node.name.to_string())
         });
-        in_force.or_else(|| {
-            self.genesis_roster
-                .node(id)
-                .map(|node| node.name.to_string())
-        })
+        in_force.or_else(|| self.genesis_roster.node(id).map(|node| node.name.to_string()))
     }
 }

@@ -114,10 +114,7 @@ impl Drop for EndSignal {
 }
 
 /// Moves intents forward while this node leads. Runs until it is aborted.
-pub(crate) async fn coordinate<E: Engine>(
-    context: Arc<NodeContext<E>>,
-    parties: Arc<PartyClients>,
-) {
+pub(crate) async fn coordinate<E: Engine>(context: Arc<NodeContext<E>>, parties: Arc<PartyClients>) {
     let mut applied_positions = context.raft.watch_applied_position();
     let mut running: BTreeMap<IntentDigest, Running> = BTreeMap::new();
     let mut paused = PausedSteps::new();
@@ -152,10 +149,7 @@ pub(crate) async fn coordinate<E: Engine>(
 
 /// Stops the decisions on intents that were withdrawn or have expired, so that verifiers and
 /// sentinel do no more work for them.
-fn stop_ended_ballots<E: Engine>(
-    context: &NodeContext<E>,
-    running: &mut BTreeMap<IntentDigest, Running>,
-) {
+fn stop_ended_ballots<E: Engine>(context: &NodeContext<E>, running: &mut BTreeMap<IntentDigest, Running>) {
     let ended: Vec<IntentDigest> = context.raft.read(|state| {
         let deciding = running.iter().filter(|(_, it)| it.due.decides());
         let ended = deciding.filter(|(digest, _)| has_ended(&state.authority, digest));
@@ -214,10 +208,7 @@ fn start_due_steps<E: Engine>(
         }
         let (context, parties) = (Arc::clone(context), Arc::clone(parties));
         let ended = Arc::new(AtomicBool::new(false));
-        let signal = EndSignal {
-            ended: Arc::clone(&ended),
-            wake: Arc::clone(wake),
-        };
+        let signal = EndSignal { ended: Arc::clone(&ended), wake: Arc::clone(wake) };
         let task = world::spawn(async move {
             let _signal = signal;
             match due {
@@ -230,25 +221,13 @@ fn start_due_steps<E: Engine>(
             // Without a decision, no step follows.
             propose_next_steps(&context, digest).await;
         });
-        running.insert(
-            digest,
-            Running {
-                due,
-                is_slow,
-                task,
-                ended,
-            },
-        );
+        running.insert(digest, Running { due, is_slow, task, ended });
     }
 }
 
 /// Pauses the steps that have ended although the state still needs them. A pause ends early when
 /// another step of the intent is due.
-fn update_pauses(
-    paused: &mut PausedSteps,
-    ended: BTreeMap<IntentDigest, Due>,
-    due: &BTreeMap<IntentDigest, Due>,
-) {
+fn update_pauses(paused: &mut PausedSteps, ended: BTreeMap<IntentDigest, Due>, due: &BTreeMap<IntentDigest, Due>) {
     let ended = ended.into_iter();
     paused.extend(ended.map(|(digest, step)| (digest, (step, Monotonic::now()))));
     paused.retain(|digest, it| {
@@ -268,9 +247,7 @@ fn due(authority: &Authority, support: &Support) -> BTreeMap<IntentDigest, Due> 
                 let alive = it.intent.expires_at > now;
                 alive.then(|| decision_step(authority, support, digest, &it.intent))?
             }
-            IntentStage::Authorized(_) | IntentStage::InTransaction(_) => {
-                decided_step(authority, digest)
-            }
+            IntentStage::Authorized(_) | IntentStage::InTransaction(_) => decided_step(authority, digest),
         };
         Some((*digest, due?))
     })
@@ -283,9 +260,7 @@ fn decided_step(authority: &Authority, digest: &IntentDigest) -> Option<Due> {
     let live = authority.intents.get(digest)?;
     match &live.stage {
         IntentStage::Frozen => None,
-        IntentStage::Authorized(permit) => {
-            (permit.capability.expires_at > now).then_some(Due::Prepare)
-        }
+        IntentStage::Authorized(permit) => (permit.capability.expires_at > now).then_some(Due::Prepare),
         IntentStage::InTransaction(id) => transaction_step(authority, id, &live.intent),
     }
 }
@@ -300,20 +275,14 @@ fn decision_step(
     let variant = intent.required_authority_variant;
     let enough = match variant {
         AuthorityVariant::AgentQuorum => return Some(Due::Ballot),
-        AuthorityVariant::Human => {
-            support.approvers(authority, digest) as u64 >= persons_required(authority)
-        }
+        AuthorityVariant::Human => support.approvers(authority, digest) as u64 >= persons_required(authority),
         AuthorityVariant::Policy => !support.receipts(digest).is_empty(),
     };
     enough.then_some(Due::Approvals(variant))
 }
 
 /// COMMIT, or the activation of a change of the organism once it is due.
-fn transaction_step(
-    authority: &Authority,
-    id: &TransactionId,
-    intent: &SovereignActionIntentV1,
-) -> Option<Due> {
+fn transaction_step(authority: &Authority, id: &TransactionId, intent: &SovereignActionIntentV1) -> Option<Due> {
     match &authority.transactions.get(id)?.stage {
         TransactionStage::Prepared => Some(Due::Commit),
         TransactionStage::Committed(marker, EffectStage::Unclaimed) => {
@@ -340,9 +309,7 @@ fn is_blocked(authority: &Authority, id: &TransactionId) -> bool {
 fn next(authority: &Authority, digest: &IntentDigest) -> Option<RawCommand> {
     match &authority.intents.get(digest)?.stage {
         IntentStage::Frozen => None,
-        IntentStage::Authorized(permit) => {
-            Some(RawCommand::Prepare(*digest, permit.capability.id()))
-        }
+        IntentStage::Authorized(permit) => Some(RawCommand::Prepare(*digest, permit.capability.id())),
         IntentStage::InTransaction(id) => match &authority.transactions.get(id)?.stage {
             TransactionStage::Prepared => Some(RawCommand::Commit(*id)),
             TransactionStage::Committed(..) => Some(RawCommand::Activate(*id)),
@@ -366,15 +333,8 @@ async fn propose_next_steps<E: Engine>(context: &NodeContext<E>, digest: IntentD
 }
 
 /// Proposes a command and records a refusal. Returns whether the intent's next step can follow now.
-async fn propose<E: Engine>(
-    context: &NodeContext<E>,
-    digest: IntentDigest,
-    command: &RawCommand,
-) -> bool {
-    let proposed = context
-        .raft
-        .propose(Class::Client, command.to_canonical(), STEP_DEADLINE)
-        .await;
+async fn propose<E: Engine>(context: &NodeContext<E>, digest: IntentDigest, command: &RawCommand) -> bool {
+    let proposed = context.raft.propose(Class::Client, command.to_canonical(), STEP_DEADLINE).await;
     match proposed.map(|it: Committed| it.outcome.reply) {
         Ok(Ok(accepted)) => {
             tracing::info!({ INTENT_ID } = %digest, ?accepted, "applied a step of the intent");

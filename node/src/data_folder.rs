@@ -41,11 +41,7 @@ pub fn check(data: &Path, organism: OrganismId) -> Result<(), StartFailure> {
     if found == organism.to_string() {
         Ok(())
     } else {
-        Err(StartFailure::SecondGenesis {
-            path: data.to_owned(),
-            found,
-            given: organism,
-        })
+        Err(StartFailure::SecondGenesis { path: data.to_owned(), found, given: organism })
     }
 }
 

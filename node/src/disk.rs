@@ -41,10 +41,7 @@ impl DiskSpace {
         let usable = usage.free.saturating_sub(RESERVE_BYTES);
         let on_volume = usage.used.saturating_add(usable);
         let limit = limits.max_bytes.unwrap_or(u64::MAX).min(on_volume);
-        DiskSpace {
-            used: usage.used,
-            limit,
-        }
+        DiskSpace { used: usage.used, limit }
     }
 
     fn is_full(self) -> bool {
@@ -65,10 +62,7 @@ pub(crate) struct DiskMonitor {
 
 impl DiskMonitor {
     pub(crate) fn new(limits: DiskLimits) -> DiskMonitor {
-        DiskMonitor {
-            limits,
-            space: Mutex::default(),
-        }
+        DiskMonitor { limits, space: Mutex::default() }
     }
 
     /// The last measurement.
@@ -159,17 +153,11 @@ mod tests {
     const MB: u64 = 1_000_000;
 
     fn monitor(max_mb: Option<u64>) -> DiskMonitor {
-        DiskMonitor::new(DiskLimits {
-            max_bytes: max_mb.map(|max| max * MB),
-            alarm_percent: 80,
-        })
+        DiskMonitor::new(DiskLimits { max_bytes: max_mb.map(|max| max * MB), alarm_percent: 80 })
     }
 
     fn usage(used: u64, free: u64) -> Usage {
-        Usage {
-            used: used * MB,
-            free: free * MB,
-        }
+        Usage { used: used * MB, free: free * MB }
     }
 
     #[test]
@@ -177,13 +165,9 @@ mod tests {
         let disk = monitor(Some(1_000));
         let freeze = CommandKind::FreezeIntent;
         assert_eq!(disk.refuses(freeze), None, "nothing is measured yet");
-        for (used, is_warned, is_full) in [
-            (799, false, false),
-            (800, true, false),
-            (999, true, false),
-            (1_000, false, true),
-            (700, false, false),
-        ] {
+        for (used, is_warned, is_full) in
+            [(799, false, false), (800, true, false), (999, true, false), (1_000, false, true), (700, false, false)]
+        {
             disk.measured(usage(used, 50_000));
             let found = (disk.warning().is_some(), disk.full().is_some());
             assert_eq!(found, (is_warned, is_full), "{used} MB");

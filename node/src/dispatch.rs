@@ -71,10 +71,7 @@ pub(crate) fn open_jobs(authority: &Authority, runner: &ClientIdentityV1) -> Vec
         let check = authority.open_check(job)?;
         let repository = &job.request.land.resource.repository;
         let is_free = |subject| authority.stop_of(Act::Check(repository, subject)).is_none();
-        let may_run = authority
-            .governance
-            .as_ref()?
-            .may_check(runner, check, &job.requester);
+        let may_run = authority.governance.as_ref()?.may_check(runner, check, &job.requester);
         (may_run && is_free(&job.requester) && is_free(&runner.subject_id)).then(|| OpenJob {
             id: try_id(job),
             kind: Kind::Check(IndexKey::Origin(job.requester.clone(), job.request_id).to_bytes()),
@@ -86,9 +83,7 @@ pub(crate) fn open_jobs(authority: &Authority, runner: &ClientIdentityV1) -> Vec
     let missions = missions.filter_map(|(number, mission)| {
         let is_due = authority.mission_next_act(*number) == Some(NextAct::Verify)
             && authority.mission_stopped_by(*number).is_none()
-            && authority
-                .stop_of(Act::Proof(*number, &runner.subject_id))
-                .is_none();
+            && authority.stop_of(Act::Proof(*number, &runner.subject_id)).is_none();
         is_due.then_some(())?;
         let claim = mission.path.last()?.claim.as_ref()?;
         Some(OpenJob {
@@ -102,52 +97,29 @@ pub(crate) fn open_jobs(authority: &Authority, runner: &ClientIdentityV1) -> Vec
 }
 
 /// The measurements, verdicts and gates of releases that this runner or reviewer may do now.
-pub(crate) fn evidence_jobs(
-    authority: &Authority,
-    subject: &ClientIdentityV1,
-) -> impl Iterator<Item = OpenJob> {
-    authority
-        .evidence_jobs(subject)
-        .into_iter()
-        .map(|job| OpenJob {
-            id: job.id(&subject.subject_id),
-            kind: Kind::Evidence(job.to_canonical()),
-            subject: subject.subject_id.clone(),
-            since: 0,
-        })
+pub(crate) fn evidence_jobs(authority: &Authority, subject: &ClientIdentityV1) -> impl Iterator<Item = OpenJob> {
+    authority.evidence_jobs(subject).into_iter().map(|job| OpenJob {
+        id: job.id(&subject.subject_id),
+        kind: Kind::Evidence(job.to_canonical()),
+        subject: subject.subject_id.clone(),
+        since: 0,
+    })
 }
 
 impl Dispatch {
     /// Takes the heartbeat of a worker or reviewer, and returns its jobs.
-    pub(crate) fn open_duties(
-        &mut self,
-        authority: &Authority,
-        name: &SubjectId,
-        now: Monotonic,
-    ) -> Vec<OpenJob> {
+    pub(crate) fn open_duties(&mut self, authority: &Authority, name: &SubjectId, now: Monotonic) -> Vec<OpenJob> {
         self.take_heartbeat(name, now);
         let duties = authority
             .duties(name)
             .into_iter()
             .chain(self.takeover(authority, name, now))
-            .filter(|it| {
-                it.kind == DutyKind::Clean
-                    || authority.stop_of(Act::Mission(it.mission, name)).is_none()
-            });
+            .filter(|it| it.kind == DutyKind::Clean || authority.stop_of(Act::Mission(it.mission, name)).is_none());
         let job = |duty: Duty| {
             // Reviewers share one job. Every other duty belongs to one subject.
-            let owner = if duty.kind == DutyKind::Review {
-                ""
-            } else {
-                name.as_str()
-            };
+            let owner = if duty.kind == DutyKind::Review { "" } else { name.as_str() };
             OpenJob {
-                id: Digest::of_parts(&[
-                    &duty.id.0,
-                    duty.kind.word().as_bytes(),
-                    b"/",
-                    owner.as_bytes(),
-                ]),
+                id: Digest::of_parts(&[&duty.id.0, duty.kind.word().as_bytes(), b"/", owner.as_bytes()]),
                 kind: Kind::Duty(v1::Duty {
                     mission: duty.mission.0,
                     kind: duty.kind.to_string(),
@@ -175,10 +147,7 @@ impl Dispatch {
     /// The duty of the first fallback that answers, if the mission waits for a silent worker.
     fn takeover(&self, authority: &Authority, name: &SubjectId, now: Monotonic) -> Option<Duty> {
         let mission = authority.mission(authority.mission_in_slot()?)?;
-        let duty = authority
-            .duties(&mission.agent)
-            .into_iter()
-            .find(|it| it.kind.is_transferable())?;
+        let duty = authority.duties(&mission.agent).into_iter().find(|it| it.kind.is_transferable())?;
         let run = mission.work.run.as_ref()?;
         let is_free = |worker| {
             let act = Act::Run(duty.mission, &run.terms.branch.repository, worker);
@@ -186,29 +155,19 @@ impl Dispatch {
         };
         let mut fallbacks = run.terms.fallbacks_of(&mission.agent);
         let is_next = fallbacks.find(|it| is_free(*it) && !self.is_silent(it, now)) == Some(name);
-        (is_next && self.is_silent(&mission.agent, now)).then_some(Duty {
-            kind: DutyKind::TakeOver,
-            ..duty
-        })
+        (is_next && self.is_silent(&mission.agent, now)).then_some(Duty { kind: DutyKind::TakeOver, ..duty })
     }
 
     /// The workers and reviewers that ask for work. Only the parties of `run` keep their log about it.
     pub(crate) fn crew(&self, run: Option<&Run>) -> Vec<v1::CrewMember> {
-        let announced: BTreeMap<_, _> = self
-            .alive()
-            .filter_map(|it| Some((&it.name, it.announcement.clone()?)))
-            .collect();
+        let announced: BTreeMap<_, _> =
+            self.alive().filter_map(|it| Some((&it.name, it.announcement.clone()?))).collect();
         let mut announced = Vec::from_iter(announced);
         announced.sort_by_key(|(_, it)| it.priority);
         let member = |(name, mut announcement): (&SubjectId, v1::Announcement)| {
             let own = run.filter(|it| it.worker == *name || it.terms.reviewers.contains(name));
-            announcement
-                .log
-                .take_if(|log| own.is_none_or(|it| log.id != it.id.0));
-            v1::CrewMember {
-                name: name.to_string(),
-                announcement: Some(announcement),
-            }
+            announcement.log.take_if(|log| own.is_none_or(|it| log.id != it.id.0));
+            v1::CrewMember { name: name.to_string(), announcement: Some(announcement) }
         };
         announced.into_iter().map(member).collect()
     }
@@ -223,16 +182,12 @@ impl Dispatch {
         now: Monotonic,
     ) -> v1::WorkResponse {
         let key = (name.clone(), instance);
-        self.runners
-            .retain(|it, runner| *it != key && now.since(runner.heard_at) < LEASE);
+        self.runners.retain(|it, runner| *it != key && now.since(runner.heard_at) < LEASE);
         let is_open = |id: &Vec<u8>| open.iter().any(|it| it.id.0[..] == id[..]);
         let (mut jobs, ended): (Vec<_>, Vec<_>) = request.running.into_iter().partition(is_open);
         let is_free = |job: &&OpenJob| {
             let taken = self.runners.values().flat_map(|it| &it.jobs);
-            !taken
-                .chain(&jobs)
-                .chain(&request.skipped)
-                .any(|id| id[..] == job.id.0)
+            !taken.chain(&jobs).chain(&request.skipped).any(|id| id[..] == job.id.0)
         };
         let free = open.iter().filter(|_| request.has_room).filter(is_free);
         let next = free.min_by_key(|it| (self.turns.get(&it.subject), it.since));
@@ -251,10 +206,7 @@ impl Dispatch {
         };
         self.runners.insert(key, runner);
         v1::WorkResponse {
-            job: next.map(|it| v1::Job {
-                id: it.id.0.to_vec(),
-                kind: Some(it.kind.clone()),
-            }),
+            job: next.map(|it| v1::Job { id: it.id.0.to_vec(), kind: Some(it.kind.clone()) }),
             ended,
             has_namesake,
         }
@@ -263,25 +215,17 @@ impl Dispatch {
     /// The runner that runs a job.
     pub(crate) fn runner_of(&self, job: &Digest) -> Option<&SubjectId> {
         let mut runners = self.alive();
-        Some(
-            &runners
-                .find(|it| it.jobs.iter().any(|id| id[..] == job.0))?
-                .name,
-        )
+        Some(&runners.find(|it| it.jobs.iter().any(|id| id[..] == job.0))?.name)
     }
 
     /// The runners that have not skipped a job.
     pub(crate) fn willing(&self, job: &Digest) -> Vec<&SubjectId> {
-        let willing = self
-            .alive()
-            .filter(|it| it.skipped.iter().all(|id| id[..] != job.0));
+        let willing = self.alive().filter(|it| it.skipped.iter().all(|id| id[..] != job.0));
         willing.map(|it| &it.name).collect()
     }
 
     fn alive(&self) -> impl Iterator<Item = &Runner> {
-        self.runners
-            .values()
-            .filter(|it| it.heard_at.elapsed() < LEASE)
+        self.runners.values().filter(|it| it.heard_at.elapsed() < LEASE)
     }
 }
 
@@ -330,23 +274,13 @@ mod tests {
             world.land_for(mission, NO_COMMIT, 1);
             world.claim_value(mission, digest("commit"));
             red(&mut world);
-            let proofs = open_jobs(
-                &world.state.authority,
-                &world.governance().subjects[&id("runner")],
-            );
+            let proofs = open_jobs(&world.state.authority, &world.governance().subjects[&id("runner")]);
 
             let mut world = World::with_crew();
             let places = vec![id("docs"), id("repo")];
-            world.start_mission(redlatch_types::records::BriefV1 {
-                places,
-                ..brief_with_step(work_contract(|_| {}))
-            });
+            world.start_mission(redlatch_types::records::BriefV1 { places, ..brief_with_step(work_contract(|_| {})) });
             red(&mut world);
-            let duties = Dispatch::default().open_duties(
-                &world.state.authority,
-                &id("worker"),
-                Monotonic::now(),
-            );
+            let duties = Dispatch::default().open_duties(&world.state.authority, &id("worker"), Monotonic::now());
             (proofs.len(), duties.len())
         };
         assert_eq!(jobs("subject:other"), (1, 1));
@@ -372,25 +306,15 @@ mod tests {
         let open = [job(1, "agent")];
         // A new leader learns the job from the runner.
         ask(&mut dispatch, 1, &[1], &open, start);
-        assert_eq!(
-            given(&ask(&mut dispatch, 2, &[], &open, start.plus(LEASE / 2))),
-            None
-        );
-        assert_eq!(
-            given(&ask(&mut dispatch, 2, &[], &open, start.plus(LEASE))),
-            Some(1)
-        );
-        assert_eq!(
-            ask(&mut dispatch, 2, &[1], &[], start.plus(LEASE)).ended,
-            [[1; 32]]
-        );
+        assert_eq!(given(&ask(&mut dispatch, 2, &[], &open, start.plus(LEASE / 2))), None);
+        assert_eq!(given(&ask(&mut dispatch, 2, &[], &open, start.plus(LEASE))), Some(1));
+        assert_eq!(ask(&mut dispatch, 2, &[1], &[], start.plus(LEASE)).ended, [[1; 32]]);
     }
 
     #[test]
     fn a_worker_is_silent_only_while_this_node_hears_the_others() {
         let (mut dispatch, start) = (Dispatch::default(), Monotonic::now());
-        let [worker, fallback]: [SubjectId; 2] =
-            ["worker", "fallback"].map(|it| it.parse().expect("a name"));
+        let [worker, fallback]: [SubjectId; 2] = ["worker", "fallback"].map(|it| it.parse().expect("a name"));
         dispatch.take_heartbeat(&worker, start);
         // Another node leads until second 100.
         for second in 100..=130 {
@@ -403,12 +327,7 @@ mod tests {
     #[test]
     fn a_subject_with_many_jobs_does_not_keep_another_one_waiting() {
         let (mut dispatch, now) = (Dispatch::default(), Monotonic::now());
-        let open = [
-            job(1, "flood"),
-            job(2, "flood"),
-            job(3, "flood"),
-            job(4, "agent"),
-        ];
+        let open = [job(1, "flood"), job(2, "flood"), job(3, "flood"), job(4, "agent")];
         assert_eq!(given(&ask(&mut dispatch, 1, &[], &open, now)), Some(1));
         assert_eq!(given(&ask(&mut dispatch, 1, &[], &open[1..], now)), Some(4));
     }

@@ -73,12 +73,8 @@ async fn withhold_cosignatures<E: Engine>(context: Arc<NodeContext<E>>) {
     let mut last_hold = CosignHold::None;
     loop {
         applied_positions.borrow_and_update();
-        let (clock, pending_reds) = context.raft.read(|state| {
-            (
-                state.authority.clock,
-                context.pending_reds.prune(&state.authority),
-            )
-        });
+        let (clock, pending_reds) =
+            context.raft.read(|state| (state.authority.clock, context.pending_reds.prune(&state.authority)));
         context.clock.compare(clock.tick, clock.state_time);
         let hold = if pending_reds > 0 {
             CosignHold::RedHeld
@@ -108,15 +104,11 @@ async fn withhold_cosignatures<E: Engine>(context: Arc<NodeContext<E>>) {
 async fn latch_or_forward_reds<E: Engine>(context: Arc<NodeContext<E>>) {
     loop {
         let Some(command) = context.pending_reds.command() else {
-            let _ =
-                world::timeout(POLL_INTERVAL, context.pending_reds.changed_for_latching()).await;
+            let _ = world::timeout(POLL_INTERVAL, context.pending_reds.changed_for_latching()).await;
             continue;
         };
         if context.raft.leads() {
-            let proposed = context
-                .raft
-                .propose(Class::Red, command, STEP_DEADLINE)
-                .await;
+            let proposed = context.raft.propose(Class::Red, command, STEP_DEADLINE).await;
             tracing::info!(latched = proposed.is_ok(), "proposed the pending REDs");
             world::sleep(RED_RETRY_PAUSE).await;
         } else {
@@ -157,9 +149,9 @@ async fn receive_forwarded<E: Engine>(context: Arc<NodeContext<E>>) {
     loop {
         let command = context.raft.forwarded_reds().await;
         match admit(&command) {
-            Ok(Command::LatchRed(segment)) => context
-                .raft
-                .read(|state| context.pending_reds.hold(&segment, &state.authority)),
+            Ok(Command::LatchRed(segment)) => {
+                context.raft.read(|state| context.pending_reds.hold(&segment, &state.authority))
+            }
             Ok(Command::Tick(..)) if should_propose_tick(&context) => {
                 // One poll of the future passes the tick to the proposer. Do not wait for the
                 // outcome, because the next message may be a RED.
@@ -173,14 +165,8 @@ async fn receive_forwarded<E: Engine>(context: Arc<NodeContext<E>>) {
 
 /// Whether this node should propose a forwarded tick now.
 fn should_propose_tick<E: Engine>(context: &NodeContext<E>) -> bool {
-    let behind_ms = context
-        .clock
-        .now_ms()
-        .saturating_sub(context.raft.applied_position().state_time_ms);
-    is_tick_overdue(
-        Duration::from_millis(behind_ms),
-        context.raft.metrics().queues,
-    )
+    let behind_ms = context.clock.now_ms().saturating_sub(context.raft.applied_position().state_time_ms);
+    is_tick_overdue(Duration::from_millis(behind_ms), context.raft.metrics().queues)
 }
 
 /// Whether to propose a forwarded tick while state time is `behind` this node's clock. The tick
@@ -202,17 +188,12 @@ async fn request_ticks<E: Engine>(context: Arc<NodeContext<E>>) {
         }
         let due = changed_at.elapsed() + POLL_INTERVAL >= TICK_IDLE_MAX
             && context.raft.leads()
-            && context
-                .raft
-                .read(|state| view::needs_ticks(&state.authority));
+            && context.raft.read(|state| view::needs_ticks(&state.authority));
         if due {
             // The leader adds a tick to every batch of client commands. So send a command that
             // changes nothing: the journal refuses to abort a transaction that does not exist.
             let no_op = RawCommand::Abort(TransactionId(Digest::ZERO), AbortReason::Expired);
-            let _ = context
-                .raft
-                .propose(Class::Client, no_op.to_canonical(), STEP_DEADLINE)
-                .await;
+            let _ = context.raft.propose(Class::Client, no_op.to_canonical(), STEP_DEADLINE).await;
         }
     }
 }
@@ -224,16 +205,10 @@ async fn abort_void_transactions<E: Engine>(context: Arc<NodeContext<E>>) {
         if !context.raft.leads() {
             continue;
         }
-        for (id, reason) in context
-            .raft
-            .read(|state| void_transactions(&state.authority))
-        {
+        for (id, reason) in context.raft.read(|state| void_transactions(&state.authority)) {
             tracing::info!(transaction = %id, ?reason, "aborting a transaction that can no longer commit");
             let command = RawCommand::Abort(id, reason).to_canonical();
-            let proposed = context
-                .raft
-                .propose(Class::Client, command, STEP_DEADLINE)
-                .await;
+            let proposed = context.raft.propose(Class::Client, command, STEP_DEADLINE).await;
             if proposed.is_err() {
                 break;
             }

@@ -59,17 +59,8 @@ impl NodeFiles {
         for address in parties {
             check_address(address)?;
         }
-        openraft_config(config.timing.into())
-            .map_err(|error| StartError::Timing(error.to_string()))?;
-        Ok(NodeFiles {
-            credentials,
-            genesis: signed.envelope().clone(),
-            organism,
-            keys,
-            node_id,
-            name,
-            has_other_keys,
-        })
+        openraft_config(config.timing.into()).map_err(|error| StartError::Timing(error.to_string()))?;
+        Ok(NodeFiles { credentials, genesis: signed.envelope().clone(), organism, keys, node_id, name, has_other_keys })
     }
 }
 
@@ -90,18 +81,12 @@ pub(crate) fn node_identity(
         return Err(not_a_node());
     }
     let number_conflict = |what: String| StartFailure::from(SetupFailure::setting("number", what));
-    let in_genesis = roster
-        .nodes
-        .iter()
-        .find(|it| it.name.as_str() == identity.name);
+    let in_genesis = roster.nodes.iter().find(|it| it.name.as_str() == identity.name);
     match in_genesis {
-        Some(node) if number == 0 || number == node.node_id.0 => {
-            Ok((node.node_id, node.name.clone()))
+        Some(node) if number == 0 || number == node.node_id.0 => Ok((node.node_id, node.name.clone())),
+        Some(node) => {
+            Err(number_conflict(format!("{number}, but the genesis names {} as node {}", node.name, node.node_id)))
         }
-        Some(node) => Err(number_conflict(format!(
-            "{number}, but the genesis names {} as node {}",
-            node.name, node.node_id
-        ))),
         None if number == 0 => Err(not_a_node()),
         None => match roster.node(NodeId(number)) {
             Some(other) => Err(number_conflict(format!(

@@ -16,11 +16,7 @@ use crate::coordinator::Party;
 /// Runs until it is aborted.
 pub(crate) async fn hand_over_when_unfit<E: Engine>(context: Arc<NodeContext<E>>) {
     let node = Arc::downgrade(&context);
-    let probe = move || {
-        is_fit(Weak::clone(&node))
-            .map(|it| it == Some(true))
-            .boxed()
-    };
+    let probe = move || is_fit(Weak::clone(&node)).map(|it| it == Some(true)).boxed();
     context.raft.hand_over_when_unfit(probe).await;
 }
 
@@ -32,13 +28,9 @@ async fn is_fit<E: Engine>(node: Weak<NodeContext<E>>) -> Option<bool> {
         let governance = state.authority.governance.as_ref()?;
         Some(governance.roster.verifiers.clone())
     })?;
-    let voters = verifiers
-        .iter()
-        .map(|it| Party::Verifier(it.verifier_id.clone()))
-        .collect::<Vec<_>>();
+    let voters = verifiers.iter().map(|it| Party::Verifier(it.verifier_id.clone())).collect::<Vec<_>>();
     let probes = voters.iter().map(|it| parties.reaches(it));
-    let (has_sentinel, reached) =
-        futures::join!(parties.reaches(&Party::Sentinel), join_all(probes));
+    let (has_sentinel, reached) = futures::join!(parties.reaches(&Party::Sentinel), join_all(probes));
     let reached = verifiers.iter().zip(reached).filter(|(_, it)| *it);
     let has_quorum = can_decide(reached.map(|(verifier, _)| verifier));
     Some(has_sentinel && has_quorum && context.disk.full().is_none())

@@ -63,11 +63,7 @@ impl<E: Engine> Beginning<E> {
             },
             words: Mutex::new(FoundingWords::new(genesis, bundle_digest)),
         });
-        let is_named = genesis
-            .roster
-            .nodes
-            .iter()
-            .any(|it| it.name.as_str() == name);
+        let is_named = genesis.roster.nodes.iter().any(|it| it.name.as_str() == name);
         Beginning {
             needs_words: is_named && genesis.kind == OrganismKind::Production,
             created_at: genesis.created_at,
@@ -83,11 +79,7 @@ impl<E: Engine> Beginning<E> {
     }
 
     /// Agrees to the beginning on every other node, until the journal has begun.
-    pub(crate) async fn say_own_word(
-        self: Arc<Self>,
-        dialer: Dialer,
-        peers: BTreeMap<String, String>,
-    ) {
+    pub(crate) async fn say_own_word(self: Arc<Self>, dialer: Dialer, peers: BTreeMap<String, String>) {
         let speaker = self.agreement.as_ref().map(|it| it.speaker.clone());
         if let Some(speaker) = speaker {
             let is_empty = move || !self.has_begun();
@@ -112,9 +104,7 @@ impl<E: Engine> Beginning<E> {
             Some(text.to_owned())
         } else if ahead_ms > 0 {
             let seconds = ahead_ms.div_ceil(1_000);
-            Some(format!(
-                "the genesis was made {seconds} s ahead of this node's clock: correct the clock"
-            ))
+            Some(format!("the genesis was made {seconds} s ahead of this node's clock: correct the clock"))
         } else {
             None
         }
@@ -150,15 +140,8 @@ impl<E: Engine> Beginning<E> {
         let shown = missing.iter().take(PARTIES_SHOWN_MAX);
         let shown: Vec<String> = shown.map(|it| format!("{} {}", it.party, it.why)).collect();
         let more = missing.len() - shown.len();
-        let more = if more == 0 {
-            String::new()
-        } else {
-            format!(", and {more} more")
-        };
-        Some(format!(
-            "the journal has not begun: {}{more}",
-            shown.join(", ")
-        ))
+        let more = if more == 0 { String::new() } else { format!(", and {more} more") };
+        Some(format!("the journal has not begun: {}{more}", shown.join(", ")))
     }
 
     /// Who has not agreed, and the words for other nodes.
@@ -173,10 +156,7 @@ impl<E: Engine> Beginning<E> {
         let agreement = self.agreement.as_ref();
         let missing = agreement.filter(|_| !begun).map(|it| self.missing(it));
         let missing = missing.unwrap_or_default().into_iter();
-        let missing = missing.map(|it| v1::MissingWord {
-            party: it.party,
-            reason: it.why.to_string(),
-        });
+        let missing = missing.map(|it| v1::MissingWord { party: it.party, reason: it.why.to_string() });
         let obstacle = self.obstacle().filter(|_| !begun);
         let digest = agreement.map(|it| it.speaker.bundle_digest.0.to_vec());
         Ok(v1::WordsResponse {
@@ -201,8 +181,7 @@ impl<E: Engine> Beginning<E> {
 
     fn receive(&self, word: &[u8]) -> Result<(), Status> {
         let agreement = self.agreement.as_ref();
-        let agreement =
-            agreement.ok_or_else(|| NoAnswer::NotYet.status("this node has no bundle"))?;
+        let agreement = agreement.ok_or_else(|| NoAnswer::NotYet.status("this node has no bundle"))?;
         let invalid = |text: String| NoAnswer::Invalid.status(text);
         let word = Envelope::from_canonical(word).map_err(|error| invalid(error.to_string()))?;
         let words = agreement.words.lock();
@@ -231,10 +210,7 @@ impl<E: Engine> Beginning<E> {
         let missing = self.missing(agreement);
         if let Some(first) = missing.first() {
             let count = missing.len();
-            return Err(not_yet(format!(
-                "{count} parties have not agreed; {} {}",
-                first.party, first.why
-            )));
+            return Err(not_yet(format!("{count} parties have not agreed; {} {}", first.party, first.why)));
         }
         let begun = raft.begin().await;
         begun.map_err(|error| NoAnswer::Unavailable.status(error.to_string()))?;
@@ -248,19 +224,14 @@ pub(crate) struct FoundingService<E>(Arc<Beginning<E>>);
 
 impl<E: Engine> FoundingService<E> {
     /// The tonic service.
-    pub(crate) fn server(
-        beginning: Arc<Beginning<E>>,
-    ) -> server_type!(FoundingServer<FoundingService<E>>) {
+    pub(crate) fn server(beginning: Arc<Beginning<E>>) -> server_type!(FoundingServer<FoundingService<E>>) {
         FoundingServer::new(FoundingService(beginning))
     }
 }
 
 #[tonic::async_trait]
 impl<E: Engine> Founding for FoundingService<E> {
-    async fn say(
-        &self,
-        request: Request<v1::SayRequest>,
-    ) -> Result<Response<v1::SayResponse>, Status> {
+    async fn say(&self, request: Request<v1::SayRequest>) -> Result<Response<v1::SayResponse>, Status> {
         transport::caller(&request)?;
         let begun = self.0.has_begun();
         if !begun {
@@ -269,18 +240,12 @@ impl<E: Engine> Founding for FoundingService<E> {
         Ok(Response::new(v1::SayResponse { begun }))
     }
 
-    async fn words(
-        &self,
-        request: Request<v1::WordsRequest>,
-    ) -> Result<Response<v1::WordsResponse>, Status> {
+    async fn words(&self, request: Request<v1::WordsRequest>) -> Result<Response<v1::WordsResponse>, Status> {
         transport::caller(&request)?;
         self.0.report().map(Response::new)
     }
 
-    async fn begin(
-        &self,
-        request: Request<v1::BeginRequest>,
-    ) -> Result<Response<v1::BeginResponse>, Status> {
+    async fn begin(&self, request: Request<v1::BeginRequest>) -> Result<Response<v1::BeginResponse>, Status> {
         if transport::caller(&request)?.role != Role::Operator {
             return Err(NoAnswer::Denied.status("only an operator begins the journal"));
         }

@@ -47,11 +47,7 @@ pub const fn allowed_commands(role: Role) -> &'static [CommandKind] {
             CommandKind::RequestCheck,
             CommandKind::Evidence,
         ],
-        Role::Gate => &[
-            CommandKind::ClaimEffect,
-            CommandKind::ReportOutcome,
-            CommandKind::ReportGate,
-        ],
+        Role::Gate => &[CommandKind::ClaimEffect, CommandKind::ReportOutcome, CommandKind::ReportGate],
         Role::Verifier => &[CommandKind::ActivateQuorumKey, CommandKind::CountBoot],
         Role::Sentinel => &[CommandKind::LatchRed, CommandKind::AcknowledgeOutbox],
         Role::Actuator => &[
@@ -61,11 +57,7 @@ pub const fn allowed_commands(role: Role) -> &'static [CommandKind] {
             CommandKind::FinishSafety,
             CommandKind::ProveStopPath,
         ],
-        Role::Runner => &[
-            CommandKind::VerifyMission,
-            CommandKind::ReportCheck,
-            CommandKind::Evidence,
-        ],
+        Role::Runner => &[CommandKind::VerifyMission, CommandKind::ReportCheck, CommandKind::Evidence],
         Role::Node | Role::Brain => &[],
     }
 }
@@ -92,8 +84,8 @@ mod tests {
     use redlatch_types::command::RawCommand;
     use redlatch_types::records::AbortReason;
     use redlatch_types::{
-        Bytes, Canonical, CapabilityId, Digest, Envelope, IntentDigest, OrganismId, PublicKey,
-        Scope, Signature, TickNumber, TransactionId,
+        Bytes, Canonical, CapabilityId, Digest, Envelope, IntentDigest, OrganismId, PublicKey, Scope, Signature,
+        TickNumber, TransactionId,
     };
 
     use super::*;
@@ -165,10 +157,7 @@ mod tests {
 
     fn envelope() -> Envelope {
         Envelope {
-            scope: Scope {
-                organism_id: OrganismId(Digest::ZERO),
-                organism_epoch: 1,
-            },
+            scope: Scope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 },
             key: PublicKey([1; 32]),
             body: Bytes(vec![1]),
             signature: Signature([2; 64]),
@@ -182,91 +171,35 @@ mod tests {
         let commands = [
             (RawCommand::Bootstrap(envelope()), CommandKind::Bootstrap),
             (RawCommand::Tick(TickNumber(1), vec![]), CommandKind::Tick),
-            (
-                RawCommand::ActivateQuorumKey(vec![]),
-                CommandKind::ActivateQuorumKey,
-            ),
-            (
-                RawCommand::FreezeIntent(envelope(), Bytes(vec![])),
-                CommandKind::FreezeIntent,
-            ),
-            (
-                RawCommand::Prepare(intent, CapabilityId(Digest::ZERO)),
-                CommandKind::Prepare,
-            ),
+            (RawCommand::ActivateQuorumKey(vec![]), CommandKind::ActivateQuorumKey),
+            (RawCommand::FreezeIntent(envelope(), Bytes(vec![])), CommandKind::FreezeIntent),
+            (RawCommand::Prepare(intent, CapabilityId(Digest::ZERO)), CommandKind::Prepare),
             (RawCommand::Commit(transaction), CommandKind::Commit),
-            (
-                RawCommand::Abort(transaction, AbortReason::Expired),
-                CommandKind::Abort,
-            ),
-            (
-                RawCommand::Withdraw(envelope(), Bytes(vec![])),
-                CommandKind::Withdraw,
-            ),
-            (
-                RawCommand::ClaimEffect(envelope()),
-                CommandKind::ClaimEffect,
-            ),
-            (
-                RawCommand::ReportOutcome(envelope()),
-                CommandKind::ReportOutcome,
-            ),
-            (
-                RawCommand::LatchRed(vec![envelope()]),
-                CommandKind::LatchRed,
-            ),
-            (
-                RawCommand::PrepareSafety(envelope()),
-                CommandKind::PrepareSafety,
-            ),
-            (
-                RawCommand::ClaimSafety(transaction),
-                CommandKind::ClaimSafety,
-            ),
-            (
-                RawCommand::FinishSafety(transaction),
-                CommandKind::FinishSafety,
-            ),
-            (
-                RawCommand::AcknowledgeOutbox(envelope()),
-                CommandKind::AcknowledgeOutbox,
-            ),
+            (RawCommand::Abort(transaction, AbortReason::Expired), CommandKind::Abort),
+            (RawCommand::Withdraw(envelope(), Bytes(vec![])), CommandKind::Withdraw),
+            (RawCommand::ClaimEffect(envelope()), CommandKind::ClaimEffect),
+            (RawCommand::ReportOutcome(envelope()), CommandKind::ReportOutcome),
+            (RawCommand::LatchRed(vec![envelope()]), CommandKind::LatchRed),
+            (RawCommand::PrepareSafety(envelope()), CommandKind::PrepareSafety),
+            (RawCommand::ClaimSafety(transaction), CommandKind::ClaimSafety),
+            (RawCommand::FinishSafety(transaction), CommandKind::FinishSafety),
+            (RawCommand::AcknowledgeOutbox(envelope()), CommandKind::AcknowledgeOutbox),
             (RawCommand::Checkpoint, CommandKind::Checkpoint),
-            (
-                RawCommand::OpenChallenge(envelope(), Bytes(vec![])),
-                CommandKind::OpenChallenge,
-            ),
+            (RawCommand::OpenChallenge(envelope(), Bytes(vec![])), CommandKind::OpenChallenge),
             (RawCommand::Activate(transaction), CommandKind::Activate),
             (RawCommand::RootAct(envelope()), CommandKind::RootAct),
-            (
-                RawCommand::RaiseFeatureLevel(vec![]),
-                CommandKind::RaiseFeatureLevel,
-            ),
+            (RawCommand::RaiseFeatureLevel(vec![]), CommandKind::RaiseFeatureLevel),
             (RawCommand::Rejoin(envelope()), CommandKind::Rejoin),
-            (
-                RawCommand::ProveStopPath(envelope(), envelope()),
-                CommandKind::ProveStopPath,
-            ),
+            (RawCommand::ProveStopPath(envelope(), envelope()), CommandKind::ProveStopPath),
             (RawCommand::CountBoot(envelope()), CommandKind::CountBoot),
-            (
-                RawCommand::Mission(envelope(), Bytes(vec![])),
-                CommandKind::Mission,
-            ),
+            (RawCommand::Mission(envelope(), Bytes(vec![])), CommandKind::Mission),
         ];
         for (command, kind) in commands {
             assert_eq!(CommandKind::peek(&command.to_canonical()), Some(kind));
         }
         let long = [0x82, 0x18, 4];
         let unknown = [0x82, 0x18, 200];
-        for bytes in [
-            &[][..],
-            &[0x82],
-            &[0x82, 0],
-            &[0x82, 0x18],
-            &long,
-            &unknown,
-            &[0x83, 4],
-        ] {
+        for bytes in [&[][..], &[0x82], &[0x82, 0], &[0x82, 0x18], &long, &unknown, &[0x83, 4]] {
             assert_eq!(CommandKind::peek(bytes), None);
         }
     }

@@ -106,21 +106,10 @@ pub(crate) struct StateValues {
 impl NodeMetrics {
     pub(crate) fn new(registry: &Registry) -> NodeMetrics {
         let gauge = |name, help| registry.gauge(name, help, &[]);
-        let waiting = |class| {
-            registry.gauge(
-                WAITING,
-                "Commands that wait, by class.",
-                &[("class", class)],
-            )
-        };
+        let waiting = |class| registry.gauge(WAITING, "Commands that wait, by class.", &[("class", class)]);
         let decision = |outcome| {
             let help = "From a ballot's beginning to its end, by outcome.";
-            registry.histogram(
-                DECISION_SECONDS,
-                help,
-                LATENCY_BUCKETS,
-                &[("outcome", outcome)],
-            )
+            registry.histogram(DECISION_SECONDS, help, LATENCY_BUCKETS, &[("outcome", outcome)])
         };
         // Create all counters now, so that they are visible from the start.
         for refusal in Refusal::ALL {
@@ -160,10 +149,7 @@ impl NodeMetrics {
                 gauge(ROLLBACKS, "Effects that a stop still has to undo."),
                 gauge(EPOCH, "Autonomy epoch in force."),
                 gauge(SKEW, "Own clock minus state time at the last tick."),
-                gauge(
-                    PROOF_AGE,
-                    "Age of the last proof of the stop path; 0 if the path is not tested.",
-                ),
+                gauge(PROOF_AGE, "Age of the last proof of the stop path; 0 if the path is not tested."),
             ],
             disk: disk(registry),
             grievances: grievances(registry),
@@ -186,9 +172,7 @@ impl NodeMetrics {
             },
             Err(status) => NoAnswer::of(status).map_or("other", NoAnswer::word),
         };
-        self.registry
-            .counter(SUBMITS, SUBMITS_HELP, &[("outcome", outcome)])
-            .increment();
+        self.registry.counter(SUBMITS, SUBMITS_HELP, &[("outcome", outcome)]).increment();
     }
 
     /// Counts a ballot that this leader has finished, with its duration.
@@ -208,20 +192,14 @@ impl NodeMetrics {
 
     /// Counts the builds that raise the alarm.
     pub(crate) fn builds_compared(&self, unlisted: &[UnlistedBuild]) {
-        self.unlisted_builds
-            .set(unlisted.iter().filter(|it| it.is_certain).count());
+        self.unlisted_builds.set(unlisted.iter().filter(|it| it.is_certain).count());
     }
 
     /// Updates the gauges.
     pub(crate) fn update(&self, metrics: &RaftMetrics, values: StateValues) {
         let [appended, applied, leaves, cosigned, witnessed, time] = &self.journal;
         appended.set(metrics.last_log_index.unwrap_or(0));
-        applied.set(
-            metrics
-                .applied_position
-                .entry
-                .map_or(0, |entry| entry.index),
-        );
+        applied.set(metrics.applied_position.entry.map_or(0, |entry| entry.index));
         leaves.set(metrics.applied_position.size);
         cosigned.set(metrics.cosigned_size);
         witnessed.set(metrics.witnessed_size);
@@ -238,10 +216,7 @@ impl NodeMetrics {
         safety.set(metrics.queues.safety);
         client.set(metrics.queues.client);
         let counts = metrics.grievances;
-        let grievances = self
-            .grievances
-            .iter()
-            .zip([counts.red_kept, counts.time_kept]);
+        let grievances = self.grievances.iter().zip([counts.red_kept, counts.time_kept]);
         for (counter, count) in self.bumps.iter().zip(metrics.epoch_bumps).chain(grievances) {
             counter.add(count.saturating_sub(counter.value()));
         }

@@ -57,8 +57,8 @@ impl PendingReds {
         let mut inner = self.lock();
         for red in segment {
             let envelope = red.signed.envelope();
-            let is_by_sentinel = envelope.key == governance.roster.sentinel.key
-                && envelope.scope.organism_id == governance.organism_id;
+            let is_by_sentinel =
+                envelope.key == governance.roster.sentinel.key && envelope.scope.organism_id == governance.organism_id;
             if !is_by_sentinel || is_latched(authority, envelope, red.entry.as_ref()) {
                 continue;
             }
@@ -66,10 +66,7 @@ impl PendingReds {
                 inner.overflowed = true;
                 continue;
             }
-            let pending = PendingRed {
-                envelope: envelope.clone(),
-                entry: red.entry.clone(),
-            };
+            let pending = PendingRed { envelope: envelope.clone(), entry: red.entry.clone() };
             inner.reds.insert(envelope.digest(), pending);
         }
         drop(inner);
@@ -95,8 +92,7 @@ impl PendingReds {
         let sentinel = governance.map(|it| it.roster.sentinel.key);
         let mut inner = self.lock();
         inner.reds.retain(|_, pending| {
-            Some(pending.envelope.key) == sentinel
-                && !is_latched(authority, &pending.envelope, pending.entry.as_ref())
+            Some(pending.envelope.key) == sentinel && !is_latched(authority, &pending.envelope, pending.entry.as_ref())
         });
         if inner.reds.is_empty() {
             inner.overflowed = false;
@@ -120,11 +116,8 @@ impl PendingReds {
         if inner.overflowed {
             return vec![RedScope::Everything];
         }
-        let mut scopes: Vec<RedScope> = inner
-            .reds
-            .values()
-            .flat_map(|pending| would_freeze(authority, pending.entry.as_ref()).scopes)
-            .collect();
+        let mut scopes: Vec<RedScope> =
+            inner.reds.values().flat_map(|pending| would_freeze(authority, pending.entry.as_ref()).scopes).collect();
         scopes.sort();
         scopes.dedup();
         scopes
@@ -168,23 +161,14 @@ fn would_freeze(authority: &Authority, entry: Option<&SentinelRedOutboxV1>) -> M
     let Some(entry) = entry else {
         return Mandate::everything();
     };
-    let source = entry
-        .source_intent_digest_optional
-        .and_then(|digest| authority.intents.get(&digest));
-    let level = authority
-        .governance
-        .as_ref()
-        .map_or(0, |it| it.feature_level);
+    let source = entry.source_intent_digest_optional.and_then(|digest| authority.intents.get(&digest));
+    let level = authority.governance.as_ref().map_or(0, |it| it.feature_level);
     mandate(&entry.red_verdict, source.map(|live| &live.intent)).at_level(level)
 }
 
 /// Whether the applied journal has latched the RED. REDs form a numbered chain, the sentinel's
 /// outbox. The journal latches them in order, ahead of a missing one, or as a break of the chain.
-fn is_latched(
-    authority: &Authority,
-    envelope: &Envelope,
-    entry: Option<&SentinelRedOutboxV1>,
-) -> bool {
+fn is_latched(authority: &Authority, envelope: &Envelope, entry: Option<&SentinelRedOutboxV1>) -> bool {
     let outbox = &authority.outbox;
     if outbox.broken.contains(&envelope.digest()) {
         return true;
@@ -195,8 +179,5 @@ fn is_latched(
     let root = entry.signed_outbox_root_digest;
     entry.outbox_epoch <= outbox.number
         || outbox.early.get(&entry.outbox_epoch) == Some(&root)
-        || authority
-            .latches
-            .values()
-            .any(|latch| latch.receipt.sentinel_outbox_root_digest == root)
+        || authority.latches.values().any(|latch| latch.receipt.sentinel_outbox_root_digest == root)
 }

@@ -26,15 +26,8 @@ impl Presence {
     ///
     /// # Errors
     /// A sentence with the limits, if the connection exceeds one.
-    pub(crate) fn note(
-        &mut self,
-        subject: &str,
-        own: v1::Connection,
-        now: Monotonic,
-    ) -> Result<(), String> {
-        if own.instance.len() != 32
-            || own.ingress.len() > INGRESS_BYTES_MAX
-            || own.activity.len() > ACTIVITY_BYTES_MAX
+    pub(crate) fn note(&mut self, subject: &str, own: v1::Connection, now: Monotonic) -> Result<(), String> {
+        if own.instance.len() != 32 || own.ingress.len() > INGRESS_BYTES_MAX || own.activity.len() > ACTIVITY_BYTES_MAX
         {
             return Err(format!(
                 "`instance` has 32 bytes, `ingress` at most {INGRESS_BYTES_MAX}, and `activity` at most {ACTIVITY_BYTES_MAX}"
@@ -108,10 +101,7 @@ mod tests {
     use super::*;
 
     fn connection(instance: u8) -> v1::Connection {
-        v1::Connection {
-            instance: vec![instance; 32],
-            ..v1::Connection::default()
-        }
+        v1::Connection { instance: vec![instance; 32], ..v1::Connection::default() }
     }
 
     #[tokio::test]
@@ -122,19 +112,13 @@ mod tests {
             presence.note("agent", connection(instance), at).unwrap();
         }
         assert_eq!(presence.list(later, "").present.len(), 3);
-        let closed = v1::Connection {
-            is_closed: true,
-            ..connection(3)
-        };
+        let closed = v1::Connection { is_closed: true, ..connection(3) };
         presence.note("agent", closed, later).unwrap();
 
         let listed = presence.list(start.plus(TIME_TO_LIVE), "").present;
         assert_eq!(listed.len(), 1);
         assert_eq!(listed[0].connection, Some(connection(2)));
-        assert_eq!(
-            (listed[0].age_ms, listed[0].time_to_live_ms),
-            (15_000, 15_000)
-        );
+        assert_eq!((listed[0].age_ms, listed[0].time_to_live_ms), (15_000, 15_000));
     }
 
     #[tokio::test]
@@ -144,10 +128,7 @@ mod tests {
         for instance in 0..=u8::MAX {
             presence.note("busy", connection(instance), now).unwrap();
         }
-        let long = v1::Connection {
-            activity: "x".repeat(ACTIVITY_BYTES_MAX + 1),
-            ..connection(1)
-        };
+        let long = v1::Connection { activity: "x".repeat(ACTIVITY_BYTES_MAX + 1), ..connection(1) };
         assert!(presence.note("quiet", long, now).is_err());
 
         let listed = presence.list(now, "").present;
@@ -163,10 +144,7 @@ mod tests {
         }
         let first = presence.list(now, "");
         let second = presence.list(now, &first.next);
-        assert_eq!(
-            (first.present.len(), second.present.len()),
-            (PAGE_LENGTH, 1)
-        );
+        assert_eq!((first.present.len(), second.present.len()), (PAGE_LENGTH, 1));
         assert!(second.present[0].subject == "1024" && second.next.is_empty());
     }
 }

@@ -185,12 +185,7 @@ impl<E: Engine> NodeProcess<E> {
         let dialer = Dialer::new(context.credentials.clone());
         running.spawn(Arc::clone(&beginning).say_own_word(dialer, peer_addresses));
         running.spawn(report(Arc::clone(&context), beginning, conditions));
-        Ok(NodeProcess {
-            context,
-            peers_address,
-            clients_address,
-            running,
-        })
+        Ok(NodeProcess { context, peers_address, clients_address, running })
     }
 
     /// Starts the tasks that need verifiers and sentinel: decisions while this node leads, and
@@ -199,21 +194,14 @@ impl<E: Engine> NodeProcess<E> {
     ///
     /// # Errors
     /// [`StartFailure::Transport`] for an unusable address or name.
-    pub fn coordinate(
-        &mut self,
-        dialer: &Dialer,
-        addresses: &PartyAddresses,
-    ) -> Result<(), StartFailure> {
+    pub fn coordinate(&mut self, dialer: &Dialer, addresses: &PartyAddresses) -> Result<(), StartFailure> {
         let parties = PartyClients::new(dialer, &self.context.genesis_roster, addresses)?;
         let parties = Arc::new(parties);
         if self.context.parties.set(Arc::clone(&parties)).is_ok() {
             admissions::learn(&self.context, None);
             let context = || Arc::clone(&self.context);
             let running = &mut self.running;
-            running.spawn(witnesses::request_cosignatures(
-                context(),
-                Arc::clone(&parties),
-            ));
+            running.spawn(witnesses::request_cosignatures(context(), Arc::clone(&parties)));
             running.spawn(witnesses::report_fork(context(), Arc::clone(&parties)));
             running.spawn(coordinator::coordinate(context(), parties));
             running.spawn(fitness::hand_over_when_unfit(context()));
@@ -261,10 +249,7 @@ impl<E: Engine> NodeProcess<E> {
 /// This node's number and name, and the genesis. Certificate and genesis must belong
 /// together.
 fn identify<E>(parts: &NodeParts<E>) -> Result<((NodeId, Name), GenesisV1), StartFailure> {
-    let signed = parts
-        .genesis
-        .open::<GenesisV1>()
-        .map_err(|_| StartFailure::Raft(StartError::Genesis))?;
+    let signed = parts.genesis.open::<GenesisV1>().map_err(|_| StartFailure::Raft(StartError::Genesis))?;
     let genesis = signed.record();
     setup::check_organism(genesis.organism_id(), &parts.credentials)?;
     let identity = parts.credentials.identity();
@@ -276,20 +261,8 @@ fn identify<E>(parts: &NodeParts<E>) -> Result<((NodeId, Name), GenesisV1), Star
 async fn listeners<E>(parts: &NodeParts<E>) -> Result<(Listener, Listener), TransportError> {
     let credentials = &parts.credentials;
     let limits = Limits::default();
-    let peers = Listener::bind(
-        parts.peers_address,
-        credentials,
-        &[Role::Node],
-        limits.clone(),
-    )
-    .await?;
-    let clients = Listener::bind(
-        parts.clients_address,
-        credentials,
-        &CLIENT_LISTENER_ROLES,
-        limits,
-    )
-    .await?;
+    let peers = Listener::bind(parts.peers_address, credentials, &[Role::Node], limits.clone()).await?;
+    let clients = Listener::bind(parts.clients_address, credentials, &CLIENT_LISTENER_ROLES, limits).await?;
     // The sentinel sends REDs here. An expired certificate must not stop it, so its pinned key
     // suffices.
     Ok((peers, clients.on_red_line()))
@@ -323,11 +296,7 @@ async fn start_raft<E: Engine>(opened: OpenedNode<E>) -> Result<RaftNode<E>, Sta
 }
 
 /// Updates metrics and readiness until it is aborted.
-async fn report<E: Engine>(
-    context: Arc<NodeContext<E>>,
-    beginning: Arc<Beginning<E>>,
-    conditions: Conditions,
-) {
+async fn report<E: Engine>(context: Arc<NodeContext<E>>, beginning: Arc<Beginning<E>>, conditions: Conditions) {
     let mut leader = None;
     loop {
         let metrics = context.raft.metrics();
@@ -343,15 +312,10 @@ async fn report<E: Engine>(
             let values = StateValues {
                 latched: authority.pending_latches().count(),
                 pending_reds: context.pending_reds.len(),
-                rollbacks: authority
-                    .rollbacks
-                    .values()
-                    .filter(|it| !it.is_done())
-                    .count(),
+                rollbacks: authority.rollbacks.values().filter(|it| !it.is_done()).count(),
                 epoch: governance.map_or(0, |it| it.epoch.autonomy_epoch.0),
                 skew_ms: context.clock.skew_ms(),
-                proof_age_ms: view::stop_path_age_ms(authority, context.clock.now_ms())
-                    .unwrap_or(0),
+                proof_age_ms: view::stop_path_age_ms(authority, context.clock.now_ms()).unwrap_or(0),
                 disk: context.disk.space(),
                 grants_running_out: view::grants_running_out(authority),
             };
@@ -367,21 +331,13 @@ async fn report<E: Engine>(
         let standing = metrics.standing;
         let is_member = matches!(standing, Standing::Voter | Standing::Learner);
         set(&conditions.roster, is_member, || standing.to_string());
-        set(&conditions.leader, metrics.leader.is_some(), || {
-            why_no_leader(&context.raft)
-        });
+        set(&conditions.leader, metrics.leader.is_some(), || why_no_leader(&context.raft));
         set(&conditions.clock, !context.clock.is_reported(), || {
-            format!(
-                "clock_unfit: {} ms from state time",
-                context.clock.skew_ms()
-            )
+            format!("clock_unfit: {} ms from state time", context.clock.skew_ms())
         });
         let fork = context.raft.fork();
         set(&conditions.journal, fork.is_none(), || {
-            format!(
-                "degraded: {}",
-                fork.as_ref().map(ToString::to_string).unwrap_or_default()
-            )
+            format!("degraded: {}", fork.as_ref().map(ToString::to_string).unwrap_or_default())
         });
         let note = context.disk_note(&metrics);
         match context.disk.full() {
@@ -400,10 +356,7 @@ fn why_no_leader<E: Engine>(raft: &RaftNode<E>) -> String {
         return "no leader is known".to_owned();
     }
     let nodes: Vec<String> = unconfirmed_by.iter().map(ToString::to_string).collect();
-    format!(
-        "no leader is known: this disk is new, and node {} has not confirmed it yet",
-        nodes.join(", ")
-    )
+    format!("no leader is known: this disk is new, and node {} has not confirmed it yet", nodes.join(", "))
 }
 
 fn set(condition: &Condition, met: bool, reason: impl FnOnce() -> String) {

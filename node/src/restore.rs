@@ -109,14 +109,15 @@ impl ProcessError for RestoreFailure {
             RestoreFailure::Start(error) => error.hint(),
             RestoreFailure::Seed(error) => error.hint(),
             RestoreFailure::File(error) => error.hint(),
-            RestoreFailure::OtherOrganism { .. } => Some(
-                "use the backup and the act of the organism whose genesis the node's configuration names".into(),
-            ),
-            RestoreFailure::OtherLeaves { .. } => Some(
-                "copy the folder for which the act was drafted again, with its folder `recovery`".into(),
-            ),
+            RestoreFailure::OtherOrganism { .. } => {
+                Some("use the backup and the act of the organism whose genesis the node's configuration names".into())
+            }
+            RestoreFailure::OtherLeaves { .. } => {
+                Some("copy the folder for which the act was drafted again, with its folder `recovery`".into())
+            }
             RestoreFailure::HasBegun { .. } => Some(
-                "start the node. If a majority is lost again, run `redlatch recover collect`, and draft another act".into(),
+                "start the node. If a majority is lost again, run `redlatch recover collect`, and draft another act"
+                    .into(),
             ),
             RestoreFailure::NotNamed { .. } => Some(
                 "use the keys for which the act was drafted, or draft another act with the record of this node".into(),
@@ -130,11 +131,7 @@ impl ProcessError for RestoreFailure {
 ///
 /// # Errors
 /// [`RestoreFailure`].
-pub fn check_inputs(
-    config: &NodeConfig,
-    backup: &Path,
-    act: &Signed<RootActV1>,
-) -> Result<(), RestoreFailure> {
+pub fn check_inputs(config: &NodeConfig, backup: &Path, act: &Signed<RootActV1>) -> Result<(), RestoreFailure> {
     let folder = TileFolder::new(backup);
     let (genesis, _) = check_parties(config, &folder, act)?;
     data_folder::check(&config.data, genesis.record().organism_id())?;
@@ -147,9 +144,7 @@ pub fn check_inputs(
     }
     match tree.frontier().root() == kept.root {
         true => Ok(()),
-        false => Err(RestoreFailure::OtherLeaves {
-            path: backup.to_owned(),
-        }),
+        false => Err(RestoreFailure::OtherLeaves { path: backup.to_owned() }),
     }
 }
 
@@ -195,11 +190,7 @@ pub fn restore(
     let new_store = seed(&engine, leaves, &links, act.envelope(), progress)?;
     drop(engine);
     let old_store = replace_store(data, &staging, new_store.history, owner)?;
-    Ok(Restored {
-        new_store,
-        old_store,
-        is_named,
-    })
+    Ok(Restored { new_store, old_store, is_named })
 }
 
 /// Removes what an interrupted restore has left. The folder itself stays, because without a store it is the only sign
@@ -223,9 +214,7 @@ fn empty_staging(data: &Path) -> Result<PathBuf, FileError> {
 fn check_not_begun(data: &Path, act: &Envelope) -> Result<(), RestoreFailure> {
     let store = RocksEngine::open_read_only(data).map(StoppedStore::new);
     match store.and_then(|store| store.begun_by()) {
-        Ok(Some(begun_by)) if begun_by == act.digest() => Err(RestoreFailure::HasBegun {
-            path: data.to_owned(),
-        }),
+        Ok(Some(begun_by)) if begun_by == act.digest() => Err(RestoreFailure::HasBegun { path: data.to_owned() }),
         // There is no store, or it is damaged: then a restore is the way back.
         _ => Ok(()),
     }
@@ -249,10 +238,7 @@ fn unusable(fault: StorageFault) -> StartFailure {
 
 /// Checks that the act is for this organism, and not for other keys of this node. Returns the
 /// genesis, and whether the act names this node.
-fn check_act(
-    config: &NodeConfig,
-    act: &Signed<RootActV1>,
-) -> Result<(Signed<GenesisV1>, bool), RestoreFailure> {
+fn check_act(config: &NodeConfig, act: &Signed<RootActV1>) -> Result<(Signed<GenesisV1>, bool), RestoreFailure> {
     let (genesis, node) = read_identity(config)?;
     let keys = config.read_keys().map_err(StartFailure::from)?;
     if act.scope().organism_id != genesis.record().organism_id() {
@@ -355,9 +341,7 @@ fn move_folder(from: &Path, to: &Path) -> Result<(), FileError> {
 
 fn remove_folder(path: &Path) -> Result<(), FileError> {
     match fs::remove_dir_all(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            Err(FileError::io("remove", path)(error))
-        }
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(FileError::io("remove", path)(error)),
         _ => Ok(()),
     }
 }
@@ -424,11 +408,7 @@ mod tests {
     #[test]
     fn a_node_that_joins_later_is_restored_too() {
         let key = |seed| Arc::new(SigningKey::from_seed([seed; 32]));
-        let keys = |seed| NodeSigningKeys {
-            log: key(seed),
-            cosigner: key(seed + 10),
-            record: key(seed + 20),
-        };
+        let keys = |seed| NodeSigningKeys { log: key(seed), cosigner: key(seed + 10), record: key(seed + 20) };
         let name = |name: &str| Name::new(name).expect("a name");
         let mut roster = development_genesis().roster;
         let n2 = &mut roster.nodes[1];

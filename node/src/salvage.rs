@@ -130,10 +130,7 @@ mod tests {
 
     #[test]
     fn leads_to_the_archive_folder_if_the_store_lacks_leaves() {
-        let fault = StorageFault::Archive {
-            first: 256,
-            detail: "`archive.folder` is not set".to_owned(),
-        };
+        let fault = StorageFault::Archive { first: 256, detail: "`archive.folder` is not set".to_owned() };
         let failure = failure_of(Path::new("data"))(fault);
         let hint = failure.hint().expect("a hint");
         assert!(hint.contains("archive folder"), "{hint}");

@@ -41,9 +41,7 @@ pub(crate) struct AuthorityService<E>(Arc<NodeContext<E>>);
 
 impl<E: Engine> AuthorityService<E> {
     /// The tonic service.
-    pub(crate) fn server(
-        context: Arc<NodeContext<E>>,
-    ) -> server_type!(AuthorityServer<AuthorityService<E>>) {
+    pub(crate) fn server(context: Arc<NodeContext<E>>) -> server_type!(AuthorityServer<AuthorityService<E>>) {
         AuthorityServer::new(AuthorityService(context))
     }
 
@@ -51,9 +49,7 @@ impl<E: Engine> AuthorityService<E> {
     fn caller<T>(&self, request: &Request<T>, access: Access) -> Result<PeerIdentity, Status> {
         let caller = transport::caller(request)?;
         if !caller.role.is_fixed() {
-            self.0
-                .raft
-                .read(|state| access::check(&state.authority, &caller, access))?;
+            self.0.raft.read(|state| access::check(&state.authority, &caller, access))?;
         }
         // Tools such as `doctor` use the key of a runner or gate too, also while that service is down.
         if !matches!(caller.role, Role::Runner | Role::Gate) {
@@ -63,11 +59,7 @@ impl<E: Engine> AuthorityService<E> {
     }
 
     /// The same for a call by which a service asks for its work, and so shows that it runs.
-    fn serving_caller<T>(
-        &self,
-        request: &Request<T>,
-        access: Access,
-    ) -> Result<PeerIdentity, Status> {
+    fn serving_caller<T>(&self, request: &Request<T>, access: Access) -> Result<PeerIdentity, Status> {
         let caller = self.caller(request, access)?;
         self.0.last_calls.note(&caller);
         Ok(caller)
@@ -78,10 +70,7 @@ impl<E: Engine> AuthorityService<E> {
 impl<E: Engine> Authority for AuthorityService<E> {
     type JournalStream = journal::Leaves;
 
-    async fn submit(
-        &self,
-        request: Request<v1::SubmitRequest>,
-    ) -> Result<Response<v1::SubmitResponse>, Status> {
+    async fn submit(&self, request: Request<v1::SubmitRequest>) -> Result<Response<v1::SubmitResponse>, Status> {
         let caller = self.serving_caller(&request, Access::AnyGate)?;
         let begun = Monotonic::now();
         let answer = submit::submit(&self.0, caller.role, request.into_inner()).await;
@@ -89,147 +78,93 @@ impl<E: Engine> Authority for AuthorityService<E> {
         answer.map(Response::new)
     }
 
-    async fn outcome(
-        &self,
-        request: Request<v1::OutcomeRequest>,
-    ) -> Result<Response<v1::OutcomeResponse>, Status> {
+    async fn outcome(&self, request: Request<v1::OutcomeRequest>) -> Result<Response<v1::OutcomeResponse>, Status> {
         self.caller(&request, Access::Enrolled)?;
         let answer = read::outcome(&self.0, request.into_inner()).await?;
         Ok(Response::new(answer))
     }
 
-    async fn status(
-        &self,
-        request: Request<v1::StatusRequest>,
-    ) -> Result<Response<v1::StatusResponse>, Status> {
+    async fn status(&self, request: Request<v1::StatusRequest>) -> Result<Response<v1::StatusResponse>, Status> {
         self.caller(&request, Access::Finishing)?;
         let answer = read::status(&self.0, &request.into_inner()).await?;
         Ok(Response::new(answer))
     }
 
-    async fn receipt(
-        &self,
-        request: Request<v1::ReceiptRequest>,
-    ) -> Result<Response<v1::ReceiptResponse>, Status> {
+    async fn receipt(&self, request: Request<v1::ReceiptRequest>) -> Result<Response<v1::ReceiptResponse>, Status> {
         self.caller(&request, access::to_leaf(request.get_ref().leaf.as_ref()))?;
         let answer = read::receipt(&self.0, request.into_inner()).await?;
         Ok(Response::new(answer))
     }
 
-    async fn leaf(
-        &self,
-        request: Request<v1::LeafRequest>,
-    ) -> Result<Response<v1::JournalLeaf>, Status> {
+    async fn leaf(&self, request: Request<v1::LeafRequest>) -> Result<Response<v1::JournalLeaf>, Status> {
         self.caller(&request, access::to_leaf(request.get_ref().leaf.as_ref()))?;
         let answer = read::leaf(&self.0, request.into_inner())?;
         Ok(Response::new(answer))
     }
 
-    async fn journal(
-        &self,
-        request: Request<v1::JournalRequest>,
-    ) -> Result<Response<Self::JournalStream>, Status> {
+    async fn journal(&self, request: Request<v1::JournalRequest>) -> Result<Response<Self::JournalStream>, Status> {
         let caller = self.caller(&request, Access::Enrolled)?;
         let stream = journal::leaves(&self.0, caller, request.get_ref());
         Ok(Response::new(stream))
     }
 
-    async fn resource(
-        &self,
-        request: Request<v1::ResourceRequest>,
-    ) -> Result<Response<v1::ResourceResponse>, Status> {
+    async fn resource(&self, request: Request<v1::ResourceRequest>) -> Result<Response<v1::ResourceResponse>, Status> {
         self.caller(&request, Access::Finishing)?;
         let answer = read::resource(&self.0, request.get_ref()).await?;
         Ok(Response::new(answer))
     }
 
-    async fn progress(
-        &self,
-        request: Request<v1::ProgressRequest>,
-    ) -> Result<Response<v1::ProgressResponse>, Status> {
+    async fn progress(&self, request: Request<v1::ProgressRequest>) -> Result<Response<v1::ProgressResponse>, Status> {
         self.caller(&request, Access::Enrolled)?;
         let answer = progress::progress(&self.0, request.get_ref()).await?;
         Ok(Response::new(answer))
     }
 
-    async fn intents(
-        &self,
-        request: Request<v1::IntentsRequest>,
-    ) -> Result<Response<v1::IntentsResponse>, Status> {
+    async fn intents(&self, request: Request<v1::IntentsRequest>) -> Result<Response<v1::IntentsResponse>, Status> {
         self.caller(&request, Access::Enrolled)?;
         let answer = intents::intents(&self.0, &request.get_ref().after)?;
         Ok(Response::new(answer))
     }
 
-    async fn missions(
-        &self,
-        request: Request<v1::MissionsRequest>,
-    ) -> Result<Response<v1::MissionsResponse>, Status> {
+    async fn missions(&self, request: Request<v1::MissionsRequest>) -> Result<Response<v1::MissionsResponse>, Status> {
         self.caller(&request, Access::Enrolled)?;
         let answer = missions::missions(&self.0, request.get_ref()).await?;
         Ok(Response::new(answer))
     }
 
-    async fn checks(
-        &self,
-        request: Request<v1::ChecksRequest>,
-    ) -> Result<Response<v1::ChecksResponse>, Status> {
+    async fn checks(&self, request: Request<v1::ChecksRequest>) -> Result<Response<v1::ChecksResponse>, Status> {
         self.caller(&request, Access::Enrolled)?;
         checks::checks(&self.0, request.get_ref()).map(Response::new)
     }
 
-    async fn evidence(
-        &self,
-        request: Request<v1::EvidenceRequest>,
-    ) -> Result<Response<v1::EvidenceResponse>, Status> {
+    async fn evidence(&self, request: Request<v1::EvidenceRequest>) -> Result<Response<v1::EvidenceResponse>, Status> {
         self.caller(&request, Access::Enrolled)?;
-        governance::evidence(&self.0, request.get_ref())
-            .await
-            .map(Response::new)
+        governance::evidence(&self.0, request.get_ref()).await.map(Response::new)
     }
 
-    async fn work(
-        &self,
-        request: Request<v1::WorkRequest>,
-    ) -> Result<Response<v1::WorkResponse>, Status> {
+    async fn work(&self, request: Request<v1::WorkRequest>) -> Result<Response<v1::WorkResponse>, Status> {
         let caller = self.serving_caller(&request, Access::Enrolled)?;
         checks::work(&self.0, &caller, request.into_inner()).map(Response::new)
     }
 
-    async fn crew(
-        &self,
-        request: Request<v1::CrewRequest>,
-    ) -> Result<Response<v1::CrewResponse>, Status> {
+    async fn crew(&self, request: Request<v1::CrewRequest>) -> Result<Response<v1::CrewResponse>, Status> {
         let caller = self.caller(&request, Access::Enrolled)?;
         checks::crew(&self.0, &caller).map(Response::new)
     }
 
-    async fn presence(
-        &self,
-        request: Request<v1::PresenceRequest>,
-    ) -> Result<Response<v1::PresenceResponse>, Status> {
+    async fn presence(&self, request: Request<v1::PresenceRequest>) -> Result<Response<v1::PresenceResponse>, Status> {
         let caller = self.caller(&request, Access::Enrolled)?;
-        let mut presence = self
-            .0
-            .presence
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut presence = self.0.presence.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Monotonic::now();
         let v1::PresenceRequest { own, after } = request.into_inner();
         if let Some(own) = own {
             let noted = presence.note(&caller.name, own, now);
             noted.map_err(|limits| NoAnswer::Invalid.status(limits))?;
         }
-        Ok(Response::new(v1::PresenceResponse {
-            last_calls: self.0.last_calls.list(),
-            ..presence.list(now, &after)
-        }))
+        Ok(Response::new(v1::PresenceResponse { last_calls: self.0.last_calls.list(), ..presence.list(now, &after) }))
     }
 
-    async fn support(
-        &self,
-        request: Request<v1::SupportRequest>,
-    ) -> Result<Response<v1::SupportResponse>, Status> {
+    async fn support(&self, request: Request<v1::SupportRequest>) -> Result<Response<v1::SupportResponse>, Status> {
         let caller = self.caller(&request, Access::Enrolled)?;
         let answer = support::support(&self.0, caller.role, request.into_inner()).await?;
         Ok(Response::new(answer))
@@ -244,10 +179,7 @@ impl<E: Engine> Authority for AuthorityService<E> {
         Ok(Response::new(answer))
     }
 
-    async fn rosters(
-        &self,
-        request: Request<v1::RostersRequest>,
-    ) -> Result<Response<v1::RostersResponse>, Status> {
+    async fn rosters(&self, request: Request<v1::RostersRequest>) -> Result<Response<v1::RostersResponse>, Status> {
         self.caller(&request, Access::AnyGate)?;
         let answer = read::rosters(&self.0, request.get_ref())?;
         Ok(Response::new(answer))
@@ -265,29 +197,18 @@ impl<E: Engine> Authority for AuthorityService<E> {
         Ok(Response::new(answer))
     }
 
-    async fn gate_work(
-        &self,
-        request: Request<v1::GateWorkRequest>,
-    ) -> Result<Response<v1::GateWorkResponse>, Status> {
+    async fn gate_work(&self, request: Request<v1::GateWorkRequest>) -> Result<Response<v1::GateWorkResponse>, Status> {
         self.serving_caller(&request, Access::Finishing)?;
-        Ok(Response::new(
-            read::gate_work(&self.0, request.get_ref()).await?,
-        ))
+        Ok(Response::new(read::gate_work(&self.0, request.get_ref()).await?))
     }
 
-    async fn feature(
-        &self,
-        request: Request<v1::FeatureRequest>,
-    ) -> Result<Response<v1::FeatureResponse>, Status> {
+    async fn feature(&self, request: Request<v1::FeatureRequest>) -> Result<Response<v1::FeatureResponse>, Status> {
         let caller = self.caller(&request, Access::Enrolled)?;
         let answer = governance::feature(&self.0, caller.role)?;
         Ok(Response::new(answer))
     }
 
-    async fn cluster(
-        &self,
-        request: Request<v1::ClusterRequest>,
-    ) -> Result<Response<v1::ClusterResponse>, Status> {
+    async fn cluster(&self, request: Request<v1::ClusterRequest>) -> Result<Response<v1::ClusterResponse>, Status> {
         self.caller(&request, Access::Enrolled)?;
         let answer = cluster::cluster(&self.0, request.into_inner()).await;
         Ok(Response::new(answer))
@@ -296,8 +217,5 @@ impl<E: Engine> Authority for AuthorityService<E> {
 
 /// Reads a digest of 32 bytes. `what` names the field in the error.
 fn digest(what: &str, bytes: &[u8]) -> Result<Digest, Status> {
-    bytes
-        .try_into()
-        .map(Digest)
-        .map_err(|_| NoAnswer::Invalid.status(format!("{what} is not 32 bytes")))
+    bytes.try_into().map(Digest).map_err(|_| NoAnswer::Invalid.status(format!("{what} is not 32 bytes")))
 }

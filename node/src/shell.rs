@@ -11,9 +11,7 @@ use redlatch_link::flaw::{Addresses, Flaw};
 use redlatch_link::founding;
 use redlatch_link::transport::{Credentials, Dialer};
 use redlatch_link::{build_id, world};
-use redlatch_node::{
-    NodeConfig, NodeFiles, NodeParts, NodeProcess, StartFailure, data_folder, restore,
-};
+use redlatch_node::{NodeConfig, NodeFiles, NodeParts, NodeProcess, StartFailure, data_folder, restore};
 use redlatch_raft::engine::{RocksEngine, RocksOptions};
 use redlatch_raft::node::{StartError, cut_log_mark};
 use redlatch_raft::proposal_queues::ProposerLimits;
@@ -38,17 +36,11 @@ impl Service for Node {
     type Process = NodeProcess<RocksEngine>;
 
     fn settings(config: &NodeConfig) -> Settings<'_> {
-        Settings {
-            logs: &config.logs,
-            diagnostics: config.listen.diagnostics,
-        }
+        Settings { logs: &config.logs, diagnostics: config.listen.diagnostics }
     }
 
     fn host_resources(config: &NodeConfig) -> HostResources<'_> {
-        HostResources {
-            data: Some(&config.data),
-            addresses: vec![config.listen.peers, config.listen.clients],
-        }
+        HostResources { data: Some(&config.data), addresses: vec![config.listen.peers, config.listen.clients] }
     }
 
     fn read(config: &NodeConfig) -> Result<NodeFiles, Failure> {
@@ -122,10 +114,7 @@ impl Service for Node {
         Ok(process)
     }
 
-    async fn run(
-        process: Self::Process,
-        stop: impl Future<Output = ()> + Send,
-    ) -> Result<(), Failure> {
+    async fn run(process: Self::Process, stop: impl Future<Output = ()> + Send) -> Result<(), Failure> {
         Ok(process.run(stop).await?)
     }
 }
@@ -151,9 +140,7 @@ mod tests {
     #[test]
     fn m1_i6_livez_answers_while_the_nodes_own_threads_are_stuck() {
         let diagnostics = Diagnostics::default();
-        let _unmet = diagnostics
-            .readiness
-            .condition("genesis", "not applied yet");
+        let _unmet = diagnostics.readiness.condition("genesis", "not applied yet");
         let any_port = "127.0.0.1:0".parse().expect("an address");
         let endpoint = diagnostics::start(any_port, diagnostics).expect("listening");
         let (release, stuck) = std::sync::mpsc::channel::<()>();
@@ -171,11 +158,7 @@ mod tests {
     fn code(address: std::net::SocketAddr, path: &str) -> String {
         use std::io::{Read, Write};
         let mut stream = std::net::TcpStream::connect(address).expect("connected");
-        write!(
-            stream,
-            "GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"
-        )
-        .expect("asked");
+        write!(stream, "GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").expect("asked");
         let mut answer = String::new();
         stream.read_to_string(&mut answer).expect("answered");
         answer.split(' ').nth(1).unwrap_or_default().to_owned()

@@ -58,18 +58,12 @@ impl ProcessError for StartFailure {
             F::SecondGenesis { .. } | F::NotANode(_) => ExitCode::Refused,
             F::Transport(error) => error.code(),
             F::Raft(error) => match error {
-                StartError::RolledBack { .. }
-                | StartError::WrongKeys
-                | StartError::HalfRestored => ExitCode::Refused,
+                StartError::RolledBack { .. } | StartError::WrongKeys | StartError::HalfRestored => ExitCode::Refused,
                 StartError::Storage(StorageFault::Locked { .. }) => ExitCode::Unavailable,
-                StartError::Genesis | StartError::PeerAddress(_) | StartError::Timing(_) => {
-                    ExitCode::Usage
-                }
+                StartError::Genesis | StartError::PeerAddress(_) | StartError::Timing(_) => ExitCode::Usage,
                 _ => ExitCode::Error,
             },
-            F::Fatal(FatalCause::RolledBack(_) | FatalCause::HistoryReplaced(_)) => {
-                ExitCode::Refused
-            }
+            F::Fatal(FatalCause::RolledBack(_) | FatalCause::HistoryReplaced(_)) => ExitCode::Refused,
             F::Fatal(_) => ExitCode::Error,
         }
     }
@@ -92,9 +86,7 @@ impl ProcessError for StartFailure {
             F::Raft(StartError::HalfRestored) => {
                 "run the same `redlatch restore` again: it starts anew and needs no cleaning up"
             }
-            F::Raft(StartError::WrongKeys) => {
-                "keys.* must be the keys that genesis and roster name for this node"
-            }
+            F::Raft(StartError::WrongKeys) => "keys.* must be the keys that genesis and roster name for this node",
             F::Raft(StartError::Storage(StorageFault::Locked { .. })) => {
                 "another process runs on this data directory: stop it first"
             }
@@ -126,10 +118,7 @@ mod tests {
         let hint = |fault| StartFailure::Raft(StartError::Storage(fault)).hint();
         let torn = hint(StorageFault::damaged_log("checksum mismatch")).expect("a hint");
         assert!(torn.starts_with("start it once with `--set rejoin=true`"));
-        let other = hint(StorageFault::Corrupt {
-            what: "a table".into(),
-            detail: "checksum mismatch".into(),
-        });
+        let other = hint(StorageFault::Corrupt { what: "a table".into(), detail: "checksum mismatch".into() });
         assert!(other.expect("a hint").contains("move the data folder"));
     }
 
@@ -137,46 +126,22 @@ mod tests {
     fn bad_input_has_its_own_exit_code() {
         let organism = |byte| OrganismId(Digest([byte; 32]));
         let address = "127.0.0.1:7400".parse().expect("an address");
-        let locked = StorageFault::Locked {
-            path: "data".into(),
-        };
+        let locked = StorageFault::Locked { path: "data".into() };
         let cases = [
+            (SetupFailure::setting("data", "not set").into(), ExitCode::Usage),
             (
-                SetupFailure::setting("data", "not set").into(),
-                ExitCode::Usage,
-            ),
-            (
-                StartFailure::Setup(SetupFailure::WrongOrganism {
-                    genesis: organism(1),
-                    certificate: organism(2),
-                }),
+                StartFailure::Setup(SetupFailure::WrongOrganism { genesis: organism(1), certificate: organism(2) }),
                 ExitCode::Refused,
             ),
             (
-                StartFailure::SecondGenesis {
-                    path: "data".into(),
-                    found: "aa".into(),
-                    given: organism(2),
-                },
+                StartFailure::SecondGenesis { path: "data".into(), found: "aa".into(), given: organism(2) },
                 ExitCode::Refused,
             ),
-            (
-                StartFailure::Transport(TransportError::AddressInUse { address }),
-                ExitCode::Unavailable,
-            ),
+            (StartFailure::Transport(TransportError::AddressInUse { address }), ExitCode::Unavailable),
             (StartFailure::Raft(StartError::WrongKeys), ExitCode::Refused),
-            (
-                StartFailure::Raft(StartError::Storage(locked)),
-                ExitCode::Unavailable,
-            ),
-            (
-                StartFailure::Fatal(FatalCause::Consensus("stopped".into())),
-                ExitCode::Error,
-            ),
-            (
-                StartFailure::Fatal(FatalCause::HistoryReplaced(1)),
-                ExitCode::Refused,
-            ),
+            (StartFailure::Raft(StartError::Storage(locked)), ExitCode::Unavailable),
+            (StartFailure::Fatal(FatalCause::Consensus("stopped".into())), ExitCode::Error),
+            (StartFailure::Fatal(FatalCause::HistoryReplaced(1)), ExitCode::Refused),
         ];
         for (failure, code) in cases {
             assert_eq!(failure.code(), code, "{failure}");

@@ -65,25 +65,16 @@ struct WaitStart {
 impl Wait {
     /// Whether a head is waiting since the journal was witnessed up to this size.
     fn is_for(&self, witnessed_size: u64) -> bool {
-        self.started
-            .is_some_and(|it| it.witnessed_size == witnessed_size)
+        self.started.is_some_and(|it| it.witnessed_size == witnessed_size)
     }
 
     /// How much of `delay` is left at `now`. `witnessed_size` is `None` if there is no higher head
     /// to witness. The result is then [`WITNESS_INTERVAL`].
-    fn remaining(
-        &mut self,
-        now: Duration,
-        witnessed_size: Option<u64>,
-        delay: Duration,
-    ) -> Duration {
+    fn remaining(&mut self, now: Duration, witnessed_size: Option<u64>, delay: Duration) -> Duration {
         let earlier = self.started;
         self.started = witnessed_size.map(|witnessed_size| {
             let same = earlier.filter(|it| it.witnessed_size == witnessed_size);
-            same.unwrap_or(WaitStart {
-                witnessed_size,
-                at: now,
-            })
+            same.unwrap_or(WaitStart { witnessed_size, at: now })
         });
         let waited = self.started.map(|it| now.saturating_sub(it.at));
         waited.map_or(WITNESS_INTERVAL, |waited| delay.saturating_sub(waited))
@@ -102,10 +93,7 @@ fn group_pause(was_demanded: bool, later_demanded: bool, took: Duration) -> Dura
 }
 
 /// Has heads witnessed until it is aborted.
-pub(crate) async fn request_cosignatures<E: Engine>(
-    context: Arc<NodeContext<E>>,
-    parties: Arc<PartyClients>,
-) {
+pub(crate) async fn request_cosignatures<E: Engine>(context: Arc<NodeContext<E>>, parties: Arc<PartyClients>) {
     let cosigner = context.raft.cosigner();
     let mut cosigned = cosigner.watch_cosigned();
     // The size up to which receipts need a witnessed head.
@@ -133,16 +121,10 @@ pub(crate) async fn request_cosignatures<E: Engine>(
         if let (Some(head), true) = (head, pause.is_zero()) {
             let asked_at = Monotonic::now();
             let is_witnessed = collect_cosignatures(&context, &parties, &mut sizes, &head).await;
-            context
-                .witnesses_missing
-                .store(!is_witnessed, Ordering::Relaxed);
+            context.witnesses_missing.store(!is_witnessed, Ordering::Relaxed);
             let later_demanded = *demand.borrow() > head.size;
             let pause = match is_witnessed {
-                true => group_pause(
-                    demanded_size > witnessed,
-                    later_demanded,
-                    asked_at.elapsed(),
-                ),
+                true => group_pause(demanded_size > witnessed, later_demanded, asked_at.elapsed()),
                 // The witnesses are unavailable, or have not followed the roster yet.
                 false => FOLLOWER_DELAY,
             };
@@ -181,11 +163,8 @@ async fn collect_cosignatures<E: Engine>(
     let mut requests: FuturesUnordered<_> = requests.collect();
     let (begun, mut lines) = (Monotonic::now(), Vec::new());
     let cosigner = context.raft.cosigner();
-    while let Ok(Some((witness, answer))) = world::timeout(
-        ROUND_DEADLINE.saturating_sub(begun.elapsed()),
-        requests.next(),
-    )
-    .await
+    while let Ok(Some((witness, answer))) =
+        world::timeout(ROUND_DEADLINE.saturating_sub(begun.elapsed()), requests.next()).await
     {
         let Some((size, line)) = answer else { continue };
         sizes.insert(witness, size);
@@ -244,15 +223,11 @@ fn request<E: Engine>(
     head: &CosignedHead,
 ) -> Result<Option<v1::WitnessRequest>, StorageFault> {
     let consistency_proof = context.raft.consistency_proof(from, head.size)?;
-    Ok(consistency_proof
-        .map(|(root, proof)| v1::WitnessRequest::new(from, &root, &proof, &head.note)))
+    Ok(consistency_proof.map(|(root, proof)| v1::WitnessRequest::new(from, &root, &proof, &head.note)))
 }
 
 /// If this node sees two histories, tells the sentinel until the sentinel has answered.
-pub(crate) async fn report_fork<E: Engine>(
-    context: Arc<NodeContext<E>>,
-    parties: Arc<PartyClients>,
-) {
+pub(crate) async fn report_fork<E: Engine>(context: Arc<NodeContext<E>>, parties: Arc<PartyClients>) {
     let mut applied_positions = context.raft.watch_applied_position();
     let fork = loop {
         if let Some(fork) = context.raft.fork() {
@@ -263,9 +238,7 @@ pub(crate) async fn report_fork<E: Engine>(
     };
     tracing::error!(%fork, "this node has seen two histories of the journal and cosigns no more heads");
     let Some(link) = parties.sentinel_link() else {
-        tracing::error!(
-            "no sentinel is configured to receive the alarm: tell the administrator of the sentinel"
-        );
+        tracing::error!("no sentinel is configured to receive the alarm: tell the administrator of the sentinel");
         return;
     };
     let (other, own) = loop {
@@ -277,11 +250,7 @@ pub(crate) async fn report_fork<E: Engine>(
     let scope = context.raft.read(|state| state.authority.scope());
     if let Some(scope) = scope {
         let accusation = HeadsContradictV1::of(&other, &own);
-        accuse(
-            link,
-            &Envelope::seal(scope, &context.record_key, &accusation),
-        )
-        .await;
+        accuse(link, &Envelope::seal(scope, &context.record_key, &accusation)).await;
     }
 }
 
@@ -305,14 +274,8 @@ mod tests {
     #[test]
     fn pauses_while_there_is_no_head_to_show() {
         let mut wait = Wait::default();
-        assert_eq!(
-            wait.remaining(SECOND, Some(3), Duration::ZERO),
-            Duration::ZERO
-        );
-        assert_eq!(
-            wait.remaining(2 * SECOND, None, Duration::ZERO),
-            WITNESS_INTERVAL
-        );
+        assert_eq!(wait.remaining(SECOND, Some(3), Duration::ZERO), Duration::ZERO);
+        assert_eq!(wait.remaining(2 * SECOND, None, Duration::ZERO), WITNESS_INTERVAL);
         assert!(!wait.is_for(3));
     }
 

@@ -1,11 +1,7 @@
 //! Checks what a node reports from the journal's real state: statuses, held REDs and void
 //! transactions.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::cast_possible_truncation,
-    reason = "tests"
-)]
+#![allow(clippy::unwrap_used, clippy::cast_possible_truncation, reason = "tests")]
 
 use std::collections::BTreeSet;
 
@@ -20,18 +16,15 @@ use redlatch_node::view::{self, StatusQuery};
 use redlatch_types::command::RawCommand;
 use redlatch_types::limits::MOVED_REFS_MAX;
 use redlatch_types::records::{
-    AbortReason, EffectState, GateReportV1, OutcomeKind, RedScope, RollbackOrderV1, ScopeState,
-    StatusV1, Text, WithdrawalV1,
+    AbortReason, EffectState, GateReportV1, OutcomeKind, RedScope, RollbackOrderV1, ScopeState, StatusV1, Text,
+    WithdrawalV1,
 };
 use redlatch_types::{Canonical, Digest, IntentDigest, MarkerNumber, NodeId};
 
 const OTHER: &str = "refs/heads/other";
 
 fn status(world: &World, intent: Option<IntentDigest>, pending_reds: &PendingReds) -> StatusV1 {
-    let question = StatusQuery {
-        nonce: Digest::of(b"nonce"),
-        intent,
-    };
+    let question = StatusQuery { nonce: Digest::of(b"nonce"), intent };
     let authority = &world.state.authority;
     let pending_reds = pending_reds.scopes(authority);
     let size = world.state.log.frontier.size();
@@ -65,10 +58,7 @@ fn a_status_has_the_nonce_and_the_current_epochs() {
 #[test]
 fn before_genesis_there_is_no_status() {
     let world = World::before_genesis();
-    let question = StatusQuery {
-        nonce: Digest::ZERO,
-        intent: None,
-    };
+    let question = StatusQuery { nonce: Digest::ZERO, intent: None };
     let said = view::status(&world.state.authority, 0, NodeId(1), question, &[]);
     assert_eq!(said, None);
 }
@@ -82,10 +72,7 @@ fn an_effect_is_outstanding_from_its_marker_to_its_deadline() {
     assert_eq!(before.marker, MarkerNumber(0));
     let (_, marker) = world.commit(intent);
     let after = status(&world, Some(intent), &nothing_held());
-    assert_eq!(
-        (after.effect, after.marker),
-        (EffectState::Outstanding, marker)
-    );
+    assert_eq!((after.effect, after.marker), (EffectState::Outstanding, marker));
     let deadline = world.intent(intent).effect_deadline_ms;
     world.tick(START + 10_000 + deadline + world::MINUTE);
     let late = status(&world, Some(intent), &nothing_held());
@@ -95,10 +82,7 @@ fn an_effect_is_outstanding_from_its_marker_to_its_deadline() {
 #[test]
 fn reports_a_latch_in_its_scope_and_for_unknown_intents() {
     let mut world = World::new();
-    let (one, two) = (
-        world.freeze_landing(MAIN, 1, 2),
-        world.freeze_landing(OTHER, 1, 3),
-    );
+    let (one, two) = (world.freeze_landing(MAIN, 1, 2), world.freeze_landing(OTHER, 1, 3));
     let red = Outbox::new().red(&world, &RedScope::ActionClass(world.intent(one).action));
     let latch = world.latch(red);
     let latches = |world: &World| -> Vec<Option<u64>> {
@@ -112,20 +96,15 @@ fn reports_a_latch_in_its_scope_and_for_unknown_intents() {
     }
     world.stop(latch);
     let said = status(&world, Some(one), &nothing_held()).scope;
-    assert_eq!(
-        said,
-        ScopeState::Frozen,
-        "the freeze remains after the latch has ended"
-    );
+    assert_eq!(said, ScopeState::Frozen, "the freeze remains after the latch has ended");
     assert!(latches(&world).contains(&Some(1)));
 }
 
 #[test]
 fn a_scope_is_known_while_it_has_something_to_stop() {
     let mut world = World::new();
-    let has_target = |world: &World, scope: &str| {
-        view::has_target(&world.state.authority, &scope.parse().expect("a scope"))
-    };
+    let has_target =
+        |world: &World, scope: &str| view::has_target(&world.state.authority, &scope.parse().expect("a scope"));
     for scope in ["everything", "action:land", "subject:agent"] {
         assert!(has_target(&world, scope), "{scope}");
     }
@@ -135,10 +114,7 @@ fn a_scope_is_known_while_it_has_something_to_stop() {
     }
     let intent = world.freeze_landing(MAIN, 1, 2);
     assert!(has_target(&world, &format!("intent:{intent}")));
-    assert!(
-        !has_target(&world, "mission:m1"),
-        "the intent names no mission"
-    );
+    assert!(!has_target(&world, "mission:m1"), "the intent names no mission");
 }
 
 #[test]
@@ -149,26 +125,14 @@ fn never_reports_free_while_it_holds_a_red() {
     let pending_reds = nothing_held();
     pending_reds.hold(&segment(&red), &world.state.authority);
     assert_eq!(pending_reds.len(), 1);
-    assert_eq!(
-        status(&world, Some(intent), &pending_reds).scope,
-        ScopeState::RedHeld
-    );
-    assert_eq!(
-        status(&world, None, &pending_reds).scope,
-        ScopeState::RedHeld
-    );
+    assert_eq!(status(&world, Some(intent), &pending_reds).scope, ScopeState::RedHeld);
+    assert_eq!(status(&world, None, &pending_reds).scope, ScopeState::RedHeld);
     let again = pending_reds.command().expect("something to latch");
-    assert_eq!(
-        segment(&red),
-        segment(&RawCommand::from_canonical(&again).unwrap())
-    );
+    assert_eq!(segment(&red), segment(&RawCommand::from_canonical(&again).unwrap()));
     world.latch(red);
     assert_eq!(pending_reds.prune(&world.state.authority), 0);
     assert_eq!(pending_reds.command(), None);
-    assert_eq!(
-        status(&world, Some(intent), &pending_reds).scope,
-        ScopeState::Latched
-    );
+    assert_eq!(status(&world, Some(intent), &pending_reds).scope, ScopeState::Latched);
 }
 
 #[test]
@@ -181,17 +145,10 @@ fn holds_neither_latched_nor_forged_reds() {
     let forged = redlatch_types::Envelope::seal(
         envelopes[0].scope,
         &world::key(world::AGENT),
-        &envelopes[0]
-            .open::<redlatch_types::records::SentinelRedOutboxV1>()
-            .unwrap()
-            .record()
-            .clone(),
+        &envelopes[0].open::<redlatch_types::records::SentinelRedOutboxV1>().unwrap().record().clone(),
     );
     let pending_reds = nothing_held();
-    pending_reds.hold(
-        &segment(&RawCommand::LatchRed(vec![forged])),
-        &world.state.authority,
-    );
+    pending_reds.hold(&segment(&RawCommand::LatchRed(vec![forged])), &world.state.authority);
     assert!(pending_reds.is_empty());
     let segment = segment(&red);
     world.latch(red);
@@ -219,18 +176,11 @@ fn waits_for_time_only_while_an_intent_is_live() {
     assert!(!view::needs_ticks(&world.state.authority));
     let intent = world.freeze_landing(MAIN, 1, 2);
     assert!(view::needs_ticks(&world.state.authority));
-    let withdrawal = WithdrawalV1 {
-        intent_digest: intent,
-        reason: Default::default(),
-    };
+    let withdrawal = WithdrawalV1 { intent_digest: intent, reason: Default::default() };
     let payload = withdrawal.to_canonical();
     let record = world.envelope_record("agent", &payload);
-    let envelope =
-        redlatch_types::Envelope::seal(world.scope(), &world::key(world::AGENT), &record);
-    world.ok(RawCommand::Withdraw(
-        envelope,
-        redlatch_types::Bytes(payload),
-    ));
+    let envelope = redlatch_types::Envelope::seal(world.scope(), &world::key(world::AGENT), &record);
+    world.ok(RawCommand::Withdraw(envelope, redlatch_types::Bytes(payload)));
     assert!(!view::needs_ticks(&world.state.authority));
 }
 
@@ -246,10 +196,8 @@ fn lists_live_intents_with_their_recorded_approvals() {
     let challenge = world.challenge(change, &alice);
     let approval = world.approve(challenge, &mut alice);
     world.ok(world::record(&approval));
-    let listed = view::intents_page(&world.state.authority, &[], |_| {
-        panic!("the journal records the approvals")
-    })
-    .intents;
+    let listed =
+        view::intents_page(&world.state.authority, &[], |_| panic!("the journal records the approvals")).intents;
     let digests: Vec<&[u8]> = listed.iter().map(|it| &it.intent_digest[..]).collect();
     assert_eq!(digests, [&change.0.0[..], &landing.0.0[..]]);
     let (change, landing) = (&listed[0], &listed[1]);
@@ -272,10 +220,7 @@ fn a_second_page_has_the_intents_that_a_busy_agent_has_displaced() {
     let page = |after| view::intents_page(&world.state.authority, after, |_| BTreeSet::new());
     let first = page(&[]);
     let second = page(&first.next);
-    assert_eq!(
-        (first.intents.len(), second.intents.len()),
-        (view::INTENTS_MAX, 1)
-    );
+    assert_eq!((first.intents.len(), second.intents.len()), (view::INTENTS_MAX, 1));
     assert!(second.intents[0].intent_digest == oldest.0.0 && second.next.is_empty());
 }
 
@@ -295,11 +240,7 @@ fn many_moved_refs_hide_no_other_drift() {
     }
     let drifts = gates::drifts(&world.state.authority);
     for text in ["weak", "and 12 more", "more refs may have moved"] {
-        assert_eq!(
-            drifts.iter().filter(|it| it.text.starts_with(text)).count(),
-            3,
-            "{text}"
-        );
+        assert_eq!(drifts.iter().filter(|it| it.text.starts_with(text)).count(), 3, "{text}");
     }
 }
 
@@ -330,9 +271,7 @@ fn lists_unanswered_rollbacks_before_failed_ones() {
     world.stop(latch);
     let open = |world: &World| -> Vec<RollbackOrderV1> {
         let open = view::rollbacks_of(&world.state.authority, &world::id("gate"));
-        let orders = open
-            .iter()
-            .map(|it| RollbackOrderV1::from_canonical(&it.order));
+        let orders = open.iter().map(|it| RollbackOrderV1::from_canonical(&it.order));
         orders.collect::<Result<_, _>>().unwrap()
     };
     let heads = |world: &World| -> Vec<u8> { open(world).iter().map(|it| it.new.0[0]).collect() };

@@ -52,10 +52,7 @@ fn protos_in(folder: &Path) -> Result<Vec<PathBuf>, Box<dyn Error>> {
     let mut protos = Vec::new();
     for file in fs::read_dir(folder)? {
         let path = file?.path();
-        if path
-            .extension()
-            .is_some_and(|extension| extension == "proto")
-        {
+        if path.extension().is_some_and(|extension| extension == "proto") {
             println!("cargo::rerun-if-changed={}", path.display());
             protos.push(path);
         }

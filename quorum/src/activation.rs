@@ -95,18 +95,15 @@ impl<S: Store> Activation<S> {
     /// # Errors
     /// [`StorageError`] if the store, or the key share in it, cannot be used.
     pub(crate) async fn adopt(&self, trust: &Trust) -> Result<bool, StorageError> {
-        let terms = Terms::in_force(trust.in_force())
-            .map_err(|_| StorageError::Unreadable("roster in force"))?;
+        let terms = Terms::in_force(trust.in_force()).map_err(|_| StorageError::Unreadable("roster in force"))?;
         let Some(key) = terms.quorum_key().cloned() else {
             self.signer.adopt(trust, terms, None).await;
             return Ok(false);
         };
         let (store, organism) = (self.store.clone(), terms.scope().organism_id);
         let (vault, identifier) = (Arc::clone(&self.vault), self.seat.identifier);
-        let shares =
-            world::blocking(move || store::shares(&store, &vault, organism, identifier)).await?;
-        let is_in_force =
-            |it: &&InactiveShare| it.epoch() == key.epoch && it.group_key() == key.group_key;
+        let shares = world::blocking(move || store::shares(&store, &vault, organism, identifier)).await?;
+        let is_in_force = |it: &&InactiveShare| it.epoch() == key.epoch && it.group_key() == key.group_key;
         let share = shares.iter().find(is_in_force).map(|it| it.activate(&key));
         let share = share.transpose()?;
         if share.is_none() {
@@ -121,21 +118,13 @@ impl<S: Store> Activation<S> {
     }
 
     /// Follows the journal until the process ends.
-    pub(crate) async fn follow(
-        self: Arc<Self>,
-        mut follower: Follower,
-        mut rng: ChaCha20Rng,
-        condition: Condition,
-    ) {
+    pub(crate) async fn follow(self: Arc<Self>, mut follower: Follower, mut rng: ChaCha20Rng, condition: Condition) {
         let mut saved_position = follower.position();
         let mut last_complete: Option<Monotonic> = None;
         loop {
             match follower.read_on(|event| self.wanted(event)).await {
                 Ok(batch) => {
-                    if let Err(halt) = self
-                        .apply_batch(&batch, &follower, &mut saved_position, &condition)
-                        .await
-                    {
+                    if let Err(halt) = self.apply_batch(&batch, &follower, &mut saved_position, &condition).await {
                         self.halt(halt, &condition);
                         return;
                     }
@@ -166,12 +155,7 @@ impl<S: Store> Activation<S> {
     }
 
     /// Compares the journal as read with a majority of the nodes. Returns true if it was read completely.
-    async fn compare(
-        &self,
-        follower: &mut Follower,
-        rng: &mut ChaCha20Rng,
-        condition: &Condition,
-    ) -> bool {
+    async fn compare(&self, follower: &mut Follower, rng: &mut ChaCha20Rng, condition: &Condition) -> bool {
         let mut nonce = Digest::ZERO;
         rng.fill_bytes(&mut nonce.0);
         let sync_state = match follower.read_point(nonce, COMPARE_TIMEOUT).await {
@@ -190,8 +174,7 @@ impl<S: Store> Activation<S> {
             SyncState::CaughtUp if has_key => condition.met(),
             SyncState::CaughtUp | SyncState::Behind => {}
         }
-        self.journal_has_no_key
-            .store(is_complete && !has_key, Ordering::Release);
+        self.journal_has_no_key.store(is_complete && !has_key, Ordering::Release);
         is_complete
     }
 
@@ -216,8 +199,7 @@ impl<S: Store> Activation<S> {
             ballot_history::save_repositories(&store, &repositories)?;
             ballot_history::save_subjects(&store, &subjects)
         });
-        keep.await
-            .map_err(|error| FatalCause::Storage(error.to_string()))
+        keep.await.map_err(|error| FatalCause::Storage(error.to_string()))
     }
 
     /// Lets the witness enter the histories that acts of the root have begun. Returns false at an act that follows the
@@ -243,8 +225,7 @@ impl<S: Store> Activation<S> {
     /// Selects further events: grants (intents refer to them by id), subjects (their keys can end), revoked approval
     /// keys, repositories, new histories, and boots of this verifier.
     fn wanted(&self, event: &Event) -> Wanted {
-        let is_stored =
-            grant(event).is_some() || subject(event).is_some() || revoked_key(event).is_some();
+        let is_stored = grant(event).is_some() || subject(event).is_some() || revoked_key(event).is_some();
         if is_stored || repository(event).is_some() || event.recovery().is_some() {
             return Wanted::Proof;
         }
@@ -252,14 +233,10 @@ impl<S: Store> Activation<S> {
     }
 
     async fn save_position(&self, next: u64, trust: &Trust) -> Result<(), FatalCause> {
-        let followed = FollowedV1 {
-            next,
-            trust: trust.kept().clone(),
-        };
+        let followed = FollowedV1 { next, trust: trust.kept().clone() };
         let store = self.store.clone();
         let keep = world::blocking(move || store::save_followed(&store, &followed));
-        keep.await
-            .map_err(|error| FatalCause::Storage(error.to_string()))
+        keep.await.map_err(|error| FatalCause::Storage(error.to_string()))
     }
 
     /// Stores and applies what was read. Fails if the process must stop or restart.
@@ -289,8 +266,7 @@ impl<S: Store> Activation<S> {
             let same_verifiers = trust.in_force().scope == self.terms.scope()
                 && trust.in_force().roster.verifiers == self.terms.roster().verifiers;
             // All four verifiers must make the next key under one roster, which is the roster of their start.
-            let other_roster =
-                trust.in_force().roster.roster_epoch != self.terms.roster().roster_epoch;
+            let other_roster = trust.in_force().roster.roster_epoch != self.terms.roster().roster_epoch;
             let needs_new_key = trust.in_force().quorum_key.is_none() && other_roster;
             if !same_verifiers || needs_new_key {
                 return Err(FatalCause::OtherTerms.into());

@@ -5,9 +5,7 @@
 pub enum FatalCause {
     /// The journal has changed the four verifiers or the organism epoch, or has voided the quorum key. The change is
     /// stored already. It needs a restart, because the key ceremony runs under the roster of the start.
-    #[error(
-        "the verifiers, their key or the organism epoch have changed: start this process again to apply it"
-    )]
+    #[error("the verifiers, their key or the organism epoch have changed: start this process again to apply it")]
     OtherTerms,
     /// A write or read of the store failed.
     #[error("the store failed: {0}")]

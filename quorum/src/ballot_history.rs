@@ -87,11 +87,7 @@ pub(crate) fn case<S: Store>(
 ///
 /// # Errors
 /// [`StorageError`].
-pub(crate) fn advice_case<S: Store>(
-    store: &S,
-    frozen: Arc<FrozenIntent>,
-    nonce: Digest,
-) -> Result<Case, StorageError> {
+pub(crate) fn advice_case<S: Store>(store: &S, frozen: Arc<FrozenIntent>, nonce: Digest) -> Result<Case, StorageError> {
     read_case(store, &KnownBallots::Opened, frozen, nonce)
 }
 
@@ -103,13 +99,10 @@ fn read_case<S: Store>(
 ) -> Result<Case, StorageError> {
     store.read(|view| {
         let grant = frozen.intent().applicable_grant_id;
-        let grant = grant
-            .map(|id| row(view, GRANTS, &id.0.0, "grant"))
-            .transpose()?;
+        let grant = grant.map(|id| row(view, GRANTS, &id.0.0, "grant")).transpose()?;
         let land = frozen.intent().payload.land();
         let repository = land.map(|it| &it.resource.repository);
-        let url =
-            repository.map(|it| row(view, REPOSITORIES, it.as_str().as_bytes(), "repository"));
+        let url = repository.map(|it| row(view, REPOSITORIES, it.as_str().as_bytes(), "repository"));
         let runners = repository.map(|it| admitted_runners(view, it));
         Ok(Case {
             grant: grant.flatten(),
@@ -143,19 +136,13 @@ pub(crate) fn with_rules<S: Store>(
     let protection = constitution.protection_of(&land.resource.repository);
     case.allows_submodules = protection.allows_submodules;
     case.protection = Some(protection).filter(|it| !it.ref_prefixes.is_empty());
-    case.blocks = constitution
-        .ratified_blocks(&land.resource.repository)
-        .cloned()
-        .collect();
+    case.blocks = constitution.ratified_blocks(&land.resource.repository).cloned().collect();
     for check in constitution.possible_checks_of(&land.resource) {
         let mut keys = BTreeSet::new();
         for name in &check.runners {
-            let subject = |view: &dyn Reader| {
-                row::<ClientIdentityV1>(view, SUBJECTS, name.as_str().as_bytes(), "subject")
-            };
-            let runner = store
-                .read(subject)?
-                .filter(|it| it.actor_kind == ActorKind::Runner);
+            let subject =
+                |view: &dyn Reader| row::<ClientIdentityV1>(view, SUBJECTS, name.as_str().as_bytes(), "subject");
+            let runner = store.read(subject)?.filter(|it| it.actor_kind == ActorKind::Runner);
             keys.extend(runner.map(|it| it.public_key));
         }
         case.checks.push((check.clone(), keys));
@@ -164,10 +151,7 @@ pub(crate) fn with_rules<S: Store>(
 }
 
 /// Keys of the runners that persons have admitted for this repository.
-fn admitted_runners(
-    view: &dyn Reader,
-    repository: &Name,
-) -> Result<BTreeSet<PublicKey>, StorageError> {
+fn admitted_runners(view: &dyn Reader, repository: &Name) -> Result<BTreeSet<PublicKey>, StorageError> {
     let mut keys = BTreeSet::new();
     for (_, bytes) in view.range(SUBJECTS, &[], None, ENDED_MAX)? {
         let subject = ClientIdentityV1::from_canonical(&bytes);
@@ -198,12 +182,7 @@ fn count_history(
     let [proposer, resource] = BallotKey::all(frozen);
     let (proposer_hour, proposer_day) = count_hour_and_day(view, proposer, frozen, known)?;
     let (resource_hour, resource_day) = count_hour_and_day(view, resource, frozen, known)?;
-    Ok(BallotHistory {
-        proposer_hour,
-        proposer_day,
-        resource_hour,
-        resource_day,
-    })
+    Ok(BallotHistory { proposer_hour, proposer_day, resource_hour, resource_day })
 }
 
 /// Counts the ballots of the hour and of the day around this one. The rows of the hour are among those of the day, so
@@ -236,10 +215,7 @@ fn count_hour_and_day(
 /// which they end.
 fn row_range(key: BallotKey, frozen: &FrozenIntent, span_ms: u64) -> (Vec<u8>, Vec<u8>) {
     let at = frozen.state_time();
-    (
-        key.since(at.saturating_sub(span_ms)),
-        key.since(at.saturating_add(span_ms).saturating_add(1)),
-    )
+    (key.since(at.saturating_sub(span_ms)), key.since(at.saturating_add(span_ms).saturating_add(1)))
 }
 
 /// Counts ballots on other intents that were frozen at most `span_ms` before or after this one. `pairs` are their rows.
@@ -252,9 +228,7 @@ fn count_ballots(
     (span_ms, pairs): (u64, &[Pair]),
 ) -> Result<BallotCount, StorageError> {
     let is_about = |row_key: &[u8], it: &FrozenIntent| row_key.ends_with(&it.digest().0.0);
-    let others = pairs
-        .iter()
-        .filter(|(row_key, _)| !is_about(row_key, frozen));
+    let others = pairs.iter().filter(|(row_key, _)| !is_about(row_key, frozen));
     let mut count = BallotCount::default();
     for (row_key, verdict) in others.take(BallotCount::MAX) {
         if matches!(known, KnownBallots::Opened) && !is_opened(view, row_key)? {
@@ -267,9 +241,7 @@ fn count_ballots(
         return Ok(count);
     };
     let not_stored = active.iter().filter(|it| {
-        let has_same_key = BallotKey::all(it)
-            .iter()
-            .any(|other| other.since(0) == key.since(0));
+        let has_same_key = BallotKey::all(it).iter().any(|other| other.since(0) == key.since(0));
         let is_near = it.state_time().abs_diff(frozen.state_time()) <= span_ms;
         has_same_key && is_near && !pairs.iter().any(|(row_key, _)| is_about(row_key, it))
     });
@@ -314,11 +286,7 @@ const APPROVED: [u8; 1] = [1];
 const REJECTED: [u8; 1] = [0];
 
 /// Stores a ballot in the transaction that writes its findings.
-pub(crate) fn remember(
-    view: &mut dyn Writer,
-    frozen: &FrozenIntent,
-    verdict: VoteVerdict,
-) -> Result<(), StoreError> {
+pub(crate) fn remember(view: &mut dyn Writer, frozen: &FrozenIntent, verdict: VoteVerdict) -> Result<(), StoreError> {
     let value = match verdict {
         VoteVerdict::Approve => APPROVED,
         VoteVerdict::Reject => REJECTED,
@@ -332,10 +300,7 @@ pub(crate) fn remember(
 }
 
 /// Stores grants that came into force. Skips the ones that are stored already.
-pub(crate) fn save_grants<S: Store>(
-    store: &S,
-    grants: &[AutonomyGrantV1],
-) -> Result<(), StoreError> {
+pub(crate) fn save_grants<S: Store>(store: &S, grants: &[AutonomyGrantV1]) -> Result<(), StoreError> {
     let mut new_grants = Vec::new();
     for grant in grants {
         let id = grant.id();
@@ -353,10 +318,7 @@ pub(crate) fn save_grants<S: Store>(
 }
 
 /// Stores where the added repositories are.
-pub(crate) fn save_repositories<S: Store>(
-    store: &S,
-    added: &[RepositoryV1],
-) -> Result<(), StorageError> {
+pub(crate) fn save_repositories<S: Store>(store: &S, added: &[RepositoryV1]) -> Result<(), StorageError> {
     for RepositoryV1 { name, url } in added {
         store.put(REPOSITORIES, name.as_str().as_bytes(), &url.to_canonical())?;
     }
@@ -364,10 +326,7 @@ pub(crate) fn save_repositories<S: Store>(
 }
 
 /// Stores subjects in journal order. Ignores a record that is older than the stored one.
-pub(crate) fn save_subjects<S: Store>(
-    store: &S,
-    subjects: &[ClientIdentityV1],
-) -> Result<(), StorageError> {
+pub(crate) fn save_subjects<S: Store>(store: &S, subjects: &[ClientIdentityV1]) -> Result<(), StorageError> {
     store.write(|view| {
         for subject in subjects {
             save_subject(view, subject)?;
@@ -393,12 +352,8 @@ pub(crate) fn revoked_subjects<S: Store>(store: &S) -> Result<Vec<(SubjectId, u6
 }
 
 /// Stores the ids of revoked approval keys. A recovery asks for them if the journal is lost.
-pub(crate) fn save_revoked_keys<S: Store>(
-    store: &S,
-    keys: &[HumanKeyId],
-) -> Result<(), StoreError> {
-    keys.iter()
-        .try_for_each(|id| store.put(REVOKED_KEYS, &id.0.0, &[]))
+pub(crate) fn save_revoked_keys<S: Store>(store: &S, keys: &[HumanKeyId]) -> Result<(), StoreError> {
+    keys.iter().try_for_each(|id| store.put(REVOKED_KEYS, &id.0.0, &[]))
 }
 
 /// The ids of revoked approval keys.
@@ -439,11 +394,7 @@ mod tests {
     use crate::evaluate::testing::{changed_case, genesis_grants, key, organism};
     use crate::store::FollowedV1;
 
-    fn frozen(
-        number: u16,
-        back_ms: u64,
-        change: impl FnOnce(&mut SovereignActionIntentV1),
-    ) -> Arc<FrozenIntent> {
+    fn frozen(number: u16, back_ms: u64, change: impl FnOnce(&mut SovereignActionIntentV1)) -> Arc<FrozenIntent> {
         let mut new = [7; 20];
         new[..2].copy_from_slice(&number.to_be_bytes());
         let case = changed_case(&[], &new, vec![], |intent, at| {
@@ -459,13 +410,7 @@ mod tests {
     }
 
     fn known<S: Store>(store: &S, frozen: &Arc<FrozenIntent>) -> Case {
-        case(
-            store,
-            &ActiveEvaluations::default(),
-            Arc::clone(frozen),
-            Digest::ZERO,
-        )
-        .expect("read")
+        case(store, &ActiveEvaluations::default(), Arc::clone(frozen), Digest::ZERO).expect("read")
     }
 
     const fn asked(ballots: u64, approved: u64) -> BallotCount {
@@ -607,10 +552,7 @@ mod tests {
         let founding = organism().subjects;
         save_subjects(&store, &founding).expect("written");
         assert!(revoked_subjects(&store).expect("read").is_empty());
-        let revoked = ClientIdentityV1 {
-            revoked_at_optional: Some(9),
-            ..founding[0].clone()
-        };
+        let revoked = ClientIdentityV1 { revoked_at_optional: Some(9), ..founding[0].clone() };
         save_subjects(&store, std::slice::from_ref(&revoked)).expect("written");
         let expected = [(revoked.subject_id, 9)];
         assert_eq!(revoked_subjects(&store).expect("read"), expected);
@@ -622,15 +564,9 @@ mod tests {
         let store = SimDisk::new().open().expect("opens");
         let now = frozen(0, 0, |_| {});
         let agent = organism().subjects.swap_remove(0);
-        let lost = ClientIdentityV1 {
-            public_key: key(60).public_key(),
-            created_at: agent.created_at + 1,
-            ..agent.clone()
-        };
-        let revoked = ClientIdentityV1 {
-            revoked_at_optional: Some(agent.created_at + 2),
-            ..agent.clone()
-        };
+        let lost =
+            ClientIdentityV1 { public_key: key(60).public_key(), created_at: agent.created_at + 1, ..agent.clone() };
+        let revoked = ClientIdentityV1 { revoked_at_optional: Some(agent.created_at + 2), ..agent.clone() };
         let both = BTreeSet::from([agent.public_key, lost.public_key]);
         save_subjects(&store, &[agent, lost, revoked]).expect("written");
         assert_eq!(known(&store, &now).ended_keys, both);
@@ -641,23 +577,13 @@ mod tests {
     fn reads_the_journal_again_if_an_earlier_build_skipped_subjects() {
         let store = SimDisk::new().open().unwrap();
         let genesis = organism();
-        let origin = Origin {
-            stage: Stage::Development,
-            organism: genesis.organism_id(),
-            history: 0,
-        };
+        let origin = Origin { stage: Stage::Development, organism: genesis.organism_id(), history: 0 };
         let policy = Policy::of(&origin, &genesis.roster).unwrap();
         let trust = Trust::resume(policy, &genesis, None).unwrap();
-        let followed = FollowedV1 {
-            next: 7,
-            trust: trust.kept().clone(),
-        };
+        let followed = FollowedV1 { next: 7, trust: trust.kept().clone() };
         let kept = || store::followed(&store).unwrap().expect("kept");
         let by_an_earlier_build = |next| {
-            let followed = FollowedV1 {
-                next,
-                ..followed.clone()
-            };
+            let followed = FollowedV1 { next, ..followed.clone() };
             let row = followed.to_canonical();
             store.put(Table("journal"), b"followed", &row).unwrap();
         };
@@ -666,11 +592,7 @@ mod tests {
         store::save_followed(&store, &followed).unwrap();
         assert_eq!(kept().next, 7);
         by_an_earlier_build(9);
-        assert_eq!(
-            kept().next,
-            7,
-            "the leaves that the earlier build has read must be read again"
-        );
+        assert_eq!(kept().next, 7, "the leaves that the earlier build has read must be read again");
     }
 
     #[test]
@@ -678,22 +600,13 @@ mod tests {
         let store = SimDisk::new().open().unwrap();
         let active_evaluations = ActiveEvaluations::default();
         let count = |frozen: &Arc<FrozenIntent>| {
-            let case = case(
-                &store,
-                &active_evaluations,
-                Arc::clone(frozen),
-                Digest::ZERO,
-            );
+            let case = case(&store, &active_evaluations, Arc::clone(frozen), Digest::ZERO);
             case.expect("read").past.proposer_hour.ballots
         };
         // The newest first: a coordinator can choose this order.
         let all: Vec<_> = (1..=3).map(|n| frozen(n, u64::from(n), |_| {})).collect();
         assert_eq!([0, 1, 2].map(|n| count(&all[n])), [0, 1, 2]);
-        assert_eq!(
-            count(&all[0]),
-            2,
-            "a repeated ballot must count as the newest one"
-        );
+        assert_eq!(count(&all[0]), 2, "a repeated ballot must count as the newest one");
         remembered(&store, &all[1], VoteVerdict::Approve);
         assert_eq!(count(&all[2]), 2, "a stored ballot must be counted once");
         active_evaluations.end(&all[0]);

@@ -142,18 +142,9 @@ impl<S: Store> BootCounter<S> {
         let retry = Retry::SameAnswer;
         let submitted = nodes.submit(command, &retry, SUBMIT_DEADLINE, Duration::ZERO);
         let (refusal, why) = match submitted.await.map(|it| it.accepted()) {
-            Ok(Ok(_)) => (
-                None,
-                "a majority of the nodes has not confirmed this boot yet".into(),
-            ),
-            Ok(Err(refusal)) => (
-                Some(refusal),
-                format!("the journal does not count this boot: {refusal}"),
-            ),
-            Err(error) => (
-                None,
-                format!("the journal has not counted this boot yet: {error}"),
-            ),
+            Ok(Ok(_)) => (None, "a majority of the nodes has not confirmed this boot yet".into()),
+            Ok(Err(refusal)) => (Some(refusal), format!("the journal does not count this boot: {refusal}")),
+            Err(error) => (None, format!("the journal has not counted this boot yet: {error}")),
         };
         if self.is_required && !*self.is_in_journal.borrow() {
             condition.unmet(why);

@@ -160,8 +160,7 @@ impl<S: Store> CeremonyRunner<S> {
                 self.run(&mut state, effects).await
             }
             Message::Confirmation(bytes) => {
-                let envelope =
-                    Envelope::from_canonical(&bytes).map_err(|_| Refusal::NotCanonical)?;
+                let envelope = Envelope::from_canonical(&bytes).map_err(|_| Refusal::NotCanonical)?;
                 take_confirmation(&mut state, &self.terms, &envelope)
             }
         }
@@ -170,9 +169,7 @@ impl<S: Store> CeremonyRunner<S> {
     /// Handles a round-1 message. Joins a new ceremony of member 1.
     async fn round1(&self, state: &mut State, bytes: &[u8]) -> Result<(), Refusal> {
         let envelope = Envelope::from_canonical(bytes).map_err(|_| Refusal::NotCanonical)?;
-        let message = envelope
-            .open::<CeremonyRound1V1>()
-            .map_err(|_| Refusal::BadSignature)?;
+        let message = envelope.open::<CeremonyRound1V1>().map_err(|_| Refusal::BadSignature)?;
         let id = message.record().ceremony;
         if state.current.as_ref().map(Ceremony::id) != Some(id) {
             self.check_leader(&message)?;
@@ -200,9 +197,7 @@ impl<S: Store> CeremonyRunner<S> {
     /// Begins a ceremony, and drops an unfinished one.
     async fn begin(&self, state: &mut State, id: CeremonyId) -> Result<(), Refusal> {
         let store = self.store.clone();
-        let known = world::blocking(move || store::begun(&store, &id))
-            .await
-            .map_err(|error| self.failed(&error))?;
+        let known = world::blocking(move || store::begun(&store, &id)).await.map_err(|error| self.failed(&error))?;
         let deadline = self.now().saturating_add(CEREMONY_TIMEOUT_MS);
         let begin = Ceremony::begin(
             self.terms.clone(),
@@ -226,19 +221,13 @@ impl<S: Store> CeremonyRunner<S> {
         let id = state.current.as_ref().map(Ceremony::id);
         for effect in effects {
             match effect {
-                CeremonyEffect::Persist(rows) => {
-                    driver::persist(&self.store, &self.vault, rows, Vec::new())
-                        .await
-                        .map_err(|error| self.failed(&error))?
-                }
+                CeremonyEffect::Persist(rows) => driver::persist(&self.store, &self.vault, rows, Vec::new())
+                    .await
+                    .map_err(|error| self.failed(&error))?,
                 CeremonyEffect::Broadcast(envelope) => {
                     let bytes = envelope.to_canonical();
                     for verifier in &self.terms.roster().verifiers {
-                        self.enqueue(
-                            id,
-                            verifier.identifier,
-                            QueuedMessage::Round1(bytes.clone()),
-                        );
+                        self.enqueue(id, verifier.identifier, QueuedMessage::Round1(bytes.clone()));
                     }
                 }
                 CeremonyEffect::Tell { to, message } => {
@@ -246,9 +235,7 @@ impl<S: Store> CeremonyRunner<S> {
                 }
                 CeremonyEffect::Confirm(envelope) => {
                     self.read_back(&envelope).await?;
-                    tracing::info!(
-                        "made a key share; it becomes active when the journal accepts the key"
-                    );
+                    tracing::info!("made a key share; it becomes active when the journal accepts the key");
                     take_confirmation(state, &self.terms, &envelope)?;
                     state.own_confirmations.push(envelope);
                 }
@@ -261,8 +248,7 @@ impl<S: Store> CeremonyRunner<S> {
     async fn read_back(&self, confirmation: &Envelope) -> Result<(), Refusal> {
         let (store, vault) = (self.store.clone(), Arc::clone(&self.vault));
         let (organism, identifier) = (self.terms.scope().organism_id, self.seat.identifier);
-        let found =
-            world::blocking(move || store::shares(&store, &vault, organism, identifier)).await;
+        let found = world::blocking(move || store::shares(&store, &vault, organism, identifier)).await;
         let shares = found.map_err(|error| self.failed(&error))?;
         let again = confirm_stored_shares(&shares, &self.terms, &self.seat);
         if again.contains(confirmation) {
@@ -274,10 +260,7 @@ impl<S: Store> CeremonyRunner<S> {
 
     fn enqueue(&self, id: Option<CeremonyId>, to: u16, message: QueuedMessage) {
         if let Some(id) = id.filter(|_| to != self.seat.identifier) {
-            self.queues()
-                .entry(to)
-                .or_default()
-                .push_back((id, message));
+            self.queues().entry(to).or_default().push_back((id, message));
         }
     }
 
@@ -363,9 +346,7 @@ impl<S: Store> CeremonyRunner<S> {
 fn confirm_stored_shares(shares: &[InactiveShare], terms: &Terms, seat: &OwnSeat) -> Vec<Envelope> {
     let roster = terms.roster().roster_epoch;
     let is_pending = |it: &&InactiveShare| {
-        terms.quorum_key().is_none()
-            && it.epoch() == terms.next_key_epoch()
-            && it.roster_epoch() == roster
+        terms.quorum_key().is_none() && it.epoch() == terms.next_key_epoch() && it.roster_epoch() == roster
     };
     let confirmed = |share: &InactiveShare| match share.confirm(terms, seat) {
         Ok(confirmation) => Some(confirmation),
@@ -374,46 +355,31 @@ fn confirm_stored_shares(shares: &[InactiveShare], terms: &Terms, seat: &OwnSeat
             None
         }
     };
-    shares
-        .iter()
-        .filter(is_pending)
-        .filter_map(confirmed)
-        .collect()
+    shares.iter().filter(is_pending).filter_map(confirmed).collect()
 }
 
 /// Stores a confirmation, if it is signed by the verifier that it names and is for the next key of this roster.
 fn take_confirmation(state: &mut State, terms: &Terms, envelope: &Envelope) -> Result<(), Refusal> {
-    let signed = envelope
-        .open::<KeyConfirmationV1>()
-        .map_err(|_| Refusal::BadSignature)?;
+    let signed = envelope.open::<KeyConfirmationV1>().map_err(|_| Refusal::BadSignature)?;
     let record = signed.record();
     let verifier = terms.roster().verifier_by_vote_key(signed.key());
-    let authentic = verifier.is_some_and(|it| it.verifier_id == record.verifier_id)
-        && *signed.scope() == terms.scope();
+    let authentic = verifier.is_some_and(|it| it.verifier_id == record.verifier_id) && *signed.scope() == terms.scope();
     if !authentic {
         return Err(Refusal::Unauthorized);
     }
-    if record.quorum_key_epoch != terms.next_key_epoch()
-        || record.roster_epoch != terms.roster().roster_epoch
-    {
+    if record.quorum_key_epoch != terms.next_key_epoch() || record.roster_epoch != terms.roster().roster_epoch {
         return Err(Refusal::StaleRoster);
     }
     // All four verifiers must agree on these values.
-    let agreed = Digest::of_parts(&[
-        &record.transcript_digest.0,
-        &record.group_key.0,
-        &record.public_key_package_digest.0,
-    ]);
+    let agreed =
+        Digest::of_parts(&[&record.transcript_digest.0, &record.group_key.0, &record.public_key_package_digest.0]);
     let confirmations = state.confirmations.entry(agreed).or_default();
     confirmations.insert(record.verifier_id.clone(), envelope.clone());
     Ok(())
 }
 
 /// Delivers queued messages to a peer in order. Retries until the peer accepts or refuses each of them.
-pub(crate) async fn deliver_messages<S: Store>(
-    ceremony_runner: Arc<CeremonyRunner<S>>,
-    peer: Peer,
-) {
+pub(crate) async fn deliver_messages<S: Store>(ceremony_runner: Arc<CeremonyRunner<S>>, peer: Peer) {
     while !ceremony_runner.is_over() {
         let Some((id, message)) = ceremony_runner.next_message(peer.identifier) else {
             world::sleep(POLL_INTERVAL).await;
@@ -482,14 +448,7 @@ pub(crate) async fn lead<S: Store>(
 /// Submits the key once. Returns the journal's refusal, if any.
 async fn submit(nodes: &Nodes, confirmations: Vec<Envelope>) -> Option<Refusal> {
     let command = RawCommand::ActivateQuorumKey(confirmations).to_canonical();
-    let submitted = nodes
-        .submit(
-            &command,
-            &Retry::SameAnswer,
-            SUBMIT_DEADLINE,
-            Duration::ZERO,
-        )
-        .await;
+    let submitted = nodes.submit(&command, &Retry::SameAnswer, SUBMIT_DEADLINE, Duration::ZERO).await;
     match submitted.map(|it| it.accepted()) {
         Ok(Ok(_)) => tracing::info!("submitted the quorum key to the journal"),
         Ok(Err(refusal)) => return Some(refusal),

@@ -82,10 +82,7 @@ pub struct Listen {
 impl Default for Listen {
     fn default() -> Listen {
         let loopback = |port| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        Listen {
-            ballots: loopback(7500),
-            diagnostics: loopback(7501),
-        }
+        Listen { ballots: loopback(7500), diagnostics: loopback(7501) }
     }
 }
 
@@ -149,9 +146,7 @@ impl VerifierFiles {
             vote_key,
             witness_key,
             passphrase: passphrase(&config.keys)?,
-            panel: config
-                .evaluate
-                .panel(&config.data, &unreadable_paths(config), organism)?,
+            panel: config.evaluate.panel(&config.data, &unreadable_paths(config), organism)?,
             tolerance,
         })
     }
@@ -183,11 +178,7 @@ fn unreadable_paths(config: &VerifierConfig) -> Vec<PathBuf> {
     ];
     let hosts = config.evaluate.git.hosts.iter();
     let logins = hosts.flat_map(|host| [&host.token_file, &host.ssh_key]);
-    let files = keys
-        .into_iter()
-        .chain(logins)
-        .chain([&config.data])
-        .cloned();
+    let files = keys.into_iter().chain(logins).chain([&config.data]).cloned();
     files.chain(supervisor::credentials()).collect()
 }
 
@@ -206,10 +197,7 @@ fn passphrase(keys: &KeyFiles) -> Result<Passphrase, StartFailure> {
     let (file, credential) = (&keys.share_passphrase, &keys.share_credential);
     let (key, read) = match (file.as_os_str().is_empty(), credential.is_empty()) {
         (false, true) => ("keys.share_passphrase", Passphrase::read(file)),
-        (true, false) => (
-            "keys.share_credential",
-            Passphrase::of_credential(credential),
-        ),
+        (true, false) => ("keys.share_credential", Passphrase::of_credential(credential)),
         (true, true) => {
             let what = "not set, and neither is keys.share_credential";
             return Err(StartFailure::setting("keys.share_passphrase", what));
@@ -247,14 +235,8 @@ mod tests {
         let cases = [
             (keys(no_file, ""), "`keys.share_passphrase`: not set"),
             (keys(&path, "share"), "`keys.share_credential`: "),
-            (
-                keys(no_file, "../share"),
-                "passphrase keys.share_credential: ",
-            ),
-            (
-                keys(&folder.path().join("none"), ""),
-                "passphrase keys.share_passphrase: ",
-            ),
+            (keys(no_file, "../share"), "passphrase keys.share_credential: "),
+            (keys(&folder.path().join("none"), ""), "passphrase keys.share_passphrase: "),
         ];
         for (keys, text) in cases {
             let failure = passphrase(&keys).err().expect("refused").to_string();
@@ -278,15 +260,9 @@ mod tests {
         let any = with(["a", "b", "c", "d"]).expect("legal");
         assert_eq!(any, "any one verifier may be down");
         let pair = with(["a", "b", "c", "b"]).expect("legal");
-        assert_eq!(
-            pair,
-            "only one of v2 and v4 may be down; without v1 or v3 nothing is decided"
-        );
+        assert_eq!(pair, "only one of v2 and v4 may be down; without v1 or v3 nothing is decided");
         let two = with(["a", "b", "a", "b"]).expect_err("not legal");
-        assert_eq!(
-            two.to_string(),
-            "`genesis`: nothing can be decided: the verifiers lack 1 failure domain"
-        );
+        assert_eq!(two.to_string(), "`genesis`: nothing can be decided: the verifiers lack 1 failure domain");
     }
 
     /// Every setting of a configuration as `section.key`, including those that are commented out.
@@ -310,10 +286,7 @@ mod tests {
 
     #[test]
     fn the_sample_file_is_valid_and_names_every_setting() {
-        let sample = concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/../deploy/config/verifier.toml"
-        );
+        let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/config/verifier.toml");
         let config: VerifierConfig = load(&Sources::none().file(sample)).expect("valid");
         assert_eq!((config.nodes.len(), config.peers.len()), (3, 3));
         let in_sample = settings(&std::fs::read_to_string(sample).expect("readable"));
@@ -340,9 +313,7 @@ mod tests {
     #[test]
     fn an_unknown_key_is_refused_with_the_nearest_known_key() {
         let sources = Sources::none().flag("evaluate.git.allowed_path", "x");
-        let error = load::<VerifierConfig>(&sources)
-            .expect_err("unknown")
-            .to_string();
+        let error = load::<VerifierConfig>(&sources).expect_err("unknown").to_string();
         assert!(error.contains("evaluate.git.allowed_paths"), "{error}");
     }
 }

@@ -39,22 +39,13 @@ struct WaitingWrite {
 
 impl<S: Store> BallotWriter<S> {
     pub(crate) fn new(store: S, vault: Arc<Vault>) -> BallotWriter<S> {
-        BallotWriter {
-            store,
-            vault,
-            waiting: std::sync::Mutex::default(),
-            writing: Mutex::new(()),
-        }
+        BallotWriter { store, vault, waiting: std::sync::Mutex::default(), writing: Mutex::new(()) }
     }
 
     /// Writes rows durably. Writes `found`, the reasons for a new vote, in the same transaction as the vote.
     async fn write(&self, rows: Vec<Row>, found: Option<NewFindings>) -> Result<(), StorageError> {
         let (written, mut outcome) = oneshot::channel();
-        self.waiting().push(WaitingWrite {
-            rows,
-            found,
-            written,
-        });
+        self.waiting().push(WaitingWrite { rows, found, written });
         let _guard = self.writing.lock().await;
         match outcome.try_recv() {
             // An earlier call has written these rows with its own.
@@ -137,25 +128,16 @@ mod tests {
     use crate::vault::StretchCost;
 
     fn writer(disk: &SimDisk) -> BallotWriter<SimStore> {
-        let cost = StretchCost {
-            memory_kib: 8,
-            passes: 1,
-        };
+        let cost = StretchCost { memory_kib: 8, passes: 1 };
         let (passphrase, name) = (Passphrase::new("one".into()), "va".parse().expect("a name"));
-        let (owner, rng) = (
-            (OrganismId(Digest::ZERO), &name),
-            ChaCha20Rng::from_seed([1; 32]),
-        );
+        let (owner, rng) = ((OrganismId(Digest::ZERO), &name), ChaCha20Rng::from_seed([1; 32]));
         let (vault, _) = Vault::create(&passphrase, cost, owner, rng).expect("a vault");
         BallotWriter::new(disk.open().expect("the disk must open"), Arc::new(vault))
     }
 
     fn row(number: u8) -> Row {
-        let ceremony = CeremonyId {
-            nonce: Digest([number; 32]),
-            roster_epoch: RosterEpoch(1),
-            quorum_key_epoch: KeyEpoch(1),
-        };
+        let ceremony =
+            CeremonyId { nonce: Digest([number; 32]), roster_epoch: RosterEpoch(1), quorum_key_epoch: KeyEpoch(1) };
         Row::Ceremony(CeremonyRecordV1 { ceremony })
     }
 

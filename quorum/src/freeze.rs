@@ -34,11 +34,7 @@ impl FreezeError {
 ///
 /// # Errors
 /// [`FreezeError`].
-pub(crate) fn frozen(
-    policy: &Policy,
-    text: &str,
-    intent: &[u8],
-) -> Result<FrozenIntent, FreezeError> {
+pub(crate) fn frozen(policy: &Policy, text: &str, intent: &[u8]) -> Result<FrozenIntent, FreezeError> {
     let receipt = Receipt::parse(text.as_bytes()).map_err(ReceiptError::from)?;
     receipt::verify_for(&receipt, policy, RequiredSigners::Nodes)?;
     let other = |error: &dyn std::fmt::Display| FreezeError::Other(error.to_string());

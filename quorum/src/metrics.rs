@@ -70,10 +70,7 @@ pub(crate) struct BallotProgress {
 
 impl BallotProgress {
     /// Compares the effects with the stored record. Returns `None` if they write no ballot.
-    pub(crate) fn of(
-        before: Option<&BallotRecordV1>,
-        effects: &[VerifierEffect],
-    ) -> Option<BallotProgress> {
+    pub(crate) fn of(before: Option<&BallotRecordV1>, effects: &[VerifierEffect]) -> Option<BallotProgress> {
         let rows = effects.iter().filter_map(|effect| match effect {
             VerifierEffect::Persist(rows) => Some(rows),
             VerifierEffect::Send(_) => None,
@@ -86,46 +83,28 @@ impl BallotProgress {
         let earlier = before.map_or(0, |it| it.issues.len());
         let issued = after.issues.iter().skip(earlier);
         let commitments = issued.filter_map(|issue| {
-            SigningCommitmentsV1::from_canonical(&issue.commitments.body.0)
-                .ok()
-                .map(|issue| issue.commitments.len())
+            SigningCommitmentsV1::from_canonical(&issue.commitments.body.0).ok().map(|issue| issue.commitments.len())
         });
         let was_open = before.is_some_and(|it| it.opened_sheet.is_some());
         let opens = !was_open && after.opened_sheet.is_some();
         let vote = || VoteV1::from_canonical(&after.vote.body.0).ok();
-        Some(BallotProgress {
-            cast: before.is_none(),
-            burned: commitments.sum(),
-            opened: opens.then(vote).flatten(),
-        })
+        Some(BallotProgress { cast: before.is_none(), burned: commitments.sum(), opened: opens.then(vote).flatten() })
     }
 }
 
 impl VerifierMetrics {
     /// Registers all metrics, so that each counter starts at 0.
-    pub(crate) fn new(
-        registry: &Registry,
-        evaluators: impl Iterator<Item = Name>,
-    ) -> VerifierMetrics {
+    pub(crate) fn new(registry: &Registry, evaluators: impl Iterator<Item = Name>) -> VerifierMetrics {
         let counter = |name, help| registry.counter(name, help, &[]);
         let gauge = |name, help| registry.gauge(name, help, &[]);
         let metrics = VerifierMetrics {
             cast: counter(BALLOTS, "Votes cast, by any verdict."),
-            burned: counter(
-                BURNED,
-                "Nonce commitments issued. Each is used at most once.",
-            ),
+            burned: counter(BURNED, "Nonce commitments issued. Each is used at most once."),
             shares: counter(SHARES, "Signature shares released."),
             evaluating: gauge(EVALUATING, "Intents with an open ballot."),
             sessions: gauge(SESSIONS, "Ballots in memory, of at most 64."),
-            key_epoch: gauge(
-                KEY_EPOCH,
-                "Epoch of the quorum key in force. 0 if there is none.",
-            ),
-            witnessed: gauge(
-                WITNESSED,
-                "Leaves under the last head cosigned as a witness.",
-            ),
+            key_epoch: gauge(KEY_EPOCH, "Epoch of the quorum key in force. 0 if there is none."),
+            witnessed: gauge(WITNESSED, "Leaves under the last head cosigned as a witness."),
             registry: registry.clone(),
         };
         for round in Round::ALL {
@@ -150,10 +129,7 @@ impl VerifierMetrics {
     }
 
     fn findings(&self, evaluator: &Name, verdict: VoteVerdict) -> Counter {
-        let labels = [
-            ("evaluator", evaluator.as_str()),
-            ("verdict", verdict.word()),
-        ];
+        let labels = [("evaluator", evaluator.as_str()), ("verdict", verdict.word())];
         let help = "Findings of opened votes, by evaluator and verdict.";
         self.registry.counter(FINDINGS, help, &labels)
     }
@@ -161,15 +137,13 @@ impl VerifierMetrics {
     fn round(&self, round: Round) -> Histogram {
         let labels = [("round", round.word())];
         let help = "Time from a coordinator's request to the answer, by round.";
-        self.registry
-            .histogram(ROUND, help, LATENCY_BUCKETS, &labels)
+        self.registry.histogram(ROUND, help, LATENCY_BUCKETS, &labels)
     }
 
     fn evaluation(&self, evaluator: &Name) -> Histogram {
         let labels = [("evaluator", evaluator.as_str())];
         let help = "Time an evaluator took for one candidate.";
-        self.registry
-            .histogram(EVALUATION, help, LATENCY_BUCKETS, &labels)
+        self.registry.histogram(EVALUATION, help, LATENCY_BUCKETS, &labels)
     }
 
     pub(crate) fn set_boot(&self, generation: u64) {
@@ -218,8 +192,7 @@ impl VerifierMetrics {
     /// Counts the findings of an opened vote, by evaluator.
     pub(crate) fn opened(&self, findings: &FindingsV1) {
         for finding in &findings.findings {
-            self.findings(&finding.evaluator, finding.verdict)
-                .increment();
+            self.findings(&finding.evaluator, finding.verdict).increment();
         }
     }
 }
@@ -230,17 +203,12 @@ mod tests {
     use redlatch_ballot::messages::NonceCommitmentV1;
     use redlatch_ballot::records::IssueV1;
     use redlatch_types::records::SealSheetV1;
-    use redlatch_types::{
-        Bytes, Digest, Envelope, IntentDigest, OrganismId, RosterEpoch, Scope, SigningKey,
-    };
+    use redlatch_types::{Bytes, Digest, Envelope, IntentDigest, OrganismId, RosterEpoch, Scope, SigningKey};
 
     use super::*;
 
     fn seal<T: redlatch_types::Record>(record: &T) -> Envelope {
-        let scope = Scope {
-            organism_id: OrganismId(Digest::ZERO),
-            organism_epoch: 1,
-        };
+        let scope = Scope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 };
         Envelope::seal(scope, &SigningKey::from_seed([9; 32]), record)
     }
 
@@ -275,11 +243,7 @@ mod tests {
             intent: Bytes(Vec::new()),
             frozen_at: 0,
             vote: seal(&vote),
-            issues: vec![IssueV1 {
-                boot_generation: 1,
-                term: 1,
-                commitments: seal(&issue),
-            }],
+            issues: vec![IssueV1 { boot_generation: 1, term: 1, commitments: seal(&issue) }],
             opened_sheet: None,
             released: Vec::new(),
         }
@@ -306,10 +270,7 @@ mod tests {
         assert_shows("votes_total{verdict=\"REJECT\"} 0");
 
         let mut opened = cast.clone();
-        opened.opened_sheet = Some(SealSheetV1 {
-            intent_digest: cast.intent_digest,
-            seals: Vec::new(),
-        });
+        opened.opened_sheet = Some(SealSheetV1 { intent_digest: cast.intent_digest, seals: Vec::new() });
         metrics.record_step(step(Some(&cast), &opened).as_ref(), 1);
         assert_shows("votes_total{verdict=\"REJECT\"} 1");
         // A repeated request writes nothing.

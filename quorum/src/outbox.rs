@@ -35,8 +35,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const CALL_DEADLINE: Duration = Duration::from_secs(5);
 
 /// The message for operators while the sentinel's outbox does not match.
-const FORGOTTEN: &str =
-    "the sentinel's outbox lacks a RED that this verifier remembers, so it signs no decision";
+const FORGOTTEN: &str = "the sentinel's outbox lacks a RED that this verifier remembers, so it signs no decision";
 
 /// The result of comparing the sentinel's answer with the remembered beat.
 #[derive(Debug, PartialEq, Eq)]
@@ -112,9 +111,7 @@ impl<S: Store> OutboxMemory<S> {
                     Answer::Same => self.report(condition, true),
                     Answer::Contradicts => self.report(condition, false),
                     Answer::NotBySentinel => {
-                        tracing::debug!(
-                            "ignored a beat: its signer is not the sentinel in the roster"
-                        );
+                        tracing::debug!("ignored a beat: its signer is not the sentinel in the roster");
                     }
                 }
             }
@@ -135,8 +132,7 @@ impl<S: Store> OutboxMemory<S> {
 
 async fn ask(link: &Link, remembered: Option<&Envelope>) -> Option<Vec<u8>> {
     type Sentinel = client_type!(SentinelClient);
-    let mut sentinel: Sentinel =
-        SentinelClient::with_interceptor(link.channel(), link.interceptor());
+    let mut sentinel: Sentinel = SentinelClient::with_interceptor(link.channel(), link.interceptor());
     let beat = remembered.map(Canonical::to_canonical).unwrap_or_default();
     let asked = sentinel.remember(RememberRequest { beat });
     match world::timeout(CALL_DEADLINE, asked).await {
@@ -159,10 +155,7 @@ mod tests {
     use super::*;
 
     fn beat(key: u8, number: u64, root: &str) -> Envelope {
-        let scope = Scope {
-            organism_id: OrganismId(Digest::ZERO),
-            organism_epoch: 1,
-        };
+        let scope = Scope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 };
         let beat = SentinelBeatV1 {
             sequence: 1,
             writer_generation: 1,
@@ -178,26 +171,19 @@ mod tests {
     #[test]
     fn detects_an_outbox_that_is_shorter_or_different() {
         let sentinel = SigningKey::from_seed([1; 32]).public_key();
-        let compared = |remembered: Option<&Envelope>, answer: &Envelope| {
-            compare(remembered, &answer.to_canonical(), &sentinel)
-        };
+        let compared =
+            |remembered: Option<&Envelope>, answer: &Envelope| compare(remembered, &answer.to_canonical(), &sentinel);
         let (two, three) = (beat(1, 2, "a"), beat(1, 3, "a"));
         assert_eq!(compared(None, &beat(1, 0, "")), Answer::Same);
         assert_eq!(compared(None, &two), Answer::Grown(two.clone()));
         assert_eq!(compared(Some(&two), &three), Answer::Grown(three.clone()));
         assert_eq!(compared(Some(&three), &three), Answer::Same);
         assert_eq!(compared(Some(&three), &two), Answer::Contradicts);
-        assert_eq!(
-            compared(Some(&three), &beat(1, 3, "b")),
-            Answer::Contradicts
-        );
+        assert_eq!(compared(Some(&three), &beat(1, 3, "b")), Answer::Contradicts);
         assert_eq!(compare(Some(&three), &[], &sentinel), Answer::Contradicts);
         // After the root has replaced the sentinel, the old sentinel's beats no longer count. Unknown signers never do.
         let first = beat(1, 1, "new");
-        assert_eq!(
-            compared(Some(&beat(9, 7, "a")), &first),
-            Answer::Grown(first.clone())
-        );
+        assert_eq!(compared(Some(&beat(9, 7, "a")), &first), Answer::Grown(first.clone()));
         assert_eq!(compared(None, &beat(9, 7, "a")), Answer::NotBySentinel);
         assert_eq!(compare(None, b"no beat", &sentinel), Answer::NotBySentinel);
     }

@@ -47,32 +47,19 @@ pub(crate) struct Peer {
 }
 
 impl Peer {
-    fn new(
-        dialer: &Dialer,
-        verifier: &RosterVerifier,
-        address: &str,
-    ) -> Result<Peer, TransportError> {
+    fn new(dialer: &Dialer, verifier: &RosterVerifier, address: &str) -> Result<Peer, TransportError> {
         let refuse = |_| TransportError::NotAnAddress(address.to_owned());
         let organism = dialer.identity().organism;
         let name = verifier.verifier_id.to_string();
         let peer = PeerIdentity::new(organism, Role::Verifier, name).map_err(refuse)?;
         let link = dialer.channel(address, &peer)?;
         let client = VerifierClient::with_interceptor(link.channel(), link.interceptor());
-        Ok(Peer {
-            verifier_id: verifier.verifier_id.clone(),
-            identifier: verifier.identifier,
-            client,
-        })
+        Ok(Peer { verifier_id: verifier.verifier_id.clone(), identifier: verifier.identifier, client })
     }
 
     /// Sends a ceremony message. Returns the peer's refusal, if any, or `None` if the peer did not answer.
-    pub(crate) async fn ceremony(
-        &self,
-        message: v1::ceremony_request::Message,
-    ) -> Option<Result<(), Refusal>> {
-        let request = v1::CeremonyRequest {
-            message: Some(message),
-        };
+    pub(crate) async fn ceremony(&self, message: v1::ceremony_request::Message) -> Option<Result<(), Refusal>> {
+        let request = v1::CeremonyRequest { message: Some(message) };
         let mut client = self.client.clone();
         let call = world::timeout(CALL_DEADLINE, client.ceremony(request)).await;
         let answer = call.ok()?.ok()?.into_inner();
@@ -123,13 +110,7 @@ pub(crate) struct Boots<S> {
 
 impl<S: Store> Boots<S> {
     pub(crate) fn new(store: S, terms: Terms, own: Signed<BootClaimV1>, alarm: Alarm) -> Boots<S> {
-        Boots {
-            store,
-            terms,
-            own,
-            alarm,
-            confirmed: Mutex::new(BTreeSet::new()),
-        }
+        Boots { store, terms, own, alarm, confirmed: Mutex::new(BTreeSet::new()) }
     }
 
     /// Handles a peer's claim: its signed statement that it runs this boot. Returns the latest claim of that peer.
@@ -145,9 +126,7 @@ impl<S: Store> Boots<S> {
             self.alarm.raise(FatalCause::Storage(error.to_string()));
             Refusal::NotSupported
         })?;
-        Ok(v1::BootResponse {
-            remembered: remembered.to_canonical(),
-        })
+        Ok(v1::BootResponse { remembered: remembered.to_canonical() })
     }
 
     /// The claim of this boot.
@@ -159,8 +138,7 @@ impl<S: Store> Boots<S> {
     fn open(&self, claim: &Envelope) -> Option<Signed<BootClaimV1>> {
         let signed = claim.open::<BootClaimV1>().ok()?;
         let verifier = self.terms.roster().verifier_by_vote_key(signed.key())?;
-        let authentic = verifier.verifier_id == signed.record().verifier_id
-            && *signed.scope() == self.terms.scope();
+        let authentic = verifier.verifier_id == signed.record().verifier_id && *signed.scope() == self.terms.scope();
         authentic.then_some(signed)
     }
 
@@ -170,17 +148,13 @@ impl<S: Store> Boots<S> {
     }
 
     fn confirmed(&self) -> MutexGuard<'_, BTreeSet<VerifierId>> {
-        self.confirmed
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.confirmed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Checks the claim of this verifier that a peer remembers. Returns false if it is invalid or names a later boot.
     async fn confirm(&self, peer: &VerifierId, remembered: &[u8]) -> bool {
         let claim = Envelope::from_canonical(remembered).ok();
-        let claim = claim
-            .and_then(|claim| self.open(&claim))
-            .filter(|claim| claim.key() == self.own.key());
+        let claim = claim.and_then(|claim| self.open(&claim)).filter(|claim| claim.key() == self.own.key());
         let Some(claim) = claim else {
             return false;
         };
@@ -195,15 +169,10 @@ impl<S: Store> Boots<S> {
     /// Whether `theirs` is this boot or an earlier one of this verifier. A later boot, or another boot with the same
     /// number, proves that the store was rolled back or copied. Then this process stops, and the store is never used
     /// again.
-    pub(crate) async fn is_latest(
-        &self,
-        who: &str,
-        theirs: &BootClaimV1,
-        evidence: &Envelope,
-    ) -> bool {
+    pub(crate) async fn is_latest(&self, who: &str, theirs: &BootClaimV1, evidence: &Envelope) -> bool {
         let ours = self.own.record();
-        let is_later = theirs.generation > ours.generation
-            || (theirs.generation == ours.generation && theirs.boot != ours.boot);
+        let is_later =
+            theirs.generation > ours.generation || (theirs.generation == ours.generation && theirs.boot != ours.boot);
         if is_later {
             // Store the proof first. The next boot gets a higher number than any that a peer remembers, and would pass
             // this check.

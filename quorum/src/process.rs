@@ -130,17 +130,10 @@ impl VerifierProcess {
         let conditions = Conditions {
             peers: parts
                 .readiness
-                .condition(
-                    "peers",
-                    "fewer than two other verifiers have confirmed this boot",
-                )
+                .condition("peers", "fewer than two other verifiers have confirmed this boot")
                 .also_known_as("fellows"),
-            boot: parts
-                .readiness
-                .condition("boot", "the journal has not counted this boot yet"),
-            key: parts
-                .readiness
-                .condition("key", "the quorum's key is not in force here yet"),
+            boot: parts.readiness.condition("boot", "the journal has not counted this boot yet"),
+            key: parts.readiness.condition("key", "the quorum's key is not in force here yet"),
             witness: parts.readiness.condition("witness", "not started yet"),
             outbox: parts.readiness.condition("outbox", "not started yet"),
         };
@@ -163,12 +156,7 @@ impl VerifierProcess {
         running.serve(listener, routes);
         let alarm = assembled.activation.alarm.clone();
         assembled.spawn_tasks(conditions, has_key, &mut running);
-        Ok(VerifierProcess {
-            address,
-            alarm,
-            generation,
-            running,
-        })
+        Ok(VerifierProcess { address, alarm, generation, running })
     }
 
     /// The address on which nodes and other verifiers connect.
@@ -201,9 +189,9 @@ async fn load_state<S: Store>(parts: &mut VerifierParts<S>) -> Result<LoadedStat
         .map_err(|error| StartFailure::setting("policy", error.to_string()))?;
     let (trust, next_leaf) = match own_seat(parts, &trust) {
         // A later roster, which was not read yet, may name this verifier.
-        Err(
-            StartFailure::NotAVerifier(_) | StartFailure::WrongKey | StartFailure::WrongWitnessKey,
-        ) => newcomer::catch_up(parts, trust, next_leaf).await?,
+        Err(StartFailure::NotAVerifier(_) | StartFailure::WrongKey | StartFailure::WrongWitnessKey) => {
+            newcomer::catch_up(parts, trust, next_leaf).await?
+        }
         _ => (trust, next_leaf),
     };
     let (terms, seat) = own_seat(parts, &trust)?;
@@ -249,9 +237,8 @@ async fn open_vault<S: Store>(
     let (verifier, cost) = (seat.verifier_id.clone(), parts.stretch_cost);
     // The passphrase is moved out of `parts`, so it is erased as soon as the vault is open.
     let passphrase = std::mem::replace(&mut parts.passphrase, Passphrase::new(Vec::new()));
-    let opening = world::blocking(move || {
-        store::vault(&store, &passphrase, cost, (organism, &verifier), rng).map(Arc::new)
-    });
+    let opening =
+        world::blocking(move || store::vault(&store, &passphrase, cost, (organism, &verifier), rng).map(Arc::new));
     Ok(opening.await?)
 }
 
@@ -276,18 +263,11 @@ pub(crate) fn own_genesis(
 fn own_seat<S>(parts: &VerifierParts<S>, trust: &Trust) -> Result<(Terms, OwnSeat), StartFailure> {
     let identity = parts.credentials.identity();
     let terms = Terms::in_force(trust.in_force())?;
-    let is_own_name =
-        |it: &VerifierId| identity.role == Role::Verifier && it.as_str() == identity.name;
-    if !terms
-        .roster()
-        .verifiers
-        .iter()
-        .any(|it| is_own_name(&it.verifier_id))
-    {
+    let is_own_name = |it: &VerifierId| identity.role == Role::Verifier && it.as_str() == identity.name;
+    if !terms.roster().verifiers.iter().any(|it| is_own_name(&it.verifier_id)) {
         return Err(StartFailure::NotAVerifier(identity.short()));
     }
-    let seat =
-        OwnSeat::find(&terms, parts.vote_key.clone()).filter(|it| is_own_name(&it.verifier_id));
+    let seat = OwnSeat::find(&terms, parts.vote_key.clone()).filter(|it| is_own_name(&it.verifier_id));
     let seat = seat.ok_or(StartFailure::WrongKey)?;
     let witness_key = parts.witness_key.public_key();
     let mut seats = terms.roster().verifiers.iter();
@@ -365,10 +345,7 @@ fn ceremony_runner<S: Store>(
 }
 
 impl<S: Store> Assembled<S> {
-    fn new(
-        parts: &mut VerifierParts<S>,
-        loaded: LoadedState,
-    ) -> Result<Assembled<S>, StartFailure> {
+    fn new(parts: &mut VerifierParts<S>, loaded: LoadedState) -> Result<Assembled<S>, StartFailure> {
         let claim = boot_claim(&loaded, &mut parts.rng);
         let (terms, seat, vault) = (&loaded.terms, &loaded.seat, loaded.vault);
         let dialer = Dialer::new(parts.credentials.clone());
@@ -380,24 +357,14 @@ impl<S: Store> Assembled<S> {
         let peers = peers::peers(&dialer, terms, &seat.verifier_id, &parts.peers)?;
         let alarm = Alarm::new("verifier");
         let boot = loaded.verifier.boot_record(loaded.share_epoch);
-        let ceremony_runner =
-            ceremony_runner(parts, &vault, (terms, seat), (boot, &loaded.shares), &alarm);
+        let ceremony_runner = ceremony_runner(parts, &vault, (terms, seat), (boot, &loaded.shares), &alarm);
         let boots = Boots::new(parts.store.clone(), terms.clone(), claim, alarm.clone());
         let boots = Arc::new(boots);
         let metrics = VerifierMetrics::new(&parts.metrics, parts.panel.names());
         let reporting = (&metrics, &alarm);
         let witness = witness_parts(parts, current_trust.clone(), &seat.verifier_id, reporting);
-        let witness = Arc::new(StoredWitness::resume(
-            witness,
-            loaded.witness_record.as_ref(),
-        )?);
-        let signer = signer_parts(
-            parts,
-            (loaded.verifier, &vault),
-            current_trust,
-            &seat.verifier_id,
-            reporting,
-        );
+        let witness = Arc::new(StoredWitness::resume(witness, loaded.witness_record.as_ref())?);
+        let signer = signer_parts(parts, (loaded.verifier, &vault), current_trust, &seat.verifier_id, reporting);
         let signer = Arc::new(Signer::new(signer));
         let store = parts.store.clone();
         let boot_counter = BootCounter::new(store, (&boots, &signer), &nodes, loaded.counts_boots);
@@ -436,16 +403,7 @@ impl<S: Store> Assembled<S> {
 
     /// Starts the background tasks. `has_key` tells whether the quorum has a key already.
     fn spawn_tasks(self, conditions: Conditions, has_key: bool, running: &mut Running) {
-        let Assembled {
-            context,
-            activation,
-            nodes,
-            follower,
-            peers,
-            sentinel,
-            leads_ceremony,
-            rng,
-        } = self;
+        let Assembled { context, activation, nodes, follower, peers, sentinel, leads_ceremony, rng } = self;
         let memory = OutboxMemory {
             store: activation.store.clone(),
             sentinel: activation.terms.roster().sentinel.key,
@@ -454,8 +412,7 @@ impl<S: Store> Assembled<S> {
         };
         let outbox_task = memory.keep(sentinel.clone(), conditions.outbox);
         let signing = (activation.terms.scope(), activation.seat.key.clone());
-        let witness_task =
-            Arc::clone(&context.witness).watch(sentinel, signing, conditions.witness);
+        let witness_task = Arc::clone(&context.witness).watch(sentinel, signing, conditions.witness);
         let ceremony_runner = Arc::clone(&context.ceremony_runner);
         running.spawn(peers::announce_boot(
             Arc::clone(&context.boots),
@@ -467,17 +424,12 @@ impl<S: Store> Assembled<S> {
         running.spawn(outbox_task);
         running.spawn(Arc::clone(&activation.boot_counter).count(conditions.boot));
         for peer in &peers {
-            running.spawn(ceremony::deliver_messages(
-                Arc::clone(&ceremony_runner),
-                peer.clone(),
-            ));
+            running.spawn(ceremony::deliver_messages(Arc::clone(&ceremony_runner), peer.clone()));
         }
         if leads_ceremony {
             let (journal, boots) = (Arc::clone(&activation), Arc::clone(&context.boots));
-            let may_begin =
-                move || journal.journal_has_no_key.load(Ordering::Acquire) && boots.all_confirmed();
-            let ceremony_task =
-                ceremony::lead(Arc::clone(&ceremony_runner), nodes.clone(), may_begin);
+            let may_begin = move || journal.journal_has_no_key.load(Ordering::Acquire) && boots.all_confirmed();
+            let ceremony_task = ceremony::lead(Arc::clone(&ceremony_runner), nodes.clone(), may_begin);
             running.spawn(ceremony_task);
         } else if let Some(leader) = peers.iter().find(|it| it.identifier == 1) {
             running.spawn(ceremony::confirm(ceremony_runner, leader.clone()));
@@ -490,11 +442,7 @@ impl<S: Store> Assembled<S> {
 }
 
 /// The link to the sentinel of the roster in force, if its address is configured.
-fn sentinel(
-    dialer: &Dialer,
-    terms: &Terms,
-    address: Option<&str>,
-) -> Result<Option<Link>, TransportError> {
+fn sentinel(dialer: &Dialer, terms: &Terms, address: Option<&str>) -> Result<Option<Link>, TransportError> {
     let Some(address) = address else {
         tracing::warn!(
             "`sentinel` is not set: this verifier cannot report two histories or a lost outbox to the sentinel"

@@ -57,13 +57,9 @@ pub(crate) enum Call {
 /// The role that may make a call. All other roles are denied.
 pub(crate) const fn allowed_role(call: Call) -> Role {
     match call {
-        Call::Key
-        | Call::Ballot
-        | Call::Open
-        | Call::Sign
-        | Call::Findings
-        | Call::Advise
-        | Call::Witness => Role::Node,
+        Call::Key | Call::Ballot | Call::Open | Call::Sign | Call::Findings | Call::Advise | Call::Witness => {
+            Role::Node
+        }
         Call::Boot | Call::Ceremony => Role::Verifier,
         Call::Last => Role::Operator,
     }
@@ -123,9 +119,7 @@ impl<S: Store> ServiceContext<S> {
 pub(crate) struct VerifierService<S>(Arc<ServiceContext<S>>);
 
 impl<S: Store> VerifierService<S> {
-    pub(crate) fn server(
-        context: Arc<ServiceContext<S>>,
-    ) -> server_type!(VerifierServer<VerifierService<S>>) {
+    pub(crate) fn server(context: Arc<ServiceContext<S>>) -> server_type!(VerifierServer<VerifierService<S>>) {
         VerifierServer::new(VerifierService(context)).max_decoding_message_size(CALL_BYTES_MAX)
     }
 }
@@ -149,9 +143,7 @@ async fn run_to_completion<T: Send + 'static>(
         let _permit = call_permit;
         call.await
     };
-    world::spawn(call)
-        .await
-        .map_err(|_| NoAnswer::Unavailable.status("the call failed"))
+    world::spawn(call).await.map_err(|_| NoAnswer::Unavailable.status("the call failed"))
 }
 
 /// Converts an answer for the wire.
@@ -159,18 +151,11 @@ fn answer(reply: Result<Answer, VoteError>) -> Result<v1::VoterAnswer, Status> {
     use v1::voter_answer::Result as Wire;
     let (result, opened) = match reply {
         Ok(Answer::Sealed(sealed)) => (Wire::Answer(sealed.to_canonical()), None),
-        Ok(Answer::Opened(envelope) | Answer::Share(envelope)) => {
-            (Wire::Answer(envelope.to_canonical()), None)
-        }
-        Err(VoteError::Refused(refusal, opened)) => {
-            (Wire::Refusal(refusal.code().to_owned()), opened)
-        }
+        Ok(Answer::Opened(envelope) | Answer::Share(envelope)) => (Wire::Answer(envelope.to_canonical()), None),
+        Err(VoteError::Refused(refusal, opened)) => (Wire::Refusal(refusal.code().to_owned()), opened),
         Err(VoteError::Unavailable(why)) => return Err(NoAnswer::Unavailable.status(why)),
     };
-    Ok(v1::VoterAnswer {
-        result: Some(result),
-        opened_sheet: opened.map(|sheet| sheet.to_canonical()),
-    })
+    Ok(v1::VoterAnswer { result: Some(result), opened_sheet: opened.map(|sheet| sheet.to_canonical()) })
 }
 
 /// Converts advice for the wire.
@@ -181,9 +166,7 @@ fn advised(reply: Result<FindingsV1, VoteError>) -> Result<v1::AdviseResponse, S
         Err(VoteError::Refused(refusal, _)) => Wire::Refusal(refusal.code().to_owned()),
         Err(VoteError::Unavailable(why)) => return Err(NoAnswer::Unavailable.status(why)),
     };
-    Ok(v1::AdviseResponse {
-        result: Some(result),
-    })
+    Ok(v1::AdviseResponse { result: Some(result) })
 }
 
 /// Parses a head and its consistency proof.
@@ -202,11 +185,7 @@ fn presented(request: v1::WitnessRequest) -> Result<Presented, Status> {
     Ok(Presented {
         old_size: request.old_size,
         old_root: hash(request.old_root)?,
-        proof: request
-            .proof
-            .into_iter()
-            .map(hash)
-            .collect::<Result<_, _>>()?,
+        proof: request.proof.into_iter().map(hash).collect::<Result<_, _>>()?,
         head: Note::parse(&request.head).map_err(|error| invalid(&error.to_string()))?,
     })
 }
@@ -230,17 +209,12 @@ fn witnessed(reply: WitnessReply) -> v1::WitnessResponse {
             Wire::Refused(code.into())
         }
     };
-    v1::WitnessResponse {
-        result: Some(result),
-    }
+    v1::WitnessResponse { result: Some(result) }
 }
 
 #[tonic::async_trait]
 impl<S: Store> Verifier for VerifierService<S> {
-    async fn key(
-        &self,
-        request: Request<v1::KeyRequest>,
-    ) -> Result<Response<v1::KeyResponse>, Status> {
+    async fn key(&self, request: Request<v1::KeyRequest>) -> Result<Response<v1::KeyResponse>, Status> {
         check_role(&request, Call::Key)?;
         let package = self.0.signer.public_key_package().await;
         let judged = self.0.signer.judged_repositories().await;
@@ -254,10 +228,7 @@ impl<S: Store> Verifier for VerifierService<S> {
         }))
     }
 
-    async fn ballot(
-        &self,
-        request: Request<v1::BallotRequest>,
-    ) -> Result<Response<v1::VoterAnswer>, Status> {
+    async fn ballot(&self, request: Request<v1::BallotRequest>) -> Result<Response<v1::VoterAnswer>, Status> {
         check_role(&request, Call::Ballot)?;
         let call_permit = call_permit(&request);
         let (signer, asked) = (Arc::clone(&self.0.signer), request.into_inner());
@@ -265,10 +236,7 @@ impl<S: Store> Verifier for VerifierService<S> {
         self.0.round(Round::Ballot, call_permit, vote).await
     }
 
-    async fn open(
-        &self,
-        request: Request<v1::OpenRequest>,
-    ) -> Result<Response<v1::VoterAnswer>, Status> {
+    async fn open(&self, request: Request<v1::OpenRequest>) -> Result<Response<v1::VoterAnswer>, Status> {
         check_role(&request, Call::Open)?;
         let call_permit = call_permit(&request);
         let (signer, asked) = (Arc::clone(&self.0.signer), request.into_inner());
@@ -276,10 +244,7 @@ impl<S: Store> Verifier for VerifierService<S> {
         self.0.round(Round::Open, call_permit, open).await
     }
 
-    async fn sign(
-        &self,
-        request: Request<v1::SignRequest>,
-    ) -> Result<Response<v1::VoterAnswer>, Status> {
+    async fn sign(&self, request: Request<v1::SignRequest>) -> Result<Response<v1::VoterAnswer>, Status> {
         check_role(&request, Call::Sign)?;
         let call_permit = call_permit(&request);
         let (signer, asked) = (Arc::clone(&self.0.signer), request.into_inner());
@@ -287,25 +252,17 @@ impl<S: Store> Verifier for VerifierService<S> {
         self.0.round(Round::Sign, call_permit, sign).await
     }
 
-    async fn findings(
-        &self,
-        request: Request<v1::FindingsRequest>,
-    ) -> Result<Response<v1::FindingsResponse>, Status> {
+    async fn findings(&self, request: Request<v1::FindingsRequest>) -> Result<Response<v1::FindingsResponse>, Status> {
         check_role(&request, Call::Findings)?;
         let bytes = request.into_inner().digest;
         let digest = bytes.try_into().map(Digest);
         let digest = digest.map_err(|_| NoAnswer::Invalid.status("a digest must have 32 bytes"))?;
         let found = self.0.signer.findings(digest).await;
         let found = found.map_err(|_| NoAnswer::Unavailable.status("the store has failed"))?;
-        Ok(Response::new(v1::FindingsResponse {
-            findings: found.map(|it| it.to_canonical()),
-        }))
+        Ok(Response::new(v1::FindingsResponse { findings: found.map(|it| it.to_canonical()) }))
     }
 
-    async fn advise(
-        &self,
-        request: Request<v1::AdviseRequest>,
-    ) -> Result<Response<v1::AdviseResponse>, Status> {
+    async fn advise(&self, request: Request<v1::AdviseRequest>) -> Result<Response<v1::AdviseResponse>, Status> {
         check_role(&request, Call::Advise)?;
         let call_permit = call_permit(&request);
         let (signer, asked) = (Arc::clone(&self.0.signer), request.into_inner());
@@ -313,10 +270,7 @@ impl<S: Store> Verifier for VerifierService<S> {
         advised(run_to_completion(call_permit, advise).await?).map(Response::new)
     }
 
-    async fn witness(
-        &self,
-        request: Request<v1::WitnessRequest>,
-    ) -> Result<Response<v1::WitnessResponse>, Status> {
+    async fn witness(&self, request: Request<v1::WitnessRequest>) -> Result<Response<v1::WitnessResponse>, Status> {
         check_role(&request, Call::Witness)?;
         let call_permit = call_permit(&request);
         // A rolled back disk has forgotten the last cosigned head, and could cosign a second history.
@@ -325,17 +279,12 @@ impl<S: Store> Verifier for VerifierService<S> {
         }
         let presented = presented(request.into_inner())?;
         let witness = Arc::clone(&self.0.witness);
-        let reply =
-            run_to_completion(call_permit, async move { witness.present(presented).await }).await?;
-        let reply =
-            reply.ok_or_else(|| NoAnswer::Unavailable.status("this verifier is stopping"))?;
+        let reply = run_to_completion(call_permit, async move { witness.present(presented).await }).await?;
+        let reply = reply.ok_or_else(|| NoAnswer::Unavailable.status("this verifier is stopping"))?;
         Ok(Response::new(witnessed(reply)))
     }
 
-    async fn boot(
-        &self,
-        request: Request<v1::BootRequest>,
-    ) -> Result<Response<v1::BootResponse>, Status> {
+    async fn boot(&self, request: Request<v1::BootRequest>) -> Result<Response<v1::BootResponse>, Status> {
         check_role(&request, Call::Boot)?;
         let call_permit = call_permit(&request);
         let (boots, claim) = (Arc::clone(&self.0.boots), request.into_inner().claim);
@@ -346,28 +295,19 @@ impl<S: Store> Verifier for VerifierService<S> {
         }
     }
 
-    async fn ceremony(
-        &self,
-        request: Request<v1::CeremonyRequest>,
-    ) -> Result<Response<v1::CeremonyResponse>, Status> {
+    async fn ceremony(&self, request: Request<v1::CeremonyRequest>) -> Result<Response<v1::CeremonyResponse>, Status> {
         check_role(&request, Call::Ceremony)?;
-        let (call_permit, ceremony_runner) =
-            (call_permit(&request), Arc::clone(&self.0.ceremony_runner));
+        let (call_permit, ceremony_runner) = (call_permit(&request), Arc::clone(&self.0.ceremony_runner));
         let message = request.into_inner().message;
         let Some(message) = message else {
             return Err(NoAnswer::Invalid.status("the request contains no message"));
         };
         let handled = async move { ceremony_runner.receive(message).await };
         let refusal = run_to_completion(call_permit, handled).await?.err();
-        Ok(Response::new(v1::CeremonyResponse {
-            refusal: refusal.map(|it: Refusal| it.code().to_owned()),
-        }))
+        Ok(Response::new(v1::CeremonyResponse { refusal: refusal.map(|it: Refusal| it.code().to_owned()) }))
     }
 
-    async fn last(
-        &self,
-        request: Request<v1::LastRequest>,
-    ) -> Result<Response<v1::LastResponse>, Status> {
+    async fn last(&self, request: Request<v1::LastRequest>) -> Result<Response<v1::LastResponse>, Status> {
         check_role(&request, Call::Last)?;
         let head = self.0.witness.last().await;
         let head = head.map_err(|_| NoAnswer::Unavailable.status("this verifier is stopping"))?;
@@ -376,13 +316,9 @@ impl<S: Store> Verifier for VerifierService<S> {
             let keys = ballot_history::revoked_keys(&store)?;
             ballot_history::revoked_subjects(&store).map(|subjects| (subjects, keys))
         });
-        let (revoked, revoked_keys) = revoked
-            .await
-            .map_err(|error| NoAnswer::Unavailable.status(error.to_string()))?;
-        let revoked = revoked.into_iter().map(|(name, at)| v1::RevokedSubject {
-            name: name.to_string(),
-            revoked_at: at,
-        });
+        let (revoked, revoked_keys) = revoked.await.map_err(|error| NoAnswer::Unavailable.status(error.to_string()))?;
+        let revoked =
+            revoked.into_iter().map(|(name, at)| v1::RevokedSubject { name: name.to_string(), revoked_at: at });
         Ok(Response::new(v1::LastResponse {
             head: head.map(|note| note.to_string()).unwrap_or_default(),
             claim: self.0.boots.own().envelope().to_canonical(),

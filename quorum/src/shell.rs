@@ -25,17 +25,11 @@ impl Service for Verifier {
     type Process = VerifierProcess;
 
     fn settings(config: &VerifierConfig) -> Settings<'_> {
-        Settings {
-            logs: &config.logs,
-            diagnostics: config.listen.diagnostics,
-        }
+        Settings { logs: &config.logs, diagnostics: config.listen.diagnostics }
     }
 
     fn host_resources(config: &VerifierConfig) -> HostResources<'_> {
-        HostResources {
-            data: Some(&config.data),
-            addresses: vec![config.listen.ballots],
-        }
+        HostResources { data: Some(&config.data), addresses: vec![config.listen.ballots] }
     }
 
     fn read(config: &VerifierConfig) -> Result<VerifierFiles, Failure> {
@@ -77,13 +71,7 @@ impl Service for Verifier {
         let (dialer, memory) = (Dialer::new(files.credentials.clone()), store.clone());
         let genesis = (config.genesis.as_path(), &files.genesis);
         let is_empty = move || knows_no_journal(&memory);
-        founding::agree(
-            genesis,
-            dialer,
-            &config.nodes,
-            files.vote_key.clone(),
-            is_empty,
-        )?;
+        founding::agree(genesis, dialer, &config.nodes, files.vote_key.clone(), is_empty)?;
         let name = files.credentials.identity().short();
         let process = VerifierProcess::start(VerifierParts {
             store,
@@ -114,10 +102,7 @@ impl Service for Verifier {
         Ok(process)
     }
 
-    async fn run(
-        process: VerifierProcess,
-        stop: impl Future<Output = ()> + Send,
-    ) -> Result<(), Failure> {
+    async fn run(process: VerifierProcess, stop: impl Future<Output = ()> + Send) -> Result<(), Failure> {
         Ok(process.run(stop).await?)
     }
 }

@@ -145,13 +145,8 @@ pub(crate) struct SignerParts<S> {
 impl<S: Store> Signer<S> {
     pub(crate) fn new(parts: SignerParts<S>) -> Signer<S> {
         parts.metrics.set_boot(parts.verifier.generation());
-        let state = SignerState {
-            verifier: parts.verifier,
-            rng: parts.rng,
-            public: None,
-            constitution: None,
-            judged: None,
-        };
+        let state =
+            SignerState { verifier: parts.verifier, rng: parts.rng, public: None, constitution: None, judged: None };
         Signer {
             writer: BallotWriter::new(parts.store.clone(), parts.vault),
             store: parts.store,
@@ -190,8 +185,7 @@ impl<S: Store> Signer<S> {
         self.policy.follow(trust.policy());
         if let Ok(mut state) = self.state.lock().await {
             state.public = share.as_ref().map(|it| it.public().clone());
-            self.metrics
-                .set_key_epoch(terms.quorum_key().map(|key| key.epoch));
+            self.metrics.set_key_epoch(terms.quorum_key().map(|key| key.epoch));
             state.constitution = Some(Arc::new(trust.in_force().constitution.clone()));
             state.judged = self.panel.repositories(&trust.in_force().repositories);
             state.verifier.adopt(terms, share);
@@ -226,10 +220,7 @@ impl<S: Store> Signer<S> {
             tracing::warn!(%error, "refused a ballot: its freeze is not proven");
             error.refusal()
         })?;
-        let asked = CommitmentRequest {
-            term: packet.term,
-            fresh: packet.fresh,
-        };
+        let asked = CommitmentRequest { term: packet.term, fresh: packet.fresh };
         let digest = frozen.digest();
         let locks = self.intent_locks(digest);
         let answer = {
@@ -242,11 +233,7 @@ impl<S: Store> Signer<S> {
         answer
     }
 
-    async fn vote(
-        &self,
-        frozen: Arc<FrozenIntent>,
-        asked: CommitmentRequest,
-    ) -> Result<Answer, VoteError> {
+    async fn vote(&self, frozen: Arc<FrozenIntent>, asked: CommitmentRequest) -> Result<Answer, VoteError> {
         let digest = frozen.digest();
         // A fresh value for the evaluators, not a signing nonce.
         let mut nonce = Digest::ZERO;
@@ -267,10 +254,7 @@ impl<S: Store> Signer<S> {
         let metrics = &self.metrics;
         let findings = self.panel.evaluate(&case, &self.verifier_id, metrics);
         let findings = findings.await;
-        let evaluation = Evaluation {
-            verdict: findings.verdict(),
-            findings_digest: findings.digest(),
-        };
+        let evaluation = Evaluation { verdict: findings.verdict(), findings_digest: findings.digest() };
         // The log must not contain the verdict before the sheet is fixed.
         tracing::info!({ INTENT_ID } = %digest, "voting");
         let cast = |state: &mut SignerState, stored: Option<&BallotRecordV1>| {
@@ -278,10 +262,7 @@ impl<S: Store> Signer<S> {
             let effects = verifier.cast(&frozen, evaluation, asked, stored, rng)?;
             Ok(Some(effects))
         };
-        let found = NewFindings {
-            frozen: Arc::clone(&frozen),
-            findings,
-        };
+        let found = NewFindings { frozen: Arc::clone(&frozen), findings };
         let answer = self.step(digest, Some(found), cast).await;
         self.active_evaluations.end(&frozen);
         answer?.ok_or(STOPPING)
@@ -292,9 +273,8 @@ impl<S: Store> Signer<S> {
         self.check_may_sign()?;
         let sheet = SealSheetV1::from_canonical(sheet).map_err(|_| Refusal::NotCanonical)?;
         failpoint::reach("verifier.open");
-        let open = |state: &mut SignerState, stored: Option<&BallotRecordV1>| {
-            state.verifier.open(&sheet, stored).map(Some)
-        };
+        let open =
+            |state: &mut SignerState, stored: Option<&BallotRecordV1>| state.verifier.open(&sheet, stored).map(Some);
         let answer = self.step(sheet.intent_digest, None, open).await?;
         answer.ok_or(STOPPING)
     }
@@ -303,12 +283,9 @@ impl<S: Store> Signer<S> {
     pub(crate) async fn sign(&self, package: &[u8]) -> Result<Answer, VoteError> {
         self.check_may_sign()?;
         if self.outbox_differs.load(Ordering::Acquire) {
-            return Err(VoteError::Unavailable(
-                "the sentinel's outbox lacks a RED that this verifier remembers",
-            ));
+            return Err(VoteError::Unavailable("the sentinel's outbox lacks a RED that this verifier remembers"));
         }
-        let package =
-            SigningPackageV1::from_canonical(package).map_err(|_| Refusal::NotCanonical)?;
+        let package = SigningPackageV1::from_canonical(package).map_err(|_| Refusal::NotCanonical)?;
         failpoint::reach("verifier.sign");
         let sign = |state: &mut SignerState, stored: Option<&BallotRecordV1>| {
             let released = state.verifier.shares_released();
@@ -324,9 +301,7 @@ impl<S: Store> Signer<S> {
     /// Returns the findings of a vote, if that vote was opened.
     pub(crate) async fn findings(&self, digest: Digest) -> Result<Option<FindingsV1>, VoteError> {
         let store = self.store.clone();
-        world::blocking(move || store::opened_findings(&store, &digest))
-            .await
-            .map_err(|error| self.failed(&error))
+        world::blocking(move || store::opened_findings(&store, &digest)).await.map_err(|error| self.failed(&error))
     }
 
     /// Makes one call on the state and carries out its effects. Writes `found` with the vote that refers to it.
@@ -334,10 +309,7 @@ impl<S: Store> Signer<S> {
         &self,
         digest: IntentDigest,
         found: Option<NewFindings>,
-        call: impl FnOnce(
-            &mut SignerState,
-            Option<&BallotRecordV1>,
-        ) -> Result<Option<Vec<VerifierEffect>>, Refused>,
+        call: impl FnOnce(&mut SignerState, Option<&BallotRecordV1>) -> Result<Option<Vec<VerifierEffect>>, Refused>,
     ) -> Result<Option<Answer>, VoteError> {
         let locks = self.intent_locks(digest);
         let answer = {
@@ -353,10 +325,7 @@ impl<S: Store> Signer<S> {
         &self,
         digest: IntentDigest,
         found: Option<NewFindings>,
-        call: impl FnOnce(
-            &mut SignerState,
-            Option<&BallotRecordV1>,
-        ) -> Result<Option<Vec<VerifierEffect>>, Refused>,
+        call: impl FnOnce(&mut SignerState, Option<&BallotRecordV1>) -> Result<Option<Vec<VerifierEffect>>, Refused>,
     ) -> Result<Option<Answer>, VoteError> {
         let stored = self.ballot_record(digest).await?;
         let (effects, sessions) = {
@@ -388,10 +357,7 @@ impl<S: Store> Signer<S> {
     }
 
     /// The record of a ballot, from memory or from the store. The caller must hold the lock of the intent's steps.
-    async fn ballot_record(
-        &self,
-        digest: IntentDigest,
-    ) -> Result<Option<BallotRecordV1>, VoteError> {
+    async fn ballot_record(&self, digest: IntentDigest) -> Result<Option<BallotRecordV1>, VoteError> {
         let remembered = {
             let state = self.state.lock().await?;
             state.verifier.record(&digest).cloned()
@@ -400,16 +366,11 @@ impl<S: Store> Signer<S> {
             return Ok(remembered);
         }
         let store = self.store.clone();
-        world::blocking(move || store::ballot(&store, &digest))
-            .await
-            .map_err(|error| self.failed(&error))
+        world::blocking(move || store::ballot(&store, &digest)).await.map_err(|error| self.failed(&error))
     }
 
     /// Reads the findings of this verifier's own vote, if there is one.
-    async fn own_findings(
-        &self,
-        digest: Option<Digest>,
-    ) -> Result<Option<FindingsV1>, StorageError> {
+    async fn own_findings(&self, digest: Option<Digest>) -> Result<Option<FindingsV1>, StorageError> {
         let Some(digest) = digest else {
             return Ok(None);
         };
@@ -423,11 +384,7 @@ impl<S: Store> Signer<S> {
     }
 
     /// Collects what this verifier knows about the intent.
-    async fn case(
-        &self,
-        frozen: &Arc<FrozenIntent>,
-        nonce: Digest,
-    ) -> Result<Arc<Case>, VoteError> {
+    async fn case(&self, frozen: &Arc<FrozenIntent>, nonce: Digest) -> Result<Arc<Case>, VoteError> {
         let (store, frozen) = (self.store.clone(), Arc::clone(frozen));
         let active_evaluations = Arc::clone(&self.active_evaluations);
         let constitution = self.state.lock().await?.constitution.clone();
@@ -441,9 +398,7 @@ impl<S: Store> Signer<S> {
 
     /// Stops the process, because the store has failed.
     fn failed(&self, error: &StorageError) -> VoteError {
-        self.alarm
-            .stop(FatalCause::Storage(error.to_string()))
-            .into()
+        self.alarm.stop(FatalCause::Storage(error.to_string())).into()
     }
 
     /// Refuses to sign before peers and journal have confirmed that this is the latest boot.
@@ -452,9 +407,7 @@ impl<S: Store> Signer<S> {
         if self.counted.load(Ordering::Acquire) {
             Ok(())
         } else {
-            Err(VoteError::Unavailable(
-                "the journal has not counted this boot yet",
-            ))
+            Err(VoteError::Unavailable("the journal has not counted this boot yet"))
         }
     }
 
@@ -463,9 +416,7 @@ impl<S: Store> Signer<S> {
         if self.confirmed.load(Ordering::Acquire) {
             Ok(())
         } else {
-            Err(VoteError::Unavailable(
-                "fewer than two peers have confirmed this boot",
-            ))
+            Err(VoteError::Unavailable("fewer than two peers have confirmed this boot"))
         }
     }
 
@@ -481,18 +432,13 @@ impl<S: Store> Signer<S> {
     fn release_intent(&self, digest: &IntentDigest, locks: Arc<IntentLocks>) {
         let mut in_progress = self.in_progress();
         drop(locks);
-        if in_progress
-            .get(digest)
-            .is_some_and(|it| Arc::strong_count(it) == 1)
-        {
+        if in_progress.get(digest).is_some_and(|it| Arc::strong_count(it) == 1) {
             in_progress.remove(digest);
         }
         self.metrics.in_progress(in_progress.len());
     }
 
     fn in_progress(&self) -> std::sync::MutexGuard<'_, BTreeMap<IntentDigest, Arc<IntentLocks>>> {
-        self.in_progress
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner)
+        self.in_progress.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 }

@@ -102,9 +102,7 @@ impl ProcessError for StartFailure {
             F::Kept(StorageError::Store(error)) => return error.hint(),
             F::NotAVerifier(_) => "use the certificate of a verifier that the genesis names",
             F::WrongKey => "keys.vote must be the key that the genesis names for this verifier",
-            F::WrongWitnessKey => {
-                "keys.witness must be the key that the genesis names for this verifier"
-            }
+            F::WrongWitnessKey => "keys.witness must be the key that the genesis names for this verifier",
             F::Start(_) | F::Fatal(FatalCause::RolledBack { .. }) => {
                 "delete nothing: a verifier whose store has forgotten votes must be replaced, never reset"
             }

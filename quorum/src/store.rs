@@ -26,9 +26,7 @@ use redlatch_link::follow::TrustV1;
 use redlatch_service::passphrase::Passphrase;
 use redlatch_service::store::{Reader, Store, StoreError, Table, Writer};
 use redlatch_types::records::{BootClaimV1, FindingsV1};
-use redlatch_types::{
-    Canonical, Digest, Envelope, IntentDigest, KeyEpoch, OrganismId, Signed, VerifierId,
-};
+use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, KeyEpoch, OrganismId, Signed, VerifierId};
 
 use crate::ballot_history;
 use crate::vault::{StretchCost, Vault, VaultError, VaultV1};
@@ -84,9 +82,7 @@ pub(crate) fn row<T: Canonical>(
     let Some(bytes) = view.get(table, key)? else {
         return Ok(None);
     };
-    T::from_canonical(&bytes)
-        .map(Some)
-        .map_err(|_| StorageError::Unreadable(what))
+    T::from_canonical(&bytes).map(Some).map_err(|_| StorageError::Unreadable(what))
 }
 
 /// Opens the stored vault. Creates one if the store is new.
@@ -152,18 +148,12 @@ pub(crate) fn persist<S: Store>(
 }
 
 /// Reads the ballot on an intent.
-pub(crate) fn ballot<S: Store>(
-    store: &S,
-    intent: &IntentDigest,
-) -> Result<Option<BallotRecordV1>, StorageError> {
+pub(crate) fn ballot<S: Store>(store: &S, intent: &IntentDigest) -> Result<Option<BallotRecordV1>, StorageError> {
     store.read(|view| row(view, SIGNER, &Row::ballot_key(intent), "ballot"))
 }
 
 /// Reads the record of a ceremony, if it was begun here.
-pub(crate) fn begun<S: Store>(
-    store: &S,
-    id: &CeremonyId,
-) -> Result<Option<CeremonyRecordV1>, StorageError> {
+pub(crate) fn begun<S: Store>(store: &S, id: &CeremonyId) -> Result<Option<CeremonyRecordV1>, StorageError> {
     store.read(|view| row(view, SIGNER, &Row::ceremony_key(id), "ceremony"))
 }
 
@@ -194,16 +184,11 @@ pub(crate) fn stored<S: Store>(
     organism: OrganismId,
     identifier: u16,
 ) -> Result<Stored, StorageError> {
-    let boot: Option<BootRecordV1> =
-        store.read(|view| row(view, SIGNER, &Row::boot_key(), "boot counter"))?;
+    let boot: Option<BootRecordV1> = store.read(|view| row(view, SIGNER, &Row::boot_key(), "boot counter"))?;
     let shares = shares(store, vault, organism, identifier)?;
     Ok(Stored {
         boot,
-        share_epoch: shares
-            .iter()
-            .map(InactiveShare::epoch)
-            .max()
-            .unwrap_or(KeyEpoch(0)),
+        share_epoch: shares.iter().map(InactiveShare::epoch).max().unwrap_or(KeyEpoch(0)),
         // Peers are asked after the start. The verifier does not vote before they have answered.
         remembered_generation: None,
         was_rolled_back: store.get(FELLOWS, ROLLED_BACK)?.is_some(),
@@ -216,10 +201,7 @@ pub(crate) fn witnessed<S: Store>(store: &S) -> Result<Option<WitnessRecordV1>, 
 }
 
 /// Stores the head that will be cosigned, two heads that contradict each other, or a history that was entered.
-pub(crate) fn save_witness<S: Store>(
-    store: &S,
-    record: &WitnessRecordV1,
-) -> Result<(), StoreError> {
+pub(crate) fn save_witness<S: Store>(store: &S, record: &WitnessRecordV1) -> Result<(), StoreError> {
     store.put(WITNESS, LAST, &record.to_canonical())
 }
 
@@ -234,18 +216,12 @@ pub(crate) fn save_outbox<S: Store>(store: &S, beat: &Envelope) -> Result<(), St
 }
 
 /// Reads the findings of this verifier's own vote. They must stay secret until the vote was opened.
-pub(crate) fn own_findings<S: Store>(
-    store: &S,
-    digest: &Digest,
-) -> Result<Option<FindingsV1>, StorageError> {
+pub(crate) fn own_findings<S: Store>(store: &S, digest: &Digest) -> Result<Option<FindingsV1>, StorageError> {
     store.read(|view| row(view, FINDINGS, &digest.0, "findings"))
 }
 
 /// Reads findings if their vote was opened. Before that, the vote must stay secret.
-pub(crate) fn opened_findings<S: Store>(
-    store: &S,
-    digest: &Digest,
-) -> Result<Option<FindingsV1>, StorageError> {
+pub(crate) fn opened_findings<S: Store>(store: &S, digest: &Digest) -> Result<Option<FindingsV1>, StorageError> {
     store.read(|view| {
         let found: Option<FindingsV1> = row(view, FINDINGS, &digest.0, "findings")?;
         let Some(findings) = found else {
@@ -265,16 +241,11 @@ pub(crate) fn is_opened(view: &dyn Reader, intent: &IntentDigest) -> Result<bool
 
 /// Stores a peer's boot if it is later than the stored one, and returns the latest. If another verifier has taken over
 /// the name, with another key, its boot numbers start again. The caller has checked that the key is in the roster.
-pub(crate) fn remember_boot<S: Store>(
-    store: &S,
-    claim: &Signed<BootClaimV1>,
-) -> Result<Envelope, StorageError> {
+pub(crate) fn remember_boot<S: Store>(store: &S, claim: &Signed<BootClaimV1>) -> Result<Envelope, StorageError> {
     let key = claim.record().verifier_id.as_str().as_bytes();
     let latest: Option<Envelope> = store.read(|view| row(view, FELLOWS, key, "peer's boot"))?;
     if let Some(latest) = latest {
-        let before = latest
-            .open::<BootClaimV1>()
-            .map_err(|_| StorageError::Unreadable("peer's boot"))?;
+        let before = latest.open::<BootClaimV1>().map_err(|_| StorageError::Unreadable("peer's boot"))?;
         let same_verifier = before.key() == claim.key();
         if same_verifier && before.record().generation >= claim.record().generation {
             return Ok(latest);
@@ -309,10 +280,7 @@ pub(crate) fn followed<S: Store>(store: &S) -> Result<Option<FollowedV1>, Storag
         let subjects = view.get(JOURNAL, SUBJECTS)?;
         let subjects = subjects.and_then(|next| next.try_into().ok());
         let next = subjects.map_or(0, u64::from_be_bytes);
-        Ok(followed.map(|it| FollowedV1 {
-            next: it.next.min(next),
-            ..it
-        }))
+        Ok(followed.map(|it| FollowedV1 { next: it.next.min(next), ..it }))
     })
 }
 
@@ -353,10 +321,7 @@ mod tests {
     use super::*;
 
     fn claim(generation: u64, boot: u8) -> Signed<BootClaimV1> {
-        let scope = Scope {
-            organism_id: OrganismId(Digest::ZERO),
-            organism_epoch: 1,
-        };
+        let scope = Scope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 };
         let claim = BootClaimV1 {
             verifier_id: "vb".parse().unwrap(),
             generation,
@@ -368,10 +333,7 @@ mod tests {
     }
 
     fn opened<S: Store>(store: &S, passphrase: &str) -> Result<Vault, StorageError> {
-        let cost = StretchCost {
-            memory_kib: 8,
-            passes: 1,
-        };
+        let cost = StretchCost { memory_kib: 8, passes: 1 };
         let (passphrase, owner) = (Passphrase::new(passphrase.into()), "va".parse().unwrap());
         let rng = ChaCha20Rng::from_seed([5; 32]);
         let owner = (OrganismId(Digest::ZERO), &owner);
@@ -387,15 +349,9 @@ mod tests {
         disk.crash();
         let store = disk.open().unwrap();
         let again = opened(&store, "one").unwrap();
-        assert_eq!(
-            again.unseal(b"row", &sealed.unwrap()).unwrap()[..],
-            *b"share"
-        );
+        assert_eq!(again.unseal(b"row", &sealed.unwrap()).unwrap()[..], *b"share");
         let wrong = opened(&store, "two").err();
-        assert!(matches!(
-            wrong,
-            Some(StorageError::Vault(VaultError::WrongPassphrase))
-        ));
+        assert!(matches!(wrong, Some(StorageError::Vault(VaultError::WrongPassphrase))));
     }
 
     #[test]
@@ -450,9 +406,7 @@ mod tests {
         let store = disk.open().unwrap();
         let is_rolled_back = |store: &_| {
             let opened = opened(store, "one").unwrap();
-            stored(store, &opened, OrganismId(Digest::ZERO), 1)
-                .unwrap()
-                .was_rolled_back
+            stored(store, &opened, OrganismId(Digest::ZERO), 1).unwrap().was_rolled_back
         };
         assert!(!is_rolled_back(&store));
         save_rollback(&store, claim(5, 1).envelope()).unwrap();
@@ -467,16 +421,10 @@ mod tests {
         let disk = SimDisk::new();
         let store = disk.open().unwrap();
         let frozen = crate::evaluate::testing::land_case(&[], &[1; 20], vec![]).frozen;
-        let findings = FindingsV1 {
-            intent_digest: frozen.digest(),
-            verifier_id: "va".parse().unwrap(),
-            findings: vec![],
-        };
+        let findings =
+            FindingsV1 { intent_digest: frozen.digest(), verifier_id: "va".parse().unwrap(), findings: vec![] };
         let digest = findings.digest();
-        let (vault, found) = (
-            opened(&store, "one").unwrap(),
-            NewFindings { frozen, findings },
-        );
+        let (vault, found) = (opened(&store, "one").unwrap(), NewFindings { frozen, findings });
         persist(&store, &vault, &[], &[found]).unwrap();
         assert!(opened_findings(&store, &digest).unwrap().is_none());
         assert!(opened_findings(&store, &Digest::ZERO).unwrap().is_none());

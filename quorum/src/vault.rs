@@ -42,10 +42,7 @@ pub struct StretchCost {
 
 impl StretchCost {
     /// RFC 9106 §4, second recommendation, in one lane: 64 MiB, three passes.
-    pub const STANDARD: StretchCost = StretchCost {
-        memory_kib: 64 * 1024,
-        passes: 3,
-    };
+    pub const STANDARD: StretchCost = StretchCost { memory_kib: 64 * 1024, passes: 3 };
 }
 
 /// Why the vault cannot be used.
@@ -104,17 +101,9 @@ impl Vault {
         let owner = label(owner);
         let wrapping_key = derive_key(passphrase, &salt, cost)?;
         let wrapped = seal(&wrapping_key, &owner, &data_key[..], &mut rng)?;
-        let stored = VaultV1 {
-            salt: Bytes(salt.to_vec()),
-            cost,
-            wrapped: Bytes(wrapped),
-        };
+        let stored = VaultV1 { salt: Bytes(salt.to_vec()), cost, wrapped: Bytes(wrapped) };
         let rng = Mutex::new(rng);
-        let vault = Vault {
-            data_key,
-            owner,
-            rng,
-        };
+        let vault = Vault { data_key, owner, rng };
         Ok((vault, stored))
     }
 
@@ -130,19 +119,14 @@ impl Vault {
     ) -> Result<Vault, VaultError> {
         let owner = label(owner);
         let wrapping_key = derive_key(passphrase, &stored.salt.0, stored.cost)?;
-        let opened =
-            open(&wrapping_key, &owner, &stored.wrapped.0).ok_or(VaultError::WrongPassphrase)?;
+        let opened = open(&wrapping_key, &owner, &stored.wrapped.0).ok_or(VaultError::WrongPassphrase)?;
         let mut data_key = Zeroizing::new([0; KEY_LEN]);
         if opened.len() != data_key.len() {
             return Err(VaultError::Unreadable);
         }
         data_key.copy_from_slice(&opened);
         let rng = Mutex::new(rng);
-        Ok(Vault {
-            data_key,
-            owner,
-            rng,
-        })
+        Ok(Vault { data_key, owner, rng })
     }
 
     /// Encrypts a share for its row.
@@ -158,11 +142,7 @@ impl Vault {
     ///
     /// # Errors
     /// [`VaultError::Altered`].
-    pub(crate) fn unseal(
-        &self,
-        row: &[u8],
-        bytes: &[u8],
-    ) -> Result<Zeroizing<Vec<u8>>, VaultError> {
+    pub(crate) fn unseal(&self, row: &[u8], bytes: &[u8]) -> Result<Zeroizing<Vec<u8>>, VaultError> {
         open(&self.data_key, &self.associated_data(row), bytes).ok_or(VaultError::Altered)
     }
 
@@ -178,21 +158,15 @@ fn label((organism, verifier): (OrganismId, &VerifierId)) -> Vec<u8> {
     [&b"redlatch/v1/share-vault\0"[..], &owner].concat()
 }
 
-fn derive_key(
-    passphrase: &Passphrase,
-    salt: &[u8],
-    cost: StretchCost,
-) -> Result<Zeroizing<[u8; KEY_LEN]>, VaultError> {
+fn derive_key(passphrase: &Passphrase, salt: &[u8], cost: StretchCost) -> Result<Zeroizing<[u8; KEY_LEN]>, VaultError> {
     if cost.memory_kib > MEMORY_KIB_MAX || cost.passes > PASSES_MAX {
         return Err(VaultError::Unreadable);
     }
-    let params = Params::new(cost.memory_kib, cost.passes, 1, Some(KEY_LEN))
-        .map_err(|_| VaultError::Unreadable)?;
+    let params = Params::new(cost.memory_kib, cost.passes, 1, Some(KEY_LEN)).map_err(|_| VaultError::Unreadable)?;
     let mut memory = vec![Block::default(); params.block_count()];
     let argon2 = Argon2::new(Algorithm::Argon2id, Version::V0x13, params);
     let mut key = Zeroizing::new([0; KEY_LEN]);
-    let stretched =
-        argon2.hash_password_into_with_memory(passphrase.bytes(), salt, &mut key[..], &mut memory);
+    let stretched = argon2.hash_password_into_with_memory(passphrase.bytes(), salt, &mut key[..], &mut memory);
     memory.iter_mut().for_each(Zeroize::zeroize);
     stretched.map_err(|_| VaultError::Unreadable)?;
     Ok(key)
@@ -207,10 +181,7 @@ fn seal(
 ) -> Result<Vec<u8>, VaultError> {
     let mut nonce = [0; NONCE_LEN];
     rng.fill_bytes(&mut nonce);
-    let payload = Payload {
-        msg: plain,
-        aad: associated_data,
-    };
+    let payload = Payload { msg: plain, aad: associated_data };
     let sealed = XChaCha20Poly1305::new(key.into())
         .encrypt(XNonce::from_slice(&nonce), payload)
         .map_err(|_| VaultError::Unreadable)?;
@@ -219,10 +190,7 @@ fn seal(
 
 fn open(key: &[u8; KEY_LEN], associated_data: &[u8], bytes: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
     let (nonce, sealed) = bytes.split_first_chunk::<NONCE_LEN>()?;
-    let payload = Payload {
-        msg: sealed,
-        aad: associated_data,
-    };
+    let payload = Payload { msg: sealed, aad: associated_data };
     let opened = XChaCha20Poly1305::new(key.into()).decrypt(XNonce::from_slice(nonce), payload);
     opened.ok().map(Zeroizing::new)
 }
@@ -234,10 +202,7 @@ mod tests {
 
     use super::*;
 
-    const CHEAP: StretchCost = StretchCost {
-        memory_kib: 8,
-        passes: 1,
-    };
+    const CHEAP: StretchCost = StretchCost { memory_kib: 8, passes: 1 };
 
     fn passphrase(text: &str) -> Passphrase {
         Passphrase::new(text.into())
@@ -301,20 +266,11 @@ mod tests {
     fn refuses_a_vault_with_an_excessive_key_derivation_cost() {
         let (_, stored) = new_vault();
         for cost in [
-            StretchCost {
-                memory_kib: MEMORY_KIB_MAX + 1,
-                ..CHEAP
-            },
-            StretchCost {
-                passes: PASSES_MAX + 1,
-                ..CHEAP
-            },
+            StretchCost { memory_kib: MEMORY_KIB_MAX + 1, ..CHEAP },
+            StretchCost { passes: PASSES_MAX + 1, ..CHEAP },
             StretchCost { passes: 0, ..CHEAP },
         ] {
-            let stored = VaultV1 {
-                cost,
-                ..stored.clone()
-            };
+            let stored = VaultV1 { cost, ..stored.clone() };
             let name = "va".parse().unwrap();
             let opened = Vault::open(&stored, &passphrase("one"), (organism(), &name), rng(2));
             assert_eq!(opened.err(), Some(VaultError::Unreadable));

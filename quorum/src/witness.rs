@@ -13,9 +13,7 @@
 
 use std::sync::Arc;
 
-use redlatch_ballot::witness::{
-    NotEntered, NotWitnessed, Presented, Witness, WitnessRecordV1, Witnessing,
-};
+use redlatch_ballot::witness::{NotEntered, NotWitnessed, Presented, Witness, WitnessRecordV1, Witnessing};
 use redlatch_link::accuse::accuse;
 use redlatch_link::transport::Link;
 use redlatch_link::world;
@@ -34,8 +32,7 @@ use crate::metrics::VerifierMetrics;
 use crate::store::{self, StorageError};
 
 /// The message for operators after the witness has seen two histories.
-const FORKED: &str =
-    "the nodes have signed two histories of the journal: this witness cosigns no more heads";
+const FORKED: &str = "the nodes have signed two histories of the journal: this witness cosigns no more heads";
 
 /// The answer to a node.
 #[derive(Debug)]
@@ -108,9 +105,7 @@ impl<S: Store> StoredWitness<S> {
             Ok(Witnessing::Cosign(_)) => {}
         }
         self.parts.metrics.witnessed(witness.size());
-        let name = policy
-            .origin()
-            .cosigner_name(self.parts.verifier_id.as_str());
+        let name = policy.origin().cosigner_name(self.parts.verifier_id.as_str());
         // Name and text are valid, because the policy has accepted both.
         let time_s = world::now_unix_ms() / 1_000;
         let line = SignatureLine::by_cosigner(name.ok()?, &self.parts.key, &text, time_s);
@@ -122,10 +117,7 @@ impl<S: Store> StoredWitness<S> {
     ///
     /// # Errors
     /// [`Stopping`]. The inner error says why the act does not fit the last cosigned head.
-    pub(crate) async fn enter(
-        &self,
-        recovery: &RecoveryV1,
-    ) -> Result<Result<(), NotEntered>, Stopping> {
+    pub(crate) async fn enter(&self, recovery: &RecoveryV1) -> Result<Result<(), NotEntered>, Stopping> {
         let mut witness = self.witness.lock().await?;
         match witness.enter(recovery) {
             Ok(Some(record)) => self.save(record).await.map(Ok),
@@ -169,9 +161,9 @@ impl<S: Store> StoredWitness<S> {
         condition.unmet(FORKED);
         match sentinel {
             Some(link) => accuse(&link, &Envelope::seal(scope, &vote_key, &accusation)).await,
-            None => tracing::error!(
-                "cannot report two histories: `sentinel` is not set. Tell the sentinel's operator now"
-            ),
+            None => {
+                tracing::error!("cannot report two histories: `sentinel` is not set. Tell the sentinel's operator now")
+            }
         }
     }
 }

@@ -35,9 +35,7 @@ use crate::heads::cosign::{CosignHold, CosignedHead, Cosigner, Fork, HeadKeys, N
 use crate::leader::forwarded::Forwarded;
 use crate::leader::last_contact::LastContact;
 use crate::leader::leader_complaints::{GrievanceCounts, LeaderComplaints};
-use crate::leader::proposal_queues::{
-    Class, Committed, Proposal, ProposeError, ProposerLimits, QueueLengths, Queues,
-};
+use crate::leader::proposal_queues::{Class, Committed, Proposal, ProposeError, ProposerLimits, QueueLengths, Queues};
 use crate::log::config::{Raft, Timing, openraft_config};
 use crate::log::log_store::LogStore;
 use crate::members::membership::Step;
@@ -117,11 +115,7 @@ impl<E> std::fmt::Debug for RaftNode<E> {
 
 impl<E> Clone for RaftNode<E> {
     fn clone(&self) -> Self {
-        Self {
-            shared: Arc::clone(&self.shared),
-            raft: self.raft.clone(),
-            queues: Arc::clone(&self.queues),
-        }
+        Self { shared: Arc::clone(&self.shared), raft: self.raft.clone(), queues: Arc::clone(&self.queues) }
     }
 }
 
@@ -222,20 +216,11 @@ impl<E: Engine> RaftNode<E> {
         let log_store = LogStore::open(engine.clone())?;
         let (offload, archive) = Offload::open(engine.clone(), config.archive)?;
         let rejoined = Arc::new(RejoinRecord::open(engine)?);
-        let cosigner = Arc::new(Cosigner::open(
-            own_id,
-            config.keys.clone(),
-            verifiers,
-            cosigner_name,
-            archive.clone(),
-        )?);
-        let machine = StateMachine::open(
-            &log_store,
-            (config.node_id, beginning),
-            Arc::clone(&cosigner),
-            Arc::clone(&rejoined),
-        )
-        .await?;
+        let cosigner =
+            Arc::new(Cosigner::open(own_id, config.keys.clone(), verifiers, cosigner_name, archive.clone())?);
+        let machine =
+            StateMachine::open(&log_store, (config.node_id, beginning), Arc::clone(&cosigner), Arc::clone(&rejoined))
+                .await?;
         let roster = machine.roster();
         if !is_this_node(&roster, config.node_id, name, &config.keys) {
             return Err(StartError::WrongKeys);
@@ -302,9 +287,7 @@ impl<E: Engine> RaftNode<E> {
             return Err(ProposeError::Unavailable);
         }
         if !self.leads() {
-            return Err(ProposeError::NotLeader {
-                leader: self.leader(),
-            });
+            return Err(ProposeError::NotLeader { leader: self.leader() });
         }
         if Hostile::leaves_out(self.shared.own_id, class == Class::Red, &command.bytes) {
             return Err(ProposeError::Unavailable);
@@ -345,11 +328,7 @@ impl<E: Engine> RaftNode<E> {
     ///
     /// # Errors
     /// Any fault of the store.
-    pub fn receipt(
-        &self,
-        position: u64,
-        required_signers: RequiredSigners,
-    ) -> Result<Option<Receipt>, StorageFault> {
+    pub fn receipt(&self, position: u64, required_signers: RequiredSigners) -> Result<Option<Receipt>, StorageFault> {
         self.shared.cosigner.receipt(position, required_signers)
     }
 
@@ -523,10 +502,7 @@ impl<E: Engine> RaftNode<E> {
     /// Gives the lead to a fit node whenever this node leads and is not fit. Runs until openraft
     /// stops. `is_fit` finds out whether this node could do a leader's work, also for its peers. It
     /// must answer within two seconds, and must not own this node.
-    pub async fn hand_over_when_unfit(
-        &self,
-        is_fit: impl Fn() -> BoxFuture<'static, bool> + Send + Sync + 'static,
-    ) {
+    pub async fn hand_over_when_unfit(&self, is_fit: impl Fn() -> BoxFuture<'static, bool> + Send + Sync + 'static) {
         if self.shared.fitness.set(Box::new(is_fit)).is_ok() {
             handover::when_unfit(&self.shared, &self.raft).await;
         }
@@ -540,11 +516,8 @@ impl<E: Engine> RaftNode<E> {
     /// Whether this node leads, openraft's membership is the roster, and `node` has nearly the whole
     /// log.
     pub fn is_ready_with(&self, node: NodeId) -> bool {
-        let mut caught_up =
-            handover::caught_up(&self.shared, &self.raft).chain([self.shared.own_id]);
-        self.leads()
-            && self.shared.step() == Some(Step::Followed)
-            && caught_up.any(|it| it == node.0)
+        let mut caught_up = handover::caught_up(&self.shared, &self.raft).chain([self.shared.own_id]);
+        self.leads() && self.shared.step() == Some(Step::Followed) && caught_up.any(|it| it == node.0)
     }
 
     /// Waits for a reason to end the process with an error.
@@ -586,26 +559,16 @@ impl<E: Engine> OpenedNode<E> {
     /// # Errors
     /// [`StartError::RolledBack`], or an error if openraft does not start.
     pub async fn start(self) -> Result<RaftNode<E>, StartError> {
-        let Self {
-            shared,
-            genesis,
-            limits,
-            may_rejoin,
-            kind,
-        } = self;
-        let floor = hello::check_own_disk(&shared, may_rejoin).await.map_err(
-            |hello::RolledBack { peer, row }| StartError::RolledBack {
-                peer: NodeId(peer),
-                row,
-            },
-        )?;
+        let Self { shared, genesis, limits, may_rejoin, kind } = self;
+        let floor = hello::check_own_disk(&shared, may_rejoin)
+            .await
+            .map_err(|hello::RolledBack { peer, row }| StartError::RolledBack { peer: NodeId(peer), row })?;
         if let Some(floor) = floor {
             let mut batch = WriteBatch::new();
             shared.rejoined.begin(&mut batch);
             shared.memory.raise(&floor, batch).await?;
         }
-        let config = openraft_config(shared.timing)
-            .map_err(|error| StartError::Timing(error.to_string()))?;
+        let config = openraft_config(shared.timing).map_err(|error| StartError::Timing(error.to_string()))?;
         let network = Network::new(Arc::clone(&shared));
         let (log_store, machine) = (shared.log_store.clone(), shared.machine.clone());
         let raft = Raft::new(shared.own_id, config, network, log_store, machine)
@@ -616,25 +579,13 @@ impl<E: Engine> OpenedNode<E> {
         let queues = Arc::new(Queues::new(limits));
         let _ = shared.queues.set(Arc::clone(&queues));
         let _ = shared.raft.set(raft.clone());
-        world::spawn(campaign::campaign_without_leader(
-            Arc::clone(&shared),
-            raft.clone(),
-        ));
+        world::spawn(campaign::campaign_without_leader(Arc::clone(&shared), raft.clone()));
         spawn_tasks(&shared, &raft, &queues, genesis);
-        Ok(RaftNode {
-            shared,
-            raft,
-            queues,
-        })
+        Ok(RaftNode { shared, raft, queues })
     }
 }
 
-fn spawn_tasks<E: Engine>(
-    shared: &Arc<Shared<E>>,
-    raft: &Raft,
-    queues: &Arc<Queues>,
-    genesis: Envelope,
-) {
+fn spawn_tasks<E: Engine>(shared: &Arc<Shared<E>>, raft: &Raft, queues: &Arc<Queues>, genesis: Envelope) {
     for session in shared.links.sessions() {
         world::spawn(exchange::offer_heads(Arc::clone(shared), session));
     }
@@ -650,12 +601,7 @@ fn spawn_tasks<E: Engine>(
     }
     world::spawn(watch_storage(Arc::clone(shared)));
     world::spawn(watch_consensus(Arc::clone(shared), raft.clone()));
-    let task = Proposer::new(
-        Arc::clone(shared),
-        raft.clone(),
-        Arc::clone(queues),
-        genesis,
-    );
+    let task = Proposer::new(Arc::clone(shared), raft.clone(), Arc::clone(queues), genesis);
     world::spawn(task.run());
 }
 

@@ -78,24 +78,14 @@ impl Hostile {
 
     /// The clock reading that this node reports, if its clock shows `real_ms`.
     pub(crate) fn clock_ms(node: u64, real_ms: u64) -> u64 {
-        if Hostile::HoldsTimeBack.applies_to(node) {
-            0
-        } else {
-            real_ms
-        }
+        if Hostile::HoldsTimeBack.applies_to(node) { 0 } else { real_ms }
     }
 
     /// Whether this node leaves out a command.
     pub(crate) fn leaves_out(node: u64, is_red: bool, command: &[u8]) -> bool {
-        let is_tick = || {
-            matches!(
-                RawCommand::from_canonical(command),
-                Ok(RawCommand::Tick(..))
-            )
-        };
+        let is_tick = || matches!(RawCommand::from_canonical(command), Ok(RawCommand::Tick(..)));
         let keeps_reds = Hostile::KeepsReds.applies_to(node) || Hostile::AllKeepReds.planted();
-        let keeps_ticks =
-            Hostile::KeepsTime.applies_to(node) || Hostile::HoldsTimeBack.applies_to(node);
+        let keeps_ticks = Hostile::KeepsTime.applies_to(node) || Hostile::HoldsTimeBack.applies_to(node);
         is_red && keeps_reds || keeps_ticks && is_tick()
     }
 }

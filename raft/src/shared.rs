@@ -157,9 +157,7 @@ impl<E: Engine> Shared<E> {
         if self.alarm.cause().is_some() {
             return Err(Status::unavailable("this node is stopping"));
         }
-        self.raft
-            .get()
-            .ok_or_else(|| Status::unavailable("this node has not started yet"))
+        self.raft.get().ok_or_else(|| Status::unavailable("this node has not started yet"))
     }
 
     /// Takes the rows of a peer's table, which say what the peer remembers of each node's disk. If
@@ -167,12 +165,10 @@ impl<E: Engine> Shared<E> {
     pub(crate) fn merge_rows(&self, rows: Vec<v1::PeerRow>) -> Result<(), Status> {
         let table = wire::rows_in(rows)?;
         let roster_nodes: BTreeSet<u64> = Seats::of(&self.known_roster()).all();
-        self.memory
-            .merge_rows(&table, &roster_nodes)
-            .map_err(|remembered| {
-                self.alarm.raise(FatalCause::RolledBack(remembered.row));
-                Status::unavailable("rolled_back")
-            })
+        self.memory.merge_rows(&table, &roster_nodes).map_err(|remembered| {
+            self.alarm.raise(FatalCause::RolledBack(remembered.row));
+            Status::unavailable("rolled_back")
+        })
     }
 
     /// Whether this leader sends and writes nothing, so that another node can lead.
@@ -215,10 +211,8 @@ impl<E: Engine> Shared<E> {
     pub(crate) fn known_roster(&self) -> Arc<RosterV1> {
         let applied = self.machine.roster();
         let learned = self.learned.borrow();
-        let newer = learned
-            .as_ref()
-            .map(TrustedRoster::roster)
-            .filter(|learned| learned.roster_epoch > applied.roster_epoch);
+        let newer =
+            learned.as_ref().map(TrustedRoster::roster).filter(|learned| learned.roster_epoch > applied.roster_epoch);
         newer.map_or(applied, |newer| Arc::new(newer.clone()))
     }
 
@@ -327,21 +321,12 @@ impl<E: Engine> Shared<E> {
 
     /// Like [`Shared::check_node_identity`], for a caller that claims to lead. An unknown leader may have
     /// joined while this node was away, so this node then asks for newer rosters.
-    pub(crate) fn check_leader_identity(
-        &self,
-        caller: &PeerIdentity,
-        claimed: u64,
-    ) -> Result<(), Status> {
-        self.check_node_identity(caller, claimed)
-            .inspect_err(|_| self.unknown_leader.notify_one())
+    pub(crate) fn check_leader_identity(&self, caller: &PeerIdentity, claimed: u64) -> Result<(), Status> {
+        self.check_node_identity(caller, claimed).inspect_err(|_| self.unknown_leader.notify_one())
     }
 
     /// Like [`Shared::sender`], for an identity that is already known.
-    pub(crate) fn check_node_identity(
-        &self,
-        caller: &PeerIdentity,
-        claimed: u64,
-    ) -> Result<(), Status> {
+    pub(crate) fn check_node_identity(&self, caller: &PeerIdentity, claimed: u64) -> Result<(), Status> {
         let roster = self.known_roster();
         // A removed node stays known until openraft no longer uses it.
         let name = match roster.node(NodeId(claimed)) {
@@ -357,9 +342,7 @@ impl<E: Engine> Shared<E> {
         if is_claimed_node {
             Ok(())
         } else {
-            Err(Status::permission_denied(
-                "the caller's certificate does not match the node number in the request",
-            ))
+            Err(Status::permission_denied("the caller's certificate does not match the node number in the request"))
         }
     }
 }

@@ -39,18 +39,11 @@ fn a_command_is_committed_receipted_and_snapshotted_on_every_node() {
         let position = committed.positions.end;
         for id in 1..=3 {
             let node = cluster.node(id).await;
-            let receipt = node
-                .wait_receipt(position, RequiredSigners::Nodes, LONG)
-                .await
-                .expect("a majority cosigns");
-            let verified = verify_for(&receipt, &cluster.policy(), RequiredSigners::Nodes)
-                .expect("it verifies offline");
+            let receipt = node.wait_receipt(position, RequiredSigners::Nodes, LONG).await.expect("a majority cosigns");
+            let verified =
+                verify_for(&receipt, &cluster.policy(), RequiredSigners::Nodes).expect("it verifies offline");
             assert_eq!(verified.index, position);
-            cluster
-                .until("a snapshot is kept", || {
-                    node.metrics().snapshot_index.is_some()
-                })
-                .await;
+            cluster.until("a snapshot is kept", || node.metrics().snapshot_index.is_some()).await;
         }
         cluster.wait_until_equal().await;
     });
@@ -68,9 +61,7 @@ fn keeps_every_acknowledged_entry_if_the_leader_loses_power() {
         cluster.boot(leader);
         cluster.wait_until_equal().await;
         let node = cluster.node(leader).await;
-        assert!(
-            node.metrics().incarnation == 2 && node.applied_position().size > after.positions.end
-        );
+        assert!(node.metrics().incarnation == 2 && node.applied_position().size > after.positions.end);
     });
 }
 
@@ -105,10 +96,7 @@ fn refuses_to_start_a_wiped_disk() {
         cluster.wipe(2);
         cluster.boot(2);
         let refused = cluster.refusal(2).await;
-        assert!(
-            matches!(refused, StartError::RolledBack { .. }),
-            "{refused}"
-        );
+        assert!(matches!(refused, StartError::RolledBack { .. }), "{refused}");
         // The other nodes continue without it.
         cluster.checkpoint().await;
     });
@@ -127,10 +115,7 @@ fn refuses_to_start_a_rolled_back_disk() {
         cluster.rollback(3, &image);
         cluster.boot(3);
         let refused = cluster.refusal(3).await;
-        assert!(
-            matches!(refused, StartError::RolledBack { .. }),
-            "{refused}"
-        );
+        assert!(matches!(refused, StartError::RolledBack { .. }), "{refused}");
     });
 }
 
@@ -141,10 +126,7 @@ fn an_isolated_leader_has_no_read_point_and_commits_nothing() {
         cluster.checkpoint().await;
         let leader = cluster.leader().await;
         let node = cluster.node(leader).await;
-        cluster
-            .read_point(leader, SHORT)
-            .await
-            .expect("a majority answers");
+        cluster.read_point(leader, SHORT).await.expect("a majority answers");
         cluster.isolate(leader);
         let alone = cluster.read_point(leader, SHORT).await;
         assert_eq!(alone, Err(ReadPointError::NoMajority));
@@ -153,10 +135,7 @@ fn an_isolated_leader_has_no_read_point_and_commits_nothing() {
         // The other nodes elect a new leader. Reads at that leader include its commits.
         let committed = cluster.checkpoint_without(leader).await;
         cluster.heal();
-        let point = cluster
-            .read_point(leader, LONG)
-            .await
-            .expect("a majority answers again");
+        let point = cluster.read_point(leader, LONG).await.expect("a majority answers again");
         assert!(point.applied_position.size > committed.positions.end);
     });
 }
@@ -174,27 +153,13 @@ fn a_node_that_was_away_below_the_log_is_filled_by_snapshot_and_leaves() {
             cluster.checkpoint().await;
         }
         let leader = cluster.node(cluster.leader().await).await;
-        cluster
-            .until("the log is purged", || {
-                leader.metrics().purged_index > Some(60)
-            })
-            .await;
+        cluster.until("the log is purged", || leader.metrics().purged_index > Some(60)).await;
         cluster.boot(away);
         cluster.wait_until_equal().await;
         let node = cluster.node(away).await;
-        cluster
-            .until("leaves are filled", || node.metrics().leaves_missing == 0)
-            .await;
-        for position in [
-            0,
-            1,
-            node.applied_position().size / 2,
-            node.applied_position().size - 1,
-        ] {
-            let receipt = node
-                .wait_receipt(position, RequiredSigners::Nodes, LONG)
-                .await
-                .expect("proofs are served");
+        cluster.until("leaves are filled", || node.metrics().leaves_missing == 0).await;
+        for position in [0, 1, node.applied_position().size / 2, node.applied_position().size - 1] {
+            let receipt = node.wait_receipt(position, RequiredSigners::Nodes, LONG).await.expect("proofs are served");
             verify_for(&receipt, &cluster.policy(), RequiredSigners::Nodes).expect("and verify");
         }
     });
@@ -216,28 +181,19 @@ fn leaves_in_files_stay_provable_and_fill_a_node_that_was_away() {
         }
         for id in (1..=3).filter(|id| *id != away) {
             let node = cluster.node(id).await;
-            cluster
-                .until("old leaves are moved", || {
-                    node.metrics().leaves_moved >= 512
-                })
-                .await;
+            cluster.until("old leaves are moved", || node.metrics().leaves_moved >= 512).await;
             assert_eq!(node.metrics().archive_problem, None);
         }
         cluster.boot(away);
         cluster.wait_until_equal().await;
         let node = cluster.node(away).await;
-        cluster
-            .until("leaves are filled", || node.metrics().leaves_missing == 0)
-            .await;
+        cluster.until("leaves are filled", || node.metrics().leaves_missing == 0).await;
         for id in 1..=3 {
             let node = cluster.node(id).await;
             for position in [0, 255, 256, 1_000, node.applied_position().size - 1] {
-                let receipt = node
-                    .wait_receipt(position, RequiredSigners::Nodes, LONG)
-                    .await
-                    .expect("proofs are served");
-                verify_for(&receipt, &cluster.policy(), RequiredSigners::Nodes)
-                    .expect("and verify");
+                let receipt =
+                    node.wait_receipt(position, RequiredSigners::Nodes, LONG).await.expect("proofs are served");
+                verify_for(&receipt, &cluster.policy(), RequiredSigners::Nodes).expect("and verify");
             }
         }
     });
@@ -309,9 +265,7 @@ fn a_production_journal_begins_only_on_command() {
         cluster.wait_until_equal().await;
         for id in 1..=3 {
             let node = cluster.node(id).await;
-            cluster
-                .until("genesis is applied", || node.applied_position().size > 0)
-                .await;
+            cluster.until("genesis is applied", || node.applied_position().size > 0).await;
         }
     });
 }
@@ -337,10 +291,7 @@ fn two_wiped_nodes_of_a_production_organism_never_begin_a_second_journal() {
             let node = cluster.node(id).await;
             madsim::time::sleep(LONG).await;
             let refused = node.begin().await;
-            assert!(
-                matches!(refused, Err(BeginError::DiskUnconfirmed)),
-                "{refused:?}"
-            );
+            assert!(matches!(refused, Err(BeginError::DiskUnconfirmed)), "{refused:?}");
             assert!(!node.has_begun() && node.leader().is_none());
         }
         // The third node is back, so the others learn that their disks were wiped.
@@ -366,10 +317,7 @@ fn a_returning_node_begins_no_production_journal() {
         let node = cluster.node(1).await;
         assert!(node.has_new_disk());
         let refused = node.begin().await;
-        assert!(
-            matches!(refused, Err(BeginError::ReceivesOnly)),
-            "{refused:?}"
-        );
+        assert!(matches!(refused, Err(BeginError::ReceivesOnly)), "{refused:?}");
         assert!(!node.has_begun());
     });
 }

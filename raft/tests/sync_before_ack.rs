@@ -23,14 +23,8 @@ fn child_writes_and_notes_its_acknowledgements() {
     let (Some(dir), Some(log)) = (std::env::var_os(DIRECTORY), std::env::var_os(LOG)) else {
         return;
     };
-    let mut log = OpenOptions::new()
-        .append(true)
-        .create(true)
-        .open(log)
-        .expect("log");
-    let options = RocksOptions {
-        ballast_bytes: 1 << 16,
-    };
+    let mut log = OpenOptions::new().append(true).create(true).open(log).expect("log");
+    let options = RocksOptions { ballast_bytes: 1 << 16 };
     let engine = RocksEngine::open(Path::new(&dir), options).expect("open");
     let write = |at: usize, durability| {
         let mut batch = WriteBatch::new();
@@ -50,8 +44,7 @@ fn child_writes_and_notes_its_acknowledgements() {
 }
 
 fn note(log: &mut File, line: &str) {
-    log.write_all(format!("{line}\n").as_bytes())
-        .expect("noted");
+    log.write_all(format!("{line}\n").as_bytes()).expect("noted");
 }
 
 #[test]
@@ -89,16 +82,9 @@ fn is_wal_sync(line: &str) -> bool {
 
 /// The lines between the open and the close.
 fn window(lines: &[String]) -> &[String] {
-    let at = |mark: &str| {
-        lines
-            .iter()
-            .position(|line| line == mark)
-            .expect("the child ran")
-    };
+    let at = |mark: &str| lines.iter().position(|line| line == mark).expect("the child ran");
     assert!(
-        lines[..at("start")]
-            .iter()
-            .any(|line| line.starts_with("f")),
+        lines[..at("start")].iter().any(|line| line.starts_with("f")),
         "the preload library sees the syncs of the open"
     );
     &lines[at("start") + 1..at("end")]
@@ -114,11 +100,7 @@ fn run_child(scratch: &Path) -> Vec<String> {
         .env("LD_PRELOAD", library)
         .output()
         .expect("child starts");
-    assert!(
-        child.status.success(),
-        "{}",
-        String::from_utf8_lossy(&child.stdout)
-    );
+    assert!(child.status.success(), "{}", String::from_utf8_lossy(&child.stdout));
     let text = fs::read_to_string(log).expect("the child wrote a log");
     text.lines().map(str::to_owned).collect()
 }
@@ -133,10 +115,6 @@ fn build_preload(scratch: &Path) -> PathBuf {
         .arg("-ldl")
         .output()
         .expect("cc is installed with g++, which building RocksDB needs");
-    assert!(
-        cc.status.success(),
-        "{}",
-        String::from_utf8_lossy(&cc.stderr)
-    );
+    assert!(cc.status.success(), "{}", String::from_utf8_lossy(&cc.stderr));
     library
 }

@@ -83,10 +83,7 @@ pub struct Listen {
 impl Default for Listen {
     fn default() -> Listen {
         let loopback = |port| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        Listen {
-            service: loopback(7600),
-            diagnostics: loopback(7601),
-        }
+        Listen { service: loopback(7600), diagnostics: loopback(7601) }
     }
 }
 
@@ -137,14 +134,10 @@ impl SentinelFiles {
         let cedar = policies::read(&config.rules.policies)?;
         let policies = cedar.as_deref().map(policies::parse).transpose()?;
         let signals = signals(&config.signals)?;
-        let pinned_settings =
-            pinned_settings(config, cedar.as_deref()).map_err(PinsError::Policy)?;
+        let pinned_settings = pinned_settings(config, cedar.as_deref()).map_err(PinsError::Policy)?;
         let credentials = Credentials::load(&config.tls)?;
         let key = setup::read_key("keys.sentinel", &config.keys.sentinel)?;
-        let (genesis, policy) = (
-            setup::read_genesis(&config.genesis)?,
-            setup::read_policy(&config.policy)?,
-        );
+        let (genesis, policy) = (setup::read_genesis(&config.genesis)?, setup::read_policy(&config.policy)?);
         let roster = own_genesis(genesis.envelope(), &credentials, &policy)?.roster;
         let nodes = roster.nodes.iter().map(|it| it.name.as_str());
         transport::check_addresses(nodes, &config.nodes, is_new(&config.data))?;
@@ -179,25 +172,14 @@ pub fn policy_text(config: &SentinelConfig) -> Result<String, StartFailure> {
 }
 
 /// The settings that the roster pins.
-fn pinned_settings(
-    config: &SentinelConfig,
-    cedar: Option<&[u8]>,
-) -> Result<SentinelPolicy, ConfigError> {
-    let rules = RulesConfig {
-        policies: PathBuf::new(),
-        tripwires: Vec::new(),
-        ..config.rules.clone()
-    };
+fn pinned_settings(config: &SentinelConfig, cedar: Option<&[u8]>) -> Result<SentinelPolicy, ConfigError> {
+    let rules = RulesConfig { policies: PathBuf::new(), tripwires: Vec::new(), ..config.rules.clone() };
     let (tripwires, signals) = (config.rules.tripwires.iter(), config.signals.iter());
     Ok(SentinelPolicy {
         cedar: cedar.map(|bytes| Digest::of(bytes).to_string()),
         rules: ExplicitSettings::by(&rules)?,
-        tripwires: tripwires
-            .map(ExplicitSettings::by)
-            .collect::<Result<_, _>>()?,
-        signals: signals
-            .map(ExplicitSettings::by)
-            .collect::<Result<_, _>>()?,
+        tripwires: tripwires.map(ExplicitSettings::by).collect::<Result<_, _>>()?,
+        signals: signals.map(ExplicitSettings::by).collect::<Result<_, _>>()?,
     })
 }
 
@@ -237,10 +219,7 @@ mod tests {
 
     #[test]
     fn the_sample_file_is_valid() {
-        let sample = concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/../deploy/config/sentinel.toml"
-        );
+        let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/config/sentinel.toml");
         let config: SentinelConfig = load(&Sources::none().file(sample)).unwrap();
         let rules = rules(&config.rules).unwrap();
         assert_eq!((config.nodes.len(), rules.tripwires.len()), (3, 1));
@@ -256,11 +235,7 @@ mod tests {
         let original = digest(&config, None);
         let mut moved = config.clone();
         moved.rules.policies = "elsewhere.cedar".into();
-        assert_eq!(
-            digest(&moved, None),
-            original,
-            "the path of the policies must not count"
-        );
+        assert_eq!(digest(&moved, None), original, "the path of the policies must not count");
         let mut with_rule = config.clone();
         with_rule.rules.allowed = vec!["demo:refs/heads/".into()];
         let mut with_signal = config.clone();
@@ -274,10 +249,7 @@ mod tests {
         assert!(!changed.contains(&original));
         // Default values are left out, so a later build with more settings has the same digest.
         let settings = pinned_settings(&with_signal, None).unwrap();
-        assert_eq!(
-            print(&settings).unwrap(),
-            "tripwires = []\n\n[rules]\n\n[[signals]]\n"
-        );
+        assert_eq!(print(&settings).unwrap(), "tripwires = []\n\n[rules]\n\n[[signals]]\n");
     }
 
     /// An act of the root adds repositories only if it recognizes this form.

@@ -34,8 +34,8 @@ use redlatch_types::proven::{NotProven, ProvenEvent};
 use redlatch_types::receipt::{Receipt, ReceiptError};
 use redlatch_types::records::{RaiseOrderV1, RedScope, RedVerdictV1, SentinelVerdictV1};
 use redlatch_types::{
-    Canonical, Digest, Envelope, LatchNumber, Name, NodeId, OrganismId, OutboxEpoch, PublicKey,
-    Refusal, Signed, SigningKey, SubjectId,
+    Canonical, Digest, Envelope, LatchNumber, Name, NodeId, OrganismId, OutboxEpoch, PublicKey, Refusal, Signed,
+    SigningKey, SubjectId,
 };
 use redlatch_watch::beats::BeatCounter;
 use redlatch_watch::outbox::{Effect, Forgotten, Head, Memory, Progress, RedRequest};
@@ -240,10 +240,7 @@ impl<S: Store> SentinelContext<S> {
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
         state.state_time = state.state_time.max(freeze.frozen_at);
-        let fresh = VerdictIds {
-            verdict_id: state.draw(),
-            nonce: state.draw(),
-        };
+        let fresh = VerdictIds { verdict_id: state.draw(), nonce: state.draw() };
         let now = self.now();
         let mut other_findings = match freeze.event.event() {
             Event::Frozen(_, _, intent, _) => state.missing_readings(intent, now),
@@ -263,9 +260,7 @@ impl<S: Store> SentinelContext<S> {
         };
         let mut out = Vec::new();
         let outbox_status = state.outbox.outbox_status();
-        let findings = state
-            .judge
-            .handle_intent(&facts, outbox_status, fresh, &mut out);
+        let findings = state.judge.handle_intent(&facts, outbox_status, fresh, &mut out);
         let answer = driver::run_judge(self, state, out).await;
         let is_green = findings.iter().all(|it| it.outcome == Outcome::Satisfied);
         if is_green && monitoring::is_reset(freeze.event.event()) {
@@ -296,10 +291,7 @@ impl<S: Store> SentinelContext<S> {
 
     /// Carries out a signed order. Returns the number and the entry of its RED, which is stored. A
     /// repeated order returns the same RED.
-    pub(crate) async fn raise(
-        self: &Arc<Self>,
-        order: &[u8],
-    ) -> Result<(OutboxEpoch, Option<Envelope>), RequestError> {
+    pub(crate) async fn raise(self: &Arc<Self>, order: &[u8]) -> Result<(OutboxEpoch, Option<Envelope>), RequestError> {
         let (order, officer) = self.verify_order(order)?;
         let id = order.record().order_id;
         let _current = self.current_order.lock().await;
@@ -327,33 +319,20 @@ impl<S: Store> SentinelContext<S> {
 
     /// Opens the order. Only an enrolled operator or person may sign it, for this organism. Agents
     /// can connect too, so their orders are refused before the slow check of the signature.
-    fn verify_order(
-        &self,
-        order: &[u8],
-    ) -> Result<(Signed<RaiseOrderV1>, SubjectId), RequestError> {
+    fn verify_order(&self, order: &[u8]) -> Result<(Signed<RaiseOrderV1>, SubjectId), RequestError> {
         let refused = |refusal, why: &str| RequestError::refused(refusal, why);
-        let envelope = Envelope::from_canonical(order).map_err(|_| {
-            refused(
-                Refusal::NotCanonical,
-                "the order is not a canonical envelope",
-            )
-        })?;
+        let envelope = Envelope::from_canonical(order)
+            .map_err(|_| refused(Refusal::NotCanonical, "the order is not a canonical envelope"))?;
         if envelope.scope.organism_id != self.organism {
-            return Err(refused(
-                Refusal::WrongOrganism,
-                "the order is for another organism",
-            ));
+            return Err(refused(Refusal::WrongOrganism, "the order is for another organism"));
         }
         let Some(officer) = self.officers().name_of(&envelope.key).cloned() else {
             let why = "the signer is not an enrolled operator or person";
             return Err(refused(Refusal::Unauthorized, why));
         };
-        let signed = envelope.open::<RaiseOrderV1>().map_err(|_| {
-            refused(
-                Refusal::BadSignature,
-                "the signature of the order is invalid",
-            )
-        })?;
+        let signed = envelope
+            .open::<RaiseOrderV1>()
+            .map_err(|_| refused(Refusal::BadSignature, "the signature of the order is invalid"))?;
         if signed.record().reason.as_str().trim().is_empty() {
             return Err(refused(Refusal::NotCanonical, "the order gives no reason"));
         }
@@ -428,11 +407,7 @@ impl<S: Store> SentinelContext<S> {
     }
 
     /// Compares the outbox with the head that the journal or the counter remembers.
-    pub(crate) async fn compare_remembered(
-        self: &Arc<Self>,
-        memory: Memory,
-        head: Head,
-    ) -> Result<(), Stopping> {
+    pub(crate) async fn compare_remembered(self: &Arc<Self>, memory: Memory, head: Head) -> Result<(), Stopping> {
         let update = self.update(|state, now, out| {
             state.outbox.handle_remembered(memory, head, now, out);
         });
@@ -440,10 +415,7 @@ impl<S: Store> SentinelContext<S> {
     }
 
     /// Takes a proven event of the journal.
-    pub(crate) async fn handle_event(
-        self: &Arc<Self>,
-        event: &ProvenEvent,
-    ) -> Result<(), Stopping> {
+    pub(crate) async fn handle_event(self: &Arc<Self>, event: &ProvenEvent) -> Result<(), Stopping> {
         {
             let mut state = self.state.lock().await?;
             let leaves = event.index().saturating_add(1);
@@ -489,10 +461,7 @@ impl<S: Store> SentinelContext<S> {
     /// Stores a changed subject before the position in the journal advances.
     async fn handle_subject_changed(&self, event: &ProvenEvent) -> Result<(), Stopping> {
         let changed = {
-            let mut officers = self
-                .officers
-                .write()
-                .unwrap_or_else(PoisonError::into_inner);
+            let mut officers = self.officers.write().unwrap_or_else(PoisonError::into_inner);
             officers.take(event)
         };
         let Some(officer) = changed else {
@@ -504,10 +473,7 @@ impl<S: Store> SentinelContext<S> {
     }
 
     /// Takes proven decisions, each an [`Event::Authorized`], and stores them with one sync.
-    pub(crate) async fn handle_decisions(
-        self: &Arc<Self>,
-        decisions: &[&ProvenEvent],
-    ) -> Result<(), Stopping> {
+    pub(crate) async fn handle_decisions(self: &Arc<Self>, decisions: &[&ProvenEvent]) -> Result<(), Stopping> {
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
         let mut out = Vec::new();
@@ -535,9 +501,7 @@ impl<S: Store> SentinelContext<S> {
                 let verifiers = verifiers.collect();
                 state.outbox.handle_roster(&nodes, verifiers, now, out);
             }
-            state
-                .judge
-                .set_repositories(trust.in_force().repositories.keys());
+            state.judge.set_repositories(trust.in_force().repositories.keys());
             state.trust = trust.clone();
             root_has_acted
         });
@@ -558,11 +522,7 @@ impl<S: Store> SentinelContext<S> {
     /// Records that all leaves before `next` were read, and stores this if `keep` is set. Returns
     /// the current knowledge of the journal. Only the task that reads the journal calls this, so the
     /// state is free for a RED while the position is stored.
-    pub(crate) async fn advance_read_position(
-        &self,
-        next: u64,
-        keep: bool,
-    ) -> Result<KnownV1, Stopping> {
+    pub(crate) async fn advance_read_position(&self, next: u64, keep: bool) -> Result<KnownV1, Stopping> {
         let (known, trust) = {
             let mut guard = self.state.lock().await?;
             let state = &mut *guard;
@@ -584,9 +544,7 @@ impl<S: Store> SentinelContext<S> {
     }
 
     /// Repeats the deliveries that are due. Returns the time until the next one.
-    pub(crate) async fn repeat_due_deliveries(
-        self: &Arc<Self>,
-    ) -> Result<Option<Duration>, Stopping> {
+    pub(crate) async fn repeat_due_deliveries(self: &Arc<Self>) -> Result<Option<Duration>, Stopping> {
         let due = self.run_without_wakeup(|state, now, out| {
             state.outbox.handle_timeout(now, out);
             let due = state.outbox.next_wakeup();
@@ -660,13 +618,8 @@ fn update_known(known: &mut KnownV1, event: &ProvenEvent, own: PublicKey) -> boo
 }
 
 /// The knowledge of the journal before the first leaf is read.
-pub(crate) const NOTHING_KNOWN: KnownV1 = KnownV1 {
-    next: 0,
-    latches: LatchNumber(0),
-    watermark: Head::ZERO,
-    chain_from: 0,
-    history: None,
-};
+pub(crate) const NOTHING_KNOWN: KnownV1 =
+    KnownV1 { next: 0, latches: LatchNumber(0), watermark: Head::ZERO, chain_from: 0, history: None };
 
 /// The request to the outbox that follows from an order.
 fn red_request(order: &RaiseOrderV1, officer: &SubjectId, issued_at: u64) -> RedRequest {
@@ -698,11 +651,7 @@ fn verify_freeze(text: &str, policy: &Policy) -> Result<Freeze, NotProven> {
     };
     // Heads have a time in seconds. A head that covers a freeze is not older than the freeze.
     let proven_at = verified.time_s.saturating_mul(1_000).max(frozen_at);
-    Ok(Freeze {
-        event,
-        frozen_at,
-        proven_at,
-    })
+    Ok(Freeze { event, frozen_at, proven_at })
 }
 
 /// The answer about an intent, for the log.

@@ -96,11 +96,7 @@ impl Counter {
 }
 
 /// Keeps the counter current until the state is gone.
-pub(crate) async fn keep<S: Store>(
-    context: Arc<SentinelContext<S>>,
-    counter: Counter,
-    condition: Condition,
-) {
+pub(crate) async fn keep<S: Store>(context: Arc<SentinelContext<S>>, counter: Counter, condition: Condition) {
     // `synchronize` returns only when the state is gone.
     let Err(_) = synchronize(&context, &counter, &condition).await;
 }
@@ -192,16 +188,10 @@ mod tests {
         assert!(matches!(counter.read(own), Err(CounterError::File(_))));
         std::fs::write(&path, "").unwrap();
         assert_eq!(counter.read(own).unwrap(), Head::ZERO);
-        let head = Head {
-            number: OutboxEpoch(3),
-            root: Digest::of(b"3"),
-        };
+        let head = Head { number: OutboxEpoch(3), root: Digest::of(b"3") };
         counter.write(own, head).unwrap();
         assert_eq!(counter.read(own).unwrap(), head);
-        assert!(matches!(
-            counter.read(other),
-            Err(CounterError::OtherSentinel)
-        ));
+        assert!(matches!(counter.read(other), Err(CounterError::OtherSentinel)));
         std::fs::write(&path, "3").unwrap();
         assert!(matches!(counter.read(own), Err(CounterError::Unreadable)));
     }

@@ -67,12 +67,7 @@ impl DeliveryClients {
         actuator: &str,
     ) -> Result<DeliveryClients, TransportError> {
         let clients = clients(dialer, roster, nodes)?;
-        let link = link(
-            dialer,
-            Role::Actuator,
-            roster.actuator.name.as_str(),
-            actuator,
-        )?;
+        let link = link(dialer, Role::Actuator, roster.actuator.name.as_str(), actuator)?;
         Ok(DeliveryClients {
             dialer: dialer.clone(),
             addresses: nodes.clone(),
@@ -103,22 +98,15 @@ impl DeliveryClients {
 
     /// Sends a segment of REDs to the actuator. Returns the last RED that the actuator has stored.
     async fn red(&self, segment: &[Envelope]) -> Result<Head, DeliveryError> {
-        let request = v1::RedRequest {
-            segment: segment.iter().map(Canonical::to_canonical).collect(),
-        };
+        let request = v1::RedRequest { segment: segment.iter().map(Canonical::to_canonical).collect() };
         let mut client = self.actuator.clone();
-        let answer = read_answer(
-            world::timeout(CALL_TIMEOUT, client.red(request)).await,
-            "RED",
-        )?;
+        let answer = read_answer(world::timeout(CALL_TIMEOUT, client.red(request)).await, "RED")?;
         parse_head(answer.acknowledged_outbox_epoch, &answer.outbox_root)
     }
 
     /// Sends a beat to the actuator. Returns the last RED that the actuator has stored.
     pub(crate) async fn beat(&self, beat: &Envelope) -> Result<Head, DeliveryError> {
-        let request = v1::BeatRequest {
-            beat: beat.to_canonical(),
-        };
+        let request = v1::BeatRequest { beat: beat.to_canonical() };
         let mut client = self.actuator.clone();
         let answer = world::timeout(BEAT_TIMEOUT, client.beat(request)).await;
         let answer = read_answer(answer, "beat")?;
@@ -127,9 +115,7 @@ impl DeliveryClients {
 
     /// Sends a test pulse to the actuator. The journal shows whether the pulse arrives.
     pub(crate) async fn prove(&self, pulse: &Envelope) {
-        let request = v1::ProveRequest {
-            pulse: pulse.to_canonical(),
-        };
+        let request = v1::ProveRequest { pulse: pulse.to_canonical() };
         let mut client = self.actuator.clone();
         let answer = world::timeout(CALL_TIMEOUT, client.prove(request)).await;
         // A failed call is logged already. The pulse is sent again.
@@ -142,10 +128,7 @@ impl DeliveryClients {
         let Some((name, mut client)) = self.node(node) else {
             return;
         };
-        let request = v1::SubmitRequest {
-            command: command.to_canonical(),
-            receipt_wait_ms: 0,
-        };
+        let request = v1::SubmitRequest { command: command.to_canonical(), receipt_wait_ms: 0 };
         let answer = world::timeout(CALL_TIMEOUT, client.submit(request)).await;
         metrics.count_delivery(&name, CallOutcome::of(&read_answer(answer, &name)));
     }
@@ -156,12 +139,7 @@ impl DeliveryClients {
 ///
 /// # Errors
 /// [`TransportError::NotAnAddress`].
-pub(crate) fn link(
-    dialer: &Dialer,
-    role: Role,
-    name: &str,
-    address: &str,
-) -> Result<Link, TransportError> {
+pub(crate) fn link(dialer: &Dialer, role: Role, name: &str, address: &str) -> Result<Link, TransportError> {
     let refuse = |_| TransportError::NotAnAddress(address.to_owned());
     let peer = PeerIdentity::new(dialer.identity().organism, role, name).map_err(refuse)?;
     dialer.red_line(address, &peer)
@@ -192,11 +170,7 @@ fn read_answer<T>(
     match answer {
         Ok(Ok(answer)) => Ok(answer.into_inner()),
         Ok(Err(status)) => {
-            tracing::debug!(
-                what,
-                status = transport::status_text(&status),
-                "not delivered"
-            );
+            tracing::debug!(what, status = transport::status_text(&status), "not delivered");
             match transport::failed(&status) {
                 Failed::NotTrusted(reason) => Err(DeliveryError::NotTrusted(reason)),
                 Failed::NeverConnected | Failed::CutOff => Err(DeliveryError::Failed),
@@ -212,10 +186,7 @@ fn read_answer<T>(
 /// The actuator's last stored RED, from its answer.
 fn parse_head(number: u64, root: &[u8]) -> Result<Head, DeliveryError> {
     let root = root.try_into().map_err(|_| DeliveryError::Failed)?;
-    Ok(Head {
-        number: OutboxEpoch(number),
-        root: Digest(root),
-    })
+    Ok(Head { number: OutboxEpoch(number), root: Digest(root) })
 }
 
 /// Starts a delivery in a task of its own, so that a receiver that does not answer delays no other
@@ -233,9 +204,7 @@ async fn deliver<S: Store>(context: Arc<SentinelContext<S>>, delivery: Delivery)
                 return;
             };
             let answer = context.delivery_clients.red(&delivery.segment).await;
-            context
-                .metrics
-                .count_delivery(ACTUATOR, CallOutcome::of(&answer));
+            context.metrics.count_delivery(ACTUATOR, CallOutcome::of(&answer));
             if let Ok(head) = answer {
                 let _ = context.handle_actuator_answer(stored, head).await;
             }
@@ -244,18 +213,12 @@ async fn deliver<S: Store>(context: Arc<SentinelContext<S>>, delivery: Delivery)
             if !delivery.segment.is_empty() {
                 failpoint::reach("sentinel.to-node");
                 let command = RawCommand::LatchRed(delivery.segment);
-                context
-                    .delivery_clients
-                    .submit(node, &command, &context.metrics)
-                    .await;
+                context.delivery_clients.submit(node, &command, &context.metrics).await;
             }
             for acknowledgement in delivery.acknowledgements {
                 failpoint::reach("sentinel.close");
                 let command = RawCommand::AcknowledgeOutbox(acknowledgement);
-                context
-                    .delivery_clients
-                    .submit(node, &command, &context.metrics)
-                    .await;
+                context.delivery_clients.submit(node, &command, &context.metrics).await;
             }
             context.news.notify_one();
         }

@@ -58,10 +58,7 @@ pub(crate) async fn run_judge<S: Store>(
     // Changes that follow each other share one sync.
     let mut changes = Vec::new();
     for effect in effects {
-        let is_change = matches!(
-            effect,
-            verdict::Effect::Persist(_) | verdict::Effect::Forget(_)
-        );
+        let is_change = matches!(effect, verdict::Effect::Persist(_) | verdict::Effect::Forget(_));
         if !is_change {
             store_judgements(context, std::mem::take(&mut changes)).await?;
         }

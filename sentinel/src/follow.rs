@@ -75,11 +75,7 @@ pub(crate) async fn beat<S: Store>(context: Arc<SentinelContext<S>>, condition: 
 /// Sends test pulses and checks the signals until the state is gone. A signal can trip by time
 /// alone. `has_pulses` says whether the journal has accepted test pulses since its genesis. If not,
 /// it accepts them only after its feature level is raised, so a missing first pulse is no fault.
-pub(crate) async fn prove<S: Store>(
-    context: Arc<SentinelContext<S>>,
-    condition: Condition,
-    has_pulses: bool,
-) {
+pub(crate) async fn prove<S: Store>(context: Arc<SentinelContext<S>>, condition: Condition, has_pulses: bool) {
     while let Ok((pulse, age)) = context.pulse().await {
         match age {
             Some(age) if age <= PROOF_TEST_AGE_MS_MAX => condition.met(),
@@ -143,10 +139,7 @@ fn wanted(event: &Event) -> Wanted {
 }
 
 /// Asks each watched node to sign a nonce. An answer counts as its heartbeat.
-async fn ask_nodes<S: Store>(
-    context: &Arc<SentinelContext<S>>,
-    nodes: &Nodes,
-) -> Result<(), Stopping> {
+async fn ask_nodes<S: Store>(context: &Arc<SentinelContext<S>>, nodes: &Nodes) -> Result<(), Stopping> {
     for (node, signal) in context.watched_nodes().await? {
         let (context, nodes, nonce) = (Arc::clone(context), nodes.clone(), context.draw().await?);
         world::spawn(async move {
@@ -184,10 +177,7 @@ pub(crate) async fn journal<S: Store>(
                 if let Some(trust) = &batch.trust {
                     actuator.update(&trust.in_force().roster.actuator);
                 }
-                if apply_batch(&context, &batch, &mut saved_position)
-                    .await
-                    .is_err()
-                {
+                if apply_batch(&context, &batch, &mut saved_position).await.is_err() {
                     return;
                 }
                 let due = last_comparison.is_none_or(|at| at.elapsed() >= COMPARE_INTERVAL);
@@ -204,11 +194,7 @@ pub(crate) async fn journal<S: Store>(
             }
             Err(error) => tracing::debug!(%error, "cannot read the next leaves of the journal yet"),
         }
-        let pause = if is_busy {
-            READ_PAUSE_BUSY
-        } else {
-            READ_PAUSE_IDLE
-        };
+        let pause = if is_busy { READ_PAUSE_BUSY } else { READ_PAUSE_IDLE };
         // Read on after a timeout as well as after a notification.
         let _ = world::timeout(pause, context.news.notified()).await;
     }
@@ -243,11 +229,7 @@ async fn apply_batch<S: Store>(
     }
     for group in grouped_events(&proven_events(batch)) {
         for event in group {
-            tracing::debug!(
-                event = event.event().word(),
-                position = event.index(),
-                "read"
-            );
+            tracing::debug!(event = event.event().word(), position = event.index(), "read");
         }
         match group {
             [event] => context.handle_event(event).await?,
@@ -258,9 +240,8 @@ async fn apply_batch<S: Store>(
         Some(trust) => context.follow(trust).await?,
         None => false,
     };
-    let must_save = batch.trust.is_some()
-        || !batch.news.is_empty()
-        || batch.next >= saved_position.saturating_add(LEAVES_PER_SAVE);
+    let must_save =
+        batch.trust.is_some() || !batch.news.is_empty() || batch.next >= saved_position.saturating_add(LEAVES_PER_SAVE);
     context.advance_read_position(batch.next, must_save).await?;
     if must_save {
         *saved_position = batch.next;
@@ -273,10 +254,7 @@ async fn apply_batch<S: Store>(
 
 /// Compares what was read with the end of the journal at a majority of nodes. Returns `false` if
 /// leaves are missing.
-async fn compare<S: Store>(
-    context: &Arc<SentinelContext<S>>,
-    follower: &mut Follower,
-) -> Result<bool, Stopping> {
+async fn compare<S: Store>(context: &Arc<SentinelContext<S>>, follower: &mut Follower) -> Result<bool, Stopping> {
     let nonce = context.draw().await?;
     let point = match follower.read_point(nonce, COMPARE_TIMEOUT).await {
         Ok(point) => point,
@@ -293,8 +271,6 @@ async fn compare<S: Store>(
     if standing != SyncState::CaughtUp {
         return Ok(false);
     }
-    context
-        .compare_remembered(Memory::Journal, known.watermark)
-        .await?;
+    context.compare_remembered(Memory::Journal, known.watermark).await?;
     Ok(true)
 }

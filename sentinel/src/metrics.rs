@@ -112,28 +112,19 @@ struct Times {
 
 impl SentinelMetrics {
     /// Metrics of a sentinel that delivers to these receivers.
-    pub(crate) fn new<'a>(
-        registry: &Registry,
-        targets: impl Iterator<Item = &'a str>,
-    ) -> SentinelMetrics {
+    pub(crate) fn new<'a>(registry: &Registry, targets: impl Iterator<Item = &'a str>) -> SentinelMetrics {
         let gauge = |name, help| registry.gauge(name, help, &[]);
         let metrics = SentinelMetrics {
             head: gauge(HEAD, "Number of the last RED in the outbox."),
             open: gauge(OPEN, "REDs whose stop is not complete and acknowledged."),
-            oldest: gauge(
-                OLDEST,
-                "Time since this process first saw the oldest unacknowledged RED.",
-            ),
+            oldest: gauge(OLDEST, "Time since this process first saw the oldest unacknowledged RED."),
             beat_age: gauge(BEAT_AGE, "Time since the actuator answered a beat."),
             proof_age: gauge(
                 PROOF_AGE,
                 "Age of the last test pulse that reached the journal; before the first, the age of this process.",
             ),
             registry: registry.clone(),
-            times: Mutex::new(Times {
-                open: BTreeMap::new(),
-                beat: Monotonic::now(),
-            }),
+            times: Mutex::new(Times { open: BTreeMap::new(), beat: Monotonic::now() }),
         };
         // Create all counters now, so that they are visible from the start.
         for verdict in Verdict::ALL {
@@ -220,8 +211,7 @@ impl SentinelMetrics {
         drop(times);
         self.head.set(head.0);
         self.open.set(open.len());
-        self.oldest
-            .set(oldest.unwrap_or(Duration::ZERO).as_millis());
+        self.oldest.set(oldest.unwrap_or(Duration::ZERO).as_millis());
         self.beat_age.set(beat.as_millis());
     }
 
@@ -255,11 +245,7 @@ mod tests {
         let first = |metrics: &SentinelMetrics| metrics.lock().open[&OutboxEpoch(1)];
         let since = first(&metrics);
         metrics.update_metrics(OutboxEpoch(3), &[OutboxEpoch(1), OutboxEpoch(3)]);
-        assert_eq!(
-            first(&metrics),
-            since,
-            "the time must stay that of the first sight"
-        );
+        assert_eq!(first(&metrics), since, "the time must stay that of the first sight");
         assert_eq!(metrics.lock().open.len(), 2);
         metrics.update_metrics(OutboxEpoch(3), &[]);
         let text = registry.render();
@@ -269,10 +255,7 @@ mod tests {
             "outbox_oldest_age_milliseconds 0",
             "deliveries_total{target=\"n1\",result=\"answered\"} 0",
         ] {
-            assert!(
-                text.contains(&format!("redlatch_sentinel_{line}\n")),
-                "{line} must be in {text}"
-            );
+            assert!(text.contains(&format!("redlatch_sentinel_{line}\n")), "{line} must be in {text}");
         }
     }
 
@@ -280,11 +263,7 @@ mod tests {
     fn only_an_answered_beat_resets_the_beat_age() {
         let metrics = SentinelMetrics::new(&Registry::new(), std::iter::empty());
         let started_at = metrics.lock().beat;
-        for outcome in [
-            CallOutcome::TimedOut,
-            CallOutcome::NotTrusted,
-            CallOutcome::Failed,
-        ] {
+        for outcome in [CallOutcome::TimedOut, CallOutcome::NotTrusted, CallOutcome::Failed] {
             metrics.beat_result(outcome);
             assert_eq!(metrics.lock().beat, started_at);
         }

@@ -43,21 +43,11 @@ pub(crate) fn judge(
 ) -> Finding {
     // Each part of an admission must be permitted as if it were proposed alone.
     let parts = intent.payload.parts().into_iter().map(|payload| {
-        let part = SovereignActionIntentV1 {
-            action: payload.class(),
-            payload,
-            ..intent.clone()
-        };
+        let part = SovereignActionIntentV1 { action: payload.class(), payload, ..intent.clone() };
         judge_action(policies, digest, &part, frozen_at)
     });
     let whole = judge_action(policies, digest, intent, frozen_at);
-    parts.fold(whole, |worst, it| {
-        if it.outcome > worst.outcome {
-            it
-        } else {
-            worst
-        }
-    })
+    parts.fold(whole, |worst, it| if it.outcome > worst.outcome { it } else { worst })
 }
 
 fn judge_action(
@@ -66,12 +56,7 @@ fn judge_action(
     intent: &SovereignActionIntentV1,
     frozen_at: u64,
 ) -> Finding {
-    let answer = policies.ask(Question {
-        digest,
-        intent,
-        frozen_at,
-        known: Vec::new(),
-    });
+    let answer = policies.ask(Question { digest, intent, frozen_at, known: Vec::new() });
     let (outcome, text) = match answer {
         Err(why) => (Outcome::CannotJudge, why),
         Ok(answer) => match answer.failures.first() {
@@ -80,11 +65,7 @@ fn judge_action(
             None => (Outcome::Withholds, answer.to_string()),
         },
     };
-    Finding {
-        rule: Name::new("policies").expect("the name must be valid"),
-        outcome,
-        text: Text::lossy(&text),
-    }
+    Finding { rule: Name::new("policies").expect("the name must be valid"), outcome, text: Text::lossy(&text) }
 }
 
 #[cfg(test)]
@@ -104,14 +85,9 @@ mod tests {
         for line in lines(SCHEMA) {
             assert!(known.contains(&line), "{line}");
         }
-        for verifiers_only in [
-            "context.history.proposer_day.ballots > 1",
-            "context has grant",
-        ] {
+        for verifiers_only in ["context.history.proposer_day.ballots > 1", "context has grant"] {
             let text = format!("forbid(principal, action, resource) when {{ {verifiers_only} }};");
-            let said = parse(text.as_bytes())
-                .expect_err(verifiers_only)
-                .to_string();
+            let said = parse(text.as_bytes()).expect_err(verifiers_only).to_string();
             assert!(said.starts_with("`rules.policies`"), "{said}");
         }
     }
@@ -119,9 +95,7 @@ mod tests {
     #[test]
     fn a_value_that_can_never_occur_is_refused() {
         let text = r#"forbid(principal, action, resource) when { context.risk == "High" };"#;
-        let said = parse(text.as_bytes())
-            .expect_err("the policy must be refused")
-            .to_string();
+        let said = parse(text.as_bytes()).expect_err("the policy must be refused").to_string();
         assert!(said.contains(r#"did you mean "high"?"#), "{said}");
     }
 

@@ -106,16 +106,11 @@ struct Conditions {
 impl Conditions {
     fn new(readiness: &Readiness) -> Conditions {
         Conditions {
-            journal: readiness.condition(
-                "journal",
-                "the outbox was not yet compared with what a majority of the nodes remembers",
-            ),
+            journal: readiness
+                .condition("journal", "the outbox was not yet compared with what a majority of the nodes remembers"),
             actuator: readiness.condition("actuator", "the actuator has not answered yet"),
             stop_path: readiness.condition("stop_path", "no test pulse was sent yet"),
-            pins: readiness.condition(
-                "pins",
-                "the actuator was not yet asked for its build and policy",
-            ),
+            pins: readiness.condition("pins", "the actuator was not yet asked for its build and policy"),
             outbox: readiness.condition("outbox", "not started yet"),
         }
     }
@@ -132,11 +127,9 @@ impl SentinelProcess {
         let genesis = own_genesis(&parts.genesis, &parts.credentials, &parts.policy)?;
         let dialer = Dialer::new(parts.credentials.clone());
         let node_addresses = parts.nodes.clone();
-        let start_state =
-            load_start_state(&mut parts, &genesis, &dialer, &conditions.journal).await?;
+        let start_state = load_start_state(&mut parts, &genesis, &dialer, &conditions.journal).await?;
         let (credentials, runs_as) = (parts.credentials.clone(), parts.runs_as);
-        let listener =
-            Listener::bind(parts.address, &credentials, &CALLERS, service::limits()).await?;
+        let listener = Listener::bind(parts.address, &credentials, &CALLERS, service::limits()).await?;
         let address = listener.address();
         let actuator = start_state.trust.in_force().roster.actuator.clone();
         let name = actuator.name.as_str();
@@ -145,11 +138,7 @@ impl SentinelProcess {
             let reason = "the counter of the outbox was not read yet";
             (counter, parts.readiness.condition("counter", reason))
         });
-        let party_service = PartyService {
-            credentials,
-            own: runs_as,
-            caller: None,
-        };
+        let party_service = PartyService { credentials, own: runs_as, caller: None };
         let (context, generation) = assemble(parts, start_state, &genesis, &dialer).await?;
         let follower = follower(&context, &dialer, &node_addresses).await?;
         let (report, reported) = watch::channel(Default::default());
@@ -164,29 +153,15 @@ impl SentinelProcess {
         let has_pulses = genesis.feature_level >= PROOF_LEVEL;
         let prove = follow::prove(Arc::clone(&context), conditions.stop_path, has_pulses);
         running.spawn(prove);
-        running.spawn(follow::update_metrics(
-            Arc::clone(&context),
-            conditions.outbox,
-            report,
-        ));
+        running.spawn(follow::update_metrics(Arc::clone(&context), conditions.outbox, report));
         let actuator = ExpectedParty::new(actuator, genesis.kind);
-        running.spawn(monitor_party(
-            actuator_link,
-            runs_as,
-            actuator.clone(),
-            conditions.pins,
-        ));
+        running.spawn(monitor_party(actuator_link, runs_as, actuator.clone(), conditions.pins));
         let journal = follow::journal(Arc::clone(&context), follower, actuator, conditions.journal);
         running.spawn(journal);
         if let Some((counter, condition)) = counter {
             running.spawn(counter::keep(context, counter, condition));
         }
-        Ok(SentinelProcess {
-            address,
-            alarm,
-            generation,
-            running,
-        })
+        Ok(SentinelProcess { address, alarm, generation, running })
     }
 
     /// The address on which the sentinel listens.
@@ -266,14 +241,11 @@ async fn load_start_state<S: Store>(
     let next = trust.in_force().next;
     let mut follower = Follower::new(dialer, &parts.nodes, trust, next)?;
     let (runs_as, kind) = (parts.runs_as, genesis.kind);
-    let is_as_pinned = |roster: &RosterV1| {
-        roster.sentinel.key == own && runs_as.check(&roster.sentinel, kind).is_ok()
-    };
+    let is_as_pinned = |roster: &RosterV1| roster.sentinel.key == own && runs_as.check(&roster.sentinel, kind).is_ok();
     let asks_nodes = !is_as_pinned(&follower.trust().in_force().roster);
     if asks_nodes {
-        journal_condition.unmet(
-            "no known roster names this key, build and policy; asking the nodes for a later roster",
-        );
+        journal_condition
+            .unmet("no known roster names this key, build and policy; asking the nodes for a later roster");
         catch_up_and_check(&mut follower, is_as_pinned, &mut parts.rng).await;
         if follower.trust().in_force().roster.sentinel.key != own {
             return Err(StartFailure::WrongKey);
@@ -304,21 +276,14 @@ async fn assemble<S: Store>(
     let known = history::known_at_start(&parts.store, &mut stored, &trust).await?;
     let (scope, roster) = (trust.scope(), trust.in_force().roster.clone());
     let mut judge = Judge::open(
-        Identity {
-            pin: roster.sentinel.pin_digest(),
-            verdict_ttl_ms: parts.verdict_ttl_ms,
-        },
+        Identity { pin: roster.sentinel.pin_digest(), verdict_ttl_ms: parts.verdict_ttl_ms },
         parts.rules,
         stored.judgements.iter().map(Vec::as_slice),
     )?;
     judge.set_repositories(trust.in_force().repositories.keys());
     let mut effects = Vec::new();
     let others = OtherMemories {
-        verifiers: roster
-            .verifiers
-            .iter()
-            .map(|it| it.verifier_id.clone())
-            .collect(),
+        verifiers: roster.verifiers.iter().map(|it| it.verifier_id.clone()).collect(),
         counter: parts.counter.is_some(),
     };
     let outbox = open_outbox(&stored, (&parts.key, others), &trust, &mut effects);

@@ -82,9 +82,7 @@ impl RulesConfig {
             .into_iter()
             .chain(tripwires.map(|it| ("tripwires.more_than", it.more_than)))
             .filter(|(_, quota)| quota.intents_max > 0 && quota.window_ms == 0)
-            .map(|(key, _)| {
-                format!("`rules.{key}`: intents_max counts nothing without a period: set window_ms")
-            });
+            .map(|(key, _)| format!("`rules.{key}`: intents_max counts nothing without a period: set window_ms"));
         prefixes.chain(quotas).collect()
     }
 }
@@ -144,20 +142,14 @@ pub fn rules(config: &RulesConfig) -> Result<Rules, SetupFailure> {
         return Err(SetupFailure::setting(key, "must be above 0"));
     }
     let tripwires = config.tripwires.iter().map(tripwire);
-    Ok(Rules {
-        limits,
-        tripwires: tripwires.collect::<Result<_, _>>()?,
-        proof_age_ms_max: config.proof_age_ms_max,
-    })
+    Ok(Rules { limits, tripwires: tripwires.collect::<Result<_, _>>()?, proof_age_ms_max: config.proof_age_ms_max })
 }
 
 /// The limit of `allowed`.
 fn allowed(entries: &[String]) -> Result<Limit, SetupFailure> {
     let key = "rules.allowed";
-    let (added, named): (Vec<String>, Vec<String>) = entries
-        .iter()
-        .cloned()
-        .partition(|it| it.starts_with(EVERY_ADDED));
+    let (added, named): (Vec<String>, Vec<String>) =
+        entries.iter().cloned().partition(|it| it.starts_with(EVERY_ADDED));
     let scopes = resources(key, &named)?;
     if added.is_empty() {
         return Ok(Limit::Allowed(scopes));
@@ -166,18 +158,14 @@ fn allowed(entries: &[String]) -> Result<Limit, SetupFailure> {
     let ref_prefixes = prefixes.collect::<Result<_, _>>();
     Ok(Limit::AllowedOrAdded(AllowedOrAdded {
         scopes,
-        ref_prefixes: ref_prefixes
-            .map_err(|error| SetupFailure::setting(key, error.to_string()))?,
+        ref_prefixes: ref_prefixes.map_err(|error| SetupFailure::setting(key, error.to_string()))?,
         repositories: BTreeSet::new(),
     }))
 }
 
 impl QuotaConfig {
     fn quota(self) -> Option<Quota> {
-        (self.window_ms > 0).then_some(Quota {
-            intents_max: self.intents_max,
-            window_ms: self.window_ms,
-        })
+        (self.window_ms > 0).then_some(Quota { intents_max: self.intents_max, window_ms: self.window_ms })
     }
 }
 
@@ -195,20 +183,12 @@ fn tripwire(config: &TripwireConfig) -> Result<Tripwire, SetupFailure> {
     };
     let when = conditions(config)?;
     if when.is_empty() {
-        return Err(bad(&format!(
-            "{name} has no condition, so it would never trip"
-        )));
+        return Err(bad(&format!("{name} has no condition, so it would never trip")));
     }
     let verbs = config.verbs.iter().map(|text| {
-        NegativeVerb::from_word(text)
-            .ok_or_else(|| bad(&format!("{name}: {text:?} is not a negative verb")))
+        NegativeVerb::from_word(text).ok_or_else(|| bad(&format!("{name}: {text:?} is not a negative verb")))
     });
-    Ok(Tripwire {
-        verbs: verbs.collect::<Result<_, _>>()?,
-        name,
-        when,
-        scope,
-    })
+    Ok(Tripwire { verbs: verbs.collect::<Result<_, _>>()?, name, when, scope })
 }
 
 fn conditions(config: &TripwireConfig) -> Result<Vec<Condition>, SetupFailure> {
@@ -218,23 +198,15 @@ fn conditions(config: &TripwireConfig) -> Result<Vec<Condition>, SetupFailure> {
         when.push(Condition::Resource(resource(key, &config.resource)?));
     }
     if !config.action.is_empty() {
-        let found = ActionClass::ALL
-            .iter()
-            .find(|it| it.word() == config.action);
+        let found = ActionClass::ALL.iter().find(|it| it.word() == config.action);
         when.push(Condition::Action(*known(key, &config.action, found)?));
     }
     if !config.risk_at_least.is_empty() {
         when.push(Condition::RiskAtLeast(risk(key, &config.risk_at_least)?));
     }
     if !config.tier_at_least.is_empty() {
-        let found = Tier::ALL
-            .iter()
-            .find(|it| it.word() == config.tier_at_least);
-        when.push(Condition::TierAtLeast(*known(
-            key,
-            &config.tier_at_least,
-            found,
-        )?));
+        let found = Tier::ALL.iter().find(|it| it.word() == config.tier_at_least);
+        when.push(Condition::TierAtLeast(*known(key, &config.tier_at_least, found)?));
     }
     if !config.involves.is_empty() {
         let subject = config.involves.parse::<SubjectId>().ok();
@@ -263,10 +235,7 @@ fn resources(key: &'static str, texts: &[String]) -> Result<Vec<ResourceScope>, 
 fn resource(key: &'static str, text: &str) -> Result<ResourceScope, SetupFailure> {
     let parts = text.split_once(':').and_then(|(repository, prefix)| {
         let ref_prefix = Text::new(prefix).ok().filter(|_| !prefix.is_empty())?;
-        Some(ResourceScope {
-            repository: Name::new(repository).ok()?,
-            ref_prefix,
-        })
+        Some(ResourceScope { repository: Name::new(repository).ok()?, ref_prefix })
     });
     parts.ok_or_else(|| {
         let what = format!("{text:?} is not repository:ref-prefix, e.g. demo:refs/heads/");
@@ -293,10 +262,7 @@ mod tests {
     fn allows_nothing_by_default_and_reads_tripwires() {
         let defaults = rules(&RulesConfig::default()).unwrap();
         assert_eq!(defaults.limits[0], Limit::Allowed(Vec::new()));
-        let config = RulesConfig {
-            tripwires: vec![tripwire_config()],
-            ..RulesConfig::default()
-        };
+        let config = RulesConfig { tripwires: vec![tripwire_config()], ..RulesConfig::default() };
         let tripwire = &rules(&config).unwrap().tripwires[0];
         assert_eq!(tripwire.scope, TripScope::Proposer);
         assert_eq!(tripwire.verbs, [NegativeVerb::Revoke]);
@@ -312,10 +278,7 @@ mod tests {
             (|it| it.forbidden.push("No:refs/".into()), "rules.forbidden"),
             (|it| it.risk_max = "huge".into(), "rules.risk_max"),
             (|it| it.verdict_ttl_ms = 0, "rules.proof_age_ms_max"),
-            (
-                |it| it.tripwires[0].verbs = vec!["land".into()],
-                "rules.tripwires",
-            ),
+            (|it| it.tripwires[0].verbs = vec!["land".into()], "rules.tripwires"),
             (
                 |it| {
                     it.tripwires[0].resource.clear();
@@ -325,14 +288,9 @@ mod tests {
             ),
         ];
         for (at, (change, key)) in changes.into_iter().enumerate() {
-            let mut config = RulesConfig {
-                tripwires: vec![tripwire_config()],
-                ..RulesConfig::default()
-            };
+            let mut config = RulesConfig { tripwires: vec![tripwire_config()], ..RulesConfig::default() };
             change(&mut config);
-            let failure = rules(&config)
-                .expect_err("the setting must be refused")
-                .to_string();
+            let failure = rules(&config).expect_err("the setting must be refused").to_string();
             assert!(failure.starts_with(&format!("`{key}")), "{at}: {failure}");
         }
     }
@@ -352,14 +310,6 @@ mod tests {
         config.budget.intents_max = 5;
         let flaws = config.flaws();
         let keys: Vec<_> = flaws.iter().filter_map(|it| it.split('`').nth(1)).collect();
-        assert_eq!(
-            keys,
-            [
-                "rules.allowed",
-                "rules.forbidden",
-                "rules.tripwires",
-                "rules.budget"
-            ]
-        );
+        assert_eq!(keys, ["rules.allowed", "rules.forbidden", "rules.tripwires", "rules.budget"]);
     }
 }

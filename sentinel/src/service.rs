@@ -51,24 +51,15 @@ pub(crate) const fn callers_of(call: Call) -> &'static [Role] {
 }
 
 /// The roles that may connect.
-pub(crate) const CALLERS: [Role; 6] = [
-    Role::Node,
-    Role::Verifier,
-    Role::Client,
-    Role::Operator,
-    Role::Runner,
-    Role::Gate,
-];
+pub(crate) const CALLERS: [Role; 6] =
+    [Role::Node, Role::Verifier, Role::Client, Role::Operator, Role::Runner, Role::Gate];
 
 /// Most open calls of one caller. Agents may connect too, and must not use up the sentinel.
 const CALLS_PER_CALLER_MAX: usize = 256;
 
 /// The limits of the sentinel's listener.
 pub(crate) fn limits() -> Limits {
-    Limits {
-        calls_per_caller_max: CALLS_PER_CALLER_MAX,
-        ..Limits::default()
-    }
+    Limits { calls_per_caller_max: CALLS_PER_CALLER_MAX, ..Limits::default() }
 }
 
 /// Most readings in one report.
@@ -79,9 +70,7 @@ pub(crate) struct SentinelService<S>(Arc<SentinelContext<S>>);
 
 impl<S: Store> SentinelService<S> {
     /// The tonic service.
-    pub(crate) fn server(
-        context: Arc<SentinelContext<S>>,
-    ) -> server_type!(SentinelServer<SentinelService<S>>) {
+    pub(crate) fn server(context: Arc<SentinelContext<S>>) -> server_type!(SentinelServer<SentinelService<S>>) {
         SentinelServer::new(SentinelService(context))
     }
 }
@@ -97,12 +86,8 @@ fn check_role<T>(request: &Request<T>, call: Call) -> Result<(), Status> {
 }
 
 /// Runs a call to its end, even if the caller disconnects.
-async fn run_to_completion<T: Send + 'static>(
-    call: impl Future<Output = T> + Send + 'static,
-) -> Result<T, Status> {
-    world::spawn(call)
-        .await
-        .map_err(|_| NoAnswer::Unavailable.status("the call failed"))
+async fn run_to_completion<T: Send + 'static>(call: impl Future<Output = T> + Send + 'static) -> Result<T, Status> {
+    world::spawn(call).await.map_err(|_| NoAnswer::Unavailable.status("the call failed"))
 }
 
 fn no_verdict_status(silence: &NoVerdict) -> Status {
@@ -117,10 +102,7 @@ fn no_verdict_status(silence: &NoVerdict) -> Status {
 
 fn request_error_status(why: &RequestError) -> Status {
     let kind = match why {
-        RequestError::Refused {
-            refusal: Refusal::Unauthorized,
-            ..
-        } => NoAnswer::Denied,
+        RequestError::Refused { refusal: Refusal::Unauthorized, .. } => NoAnswer::Denied,
         RequestError::Refused { .. } => NoAnswer::Invalid,
         RequestError::OtherStopRunning | RequestError::Stopping => NoAnswer::Unavailable,
     };
@@ -136,10 +118,7 @@ fn readings(report: v1::ReportRequest) -> Result<(Vec<Reading>, Vec<AgentReading
     let (mut plain, mut of_agents) = (Vec::new(), Vec::new());
     for it in report.readings {
         let reading = Reading {
-            name: it
-                .name
-                .parse()
-                .map_err(|error| invalid(format!("{error}")))?,
+            name: it.name.parse().map_err(|error| invalid(format!("{error}")))?,
             lowest: it.lowest,
             highest: it.highest,
         };
@@ -147,9 +126,7 @@ fn readings(report: v1::ReportRequest) -> Result<(Vec<Reading>, Vec<AgentReading
             "" => plain.push(reading),
             agent => of_agents.push(AgentReading {
                 reading,
-                agent: agent
-                    .parse()
-                    .map_err(|error| invalid(format!("subject: {error}")))?,
+                agent: agent.parse().map_err(|error| invalid(format!("subject: {error}")))?,
                 epoch: AutonomyEpoch(it.autonomy_epoch),
             }),
         }
@@ -169,25 +146,17 @@ const fn progress_fields(progress: Progress) -> (&'static str, Option<u64>) {
 
 #[tonic::async_trait]
 impl<S: Store> Sentinel for SentinelService<S> {
-    async fn evaluate(
-        &self,
-        request: Request<v1::EvaluateRequest>,
-    ) -> Result<Response<v1::EvaluateResponse>, Status> {
+    async fn evaluate(&self, request: Request<v1::EvaluateRequest>) -> Result<Response<v1::EvaluateResponse>, Status> {
         check_role(&request, Call::Evaluate)?;
         let (context, receipt) = (Arc::clone(&self.0), request.into_inner().freeze_receipt);
         let evaluate = async move { context.evaluate(&receipt).await };
         match run_to_completion(evaluate).await? {
-            Ok(verdict) => Ok(Response::new(v1::EvaluateResponse {
-                verdict_envelope: verdict.to_canonical(),
-            })),
+            Ok(verdict) => Ok(Response::new(v1::EvaluateResponse { verdict_envelope: verdict.to_canonical() })),
             Err(silence) => Err(no_verdict_status(&silence)),
         }
     }
 
-    async fn raise(
-        &self,
-        request: Request<v1::RaiseRequest>,
-    ) -> Result<Response<v1::RaiseResponse>, Status> {
+    async fn raise(&self, request: Request<v1::RaiseRequest>) -> Result<Response<v1::RaiseResponse>, Status> {
         check_role(&request, Call::Raise)?;
         let permit = transport::call_permit(&request);
         let (context, order) = (Arc::clone(&self.0), request.into_inner().order);
@@ -205,77 +174,54 @@ impl<S: Store> Sentinel for SentinelService<S> {
         }
     }
 
-    async fn alarm(
-        &self,
-        request: Request<v1::AlarmRequest>,
-    ) -> Result<Response<v1::AlarmResponse>, Status> {
+    async fn alarm(&self, request: Request<v1::AlarmRequest>) -> Result<Response<v1::AlarmResponse>, Status> {
         check_role(&request, Call::Alarm)?;
         let (context, alarm) = (Arc::clone(&self.0), request.into_inner().alarm);
         let answer_alarm = async move { context.alarm(&alarm).await };
         match run_to_completion(answer_alarm).await? {
-            Ok(number) => Ok(Response::new(v1::AlarmResponse {
-                outbox_epoch: number.0,
-            })),
+            Ok(number) => Ok(Response::new(v1::AlarmResponse { outbox_epoch: number.0 })),
             Err(why) => Err(request_error_status(&why)),
         }
     }
 
-    async fn remember(
-        &self,
-        request: Request<v1::RememberRequest>,
-    ) -> Result<Response<v1::RememberResponse>, Status> {
+    async fn remember(&self, request: Request<v1::RememberRequest>) -> Result<Response<v1::RememberResponse>, Status> {
         check_role(&request, Call::Remember)?;
         let verifier = transport::caller(&request)?.name;
         let (context, beat) = (Arc::clone(&self.0), request.into_inner().beat);
         let compare_beat = async move { context.compare_beat(&verifier, &beat).await };
         match run_to_completion(compare_beat).await? {
-            Ok(beat) => Ok(Response::new(v1::RememberResponse {
-                beat: beat.map(|it| it.to_canonical()).unwrap_or_default(),
-            })),
+            Ok(beat) => {
+                Ok(Response::new(v1::RememberResponse { beat: beat.map(|it| it.to_canonical()).unwrap_or_default() }))
+            }
             Err(why) => Err(request_error_status(&why)),
         }
     }
 
-    async fn report(
-        &self,
-        request: Request<v1::ReportRequest>,
-    ) -> Result<Response<v1::ReportResponse>, Status> {
+    async fn report(&self, request: Request<v1::ReportRequest>) -> Result<Response<v1::ReportResponse>, Status> {
         check_role(&request, Call::Report)?;
         let reporter = transport::caller(&request)?.name;
         let (readings, of_agents) = readings(request.into_inner())?;
         let context = Arc::clone(&self.0);
         let report = async move { context.report(&reporter, &readings, &of_agents).await };
         match run_to_completion(report).await? {
-            Ok(reds) => Ok(Response::new(v1::ReportResponse {
-                reds: reds.into_iter().map(|red| red.0).collect(),
-            })),
+            Ok(reds) => Ok(Response::new(v1::ReportResponse { reds: reds.into_iter().map(|red| red.0).collect() })),
             Err(why) => Err(request_error_status(&why)),
         }
     }
 
-    async fn outbox(
-        &self,
-        request: Request<v1::OutboxRequest>,
-    ) -> Result<Response<v1::OutboxResponse>, Status> {
+    async fn outbox(&self, request: Request<v1::OutboxRequest>) -> Result<Response<v1::OutboxResponse>, Status> {
         check_role(&request, Call::Outbox)?;
         let caller = transport::caller(&request)?.name;
         if self.0.is_revoked(&caller) {
             return Err(NoAnswer::Denied.status(format!("{caller} is revoked")));
         }
         let outbox = self.0.outbox().await;
-        let outbox =
-            outbox.map_err(|_| NoAnswer::Unavailable.status("the sentinel is stopping"))?;
-        let causes = outbox.causes.into_iter().map(|(cause, red)| v1::Cause {
-            name: cause.to_string(),
-            outbox_epoch: red.0,
-        });
+        let outbox = outbox.map_err(|_| NoAnswer::Unavailable.status("the sentinel is stopping"))?;
+        let causes =
+            outbox.causes.into_iter().map(|(cause, red)| v1::Cause { name: cause.to_string(), outbox_epoch: red.0 });
         let entries = outbox.entries.into_iter().map(|(entry, progress)| {
             let (progress, latch) = progress_fields(progress);
-            v1::OutboxEntry {
-                entry: entry.to_canonical(),
-                progress: progress.to_owned(),
-                latch,
-            }
+            v1::OutboxEntry { entry: entry.to_canonical(), progress: progress.to_owned(), latch }
         });
         Ok(Response::new(v1::OutboxResponse {
             entries: entries.collect(),

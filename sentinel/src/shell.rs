@@ -26,17 +26,11 @@ impl Service for Sentinel {
     type Process = SentinelProcess;
 
     fn settings(config: &SentinelConfig) -> Settings<'_> {
-        Settings {
-            logs: &config.logs,
-            diagnostics: config.listen.diagnostics,
-        }
+        Settings { logs: &config.logs, diagnostics: config.listen.diagnostics }
     }
 
     fn host_resources(config: &SentinelConfig) -> HostResources<'_> {
-        HostResources {
-            data: Some(&config.data),
-            addresses: vec![config.listen.service],
-        }
+        HostResources { data: Some(&config.data), addresses: vec![config.listen.service] }
     }
 
     fn read(config: &SentinelConfig) -> Result<SentinelFiles, Failure> {
@@ -44,9 +38,7 @@ impl Service for Sentinel {
     }
 
     fn flaws(config: &SentinelConfig, files: &SentinelFiles) -> Vec<Flaw> {
-        let addresses = Addresses::default()
-            .table("nodes", &config.nodes)
-            .single("actuator", &config.actuator);
+        let addresses = Addresses::default().table("nodes", &config.nodes).single("actuator", &config.actuator);
         let mut flaws = addresses.flaws(&config.genesis);
         let is_tolerated = may_be_pinned(config, files);
         let texts = config.rules.flaws().into_iter();
@@ -121,10 +113,7 @@ impl Service for Sentinel {
         Ok(process)
     }
 
-    async fn run(
-        process: SentinelProcess,
-        stop: impl Future<Output = ()> + Send,
-    ) -> Result<(), Failure> {
+    async fn run(process: SentinelProcess, stop: impl Future<Output = ()> + Send) -> Result<(), Failure> {
         Ok(process.run(stop).await?)
     }
 }
@@ -134,9 +123,7 @@ impl Service for Sentinel {
 fn may_be_pinned(config: &SentinelConfig, files: &SentinelFiles) -> bool {
     let genesis = setup::read_genesis(&config.genesis);
     let founding_policy = genesis.map(|it| it.record().roster.sentinel.policy_digest);
-    founding_policy.is_ok_and(|it| it == files.runs_as.policy)
-        || !files.is_in_genesis
-        || !is_new(&config.data)
+    founding_policy.is_ok_and(|it| it == files.runs_as.policy) || !files.is_in_genesis || !is_new(&config.data)
 }
 
 /// Warnings about the Cedar policies.

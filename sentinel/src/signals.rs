@@ -57,17 +57,13 @@ pub struct SignalConfig {
 /// [`SetupFailure::Setting`] names the invalid signal.
 pub fn signals(configs: &[SignalConfig]) -> Result<Vec<Signal>, SetupFailure> {
     if configs.len() > SIGNALS_MAX {
-        let what = format!(
-            "{} signals are configured, at most {SIGNALS_MAX} are allowed",
-            configs.len()
-        );
+        let what = format!("{} signals are configured, at most {SIGNALS_MAX} are allowed", configs.len());
         return Err(SetupFailure::setting(KEY, what));
     }
     let mut signals = vec![lost_leaves()];
     for config in configs {
         let read = signal(config);
-        let read =
-            read.map_err(|what| SetupFailure::setting(KEY, format!("{:?}: {what}", config.name)))?;
+        let read = read.map_err(|what| SetupFailure::setting(KEY, format!("{:?}: {what}", config.name)))?;
         if signals.iter().any(|it| it.name == read.name) {
             let what = format!("{:?} is configured twice", config.name);
             return Err(SetupFailure::setting(KEY, what));
@@ -95,21 +91,11 @@ fn lost_leaves() -> Signal {
 /// The evidence rule gives this signal its reporters and its threshold, and each report its scope. So the entry has only
 /// a name, and never needs a new pin.
 fn demotion(config: &SignalConfig) -> Result<Signal, String> {
-    let only_name = SignalConfig {
-        name: config.name.clone(),
-        ..SignalConfig::default()
-    };
+    let only_name = SignalConfig { name: config.name.clone(), ..SignalConfig::default() };
     if *config != only_name {
-        return Err(
-            "keep only `name`: this signal always stops and demotes the agent that a runner names"
-                .to_owned(),
-        );
+        return Err("keep only `name`: this signal always stops and demotes the agent that a runner names".to_owned());
     }
-    Ok(Signal {
-        name: valid_name(DEMOTION_SIGNAL),
-        at_most: None,
-        ..lost_leaves()
-    })
+    Ok(Signal { name: valid_name(DEMOTION_SIGNAL), at_most: None, ..lost_leaves() })
 }
 
 fn signal(config: &SignalConfig) -> Result<Signal, String> {
@@ -200,10 +186,7 @@ mod tests {
         let read = signals(&[load(), node]).unwrap();
         assert_eq!(read[1].at_most, Some(80));
         assert_eq!(read[1].when_silent, WhenSilent::Ignore);
-        assert_eq!(
-            (read[2].reporter.clone(), read[2].when_silent),
-            (None, WhenSilent::Stop)
-        );
+        assert_eq!((read[2].reporter.clone(), read[2].when_silent), (None, WhenSilent::Stop));
     }
 
     #[test]
@@ -223,9 +206,7 @@ mod tests {
         for (at, change) in changes.into_iter().enumerate() {
             let mut config = load();
             change(&mut config);
-            let failure = signals(&[config.clone()])
-                .expect_err("the signal must be refused")
-                .to_string();
+            let failure = signals(&[config.clone()]).expect_err("the signal must be refused").to_string();
             assert!(failure.contains(&config.name), "{at}: {failure}");
         }
         assert!(signals(&[load(), load()]).is_err(), "a name must be unique");

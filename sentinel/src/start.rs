@@ -92,21 +92,15 @@ impl ProcessError for StartFailure {
         let hint = match self {
             F::Setup(error) => return error.hint(),
             F::Pins(error) => return error.hint(),
-            F::NotPinned(_) => {
-                "install what is pinned, or have the offline root pin this: redlatch root draft"
-            }
+            F::NotPinned(_) => "install what is pinned, or have the offline root pin this: redlatch root draft",
             F::Transport(error) => return error.hint(),
             F::Kept(StoredDataError::Store(error)) => return error.hint(),
             F::NotTheSentinel(_) => "give it the certificate of the sentinel that the roster names",
-            F::WrongKey => {
-                "keys.sentinel must be the key that the genesis names, or the last act of the root"
-            }
+            F::WrongKey => "keys.sentinel must be the key that the genesis names, or the last act of the root",
             F::OtherSentinelsStore => {
                 "a sentinel that replaces another needs an empty folder; keep the old folder as evidence"
             }
-            F::Memory(_) => {
-                "do not delete anything; the offline root must replace this sentinel: redlatch root draft"
-            }
+            F::Memory(_) => "do not delete anything; the offline root must replace this sentinel: redlatch root draft",
             _ => return None,
         };
         Some(hint.to_owned())

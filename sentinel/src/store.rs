@@ -102,8 +102,7 @@ pub(crate) fn stored<S: Store>(store: &S) -> Result<Stored, StoredDataError> {
         let entries = values(view, ENTRIES)?;
         let judgements = values(view, JUDGEMENTS)?;
         let known: Option<KnownV1> = row(view, JOURNAL, KNOWN, "position in the journal")?;
-        let is_new =
-            state.is_none() && entries.is_empty() && judgements.is_empty() && known.is_none();
+        let is_new = state.is_none() && entries.is_empty() && judgements.is_empty() && known.is_none();
         let trust: Option<TrustV1> = row(view, JOURNAL, TRUST, "roster in force")?;
         let owner: Option<PublicKey> = row(view, JOURNAL, OWNER, "owner")?;
         let officers = values(view, OFFICERS)?;
@@ -199,10 +198,7 @@ pub(crate) enum JudgementChange {
 }
 
 /// Carries out changes of the judgements in order, in one transaction.
-pub(crate) fn change_judgements<S: Store>(
-    store: &S,
-    changes: &[JudgementChange],
-) -> Result<(), StoredDataError> {
+pub(crate) fn change_judgements<S: Store>(store: &S, changes: &[JudgementChange]) -> Result<(), StoredDataError> {
     store.write(|view| {
         for change in changes {
             match change {
@@ -218,10 +214,7 @@ pub(crate) fn change_judgements<S: Store>(
 }
 
 /// The RED that an order has caused. `None` if the order is new.
-pub(crate) fn red_for_order<S: Store>(
-    store: &S,
-    order: &Digest,
-) -> Result<Option<OutboxEpoch>, StoredDataError> {
+pub(crate) fn red_for_order<S: Store>(store: &S, order: &Digest) -> Result<Option<OutboxEpoch>, StoredDataError> {
     let Some(bytes) = store.get(ORDERS, &order.0)? else {
         return Ok(None);
     };
@@ -231,11 +224,7 @@ pub(crate) fn red_for_order<S: Store>(
 }
 
 /// Stores which RED an order has caused.
-pub(crate) fn keep_order<S: Store>(
-    store: &S,
-    order: &Digest,
-    number: OutboxEpoch,
-) -> Result<(), StoredDataError> {
+pub(crate) fn keep_order<S: Store>(store: &S, order: &Digest, number: OutboxEpoch) -> Result<(), StoredDataError> {
     Ok(store.put(ORDERS, &order.0, &key(number))?)
 }
 
@@ -250,10 +239,7 @@ pub(crate) fn keep_causes<S: Store>(store: &S, causes: &CausesV1) -> Result<(), 
 }
 
 /// Stores changed subjects.
-pub(crate) fn keep_officers<S: Store>(
-    store: &S,
-    officers: &[OfficerV1],
-) -> Result<(), StoredDataError> {
+pub(crate) fn keep_officers<S: Store>(store: &S, officers: &[OfficerV1]) -> Result<(), StoredDataError> {
     store.write(|view| {
         for officer in officers {
             let key = officer.subject.subject_id.as_str().as_bytes();
@@ -264,11 +250,7 @@ pub(crate) fn keep_officers<S: Store>(
 }
 
 /// Stores the position in the journal. Also stores the trust, if it has changed.
-pub(crate) fn keep_known<S: Store>(
-    store: &S,
-    known: &KnownV1,
-    trust: Option<&TrustV1>,
-) -> Result<(), StoredDataError> {
+pub(crate) fn keep_known<S: Store>(store: &S, known: &KnownV1, trust: Option<&TrustV1>) -> Result<(), StoredDataError> {
     store.write(|view| {
         if let Some(trust) = trust {
             view.put(JOURNAL, TRUST, &trust.to_canonical())?;
@@ -279,11 +261,7 @@ pub(crate) fn keep_known<S: Store>(
 
 /// Marks the store as owned by this sentinel. Also stores the trust, if the nodes were asked for
 /// it.
-pub(crate) fn own<S: Store>(
-    store: &S,
-    owner: &PublicKey,
-    trust: Option<&TrustV1>,
-) -> Result<(), StoredDataError> {
+pub(crate) fn own<S: Store>(store: &S, owner: &PublicKey, trust: Option<&TrustV1>) -> Result<(), StoredDataError> {
     store.write(|view| {
         if let Some(trust) = trust {
             view.put(JOURNAL, TRUST, &trust.to_canonical())?;
@@ -305,10 +283,7 @@ mod tests {
 
     fn owner() -> Owner {
         Owner {
-            scope: Scope {
-                organism_id: OrganismId(Digest::ZERO),
-                organism_epoch: 1,
-            },
+            scope: Scope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 },
             key: SigningKey::from_seed([2; 32]),
             nodes: Vec::new(),
             others: OtherMemories::default(),
@@ -355,10 +330,7 @@ mod tests {
         first.handle_reds(vec![red()], 0, &mut out);
         let refused = persist(&store, &writes(out)[0]);
         assert!(matches!(refused, Err(StoredDataError::AnotherWriter)));
-        assert_eq!(
-            stored(&store).unwrap().generation(),
-            Some(second.generation())
-        );
+        assert_eq!(stored(&store).unwrap().generation(), Some(second.generation()));
     }
 
     #[test]
@@ -390,13 +362,7 @@ mod tests {
         let disk = SimDisk::new();
         let store = disk.open().unwrap();
         assert!(stored(&store).unwrap().is_new);
-        let known = KnownV1 {
-            next: 7,
-            latches: LatchNumber(1),
-            watermark: Head::ZERO,
-            chain_from: 0,
-            history: None,
-        };
+        let known = KnownV1 { next: 7, latches: LatchNumber(1), watermark: Head::ZERO, chain_from: 0, history: None };
         assert!(knows_no_journal(&store));
         keep_known(&store, &known, None).unwrap();
         assert!(!knows_no_journal(&store));

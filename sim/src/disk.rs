@@ -76,10 +76,7 @@ struct TrapState {
 impl CrashTrap {
     /// Arms the trap: the next such write is synced, and the node never gets an answer.
     pub fn arm(&self, at: CrashAt) {
-        *self.lock() = TrapState {
-            crash_at: Some(at),
-            triggered: false,
-        };
+        *self.lock() = TrapState { crash_at: Some(at), triggered: false };
     }
 
     /// Disarms the trap.
@@ -97,10 +94,7 @@ impl CrashTrap {
         let mut armed = self.lock();
         let triggers = what.is_some() && armed.crash_at == what;
         if triggers {
-            *armed = TrapState {
-                crash_at: None,
-                triggered: true,
-            };
+            *armed = TrapState { crash_at: None, triggered: true };
         }
         triggers
     }
@@ -180,25 +174,13 @@ impl RecordedEngine {
 
     /// Records the contents of the disk. Returns the last applied index.
     fn record_opening(&self) -> Result<u64, StorageFault> {
-        let vote = self
-            .inner
-            .get(Family::Meta, VOTE)?
-            .as_deref()
-            .and_then(vote_in);
-        let applied = self
-            .inner
-            .get(Family::Meta, APPLIED)?
-            .as_deref()
-            .and_then(applied_in);
+        let vote = self.inner.get(Family::Meta, VOTE)?.as_deref().and_then(vote_in);
+        let applied = self.inner.get(Family::Meta, APPLIED)?.as_deref().and_then(applied_in);
         for (key, value) in self.inner.scan(Family::Log, &[], &LOG_END, usize::MAX)? {
             self.mirror().append(&key, &value);
         }
         let opened = DiskEvent::Opened { vote, applied };
-        self.history()
-            .disks
-            .entry(self.node)
-            .or_default()
-            .push(opened);
+        self.history().disks.entry(self.node).or_default().push(opened);
         if let Some(applied) = applied {
             self.record_applied(applied);
         }
@@ -209,11 +191,8 @@ impl RecordedEngine {
     fn record_applied(&self, index: u64) {
         let mut mirror = self.mirror();
         let from = mirror.applied.min(index);
-        let reached: Vec<(u64, (u64, Digest))> = mirror
-            .entries
-            .range(from..=index)
-            .map(|(at, entry)| (*at, *entry))
-            .collect();
+        let reached: Vec<(u64, (u64, Digest))> =
+            mirror.entries.range(from..=index).map(|(at, entry)| (*at, *entry)).collect();
         mirror.applied = index;
         let mut history = self.history();
         for (at, entry) in reached {
@@ -224,8 +203,7 @@ impl RecordedEngine {
     /// Records the log of a node that has just won an election: it stores its own vote as committed.
     fn record_election(&self, summary: &BatchSummary) {
         let won = summary.vote.filter(|vote| vote.committed);
-        let Some(VoteSeen { term, .. }) = won.filter(|vote| vote.candidate == Some(self.node))
-        else {
+        let Some(VoteSeen { term, .. }) = won.filter(|vote| vote.candidate == Some(self.node)) else {
             return;
         };
         let mirror = self.mirror();
@@ -247,12 +225,7 @@ impl RecordedEngine {
         if let Some(index) = summary.applied {
             self.record_applied(index);
         }
-        if let Some(VoteSeen {
-            term,
-            candidate,
-            committed,
-        }) = summary.vote
-        {
+        if let Some(VoteSeen { term, candidate, committed }) = summary.vote {
             let candidate = Word(node_name(candidate.unwrap_or_default()));
             let what = if committed {
                 let leader = candidate;
@@ -263,10 +236,7 @@ impl RecordedEngine {
             self.stage.note(Who::Node(self.node), what);
         }
         let now_us = self.stage.now_us();
-        let is_always_cosigned = summary
-            .leaves
-            .iter()
-            .any(|(_, leaf)| facts::is_always_cosigned(leaf));
+        let is_always_cosigned = summary.leaves.iter().any(|(_, leaf)| facts::is_always_cosigned(leaf));
         let mut history = self.history();
         for (position, leaf) in summary.leaves {
             if history.take_leaf(now_us, position, &leaf, self.node) {
@@ -283,12 +253,7 @@ impl RecordedEngine {
         let events = history.disks.entry(self.node).or_default();
         events.extend(summary.applied.map(DiskEvent::Applied));
         events.extend(summary.vote.map(DiskEvent::Voted));
-        if let Some(VoteSeen {
-            term,
-            candidate: Some(leader),
-            committed: true,
-        }) = summary.vote
-        {
+        if let Some(VoteSeen { term, candidate: Some(leader), committed: true }) = summary.vote {
             History::observe(&mut history.leaders, term, leader, self.node);
         }
     }
@@ -304,10 +269,7 @@ impl RecordedEngine {
     /// request.
     fn message(&self, summary: &BatchSummary, ops: &[Op]) -> Option<PeerMessage> {
         let mut mirror = self.mirror();
-        let log_id = |(index, (term, _)): (&u64, &(u64, Digest))| v1::RaftLogId {
-            term: *term,
-            index: *index,
-        };
+        let log_id = |(index, (term, _)): (&u64, &(u64, Digest))| v1::RaftLogId { term: *term, index: *index };
         if let Some(vote) = summary.vote {
             let is_own_vote = vote.candidate == Some(self.node);
             mirror.leading_term = (is_own_vote && vote.committed).then_some(vote.term);
@@ -335,11 +297,7 @@ impl RecordedEngine {
     }
 
     fn vote(&self, term: u64, committed: bool) -> v1::RaftVote {
-        v1::RaftVote {
-            term,
-            node: Some(self.node),
-            committed,
-        }
+        v1::RaftVote { term, node: Some(self.node), committed }
     }
 
     /// Whether the planted fault skips the sync of this batch.
@@ -359,11 +317,7 @@ impl RecordedEngine {
         let mut remaining = WriteBatch::new();
         for op in batch.into_ops() {
             match op {
-                Op::Put {
-                    family: Family::Leaves,
-                    key,
-                    ..
-                } if index_of(&key).is_some_and(|at| at % 16 == 9) => {}
+                Op::Put { family: Family::Leaves, key, .. } if index_of(&key).is_some_and(|at| at % 16 == 9) => {}
                 Op::Put { family, key, value } => remaining.put(family, key, value),
                 Op::Delete { family, key } => remaining.delete(family, key),
                 Op::DeleteRange { family, from, to } => remaining.delete_range(family, from, to),
@@ -384,11 +338,9 @@ impl RecordedEngine {
 /// Index and bytes of the entry that an operation appends to the log.
 fn appended(op: &Op) -> Option<(u64, Vec<u8>)> {
     match op {
-        Op::Put {
-            family: Family::Log,
-            key,
-            value,
-        } => index_of(key).zip(unframed("entry", value).ok().map(<[u8]>::to_vec)),
+        Op::Put { family: Family::Log, key, value } => {
+            index_of(key).zip(unframed("entry", value).ok().map(<[u8]>::to_vec))
+        }
         _ => None,
     }
 }
@@ -399,8 +351,7 @@ impl LogMirror {
         if let Some((index, entry)) = entry
             && let Some(term) = entry.first_chunk::<8>()
         {
-            self.entries
-                .insert(index, (u64::from_be_bytes(*term), Digest::of(entry)));
+            self.entries.insert(index, (u64::from_be_bytes(*term), Digest::of(entry)));
         }
     }
 
@@ -408,20 +359,11 @@ impl LogMirror {
     fn change(&mut self, ops: &[Op]) {
         for op in ops {
             match op {
-                Op::Put {
-                    family: Family::Log,
-                    key,
-                    value,
-                } => self.append(key, value),
-                Op::DeleteRange {
-                    family: Family::Log,
-                    from,
-                    to,
-                } => {
+                Op::Put { family: Family::Log, key, value } => self.append(key, value),
+                Op::DeleteRange { family: Family::Log, from, to } => {
                     let last = index_of(to).unwrap_or(u64::MAX);
                     let first = index_of(from).unwrap_or_default();
-                    self.entries
-                        .retain(|index, _| *index < first || *index >= last);
+                    self.entries.retain(|index, _| *index < first || *index >= last);
                 }
                 _ => {}
             }
@@ -432,50 +374,23 @@ impl LogMirror {
 impl BatchSummary {
     fn of(batch: &WriteBatch) -> BatchSummary {
         let mut summary = BatchSummary::default();
-        let purges = batch
-            .ops()
-            .iter()
-            .any(|op| matches!(op, Op::Put { key, .. } if key == PURGED));
+        let purges = batch.ops().iter().any(|op| matches!(op, Op::Put { key, .. } if key == PURGED));
         for op in batch.ops() {
             match op {
-                Op::Put {
-                    family: Family::Meta,
-                    key,
-                    value,
-                } if key == VOTE => {
+                Op::Put { family: Family::Meta, key, value } if key == VOTE => {
                     summary.vote = vote_in(value);
                 }
-                Op::Put {
-                    family: Family::Meta,
-                    key,
-                    value,
-                } if key == APPLIED => {
+                Op::Put { family: Family::Meta, key, value } if key == APPLIED => {
                     summary.applied = applied_in(value);
                 }
-                Op::Put {
-                    family: Family::Meta,
-                    key,
-                    value,
-                } if key == COSIGNED => {
+                Op::Put { family: Family::Meta, key, value } if key == COSIGNED => {
                     summary.cosigned = head_in(value);
                 }
-                Op::Put {
-                    family: Family::Leaves,
-                    key,
-                    value,
-                } => {
-                    summary
-                        .leaves
-                        .extend(index_of(key).map(|at| (at, value.clone())));
+                Op::Put { family: Family::Leaves, key, value } => {
+                    summary.leaves.extend(index_of(key).map(|at| (at, value.clone())));
                 }
-                Op::Put {
-                    family: Family::Log,
-                    ..
-                } => summary.appends = true,
-                Op::DeleteRange {
-                    family: Family::Log,
-                    ..
-                } if !purges => {
+                Op::Put { family: Family::Log, .. } => summary.appends = true,
+                Op::DeleteRange { family: Family::Log, .. } if !purges => {
                     summary.crash_point = Some(CrashAt::Truncate);
                 }
                 _ => {}
@@ -490,13 +405,7 @@ impl Engine for RecordedEngine {
         self.inner.get(family, key)
     }
 
-    fn scan(
-        &self,
-        family: Family,
-        from: &[u8],
-        to: &[u8],
-        limit: usize,
-    ) -> Result<Vec<Row>, StorageFault> {
+    fn scan(&self, family: Family, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Row>, StorageFault> {
         self.inner.scan(family, from, to, limit)
     }
 
@@ -514,22 +423,14 @@ impl Engine for RecordedEngine {
         let message = self.message(&summary, batch.ops());
         self.record_election(&summary);
         let skips_sync = durability == Durability::Synced && self.breaks_promise_for(&summary);
-        let write_durability = if skips_sync {
-            Durability::Buffered
-        } else {
-            durability
-        };
+        let write_durability = if skips_sync { Durability::Buffered } else { durability };
         let applied_before = self.mirror().applied;
         // The order of writes is fixed here, not when the future is polled.
-        let written = self
-            .inner
-            .write(self.without_some_leaves(batch), write_durability);
+        let written = self.inner.write(self.without_some_leaves(batch), write_durability);
         let this = self.clone();
         async move {
             written.await?;
-            message
-                .into_iter()
-                .for_each(|it| this.stage.sent_messages.keep(it));
+            message.into_iter().for_each(|it| this.stage.sent_messages.keep(it));
             if write_durability == Durability::Synced {
                 this.record_sync(applied_before);
             } else if skips_sync && this.disk_bug == DiskBug::AppendAnsweredEarly {
@@ -583,11 +484,7 @@ fn vote_in(value: &[u8]) -> Option<VoteSeen> {
         [1, candidate @ .., committed] => (index_of(candidate), *committed),
         _ => return None,
     };
-    Some(VoteSeen {
-        term: u64::from_be_bytes(*term),
-        candidate,
-        committed: committed == 1,
-    })
+    Some(VoteSeen { term: u64::from_be_bytes(*term), candidate, committed: committed == 1 })
 }
 
 /// Decodes size and root of the head that was cosigned last.
@@ -600,8 +497,7 @@ fn head_in(value: &[u8]) -> Option<(u64, Digest)> {
 /// Decodes the last applied index. The record begins with term and index.
 fn applied_in(value: &[u8]) -> Option<u64> {
     let (_, rest) = unframed("applied", value).ok()?.split_first_chunk::<8>()?;
-    rest.first_chunk::<8>()
-        .map(|index| u64::from_be_bytes(*index))
+    rest.first_chunk::<8>().map(|index| u64::from_be_bytes(*index))
 }
 
 #[cfg(test)]
@@ -613,18 +509,10 @@ mod tests {
     #[test]
     fn decodes_votes_heads_and_applied_indexes() {
         let vote = [&7_u64.to_be_bytes()[..], &[1], &3_u64.to_be_bytes(), &[1]].concat();
-        let seen = VoteSeen {
-            term: 7,
-            candidate: Some(3),
-            committed: true,
-        };
+        let seen = VoteSeen { term: 7, candidate: Some(3), committed: true };
         assert_eq!(vote_in(&framed(&vote)), Some(seen));
         let without_candidate = [&7_u64.to_be_bytes()[..], &[0, 0]].concat();
-        let seen = VoteSeen {
-            term: 7,
-            candidate: None,
-            committed: false,
-        };
+        let seen = VoteSeen { term: 7, candidate: None, committed: false };
         assert_eq!(vote_in(&framed(&without_candidate)), Some(seen));
         let applied = [&2_u64.to_be_bytes()[..], &9_u64.to_be_bytes(), &[0, 1, 2]].concat();
         assert_eq!(applied_in(&framed(&applied)), Some(9));
@@ -644,16 +532,9 @@ mod tests {
         batch.delete_range(Family::Log, 0_u64.to_be_bytes(), 2_u64.to_be_bytes());
         let mut mirror = LogMirror::default();
         mirror.change(batch.ops());
-        let remaining: Vec<(u64, u64)> = mirror
-            .entries
-            .iter()
-            .map(|(index, (term, _))| (*index, *term))
-            .collect();
+        let remaining: Vec<(u64, u64)> = mirror.entries.iter().map(|(index, (term, _))| (*index, *term)).collect();
         assert_eq!(remaining, [(2, 1), (3, 2)]);
-        assert_eq!(
-            BatchSummary::of(&batch).crash_point,
-            Some(CrashAt::Truncate)
-        );
+        assert_eq!(BatchSummary::of(&batch).crash_point, Some(CrashAt::Truncate));
         batch.put(Family::Meta, PURGED, "point");
         assert_eq!(BatchSummary::of(&batch).crash_point, None);
     }

@@ -28,18 +28,9 @@ impl Programs for SimPrograms {
 
     async fn run(&self, intent: IntentDigest, _: impl Future<Output = ()>) -> Ending {
         let at_us = self.0.now_us();
-        self.0
-            .note(Who::World, format_args!("the program of {intent} starts"));
-        self.0.history().gate.let_through.push(AllowedPush {
-            at_us,
-            intent,
-            asks_actuator: true,
-        });
-        self.0.history().gate.moved.push(RefMove {
-            at_us,
-            intent,
-            is_rollback: false,
-        });
+        self.0.note(Who::World, format_args!("the program of {intent} starts"));
+        self.0.history().gate.let_through.push(AllowedPush { at_us, intent, asks_actuator: true });
+        self.0.history().gate.moved.push(RefMove { at_us, intent, is_rollback: false });
         world::sleep(STEP_TIME).await;
         Ending::new(OutcomeKind::Done, "simulated")
     }

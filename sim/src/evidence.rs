@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 
 use redlatch_types::event::Event;
-use redlatch_types::records::{
-    EvidenceActV1, EvidenceRuleV1, OutcomeKind, SovereignActionIntentV1,
-};
+use redlatch_types::records::{EvidenceActV1, EvidenceRuleV1, OutcomeKind, SovereignActionIntentV1};
 use redlatch_types::{IntentDigest, SubjectId};
 
 use crate::journal::Journal;
@@ -30,8 +28,7 @@ impl Evidence {
                 self.intents.insert(*digest, (**intent).clone());
             }
             Event::Evidence(act, by) => {
-                self.acts
-                    .insert(position, (by.subject_id.clone(), (**act).clone()));
+                self.acts.insert(position, (by.subject_id.clone(), (**act).clone()));
             }
             Event::GrantDemoted(_, it) if it.restorable_tier_optional.is_none() => {
                 self.demotions.insert(position, it.subject_id.clone());
@@ -62,11 +59,7 @@ impl Journal {
     }
 
     /// The intents under the rule whose effects are reported as done between two positions.
-    pub(crate) fn done_between(
-        &self,
-        first: u64,
-        end: u64,
-    ) -> impl Iterator<Item = &SovereignActionIntentV1> {
+    pub(crate) fn done_between(&self, first: u64, end: u64) -> impl Iterator<Item = &SovereignActionIntentV1> {
         self.reported
             .range(first..end)
             .filter(|(_, it)| it.outcome == OutcomeKind::Done && !it.is_rollback)

@@ -23,11 +23,7 @@ pub fn leaf_event(position: u64, leaf: &[u8]) -> What {
         Ok(event) => (event.word(), about(&event)),
         Err(_) => ("unreadable", String::new()),
     };
-    What::Leaf {
-        position,
-        word: Word(word.to_owned()),
-        about,
-    }
+    What::Leaf { position, word: Word(word.to_owned()), about }
 }
 
 /// What an event is about: empty, or words after a space.
@@ -37,18 +33,12 @@ fn about(event: &Event) -> String {
         Event::Frozen(intent, _, record, _) => {
             format!(" {} by {}", short(intent), record.caller_subject_id)
         }
-        Event::Withdrawn(intent, _)
-        | Event::Aborted(_, intent, _)
-        | Event::Declined(intent, ..) => {
+        Event::Withdrawn(intent, _) | Event::Aborted(_, intent, _) | Event::Declined(intent, ..) => {
             format!(" {}", short(intent))
         }
         Event::Authorized(it) => format!(" {}", short(&it.decision.binding.intent_digest)),
         Event::Prepared(_, it) => format!(" {}", short(&it.binding.intent_digest)),
-        Event::Committed(marker) => format!(
-            " marker {} on {}",
-            marker.marker,
-            short(&marker.intent_digest)
-        ),
+        Event::Committed(marker) => format!(" marker {} on {}", marker.marker, short(&marker.intent_digest)),
         Event::EffectClaimed(_, marker, ..) => format!(" marker {marker}"),
         Event::RedLatched(receipt, _, ground, _) => {
             let scopes: Vec<String> = ground.scopes.iter().map(ToString::to_string).collect();
@@ -86,11 +76,7 @@ pub fn counted(leaf: &[u8]) -> Vec<(VerifierId, IntentDigest, Digest)> {
     let open = |vote: &Envelope| {
         let signed = vote.open::<VoteV1>().ok()?;
         let record = signed.record();
-        Some((
-            record.verifier_id.clone(),
-            record.intent_digest,
-            vote.digest(),
-        ))
+        Some((record.verifier_id.clone(), record.intent_digest, vote.digest()))
     };
     authorized.votes().iter().filter_map(open).collect()
 }

@@ -74,10 +74,7 @@ impl fmt::Display for Fault {
             Fault::FullDisk(node, left) => write!(f, "room for {left} bytes on n{node}"),
             Fault::FreeDisks => f.write_str("free disks"),
             Fault::Clock(node, ahead, percent) => {
-                write!(
-                    f,
-                    "clock of n{node} is ahead by {ahead} ms and runs at {percent} %"
-                )
+                write!(f, "clock of n{node} is ahead by {ahead} ms and runs at {percent} %")
             }
             Fault::SlowNetwork(ms) => write!(f, "messages take {ms} ms"),
             Fault::Replay(node, ago) => write!(f, "message for n{node} sent {ago} ago comes again"),
@@ -96,27 +93,19 @@ impl Fault {
         let node = |name| node_number(name, nodes);
         Some(match *words {
             ["kill", who] => Fault::Kill(node(who)?),
-            ["power", "loss", "everywhere", "keeping", keep] => {
-                Fault::PowerLossEverywhere(keep.parse().ok()?)
-            }
-            ["power", "loss", who, "keeping", keep] => {
-                Fault::PowerLoss(node(who)?, keep.parse().ok()?)
-            }
+            ["power", "loss", "everywhere", "keeping", keep] => Fault::PowerLossEverywhere(keep.parse().ok()?),
+            ["power", "loss", who, "keeping", keep] => Fault::PowerLoss(node(who)?, keep.parse().ok()?),
             ["start", "all"] => Fault::StartAll,
             ["isolate", who] => Fault::Isolate(node(who)?),
             ["one", "way", from, "to", to] => Fault::OneWay(node(from)?, node(to)?),
-            ["calls", "of", from, "to", to, "get", "no", "answer"] => {
-                Fault::HalfOpen(node(from)?, node(to)?)
-            }
+            ["calls", "of", from, "to", to, "get", "no", "answer"] => Fault::HalfOpen(node(from)?, node(to)?),
             ["narrow", "link", "of", who] => Fault::Narrow(node(who)?),
             ["heal"] => Fault::Heal,
             ["pause", who] => Fault::Pause(node(who)?),
             ["resume", "all"] => Fault::ResumeAll,
             ["disk", "of", who, "takes", ms, "ms"] => Fault::SlowDisk(node(who)?, ms.parse().ok()?),
             ["next", "fsync", "of", who, "fails"] => Fault::FailedSync(node(who)?),
-            ["room", "for", left, "bytes", "on", who] => {
-                Fault::FullDisk(node(who)?, left.parse().ok()?)
-            }
+            ["room", "for", left, "bytes", "on", who] => Fault::FullDisk(node(who)?, left.parse().ok()?),
             ["free", "disks"] => Fault::FreeDisks,
             ["clock", ..] => {
                 let (who, ahead_ms, percent) = clock_in(words)?;
@@ -126,9 +115,7 @@ impl Fault {
             ["message", "for", who, "sent", ago, "ago", "comes", "again"] => {
                 Fault::Replay(node(who)?, ago.parse().ok()?)
             }
-            ["loss", "of", percent, "%", "of", "the", "messages"] => {
-                Fault::Loss(percent.parse().ok()?)
-            }
+            ["loss", "of", percent, "%", "of", "the", "messages"] => Fault::Loss(percent.parse().ok()?),
             _ => return None,
         })
     }
@@ -137,9 +124,7 @@ impl Fault {
 /// Parses a clock fault: the clock's owner, the milliseconds that it is ahead, and its speed in percent.
 pub(crate) fn clock_in(words: &[&str]) -> Option<(String, i64, u32)> {
     let line = words.join(" ");
-    let (who, rest) = line
-        .strip_prefix("clock of ")?
-        .split_once(" is ahead by ")?;
+    let (who, rest) = line.strip_prefix("clock of ")?.split_once(" is ahead by ")?;
     let (ahead, speed) = rest.strip_suffix(" %")?.split_once(" ms and runs at ")?;
     Some((who.to_owned(), ahead.parse().ok()?, speed.parse().ok()?))
 }
@@ -155,12 +140,8 @@ type Make = fn(&mut Rng, Nodes) -> Fault;
 /// Weights of the random mix. Repairs outweigh faults, so that a run spends time in every state in between.
 const WEIGHTS: [(u64, Make); 18] = [
     (8, |rng, nodes| Fault::Kill(rng.within(nodes))),
-    (6, |rng, nodes| {
-        Fault::PowerLoss(rng.within(nodes), surviving_writes(rng))
-    }),
-    (4, |rng, _| {
-        Fault::PowerLossEverywhere(surviving_writes(rng))
-    }),
+    (6, |rng, nodes| Fault::PowerLoss(rng.within(nodes), surviving_writes(rng))),
+    (4, |rng, _| Fault::PowerLossEverywhere(surviving_writes(rng))),
     (22, |_, _| Fault::StartAll),
     (8, |rng, nodes| Fault::Isolate(rng.within(nodes))),
     (6, |rng, nodes| {
@@ -174,20 +155,14 @@ const WEIGHTS: [(u64, Make); 18] = [
     (16, |_, _| Fault::Heal),
     (4, |rng, nodes| Fault::Pause(rng.within(nodes))),
     (8, |_, _| Fault::ResumeAll),
-    (6, |rng, nodes| {
-        Fault::SlowDisk(rng.within(nodes), rng.between(1, 120))
-    }),
+    (6, |rng, nodes| Fault::SlowDisk(rng.within(nodes), rng.between(1, 120))),
     (3, |rng, nodes| Fault::FailedSync(rng.within(nodes))),
-    (3, |rng, nodes| {
-        Fault::FullDisk(rng.within(nodes), rng.below(20_000))
-    }),
+    (3, |rng, nodes| Fault::FullDisk(rng.within(nodes), rng.below(20_000))),
     (8, |_, _| Fault::FreeDisks),
     (4, clock_fault),
     (5, |rng, _| Fault::SlowNetwork(rng.between(2, 60))),
     (6, |rng, _| Fault::Loss(loss_percent(rng))),
-    (10, |rng, nodes| {
-        Fault::Replay(rng.within(nodes), message_age(rng))
-    }),
+    (10, |rng, nodes| Fault::Replay(rng.within(nodes), message_age(rng))),
 ];
 
 /// Draws the next fault in a world with these nodes.
@@ -256,17 +231,11 @@ mod tests {
                 assert!(from != to && (1..=5).contains(&to), "{fault}");
             }
             let words = fault.to_string();
-            kinds.insert(
-                words
-                    .split_whitespace()
-                    .next()
-                    .unwrap_or_default()
-                    .to_owned(),
-            );
+            kinds.insert(words.split_whitespace().next().unwrap_or_default().to_owned());
         }
         let all = [
-            "calls", "clock", "disk", "free", "heal", "isolate", "kill", "loss", "message",
-            "messages", "next", "one", "pause", "power", "resume", "room", "start",
+            "calls", "clock", "disk", "free", "heal", "isolate", "kill", "loss", "message", "messages", "next", "one",
+            "pause", "power", "resume", "room", "start",
         ];
         assert_eq!(kinds.into_iter().collect::<Vec<_>>(), all);
     }

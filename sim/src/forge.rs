@@ -50,20 +50,13 @@ pub(crate) struct SimForge {
 
 impl SimForge {
     pub(crate) fn new(stage: &Stage, asks_actuator: bool) -> SimForge {
-        SimForge {
-            stage: stage.clone(),
-            asks_actuator,
-        }
+        SimForge { stage: stage.clone(), asks_actuator }
     }
 
     /// Delivers the pushes that are due, and returns the refs.
     pub(crate) fn deliver(&self) -> Remote {
         let (refs, now_us) = (Remote::new(&self.stage), self.stage.now_us());
-        let due: Vec<_> = self.with(|it| {
-            it.underway
-                .extract_if(..(now_us + 1, 0), |_, _| true)
-                .collect()
-        });
+        let due: Vec<_> = self.with(|it| it.underway.extract_if(..(now_us + 1, 0), |_, _| true).collect());
         for (_, push) in due {
             let reference = &push.wanted.reference;
             if self.stored_fence(reference) == push.from && refs.push(&push.wanted, push.intent) {
@@ -82,17 +75,12 @@ impl SimForge {
     }
 
     fn set_fence(&self, reference: &Text, from: &Fence, marker: u64, is_closed: bool) {
-        let fence = Fence {
-            head: child_of(&from.head.0),
-            marker,
-            is_closed,
-        };
+        let fence = Fence { head: child_of(&from.head.0), marker, is_closed };
         self.with(|it| it.fences.insert(reference.clone(), fence));
     }
 
     fn files_of(&self, commit: &[u8]) -> Vec<u8> {
-        self.with(|it| it.reverts.get(commit).cloned())
-            .unwrap_or(commit.to_vec())
+        self.with(|it| it.reverts.get(commit).cloned()).unwrap_or(commit.to_vec())
     }
 }
 
@@ -110,13 +98,7 @@ impl Forge for SimForge {
         Ok(self.stored_fence(reference))
     }
 
-    fn move_fence(
-        &self,
-        reference: &Text,
-        from: &Fence,
-        marker: u64,
-        is_closed: bool,
-    ) -> Result<(), GateError> {
+    fn move_fence(&self, reference: &Text, from: &Fence, marker: u64, is_closed: bool) -> Result<(), GateError> {
         if self.fence(reference)? != *from {
             return Err(GateError::Unavailable(PushFailure::Stale.to_string()));
         }
@@ -129,25 +111,12 @@ impl Forge for SimForge {
     }
 
     fn revert(&self, order: &RollbackOrderV1) -> Result<(), GateError> {
-        let reference = order
-            .resource
-            .git_ref()
-            .ok_or(Refused::IntentMismatch)?
-            .reference
-            .clone();
+        let reference = order.resource.git_ref().ok_or(Refused::IntentMismatch)?.reference.clone();
         let head = self.head(&reference)?;
         if self.has_same_files(&head, &order.new.0)? {
             let (new, files) = (child_of(&head), self.files_of(&order.old.0));
             self.with(|it| it.reverts.insert(new.0.clone(), files));
-            self.deliver().move_ref(
-                &Move {
-                    reference,
-                    old: Bytes(head),
-                    new,
-                },
-                order.intent_digest,
-                true,
-            );
+            self.deliver().move_ref(&Move { reference, old: Bytes(head), new }, order.intent_digest, true);
         }
         Ok(())
     }
@@ -160,41 +129,21 @@ impl Forge for SimForge {
         let at_us = self.stage.now_us();
         let intent = {
             let mut history = self.stage.history();
-            let landing = history
-                .journal
-                .landings
-                .iter()
-                .find(|(_, it)| it.wanted == *wanted);
-            let intent = *landing
-                .expect("a relay pushes only landings of the journal")
-                .0;
-            history.gate.let_through.push(AllowedPush {
-                at_us,
-                intent,
-                asks_actuator: self.asks_actuator,
-            });
+            let landing = history.journal.landings.iter().find(|(_, it)| it.wanted == *wanted);
+            let intent = *landing.expect("a relay pushes only landings of the journal").0;
+            history.gate.let_through.push(AllowedPush { at_us, intent, asks_actuator: self.asks_actuator });
             intent
         };
         let delay = self.with(|it| {
             let delay = it.delays.pop().unwrap_or(PUSH_TIME);
             let arrival = at_us + u64::try_from(delay.as_micros()).expect("a short delay");
             it.pushes += 1;
-            it.underway.insert(
-                (arrival, it.pushes),
-                Push {
-                    wanted: wanted.clone(),
-                    from: from.clone(),
-                    marker,
-                    intent,
-                },
-            );
+            it.underway
+                .insert((arrival, it.pushes), Push { wanted: wanted.clone(), from: from.clone(), marker, intent });
             delay
         });
         world::sleep(delay.min(ANSWER_TIMEOUT)).await;
-        let has_landed = self
-            .deliver()
-            .head(&wanted.reference)
-            .is_ok_and(|it| it == wanted.new.0);
+        let has_landed = self.deliver().head(&wanted.reference).is_ok_and(|it| it == wanted.new.0);
         match has_landed {
             _ if delay > ANSWER_TIMEOUT => Err(PushFailure::Lost("no answer".to_owned())),
             true => Ok(()),

@@ -3,9 +3,7 @@
 
 use redlatch_journal::Authority;
 use redlatch_types::command::{Authorization, RawCommand};
-use redlatch_types::records::{
-    AgentQuorumDecisionV1, CausalEnvelopeV1, SentinelVerdictV1, VoteVerdict,
-};
+use redlatch_types::records::{AgentQuorumDecisionV1, CausalEnvelopeV1, SentinelVerdictV1, VoteVerdict};
 use redlatch_types::{Digest, Envelope};
 
 use crate::organism::{Organism, SENTINEL, VERIFIERS, agent_name};
@@ -58,16 +56,9 @@ pub fn authorization(
     forgery: Forgery,
 ) -> Option<Authorization> {
     let intent = honest.intent_digest;
-    let Authorization {
-        green,
-        mut votes,
-        mut sheet,
-        decision,
-        ..
-    } = honest.clone();
-    let sign_verdict = |by: &str, verdict: &SentinelVerdictV1| {
-        Envelope::seal(green.scope, &organism.party_key(by), verdict)
-    };
+    let Authorization { green, mut votes, mut sheet, decision, .. } = honest.clone();
+    let sign_verdict =
+        |by: &str, verdict: &SentinelVerdictV1| Envelope::seal(green.scope, &organism.party_key(by), verdict);
     let mut verdict = green.open::<SentinelVerdictV1>().ok()?.record().clone();
     match forgery {
         Forgery::GreenOfAnAgent => {
@@ -91,20 +82,13 @@ pub fn authorization(
             let signed_record = decision.open::<AgentQuorumDecisionV1>().ok()?;
             let mut record = signed_record.record().clone();
             record.signed_votes_dissents.pop();
-            Some(Authorization {
-                decision: organism.sign_as_quorum(&record),
-                ..honest.clone()
-            })
+            Some(Authorization { decision: organism.sign_as_quorum(&record), ..honest.clone() })
         }
     }
 }
 
 /// An honest decision that includes the fourth verifier's rejection.
-pub fn with_dissent(
-    organism: &Organism,
-    state: &Authority,
-    honest: &Authorization,
-) -> Option<Authorization> {
+pub fn with_dissent(organism: &Organism, state: &Authority, honest: &Authorization) -> Option<Authorization> {
     let intent = honest.intent_digest;
     let (fourth, _) = VERIFIERS[3];
     let dissent = organism.vote(state, fourth, intent, VoteVerdict::Reject)?;

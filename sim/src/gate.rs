@@ -18,8 +18,7 @@ use redlatch_gate::relay::relay;
 use redlatch_gate::rules::binding::{GateIdentity, Move};
 use redlatch_gate::state::{GateState, PusherId};
 use redlatch_gate::{
-    Bounds, Gate, GateError, GateParts, Host, Refused, check_head, is_due, let_through, reconcile,
-    settle,
+    Bounds, Gate, GateError, GateParts, Host, Refused, check_head, is_due, let_through, reconcile, settle,
 };
 use redlatch_link::Role;
 use redlatch_link::exit::Failure;
@@ -63,10 +62,7 @@ impl GateHost {
     /// A host that knows only the roster of the genesis.
     pub(crate) fn new(stage: &Stage) -> GateHost {
         let first = RosterChain::of_genesis(&stage.organism.genesis);
-        GateHost {
-            stage: stage.clone(),
-            rosters: Arc::new(Mutex::new(first.expect("the genesis has a roster"))),
-        }
+        GateHost { stage: stage.clone(), rosters: Arc::new(Mutex::new(first.expect("the genesis has a roster"))) }
     }
 
     /// The address at which the gate asks the actuator. With an odd seed the gate has no such address, and
@@ -104,20 +100,12 @@ struct Running {
 /// The reason for which the service ended.
 pub(crate) async fn run(host: GateHost, disk: SimDisk) -> Result<(), String> {
     Remote::new(&host.stage).boot();
-    let running = Arc::new(Running {
-        host,
-        disk,
-        finished_landings: Mutex::default(),
-    });
+    let running = Arc::new(Running { host, disk, finished_landings: Mutex::default() });
     let has_effectors = running.stage().history().gate.has_effectors;
     if has_effectors {
         // A second effector, which has lost its disk at each start.
         let second = Arc::clone(&running);
-        world::spawn(async move {
-            second
-                .run_effector(&SimDisk::new(), "second effector")
-                .await
-        });
+        world::spawn(async move { second.run_effector(&SimDisk::new(), "second effector").await });
         running.run_effector(&running.disk, "effector").await;
     }
     if running.stage().refs.are_on_a_forge() {
@@ -193,10 +181,7 @@ impl Running {
             let what = format_args!("push to {}: {what}", wanted.reference);
             self.stage().note(Who::Party(GATE), what);
             if !result.is_err_and(|error| may_pass_later(&error)) {
-                let mut finished_landings = self
-                    .finished_landings
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner);
+                let mut finished_landings = self.finished_landings.lock().unwrap_or_else(PoisonError::into_inner);
                 finished_landings.insert(intent);
             }
         }
@@ -204,25 +189,15 @@ impl Running {
 
     /// Committed landings that may still be pushed.
     fn open_landings(&self) -> Vec<(IntentDigest, Move)> {
-        let finished_landings = self
-            .finished_landings
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let finished_landings = self.finished_landings.lock().unwrap_or_else(PoisonError::into_inner);
         let history = self.stage().history();
         let landings = history.journal.landings.iter();
-        let open =
-            landings.filter(|(intent, it)| it.is_committed && !finished_landings.contains(intent));
-        open.map(|(intent, it)| (*intent, it.wanted.clone()))
-            .collect()
+        let open = landings.filter(|(intent, it)| it.is_committed && !finished_landings.contains(intent));
+        open.map(|(intent, it)| (*intent, it.wanted.clone())).collect()
     }
 
     /// One `git push`, with both hooks.
-    async fn push(
-        &self,
-        intent: IntentDigest,
-        wanted: &Move,
-        git_time: Duration,
-    ) -> Result<(), GateError> {
+    async fn push(&self, intent: IntentDigest, wanted: &Move, git_time: Duration) -> Result<(), GateError> {
         let refs = self.remote();
         let push = refs.begin();
         let landed = self.land(intent, wanted, git_time, &push).await;
@@ -250,15 +225,8 @@ impl Running {
         let_through(&mut gate, refs, &state, &permit, push.clone()).await?;
         drop(state);
         let at_us = stage.now_us();
-        stage.note(
-            Who::Party(GATE),
-            format_args!("allows the push of {intent}"),
-        );
-        let allowed = AllowedPush {
-            at_us,
-            intent,
-            asks_actuator: self.host.actuator().is_some(),
-        };
+        stage.note(Who::Party(GATE), format_args!("allows the push of {intent}"));
+        let allowed = AllowedPush { at_us, intent, asks_actuator: self.host.actuator().is_some() };
         stage.history().gate.let_through.push(allowed);
         world::sleep(git_time).await;
         if !refs.push(wanted, intent) {
@@ -277,10 +245,7 @@ impl Running {
 
     /// Runs a relay until its host is killed.
     async fn run_relay(&self, disk: &SimDisk, name: &str) {
-        let (forge, mut rng) = (
-            SimForge::new(self.stage(), self.host.actuator().is_some()),
-            self.rng(name),
-        );
+        let (forge, mut rng) = (SimForge::new(self.stage(), self.host.actuator().is_some()), self.rng(name));
         loop {
             world::sleep(Duration::from_millis(rng.below(ROUND_MS))).await;
             let round = async {
@@ -294,9 +259,7 @@ impl Running {
             };
             match round.await {
                 Ok(left) => self.remote().record_pending_work(left),
-                Err(error) => self
-                    .stage()
-                    .note(Who::Party(GATE), format_args!("{name}: {error}")),
+                Err(error) => self.stage().note(Who::Party(GATE), format_args!("{name}: {error}")),
             }
         }
     }
@@ -318,8 +281,7 @@ impl Running {
                 Ok::<(), GateError>(())
             };
             if let Err(error) = round.await {
-                self.stage()
-                    .note(Who::Party(GATE), format_args!("{name}: {error}"));
+                self.stage().note(Who::Party(GATE), format_args!("{name}: {error}"));
             }
         }
     }
@@ -363,10 +325,9 @@ impl Running {
 /// Whether the same push may pass later: the answer was unclear, or the process that answered is behind.
 fn may_pass_later(error: &GateError) -> bool {
     match error {
-        GateError::Refused(refused) => matches!(
-            refused,
-            Refused::NotCommitted | Refused::NotProven | Refused::Journal(Refusal::UnknownIntent)
-        ),
+        GateError::Refused(refused) => {
+            matches!(refused, Refused::NotCommitted | Refused::NotProven | Refused::Journal(Refusal::UnknownIntent))
+        }
         _ => true,
     }
 }

@@ -99,12 +99,7 @@ pub struct BallotSeen {
 impl BallotSeen {
     /// A ballot that contains only a vote.
     pub fn of(vote: Digest) -> BallotSeen {
-        BallotSeen {
-            vote,
-            sheet: None,
-            nonces: Vec::new(),
-            packages: Vec::new(),
-        }
+        BallotSeen { vote, sheet: None, nonces: Vec::new(), packages: Vec::new() }
     }
 }
 
@@ -295,17 +290,8 @@ impl History {
     }
 
     /// Records in `map` that `node` reported `value` under `key`.
-    pub fn observe<K: Ord, T: Ord>(
-        map: &mut BTreeMap<K, Observed<T>>,
-        key: K,
-        value: T,
-        node: u64,
-    ) {
-        map.entry(key)
-            .or_default()
-            .entry(value)
-            .or_default()
-            .insert(node);
+    pub fn observe<K: Ord, T: Ord>(map: &mut BTreeMap<K, Observed<T>>, key: K, value: T, node: u64) {
+        map.entry(key).or_default().entry(value).or_default().insert(node);
     }
 
     /// Records where the mission in the slot works.
@@ -395,7 +381,5 @@ pub enum BrainEvent {
 
 /// The first key under which nodes reported different values.
 pub fn contradiction<K: Copy, T>(map: &BTreeMap<K, Observed<T>>) -> Option<(K, &Observed<T>)> {
-    map.iter()
-        .find(|(_, values)| values.len() > 1)
-        .map(|(key, values)| (*key, values))
+    map.iter().find(|(_, values)| values.len() > 1).map(|(key, values)| (*key, values))
 }

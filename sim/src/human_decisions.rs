@@ -41,12 +41,7 @@ struct Proposer {
 impl Organism {
     /// A proposal for a change of the present state. An agent proposes landings; the operator proposes
     /// everything else.
-    pub fn propose_change(
-        &self,
-        authority: &Authority,
-        payload: ActionPayload,
-        rng: &mut Rng,
-    ) -> RawCommand {
+    pub fn propose_change(&self, authority: &Authority, payload: ActionPayload, rng: &mut Rng) -> RawCommand {
         let resource = payload.resource();
         let current = authority.resources.get(&resource.id());
         let now = authority.clock.state_time;
@@ -90,11 +85,8 @@ impl Organism {
         intent: IntentDigest,
         rng: &mut Rng,
     ) -> RawCommand {
-        let request = ChallengeRequestV1 {
-            intent_digest: intent,
-            approver_subject_id: subject(person),
-            nonce: rng.digest(),
-        };
+        let request =
+            ChallengeRequestV1 { intent_digest: intent, approver_subject_id: subject(person), nonce: rng.digest() };
         let request = request.to_canonical();
         let (now, key) = (authority.clock.state_time, EventId(rng.digest()));
         let signed_request = self.originate_as(person, ActorKind::Human, now, key, &request);
@@ -102,11 +94,7 @@ impl Organism {
     }
 
     /// The approval of the person who was asked. `None` if the challenge is unknown.
-    pub fn approve(
-        &self,
-        authority: &Authority,
-        challenge: ChallengeId,
-    ) -> Option<HumanApprovalV1> {
+    pub fn approve(&self, authority: &Authority, challenge: ChallengeId) -> Option<HumanApprovalV1> {
         self.answer(authority, challenge, None)
     }
 
@@ -130,13 +118,11 @@ impl Organism {
                 let authorization = self.authorization(authority, intent, rng)?;
                 RawCommand::Authorize(Box::new(authorization))
             }
-            Basis::Receipts(receipts) => {
-                RawCommand::AuthorizePolicy(Box::new(PolicyAuthorization {
-                    intent_digest: intent,
-                    green: self.green(authority, intent, rng)?,
-                    receipts,
-                }))
-            }
+            Basis::Receipts(receipts) => RawCommand::AuthorizePolicy(Box::new(PolicyAuthorization {
+                intent_digest: intent,
+                green: self.green(authority, intent, rng)?,
+                receipts,
+            })),
             Basis::Approval(approval) => {
                 // The journal decides with the approvals that it has recorded.
                 let approvals = match authority.records_approvals() {
@@ -228,16 +214,10 @@ fn proposer(authority: &Authority, payload: &ActionPayload) -> Proposer {
         })
     });
     match lands {
-        Some((id, held)) => Proposer {
-            name: held.grant.subject_id.to_string(),
-            kind: ActorKind::Agent,
-            grant: Some(*id),
-        },
-        None => Proposer {
-            name: OFFICER.to_owned(),
-            kind: ActorKind::Operator,
-            grant: None,
-        },
+        Some((id, held)) => {
+            Proposer { name: held.grant.subject_id.to_string(), kind: ActorKind::Agent, grant: Some(*id) }
+        }
+        None => Proposer { name: OFFICER.to_owned(), kind: ActorKind::Operator, grant: None },
     }
 }
 
@@ -251,10 +231,7 @@ fn promoted(payload: &ActionPayload) -> Option<SubjectId> {
     };
     match &**change {
         GrantPayload::Promote(promotion) => Some(promotion.grant.subject_id.clone()),
-        GrantPayload::Demote(..)
-        | GrantPayload::Revoke(_)
-        | GrantPayload::Renew(_)
-        | GrantPayload::Restore(_) => None,
+        GrantPayload::Demote(..) | GrantPayload::Revoke(_) | GrantPayload::Renew(_) | GrantPayload::Restore(_) => None,
     }
 }
 

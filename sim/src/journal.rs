@@ -11,14 +11,13 @@ use redlatch_promises::heads::Heads;
 pub use redlatch_promises::steps::IntentStep;
 use redlatch_types::event::{Authorized, Basis, ChainPlace, Event, Origination};
 use redlatch_types::records::{
-    AgentQuorumDecisionV1, AuthorityVariant, CausalEnvelopeV1, CheckV1, ClientIdentityV1,
-    ClockReadingV1, EffectOutcomeV1, GateReceiptV1, Ingress, MissionEventV1, OutcomeKind,
-    ProposalV1, RatificationLabel, RedScope, RosterV1, SentinelVerdictV1, SovereignActionIntentV1,
-    Verdict, VoteV1, VoteVerdict,
+    AgentQuorumDecisionV1, AuthorityVariant, CausalEnvelopeV1, CheckV1, ClientIdentityV1, ClockReadingV1,
+    EffectOutcomeV1, GateReceiptV1, Ingress, MissionEventV1, OutcomeKind, ProposalV1, RatificationLabel, RedScope,
+    RosterV1, SentinelVerdictV1, SovereignActionIntentV1, Verdict, VoteV1, VoteVerdict,
 };
 use redlatch_types::{
-    AutonomyEpoch, Canonical, Digest, Envelope, FailureDomain, IntentDigest, LatchNumber,
-    MarkerNumber, NodeId, PublicKey, SubjectId, TickNumber, TransactionId, VerifierId,
+    AutonomyEpoch, Canonical, Digest, Envelope, FailureDomain, IntentDigest, LatchNumber, MarkerNumber, NodeId,
+    PublicKey, SubjectId, TickNumber, TransactionId, VerifierId,
 };
 
 use crate::evidence::Evidence;
@@ -217,12 +216,9 @@ impl Journal {
         self.take_members(position, event);
         self.take_checks(position, event);
         let intent_step = IntentStep::of(event, &self.transactions);
-        self.intent_steps
-            .extend(intent_step.map(|intent_step| (position, intent_step)));
-        self.stops
-            .extend(stop_step(event).map(|stop_step| (position, stop_step)));
-        self.issued
-            .extend(issued(event).map(|issued| (position, issued)));
+        self.intent_steps.extend(intent_step.map(|intent_step| (position, intent_step)));
+        self.stops.extend(stop_step(event).map(|stop_step| (position, stop_step)));
+        self.issued.extend(issued(event).map(|issued| (position, issued)));
         match event {
             Event::Bootstrapped(genesis, _) => {
                 self.clock.insert(position, genesis.created_at);
@@ -242,10 +238,8 @@ impl Journal {
             Event::SubjectChanged(it) => self.enrol_client(position, it),
             Event::Frozen(digest, _, intent, origin) => {
                 self.epochs.insert(*digest, intent.autonomy_epoch);
-                self.variants
-                    .insert(*digest, intent.required_authority_variant);
-                self.landings
-                    .extend(landing(intent).map(|it| (*digest, it)));
+                self.variants.insert(*digest, intent.required_authority_variant);
+                self.landings.extend(landing(intent).map(|it| (*digest, it)));
                 self.asked.insert(position, asked(origin));
             }
             Event::Prepared(id, it) => {
@@ -257,14 +251,12 @@ impl Journal {
                 }
             }
             Event::RollbackOrdered(it) => {
-                self.transactions
-                    .insert(it.transaction_id, it.intent_digest);
+                self.transactions.insert(it.transaction_id, it.intent_digest);
                 self.rollbacks.insert(it.transaction_id);
             }
             Event::EffectReported(id, _, _, outcome) => {
                 let reported = self.reported(id, outcome);
-                self.reported
-                    .extend(reported.map(|reported| (position, reported)));
+                self.reported.extend(reported.map(|reported| (position, reported)));
             }
             Event::Mission(event) => {
                 self.missions.insert(position, (**event).clone());
@@ -298,10 +290,8 @@ impl Journal {
             let role = KeyRole::Verifier(it.verifier_id.clone(), it.failure_domain.clone());
             self.key_roles.insert(it.vote_key, role);
         }
-        self.key_roles
-            .insert(roster.sentinel.key, KeyRole::Sentinel);
-        self.key_roles
-            .insert(roster.actuator.key, KeyRole::Actuator);
+        self.key_roles.insert(roster.sentinel.key, KeyRole::Sentinel);
+        self.key_roles.insert(roster.actuator.key, KeyRole::Actuator);
     }
 
     fn take_members(&mut self, position: u64, event: &Event) {
@@ -310,9 +300,7 @@ impl Journal {
             Event::SubjectChanged(it) if it.admission_optional.is_some() => {
                 return drop(self.admitted.insert(position, (**it).clone()));
             }
-            Event::RosterChanged(it) => {
-                ((**it).clone(), self.activated_at == position.checked_sub(1))
-            }
+            Event::RosterChanged(it) => ((**it).clone(), self.activated_at == position.checked_sub(1)),
             Event::NodeRejoined(it, _) => ((**it).clone(), true),
             Event::RootActed(it, ..) => (it.roster.clone(), true),
             _ => return,
@@ -324,34 +312,19 @@ impl Journal {
         match event {
             Event::ConstitutionAmended(it) => {
                 self.checks = it.all_checks().cloned().collect();
-                self.block_versions = it
-                    .blocks
-                    .first()
-                    .map(|block| it.block_versions(&block.branch.repository));
+                self.block_versions = it.blocks.first().map(|block| it.block_versions(&block.branch.repository));
             }
             Event::CheckReported(_, receipt, envelope) => {
-                self.check_results
-                    .insert(position, (envelope.evidence_digest(), (**receipt).clone()));
+                self.check_results.insert(position, (envelope.evidence_digest(), (**receipt).clone()));
             }
             Event::Frozen(_, _, intent, _) => {
-                let expected = (
-                    intent.expected_boundary_version,
-                    intent.expected_contract_version,
-                );
-                if intent.payload.land().is_some()
-                    && self.block_versions.is_some_and(|it| it != expected)
-                {
+                let expected = (intent.expected_boundary_version, intent.expected_contract_version);
+                if intent.payload.land().is_some() && self.block_versions.is_some_and(|it| it != expected) {
                     self.stale_landings.push(position);
                 }
-                let is_required = |check: &&CheckV1| {
-                    intent
-                        .payload
-                        .land()
-                        .is_some_and(|it| check.covers(&it.resource))
-                };
+                let is_required = |check: &&CheckV1| intent.payload.land().is_some_and(|it| check.covers(&it.resource));
                 let required = self.checks.iter().filter(is_required);
-                self.required_checks
-                    .extend(required.map(|it| (position, (**intent).clone(), it.clone())));
+                self.required_checks.extend(required.map(|it| (position, (**intent).clone(), it.clone())));
             }
             _ => {}
         }
@@ -374,15 +347,8 @@ fn clock_reading(signed: &Envelope) -> Option<(NodeId, TickNumber)> {
 /// The move of a ref, if the intent lands a change.
 fn landing(intent: &SovereignActionIntentV1) -> Option<Landing> {
     let land = intent.payload.land()?;
-    let wanted = Move {
-        reference: land.resource.reference.clone(),
-        old: land.old.clone(),
-        new: land.new.clone(),
-    };
-    Some(Landing {
-        wanted,
-        is_committed: false,
-    })
+    let wanted = Move { reference: land.resource.reference.clone(), old: land.old.clone(), new: land.new.clone() };
+    Some(Landing { wanted, is_committed: false })
 }
 
 fn issued(event: &Event) -> Option<Issued> {
@@ -403,11 +369,9 @@ fn stop_step(event: &Event) -> Option<Stop> {
         },
         Event::SafetyIntentStored(it) => Stop::Attempted(it.latch_epoch),
         Event::SafetyPrepared(id, _, capability) => Stop::Prepared(*id, capability.key),
-        Event::SafetyCommitted(it) => Stop::Committed(
-            it.latch_epoch,
-            it.old_autonomy_epoch,
-            it.positive_authority_decision_forbidden,
-        ),
+        Event::SafetyCommitted(it) => {
+            Stop::Committed(it.latch_epoch, it.old_autonomy_epoch, it.positive_authority_decision_forbidden)
+        }
         Event::EpochPublished(epoch) => Stop::Published(epoch.autonomy_epoch),
         // A recovery ends every earlier epoch.
         Event::RootActed(..) => {
@@ -425,10 +389,7 @@ fn asked(origin: &Origination) -> FreezeRequest {
     let envelope = origin.envelope.open::<CausalEnvelopeV1>().ok();
     let signer_name = envelope.map(|it| it.record().actor_id.clone());
     FreezeRequest {
-        named: [origin.subject_id.clone()]
-            .into_iter()
-            .chain(signer_name)
-            .collect(),
+        named: [origin.subject_id.clone()].into_iter().chain(signer_name).collect(),
         key: origin.envelope.key,
         ingress: proposal.ok().map(|it| it.ingress),
     }
@@ -437,9 +398,7 @@ fn asked(origin: &Origination) -> FreezeRequest {
 fn decision(authorized: &Authorized, asked: Option<AuthorityVariant>) -> DecisionSeen {
     let quorum = authorized.quorum();
     let quorum_record = quorum.and_then(|it| it.decision.open::<AgentQuorumDecisionV1>().ok());
-    let counted = quorum_record
-        .iter()
-        .flat_map(|it| &it.record().signed_votes_dissents);
+    let counted = quorum_record.iter().flat_map(|it| &it.record().signed_votes_dissents);
     let sheet = quorum.iter().flat_map(|it| &it.sheet.seals);
     DecisionSeen {
         intent: authorized.decision.binding.intent_digest,
@@ -449,10 +408,7 @@ fn decision(authorized: &Authorized, asked: Option<AuthorityVariant>) -> Decisio
             Basis::Policy(..) => AuthorityVariant::Policy,
         },
         asked,
-        label: (
-            authorized.decision.authority_kind,
-            authorized.decision.label,
-        ),
+        label: (authorized.decision.authority_kind, authorized.decision.label),
         green: green(&authorized.green),
         votes: authorized.votes().iter().filter_map(vote).collect(),
         sheet: sheet.map(|it| it.seal).collect(),
@@ -463,11 +419,7 @@ fn decision(authorized: &Authorized, asked: Option<AuthorityVariant>) -> Decisio
 fn green(envelope: &Envelope) -> Option<(PublicKey, IntentDigest, u64)> {
     let signed = envelope.open::<SentinelVerdictV1>().ok()?;
     let record = signed.record();
-    (record.verdict == Verdict::Green).then_some((
-        *signed.key(),
-        record.intent_digest,
-        record.issued_at,
-    ))
+    (record.verdict == Verdict::Green).then_some((*signed.key(), record.intent_digest, record.issued_at))
 }
 
 fn vote(envelope: &Envelope) -> Option<VoteCast> {
@@ -486,20 +438,14 @@ pub(crate) mod testing {
 
     use redlatch_types::MissionNumber;
     use redlatch_types::records::{
-        ClosePacketV1, FrozenContractV1, MissionBasis, MissionChange, MissionDisposition,
-        MissionScopeV1,
+        ClosePacketV1, FrozenContractV1, MissionBasis, MissionChange, MissionDisposition, MissionScopeV1,
     };
 
     use super::*;
     use crate::history::History;
 
     /// A step whose tokens are the hashes of these words.
-    pub(crate) fn intent_step(
-        step: &'static str,
-        intent: &str,
-        consumes: Option<&str>,
-        produces: &str,
-    ) -> IntentStep {
+    pub(crate) fn intent_step(step: &'static str, intent: &str, consumes: Option<&str>, produces: &str) -> IntentStep {
         let token = |word: &str| Digest::of(word.as_bytes());
         IntentStep {
             step,
@@ -554,12 +500,8 @@ pub(crate) mod testing {
         for (position, (mission, change)) in (0..).zip(changes) {
             let head = heads.entry(mission).or_default();
             *head += 1;
-            let event = MissionEventV1 {
-                mission: MissionNumber(mission),
-                head: *head,
-                change,
-                basis: MissionBasis::Journal,
-            };
+            let event =
+                MissionEventV1 { mission: MissionNumber(mission), head: *head, change, basis: MissionBasis::Journal };
             history.journal.missions.insert(position, event);
         }
         history

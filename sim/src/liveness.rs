@@ -31,29 +31,14 @@ pub async fn settle(world: &mut World, load: &Workload, without: &[u64]) -> Resu
     world.stage.note(Who::World, "the faults end");
     world.repair_without(without);
     world.mark_faults_ended();
-    let members: Vec<u64> = world
-        .nodes()
-        .filter(|node| !without.contains(node))
-        .collect();
-    world
-        .until("every node runs", SETTLE_TIMEOUT, |world| {
-            all_nodes_run(world, &members)
-        })
-        .await?;
-    world
-        .until("a leader", SETTLE_TIMEOUT, World::leader)
-        .await?;
+    let members: Vec<u64> = world.nodes().filter(|node| !without.contains(node)).collect();
+    world.until("every node runs", SETTLE_TIMEOUT, |world| all_nodes_run(world, &members)).await?;
+    world.until("a leader", SETTLE_TIMEOUT, World::leader).await?;
     wait_until_serving(world, load).await?;
     let latched = |_: &World| (load.reds_waiting() == 0).then_some(());
-    world
-        .until("every signed RED is latched", SETTLE_TIMEOUT, latched)
-        .await?;
+    world.until("every signed RED is latched", SETTLE_TIMEOUT, latched).await?;
     load.stop();
-    world
-        .until("all nodes agree", SETTLE_TIMEOUT, |world| {
-            all_nodes_agree(world, &members)
-        })
-        .await?;
+    world.until("all nodes agree", SETTLE_TIMEOUT, |world| all_nodes_agree(world, &members)).await?;
     for node in members {
         read_journal(world, node)?;
     }
@@ -61,9 +46,7 @@ pub async fn settle(world: &mut World, load: &Workload, without: &[u64]) -> Resu
     world.check_invariants()?;
     match load.misbehaved() {
         None => Ok(()),
-        Some(what) => Err(Failure::Unexpected(format!(
-            "an answer that no honest node gives: {what}"
-        ))),
+        Some(what) => Err(Failure::Unexpected(format!("an answer that no honest node gives: {what}"))),
     }
 }
 
@@ -80,26 +63,18 @@ async fn wait_until_serving(world: &mut World, load: &Workload) -> Result<(), Fa
         result.store(true, Ordering::Relaxed);
     });
     let is_served = |_: &World| is_served.load(Ordering::Relaxed).then_some(());
-    world
-        .until("a freeze is accepted", SETTLE_TIMEOUT, is_served)
-        .await
+    world.until("a freeze is accepted", SETTLE_TIMEOUT, is_served).await
 }
 
 fn all_nodes_run(world: &World, members: &[u64]) -> Option<()> {
-    members
-        .iter()
-        .all(|node| world.seat(*node).raft().is_some())
-        .then_some(())
+    members.iter().all(|node| world.seat(*node).raft().is_some()).then_some(())
 }
 
 /// Whether all members have applied the last entry of the leader's log and hold every leaf.
 fn all_nodes_agree(world: &World, members: &[u64]) -> Option<()> {
     let (_, leader) = world.leader()?;
     let last = leader.metrics().last_log_index;
-    let rafts: Option<Vec<Raft>> = members
-        .iter()
-        .map(|node| world.seat(*node).raft())
-        .collect();
+    let rafts: Option<Vec<Raft>> = members.iter().map(|node| world.seat(*node).raft()).collect();
     let is_equal = rafts?.iter().all(|raft| {
         let metrics = raft.metrics();
         metrics.applied_position.entry.map(|entry| entry.index) == last
@@ -112,14 +87,9 @@ fn all_nodes_agree(world: &World, members: &[u64]) -> Option<()> {
 /// Records every leaf of a node in the history.
 fn read_journal(world: &World, node: u64) -> Result<(), Failure> {
     let raft = world.seat(node).raft();
-    let raft = raft.ok_or_else(|| {
-        Failure::Unexpected(format!("node {node} stopped before its journal was read"))
-    })?;
+    let raft = raft.ok_or_else(|| Failure::Unexpected(format!("node {node} stopped before its journal was read")))?;
     let leaves = all_leaves(&raft).map_err(|fault| Failure::Unexpected(fault.to_string()))?;
-    let mut settled = Settled {
-        leaves: Vec::new(),
-        state: raft.read(|state| state.digest()),
-    };
+    let mut settled = Settled { leaves: Vec::new(), state: raft.read(|state| state.digest()) };
     let now_us = world.stage.now_us();
     let mut history = world.stage.history();
     for (position, leaf) in (0..).zip(leaves) {

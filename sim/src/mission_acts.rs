@@ -53,12 +53,7 @@ struct Work<'a> {
 impl Organism {
     /// The next act for any mission. `None` if the journal or another party has to act first, or if this many
     /// missions have ended.
-    pub fn next_mission_act(
-        &self,
-        state: &Authority,
-        missions: u64,
-        rng: &mut Rng,
-    ) -> Option<MissionAct> {
+    pub fn next_mission_act(&self, state: &Authority, missions: u64, rng: &mut Rng) -> Option<MissionAct> {
         let known = state.missions.as_ref();
         let unrecorded = known.filter(|it| it.ended() > it.recorded);
         if let Some(missions) = unrecorded
@@ -73,13 +68,7 @@ impl Organism {
         }
         let last = known.map_or(MissionNumber(0), |it| it.last);
         let live = known.into_iter().flat_map(|it| &it.live);
-        let live: Vec<Work<'_>> = live
-            .map(|(number, mission)| Work {
-                state,
-                number: *number,
-                mission,
-            })
-            .collect();
+        let live: Vec<Work<'_>> = live.map(|(number, mission)| Work { state, number: *number, mission }).collect();
         if live.len() < LIVE && last.0 < missions {
             let command = MissionCommandV1 {
                 mission: last.next(),
@@ -125,11 +114,7 @@ impl Organism {
 
     /// The agent's claim that the runner will find what the current contract expects.
     fn claim_proof(&self, work: Work<'_>, rng: &mut Rng) -> MissionAct {
-        let claim = ClaimV1 {
-            value: content(),
-            note: LongText::lossy("simulated"),
-            used: vec![name(REPOSITORY)],
-        };
+        let claim = ClaimV1 { value: content(), note: LongText::lossy("simulated"), used: vec![name(REPOSITORY)] };
         self.act(work, MissionActV1::Claim(claim), rng)
     }
 
@@ -169,24 +154,14 @@ impl Organism {
     }
 
     /// The next landing for the current step or branch. `None` while an earlier one may still take effect.
-    fn land_for_mission(
-        &self,
-        work: Work<'_>,
-        position: &Position,
-        rng: &mut Rng,
-    ) -> Option<MissionAct> {
+    fn land_for_mission(&self, work: Work<'_>, position: &Position, rng: &mut Rng) -> Option<MissionAct> {
         let (state, now) = (work.state, work.state.clock.state_time);
         let tried = position.landing.and_then(|it| state.intents.get(&it));
         if tried.is_some_and(|it| now < it.frozen_at + LANDING_TIMEOUT_MS) {
             return None;
         }
-        let resource = GitRef {
-            repository: name(REPOSITORY),
-            reference: reference(work.number),
-        };
-        let current = state
-            .resources
-            .get(&ResourceRef::GitRef(resource.clone()).id());
+        let resource = GitRef { repository: name(REPOSITORY), reference: reference(work.number) };
+        let current = state.resources.get(&ResourceRef::GitRef(resource.clone()).id());
         let agent = agent_number(work.mission.agent.as_str())?;
         let key = EventId(rng.digest());
         let proposal = ProposalV1 {
@@ -225,9 +200,7 @@ impl Organism {
             contract,
             evidence: RunnerEvidence::Readback(signed),
         };
-        Some(MissionAct::Send(RawCommand::VerifyMission(Box::new(
-            reading,
-        ))))
+        Some(MissionAct::Send(RawCommand::VerifyMission(Box::new(reading))))
     }
 
     /// The person's answer to the question of now.
@@ -313,11 +286,7 @@ fn branch(mission: MissionNumber, number: u64) -> BranchV1 {
     let reference = reference(mission);
     let (kind, method, target) = match number {
         2 => (BranchKind::Judgement, ProofMethod::Judgement, "question"),
-        3 => (
-            BranchKind::ToolGap,
-            ProofMethod::Landing,
-            reference.as_str(),
-        ),
+        3 => (BranchKind::ToolGap, ProofMethod::Landing, reference.as_str()),
         _ => (BranchKind::Issue, ProofMethod::Readback, "notes"),
     };
     BranchV1 {

@@ -25,11 +25,9 @@ impl NarrowLinks {
     pub fn install() -> NarrowLinks {
         let links = NarrowLinks(Arc::default());
         let narrow = links.clone();
-        transport::delay(move |ends, message| {
-            match ends.iter().any(|it| narrow.lock().contains(&it.name)) {
-                true => ROUND_TRIP + Duration::from_millis(bytes(message) as u64 / BYTES_PER_MS),
-                false => Duration::ZERO,
-            }
+        transport::delay(move |ends, message| match ends.iter().any(|it| narrow.lock().contains(&it.name)) {
+            true => ROUND_TRIP + Duration::from_millis(bytes(message) as u64 / BYTES_PER_MS),
+            false => Duration::ZERO,
         });
         links
     }

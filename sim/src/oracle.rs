@@ -61,11 +61,7 @@ pub struct Promises {
 impl Promises {
     /// Records an acknowledgement.
     pub fn acknowledge(&mut self, at_us: u64, what: Promised, position: Option<u64>) {
-        self.acknowledged.push(Acknowledged {
-            at_us,
-            what,
-            position,
-        });
+        self.acknowledged.push(Acknowledged { at_us, what, position });
     }
 
     /// Records that the outcome is unknown. No later answer changes that.

@@ -35,12 +35,7 @@ pub const SEATS: RangeInclusive<u64> = 1..=16;
 pub const AGENTS: u64 = 6;
 
 /// The verifiers with their failure domains.
-pub const VERIFIERS: [(&str, &str); 4] = [
-    ("va", "east"),
-    ("vb", "north"),
-    ("vc", "south"),
-    ("vd", "west"),
-];
+pub const VERIFIERS: [(&str, &str); 4] = [("va", "east"), ("vb", "north"), ("vc", "south"), ("vd", "west")];
 /// The repository in which agents land changes.
 pub const REPOSITORY: &str = "repo";
 /// Name of the gate, which carries out effects outside the journal.
@@ -94,13 +89,7 @@ fn digest_of(text: &str) -> Digest {
 impl Organism {
     /// Creates the organism of a seed with `nodes` nodes and these persons. `created_at` is in milliseconds
     /// since 1970.
-    pub fn new(
-        seed: Seed,
-        nodes: u64,
-        persons: &[&str],
-        feature_level: u64,
-        created_at: u64,
-    ) -> Organism {
+    pub fn new(seed: Seed, nodes: u64, persons: &[&str], feature_level: u64, created_at: u64) -> Organism {
         let pinned = |name: &str| PinnedParty {
             name: parse_name(name),
             key: seed.key(name).public_key(),
@@ -109,9 +98,8 @@ impl Organism {
             added_builds: Vec::new(),
             added_policies: Vec::new(),
         };
-        let mut subjects: Vec<Subject> = (1..=AGENTS)
-            .map(|agent| subject(seed, &agent_name(agent), ActorKind::Agent))
-            .collect();
+        let mut subjects: Vec<Subject> =
+            (1..=AGENTS).map(|agent| subject(seed, &agent_name(agent), ActorKind::Agent)).collect();
         subjects.push(subject(seed, GATE, ActorKind::Gate));
         subjects.push(subject(seed, OFFICER, ActorKind::Operator));
         let humans = persons.iter();
@@ -125,37 +113,22 @@ impl Organism {
             nonce: seed.bytes("organism"),
             root: seed.key("root").public_key(),
             nodes: (1..=nodes).map(|node| roster_node(seed, node)).collect(),
-            verifiers: VERIFIERS
-                .iter()
-                .zip(1..)
-                .map(|(it, at)| verifier(seed, it, at))
-                .collect(),
+            verifiers: VERIFIERS.iter().zip(1..).map(|(it, at)| verifier(seed, it, at)).collect(),
             sentinel: pinned(SENTINEL),
             actuator: pinned(ACTUATOR),
             subjects,
             repository: parse_name(REPOSITORY),
-            human_keys: persons
-                .iter()
-                .map(|name| person_key(seed, name, created_at))
-                .collect(),
+            human_keys: persons.iter().map(|name| person_key(seed, name, created_at)).collect(),
         };
         let genesis = genesis_at(parties, feature_level);
         let sealed = Envelope::seal(genesis.scope(), &seed.key("root"), &genesis);
         let epoch = Arc::new(AtomicU64::new(genesis.scope().organism_epoch));
-        Organism {
-            seed,
-            genesis,
-            sealed,
-            epoch,
-        }
+        Organism { seed, genesis, sealed, epoch }
     }
 
     /// The organism with its epoch in force, in which everybody signs.
     pub fn scope(&self) -> Scope {
-        Scope {
-            organism_epoch: self.epoch.load(Ordering::Relaxed),
-            ..self.genesis.scope()
-        }
+        Scope { organism_epoch: self.epoch.load(Ordering::Relaxed), ..self.genesis.scope() }
     }
 
     /// From now on everybody signs in this organism epoch.
@@ -176,19 +149,12 @@ impl Organism {
     /// The three keys of a node.
     pub fn node_keys(&self, node: u64) -> NodeSigningKeys {
         let key = |kind: &str| self.seed.key(&format!("{} {kind}", node_name(node))).into();
-        NodeSigningKeys {
-            log: key("log"),
-            cosigner: key("cosigner"),
-            record: key("record"),
-        }
+        NodeSigningKeys { log: key("log"), cosigner: key("cosigner"), record: key("record") }
     }
 
     /// The roster entry of a node that joins as a learner.
     pub fn newcomer(&self, node: u64) -> RosterNode {
-        RosterNode {
-            seat: Seat::Learner,
-            ..roster_node(self.seed, node)
-        }
+        RosterNode { seat: Seat::Learner, ..roster_node(self.seed, node) }
     }
 
     /// The signing key of a verifier, the sentinel or the actuator.
@@ -210,11 +176,7 @@ impl Organism {
     }
 
     fn origin(&self) -> Origin {
-        Origin {
-            stage: Stage::Development,
-            organism: self.id(),
-            history: 0,
-        }
+        Origin { stage: Stage::Development, organism: self.id(), history: 0 }
     }
 
     /// A trust policy for scenarios without verifiers: it needs a majority of the nodes.
@@ -312,14 +274,7 @@ impl Organism {
         key: EventId,
         payload: &[u8],
     ) -> Envelope {
-        let record = CausalEnvelopeV1::new(
-            key,
-            parse_name(name),
-            actor_kind,
-            payload,
-            now,
-            now + 10 * MINUTE_MS,
-        );
+        let record = CausalEnvelopeV1::new(key, parse_name(name), actor_kind, payload, now, now + 10 * MINUTE_MS);
         Envelope::seal(self.scope(), &self.seed.key(name), &record)
     }
 
@@ -369,10 +324,7 @@ impl Organism {
 
     /// Withdraws an intent.
     pub fn withdraw(&self, agent: u64, now: u64, key: EventId, intent: IntentDigest) -> RawCommand {
-        let payload = WithdrawalV1 {
-            intent_digest: intent,
-            reason: Text::lossy("simulated"),
-        };
+        let payload = WithdrawalV1 { intent_digest: intent, reason: Text::lossy("simulated") };
         let payload = payload.to_canonical();
         RawCommand::Withdraw(self.originate(agent, now, key, &payload), Bytes(payload))
     }
@@ -384,11 +336,7 @@ impl Organism {
 
     /// The claim of any executor.
     pub(crate) fn claim_as(&self, executor: &str, claim: &EffectClaimV1) -> RawCommand {
-        RawCommand::ClaimEffect(Envelope::seal(
-            self.scope(),
-            &self.seed.key(executor),
-            claim,
-        ))
+        RawCommand::ClaimEffect(Envelope::seal(self.scope(), &self.seed.key(executor), claim))
     }
 
     /// The gate's report that the claimed effect is done, with the head that it observed.
@@ -447,11 +395,7 @@ impl Organism {
     }
 
     /// The sentinel's acknowledgement that a stop is complete. `None` if the latch does not exist.
-    pub fn acknowledge_stop(
-        &self,
-        authority: &Authority,
-        latch: LatchNumber,
-    ) -> Option<RawCommand> {
+    pub fn acknowledge_stop(&self, authority: &Authority, latch: LatchNumber) -> Option<RawCommand> {
         let key = self.seed.key(SENTINEL);
         let ack = OutboxAckV1 {
             latch,
@@ -467,45 +411,27 @@ impl Organism {
         let (scope, key) = (self.scope(), self.seed.key(SENTINEL));
         let body = Bytes(vec![0xa1, 0x01, 0x02]);
         let content = sign::preimage(SentinelRedOutboxV1::TYPE, &scope, &Digest::of(&body.0));
-        Envelope {
-            scope,
-            key: key.public_key(),
-            signature: key.sign(&content),
-            body,
-        }
+        Envelope { scope, key: key.public_key(), signature: key.sign(&content), body }
     }
 
     fn grant(&self, agent: u64) -> GrantId {
         let name = agent_name(agent);
         let mut grants = self.genesis.grants.iter();
         let grant = grants.find(|grant| grant.subject_id.as_str() == name);
-        grant
-            .map(AutonomyGrantV1::id)
-            .expect("the genesis grants every agent")
+        grant.map(AutonomyGrantV1::id).expect("the genesis grants every agent")
     }
 
     /// An honest authorization by GREEN and three votes. `None` if the intent is unknown or the quorum has no
     /// key.
-    pub fn authorization(
-        &self,
-        authority: &Authority,
-        intent: IntentDigest,
-        rng: &mut Rng,
-    ) -> Option<Authorization> {
+    pub fn authorization(&self, authority: &Authority, intent: IntentDigest, rng: &mut Rng) -> Option<Authorization> {
         let green = self.green(authority, intent, rng)?;
-        let approve =
-            |(name, _): &(&str, &str)| self.vote(authority, name, intent, VoteVerdict::Approve);
+        let approve = |(name, _): &(&str, &str)| self.vote(authority, name, intent, VoteVerdict::Approve);
         let votes: Option<Vec<Envelope>> = VERIFIERS[..3].iter().map(approve).collect();
         self.decision_on_votes(authority, intent, green, votes?)
     }
 
     /// The sentinel's GREEN for a frozen intent. `None` if the intent is unknown.
-    pub fn green(
-        &self,
-        authority: &Authority,
-        intent: IntentDigest,
-        rng: &mut Rng,
-    ) -> Option<Envelope> {
+    pub fn green(&self, authority: &Authority, intent: IntentDigest, rng: &mut Rng) -> Option<Envelope> {
         let governance = authority.governance.as_ref()?;
         let frozen = &authority.intents.get(&intent)?.intent;
         let now = authority.clock.state_time;
@@ -529,10 +455,7 @@ impl Organism {
             Some(SealLine { verifier_id, seal })
         };
         let seals: Option<Vec<SealLine>> = votes.iter().map(seal_line).collect();
-        let mut sheet = SealSheetV1 {
-            intent_digest: intent,
-            seals: seals?,
-        };
+        let mut sheet = SealSheetV1 { intent_digest: intent, seals: seals? };
         sheet.seals.sort();
         self.decision_with_sheet(authority, intent, green, votes, sheet)
     }
@@ -549,13 +472,7 @@ impl Organism {
         let governance = authority.governance.as_ref()?;
         let frozen = &authority.intents.get(&intent)?.intent;
         let decision = decision(governance, frozen, intent, &green, &votes, &sheet)?;
-        Some(Authorization {
-            intent_digest: intent,
-            green,
-            votes,
-            decision: self.sign_as_quorum(&decision),
-            sheet,
-        })
+        Some(Authorization { intent_digest: intent, green, votes, decision: self.sign_as_quorum(&decision), sheet })
     }
 
     /// Signs a decision with the quorum's key.
@@ -581,20 +498,12 @@ impl Organism {
             roster_epoch: governance.roster.roster_epoch,
             quorum_key_epoch: governance.quorum_key.as_ref()?.epoch,
         };
-        Some(Envelope::seal(
-            authority.scope()?,
-            &self.seed.key(name),
-            &vote,
-        ))
+        Some(Envelope::seal(authority.scope()?, &self.seed.key(name), &vote))
     }
 }
 
 fn subject(seed: Seed, name: &str, actor_kind: ActorKind) -> Subject {
-    Subject {
-        subject_id: parse_name(name),
-        actor_kind,
-        public_key: seed.key(name).public_key(),
-    }
+    Subject { subject_id: parse_name(name), actor_kind, public_key: seed.key(name).public_key() }
 }
 
 /// A person's authenticator with this signature counter.
@@ -628,11 +537,7 @@ fn roster_node(seed: Seed, node: u64) -> RosterNode {
 }
 
 fn node_keys(node: &RosterNode) -> NodeKeys {
-    NodeKeys {
-        label: node.name.to_string(),
-        log: node.log_key,
-        cosigner: node.cosigner_key,
-    }
+    NodeKeys { label: node.name.to_string(), log: node.log_key, cosigner: node.cosigner_key }
 }
 
 fn verifier(seed: Seed, (name, domain): &(&str, &str), identifier: u16) -> RosterVerifier {
@@ -697,9 +602,7 @@ fn decision(
     let counted: Option<Vec<CountedVote>> = votes.iter().map(count_vote).collect();
     let mut counted = counted?;
     counted.sort();
-    let approvals = counted
-        .iter()
-        .filter(|it| it.verdict == VoteVerdict::Approve);
+    let approvals = counted.iter().filter(|it| it.verdict == VoteVerdict::Approve);
     let signers = approvals.map(|it| it.verifier_id.clone()).take(3);
     let signers = signers.collect();
     let verdict = SentinelVerdictV1::from_canonical(&green.body.0).ok()?;

@@ -67,10 +67,7 @@ const ALLOWED: [&str; 11] = [
     "organism:subjects",
 ];
 /// A cheap key derivation: simulated passphrases need no protection.
-const CHEAP_STRETCH: StretchCost = StretchCost {
-    memory_kib: 8,
-    passes: 1,
-};
+const CHEAP_STRETCH: StretchCost = StretchCost { memory_kib: 8, passes: 1 };
 
 /// The kind of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,10 +97,7 @@ struct ProcessState {
 
 impl ProcessState {
     fn starting() -> ProcessState {
-        ProcessState {
-            is_up: true,
-            ..ProcessState::default()
-        }
+        ProcessState { is_up: true, ..ProcessState::default() }
     }
 }
 
@@ -126,31 +120,18 @@ pub(crate) fn verifier_address(name: &str) -> String {
 }
 
 fn verifier_addresses_without(excluded: &str) -> BTreeMap<String, String> {
-    let names = VERIFIERS
-        .iter()
-        .map(|(name, _)| *name)
-        .filter(|name| *name != excluded);
-    names
-        .map(|name| (name.to_owned(), verifier_address(name)))
-        .collect()
+    let names = VERIFIERS.iter().map(|(name, _)| *name).filter(|name| *name != excluded);
+    names.map(|name| (name.to_owned(), verifier_address(name))).collect()
 }
 
 pub(crate) fn nodes(organism: &Organism) -> BTreeMap<String, String> {
-    organism
-        .nodes()
-        .map(|node| (node_name(node), clients_address(node)))
-        .collect()
+    organism.nodes().map(|node| (node_name(node), clients_address(node))).collect()
 }
 
 /// This subject's connection to the sentinel.
-pub(crate) fn sentinel_client(
-    stage: &Stage,
-    role: Role,
-    name: &str,
-) -> client_type!(SentinelClient) {
+pub(crate) fn sentinel_client(stage: &Stage, role: Role, name: &str) -> client_type!(SentinelClient) {
     let organism = &stage.organism;
-    let peer =
-        PeerIdentity::new(organism.id(), Role::Sentinel, SENTINEL).expect("the name is valid");
+    let peer = PeerIdentity::new(organism.id(), Role::Sentinel, SENTINEL).expect("the name is valid");
     let connection = Dialer::new(credentials(organism, role, name))
         .channel(SENTINEL_ADDRESS, &peer)
         .expect("simulated addresses are valid");
@@ -161,27 +142,18 @@ impl Parties {
     /// Starts all parties and gives their addresses to the nodes. Call it before simulated time passes: a
     /// node reads the addresses once, at its start.
     pub fn start_all(world: &World) -> Parties {
-        let addresses = PartyAddresses {
-            verifiers: verifier_addresses_without(""),
-            sentinel: Some(SENTINEL_ADDRESS.to_owned()),
-        };
+        let addresses =
+            PartyAddresses { verifiers: verifier_addresses_without(""), sentinel: Some(SENTINEL_ADDRESS.to_owned()) };
         world.stage.parties.get_or_init(|| addresses);
-        let verifiers = VERIFIERS
-            .iter()
-            .map(|(name, _)| (*name, PartyKind::Verifier, verifier_address(name)));
+        let verifiers = VERIFIERS.iter().map(|(name, _)| (*name, PartyKind::Verifier, verifier_address(name)));
         let others = [
             (SENTINEL, PartyKind::Sentinel, SENTINEL_ADDRESS.to_owned()),
             (ACTUATOR, PartyKind::Actuator, RED_LINE.to_owned()),
             (GATE, PartyKind::Gate, GATE_ADDRESS.to_owned()),
         ];
         let all = verifiers.chain(others);
-        let hosts =
-            all.map(|(who, kind, address)| (who, create_host(&world.stage, who, kind, &address)));
-        let parties = Parties {
-            stage: world.stage.clone(),
-            hosts: Arc::new(hosts.collect()),
-            nodes: world.node_ids(),
-        };
+        let hosts = all.map(|(who, kind, address)| (who, create_host(&world.stage, who, kind, &address)));
+        let parties = Parties { stage: world.stage.clone(), hosts: Arc::new(hosts.collect()), nodes: world.node_ids() };
         world.parties.get_or_init(|| parties).clone()
     }
 
@@ -214,18 +186,12 @@ impl Parties {
                 let up = self.hosts.values().filter(|(host, _)| host.is_up());
                 up.for_each(|(_, handle)| Handle::current().resume(handle.id()));
             }
-            PartyFault::CutFromNode(who, node) => {
-                self.cut_both_ways(self.end(who), self.node(node))
-            }
+            PartyFault::CutFromNode(who, node) => self.cut_both_ways(self.end(who), self.node(node)),
             PartyFault::CutFromAllNodes(who) => {
                 let nodes = (1..).zip(&self.nodes);
-                nodes.for_each(|(node, id)| {
-                    self.cut_both_ways(self.end(who), (Who::Node(node), *id))
-                });
+                nodes.for_each(|(node, id)| self.cut_both_ways(self.end(who), (Who::Node(node), *id)));
             }
-            PartyFault::CutFromParty(one, other) => {
-                self.cut_both_ways(self.end(one), self.end(other))
-            }
+            PartyFault::CutFromParty(one, other) => self.cut_both_ways(self.end(one), self.end(other)),
             PartyFault::OneWay(who, node) => self.clog(self.node(node), self.end(who)),
             PartyFault::HalfOpen(from, to) => {
                 self.stage.half_open.begin(from, to);
@@ -367,20 +333,11 @@ impl Parties {
 fn describe_readiness(readiness: &Readiness) -> String {
     let unmet = |it: State| Some(format!("{} ({})", it.name, it.unmet?));
     let waits: Vec<String> = readiness.states().into_iter().filter_map(unmet).collect();
-    if waits.is_empty() {
-        "is ready".to_owned()
-    } else {
-        format!("waits for {}", waits.join(", "))
-    }
+    if waits.is_empty() { "is ready".to_owned() } else { format!("waits for {}", waits.join(", ")) }
 }
 
 /// Creates a party's machine with an empty disk. Its process starts at once.
-fn create_host(
-    stage: &Stage,
-    who: &'static str,
-    kind: PartyKind,
-    address: &str,
-) -> (Arc<PartyHost>, NodeHandle) {
+fn create_host(stage: &Stage, who: &'static str, kind: PartyKind, address: &str) -> (Arc<PartyHost>, NodeHandle) {
     let host = Arc::new(PartyHost {
         who,
         kind,
@@ -432,15 +389,10 @@ impl PartyHost {
             PartyKind::Gate => self.gate().await,
         };
         let reason = ended.err().unwrap_or_else(|| "stopped".to_owned());
-        let exits = What::Exits {
-            reason: reason.clone(),
-        };
+        let exits = What::Exits { reason: reason.clone() };
         self.stage.note(Who::Party(self.who), exits);
         self.disk.crash();
-        *self.lock() = ProcessState {
-            exit: Some(reason),
-            ..ProcessState::default()
-        };
+        *self.lock() = ProcessState { exit: Some(reason), ..ProcessState::default() };
     }
 
     async fn verifier(&self, readiness: Readiness) -> Result<(), String> {
@@ -464,26 +416,15 @@ impl PartyHost {
             metrics: Registry::new(),
             readiness,
         };
-        let process = VerifierProcess::start(parts)
-            .await
-            .map_err(describe_error)?;
+        let process = VerifierProcess::start(parts).await.map_err(describe_error)?;
         self.note_running(format!(", boot {}", process.generation()));
-        process
-            .run(std::future::pending())
-            .await
-            .map_err(describe_error)
+        process.run(std::future::pending()).await.map_err(describe_error)
     }
 
     async fn sentinel(&self, readiness: Readiness) -> Result<(), String> {
         let organism = &self.stage.organism;
-        let config = RulesConfig {
-            allowed: ALLOWED.map(str::to_owned).to_vec(),
-            ..RulesConfig::default()
-        };
-        let demotion = SignalConfig {
-            name: DEMOTION_SIGNAL.to_owned(),
-            ..SignalConfig::default()
-        };
+        let config = RulesConfig { allowed: ALLOWED.map(str::to_owned).to_vec(), ..RulesConfig::default() };
+        let demotion = SignalConfig { name: DEMOTION_SIGNAL.to_owned(), ..SignalConfig::default() };
         let parts = SentinelParts {
             store: self.disk.open().map_err(describe_error)?,
             genesis: organism.sealed.clone(),
@@ -503,14 +444,9 @@ impl PartyHost {
             metrics: Registry::new(),
             readiness,
         };
-        let process = SentinelProcess::start(parts)
-            .await
-            .map_err(describe_error)?;
+        let process = SentinelProcess::start(parts).await.map_err(describe_error)?;
         self.note_running(format!(", writer {}", process.generation()));
-        process
-            .run(std::future::pending())
-            .await
-            .map_err(describe_error)
+        process.run(std::future::pending()).await.map_err(describe_error)
     }
 
     async fn actuator(&self, readiness: Readiness) -> Result<(), String> {
@@ -530,14 +466,9 @@ impl PartyHost {
             metrics: Registry::new(),
             readiness,
         };
-        let process = ActuatorProcess::start(parts)
-            .await
-            .map_err(describe_error)?;
+        let process = ActuatorProcess::start(parts).await.map_err(describe_error)?;
         self.note_running(String::new());
-        process
-            .run(std::future::pending())
-            .await
-            .map_err(describe_error)
+        process.run(std::future::pending()).await.map_err(describe_error)
     }
 
     async fn gate(&self) -> Result<(), String> {
@@ -548,11 +479,7 @@ impl PartyHost {
 
 /// The build and the policy that the roster pins.
 fn runs_as(party: &PinnedParty) -> ReportedPins {
-    ReportedPins {
-        build: Digest::ZERO,
-        builds: party.builds_digest,
-        policy: party.policy_digest,
-    }
+    ReportedPins { build: Digest::ZERO, builds: party.builds_digest, policy: party.policy_digest }
 }
 
 /// The failure and its causes, in words.
@@ -569,10 +496,7 @@ impl Evaluator for AlwaysApproves {
     }
 
     fn evaluate<'a>(&'a self, _: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
-        let report = Report {
-            seen: vec!["it is simulated".to_owned()],
-            against: Vec::new(),
-        };
+        let report = Report { seen: vec!["it is simulated".to_owned()], against: Vec::new() };
         Box::pin(async move { Ok(report) })
     }
 }

@@ -63,10 +63,7 @@ impl fmt::Display for PartyFault {
             PartyFault::HalfOpen(from, to) => write!(f, "calls of {from} to {to} get no answer"),
             PartyFault::Heal => f.write_str("heal the parties' links"),
             PartyFault::Clock(who, ahead, percent) => {
-                write!(
-                    f,
-                    "clock of {who} is ahead by {ahead} ms and runs at {percent} %"
-                )
+                write!(f, "clock of {who} is ahead by {ahead} ms and runs at {percent} %")
             }
             PartyFault::FailedSync(who) => write!(f, "next fsync of {who} fails"),
             PartyFault::FullDisk(who) => write!(f, "full disk of {who}"),
@@ -81,31 +78,17 @@ impl PartyFault {
     /// party.
     pub fn parse(words: &[&str], nodes: &Nodes) -> Option<PartyFault> {
         let node = |name| node_number(name, nodes);
-        let peer = |name| {
-            party_with_name(name)
-                .map(Who::Party)
-                .or(node(name).map(Who::Node))
-        };
+        let peer = |name| party_with_name(name).map(Who::Party).or(node(name).map(Who::Node));
         Some(match *words {
             ["kill", who] => PartyFault::Kill(party_with_name(who)?),
             ["start", "all", "parties"] => PartyFault::StartAll,
             ["pause", who] => PartyFault::Pause(party_with_name(who)?),
             ["resume", "all", "parties"] => PartyFault::ResumeAll,
-            ["cut", who, "from", "all", "nodes"] => {
-                PartyFault::CutFromAllNodes(party_with_name(who)?)
-            }
-            ["cut", who, "from", other] => {
-                PartyFault::CutFromNode(party_with_name(who)?, node(other)?)
-            }
-            ["part", one, "and", other] => {
-                PartyFault::CutFromParty(party_with_name(one)?, party_with_name(other)?)
-            }
-            ["one", "way", who, "to", other] => {
-                PartyFault::OneWay(party_with_name(who)?, node(other)?)
-            }
-            ["calls", "of", from, "to", to, "get", "no", "answer"] => {
-                PartyFault::HalfOpen(peer(from)?, peer(to)?)
-            }
+            ["cut", who, "from", "all", "nodes"] => PartyFault::CutFromAllNodes(party_with_name(who)?),
+            ["cut", who, "from", other] => PartyFault::CutFromNode(party_with_name(who)?, node(other)?),
+            ["part", one, "and", other] => PartyFault::CutFromParty(party_with_name(one)?, party_with_name(other)?),
+            ["one", "way", who, "to", other] => PartyFault::OneWay(party_with_name(who)?, node(other)?),
+            ["calls", "of", from, "to", to, "get", "no", "answer"] => PartyFault::HalfOpen(peer(from)?, peer(to)?),
             ["heal", "the", "parties'", "links"] => PartyFault::Heal,
             ["clock", ..] => {
                 let (who, ahead_ms, percent) = clock_in(words)?;
@@ -114,9 +97,7 @@ impl PartyFault {
             ["next", "fsync", "of", who, "fails"] => PartyFault::FailedSync(party_with_name(who)?),
             ["full", "disk", "of", who] => PartyFault::FullDisk(party_with_name(who)?),
             ["free", "the", "parties'", "disks"] => PartyFault::FreeDisks,
-            ["disk", "of", who, "takes", ms, "ms"] => {
-                PartyFault::SlowDisk(party_with_name(who)?, ms.parse().ok()?)
-            }
+            ["disk", "of", who, "takes", ms, "ms"] => PartyFault::SlowDisk(party_with_name(who)?, ms.parse().ok()?),
             _ => return None,
         })
     }
@@ -142,22 +123,16 @@ const WEIGHTS: [(u64, Make); 15] = [
     (20, |_, _| PartyFault::StartAll),
     (6, |rng, _| PartyFault::Pause(party(rng))),
     (10, |_, _| PartyFault::ResumeAll),
-    (6, |rng, nodes| {
-        PartyFault::CutFromNode(party(rng), rng.within(nodes))
-    }),
+    (6, |rng, nodes| PartyFault::CutFromNode(party(rng), rng.within(nodes))),
     (4, |rng, _| PartyFault::CutFromAllNodes(party(rng))),
     (5, |rng, _| cut_between_parties(rng)),
-    (4, |rng, nodes| {
-        PartyFault::OneWay(party(rng), rng.within(nodes))
-    }),
+    (4, |rng, nodes| PartyFault::OneWay(party(rng), rng.within(nodes))),
     (14, |_, _| PartyFault::Heal),
     (6, |rng, _| clock_fault(rng)),
     (3, |rng, _| PartyFault::FailedSync(party(rng))),
     (3, |rng, _| PartyFault::FullDisk(party(rng))),
     (8, |_, _| PartyFault::FreeDisks),
-    (6, |rng, _| {
-        PartyFault::SlowDisk(party(rng), rng.between(1, 400))
-    }),
+    (6, |rng, _| PartyFault::SlowDisk(party(rng), rng.between(1, 400))),
     (6, half_open_fault),
 ];
 
@@ -237,13 +212,7 @@ mod tests {
                 _ => {}
             }
             let words = fault.to_string();
-            kinds.insert(
-                words
-                    .split(' ')
-                    .filter(|it| !all_parties().contains(it))
-                    .take(3)
-                    .collect::<String>(),
-            );
+            kinds.insert(words.split(' ').filter(|it| !all_parties().contains(it)).take(3).collect::<String>());
         }
         assert!(kinds.len() >= WEIGHTS.len(), "{kinds:?}");
         assert_eq!(killed, all_parties().into_iter().collect());

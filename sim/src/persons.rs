@@ -101,9 +101,7 @@ impl Persons {
             return BTreeSet::new();
         };
         let usable = self.keys.values().filter(|key| {
-            key.revoked_at_optional.is_none()
-                && key.scopes.contains(action)
-                && !involved.contains(&key.subject_id)
+            key.revoked_at_optional.is_none() && key.scopes.contains(action) && !involved.contains(&key.subject_id)
         });
         usable.map(|key| key.subject_id.clone()).collect()
     }

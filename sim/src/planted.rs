@@ -301,36 +301,20 @@ pub const STALLING: [Planted; 3] = [
     ),
 ];
 
-const fn stalling(
-    bug: Node,
-    name: &'static str,
-    what: &'static str,
-    scenario: &'static str,
-) -> Planted {
-    Planted {
-        name,
-        what,
-        plant: Plant::Node(bug),
-        scenario,
-        invariant: "the scenario",
-    }
+const fn stalling(bug: Node, name: &'static str, what: &'static str, scenario: &'static str) -> Planted {
+    Planted { name, what, plant: Plant::Node(bug), scenario, invariant: "the scenario" }
 }
 
 /// The planted fault with this name.
 pub fn find(name: &str) -> Option<&'static Planted> {
-    ALL.iter()
-        .chain(const { &STALLING })
-        .find(|it| it.name == name)
+    ALL.iter().chain(const { &STALLING }).find(|it| it.name == name)
 }
 
 /// The table as `docs/internals/mutants.md` shows it.
 pub fn table() -> String {
     let mut table = String::from("| fault | scenario | found by |\n|---|---|---|\n");
     for it in ALL {
-        table += &format!(
-            "| {} (`{}`) | `{}` | `{}` |\n",
-            it.what, it.name, it.scenario, it.invariant
-        );
+        table += &format!("| {} (`{}`) | `{}` | `{}` |\n", it.what, it.name, it.scenario, it.invariant);
     }
     table
 }
@@ -384,20 +368,15 @@ mod tests {
     const FOUND_BY_UNIT_TESTS: [Actuator; 1] = [Actuator::HoldKept];
 
     /// Defects that only a new history of the journal shows. The tests of `redlatch-gate` plant and find them.
-    const FOUND_BY_GATE_TESTS: [Gate; 3] = [
-        Gate::EarlierHistoryAnswers,
-        Gate::EarlierHistoryPermits,
-        Gate::LostClaimsForgotten,
-    ];
+    const FOUND_BY_GATE_TESTS: [Gate; 3] =
+        [Gate::EarlierHistoryAnswers, Gate::EarlierHistoryPermits, Gate::LostClaimsForgotten];
 
     /// Defects of an outbox that enters a new history. The tests of `redlatch-watch` plant and find them.
-    const FOUND_BY_OUTBOX_TESTS: [Sentinel; 2] =
-        [Sentinel::LostRedsIgnored, Sentinel::EarlierLeavesCount];
+    const FOUND_BY_OUTBOX_TESTS: [Sentinel; 2] = [Sentinel::LostRedsIgnored, Sentinel::EarlierLeavesCount];
 
     /// Defects of a witness that enters a new history. In a whole process the trust policy refuses old heads too, so
     /// the tests of `redlatch-ballot` plant and find them.
-    const FOUND_BY_WITNESS_TESTS: [Verifier; 2] =
-        [Verifier::OldHistoryWitnessed, Verifier::LostLeavesIgnored];
+    const FOUND_BY_WITNESS_TESTS: [Verifier; 2] = [Verifier::OldHistoryWitnessed, Verifier::LostLeavesIgnored];
 
     #[test]
     fn every_invariant_has_a_planted_fault() {
@@ -417,10 +396,7 @@ mod tests {
     fn the_document_shows_this_table() {
         let document = include_str!("../../docs/internals/mutants.md");
         let table = table();
-        assert!(
-            document.contains(&table),
-            "docs/internals/mutants.md lacks:\n{table}"
-        );
+        assert!(document.contains(&table), "docs/internals/mutants.md lacks:\n{table}");
     }
 
     #[test]

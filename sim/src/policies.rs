@@ -2,8 +2,7 @@
 //! of the runner that the clause names.
 
 use redlatch_types::records::{
-    ActionClass, GateFindingsV1, GateReceiptV1, GateVerdict, PolicyClauseV1, ResourceScope,
-    RiskClass, Text,
+    ActionClass, GateFindingsV1, GateReceiptV1, GateVerdict, PolicyClauseV1, ResourceScope, RiskClass, Text,
 };
 use redlatch_types::{Digest, Envelope, Name};
 
@@ -38,11 +37,7 @@ impl Organism {
     }
 
     /// Like [`Organism::gate_receipt`], after `change` has altered the receipt.
-    pub fn changed_gate_receipt(
-        &self,
-        candidate: Digest,
-        change: impl FnOnce(&mut GateReceiptV1),
-    ) -> Envelope {
+    pub fn changed_gate_receipt(&self, candidate: Digest, change: impl FnOnce(&mut GateReceiptV1)) -> Envelope {
         let mut receipt = passed_receipt(candidate);
         change(&mut receipt);
         Envelope::seal(self.scope(), &self.party_key(RUNNER), &receipt)

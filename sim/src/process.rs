@@ -150,12 +150,7 @@ impl Seat {
             build: AtomicU64::new(SERVED_LEVEL),
             crash_trap: CrashTrap::default(),
             disk_bug,
-            inner: Mutex::new(SeatState {
-                disk: SimDisk::new(),
-                is_outdated: false,
-                raft: None,
-                exit: None,
-            }),
+            inner: Mutex::new(SeatState { disk: SimDisk::new(), is_outdated: false, raft: None, exit: None }),
         }
     }
 
@@ -222,9 +217,7 @@ impl Seat {
             Ok(()) => "stopped".to_owned(),
             Err(failure) => exit::chain(&failure),
         };
-        let exits = What::Exits {
-            reason: reason.clone(),
-        };
+        let exits = What::Exits { reason: reason.clone() };
         self.stage.note(Who::Node(self.id), exits);
         self.forget_process();
         self.disk().kill();
@@ -251,36 +244,20 @@ impl Seat {
 
     fn parts(&self, stage: &Stage) -> Result<NodeParts<RecordedEngine>, StartFailure> {
         let organism = &stage.organism;
-        let engine = RecordedEngine::open(
-            &self.disk(),
-            self.id,
-            stage,
-            &self.crash_trap,
-            self.disk_bug,
-        )
-        .map_err(|fault| StartFailure::Raft(fault.into()))?;
+        let engine = RecordedEngine::open(&self.disk(), self.id, stage, &self.crash_trap, self.disk_bug)
+            .map_err(|fault| StartFailure::Raft(fault.into()))?;
         // Without admissions the configuration lists all addresses. The roster decides which nodes are called.
         let has_admissions = organism.genesis.feature_level >= ADMISSION_LEVEL;
-        let configured = if has_admissions {
-            organism.nodes()
-        } else {
-            SEATS
-        };
+        let configured = if has_admissions { organism.nodes() } else { SEATS };
         let others = configured.filter(|node| *node != self.id);
-        let peers: BTreeMap<String, String> = others
-            .map(|node| (node_name(node), peers_address(node)))
-            .collect();
+        let peers: BTreeMap<String, String> = others.map(|node| (node_name(node), peers_address(node))).collect();
         let diagnostics = Diagnostics::default();
         Ok(NodeParts {
             engine,
             genesis: organism.sealed.clone(),
             keys: organism.node_keys(self.id),
             bundle_digest: None,
-            number: if organism.nodes().contains(&self.id) {
-                0
-            } else {
-                self.id
-            },
+            number: if organism.nodes().contains(&self.id) { 0 } else { self.id },
             rejoin: self.may_rejoin.load(Ordering::Relaxed),
             credentials: credentials(organism, Role::Node, &node_name(self.id)),
             peers_address: socket(&peers_address(self.id)),

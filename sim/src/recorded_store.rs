@@ -53,16 +53,10 @@ impl RecordedStore {
         let seen = summarize(ballot);
         let short = &ballot.intent_digest.to_string()[..12];
         let (issues, shares) = (ballot.issues.len(), seen.packages.len());
-        let opened = if seen.sheet.is_some() {
-            "opened"
-        } else {
-            "sealed"
-        };
+        let opened = if seen.sheet.is_some() { "opened" } else { "sealed" };
         self.stage.note(
             Who::Party(self.who),
-            What::Keeps {
-                ballot: format!("{opened} vote on {short}: {issues} issues, {shares} shares"),
-            },
+            What::Keeps { ballot: format!("{opened} vote on {short}: {issues} issues, {shares} shares") },
         );
         let key = (verifier, ballot.intent_digest);
         let mut history = self.stage.history();
@@ -94,26 +88,15 @@ fn summarize(ballot: &BallotRecordV1) -> BallotSeen {
 }
 
 impl Store for RecordedStore {
-    fn read<R, E: From<StoreError>>(
-        &self,
-        work: impl FnOnce(&dyn Reader) -> Result<R, E>,
-    ) -> Result<R, E> {
+    fn read<R, E: From<StoreError>>(&self, work: impl FnOnce(&dyn Reader) -> Result<R, E>) -> Result<R, E> {
         self.inner.read(work)
     }
 
-    fn write<R, E: From<StoreError>>(
-        &self,
-        work: impl FnOnce(&mut dyn Writer) -> Result<R, E>,
-    ) -> Result<R, E> {
+    fn write<R, E: From<StoreError>>(&self, work: impl FnOnce(&mut dyn Writer) -> Result<R, E>) -> Result<R, E> {
         let (mut ballots, mut heads, mut held) = (Vec::new(), Vec::new(), None);
-        let value = self.inner.write(|view| {
-            work(&mut Recording {
-                view,
-                ballots: &mut ballots,
-                heads: &mut heads,
-                held: &mut held,
-            })
-        })?;
+        let value = self
+            .inner
+            .write(|view| work(&mut Recording { view, ballots: &mut ballots, heads: &mut heads, held: &mut held }))?;
         ballots.iter().for_each(|ballot| self.record(ballot));
         let mut history = self.stage.history();
         for head in heads {
@@ -148,13 +131,7 @@ impl Reader for Recording<'_> {
         self.view.get(table, key)
     }
 
-    fn range(
-        &self,
-        table: Table,
-        from: &[u8],
-        to: Option<&[u8]>,
-        limit: usize,
-    ) -> Result<Vec<Pair>, StoreError> {
+    fn range(&self, table: Table, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Pair>, StoreError> {
         self.view.range(table, from, to, limit)
     }
 }
@@ -163,8 +140,7 @@ impl Writer for Recording<'_> {
     fn put(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
         self.view.put(table, key, value)?;
         if table == SIGNER && key.first() == Some(&Row::BALLOTS) {
-            self.ballots
-                .extend(BallotRecordV1::from_canonical(value).ok());
+            self.ballots.extend(BallotRecordV1::from_canonical(value).ok());
         }
         if (table, key) == HOLD {
             *self.held = Some(value.to_vec());

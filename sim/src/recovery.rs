@@ -58,12 +58,7 @@ pub fn state_after(leaves: &[Vec<u8>]) -> Result<State, NotCanonical> {
 impl Organism {
     /// The act of the root by which the journal begins its next history. `state` is the one after the kept leaves.
     /// `None` if the genesis is not among them.
-    pub fn recovery_act(
-        &self,
-        state: &State,
-        findings: &Findings,
-        draft: Draft,
-    ) -> Option<Envelope> {
+    pub fn recovery_act(&self, state: &State, findings: &Findings, draft: Draft) -> Option<Envelope> {
         let Draft { kept, last_number } = draft;
         let governance = state.authority.governance.as_ref()?;
         let known_subjects = findings.state.governance.iter().flat_map(|it| &it.subjects);
@@ -86,10 +81,7 @@ impl Organism {
             number: last_number + 1,
             previous_kernel_digest: governance.kernel.digest(),
             kernel: governance.kernel.clone(),
-            roster: RosterV1 {
-                roster_epoch: RosterEpoch(last_number).next(),
-                ..governance.roster.clone()
-            },
+            roster: RosterV1 { roster_epoch: RosterEpoch(last_number).next(), ..governance.roster.clone() },
             old_outbox_root_optional: None,
             reason: Text::lossy("the nodes are lost"),
             persons_optional: None,
@@ -97,10 +89,7 @@ impl Organism {
             added_policies: Vec::new(),
             recovery_optional: Some(recovery),
         };
-        let scope = Scope {
-            organism_epoch: last_number,
-            ..self.genesis.scope()
-        };
+        let scope = Scope { organism_epoch: last_number, ..self.genesis.scope() };
         Some(Envelope::seal(scope, &self.party_key("root"), &act))
     }
 }
@@ -121,18 +110,11 @@ mod tests {
         let organism = Organism::new(Seed(1), 3, &[PERSON], PROOF_LEVEL - 1, 1_000);
         let mut state = State::default();
         let genesis = RawCommand::Bootstrap(organism.sealed.clone());
-        let entry = EntryId {
-            term: 1,
-            leader: 1,
-            index: 1,
-        };
+        let entry = EntryId { term: 1, leader: 1, index: 1 };
         let applied = state.apply(entry, &[genesis.to_canonical()]);
         let mut kept = state_after(&applied.leaves).expect("every leaf is an event");
         let findings = Findings::new(&History::default(), kept.authority.clone());
-        let draft = Draft {
-            kept: kept.kept(),
-            last_number: 1_000,
-        };
+        let draft = Draft { kept: kept.kept(), last_number: 1_000 };
         let act = organism.recovery_act(&kept, &findings, draft);
         let act = act.expect("the genesis is there");
         let act = act.open().expect("the root must have signed");

@@ -48,9 +48,7 @@ impl Refs {
     /// Whether a check after `since_us` found nothing left to do.
     pub fn are_settled_since(&self, since_us: u64) -> bool {
         let pending_work = self.lock().pending_work;
-        pending_work.is_some_and(|(at_us, pending_work)| {
-            at_us > since_us && pending_work == PendingWork::default()
-        })
+        pending_work.is_some_and(|(at_us, pending_work)| at_us > since_us && pending_work == PendingWork::default())
     }
 
     /// Puts the repository on a forge, unless it is there, and reads or changes that forge.
@@ -87,13 +85,7 @@ impl Remote {
 
     /// The value of each ref.
     pub(crate) fn all(&self) -> BTreeMap<String, Vec<u8>> {
-        self.0
-            .refs
-            .lock()
-            .heads
-            .iter()
-            .map(|(name, head)| (name.to_string(), head.clone()))
-            .collect()
+        self.0.refs.lock().heads.iter().map(|(name, head)| (name.to_string(), head.clone())).collect()
     }
 
     /// Begins a push.
@@ -102,12 +94,7 @@ impl Remote {
         inner.pushes += 1;
         let pid = inner.pushes;
         inner.running_pushes.insert(pid);
-        PusherId {
-            boot: Text::lossy(&inner.boot.to_string()),
-            namespace: Text::lossy("simulated"),
-            pid,
-            started: 0,
-        }
+        PusherId { boot: Text::lossy(&inner.boot.to_string()), namespace: Text::lossy("simulated"), pid, started: 0 }
     }
 
     /// Ends a push.
@@ -134,11 +121,7 @@ impl Remote {
         }
         head.clone_from(&wanted.new.0);
         drop(inner);
-        let moved = RefMove {
-            at_us: self.0.now_us(),
-            intent,
-            is_rollback,
-        };
+        let moved = RefMove { at_us: self.0.now_us(), intent, is_rollback };
         let direction = if is_rollback { "back" } else { "forward" };
         let what = format_args!("{} moves {direction}", wanted.reference);
         self.0.note(Who::Party(GATE), what);
@@ -155,11 +138,7 @@ impl Repository for Remote {
 
     fn swap(&self, order: &RollbackOrderV1) -> Result<(), GateError> {
         let git = order.resource.git_ref().ok_or(Refused::IntentMismatch)?;
-        let back = Move {
-            reference: git.reference.clone(),
-            old: order.new.clone(),
-            new: order.old.clone(),
-        };
+        let back = Move { reference: git.reference.clone(), old: order.new.clone(), new: order.old.clone() };
         self.move_ref(&back, order.intent_digest, true);
         Ok(())
     }
@@ -167,10 +146,6 @@ impl Repository for Remote {
     fn pusher(&self, id: &PusherId, _: &Text) -> Pusher {
         let inner = self.0.refs.lock();
         let is_of_this_boot = id.boot.as_str() == inner.boot.to_string();
-        if is_of_this_boot && inner.running_pushes.contains(&id.pid) {
-            Pusher::MayStillMove
-        } else {
-            Pusher::Gone
-        }
+        if is_of_this_boot && inner.running_pushes.contains(&id.pid) { Pusher::MayStillMove } else { Pusher::Gone }
     }
 }

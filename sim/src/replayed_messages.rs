@@ -74,10 +74,7 @@ pub async fn deliver_again(stage: Stage, node: u64, ago: usize) {
         PeerMessage::Vote(it) => client.vote(it).await.is_ok(),
     };
     let result = if answered { "accepted" } else { "rejected" };
-    stage.note(
-        Who::Node(node),
-        format_args!("an old {word} of n{sender} in term {term} is {result}"),
-    );
+    stage.note(Who::Node(node), format_args!("an old {word} of n{sender} in term {term} is {result}"));
 }
 
 fn term_of(vote: Option<&v1::RaftVote>) -> u64 {
@@ -87,8 +84,7 @@ fn term_of(vote: Option<&v1::RaftVote>) -> u64 {
 /// A client of the peer service of `node`, with the identity of `sender`.
 pub(crate) fn client(stage: &Stage, sender: u64, node: u64) -> Peer {
     let organism = &stage.organism;
-    let peer = PeerIdentity::new(organism.id(), Role::Node, node_name(node))
-        .expect("simulated names are valid");
+    let peer = PeerIdentity::new(organism.id(), Role::Node, node_name(node)).expect("simulated names are valid");
     let connection = Dialer::new(credentials(organism, Role::Node, &node_name(sender)))
         .channel(&peers_address(node), &peer)
         .expect("simulated addresses are valid");

@@ -44,13 +44,7 @@ pub fn run(seed: Seed, scenario: &Scenario, options: &Options, trace: Trace) -> 
             world.log_states();
         }
         world.stage.note(Who::World, last_event(&verdict));
-        Report {
-            verdict,
-            span: world.stage.begun.elapsed(),
-            steps: world.steps,
-            operations: world.operations,
-            trace,
-        }
+        Report { verdict, span: world.stage.begun.elapsed(), steps: world.steps, operations: world.operations, trace }
     })
 }
 
@@ -59,27 +53,18 @@ fn replay_journal(world: &World) -> Result<(), Failure> {
     let running = world.seats().filter_map(|seat| seat.raft());
     let complete = running.filter(|raft| raft.metrics().leaves_missing == 0);
     let longest = complete.max_by_key(|raft| raft.applied_position().size);
-    let raft =
-        longest.ok_or_else(|| Failure::Unexpected("no running node has every leaf".to_owned()))?;
+    let raft = longest.ok_or_else(|| Failure::Unexpected("no running node has every leaf".to_owned()))?;
     let leaves = all_leaves(&raft).map_err(|fault| Failure::Unexpected(fault.to_string()))?;
-    decide_again(&leaves)
-        .map(drop)
-        .map_err(|(position, fault)| {
-            Failure::Unexpected(format!(
-                "no backup of this journal would verify: leaf {position} is bad: {fault}"
-            ))
-        })
+    decide_again(&leaves).map(drop).map_err(|(position, fault)| {
+        Failure::Unexpected(format!("no backup of this journal would verify: leaf {position} is bad: {fault}"))
+    })
 }
 
 /// The last line of the trace.
 fn last_event(verdict: &Result<Counts, Failure>) -> What {
     match verdict {
-        Ok(counts) => What::Passed {
-            counts: counts.to_string(),
-        },
+        Ok(counts) => What::Passed { counts: counts.to_string() },
         Err(halted @ Failure::Halted(_)) => What::Note(halted.to_string()),
-        Err(failure) => What::Failed {
-            failure: failure.to_string(),
-        },
+        Err(failure) => What::Failed { failure: failure.to_string() },
     }
 }

@@ -26,11 +26,7 @@ impl States {
     pub fn digest(&mut self, index: u64, authority: &Authority) -> Digest {
         if let Some((known_state, digest)) = self.hashed.get(&index) {
             // A state that differs gets its canonical digest, so no collision can hide the difference.
-            return if known_state == authority {
-                *digest
-            } else {
-                authority.digest()
-            };
+            return if known_state == authority { *digest } else { authority.digest() };
         }
         let digest = fingerprint(authority);
         self.hash_count += 1;

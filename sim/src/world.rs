@@ -106,13 +106,7 @@ pub struct World {
 impl World {
     /// Creates a world with `nodes` running nodes, the scenario's persons, healthy disks and a healthy network.
     /// Call it inside the simulation.
-    pub fn new(
-        seed: Seed,
-        nodes: u64,
-        scenario: &Scenario,
-        trace: Trace,
-        disk_bug: DiskBug,
-    ) -> World {
+    pub fn new(seed: Seed, nodes: u64, scenario: &Scenario, trace: Trace, disk_bug: DiskBug) -> World {
         let (persons, feature_level) = (scenario.persons(), scenario.feature_level());
         let organism = Organism::new(seed, nodes, persons, feature_level, now_unix_ms());
         let stage = Stage {
@@ -128,16 +122,10 @@ impl World {
         };
         watch_calls(stage.clone());
         let handle = Handle::current();
-        let outside = handle
-            .create_node()
-            .name("outside")
-            .ip([10, 0, 1, 1].into())
-            .build();
+        let outside = handle.create_node().name("outside").ip([10, 0, 1, 1].into()).build();
         let mut world = World {
             seed,
-            seats: SEATS
-                .map(|id| Arc::new(Seat::new(id, stage.clone(), disk_bug)))
-                .collect(),
+            seats: SEATS.map(|id| Arc::new(Seat::new(id, stage.clone(), disk_bug))).collect(),
             stage,
             simulated_nodes: Vec::new(),
             outside,
@@ -163,11 +151,7 @@ impl World {
             .ip(format!("10.0.0.{id}").parse().expect("an address"))
             .init(move || Arc::clone(&node_seat).run_process())
             .build();
-        self.simulated_nodes.push(SimulatedNode {
-            seat,
-            handle,
-            is_up: true,
-        });
+        self.simulated_nodes.push(SimulatedNode { seat, handle, is_up: true });
         self.set_sync_time(id, HEALTHY_MS);
         id
     }
@@ -194,10 +178,7 @@ impl World {
 
     /// The ids that the simulation gave to the nodes, in ascending order.
     pub fn node_ids(&self) -> Vec<NodeId> {
-        self.simulated_nodes
-            .iter()
-            .map(|it| it.handle.id())
-            .collect()
+        self.simulated_nodes.iter().map(|it| it.handle.id()).collect()
     }
 
     /// All seats in ascending order, used or not.
@@ -242,10 +223,7 @@ impl World {
             }
             if begun.elapsed() >= span {
                 self.check_invariants()?;
-                return Err(Failure::Stuck {
-                    what: what.to_owned(),
-                    span,
-                });
+                return Err(Failure::Stuck { what: what.to_owned(), span });
             }
             if last_check.elapsed() >= CHECK_INTERVAL {
                 self.check_invariants()?;
@@ -321,11 +299,7 @@ impl World {
             }
             Fault::Pause(_) => {}
             Fault::ResumeAll => {
-                for simulated_node in self
-                    .simulated_nodes
-                    .iter()
-                    .filter(|simulated_node| simulated_node.is_up)
-                {
+                for simulated_node in self.simulated_nodes.iter().filter(|simulated_node| simulated_node.is_up) {
                     Handle::current().resume(simulated_node.handle.id());
                 }
             }
@@ -344,11 +318,7 @@ impl World {
                 set_clock(self.simulated_node(node).handle.id(), ahead_ms, percent);
             }
             Fault::SlowNetwork(ms) => self.set_latency(ms),
-            Fault::Replay(node, ago) => self.spawn(replayed_messages::deliver_again(
-                self.stage.clone(),
-                node,
-                ago,
-            )),
+            Fault::Replay(node, ago) => self.spawn(replayed_messages::deliver_again(self.stage.clone(), node, ago)),
             Fault::Loss(percent) => {
                 let rate = f64::from(percent.min(100)) / 100.0;
                 NetSim::current().update_config(|config| config.packet_loss_rate = rate);
@@ -367,10 +337,7 @@ impl World {
         for node in nodes {
             self.take_down(*node);
             let lost = self.seat(*node).disk().power_loss(keep);
-            self.stage.note(
-                Who::Node(*node),
-                format_args!("lost {lost} unsynced writes"),
-            );
+            self.stage.note(Who::Node(*node), format_args!("lost {lost} unsynced writes"));
         }
     }
 
@@ -424,11 +391,7 @@ impl World {
         self.stage.note(Who::Node(node), "its disk is replaced");
         self.seat(node).replace_disk(disk, false);
         let mut history = self.stage.history();
-        history
-            .disks
-            .entry(node)
-            .or_default()
-            .push(DiskEvent::Replaced);
+        history.disks.entry(node).or_default().push(DiskEvent::Replaced);
         drop(history);
         self.set_sync_time(node, HEALTHY_MS);
     }
@@ -448,11 +411,7 @@ impl World {
         self.stage.note(Who::Node(node), "may rejoin as a learner");
         self.seat(node).allow_rejoin();
         let mut history = self.stage.history();
-        history
-            .disks
-            .entry(node)
-            .or_default()
-            .push(DiskEvent::MayRejoin);
+        history.disks.entry(node).or_default().push(DiskEvent::MayRejoin);
         drop(history);
         self.start(node);
     }
@@ -465,9 +424,7 @@ impl World {
 
     /// Sets how long a node's fsyncs take: from 1 ms up to `max_ms`.
     fn set_sync_time(&self, node: u64, max_ms: u64) {
-        let mut rng = self
-            .seed
-            .rng(&format!("disk {node} {}", self.stage.now_us()));
+        let mut rng = self.seed.rng(&format!("disk {node} {}", self.stage.now_us()));
         let delay = move || Duration::from_micros(rng.between(1_000, (max_ms + 1) * 1_000));
         self.seat(node).disk().set_sync_delay(Box::new(delay));
     }
@@ -475,10 +432,7 @@ impl World {
     /// Drops all messages from one node to another.
     fn clog(&self, from: u64, to: u64) {
         self.stage.note(Who::Node(to), What::deaf(Who::Node(from)));
-        let (from, to) = (
-            self.simulated_node(from).handle.id(),
-            self.simulated_node(to).handle.id(),
-        );
+        let (from, to) = (self.simulated_node(from).handle.id(), self.simulated_node(to).handle.id());
         NetSim::current().clog_link(from, to);
     }
 
@@ -487,10 +441,7 @@ impl World {
         self.narrow_links.end();
         for from in self.nodes() {
             for to in self.nodes().filter(|to| *to != from) {
-                let (from, to) = (
-                    self.simulated_node(from).handle.id(),
-                    self.simulated_node(to).handle.id(),
-                );
+                let (from, to) = (self.simulated_node(from).handle.id(), self.simulated_node(to).handle.id());
                 NetSim::current().unclog_link(from, to);
             }
         }
@@ -508,9 +459,7 @@ impl World {
             self.apply_fault(Fault::Clock(node, 0, 100));
             self.seat(node).disk().fail_syncs(0);
         }
-        self.nodes()
-            .filter(|node| !without.contains(node))
-            .for_each(|node| self.start(node));
+        self.nodes().filter(|node| !without.contains(node)).for_each(|node| self.start(node));
     }
 
     fn simulated_node(&self, node: u64) -> &SimulatedNode {
@@ -525,12 +474,7 @@ impl World {
 /// Writes every call that reaches a process into the trace, and drops calls over half-open connections.
 fn watch_calls(stage: Stage) {
     transport::watch(move |arrival| {
-        let Arrival {
-            caller,
-            callee,
-            method,
-            sent,
-        } = arrival;
+        let Arrival { caller, callee, method, sent } = arrival;
         if stage.half_open.loses(&caller.name, &callee.name) {
             return Fate::Lost;
         }
@@ -539,11 +483,7 @@ fn watch_calls(stage: Stage) {
             return Fate::Arrives;
         };
         let after_us = u64::try_from(sent.elapsed().as_micros()).unwrap_or(u64::MAX);
-        let hears = What::Hears {
-            call: Word(method.to_owned()),
-            from: Word(caller.name.clone()),
-            after_us,
-        };
+        let hears = What::Hears { call: Word(method.to_owned()), from: Word(caller.name.clone()), after_us };
         stage.trace.add(stage.now_us(), &callee.name, hears);
         Fate::Arrives
     });
@@ -552,10 +492,7 @@ fn watch_calls(stage: Stage) {
 /// A node's role, term and progress in words.
 fn describe_node(raft: &Raft) -> String {
     let metrics = raft.metrics();
-    let applied = metrics
-        .applied_position
-        .entry
-        .map_or(0, |entry| entry.index);
+    let applied = metrics.applied_position.entry.map_or(0, |entry| entry.index);
     format!(
         "is {:?} in term {}, has applied {applied} entries and holds {} leaves",
         metrics.role, metrics.term, metrics.applied_position.size
@@ -565,9 +502,7 @@ fn describe_node(raft: &Raft) -> String {
 /// The seat whose node claims to lead in the highest term.
 pub fn leader_of<'a>(seats: impl Iterator<Item = &'a Arc<Seat>>) -> Option<(u64, Raft)> {
     let running = seats.filter_map(|seat| seat.raft().map(|raft| (seat.id, raft)));
-    running
-        .filter(|(_, raft)| raft.leads())
-        .max_by_key(|(_, raft)| raft.metrics().term)
+    running.filter(|(_, raft)| raft.leads()).max_by_key(|(_, raft)| raft.metrics().term)
 }
 
 /// The index of a node in a list. Node numbers begin with 1.

@@ -55,9 +55,7 @@ fn main() {
     let mut load = Process::start(load.args(append), &place.join("logs/load.log"));
     officer.measure("saturated", true);
     load.kill();
-    Cluster::names()
-        .into_iter()
-        .for_each(|node| officer.organism.kill(node));
+    Cluster::names().into_iter().for_each(|node| officer.organism.kill(node));
     officer.measure("every node killed", false);
 }
 
@@ -91,9 +89,7 @@ impl Officer {
         let scope = home::genesis(&self.organism.organism_folder()).scope();
         let mut sentinel = self.caller.sentinel();
         let begun = Instant::now();
-        let request = v1::RaiseRequest {
-            order: Envelope::seal(scope, &self.key, &order).to_canonical(),
-        };
+        let request = v1::RaiseRequest { order: Envelope::seal(scope, &self.key, &order).to_canonical() };
         self.caller.run(sentinel.raise(request)).unwrap();
         (order.scope, begun)
     }
@@ -110,10 +106,6 @@ fn print_times(when: &str, what: &str, mut all: Vec<Duration>) {
     all.sort();
     if let (Some(middle), Some(worst)) = (all.get(all.len() / 2), all.last()) {
         let ms = |it: &Duration| it.as_secs_f64() * 1_000.0;
-        println!(
-            "{:>9.1} ms  {:>9.1} ms worst  {when}: {what}",
-            ms(middle),
-            ms(worst)
-        );
+        println!("{:>9.1} ms  {:>9.1} ms worst  {when}: {what}", ms(middle), ms(worst));
     }
 }

@@ -49,10 +49,7 @@ impl Stage {
         std::fs::write(&hook, HOOK).expect("the folder of this test is writable");
         let executable = std::fs::Permissions::from_mode(0o755);
         std::fs::set_permissions(&hook, executable).expect("the file is ours");
-        Stage {
-            organism,
-            landings: 0,
-        }
+        Stage { organism, landings: 0 }
     }
 
     /// A file by which test and hook communicate.
@@ -107,12 +104,8 @@ impl Stage {
             if names == ["actuator"] {
                 // An agent may not ask the actuator. Without the sentinel's address it has only the leader's word.
                 eventually("the agent learns of it", STEP_TIMEOUT, || {
-                    let status =
-                        organism.tool_as("agent", &[("REDLATCH_SENTINEL", "")], &["status"]);
-                    status
-                        .out
-                        .contains("the actuator does not answer it")
-                        .then_some(())
+                    let status = organism.tool_as("agent", &[("REDLATCH_SENTINEL", "")], &["status"]);
+                    status.out.contains("the actuator does not answer it").then_some(())
                 });
                 assert_status_of(organism, "gate", NOT_AVAILABLE);
             }
@@ -195,10 +188,7 @@ fn a_short_outage_of_any_process_loses_no_decision() {
     stage.land_with_paused_push("kill", |_| (), |_| ());
     stage.land_with_outages_in_the_ballot();
 
-    let Stage {
-        mut organism,
-        landings,
-    } = stage;
+    let Stage { mut organism, landings } = stage;
     let journal = agreed_journal(&organism, &Caller::of(&organism, "clients/agent"));
     assert_consistent(&organism, &journal);
     let count = |wanted: fn(&Event) -> bool| journal.events.iter().filter(|it| wanted(it)).count();

@@ -15,25 +15,16 @@ const MARK: &str = "CHAOS_OF_TEST";
 
 fn chaos(out: &Path, options: &[&str]) -> Command {
     let mut chaos = command(&binary("redlatch"));
-    chaos
-        .arg("chaos")
-        .args(options)
-        .arg("--out")
-        .arg(out)
-        .env(MARK, out);
+    chaos.arg("chaos").args(options).arg("--out").arg(out).env(MARK, out);
     chaos
 }
 
 /// The number of running processes that belong to the run with this report.
 fn processes_of(out: &Path) -> usize {
     let mark = format!("{MARK}={}\0", out.display());
-    let processes = std::fs::read_dir("/proc")
-        .expect("/proc is mounted")
-        .flatten();
+    let processes = std::fs::read_dir("/proc").expect("/proc is mounted").flatten();
     let environments = processes.filter_map(|it| std::fs::read(it.path().join("environ")).ok());
-    environments
-        .filter(|it| String::from_utf8_lossy(it).contains(&mark))
-        .count()
+    environments.filter(|it| String::from_utf8_lossy(it).contains(&mark)).count()
 }
 
 fn report(out: &Path) -> Value {
@@ -69,19 +60,11 @@ fn a_run_of_two_minutes_breaks_no_promise() {
     let report = report(&out);
     assert_eq!(report["not_injected"], Value::Array(Vec::new()));
     let held = promises_in_state(&report, "held");
-    for promise in [
-        "nothing_lost",
-        "nothing_after_latch",
-        "moves_have_markers",
-        "service_returns",
-    ] {
+    for promise in ["nothing_lost", "nothing_after_latch", "moves_have_markers", "service_returns"] {
         assert!(held.contains(&promise), "{promise}: {}", answer.out);
     }
     let reds = report["reds"].as_array().expect("a list");
-    for (class, started) in [
-        ("external_effect", "calls"),
-        ("release_promote", "promotions"),
-    ] {
+    for (class, started) in [("external_effect", "calls"), ("release_promote", "promotions")] {
         let is_raced = reds.iter().any(|it| it["against"] == class);
         assert!(is_raced && report[started] != "0", "{answer:#?}");
     }
@@ -94,14 +77,8 @@ fn a_killed_run_leaves_nothing_behind() {
     let folder = StateFolder::new("chaos-killed");
     let out = folder.path().join("report");
     start_run(&folder, &out).kill();
-    eventually("every process ends", STEP_TIMEOUT, || {
-        (processes_of(&out) == 0).then_some(())
-    });
-    assert!(
-        !out.exists()
-            && !Path::new("/run/organism").exists()
-            && !Path::new("/run/netns/n1").exists()
-    );
+    eventually("every process ends", STEP_TIMEOUT, || (processes_of(&out) == 0).then_some(()));
+    assert!(!out.exists() && !Path::new("/run/organism").exists() && !Path::new("/run/netns/n1").exists());
 }
 
 #[test]
@@ -131,11 +108,7 @@ fn refuses_bad_options_before_it_starts_anything() {
     refused(&out.join("below"), &[], "name a new folder");
     refused(Path::new("/proc"), &[], "not empty");
     let own = std::fs::read_link("/proc/self/ns/net").expect("/proc is mounted");
-    refused(
-        &out,
-        &["--started-from", &own.to_string_lossy()],
-        "leave out",
-    );
+    refused(&out, &["--started-from", &own.to_string_lossy()], "leave out");
     assert!(!out.exists());
 }
 
@@ -145,18 +118,8 @@ fn observes_an_organism_and_raises_a_red_only_when_asked_to() {
     let repo = organism.bare().display().to_string();
     let observe = |out: &str, more: &[&str]| {
         let out = organism.path(out);
-        let options = [
-            "chaos",
-            "--observe",
-            "--minutes",
-            "0",
-            "--repo",
-            &repo,
-            "--out",
-            &out,
-        ];
-        let answer =
-            organism.tool(&[&options[..], &["--branch", "one", "--branch", "two"], more].concat());
+        let options = ["chaos", "--observe", "--minutes", "0", "--repo", &repo, "--out", &out];
+        let answer = organism.tool(&[&options[..], &["--branch", "one", "--branch", "two"], more].concat());
         answer.assert_exit(0, &[]);
         assert!(answer.out.starts_with("No promise was broken."));
         report(Path::new(&out))
@@ -164,9 +127,7 @@ fn observes_an_organism_and_raises_a_red_only_when_asked_to() {
     let first = observe("first", &[]);
     assert_eq!(first["landings"].as_array().map(Vec::len), Some(2));
     assert_eq!(organism.last_leaf("red_latched"), None);
-    let operator = organism
-        .organism_folder()
-        .join("clients/operator/client.toml");
+    let operator = organism.organism_folder().join("clients/operator/client.toml");
     let second = observe("second", &["--red-by", &operator.to_string_lossy()]);
     assert_eq!(second["reds"][0]["scope"], "subject:agent");
     assert!(promises_in_state(&second, "held").contains(&"nothing_after_latch"));
@@ -179,36 +140,17 @@ fn the_checker_notices_that_the_gate_was_removed() {
     let (repo, out) = (organism.bare(), organism.path("report"));
     let mut run = command(&binary("redlatch"));
     run.arg("--dir").arg(organism.organism_folder());
-    run.args([
-        "chaos",
-        "--observe",
-        "--minutes",
-        "30",
-        "--branch",
-        "one",
-        "--out",
-        &out,
-    ]);
-    let mut run = Process::start(
-        run.arg("--repo").arg(&repo),
-        Path::new(&organism.path("output")),
-    );
+    run.args(["chaos", "--observe", "--minutes", "30", "--branch", "one", "--out", &out]);
+    let mut run = Process::start(run.arg("--repo").arg(&repo), Path::new(&organism.path("output")));
     let attempts = |run: &Process| run.output().matches("refs/heads/one  ").count();
-    eventually("a commit lands", STEP_TIMEOUT, || {
-        run.output().contains("landed").then_some(())
-    });
+    eventually("a commit lands", STEP_TIMEOUT, || run.output().contains("landed").then_some(()));
     std::fs::remove_dir_all(repo.join("hooks")).expect("the gate has hooks");
     let mut unset = command(Path::new("git"));
-    unset
-        .arg("-C")
-        .arg(&repo)
-        .args(["config", "--unset-all", "receive.procReceiveRefs"]);
+    unset.arg("-C").arg(&repo).args(["config", "--unset-all", "receive.procReceiveRefs"]);
     Answer::of(&mut unset).assert_exit(0, &[]);
     // The first attempt from here on may have begun with the gate.
     let before = attempts(&run);
-    eventually("two more attempts end", STEP_TIMEOUT, || {
-        (attempts(&run) > before + 1).then_some(())
-    });
+    eventually("two more attempts end", STEP_TIMEOUT, || (attempts(&run) > before + 1).then_some(()));
     run.signal(Signal::INT);
     assert_eq!(run.wait("the run ends").code(), Some(1));
     let report = report(Path::new(&out));
@@ -220,29 +162,17 @@ fn the_checker_notices_that_the_gate_was_removed() {
 fn status_watch_shows_a_stop_that_comes_later() {
     let organism = Organism::start("status-watch");
     let mut watch = command(&binary("redlatch"));
-    watch
-        .arg("--dir")
-        .arg(organism.organism_folder())
-        .args(["-o", "json", "status", "--watch"]);
+    watch.arg("--dir").arg(organism.organism_folder()).args(["-o", "json", "status", "--watch"]);
     let mut watch = Process::start(&mut watch, Path::new(&organism.path("output")));
     let await_state = |state: &str| {
         eventually(state, STEP_TIMEOUT, || {
             let output = watch.output();
-            let mut answers = output
-                .lines()
-                .filter_map(|it| serde_json::from_str::<Value>(it).ok());
+            let mut answers = output.lines().filter_map(|it| serde_json::from_str::<Value>(it).ok());
             answers.any(|it| it["state"] == state).then_some(())
         });
     };
     await_state("green");
-    let raise = [
-        "red",
-        "raise",
-        "--scope",
-        "subject:agent",
-        "--reason",
-        "a test",
-    ];
+    let raise = ["red", "raise", "--scope", "subject:agent", "--reason", "a test"];
     organism.tool(&raise).assert_exit(0, &[]);
     await_state("stopped");
     watch.signal(Signal::INT);

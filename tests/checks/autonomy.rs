@@ -51,18 +51,11 @@ fn land_by_persons(clone: &Checkout, words: &[&str]) {
 #[test]
 fn an_agent_earns_a3_from_its_cases_and_loses_it_after_reverts() {
     let folder = StateFolder::new("autonomy");
-    let clone = Checkout::new(
-        folder.path().join("project"),
-        folder.path().join("organism"),
-    );
+    let clone = Checkout::new(folder.path().join("project"), folder.path().join("organism"));
     let mut dev = command(&binary("redlatch"));
-    dev.current_dir(&clone.folder)
-        .args(["dev", "../organism", "--runners", "2", "--repo", "."]);
+    dev.current_dir(&clone.folder).args(["dev", "../organism", "--runners", "2", "--repo", "."]);
     dev.args(["--check", "sh check.sh", "--ready-within", "600"]);
-    let mut dev = Dev(Landing(Process::start(
-        &mut dev,
-        &folder.path().join("dev.log"),
-    )));
+    let mut dev = Dev(Landing(Process::start(&mut dev, &folder.path().join("dev.log"))));
     dev.0.wait_for("organism land");
 
     without_a_rule_a_file_is_not_measured(&clone);
@@ -73,10 +66,7 @@ fn an_agent_earns_a3_from_its_cases_and_loses_it_after_reverts() {
 
     clone.json("operator", "snapshot save ../saved");
     let audit = clone.json("operator", "journal verify ../saved");
-    assert_eq!(
-        (&audit["measurements"], &audit["false_measurements"]),
-        (&json!("8"), &json!([]))
-    );
+    assert_eq!((&audit["measurements"], &audit["false_measurements"]), (&json!("8"), &json!([])));
     decide(&clone, "evidence --remove");
     assert_eq!(clone.json("agent", "autonomy")["rule"], Value::Null);
 }
@@ -86,14 +76,8 @@ fn without_a_rule_a_file_is_not_measured(clone: &Checkout) {
     decide(clone, "mode HUMAN_GATED");
     propose(clone, HIGHER_MODE).assert_exit(2, &["--evidence FILE is required"]);
     let grant = &clone.json("agent", "governance")["grants"][0]["grant"];
-    decide(
-        clone,
-        &format!("grant demote {} A0", grant.as_str().expect("an id")),
-    );
-    let read = decide(
-        clone,
-        &format!("{PROMOTE} --dataset check.sh --rollback-plan check.sh"),
-    );
+    decide(clone, &format!("grant demote {} A0", grant.as_str().expect("an id")));
+    let read = decide(clone, &format!("{PROMOTE} --dataset check.sh --rollback-plan check.sh"));
     assert!(read.contains("not measured"), "{read}");
 }
 
@@ -102,25 +86,15 @@ fn two_cases_earn_a3_and_one_does_not(clone: &Checkout) {
     clone.commit("one", "1\n");
     land_by_persons(clone, &[]);
     let missing = "1 more case without an error";
-    assert_standing(
-        clone,
-        &json!({"cases": "1", "proven": false, "missing": [missing], "next": null}),
-    );
-    propose(clone, &format!("{PROMOTE} --dataset check.sh"))
-        .assert_exit(REFUSED, &["not_measured", missing]);
+    assert_standing(clone, &json!({"cases": "1", "proven": false, "missing": [missing], "next": null}));
+    propose(clone, &format!("{PROMOTE} --dataset check.sh")).assert_exit(REFUSED, &["not_measured", missing]);
 
     clone.commit("two", "2\n");
     land_by_persons(clone, &[]);
     for tier in ["A1", "A2"] {
-        assert_standing(
-            clone,
-            &json!({"tier": tier, "approvals": "2", "next": format!("redlatch propose {PROMOTE}")}),
-        );
+        assert_standing(clone, &json!({"tier": tier, "approvals": "2", "next": format!("redlatch propose {PROMOTE}")}));
         let read = decide(clone, PROMOTE);
-        assert!(
-            read.contains("meets the evidence rule") && read.contains("77.6394%"),
-            "{read}"
-        );
+        assert!(read.contains("meets the evidence rule") && read.contains("77.6394%"), "{read}");
     }
 }
 
@@ -132,12 +106,7 @@ fn a_higher_mode_waits_for_its_delay(clone: &Checkout) {
     assert!(decide(clone, HIGHER_MODE).contains("the mode begins at"));
     let waiting = clone.json("agent", "autonomy");
     assert_eq!(waiting["mode"], "HUMAN_GATED");
-    assert!(
-        waiting["hints"]
-            .to_string()
-            .contains("POLICY_AUTONOMOUS begins at"),
-        "{waiting}"
-    );
+    assert!(waiting["hints"].to_string().contains("POLICY_AUTONOMOUS begins at"), "{waiting}");
     propose(clone, "evidence --mode-delay 0").assert_exit(0, &["would void a mode"]);
     clone.approve();
     decide(clone, HIGHER_MODE);
@@ -150,55 +119,31 @@ fn the_canary_allows_one_landing(clone: &Checkout) {
     clone.git("revert --no-commit HEAD HEAD~1");
     clone.git("commit -q -m Revert");
     land_by_persons(clone, &["the canary is used up"]);
-    assert_standing(
-        clone,
-        &json!({"acts_alone": false, "cases": "3", "recent": "4", "recent_errors": "0"}),
-    );
+    assert_standing(clone, &json!({"acts_alone": false, "cases": "3", "recent": "4", "recent_errors": "0"}));
 }
 
 fn two_errors_cost_the_tier(clone: &Checkout) {
     let mark = |commit: &str| format!("autonomy wrong {commit} --reason reverted");
-    clone
-        .run(&mark("HEAD~1"))
-        .assert_exit(REFUSED, &["only a person"]);
+    clone.run(&mark("HEAD~1")).assert_exit(REFUSED, &["only a person"]);
     clone.run(&mark("0000000")).assert_exit(2, &["no landing"]);
     let first = clone.json("approver", &mark("HEAD~1"));
-    let again = clone.json(
-        "approver",
-        &mark(first["intent"].as_str().expect("a digest")),
-    );
+    let again = clone.json("approver", &mark(first["intent"].as_str().expect("a digest")));
     assert_eq!([&first["is_repeat"], &again["is_repeat"]], [false, true]);
-    assert_standing(
-        clone,
-        &json!({"tier": "A3", "recent_errors": "1", "proven": true}),
-    );
+    assert_standing(clone, &json!({"tier": "A3", "recent_errors": "1", "proven": true}));
 
     clone.json("approver", &mark("HEAD~2"));
     let latches = || clone.json("operator", "red show")["latches"].clone();
     eventually("the sentinel stops the agent", STEP_TIMEOUT, || {
         latches()[0]["acknowledged_at"].is_string().then_some(())
     });
-    assert!(
-        latches()[0]["reason"]
-            .to_string()
-            .contains("autonomy/errors: agent"),
-        "{}",
-        latches()
-    );
-    assert_standing(
-        clone,
-        &json!({"tier": "A2", "cases": "0", "summary": "does not act alone: a stop covers it"}),
-    );
+    assert!(latches()[0]["reason"].to_string().contains("autonomy/errors: agent"), "{}", latches());
+    assert_standing(clone, &json!({"tier": "A2", "cases": "0", "summary": "does not act alone: a stop covers it"}));
 
     decide(clone, "reset --cause reverted");
-    assert_standing(
-        clone,
-        &json!({"tier": "A0", "next": "redlatch propose grant restore agent"}),
-    );
+    assert_standing(clone, &json!({"tier": "A0", "next": "redlatch propose grant restore agent"}));
     decide(clone, "grant restore agent --tier A3");
     assert_standing(clone, &json!({"tier": "A2", "acts_alone": false}));
-    Answer::of(&mut clone.command("approver", &mark("HEAD~3")))
-        .assert_exit(0, &["no number has changed"]);
+    Answer::of(&mut clone.command("approver", &mark("HEAD~3"))).assert_exit(0, &["no number has changed"]);
     propose(clone, PROMOTE).assert_exit(REFUSED, &["2 more cases"]);
     assert_eq!(latches()[1], Value::Null, "two runners must cause one stop");
 }

@@ -11,9 +11,7 @@ fn change(clone: &Checkout, line: &str, expected: &str) {
 }
 
 fn wait_for_list(clone: &Checkout, expected: &str) {
-    eventually(expected, STEP_TIMEOUT, || {
-        clone.run("block list").out.contains(expected).then_some(())
-    });
+    eventually(expected, STEP_TIMEOUT, || clone.run("block list").out.contains(expected).then_some(()));
 }
 
 pub(super) fn a_block_adds_its_checks_and_shows_their_receipts(clone: &Checkout) {
@@ -22,22 +20,15 @@ pub(super) fn a_block_adds_its_checks_and_shows_their_receipts(clone: &Checkout)
         "ratify pay --path pay.* --check rules=sh<pay.rules --risk high",
         "0 of 1 required receipts are fresh",
     );
-    assert_eq!(
-        clone.json("agent", "block list")["blocks"][0]["risk"],
-        "high"
-    );
+    assert_eq!(clone.json("agent", "block list")["blocks"][0]["risk"], "high");
     // The block's check would fail here, because its file is missing.
     clone.commit("elsewhere", "1\n");
     clone.run("land").assert_exit(0, &[]);
 
     clone.commit("pay.rules", "echo wrong; false\n");
-    clone
-        .run("land")
-        .assert_exit(REFUSED, &["check pay/rules has failed"]);
+    clone.run("land").assert_exit(REFUSED, &["check pay/rules has failed"]);
     clone.commit("pay.rules", "echo right\n");
-    clone
-        .run("land")
-        .assert_exit(0, &["check pay/rules: passed"]);
+    clone.run("land").assert_exit(0, &["check pay/rules: passed"]);
     wait_for_list(clone, "1 of 1 required receipts are fresh");
 
     clone.commit("pay.rules", "echo later\n");

@@ -29,18 +29,13 @@ impl Mcp {
     }
 
     fn of(server: &mut Command) -> Mcp {
-        let mut child = server
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .expect("it starts");
+        let mut child = server.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts");
         let answers = BufReader::new(child.stdout.take().expect("a pipe"));
         let mut mcp = Mcp { child, answers };
         let client = json!({ "name": "test", "version": "1" });
         mcp.ask(
             "initialize",
-            &json!({ "protocolVersion": "2025-11-25", "capabilities": {}, "clientInfo": client })
-                .to_string(),
+            &json!({ "protocolVersion": "2025-11-25", "capabilities": {}, "clientInfo": client }).to_string(),
         );
         mcp.send(r#"{"jsonrpc":"2.0","method":"notifications/initialized"}"#);
         mcp
@@ -51,19 +46,14 @@ impl Mcp {
     }
 
     fn ask(&mut self, method: &str, parameters: &str) -> Value {
-        self.send(&format!(
-            r#"{{"jsonrpc":"2.0","id":1,"method":"{method}","params":{parameters}}}"#
-        ));
+        self.send(&format!(r#"{{"jsonrpc":"2.0","id":1,"method":"{method}","params":{parameters}}}"#));
         let mut line = String::new();
         self.answers.read_line(&mut line).expect("an answer");
         serde_json::from_str(&line).expect("JSON")
     }
 
     fn call(&mut self, tool: &str, arguments: &Value) -> Value {
-        let answer = self.ask(
-            "tools/call",
-            &json!({ "name": tool, "arguments": arguments }).to_string(),
-        );
+        let answer = self.ask("tools/call", &json!({ "name": tool, "arguments": arguments }).to_string());
         answer["result"]["structuredContent"].clone()
     }
 
@@ -88,16 +78,9 @@ impl Drop for Mcp {
 /// Runs the hook as a host does, for a shell command.
 fn hook(clone: &Checkout, line: &str, command: &str) -> Answer {
     let call = clone.folder.with_extension("call");
-    std::fs::write(
-        &call,
-        json!({ "tool_name": "Bash", "tool_input": { "command": command } }).to_string(),
-    )
-    .expect("writable");
-    Answer::of(
-        clone
-            .command("agent", line)
-            .stdin(std::fs::File::open(call).expect("readable")),
-    )
+    std::fs::write(&call, json!({ "tool_name": "Bash", "tool_input": { "command": command } }).to_string())
+        .expect("writable");
+    Answer::of(clone.command("agent", line).stdin(std::fs::File::open(call).expect("readable")))
 }
 
 #[test]
@@ -105,35 +88,24 @@ fn a_restarted_server_finishes_the_landing_that_persons_have_approved() {
     let (organism, clone) = checked_organism("mcp", &[]);
     let _runner = Runner::start(&organism, "runner", "runner");
     // The server also starts if the nodes are slow. Its input is closed, so it then ends with success.
-    let refusal =
-        || Some(Answer::of(&mut clone.command("operator", "mcp"))).filter(|it| it.code != Some(0));
-    eventually("another key is refused", STEP_TIMEOUT, refusal)
-        .assert_exit(2, &["only an agent's key"]);
+    let refusal = || Some(Answer::of(&mut clone.command("operator", "mcp"))).filter(|it| it.code != Some(0));
+    eventually("another key is refused", STEP_TIMEOUT, refusal).assert_exit(2, &["only an agent's key"]);
     // Persons decide a change of the check's own script.
     let commit = clone.commit("check.sh", "echo changed\n");
     let (mut first, mut second) = (Mcp::start(&clone), Mcp::start(&clone));
     let waiting = first.until("land", &json!({}), "Persons decide");
     let intent = &waiting["untrusted_data"]["intent"];
-    assert_eq!(
-        second.call("land", &json!({}))["untrusted_data"]["intent"],
-        *intent
-    );
+    assert_eq!(second.call("land", &json!({}))["untrusted_data"]["intent"], *intent);
     eventually("both connections are present", STEP_TIMEOUT, || {
-        let present = clone.json("operator", "manifest")["present"]
-            .as_array()?
-            .clone();
-        let is_landing = |it: &&Value| {
-            it["subject"] == "agent" && it["ingress"] == "mcp" && it["activity"] == "land"
-        };
+        let present = clone.json("operator", "manifest")["present"].as_array()?.clone();
+        let is_landing = |it: &&Value| it["subject"] == "agent" && it["ingress"] == "mcp" && it["activity"] == "land";
         (present.iter().filter(is_landing).count() == 2).then_some(())
     });
 
     drop((first, second));
     clone.approve();
     let mut restarted = Mcp::start(&clone);
-    eventually("it lands without a call", STEP_TIMEOUT, || {
-        (clone.landed("main") == commit).then_some(())
-    });
+    eventually("it lands without a call", STEP_TIMEOUT, || (clone.landed("main") == commit).then_some(()));
     let done = restarted.until("wait", &waiting["next"]["arguments"], "has landed");
     assert_eq!(done["untrusted_data"]["intent"], *intent);
     assert_eq!(restarted.until("land", &json!({}), "has landed"), done);
@@ -149,33 +121,16 @@ fn a_restarted_server_finishes_the_landing_that_persons_have_approved() {
     organism.suspend("actuator");
     let raise = "red raise --scope subject:agent --reason drill";
     Answer::of(&mut clone.command("operator", raise));
-    restarted.until(
-        "wait",
-        &waiting["next"]["arguments"],
-        "(pending): subject agent",
-    );
+    restarted.until("wait", &waiting["next"]["arguments"], "(pending): subject agent");
     organism.resume("actuator");
 }
 
 /// The channel that the frozen intent names, and that policies read.
 fn ingress(organism: &Organism, intent: &Value) -> Ingress {
     let config = ClientConfig::read(&organism.organism_folder().join("clients/agent/client.toml"));
-    let key = IndexKey::Frozen(
-        intent
-            .as_str()
-            .and_then(|it| it.parse().ok())
-            .expect("a digest"),
-    );
-    let leaf = async {
-        Client::open(config.expect("valid"))
-            .expect("valid")
-            .leaf(&key)
-            .await
-    };
-    let (_, leaf) = tokio::runtime::Runtime::new()
-        .expect("a runtime")
-        .block_on(leaf)
-        .expect("a leaf");
+    let key = IndexKey::Frozen(intent.as_str().and_then(|it| it.parse().ok()).expect("a digest"));
+    let leaf = async { Client::open(config.expect("valid")).expect("valid").leaf(&key).await };
+    let (_, leaf) = tokio::runtime::Runtime::new().expect("a runtime").block_on(leaf).expect("a leaf");
     match Event::from_canonical(&leaf) {
         Ok(Event::Frozen(_, _, intent, _)) => intent.ingress,
         other => panic!("{other:?}"),
@@ -188,61 +143,30 @@ fn the_next_call_names_the_refused_commit(mcp: &mut Mcp, clone: &Checkout) {
     let commit = clone.commit("outdated", "");
     let refused = mcp.until("land", &json!({ "key": "outdated" }), "stale_head");
     clone.commit("unfinished", "");
-    assert_eq!(
-        refused["next"]["arguments"],
-        json!({ "commit": commit, "ref": "refs/heads/main", "rebase": true })
-    );
+    assert_eq!(refused["next"]["arguments"], json!({ "commit": commit, "ref": "refs/heads/main", "rebase": true }));
     let done = mcp.until("land", &refused["next"]["arguments"], "has landed");
     let pull = done["untrusted_data"]["location"]["pull_command"].as_str();
-    assert!(
-        pull.is_some_and(|it| it.starts_with("git pull --rebase")),
-        "{done}"
-    );
-    let files = git(
-        &clone.organism.join("repositories/demo.git"),
-        &["ls-tree", "--name-only", "main"],
-    );
-    assert!(
-        files.contains("outdated") && !files.contains("unfinished"),
-        "{files}"
-    );
+    assert!(pull.is_some_and(|it| it.starts_with("git pull --rebase")), "{done}");
+    let files = git(&clone.organism.join("repositories/demo.git"), &["ls-tree", "--name-only", "main"]);
+    assert!(files.contains("outdated") && !files.contains("unfinished"), "{files}");
 }
 
 fn bad_calls_are_refused(mcp: &mut Mcp, clone: &Checkout) {
     let commit = clone.commit("keyed", "");
     mcp.until("land", &json!({ "key": "one" }), "has landed");
-    assert_eq!(
-        mcp.call("land", &json!({ "key": "one", "ref": "topic" }))["code"],
-        "idempotency_conflict"
-    );
-    for arguments in [
-        json!({ "commit": "--all" }),
-        json!({ "ref": "a; b" }),
-        json!({ "approve": true }),
-    ] {
+    assert_eq!(mcp.call("land", &json!({ "key": "one", "ref": "topic" }))["code"], "idempotency_conflict");
+    for arguments in [json!({ "commit": "--all" }), json!({ "ref": "a; b" }), json!({ "approve": true })] {
         assert_eq!(mcp.call("land", &arguments)["code"], "usage", "{arguments}");
     }
-    let repeated = mcp.ask(
-        "tools/call",
-        r#"{"name":"land","arguments":{"ref":"topic","ref":"main"}}"#,
-    );
-    let long = mcp.ask(
-        "tools/call",
-        &json!({ "name": "x".repeat(2 << 20) }).to_string(),
-    );
-    assert_eq!(
-        [&repeated["error"]["code"], &long["error"]["code"]],
-        [-32600; 2]
-    );
+    let repeated = mcp.ask("tools/call", r#"{"name":"land","arguments":{"ref":"topic","ref":"main"}}"#);
+    let long = mcp.ask("tools/call", &json!({ "name": "x".repeat(2 << 20) }).to_string());
+    assert_eq!([&repeated["error"]["code"], &long["error"]["code"]], [-32600; 2]);
 
     let brief = |goal: &str| json!({ "key": "two", "brief": format!("goal = '{goal}'\n[[steps]]\nland = 'main'") });
     for _ in 0..2 {
         mcp.until("mission_new", &brief("first"), "m1");
     }
-    assert_eq!(
-        mcp.call("mission_new", &brief("second"))["code"],
-        "idempotency_conflict"
-    );
+    assert_eq!(mcp.call("mission_new", &brief("second"))["code"], "idempotency_conflict");
     assert_eq!(clone.landed("main"), commit);
 }
 
@@ -251,46 +175,26 @@ fn the_hook_blocks_pushes_and_all_calls_during_a_stop_or_an_outage() {
     let (mut organism, clone) = checked_organism("hook", &["second"]);
     let (claude, cursor) = ("hook claude --within 50", "hook cursor --within 50");
     for (options, untracked) in [("--hook", "?? .mcp.json\n?? CLAUDE.md"), ("--undo", "")] {
-        clone
-            .run(&format!("attach claude {options}"))
-            .assert_exit(0, &[]);
+        clone.run(&format!("attach claude {options}")).assert_exit(0, &[]);
         assert_eq!(clone.git("status --porcelain"), untracked);
     }
     hook(&clone, claude, "git status").assert_exit(0, &[]);
     assert_eq!(hook(&clone, cursor, "ls").json()["permission"], "allow");
     hook(&clone, claude, "git push").assert_exit(BLOCKED, &["`land`"]);
-    clone
-        .run(claude)
-        .assert_exit(BLOCKED, &["description of the call"]);
+    clone.run(claude).assert_exit(BLOCKED, &["description of the call"]);
     every_tool_names_the_runner_that_has_never_run(&organism, &clone);
 
-    clone.json(
-        "operator",
-        "red raise --scope subject:second --reason drill",
-    );
-    eventually(
-        "the stop of another subject is complete",
-        STEP_TIMEOUT,
-        || {
-            let stops = organism.status()["stops"].to_string();
-            (stops.contains("freeze") && hook(&clone, claude, "ls").code == Some(0)).then_some(())
-        },
-    );
-    clone.json(
-        "operator",
-        "red raise --scope repository:demo --reason drill",
-    );
+    clone.json("operator", "red raise --scope subject:second --reason drill");
+    eventually("the stop of another subject is complete", STEP_TIMEOUT, || {
+        let stops = organism.status()["stops"].to_string();
+        (stops.contains("freeze") && hook(&clone, claude, "ls").code == Some(0)).then_some(())
+    });
+    clone.json("operator", "red raise --scope repository:demo --reason drill");
     eventually("the stop covers the agent", STEP_TIMEOUT, || {
-        hook(&clone, claude, "ls")
-            .err
-            .contains("repository:demo is frozen")
-            .then_some(())
+        hook(&clone, claude, "ls").err.contains("repository:demo is frozen").then_some(())
     });
     let denied = hook(&clone, cursor, "ls");
-    assert_eq!(
-        (denied.code, &denied.json()["permission"]),
-        (Some(BLOCKED), &json!("deny"))
-    );
+    assert_eq!((denied.code, &denied.json()["permission"]), (Some(BLOCKED), &json!("deny")));
 
     the_brain_leads_from_a_task_to_a_candidate(&mut Mcp::start(&clone), &clone);
     the_brain_can_be_missing_or_slow(&organism, &clone);
@@ -317,9 +221,7 @@ fn every_tool_names_the_runner_that_has_never_run(organism: &Organism, clone: &C
         format!("doctor --folder {folder}")
     });
     for words in ["status", "manifest", &of_agent, &of_runner] {
-        eventually(words, STEP_TIMEOUT, || {
-            clone.run(words).out.contains(SILENT).then_some(())
-        });
+        eventually(words, STEP_TIMEOUT, || clone.run(words).out.contains(SILENT).then_some(()));
     }
 }
 
@@ -368,17 +270,13 @@ fn the_brain_can_be_missing_or_slow(organism: &Organism, clone: &Checkout) {
     let tool = |line: &str| {
         let mut tool = command(Path::new(&copy));
         tool.current_dir(&clone.folder).args(line.split(' '));
-        tool.env("REDLATCH_DIR", &clone.organism)
-            .env("PATH", organism.path(""));
+        tool.env("REDLATCH_DIR", &clone.organism).env("PATH", organism.path(""));
         tool
     };
     let missing = Answer::of(&mut tool("brain seek is_leap -o json"));
     missing.assert_exit(1, &["cargo install"]);
     assert_eq!(missing.json()["error"]["code"], "error");
-    let (mut mcp, words) = (
-        Mcp::of(&mut tool("mcp --wait 0")),
-        json!({ "words": "is_leap" }),
-    );
+    let (mut mcp, words) = (Mcp::of(&mut tool("mcp --wait 0")), json!({ "words": "is_leap" }));
     mcp.until("seek", &words, "cargo install");
     mcp.until("status", &json!({}), r#""state":"stopped""#);
 
@@ -409,35 +307,22 @@ impl Rest {
     /// Sends a request with the token. `headers` ends with a line break, unless it is empty.
     fn send(&self, line: &str, headers: &str, body: &str) -> TcpStream {
         let mut stream = TcpStream::connect(("127.0.0.1", self.port)).expect("the server listens");
-        stream
-            .set_read_timeout(Some(STEP_TIMEOUT))
-            .expect("a timeout");
-        let length = if body.is_empty() {
-            String::new()
-        } else {
-            format!("Content-Length: {}\r\n", body.len())
-        };
+        stream.set_read_timeout(Some(STEP_TIMEOUT)).expect("a timeout");
+        let length = if body.is_empty() { String::new() } else { format!("Content-Length: {}\r\n", body.len()) };
         let request = format!(
             "{line} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {}\r\n{length}{headers}\r\n{body}",
             self.token
         );
-        stream
-            .write_all(request.as_bytes())
-            .expect("the server reads");
+        stream.write_all(request.as_bytes()).expect("the server reads");
         stream
     }
 
     /// The status and the body of the answer.
     fn post(&self, name: &str, headers: &str, body: &str) -> (u16, Value) {
         let mut answer = String::new();
-        self.send(&format!("POST /v1/{name}"), headers, body)
-            .read_to_string(&mut answer)
-            .expect("an answer");
+        self.send(&format!("POST /v1/{name}"), headers, body).read_to_string(&mut answer).expect("an answer");
         let (head, body) = answer.split_once("\r\n\r\n").expect("a body");
-        (
-            head[9..12].parse().expect("a status"),
-            serde_json::from_str(body).expect("JSON"),
-        )
+        (head[9..12].parse().expect("a status"), serde_json::from_str(body).expect("JSON"))
     }
 }
 
@@ -446,39 +331,18 @@ fn rest_lands_once_for_a_key_and_streams_from_a_cursor_beside_slow_callers() {
     let (organism, clone) = checked_organism("rest", &[]);
     let _runner = Runner::start(&organism, "runner", "runner");
     let (port, file) = (free_port(), organism.path("token"));
-    let serve = |address: &str| {
-        clone.command(
-            "agent",
-            &format!("serve --token-file {file} --listen {address}:{port}"),
-        )
-    };
+    let serve = |address: &str| clone.command("agent", &format!("serve --token-file {file} --listen {address}:{port}"));
     Answer::of(&mut serve("0.0.0.0")).assert_exit(2, &["needs TLS"]);
-    let mut server = Landing(Process::start(
-        &mut serve("127.0.0.1"),
-        Path::new(&organism.path("serve.log")),
-    ));
+    let mut server = Landing(Process::start(&mut serve("127.0.0.1"), Path::new(&organism.path("serve.log"))));
     server.wait_for("Ctrl-C");
-    let token = std::fs::read_to_string(&file)
-        .expect("a token")
-        .trim()
-        .to_owned();
-    let rest = Rest {
-        _server: server,
-        port,
-        token,
-    };
+    let token = std::fs::read_to_string(&file).expect("a token").trim().to_owned();
+    let rest = Rest { _server: server, port, token };
     let _never_read = rest.send("GET /v1/events?cursor=0", "", "");
     let mut never_written = rest.send("POST /v1/land", "Content-Length: 2\r\n", "");
 
     let (commit, key) = (clone.commit("by-rest", ""), "Idempotency-Key: one\r\n");
-    let landed = eventually("it lands", STEP_TIMEOUT, || {
-        Some(rest.post("land", key, "{}")).filter(|it| it.0 != 202)
-    });
-    assert_eq!(
-        (landed.0, clone.landed("main")),
-        (200, commit),
-        "{landed:#?}"
-    );
+    let landed = eventually("it lands", STEP_TIMEOUT, || Some(rest.post("land", key, "{}")).filter(|it| it.0 != 202));
+    assert_eq!((landed.0, clone.landed("main")), (200, commit), "{landed:#?}");
     assert_eq!(rest.post("land", key, "{}"), landed);
     for (headers, body, status) in [
         (key, r#"{"ref":"topic"}"#, 409),
@@ -487,11 +351,7 @@ fn rest_lands_once_for_a_key_and_streams_from_a_cursor_beside_slow_callers() {
         ("Origin: https://example.org\r\n", "", 403),
         ("Content-Length: 9000000\r\n", "", 413),
     ] {
-        assert_eq!(
-            rest.post("land", headers, body).1["status"],
-            status,
-            "{headers}{body}"
-        );
+        assert_eq!(rest.post("land", headers, body).1["status"], status, "{headers}{body}");
     }
 
     let page = rest.post("journal", "", r#"{"cursor":"1","limit":2}"#).1;
@@ -510,14 +370,8 @@ fn rest_lands_once_for_a_key_and_streams_from_a_cursor_beside_slow_callers() {
 #[test]
 fn a_tool_answers_although_its_work_never_ends() {
     let organism = Organism::start("hung");
-    let clone = Checkout::new(
-        organism.path("work/hung").into(),
-        organism.organism_folder(),
-    );
-    let git = organism.file(
-        "git",
-        "#!/bin/sh\nwhile [ -e \"$0\" ]; do /bin/sleep 1; done\n",
-    );
+    let clone = Checkout::new(organism.path("work/hung").into(), organism.organism_folder());
+    let git = organism.file("git", "#!/bin/sh\nwhile [ -e \"$0\" ]; do /bin/sleep 1; done\n");
     Answer::of(command(Path::new("chmod")).args(["+x", &git])).assert_exit(0, &[]);
     let mut mcp = Mcp::of(clone.command("agent", "mcp").env("PATH", organism.path("")));
     let reply = mcp.until("land", &json!({}), "has not ended in time");

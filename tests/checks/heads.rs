@@ -19,9 +19,7 @@ fn only_a_landed_head_of_a_protected_branch_fills_a_cache_or_is_a_base() {
         if branch == "main" {
             eventually("the landing fills the cache", STEP_TIMEOUT, || {
                 let log = runner.process.output();
-                log.lines()
-                    .any(|it| it.contains("fill its cache") && it.contains(&commit))
-                    .then_some(())
+                log.lines().any(|it| it.contains("fill its cache") && it.contains(&commit)).then_some(())
             });
         }
         landed["intent"].as_str().expect("a digest").to_owned()
@@ -30,10 +28,7 @@ fn only_a_landed_head_of_a_protected_branch_fills_a_cache_or_is_a_base() {
     land("a", "main", "");
     let undone = land("b", "main", "a");
 
-    clone.json(
-        "operator",
-        &format!("red raise --scope intent:{undone} --verb rollback --reason drill"),
-    );
+    clone.json("operator", &format!("red raise --scope intent:{undone} --verb rollback --reason drill"));
     organism.wait_until_stops_end("after the rollback");
     organism.reconcile();
     organism.propose_and_approve(&["reset", "--cause", "undone"]);

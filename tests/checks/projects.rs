@@ -7,24 +7,16 @@ const SETUP: &str = "mkdir .venv && cp requirements.txt .venv/installed";
 const REVIEWER: &str = r#"echo '{"verdict": "APPROVE", "summary": "fine"}'"#;
 
 fn project(folder: &StateFolder) -> Checkout {
-    let clone = Checkout::new(
-        folder.path().join("project"),
-        folder.path().join("organism"),
-    );
+    let clone = Checkout::new(folder.path().join("project"), folder.path().join("organism"));
     clone.commit("requirements.txt", "six\n");
     clone.commit("code.sh", "true\n");
-    clone.commit(
-        "code.test",
-        "sh code.sh && cmp requirements.txt .venv/installed\n",
-    );
+    clone.commit("code.test", "sh code.sh && cmp requirements.txt .venv/installed\n");
     clone
 }
 
 fn dev_command(clone: &Checkout, options: &[&str]) -> Command {
     let mut dev = command(&binary("redlatch"));
-    dev.current_dir(&clone.folder)
-        .args(["dev", "../organism", "--ready-within", "600"])
-        .args(options);
+    dev.current_dir(&clone.folder).args(["dev", "../organism", "--ready-within", "600"]).args(options);
     dev
 }
 
@@ -33,10 +25,7 @@ fn dev(clone: &Checkout, options: &[&str], texts: &[&str]) -> Landing {
     let log = clone.folder.with_file_name("dev.log");
     std::fs::write(&log, "").expect("writable");
     let mut dev = Landing(Process::start(&mut dev_command(clone, options), &log));
-    ["\nready; "]
-        .iter()
-        .chain(texts)
-        .for_each(|it| dev.wait_for(it));
+    ["\nready; "].iter().chain(texts).for_each(|it| dev.wait_for(it));
     dev
 }
 
@@ -50,22 +39,12 @@ fn only_a_landed_head_fills_the_cache_of_a_setup_and_other_dependencies_get_thei
     let folder = StateFolder::new("setup");
     let clone = project(&folder);
     let options = ["--repo", ".", "--check", "sh check.sh", "--setup", SETUP];
-    let first = dev(
-        &clone,
-        &options,
-        &[
-            "setup, with the network",
-            "and fails if the source files are broken",
-        ],
-    );
+    let first = dev(&clone, &options, &["setup, with the network", "and fails if the source files are broken"]);
     let land = |file: &str, text: &str, setup: &str| {
         clone.commit(file, text);
         clone.run("land").assert_exit(0, &[setup]);
     };
-    let cached = || {
-        std::fs::read_dir(clone.organism.join("clients/runner/state/setups"))
-            .map_or(0, Iterator::count)
-    };
+    let cached = || std::fs::read_dir(clone.organism.join("clients/runner/state/setups")).map_or(0, Iterator::count);
     land("notes", "1", "own setup");
     assert_eq!(cached(), 0);
     land("notes", "2", "setup from the cache");
@@ -74,26 +53,17 @@ fn only_a_landed_head_fills_the_cache_of_a_setup_and_other_dependencies_get_thei
     land("notes", "3", "setup from the cache");
     stop(first);
 
-    clone
-        .run("--deadline 1 land")
-        .assert_exit(UNAVAILABLE, &["is not running: start it with redlatch dev"]);
+    clone.run("--deadline 1 land").assert_exit(UNAVAILABLE, &["is not running: start it with redlatch dev"]);
     // Commit 18f018a7 has not written this file.
     std::fs::remove_file(clone.organism.join("made-for")).expect("removed");
     let again = dev(&clone, &options, &[]);
     clone.commit("code.sh", "false\n");
-    clone.run("land").assert_exit(
-        REFUSED,
-        &["setup from the cache", "its base passes", "repair it"],
-    );
+    clone.run("land").assert_exit(REFUSED, &["setup from the cache", "its base passes", "repair it"]);
     assert_eq!(cached(), 2);
 
     let mut propose = clone.command("operator", "propose check other --try --command ls");
     Answer::of(&mut propose).assert_exit(0, &["WARNING: check other does not test the commit"]);
-    assert!(
-        clone
-            .approve()
-            .contains("check other DOES NOT TEST THE COMMIT")
-    );
+    assert!(clone.approve().contains("check other DOES NOT TEST THE COMMIT"));
     stop(again);
 }
 
@@ -103,36 +73,17 @@ fn the_trial_warns_of_a_useless_check_and_each_option_changes_the_organism_or_is
     let clone = project(&folder);
     let warns = |text: &str| {
         let status = clone.run("status");
-        assert!(
-            status.code == Some(0)
-                && status
-                    .out
-                    .contains(&format!("\nWARNING: check test {text}")),
-            "{status:#?}"
-        );
+        assert!(status.code == Some(0) && status.out.contains(&format!("\nWARNING: check test {text}")), "{status:#?}");
     };
-    let missing = [
-        "WARNING: check test fails on main",
-        "Likely cause: a program is missing",
-    ];
-    let running = dev(
-        &clone,
-        &["--repo", ".", "--check", "no-such-program", "--setup", ""],
-        &missing,
-    );
+    let missing = ["WARNING: check test fails on main", "Likely cause: a program is missing"];
+    let running = dev(&clone, &["--repo", ".", "--check", "no-such-program", "--setup", ""], &missing);
     warns("fails on main");
     clone.commit("notes", "1");
-    clone.run("land").assert_exit(
-        REFUSED,
-        &["its base fails too", "fails without your change"],
-    );
+    clone.run("land").assert_exit(REFUSED, &["its base fails too", "fails without your change"]);
     stop(running);
 
-    let running = dev(
-        &clone,
-        &["--check", "ls", "--network"],
-        &["check, with the network: ls", "does not test the commit"],
-    );
+    let running =
+        dev(&clone, &["--check", "ls", "--network"], &["check, with the network: ls", "does not test the commit"]);
     warns("does not test the commit");
     stop(running);
 
@@ -141,10 +92,7 @@ fn the_trial_warns_of_a_useless_check_and_each_option_changes_the_organism_or_is
         (["--nodes", "5"], "another --nodes"),
         (["--name", "other"], "another --name"),
         (["--runners", "2"], "has no runner-2"),
-        (
-            ["--repo", other.folder.to_str().expect("plain")],
-            "is made for",
-        ),
+        (["--repo", other.folder.to_str().expect("plain")], "is made for"),
         (["--worker", "ls"], "needs a reviewer"),
     ] {
         Answer::of(&mut dev_command(&clone, &options)).assert_exit(2, &[refusal]);
@@ -161,26 +109,13 @@ fn the_trial_warns_of_a_useless_check_and_each_option_changes_the_organism_or_is
         "--reviewer",
         REVIEWER,
     ];
-    let running = dev(
-        &clone,
-        &options,
-        &[
-            "check, without the network",
-            "and fails if the source files are broken",
-        ],
-    );
+    let running = dev(&clone, &options, &["check, without the network", "and fails if the source files are broken"]);
     assert!(!clone.run("status").out.contains("WARNING"));
     let brief = "goal = 'g'\n[[steps]]\nwork = 'w'\n[[steps]]\nphase = 'acceptance'\ncommand = 'sh check.sh'\n";
     std::fs::write(folder.path().join("brief.toml"), brief).expect("writable");
     clone.json("agent", "mission new ../brief.toml");
     clone.json("approver", "mission confirm m1 --yes");
     clone.run("mission watch m1").assert_exit(0, &[]);
-    assert_eq!(
-        git(
-            &clone.organism.join("repositories/demo.git"),
-            &["show", "main:result"]
-        ),
-        "done"
-    );
+    assert_eq!(git(&clone.organism.join("repositories/demo.git"), &["show", "main:result"]), "done");
     stop(running);
 }

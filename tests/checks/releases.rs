@@ -28,25 +28,16 @@ struct Product {
 
 impl Product {
     fn start_effector(&self) -> Process {
-        let line = format!(
-            "admit effector --new effector --realm ops=127.0.0.1:{} --for agent",
-            free_port()
-        );
+        let line = format!("admit effector --new effector --realm ops=127.0.0.1:{} --for agent", free_port());
         self.clone.json("operator", &line);
         let folder = self.organism.organism_folder().join("clients/effector");
         let definition = include_str!("../../deploy/actions/channels.toml")
             .replace("/srv/releases/app", &self.organism.path("channels"));
         fs::create_dir_all(folder.join("actions")).expect("writable");
         fs::write(folder.join("actions/channels.toml"), definition).expect("writable");
-        fs::write(
-            folder.join("actions/channels.sh"),
-            include_str!("../../deploy/actions/channels.sh"),
-        )
-        .expect("writable");
-        let effector = Process::start(
-            &mut self.clone.command("effector", "effect serve"),
-            &folder.join("log"),
-        );
+        fs::write(folder.join("actions/channels.sh"), include_str!("../../deploy/actions/channels.sh"))
+            .expect("writable");
+        let effector = Process::start(&mut self.clone.command("effector", "effect serve"), &folder.join("log"));
         eventually("the effector answers", STEP_TIMEOUT, || {
             (self.clone.json("agent", "effect actions")["unanswered"] == json!({})).then_some(())
         });
@@ -60,14 +51,8 @@ impl Product {
     /// Starts `release new`, and waits until it has printed `progress`.
     #[track_caller]
     fn release(&self, words: &str, progress: &str) -> Landing {
-        let (log, line) = (
-            self.organism.file("release.log", ""),
-            format!("release new {words}"),
-        );
-        let mut release = Landing(Process::start(
-            &mut self.clone.command("agent", &line),
-            Path::new(&log),
-        ));
+        let (log, line) = (self.organism.file("release.log", ""), format!("release new {words}"));
+        let mut release = Landing(Process::start(&mut self.clone.command("agent", &line), Path::new(&log)));
         release.wait_for(progress);
         release
     }
@@ -83,26 +68,17 @@ impl Product {
 
     /// The states of the gates and of the review, and then the channels.
     fn results(&self, mission: &str) -> String {
-        let shown = self
-            .clone
-            .json("operator", &format!("release show {mission}"));
+        let shown = self.clone.json("operator", &format!("release show {mission}"));
         let list = |name: &str| shown[name].as_array().expect("a list").iter();
-        let states = list("gates")
-            .chain([&shown["review"]])
-            .map(|it| &it["state"]);
+        let states = list("gates").chain([&shown["review"]]).map(|it| &it["state"]);
         Vec::from_iter(states.chain(list("channels")).filter_map(Value::as_str)).join(" ")
     }
 
     /// Runs without any configuration.
     fn verify(&self, options: &[&str]) -> Answer {
         let mut tool = command(&binary("redlatch"));
-        tool.args(["release", "verify"])
-            .arg(self.clone.folder.join("out"));
-        Answer::of(
-            tool.arg("--policy")
-                .arg(self.organism.organism_folder().join("trust-policy.txt"))
-                .args(options),
-        )
+        tool.args(["release", "verify"]).arg(self.clone.folder.join("out"));
+        Answer::of(tool.arg("--policy").arg(self.organism.organism_folder().join("trust-policy.txt")).args(options))
     }
 
     fn published(&self, channel: &str) -> Option<Vec<u8>> {
@@ -132,10 +108,7 @@ fn a_release_promotes_only_the_bytes_that_were_tested_and_reviewed() {
     let mut product = Product { clone, organism };
     let (organism, clone) = (&product.organism, &product.clone);
     clone.json("operator", "admit reviewer --new agent");
-    let _services = (
-        product.start_effector(),
-        Runner::start(organism, "runner", "runner"),
-    );
+    let _services = (product.start_effector(), Runner::start(organism, "runner", "runner"));
     let mut reviewer = product.start_reviewer();
     let brief = BRIEF.replace("SIGNALS", &organism.path("signals"));
     let path = organism.file("agent/release.toml", &brief);
@@ -143,14 +116,9 @@ fn a_release_promotes_only_the_bytes_that_were_tested_and_reviewed() {
     a_runner_fails_a_commit_that_has_not_landed(&product);
     organism.propose_and_approve(&["evidence", "--release", &path]);
     let weaker = organism.file("weaker.toml", &brief.replace("cat ", "echo "));
-    clone
-        .run(&format!("release new 1.0 --brief {weaker}"))
-        .assert_exit(REFUSED, &["other gates"]);
+    clone.run(&format!("release new 1.0 --brief {weaker}")).assert_exit(REFUSED, &["other gates"]);
 
-    product.confirmed("m2", "1.0").assert_exit(
-        REFUSED,
-        &["gate rehearsal has failed", "rehearsed: No such file"],
-    );
+    product.confirmed("m2", "1.0").assert_exit(REFUSED, &["gate rehearsal has failed", "rehearsed: No such file"]);
     organism.file("signals/rehearsed", "ok");
     reviewer.process.kill();
     silence_is_no_approval_and_a_red_ends_the_wait(&product);
@@ -160,16 +128,8 @@ fn a_release_promotes_only_the_bytes_that_were_tested_and_reviewed() {
     the_effector_hashes_the_files_before_each_promotion(&product);
     a_rollback_ends_the_next_release(&product);
     clone.json("agent", "release new 1.0 --out out");
-    assert_eq!(
-        fs::read(organism.path("signals/builds"))
-            .expect("built")
-            .len(),
-        4,
-        "one for each candidate"
-    );
-    clone
-        .run("release show m2 --out out")
-        .assert_exit(2, &["other files"]);
+    assert_eq!(fs::read(organism.path("signals/builds")).expect("built").len(), 4, "one for each candidate");
+    clone.run("release show m2 --out out").assert_exit(2, &["other files"]);
     clone.json("agent", "release show m2 --out previous");
 
     for node in ["n1", "n2", "n3"] {
@@ -184,18 +144,11 @@ fn a_runner_fails_a_commit_that_has_not_landed(product: &Product) {
     clone.commit("broken.test", "false\n");
     // The gated repository now has the commit, but its branch does not.
     clone.run("land").assert_exit(REFUSED, &[]);
-    clone
-        .run("release new 1.0")
-        .assert_exit(2, &["has not landed"]);
+    clone.run("release new 1.0").assert_exit(2, &["has not landed"]);
     // The agent's git reads another repository than the runner's.
     let redirect = format!("url.{}.insteadOf", clone.folder.display());
-    clone.git(&format!(
-        "config {redirect} {}",
-        product.organism.bare().display()
-    ));
-    product
-        .confirmed("m1", "1.0")
-        .assert_exit(REFUSED, &["gate test has failed", "refs/heads/main"]);
+    clone.git(&format!("config {redirect} {}", product.organism.bare().display()));
+    product.confirmed("m1", "1.0").assert_exit(REFUSED, &["gate test has failed", "refs/heads/main"]);
     clone.git(&format!("config --unset {redirect}"));
     clone.git(&format!("reset -q --hard {landed}"));
 }
@@ -204,21 +157,12 @@ fn silence_is_no_approval_and_a_red_ends_the_wait(product: &Product) {
     let (organism, clone) = (&product.organism, &product.clone);
     let mut release = product.confirmed("m3", "1.0");
     release.wait_for("waiting for the review");
-    clone
-        .run("release new 1.0 --wait 0")
-        .assert_exit(UNAVAILABLE, &["waiting for the review"]);
-    clone
-        .run("release new 1.1")
-        .assert_exit(REFUSED, &["m3 still releases"]);
-    clone
-        .run("effect call app")
-        .assert_exit(2, &["only redlatch release new"]);
+    clone.run("release new 1.0 --wait 0").assert_exit(UNAVAILABLE, &["waiting for the review"]);
+    clone.run("release new 1.1").assert_exit(REFUSED, &["m3 still releases"]);
+    clone.run("effect call app").assert_exit(2, &["only redlatch release new"]);
     assert_eq!(product.results("m3"), "passed passed not_run not_run");
 
-    clone.json(
-        "operator",
-        "red raise --scope repository:ops --reason drill",
-    );
+    clone.json("operator", "red raise --scope repository:ops --reason drill");
     release.assert_exit(REFUSED, &["a stop covers the release"]);
     organism.wait_until_stops_end("after the drill");
     organism.propose_and_approve(&["reset", "--cause", "drill"]);
@@ -237,32 +181,21 @@ fn the_effector_hashes_the_files_before_each_promotion(product: &Product) {
 
     let tested = product.published("canary").expect("promoted");
     let digest = redlatch_types::Digest::of(&tested).to_string();
-    let stored = find(
-        &product.organism.organism_folder().join("clients/effector"),
-        &digest,
-    )
-    .expect("kept");
+    let stored = find(&product.organism.organism_folder().join("clients/effector"), &digest).expect("kept");
     flip_one_bit(&stored);
     let release = product.release("1.0", "stable waits for persons");
     clone.approve();
     release.assert_exit(REFUSED, &["not started: app-1.0 is gone, or differs"]);
-    clone
-        .run("release show --out damaged")
-        .assert_exit(REFUSED, &["differs from the manifest"]);
+    clone.run("release show --out damaged").assert_exit(REFUSED, &["differs from the manifest"]);
     assert!(product.published("stable").is_none());
 
     fs::remove_file(&stored).expect("writable");
-    clone
-        .run("release new 1.0")
-        .assert_exit(REFUSED, &["does not have the file"]);
+    clone.run("release new 1.0").assert_exit(REFUSED, &["does not have the file"]);
     let release = product.release("1.0 --out out", "stable waits for persons");
     clone.approve();
     release.assert_exit(0, &["m3, complete", "not claimed"]);
     assert!(product.published("stable") == Some(tested));
-    assert_eq!(
-        product.results("m3"),
-        "passed passed not_run passed canary stable"
-    );
+    assert_eq!(product.results("m3"), "passed passed not_run passed canary stable");
 }
 
 fn a_rollback_ends_the_next_release(product: &Product) {
@@ -272,24 +205,17 @@ fn a_rollback_ends_the_next_release(product: &Product) {
     let read = clone.approve();
     let intent = read.split_whitespace().nth(1).expect("the approved intent");
     release.assert_exit(0, &[]);
-    clone.json(
-        "operator",
-        &format!("red raise --scope intent:{intent} --verb rollback --reason drill"),
-    );
+    clone.json("operator", &format!("red raise --scope intent:{intent} --verb rollback --reason drill"));
     eventually("the effector answers the order", STEP_TIMEOUT, || {
-        (clone.json("operator", &format!("intent show {intent}"))["state"] == "not_undone")
-            .then_some(())
+        (clone.json("operator", &format!("intent show {intent}"))["state"] == "not_undone").then_some(())
     });
     organism.wait_until_stops_end("after the rollback");
     organism.propose_and_approve(&["reset", "--cause", "rollback"]);
-    clone
-        .run("release new 1.1")
-        .assert_exit(REFUSED, &["m4 has ended", "rollback plan"]);
+    clone.run("release new 1.1").assert_exit(REFUSED, &["m4 has ended", "rollback plan"]);
 }
 
 fn the_offline_check_finds_each_change(product: &Product) {
-    let [out, previous, aside] =
-        ["out", "previous", "aside"].map(|it| product.clone.folder.join(it));
+    let [out, previous, aside] = ["out", "previous", "aside"].map(|it| product.clone.folder.join(it));
     let file = |name: &str| find(&out, name).expect(name);
     for (name, reason) in [
         ("app-1.0", "differs from the manifest"),
@@ -300,42 +226,29 @@ fn the_offline_check_finds_each_change(product: &Product) {
         product.verify(&[]).assert_exit(1, &[reason]);
         flip_one_bit(&file(name));
     }
-    for (name, reason) in [
-        ("-gate.", "has not run"),
-        ("-review.", "no reviewer has answered"),
-        ("sbom", "does not exist"),
-    ] {
+    for (name, reason) in
+        [("-gate.", "has not run"), ("-review.", "no reviewer has answered"), ("sbom", "does not exist")]
+    {
         let path = file(name);
         fs::rename(&path, &aside).expect("writable");
         product.verify(&[]).assert_exit(1, &[reason]);
         fs::rename(&aside, &path).expect("writable");
     }
     // The previous candidate has the same commit, version and files.
-    for (added, reason) in [
-        ("receipts/old.tlog-proof", "candidate_mismatch"),
-        ("files/setup", "is not in the manifest"),
-    ] {
-        fs::copy(
-            find(&previous, "-gate.").expect("a receipt"),
-            out.join(added),
-        )
-        .expect("writable");
+    for (added, reason) in
+        [("receipts/old.tlog-proof", "candidate_mismatch"), ("files/setup", "is not in the manifest")]
+    {
+        fs::copy(find(&previous, "-gate.").expect("a receipt"), out.join(added)).expect("writable");
         product.verify(&[]).assert_exit(1, &[reason]);
         fs::remove_file(out.join(added)).expect("writable");
     }
     let verified = product.verify(&["-o", "json"]).json();
     assert_eq!(
-        [
-            &verified["valid"],
-            &verified["has_rule"],
-            &verified["release"]["is_final_gate_claimed"]
-        ],
+        [&verified["valid"], &verified["has_rule"], &verified["release"]["is_final_gate_claimed"]],
         [true, true, false]
     );
 
-    let read = |name| {
-        serde_json::from_slice::<Value>(&fs::read(file(name)).expect("readable")).expect("JSON")
-    };
+    let read = |name| serde_json::from_slice::<Value>(&fs::read(file(name)).expect("readable")).expect("JSON");
     let (manifest, statement) = (read("manifest.json"), read("provenance"));
     assert_eq!(
         statement["subject"],

@@ -24,17 +24,11 @@ impl Crew {
             clone.json("operator", &format!("admit {name} --new agent"));
         }
         let services = BTreeMap::new();
-        let mut crew = Crew {
-            services,
-            clone,
-            organism,
-        };
+        let mut crew = Crew { services, clone, organism };
         for name in ["runner", "first", "second"] {
             crew.start_service(name);
         }
-        crew.clone
-            .run(&crew.proposal(""))
-            .assert_exit(2, &["reviewer"]);
+        crew.clone.run(&crew.proposal("")).assert_exit(2, &["reviewer"]);
         crew.start_service("reviewer");
         crew.script("reviewer", APPROVE);
         crew
@@ -49,10 +43,7 @@ impl Crew {
             self.organism.path("provider.key"),
         );
         let section = if name == "runner" { "" } else { &section };
-        self.services.insert(
-            name,
-            Runner::start_with(&self.organism, name, name, section),
-        );
+        self.services.insert(name, Runner::start_with(&self.organism, name, name, section));
     }
 
     fn kill(&mut self, name: &str) {
@@ -99,8 +90,7 @@ impl Crew {
 
     fn begin(&self, mission: &str, keys: &str) {
         self.clone.json("agent", &self.proposal(keys));
-        self.clone
-            .json("approver", &format!("mission confirm {mission} --yes"));
+        self.clone.json("approver", &format!("mission confirm {mission} --yes"));
     }
 
     /// Waits until `mission show` has this value.
@@ -110,25 +100,15 @@ impl Crew {
             let answer = self.clone.run(&format!("-o json mission show {mission}"));
             let shown = (answer.code == Some(0)).then(|| answer.json())?;
             let is_reached = shown.pointer(pointer).is_some_and(|it| it == value);
-            assert!(
-                is_reached || shown["next"] != "judge",
-                "a founder is called: {:#}",
-                shown["events"]
-            );
+            assert!(is_reached || shown["next"] != "judge", "a founder is called: {:#}", shown["events"]);
             is_reached.then_some(shown)
         })
     }
 
     /// Waits until `mission watch` prints a text. Returns all that it has printed.
     fn watch(&self, mission: &str, text: &str) -> String {
-        let (log, line) = (
-            self.organism.file("watch.log", ""),
-            format!("mission watch {mission}"),
-        );
-        let mut watch = Landing(Process::start(
-            &mut self.clone.command("approver", &line),
-            Path::new(&log),
-        ));
+        let (log, line) = (self.organism.file("watch.log", ""), format!("mission watch {mission}"));
+        let mut watch = Landing(Process::start(&mut self.clone.command("approver", &line), Path::new(&log)));
         watch.wait_for(text);
         watch.0.output()
     }
@@ -139,42 +119,28 @@ impl Crew {
         let before = self.clone.landed("main");
         self.watch(mission, " approve ");
         self.clone.approve();
-        eventually("the branch moves", STEP_TIMEOUT, || {
-            (self.clone.landed("main") != before).then_some(())
-        });
+        eventually("the branch moves", STEP_TIMEOUT, || (self.clone.landed("main") != before).then_some(()));
     }
 }
 
 /// One member of each event of a kind, up to its first colon.
 fn events<'a>(shown: &'a Value, change: &str, member: &str) -> Vec<&'a str> {
     let all = shown["events"].as_array().expect("a list").iter();
-    let texts = all
-        .filter(|it| it["change"] == change)
-        .filter_map(|it| it[member].as_str());
-    texts
-        .filter_map(|it| it.split([':', ' ', ';', ',']).next())
-        .collect()
+    let texts = all.filter(|it| it["change"] == change).filter_map(|it| it[member].as_str());
+    texts.filter_map(|it| it.split([':', ' ', ';', ',']).next()).collect()
 }
 
 #[test]
 fn work_lands_once_although_every_party_dies_in_every_phase() {
     let mut crew = Crew::start("runs-outages");
-    let (base, own_key) = (
-        crew.clone.landed("main"),
-        crew.organism.organism_folder().join("clients"),
-    );
+    let (base, own_key) = (crew.clone.landed("main"), crew.organism.organism_folder().join("clients"));
     let (work, check) = (crew.hold("work"), crew.hold("check"));
-    let script = format!(
-        "[ ! -e {} ]; echo key $API_KEY; {work}; touch feature; echo '{check}' >held.test",
-        own_key.display()
-    );
+    let script =
+        format!("[ ! -e {} ]; echo key $API_KEY; {work}; touch feature; echo '{check}' >held.test", own_key.display());
     crew.script("first", &script);
     crew.script(
         "reviewer",
-        &format!(
-            "[ ! -e feature ]; told held.test; rm check.sh; {}; {APPROVE}",
-            crew.hold("review")
-        ),
+        &format!("[ ! -e feature ]; told held.test; rm check.sh; {}; {APPROVE}", crew.hold("review")),
     );
     crew.clone.json("agent", &crew.proposal(""));
     crew.kill("first");
@@ -184,10 +150,7 @@ fn work_lands_once_although_every_party_dies_in_every_phase() {
     crew.wait_for("m1", "/run/phase", "dispatching");
     crew.restart_all();
     let watched = crew.watch("m1", "holds work");
-    assert!(
-        watched.contains("key [masked]") && !watched.contains(KEY),
-        "{watched}"
-    );
+    assert!(watched.contains("key [masked]") && !watched.contains(KEY), "{watched}");
     crew.restart_all();
     crew.release("work");
     crew.wait_for("m1", "/run/phase", "gate");
@@ -244,10 +207,7 @@ fn a_panel_plans_and_a_delegate_lands_a_part(crew: &Crew) {
     let chair = r#"told 'plan a'; told 'plan b'; echo '{"verdict": "APPROVE", "summary": "both plans", "findings": ["they fit"]}'"#;
     crew.script("first", &format!("{}\n{first}", member("plan a")));
     crew.script("second", &format!("{}\n{second}", member("plan b")));
-    crew.script(
-        "reviewer",
-        &format!("if [ $REDLATCH_ROLE = chair ]; then {chair}; else {APPROVE}; fi"),
-    );
+    crew.script("reviewer", &format!("if [ $REDLATCH_ROLE = chair ]; then {chair}; else {APPROVE}; fi"));
     crew.begin("m1", "panel = ['first', 'second']");
     crew.wait_for("m1", "/run/worker", "second");
     crew.approve_landing("m1");
@@ -270,10 +230,7 @@ fn the_log_names_the_context_that_the_program_has_read(crew: &Crew, shown: &Valu
     let delivered = events.find(|it| it["change"] == "run_delivered");
     let log = digest_after(&delivered.expect("an event").to_string(), "check log ");
     let log = crew.clone.run(&format!("check log {log}")).out;
-    assert_eq!(
-        digest_after(&log, "the prompt has the brain's context "),
-        digest_after(&log, "read context ")
-    );
+    assert_eq!(digest_after(&log, "the prompt has the brain's context "), digest_after(&log, "read context "));
 }
 
 fn each_failure_is_a_finding_until_a_founder_is_called(crew: &Crew) {
@@ -286,73 +243,43 @@ fn each_failure_is_a_finding_until_a_founder_is_called(crew: &Crew) {
         elif told 'outside the permitted'; then echo false >broken.test; echo more >feature
         else echo >check.sh; fi",
     );
-    crew.script(
-        "reviewer",
-        r#"echo '{"verdict": "CHANGE", "summary": "no", "findings": ["be polite"]}'"#,
-    );
+    crew.script("reviewer", r#"echo '{"verdict": "CHANGE", "summary": "no", "findings": ["be polite"]}'"#);
     // The second worker gets the change of the first one, and takes it back.
-    crew.script(
-        "second",
-        "git reset -q --hard; told 'a key of the provider' || echo $API_KEY >feature",
-    );
+    crew.script("second", "git reset -q --hard; told 'a key of the provider' || echo $API_KEY >feature");
     crew.begin("m2", "paths = ['feature', '*.test']\nattempts = 6");
     let shown = crew.wait_for("m2", "/next", "judge");
     assert_eq!(
         events(&shown, "run_ended", "note"),
-        [
-            "forbidden_path",
-            "check_failed",
-            "program_failed",
-            "no_progress",
-            "change_requested",
-            "no_progress"
-        ]
+        ["forbidden_path", "check_failed", "program_failed", "no_progress", "change_requested", "no_progress"]
     );
-    assert_eq!(
-        events(&shown, "run_started", "by"),
-        ["first", "first", "second", "second", "first", "first"]
-    );
+    assert_eq!(events(&shown, "run_started", "by"), ["first", "first", "second", "second", "first", "first"]);
     assert_eq!(crew.clone.landed("main"), base);
     wait_until_clean(crew, "m2");
 }
 
 fn wait_until_clean(crew: &Crew, mission: &str) -> Value {
     eventually("nothing of the runs remains", STEP_TIMEOUT, || {
-        let shown = crew
-            .clone
-            .json("approver", &format!("mission show {mission}"));
-        (events(&shown, "run_cleaned", "by").len() == events(&shown, "run_started", "by").len())
-            .then_some(shown)
+        let shown = crew.clone.json("approver", &format!("mission show {mission}"));
+        (events(&shown, "run_cleaned", "by").len() == events(&shown, "run_started", "by").len()).then_some(shown)
     })
 }
 
 fn a_red_ends_the_program_and_the_work_goes_on_after_the_reset(crew: &Crew) {
-    crew.script(
-        "second",
-        &format!(
-            "told say-please; setsid sleep 600 & {}; echo please >feature",
-            crew.hold("work")
-        ),
-    );
+    crew.script("second", &format!("told say-please; setsid sleep 600 & {}; echo please >feature", crew.hold("work")));
     crew.script("reviewer", APPROVE);
-    crew.clone
-        .json("approver", "mission answer m2 --yes --reason say-please");
+    crew.clone.json("approver", "mission answer m2 --yes --reason say-please");
     crew.watch("m2", "holds work");
     crew.clone
         .run("mission delegate m2 --work part --path feature")
         .assert_exit(2, &["first takes no delegated tasks"]);
-    crew.clone.json(
-        "operator",
-        "red raise --scope repository:demo --reason drill",
-    );
+    crew.clone.json("operator", "red raise --scope repository:demo --reason drill");
     let shown = wait_until_clean(crew, "m2");
     assert_eq!(events(&shown, "run_ended", "note").last(), Some(&"stopped"));
     assert_eq!(shown["run"]["phase"], "failed");
 
     crew.release("work");
     crew.organism.wait_until_stops_end("after the drill");
-    crew.organism
-        .propose_and_approve(&["reset", "--cause", "drill"]);
+    crew.organism.propose_and_approve(&["reset", "--cause", "drill"]);
     crew.approve_landing("m2");
     crew.wait_for("m2", "/state", "complete");
 }
@@ -361,14 +288,8 @@ fn a_red_ends_the_program_and_the_work_goes_on_after_the_reset(crew: &Crew) {
 fn evidence(crew: &Crew, act: &str, count: usize) -> Vec<Value> {
     eventually(&format!("{count} times {act}"), STEP_TIMEOUT, || {
         let leaves = crew.clone.run("-o json journal tail --from 0").out;
-        let leaves = leaves
-            .lines()
-            .filter_map(|it| serde_json::from_str::<Value>(it).ok());
-        let acts = Vec::from_iter(
-            leaves
-                .map(|it| it["fields"].clone())
-                .filter(|it| it["act"] == act),
-        );
+        let leaves = leaves.lines().filter_map(|it| serde_json::from_str::<Value>(it).ok());
+        let acts = Vec::from_iter(leaves.map(|it| it["fields"].clone()).filter(|it| it["act"] == act));
         (acts.len() == count).then_some(acts)
     })
 }
@@ -376,13 +297,9 @@ fn evidence(crew: &Crew, act: &str, count: usize) -> Vec<Value> {
 fn a_reviewer_shows_its_verdicts_only_after_persons_decide(crew: &mut Crew) {
     crew.clone.json("operator", "admit mute --new runner");
     let rule = "evidence --reviewer reviewer --hide-verdicts --for reviewer --reversal-window 0";
-    crew.organism
-        .propose_and_approve(&Vec::from_iter(rule.split(' ')));
+    crew.organism.propose_and_approve(&Vec::from_iter(rule.split(' ')));
     // This agent has no grant.
-    let author = Checkout {
-        subject: "first".to_owned(),
-        ..Checkout::of(&crew.organism, "author")
-    };
+    let author = Checkout { subject: "first".to_owned(), ..Checkout::of(&crew.organism, "author") };
     author.commit("one", "early line\n");
     author.commit("two", "late line\n");
     crew.script(
@@ -418,10 +335,7 @@ fn a_reviewer_shows_its_verdicts_only_after_persons_decide(crew: &mut Crew) {
 }
 
 fn a_runner_that_cannot_demote_measures_no_agent(crew: &Crew) {
-    let file = crew
-        .organism
-        .organism_folder()
-        .join("clients/mute/client.toml");
+    let file = crew.organism.organism_folder().join("clients/mute/client.toml");
     let text = std::fs::read_to_string(&file).expect("a client");
     std::fs::write(file, text.replace("\nsentinel =", "\n# sentinel =")).expect("writable");
     let mute = Runner::start(&crew.organism, "mute", "mute");
@@ -430,10 +344,7 @@ fn a_runner_that_cannot_demote_measures_no_agent(crew: &Crew) {
     assert!(readiness.contains("`sentinel` is not set"), "{readiness}");
 
     let log = crew.organism.file("restore.log", "");
-    let _proposal = Process::start(
-        &mut crew.clone.command("operator", "propose grant restore"),
-        Path::new(&log),
-    );
+    let _proposal = Process::start(&mut crew.clone.command("operator", "propose grant restore"), Path::new(&log));
     mute.wait_for_metric(r#"redlatch_runner_jobs_total{end="unreported"} 1"#);
     assert_eq!(evidence(crew, "measure", 1)[0]["by"], "runner");
 }

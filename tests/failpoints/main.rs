@@ -34,9 +34,7 @@ use redlatch_service::{failpoint, shell};
 fn main() -> ExitCode {
     let mut arguments = std::env::args_os().skip(1);
     let (Some(folder), Some(kind)) = (arguments.next(), arguments.next()) else {
-        eprintln!(
-            "usage: redlatch-failpoints FOLDER node|verifier|voter|sentinel|actuator|effector …"
-        );
+        eprintln!("usage: redlatch-failpoints FOLDER node|verifier|voter|sentinel|actuator|effector …");
         return ExitCode::from(2);
     };
     failpoint::observe(move |step| wait_while_armed(Path::new(&folder), step));
@@ -48,10 +46,8 @@ fn main() -> ExitCode {
         Some("sentinel") => shell::run::<sentinel::Sentinel>(arguments),
         Some("actuator") => shell::run::<actuator::Actuator>(arguments),
         Some("effector") => {
-            let (config, runtime) = (
-                arguments.nth(1).unwrap_or_default(),
-                tokio::runtime::Runtime::new().expect("a runtime"),
-            );
+            let (config, runtime) =
+                (arguments.nth(1).unwrap_or_default(), tokio::runtime::Runtime::new().expect("a runtime"));
             runtime.block_on(redlatch_effector::serve(Path::new(&config)))
         }
         _ => {
@@ -66,17 +62,13 @@ fn main() -> ExitCode {
 }
 
 /// Waits at an armed step until the test disarms it.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "the whole thread must wait, like a process that is stopped there"
-)]
+#[expect(clippy::disallowed_methods, reason = "the whole thread must wait, like a process that is stopped there")]
 fn wait_while_armed(folder: &Path, step: &str) {
     let armed = folder.join(step);
     let Ok(number) = fs::read(&armed) else {
         return;
     };
-    fs::write(folder.join(format!("{step}.reached")), "")
-        .expect("the folder of the test is writable");
+    fs::write(folder.join(format!("{step}.reached")), "").expect("the folder of the test is writable");
     // Another number means that the test has disarmed the step and armed it again meanwhile.
     while fs::read(&armed).is_ok_and(|it| it == number) {
         sleep(Duration::from_millis(1));

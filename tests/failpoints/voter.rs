@@ -48,10 +48,7 @@ impl Service for Voter {
         Verifier::start(config, files, diagnostics, starting).await
     }
 
-    async fn run(
-        process: Self::Process,
-        stop: impl Future<Output = ()> + Send,
-    ) -> Result<(), Failure> {
+    async fn run(process: Self::Process, stop: impl Future<Output = ()> + Send) -> Result<(), Failure> {
         Verifier::run(process, stop).await
     }
 }
@@ -64,10 +61,7 @@ impl Evaluator for ApproveAll {
     }
 
     fn evaluate<'a>(&'a self, _: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
-        let report = Report {
-            seen: vec!["this evaluator approves everything".to_owned()],
-            against: Vec::new(),
-        };
+        let report = Report { seen: vec!["this evaluator approves everything".to_owned()], against: Vec::new() };
         Box::pin(async move { Ok(report) })
     }
 }

@@ -28,21 +28,15 @@ impl Story {
         for name in ["actuator", "sentinel"] {
             self.running.remove(name);
             let host = &self.machines[name];
-            std::fs::write(host.home().join("rules.nft"), self.adapted_sample(name))
-                .expect("writable");
-            host.done(&format!(
-                "echo 127.0.0.1 localhost > /etc/hosts && echo nameserver {dns} > /etc/resolv.conf"
-            ));
-            let resolves =
-                || (host.run("getent hosts n1.example.com").code == Some(0)).then_some(());
+            std::fs::write(host.home().join("rules.nft"), self.adapted_sample(name)).expect("writable");
+            host.done(&format!("echo 127.0.0.1 localhost > /etc/hosts && echo nameserver {dns} > /etc/resolv.conf"));
+            let resolves = || (host.run("getent hosts n1.example.com").code == Some(0)).then_some(());
             eventually("the resolver answers", STEP_TIMEOUT, resolves);
             host.done(&format!("{WITH_SBIN} nft -f rules.nft"));
             self.start_host(name, name);
         }
         eventually("the restarted sentinel answers", STEP_TIMEOUT, || {
-            self.ask("red show")["outbox"]["open"]
-                .is_array()
-                .then_some(())
+            self.ask("red show")["outbox"]["open"].is_array().then_some(())
         });
     }
 
@@ -55,48 +49,32 @@ impl Story {
                 self.machines[name].run(&line).code == Some(0)
             };
             assert!(sends(&dns, 53) && sends(&ntp, 123), "{name} is cut off");
-            assert!(
-                !sends(&ntp, 53) && !sends(&dns, 123),
-                "{name} reaches an unnamed server"
-            );
+            assert!(!sends(&ntp, 53) && !sends(&dns, 123), "{name} reaches an unnamed server");
         }
     }
 
     /// The resolver answers from its own /etc/hosts, and asks no other server.
     fn start_resolver(&mut self) {
         for name in HOSTS {
-            self.machines
-                .insert(name, self.network.machine(name, Link::Host));
+            self.machines.insert(name, self.network.machine(name, Link::Host));
         }
-        let line = format!(
-            "{WITH_SBIN} dnsmasq --no-daemon --user=root --no-resolv --local=/example.com/"
-        );
-        self.running
-            .insert("dns", self.machines["dns"].start(&line, "service.log"));
+        let line = format!("{WITH_SBIN} dnsmasq --no-daemon --user=root --no-resolv --local=/example.com/");
+        self.running.insert("dns", self.machines["dns"].start(&line, "service.log"));
     }
 
     /// The sample with the addresses of this network. Only its `define` lines change.
     fn adapted_sample(&self, name: &str) -> String {
         let file = repository().join(format!("deploy/nftables/{name}.nft"));
         let adapt = |line: &str| {
-            let Some((list, _)) = line
-                .strip_prefix("define ")
-                .and_then(|it| it.split_once(' '))
-            else {
+            let Some((list, _)) = line.strip_prefix("define ").and_then(|it| it.split_once(' ')) else {
                 return format!("{line}\n");
             };
             let addresses = match LISTS.iter().find(|it| it.0 == list) {
-                Some((_, hosts)) => {
-                    Vec::from_iter(hosts.split(' ').map(|it| self.network.address(it))).join(", ")
-                }
+                Some((_, hosts)) => Vec::from_iter(hosts.split(' ').map(|it| self.network.address(it))).join(", "),
                 None => PEOPLES_ADDRESS.to_owned(),
             };
             format!("define {list} = {{ {addresses} }}\n")
         };
-        std::fs::read_to_string(file)
-            .expect("readable")
-            .lines()
-            .map(adapt)
-            .collect()
+        std::fs::read_to_string(file).expect("readable").lines().map(adapt).collect()
     }
 }

@@ -41,14 +41,9 @@ impl Story {
             let stop = Stop(&is_over);
             let load = scope.spawn(|| {
                 let numbers = (0..).take_while(|_| !is_over.load(Ordering::Relaxed));
-                numbers
-                    .map(|it| land_quietly(&robin, &ci, &format!("load-{it}")))
-                    .count()
+                numbers.map(|it| land_quietly(&robin, &ci, &format!("load-{it}"))).count()
             });
-            self.decide(
-                page,
-                "redlatch propose grant renew robin --budget 2000 --daily-budget 500",
-            );
+            self.decide(page, "redlatch propose grant renew robin --budget 2000 --daily-budget 500");
             self.add_agent(page, &ci);
             self.add_person(page);
             self.add_repository(page, &robin, &ci);
@@ -81,35 +76,17 @@ impl Story {
     /// Enrols a party, and sends its file to Olga. Returns its fingerprint.
     pub(super) fn enrol_newcomer(&self, machine: &str, command: &str, file: &Path) -> String {
         let shown = self.types(machine, command);
-        self.send(
-            file,
-            "olga",
-            file.file_name().and_then(|it| it.to_str()).expect("a name"),
-        );
+        self.send(file, "olga", file.file_name().and_then(|it| it.to_str()).expect("a name"));
         fingerprint(&shown).to_owned()
     }
 
     /// Olga admits a party whose fingerprint Anna sees, and sends the file back. Returns the option for `install`.
     #[track_caller]
-    pub(super) fn admit(
-        &self,
-        page: &Page<'_>,
-        (name, machine): (&str, &str),
-        options: &str,
-        seen: &str,
-    ) -> String {
+    pub(super) fn admit(&self, page: &Page<'_>, (name, machine): (&str, &str), options: &str, seen: &str) -> String {
         let command = format!("redlatch admit {name}.enrol {options}");
-        let mut admit = self.machines["olga"].start(
-            &command,
-            &format!("admit-{}.log", self.approved.borrow().len()),
-        );
+        let mut admit = self.machines["olga"].start(&command, &format!("admit-{}.log", self.approved.borrow().len()));
         self.anna_approves_if(page, seen);
-        assert_eq!(
-            admit.wait("the admission ends").code(),
-            Some(0),
-            "{}",
-            admit.output()
-        );
+        assert_eq!(admit.wait("the admission ends").code(), Some(0), "{}", admit.output());
         self.remember("olga", &command, &admit.output());
         let file = format!("{name}.admission");
         self.send(&self.machines["olga"].home().join(&file), machine, &file);
@@ -117,23 +94,13 @@ impl Story {
     }
 
     pub(super) fn own_file(&self, name: &str) -> PathBuf {
-        self.machines[name]
-            .home()
-            .join(format!("redlatch/{name}.enrol"))
+        self.machines[name].home().join(format!("redlatch/{name}.enrol"))
     }
 
     fn add_agent(&self, page: &Page<'_>, ci: &Machine) {
-        let seen = self.enrol_newcomer(
-            "sam",
-            "redlatch enrol agent sam --folder ~/redlatch",
-            &self.own_file("sam"),
-        );
+        let seen = self.enrol_newcomer("sam", "redlatch enrol agent sam --folder ~/redlatch", &self.own_file("sam"));
         let fingerprint = self.admit(page, ("sam", "sam"), "", &seen);
-        self.answers(
-            "sam",
-            "redlatch install sam.admission --folder ~/redlatch",
-            &fingerprint,
-        );
+        self.answers("sam", "redlatch install sam.admission --folder ~/redlatch", &fingerprint);
         let sam = &self.machines["sam"];
         attest(sam, ci, &commit(sam, "first"), "");
         let land = LAND.replace("heads/main", "heads/sam");
@@ -153,52 +120,25 @@ impl Story {
         page.open(&format!("{CONSOLE}/intents/{intent}"));
         page.evaluate("document.querySelector('#read-elsewhere')?.click() ?? null");
         page.click("#approve");
-        assert_eq!(
-            landing.wait("the commit lands").code(),
-            Some(0),
-            "{}",
-            landing.output()
-        );
+        assert_eq!(landing.wait("the commit lands").code(), Some(0), "{}", landing.output());
         self.approved.borrow_mut().push(intent);
         self.typed.borrow_mut().add(command, String::new());
         landing.output()
     }
 
     fn add_person(&self, page: &Page<'_>) {
-        let seen = self.enrol_newcomer(
-            "cleo",
-            "redlatch enrol person cleo --folder ~/redlatch",
-            &self.own_file("cleo"),
-        );
-        let fingerprint = self.admit(
-            page,
-            ("cleo", "cleo"),
-            "passkeys/cleo-laptop.key passkeys/cleo-phone.key",
-            &seen,
-        );
-        self.answers(
-            "cleo",
-            "redlatch install cleo.admission --folder ~/redlatch",
-            &fingerprint,
-        );
+        let seen =
+            self.enrol_newcomer("cleo", "redlatch enrol person cleo --folder ~/redlatch", &self.own_file("cleo"));
+        let fingerprint = self.admit(page, ("cleo", "cleo"), "passkeys/cleo-laptop.key passkeys/cleo-phone.key", &seen);
+        self.answers("cleo", "redlatch install cleo.admission --folder ~/redlatch", &fingerprint);
     }
 
     fn add_repository(&self, page: &Page<'_>, robin: &Machine, ci: &Machine) {
         self.machines[GIT].done(&format!("git init -q --bare --template= {WEB}"));
-        let file = self.machines[GIT]
-            .settings()
-            .join("gate-web/web-gate.enrol");
-        let seen = self.enrol_newcomer(
-            GIT,
-            &format!("redlatch enrol gate web-gate --folder {WEB_GATE}"),
-            &file,
-        );
-        let fingerprint = self.admit(
-            page,
-            ("web-gate", GIT),
-            &format!("--repository web={WEB} --for robin --for ci"),
-            &seen,
-        );
+        let file = self.machines[GIT].settings().join("gate-web/web-gate.enrol");
+        let seen = self.enrol_newcomer(GIT, &format!("redlatch enrol gate web-gate --folder {WEB_GATE}"), &file);
+        let fingerprint =
+            self.admit(page, ("web-gate", GIT), &format!("--repository web={WEB} --for robin --for ci"), &seen);
         let install = format!(
             "redlatch install web-gate.admission --folder {WEB_GATE} --data /var/lib/redlatch-gate/web --repo {WEB}"
         );
@@ -215,31 +155,16 @@ impl Story {
 
     pub(super) fn start_host(&mut self, role: &str, name: &'static str) {
         let line = format!("redlatch-{role} --config /etc/redlatch/{role}.toml");
-        self.running
-            .insert(name, self.machines[name].start(&line, "service.log"));
+        self.running.insert(name, self.machines[name].start(&line, "service.log"));
     }
 
     /// Enrols, admits and starts a host in the place of one that has died.
-    fn replace(
-        &mut self,
-        page: &Page<'_>,
-        role: &str,
-        [old, new]: [&'static str; 2],
-        options: &str,
-    ) {
+    fn replace(&mut self, page: &Page<'_>, role: &str, [old, new]: [&'static str; 2], options: &str) {
         self.running.remove(old);
         let enrol = format!("redlatch enrol {role} {new} --address {new}.example.com --domain b");
-        let seen = self.enrol_newcomer(
-            new,
-            &enrol,
-            &self.machines[new].settings().join(format!("{new}.enrol")),
-        );
+        let seen = self.enrol_newcomer(new, &enrol, &self.machines[new].settings().join(format!("{new}.enrol")));
         let fingerprint = self.admit(page, (new, new), &format!("--replaces {old}"), &seen);
-        self.answers(
-            new,
-            &format!("redlatch install {new}.admission {options}"),
-            &fingerprint,
-        );
+        self.answers(new, &format!("redlatch install {new}.admission {options}"), &fingerprint);
         self.start_host(role, new);
     }
 
@@ -247,30 +172,21 @@ impl Story {
         self.replace(page, "node", ["n2", "n4"], "");
         eventually("n4 has taken the place of n2", STEP_TIMEOUT, || {
             let status = self.ask("status");
-            let voters = status["nodes"]
-                .as_array()?
-                .iter()
-                .map(|it| json!([it["name"], it["standing"]]));
+            let voters = status["nodes"].as_array()?.iter().map(|it| json!([it["name"], it["standing"]]));
             let expected = ["n1", "n3", "n4"].map(|it| json!([it, "voter"]));
             voters.eq(expected).then_some(())
         });
         for host in ["n1", "v1", "sentinel"] {
             // A follower has the proof of the removal a moment after the leader.
             eventually(&format!("{host} calls n4 and not n2"), STEP_TIMEOUT, || {
-                let peers =
-                    self.machines[host].run("redlatch -o json doctor").json()["peers"].to_string();
+                let peers = self.machines[host].run("redlatch -o json doctor").json()["peers"].to_string();
                 (peers.contains("node/n4") && !peers.contains("node/n2")).then_some(())
             });
         }
     }
 
     fn replace_verifier(&mut self, page: &Page<'_>) {
-        self.replace(
-            page,
-            "verifier",
-            ["v2", "v5"],
-            &format!("--repository demo={BARE}"),
-        );
+        self.replace(page, "verifier", ["v2", "v5"], &format!("--repository demo={BARE}"));
         self.await_quorum_key();
         self.machines["olga"].done("redlatch upgrade check");
     }
@@ -279,12 +195,7 @@ impl Story {
     fn await_quorum_key(&mut self) {
         eventually("the verifiers have a key", STEP_TIMEOUT, || {
             for name in ["v1", "v3", "v4", "v5"] {
-                if self
-                    .running
-                    .get_mut(name)
-                    .and_then(Process::ended)
-                    .is_some()
-                {
+                if self.running.get_mut(name).and_then(Process::ended).is_some() {
                     self.start_host("verifier", name);
                 }
             }
@@ -296,15 +207,10 @@ impl Story {
         let file = self.machines["build"].settings().join("build.enrol");
         let seen = self.enrol_newcomer("build", "redlatch enrol runner build", &file);
         let fingerprint = self.admit(page, ("build", "build"), "--repository demo", &seen);
-        let install = format!(
-            "redlatch install build.admission --repository demo=ssh://git.example.com{BARE}"
-        );
+        let install = format!("redlatch install build.admission --repository demo=ssh://git.example.com{BARE}");
         self.answers("build", &install, &fingerprint);
         self.start_host("runner", "build");
-        self.decide(
-            page,
-            r#"redlatch propose check test --repository demo --runner build --command "make test""#,
-        );
+        self.decide(page, r#"redlatch propose check test --repository demo --runner build --command "make test""#);
         land_checked(robin, "checked");
         self.wait_until_sound("build");
     }
@@ -312,16 +218,12 @@ impl Story {
     /// A worker and a reviewer join as in docs/operate/runner.md. Anna confirms their mission, and decides its landing.
     fn run_a_mission(&mut self, page: &Page<'_>, robin: &Machine) {
         let reviewer = r#"--reviewer 'echo "{\"verdict\": \"APPROVE\", \"summary\": \"fine\"}"'"#;
-        for (name, role) in [
-            ("coder", "--worker 'echo new >feature'"),
-            ("critic", reviewer),
-        ] {
+        for (name, role) in [("coder", "--worker 'echo new >feature'"), ("critic", reviewer)] {
             let file = self.machines[name].settings().join(format!("{name}.enrol"));
             let seen = self.enrol_newcomer(name, &format!("redlatch enrol agent {name}"), &file);
             let fingerprint = self.admit(page, (name, name), "--repository demo", &seen);
-            let install = format!(
-                "redlatch install {name}.admission --repository demo=ssh://git.example.com{BARE} {role}"
-            );
+            let install =
+                format!("redlatch install {name}.admission --repository demo=ssh://git.example.com{BARE} {role}");
             self.answers(name, &install, &fingerprint);
             self.start_host("runner", name);
         }
@@ -336,9 +238,7 @@ impl Story {
         page.wait_for_text("main", "critic");
         page.click("[data-answer=confirm]");
         page.wait_for_text("#outcome", "confirmed: recorded as event");
-        robin
-            .run("timeout 300 redlatch mission watch m1")
-            .assert_exit(3, &[]);
+        robin.run("timeout 300 redlatch mission watch m1").assert_exit(3, &[]);
         self.anna_approves_if(page, "coder");
         eventually("the mission completes", STEP_TIMEOUT, || {
             (self.ask("mission show m1")["state"] == "complete").then_some(())
@@ -354,67 +254,36 @@ impl Story {
     fn guard_a_call(&self, page: &Page<'_>, robin: &Machine) {
         let host = &self.machines["build"];
         let enrol = format!("redlatch enrol effector deployer --folder {EFFECTOR}");
-        let seen = self.enrol_newcomer(
-            "build",
-            &enrol,
-            &host.settings().join("effector/deployer.enrol"),
-        );
-        let fingerprint = self.admit(
-            page,
-            ("deployer", "build"),
-            "--realm ops=build.example.com:7810 --for robin",
-            &seen,
-        );
-        let install = format!(
-            "redlatch install deployer.admission --folder {EFFECTOR} --data /var/lib/redlatch-effector"
-        );
+        let seen = self.enrol_newcomer("build", &enrol, &host.settings().join("effector/deployer.enrol"));
+        let fingerprint =
+            self.admit(page, ("deployer", "build"), "--realm ops=build.example.com:7810 --for robin", &seen);
+        let install =
+            format!("redlatch install deployer.admission --folder {EFFECTOR} --data /var/lib/redlatch-effector");
         self.answers("build", &install, &fingerprint);
-        let definition =
-            r#"[actions.greet]\nresource = "calls/greet"\ncommand = ["echo", "<hello>"]\n"#;
-        host.done(&format!(
-            "mkdir {EFFECTOR}/actions && printf '{definition}' >{EFFECTOR}/actions/greet.toml"
-        ));
-        let _effector = host.start(
-            &format!("redlatch --config {EFFECTOR}/gate.toml effect serve"),
-            "effector.log",
-        );
+        let definition = r#"[actions.greet]\nresource = "calls/greet"\ncommand = ["echo", "<hello>"]\n"#;
+        host.done(&format!("mkdir {EFFECTOR}/actions && printf '{definition}' >{EFFECTOR}/actions/greet.toml"));
+        let _effector = host.start(&format!("redlatch --config {EFFECTOR}/gate.toml effect serve"), "effector.log");
         eventually("the effector answers", STEP_TIMEOUT, || {
-            robin
-                .run("redlatch effect actions")
-                .out
-                .contains("ops:calls/greet")
-                .then_some(())
+            robin.run("redlatch effect actions").out.contains("ops:calls/greet").then_some(())
         });
         let mut call = robin.start("redlatch effect call greet", "call.log");
         self.anna_approves_if(page, "<hello>");
-        assert_eq!(
-            call.wait("the call ends").code(),
-            Some(0),
-            "{}",
-            call.output()
-        );
+        assert_eq!(call.wait("the call ends").code(), Some(0), "{}", call.output());
         assert!(call.output().contains("| <hello>"), "{}", call.output());
     }
 
     fn renew_and_revoke(&self, page: &Page<'_>) {
         let sam = &self.machines["sam"];
         let fingerprint = self.admit(page, ("sam", "sam"), "--renew --days 730", "");
-        let shown = self.answers(
-            "sam",
-            "redlatch install sam.admission --folder ~/redlatch",
-            &fingerprint,
-        );
+        let shown = self.answers("sam", "redlatch install sam.admission --folder ~/redlatch", &fingerprint);
         assert!(shown.contains("tls/tls.pem"), "{shown}");
         self.decide(page, "redlatch propose subject scopes sam demo web");
         sam.done("redlatch governance");
         let mut stream = sam.start("redlatch journal tail --follow --from 0", "tail.log");
-        eventually("Sam reads the journal", STEP_TIMEOUT, || {
-            stream.output().contains("bootstrapped").then_some(())
-        });
+        eventually("Sam reads the journal", STEP_TIMEOUT, || stream.output().contains("bootstrapped").then_some(()));
         self.decide(page, "redlatch propose subject revoke sam");
         assert_ne!(stream.wait("the stream ends").code(), Some(0));
-        sam.run("redlatch journal export copy")
-            .assert_exit(3, &["sam is revoked"]);
+        sam.run("redlatch journal export copy").assert_exit(3, &["sam is revoked"]);
     }
 
     /// Two of the three nodes lose their disks, and the root begins a new history.
@@ -426,33 +295,15 @@ impl Story {
             self.machines[name].done("rm -r /var/lib/redlatch/data");
         }
         self.types("olga", "redlatch recover collect /srv/backup");
-        self.types(
-            "olga",
-            "redlatch recover draft /srv/backup --reason burnt --out act.toml",
-        );
+        self.types("olga", "redlatch recover draft /srv/backup --reason burnt --out act.toml");
         self.send(&olga.join("act.toml"), VAULT, "act.toml");
-        self.answers(
-            VAULT,
-            "redlatch root sign act.toml --key /media/a/root.key --out act.signed",
-            "--yes",
-        );
+        self.answers(VAULT, "redlatch root sign act.toml --key /media/a/root.key --out act.signed", "--yes");
         self.running.remove("n4");
         // The sentinel has stored Cleo's admission, so her stop needs no node.
-        self.types(
-            "cleo",
-            "redlatch red raise --scope repository:web --reason 'no node runs'",
-        );
+        self.types("cleo", "redlatch red raise --scope repository:web --reason 'no node runs'");
         for name in ["n1", "n3", "n4"] {
-            self.send(
-                &self.machines[VAULT].home().join("act.signed"),
-                name,
-                "act.signed",
-            );
-            self.answers(
-                name,
-                "redlatch restore /srv/backup act.signed --config /etc/redlatch/node.toml",
-                "--yes",
-            );
+            self.send(&self.machines[VAULT].home().join("act.signed"), name, "act.signed");
+            self.answers(name, "redlatch restore /srv/backup act.signed --config /etc/redlatch/node.toml", "--yes");
             self.start_host("node", name);
         }
         self.end_the_recovery(page);
@@ -468,19 +319,13 @@ impl Story {
                 ("sentinel", "sentinel"),
                 ("actuator", "actuator"),
             ] {
-                if self
-                    .running
-                    .get_mut(name)
-                    .and_then(Process::ended)
-                    .is_some()
-                {
+                if self.running.get_mut(name).and_then(Process::ended).is_some() {
                     self.start_host(role, name);
                 }
             }
             let status = self.ask("status");
             let is_complete = self.ask("red show")["outbox"]["open"] == json!([]);
-            (status["history"] == "1" && status["stop_path_proven"] == true && is_complete)
-                .then_some(())
+            (status["history"] == "1" && status["stop_path_proven"] == true && is_complete).then_some(())
         });
         page.open(&format!("{CONSOLE}/stops"));
         page.wait_for_text("#live", "the holder of the root key");
@@ -489,9 +334,7 @@ impl Story {
         self.decide(page, "redlatch propose grant restore");
         self.await_quorum_key();
         self.machines["cleo"].done("redlatch governance");
-        self.machines["sam"]
-            .run("redlatch governance")
-            .assert_exit(3, &["sam is revoked"]);
+        self.machines["sam"].run("redlatch governance").assert_exit(3, &["sam is revoked"]);
     }
 }
 
@@ -512,6 +355,8 @@ fn attest(agent: &Machine, ci: &Machine, commit: &str, name: &str) {
 /// The agent lands a commit without evidence, and the runner service checks it.
 fn land_checked(robin: &Machine, name: &str) {
     commit(robin, name);
-    let shown = robin.done(&format!("cd work && git config remote.origin.url ssh://git.example.com{BARE} && redlatch land --ref main 2>&1"));
+    let shown = robin.done(&format!(
+        "cd work && git config remote.origin.url ssh://git.example.com{BARE} && redlatch land --ref main 2>&1"
+    ));
     assert!(shown.contains("check test: passed on build"), "{shown}");
 }

@@ -24,44 +24,26 @@ const HOSTS: [(&str, &str, usize); 9] = [
 
 impl Story {
     fn unpack() -> Story {
-        let name_at = |address| {
-            HOSTS
-                .iter()
-                .find(|it| it.2 == address)
-                .map_or("unused", |it| it.1)
-        };
+        let name_at = |address| HOSTS.iter().find(|it| it.2 == address).map_or("unused", |it| it.1);
         let mut network = Network::of(&(11..=32).map(name_at).collect::<Vec<_>>());
         network.set_clocks(TODAY);
         let hosts = HOSTS.map(|(_, name, _)| (name, Link::Host));
         let people = ["olga", "anna", "zoe"].map(|it| (it, Link::People));
         let all = hosts.into_iter().chain(people).chain([(VAULT, Link::None)]);
-        let machines: BTreeMap<_, _> = all
-            .map(|(name, link)| (name, network.machine(name, link)))
-            .collect();
+        let machines: BTreeMap<_, _> = all.map(|(name, link)| (name, network.machine(name, link))).collect();
         let archive = repository().join("tests/released/7760cd70/hosts.tar.xz");
-        machines[VAULT].done(&format!(
-            "mkdir /srv/saved && tar -C /srv/saved -xf {}",
-            archive.display()
-        ));
+        machines[VAULT].done(&format!("mkdir /srv/saved && tar -C /srv/saved -xf {}", archive.display()));
         for name in ["olga", "anna"] {
             let files = network.folder().join(format!("srv/saved/hosts/{name}/etc"));
-            std::os::unix::fs::symlink(files, machines[name].home().join("redlatch"))
-                .expect("writable");
+            std::os::unix::fs::symlink(files, machines[name].home().join("redlatch")).expect("writable");
         }
-        Story {
-            running: BTreeMap::new(),
-            machines,
-            typed: RefCell::default(),
-            approved: RefCell::default(),
-            network,
-        }
+        Story { running: BTreeMap::new(), machines, typed: RefCell::default(), approved: RefCell::default(), network }
     }
 
     fn start_saved(&mut self, roles: [&str; 2]) {
         for (role, name, _) in HOSTS.into_iter().filter(|it| roles.contains(&it.0)) {
             let line = format!("redlatch-{role} --config {SAVED}/{name}/etc/{role}.toml");
-            self.running
-                .insert(name, self.machines[name].start(&line, "service.log"));
+            self.running.insert(name, self.machines[name].start(&line, "service.log"));
         }
     }
 
@@ -71,16 +53,16 @@ impl Story {
         let print_policy = format!("redlatch-sentinel --config {sentinel} config policy >");
         let olga = &self.machines["olga"];
         olga.done(&format!(r#"{print_policy} old.txt && sed -i 's|^allowed = .|&"*:refs/heads/",|' {sentinel} && {print_policy} new.txt"#));
-        let builds = ["sentinel", "actuator"].map(|it| format!("--{it}-builds-file {SAVED}/{it}/etc/builds.txt --add-{it}-build $(command -v redlatch-{it})"));
+        let builds = ["sentinel", "actuator"].map(|it| {
+            format!("--{it}-builds-file {SAVED}/{it}/etc/builds.txt --add-{it}-build $(command -v redlatch-{it})")
+        });
         let policy = "--sentinel-policy-file old.txt --add-sentinel-policy new.txt";
+        olga.done(&format!("redlatch root draft {} {policy} --reason upgrade --out /srv/act.toml", builds.join(" ")));
+        self.machines[VAULT]
+            .done(&format!("redlatch root sign /srv/act.toml --key {SAVED}/root/a/root.key --out /srv/act --yes"));
         olga.done(&format!(
-            "redlatch root draft {} {policy} --reason upgrade --out /srv/act.toml",
-            builds.join(" ")
+            "redlatch root bring /srv/act && for it in {SAVED}/*/etc/builds.txt; do mv $it.new $it; done"
         ));
-        self.machines[VAULT].done(&format!(
-            "redlatch root sign /srv/act.toml --key {SAVED}/root/a/root.key --out /srv/act --yes"
-        ));
-        olga.done(&format!("redlatch root bring /srv/act && for it in {SAVED}/*/etc/builds.txt; do mv $it.new $it; done"));
     }
 }
 
@@ -93,54 +75,30 @@ fn the_production_organism_of_the_second_release_reaches_the_latest_level_and_ad
     ));
     story.start_saved(["node", "verifier"]);
     let check = "redlatch upgrade check";
-    eventually(
-        "only sentinel and actuator are missing",
-        STEP_TIMEOUT,
-        || {
-            let answer = story.machines["olga"].run(&format!("{check} -o json"));
-            (answer.json()["obstacles"].as_array()?.len() == 2).then_some(())
-        },
-    );
+    eventually("only sentinel and actuator are missing", STEP_TIMEOUT, || {
+        let answer = story.machines["olga"].run(&format!("{check} -o json"));
+        (answer.json()["obstacles"].as_array()?.len() == 2).then_some(())
+    });
     story.pin_builds_and_added_repositories();
     story.start_saved(["sentinel", "actuator"]);
     let olga = &story.machines["olga"];
     eventually("the organism is green", STEP_TIMEOUT, || {
-        let is_green =
-            olga.run(check).code == Some(0) && olga.run("redlatch status").code == Some(0);
+        let is_green = olga.run(check).code == Some(0) && olga.run("redlatch status").code == Some(0);
         (is_green && story.ask("status")["stop_path_proven"] == true).then_some(())
     });
     assert!(olga.done(check).contains("then run redlatch raise-level"));
 
-    let seen = story.enrol_newcomer(
-        "zoe",
-        "redlatch enrol agent zoe --folder ~/redlatch",
-        &story.own_file("zoe"),
-    );
-    olga.run("redlatch admit zoe.enrol --repository demo")
-        .assert_exit(3, &["needs feature level 9"]);
-    assert_eq!(
-        story.ask("raise-level")["feature_level"],
-        LATEST_LEVEL.to_string()
-    );
+    let seen = story.enrol_newcomer("zoe", "redlatch enrol agent zoe --folder ~/redlatch", &story.own_file("zoe"));
+    olga.run("redlatch admit zoe.enrol --repository demo").assert_exit(3, &["needs feature level 9"]);
+    assert_eq!(story.ask("raise-level")["feature_level"], LATEST_LEVEL.to_string());
 
     let browser = story.network.browser();
     let page = browser.page();
     let (_console, url) = story.open_page("anna", "redlatch console", "console.log");
     page.open(&url);
     let passkey = story.machines["anna"].done(&format!("cat {SAVED}/anna/virtual-laptop.json"));
-    page.add_credential(
-        &page.add_authenticator(false),
-        &serde_json::from_str(&passkey).expect("JSON"),
-    );
+    page.add_credential(&page.add_authenticator(false), &serde_json::from_str(&passkey).expect("JSON"));
     let fingerprint = story.admit(&page, ("zoe", "zoe"), "--repository demo", &seen);
-    story.answers(
-        "zoe",
-        "redlatch install zoe.admission --folder ~/redlatch",
-        &fingerprint,
-    );
-    assert!(
-        story
-            .types("zoe", "redlatch governance")
-            .contains("admitted until 2028-")
-    );
+    story.answers("zoe", "redlatch install zoe.admission --folder ~/redlatch", &fingerprint);
+    assert!(story.types("zoe", "redlatch governance").contains("admitted until 2028-"));
 }

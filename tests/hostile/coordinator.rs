@@ -58,11 +58,7 @@ pub(super) fn run(organism: &Folder) {
 }
 
 fn print_answers(what: &str, answer: &VerifierAnswer, after: &VerifierAnswer) {
-    let code = |answer: &VerifierAnswer| {
-        answer
-            .as_ref()
-            .map_or_else(Clone::clone, |_| "answer".to_owned())
-    };
+    let code = |answer: &VerifierAnswer| answer.as_ref().map_or_else(Clone::clone, |_| "answer".to_owned());
     println!("{what}: {}, then {}", code(answer), code(after));
 }
 
@@ -89,20 +85,13 @@ impl Coordinator {
     fn receipt_of(&self, intent: IntentDigest) -> String {
         let nodes = self.agent.nodes();
         let at = At::IndexKey(IndexKey::Frozen(intent).to_bytes());
-        self.agent
-            .run(nodes.receipt(at, STEP_TIMEOUT))
-            .expect("a receipt")
+        self.agent.run(nodes.receipt(at, STEP_TIMEOUT)).expect("a receipt")
     }
 
     fn green(&self, receipt: &str) -> Envelope {
         let mut sentinel = self.node.sentinel();
-        let request = v1::EvaluateRequest {
-            freeze_receipt: receipt.to_owned(),
-        };
-        let verdict = self
-            .node
-            .run(sentinel.evaluate(request))
-            .expect("a verdict");
+        let request = v1::EvaluateRequest { freeze_receipt: receipt.to_owned() };
+        let verdict = self.node.run(sentinel.evaluate(request)).expect("a verdict");
         Envelope::from_canonical(&verdict.into_inner().verdict_envelope).expect("canonical")
     }
 
@@ -139,15 +128,8 @@ impl Coordinator {
         let Ok(Event::Frozen(_, _, frozen, _)) = Event::from_canonical(&leaf) else {
             panic!("no freeze");
         };
-        let packet = BallotPacketV1 {
-            intent: frozen.to_canonical().into(),
-            term: 1,
-            fresh: random(),
-        };
-        let request = v1::BallotRequest {
-            packet: packet.to_canonical(),
-            freeze_receipt: receipt.clone(),
-        };
+        let packet = BallotPacketV1 { intent: frozen.to_canonical().into(), term: 1, fresh: random() };
+        let request = v1::BallotRequest { packet: packet.to_canonical(), freeze_receipt: receipt.clone() };
         let seal = |verifier| {
             let answer = self.ask(verifier, Question::Ballot(request.clone()));
             SealedAnswerV1::from_canonical(&answer.expect("a seal")).expect("canonical")
@@ -177,10 +159,7 @@ impl Coordinator {
         sheet: SealSheetV1,
         votes: Vec<Envelope>,
     ) -> SigningPackageV1 {
-        let issued = answers
-            .iter()
-            .take(3)
-            .map(|it| it.commitments.clone().expect("issued"));
+        let issued = answers.iter().take(3).map(|it| it.commitments.clone().expect("issued"));
         SigningPackageV1 {
             intent_digest: sheet.intent_digest,
             subset: Subset::without(4).expect("a member"),
@@ -204,19 +183,13 @@ impl Coordinator {
             ("v2", &partial_sheet, &full_sheet),
             ("v3", &partial_sheet, &full_sheet),
         ] {
-            let vote = self
-                .ask(verifier, Question::Open(first.clone()))
-                .expect("a vote");
+            let vote = self.ask(verifier, Question::Open(first.clone())).expect("a vote");
             votes.push(Envelope::from_canonical(&vote).expect("canonical"));
             let again = self.ask(verifier, Question::Open(second.clone()));
             print_answers(&format!("another sheet to {verifier}"), &Ok(vote), &again);
         }
         let package = self.package_of(&receipt, &answers, partial_sheet, votes);
-        print_answers(
-            "a sheet that it did not open",
-            &self.sign("v1", &package),
-            &self.sign("v2", &package),
-        );
+        print_answers("a sheet that it did not open", &self.sign("v1", &package), &self.sign("v2", &package));
 
         // Invalid encodings of a subset. They name no nonce, so the verifier burns none.
         let package = self.package();
@@ -233,11 +206,7 @@ impl Coordinator {
         let mut other = package.clone();
         other.green = self.green(&self.receipt_of(package.intent_digest));
         assert_ne!(other, package, "each GREEN is a new verdict");
-        print_answers(
-            "another message for the same nonces",
-            &self.sign("v1", &other),
-            &self.sign("v1", &package),
-        );
+        print_answers("another message for the same nonces", &self.sign("v1", &other), &self.sign("v1", &package));
         assert_eq!(self.sign("v1", &package), share, "byte for byte");
     }
 }
@@ -249,12 +218,6 @@ enum Question {
 }
 
 fn sheet(intent: IntentDigest, answers: &[SealedAnswerV1]) -> SealSheetV1 {
-    let line = |it: &SealedAnswerV1| SealLine {
-        verifier_id: it.sealed.verifier_id.clone(),
-        seal: it.sealed.seal,
-    };
-    SealSheetV1 {
-        intent_digest: intent,
-        seals: answers.iter().map(line).collect(),
-    }
+    let line = |it: &SealedAnswerV1| SealLine { verifier_id: it.sealed.verifier_id.clone(), seal: it.sealed.seal };
+    SealSheetV1 { intent_digest: intent, seals: answers.iter().map(line).collect() }
 }

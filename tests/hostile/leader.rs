@@ -30,23 +30,18 @@ pub(super) fn run(organism: &Folder, source: &str, receipts: &Path) {
     };
     let commit = leaves.iter().find(is_commit).expect("something landed");
     let stop = Event::SafetyTerminal(LatchNumber(9), TransactionId(Digest::ZERO)).to_canonical();
-    let policy = std::fs::read(organism.organism_folder().join("trust-policy.txt"))
-        .expect("`redlatch init` creates it");
+    let policy =
+        std::fs::read(organism.organism_folder().join("trust-policy.txt")).expect("`redlatch init` creates it");
     let policy = Policy::parse(&policy).expect("a policy");
     let (index, size) = (leaves.len() as u64, leaves.len() as u64 + 1);
     let continued_with = |leaf: &Vec<u8>, other: &str| {
         let leaves = leaves.iter().chain([leaf]).cloned();
-        History::of(
-            *policy.origin(),
-            leaves,
-            [signer(organism, "n1"), signer(organism, other)],
-        )
+        History::of(*policy.origin(), leaves, [signer(organism, "n1"), signer(organism, other)])
     };
     let (stopped, committed) = (continued_with(&stop, "n2"), continued_with(commit, "n3"));
-    for (what, leaf, history, witnesses) in [
-        ("stop", &stop, &stopped, ["v1", "v2"]),
-        ("commit", commit, &committed, ["v3", "v4"]),
-    ] {
+    for (what, leaf, history, witnesses) in
+        [("stop", &stop, &stopped, ["v1", "v2"]), ("commit", commit, &committed, ["v3", "v4"])]
+    {
         let mut head = history.head(size);
         for witness in witnesses {
             match ask_for_cosignature(&node, witness, history, size) {
@@ -55,11 +50,7 @@ pub(super) fn run(organism: &Folder, source: &str, receipts: &Path) {
             }
         }
         let hashes = history.inclusion(index, size);
-        let proof = TlogProof {
-            index,
-            hashes,
-            head,
-        };
+        let proof = TlogProof { index, hashes, head };
         let leaf = leaf.clone();
         let text = Receipt { leaf, proof }.to_string();
         std::fs::write(receipts.join(what), text).expect("the folder of the test is writable");
@@ -73,12 +64,8 @@ pub(super) fn run(organism: &Folder, source: &str, receipts: &Path) {
 
 fn signer(organism: &Folder, name: &str) -> Signer {
     let place = organism.organism_folder().join("nodes").join(name);
-    let keys = ["log.key", "cosigner.key"]
-        .map(|it| load_key(&place.join(it)).expect("`redlatch init` creates it"));
-    Signer {
-        name: name.to_owned(),
-        keys,
-    }
+    let keys = ["log.key", "cosigner.key"].map(|it| load_key(&place.join(it)).expect("`redlatch init` creates it"));
+    Signer { name: name.to_owned(), keys }
 }
 
 /// Shows a head to a witness, starting from the last head that the witness has signed.
@@ -87,11 +74,7 @@ fn ask_for_cosignature(node: &Caller, witness: &str, history: &History, size: u6
         let shown = history.presented(from, size);
         let request = v1::WitnessRequest::new(from, &shown.old_root, &shown.proof, &shown.head);
         let answer = node.run(node.verifier(witness).witness(request));
-        answer
-            .expect("the process must answer")
-            .into_inner()
-            .result
-            .expect("one of them")
+        answer.expect("the process must answer").into_inner().result.expect("one of them")
     };
     // The honest leader still runs, so the witness may sign a later head between two questions.
     let mut from = 0;

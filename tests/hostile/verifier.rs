@@ -19,9 +19,7 @@ use redlatch_tests::home::{self, Home};
 use redlatch_tests::identity::issued;
 use redlatch_types::records::{SealSheetV1, SealedVoteV1, VoteV1, VoteVerdict};
 use redlatch_types::sign::{Record, preimage};
-use redlatch_types::{
-    Bytes, Canonical, Digest, Envelope, IntentDigest, KeyEpoch, RosterEpoch, Scope, SigningKey,
-};
+use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, KeyEpoch, RosterEpoch, Scope, SigningKey};
 use tonic::{Request, Response, Status};
 
 use super::Folder;
@@ -66,11 +64,7 @@ struct HonestAnswers(Vec<(IntentDigest, v1::VoterAnswer)>);
 
 impl HonestAnswers {
     /// Stores an answer. Returns the newest answer about another intent.
-    fn replace(
-        &mut self,
-        intent: IntentDigest,
-        answer: v1::VoterAnswer,
-    ) -> Option<v1::VoterAnswer> {
+    fn replace(&mut self, intent: IntentDigest, answer: v1::VoterAnswer) -> Option<v1::VoterAnswer> {
         // A node can send the same ballot twice. Its own answer would not be a lie.
         self.0.retain(|(other, _)| *other != intent);
         let newest = self.0.last().map(|(_, it)| it.clone());
@@ -80,18 +74,14 @@ impl HonestAnswers {
 }
 
 pub(super) fn run(organism: &Folder, lie: PathBuf, honest: &str) {
-    let (node, peer) = (
-        Caller::of(organism, "nodes/n1"),
-        Caller::of(organism, "verifiers/v1"),
-    );
+    let (node, peer) = (Caller::of(organism, "nodes/n1"), Caller::of(organism, "verifiers/v1"));
     let own = Caller::of(organism, "verifiers/v4");
     let genesis = home::genesis(&organism.organism_folder());
     let front = LyingVerifier {
         for_nodes: node.verifier_at(NAME, honest),
         for_peers: peer.verifier_at(NAME, honest),
         first: node.verifier("v1"),
-        key: load_key(&organism.organism_folder().join("verifiers/v4/vote.key"))
-            .expect("`redlatch init` creates it"),
+        key: load_key(&organism.organism_folder().join("verifiers/v4/vote.key")).expect("`redlatch init` creates it"),
         scope: genesis.scope(),
         answers: Mutex::default(),
         lie: lie.clone(),
@@ -101,11 +91,7 @@ pub(super) fn run(organism: &Folder, lie: PathBuf, honest: &str) {
             own.spawn(flood(own.verifier(victim), lie.clone()));
         }
     }
-    let tls = issued(
-        &organism.organism_folder(),
-        genesis.organism_id(),
-        "verifiers/v4",
-    );
+    let tls = issued(&organism.organism_folder(), genesis.organism_id(), "verifiers/v4");
     let credentials = credentials(&organism.organism_folder(), &tls);
     let address = home::verifier_address(&organism.organism_folder(), NAME);
     own.run(async {
@@ -113,12 +99,7 @@ pub(super) fn run(organism: &Folder, lie: PathBuf, honest: &str) {
         let listener = Listener::bind(address, &credentials, &roles, Limits::default()).await;
         let routes = Routes::new().service(VerifierServer::new(front));
         println!("listening");
-        transport::serve(
-            listener.expect("a free address"),
-            routes,
-            std::future::pending(),
-        )
-        .await
+        transport::serve(listener.expect("a free address"), routes, std::future::pending()).await
     })
     .expect("it serves until it is killed");
 }
@@ -177,10 +158,7 @@ fn garbage() -> Vec<u8> {
 }
 
 fn answer_with(bytes: Vec<u8>) -> v1::VoterAnswer {
-    v1::VoterAnswer {
-        result: Some(Wire::Answer(bytes)),
-        opened_sheet: None,
-    }
+    v1::VoterAnswer { result: Some(Wire::Answer(bytes)), opened_sheet: None }
 }
 
 fn bytes_of(answer: &v1::VoterAnswer) -> &[u8] {
@@ -192,24 +170,12 @@ fn bytes_of(answer: &v1::VoterAnswer) -> &[u8] {
 
 #[tonic::async_trait]
 impl Verifier for LyingVerifier {
-    async fn ballot(
-        &self,
-        request: Request<v1::BallotRequest>,
-    ) -> Result<Response<v1::VoterAnswer>, Status> {
+    async fn ballot(&self, request: Request<v1::BallotRequest>) -> Result<Response<v1::VoterAnswer>, Status> {
         let request = request.into_inner();
         let packet = BallotPacketV1::from_canonical(&request.packet).expect("a node sent it");
         let intent = IntentDigest(Digest::of(&packet.intent.0));
-        let honest = self
-            .for_nodes
-            .clone()
-            .ballot(request.clone())
-            .await?
-            .into_inner();
-        let previous = self
-            .answers
-            .lock()
-            .expect("no thread may panic with the lock")
-            .replace(intent, honest.clone());
+        let honest = self.for_nodes.clone().ballot(request.clone()).await?.into_inner();
+        let previous = self.answers.lock().expect("no thread may panic with the lock").replace(intent, honest.clone());
         let answer = match current_lie(&self.lie).as_str() {
             "garbage" => answer_with(garbage()),
             "replay" => previous.expect("a ballot on another intent came first"),
@@ -222,8 +188,7 @@ impl Verifier for LyingVerifier {
             "copy" => {
                 let first = self.first.clone().ballot(request).await?.into_inner();
                 let first = SealedAnswerV1::from_canonical(bytes_of(&first)).expect("canonical");
-                let mut answer =
-                    SealedAnswerV1::from_canonical(bytes_of(&honest)).expect("canonical");
+                let mut answer = SealedAnswerV1::from_canonical(bytes_of(&honest)).expect("canonical");
                 // A node can learn the first verifier's seal. The hostile verifier copies it with a
                 // valid signature of its own.
                 let copied = preimage(VoteV1::TYPE, &self.scope, &first.sealed.seal);
@@ -241,10 +206,7 @@ impl Verifier for LyingVerifier {
         Ok(Response::new(answer))
     }
 
-    async fn open(
-        &self,
-        request: Request<v1::OpenRequest>,
-    ) -> Result<Response<v1::VoterAnswer>, Status> {
+    async fn open(&self, request: Request<v1::OpenRequest>) -> Result<Response<v1::VoterAnswer>, Status> {
         let request = request.into_inner();
         let mut sheet = SealSheetV1::from_canonical(&request.sheet).expect("a node sent it");
         let answer = match current_lie(&self.lie).as_str() {
@@ -262,10 +224,7 @@ impl Verifier for LyingVerifier {
         Ok(Response::new(answer))
     }
 
-    async fn sign(
-        &self,
-        request: Request<v1::SignRequest>,
-    ) -> Result<Response<v1::VoterAnswer>, Status> {
+    async fn sign(&self, request: Request<v1::SignRequest>) -> Result<Response<v1::VoterAnswer>, Status> {
         let honest = self.for_nodes.clone().sign(request).await?.into_inner();
         let answer = match current_lie(&self.lie).as_str() {
             "garbage-share" => answer_with(garbage()),
@@ -277,61 +236,37 @@ impl Verifier for LyingVerifier {
                 share.share = Bytes(scalar);
                 answer_with(Envelope::seal(self.scope, &self.key, &share).to_canonical())
             }
-            "spent" => v1::VoterAnswer {
-                result: Some(Wire::Refusal("already_spent".to_owned())),
-                opened_sheet: None,
-            },
+            "spent" => v1::VoterAnswer { result: Some(Wire::Refusal("already_spent".to_owned())), opened_sheet: None },
             _ => honest,
         };
         Ok(Response::new(answer))
     }
 
-    async fn key(
-        &self,
-        request: Request<v1::KeyRequest>,
-    ) -> Result<Response<v1::KeyResponse>, Status> {
+    async fn key(&self, request: Request<v1::KeyRequest>) -> Result<Response<v1::KeyResponse>, Status> {
         self.for_nodes.clone().key(request.into_inner()).await
     }
 
-    async fn findings(
-        &self,
-        request: Request<v1::FindingsRequest>,
-    ) -> Result<Response<v1::FindingsResponse>, Status> {
+    async fn findings(&self, request: Request<v1::FindingsRequest>) -> Result<Response<v1::FindingsResponse>, Status> {
         self.for_nodes.clone().findings(request.into_inner()).await
     }
 
-    async fn advise(
-        &self,
-        request: Request<v1::AdviseRequest>,
-    ) -> Result<Response<v1::AdviseResponse>, Status> {
+    async fn advise(&self, request: Request<v1::AdviseRequest>) -> Result<Response<v1::AdviseResponse>, Status> {
         self.for_nodes.clone().advise(request.into_inner()).await
     }
 
-    async fn witness(
-        &self,
-        request: Request<v1::WitnessRequest>,
-    ) -> Result<Response<v1::WitnessResponse>, Status> {
+    async fn witness(&self, request: Request<v1::WitnessRequest>) -> Result<Response<v1::WitnessResponse>, Status> {
         self.for_nodes.clone().witness(request.into_inner()).await
     }
 
-    async fn boot(
-        &self,
-        request: Request<v1::BootRequest>,
-    ) -> Result<Response<v1::BootResponse>, Status> {
+    async fn boot(&self, request: Request<v1::BootRequest>) -> Result<Response<v1::BootResponse>, Status> {
         self.for_peers.clone().boot(request.into_inner()).await
     }
 
-    async fn ceremony(
-        &self,
-        request: Request<v1::CeremonyRequest>,
-    ) -> Result<Response<v1::CeremonyResponse>, Status> {
+    async fn ceremony(&self, request: Request<v1::CeremonyRequest>) -> Result<Response<v1::CeremonyResponse>, Status> {
         self.for_peers.clone().ceremony(request.into_inner()).await
     }
 
-    async fn last(
-        &self,
-        _: Request<v1::LastRequest>,
-    ) -> Result<Response<v1::LastResponse>, Status> {
+    async fn last(&self, _: Request<v1::LastRequest>) -> Result<Response<v1::LastResponse>, Status> {
         Err(Status::unimplemented("no test makes this call"))
     }
 }

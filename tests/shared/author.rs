@@ -25,10 +25,7 @@ pub struct Author {
 impl Author {
     /// Creates the author of a branch, without a work tree.
     pub(crate) fn of(folder: &Path, branch: &str) -> Author {
-        Author {
-            folder: folder.to_path_buf(),
-            branch: branch.to_owned(),
-        }
+        Author { folder: folder.to_path_buf(), branch: branch.to_owned() }
     }
 
     /// Creates the work tree.
@@ -116,19 +113,11 @@ impl Author {
     }
 
     /// Lands a commit with these environment variables and additional arguments only.
-    pub fn land_with(
-        &self,
-        settings: &[(&str, &str)],
-        commit: &str,
-        wait_s: u32,
-        more: &[&str],
-    ) -> Answer {
+    pub fn land_with(&self, settings: &[(&str, &str)], commit: &str, wait_s: u32, more: &[&str]) -> Answer {
         let (bare, work) = (self.bare(), self.work());
         let mut tool = command(&binary("redlatch"));
         tool.envs(settings.iter().copied());
-        tool.arg("--dir")
-            .arg(self.organism_folder())
-            .args(["-o", "json"]);
+        tool.arg("--dir").arg(self.organism_folder()).args(["-o", "json"]);
         tool.arg("land").arg("--repo").arg(bare);
         tool.arg("--source").arg(work);
         tool.args(["--ref", &self.reference(), "--commit", commit]);
@@ -181,10 +170,7 @@ mod tests {
         let folder = StateFolder::new("head");
         let author = Author::of(folder.path(), "main");
         std::fs::create_dir_all(author.bare()).expect("the folder of this test is writable");
-        git(
-            &author.bare(),
-            &["init", "-q", "--bare", "--template=", "."],
-        );
+        git(&author.bare(), &["init", "-q", "--bare", "--template=", "."]);
         assert_eq!(author.head(), None);
     }
 

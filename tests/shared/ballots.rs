@@ -31,12 +31,7 @@ impl Ballots {
     /// Connects to the nodes of an organism.
     pub fn of(home: &impl Home) -> Ballots {
         let agent = Caller::of(home, "clients/agent");
-        Ballots {
-            nodes: agent.nodes(),
-            agent,
-            signer: Signer::agent(home),
-            begun: 0,
-        }
+        Ballots { nodes: agent.nodes(), agent, signer: Signer::agent(home), begun: 0 }
     }
 
     /// Freezes an intent on a new branch. If the leader knows verifiers, it starts a ballot.
@@ -45,10 +40,7 @@ impl Ballots {
         let branch = format!("refs/heads/b{}-{}", std::process::id(), self.begun);
         let (nodes, signer) = (&self.nodes, &self.signer);
         let submitted = self.agent.run(async {
-            let status = nodes
-                .fetch_any_status(random(), STEP_TIMEOUT)
-                .await
-                .expect("a majority");
+            let status = nodes.fetch_any_status(random(), STEP_TIMEOUT).await.expect("a majority");
             let event = EventId(random());
             let freeze = signer.freeze_on(&branch, status.record().state_time, event);
             submit(nodes, signer, event, &freeze, STEP_TIMEOUT).await
@@ -61,9 +53,7 @@ impl Ballots {
 
     /// Returns the progress of a decision, or `None` while the nodes have no leader.
     pub fn progress(&self, intent: IntentDigest) -> Option<ProgressResponse> {
-        self.agent
-            .run(self.nodes.progress(intent, STEP_TIMEOUT))
-            .ok()
+        self.agent.run(self.nodes.progress(intent, STEP_TIMEOUT)).ok()
     }
 
     /// Returns the notes of the leader's coordinator about a ballot. Other nodes know only what is

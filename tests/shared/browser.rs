@@ -20,12 +20,7 @@ use serde_json::{Value, json};
 use crate::{StateFolder, eventually};
 
 /// Names of the browser in the `PATH`.
-const NAMES: [&str; 4] = [
-    "chromium",
-    "chromium-browser",
-    "google-chrome-stable",
-    "google-chrome",
-];
+const NAMES: [&str; 4] = ["chromium", "chromium-browser", "google-chrome-stable", "google-chrome"];
 
 /// Chromium looks for updates and services of its maker. No test needs them.
 const ARGUMENTS: [&str; 10] = [
@@ -105,9 +100,7 @@ impl Browser {
     fn launch(mut command: Command, has_sandbox: bool, options: &[&str]) -> Browser {
         let path = std::env::var_os("PATH").unwrap_or_default();
         let folders: Vec<_> = std::env::split_paths(&path).collect();
-        let candidates = NAMES
-            .iter()
-            .flat_map(|name| folders.iter().map(move |folder| folder.join(name)));
+        let candidates = NAMES.iter().flat_map(|name| folders.iter().map(move |folder| folder.join(name)));
         let program = candidates
             .into_iter()
             .find(|it| it.is_file())
@@ -120,22 +113,14 @@ impl Browser {
         }
         command.arg(format!("--user-data-dir={}", profile.path().display()));
         command.arg("about:blank");
-        let mut child = command
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .expect("a shell can be started");
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("a shell can be started");
         let pipes = Pipes {
             requests: child.stdin.take().expect("piped"),
             answers: child.stdout.take().expect("piped"),
             unread: Vec::new(),
             last_id: 0,
         };
-        Browser {
-            child,
-            pipes: RefCell::new(pipes),
-            _profile: profile,
-        }
+        Browser { child, pipes: RefCell::new(pipes), _profile: profile }
     }
 
     /// Opens a page, which has no authenticator yet.
@@ -143,10 +128,7 @@ impl Browser {
         let target = self.call(None, "Target.createTarget", &json!({"url": "about:blank"}));
         let attach = json!({"targetId": target["targetId"], "flatten": true});
         let attached = self.call(None, "Target.attachToTarget", &attach);
-        let page = Page {
-            browser: self,
-            session: string(&attached["sessionId"]),
-        };
+        let page = Page { browser: self, session: string(&attached["sessionId"]) };
         page.call("Page.enable", &json!({}));
         page.call("WebAuthn.enable", &json!({}));
         page
@@ -163,10 +145,7 @@ impl Browser {
         }
         let mut bytes = request.to_string().into_bytes();
         bytes.push(0);
-        pipes
-            .requests
-            .write_all(&bytes)
-            .expect("the browser must be running");
+        pipes.requests.write_all(&bytes).expect("the browser must be running");
         loop {
             let message = pipes.next_message();
             if message["id"] == id {
@@ -213,15 +192,13 @@ impl Page<'_> {
     pub fn open(&self, url: &str) {
         let opened = self.call("Page.navigate", &json!({"url": url}));
         assert!(opened["errorText"].is_null(), "{url}: {opened}");
-        self.wait_for(
-            &format!("{url} has loaded"),
-            "document.readyState === 'complete'",
-        );
+        self.wait_for(&format!("{url} has loaded"), "document.readyState === 'complete'");
     }
 
     /// Evaluates JavaScript and returns its value. Waits for a promise.
     pub fn evaluate(&self, script: &str) -> Value {
-        let parameters = json!({"expression": script, "awaitPromise": true, "returnByValue": true, "userGesture": true});
+        let parameters =
+            json!({"expression": script, "awaitPromise": true, "returnByValue": true, "userGesture": true});
         let evaluated = self.call("Runtime.evaluate", &parameters);
         let exception = &evaluated["exceptionDetails"];
         assert!(exception.is_null(), "{script}: {exception}");
@@ -232,17 +209,13 @@ impl Page<'_> {
     #[track_caller]
     pub fn wait_for(&self, what: &str, condition: &str) {
         let script = format!("Boolean({condition})");
-        eventually(what, TIMEOUT, || {
-            (self.evaluate(&script) == true).then_some(())
-        });
+        eventually(what, TIMEOUT, || (self.evaluate(&script) == true).then_some(()));
     }
 
     /// The visible text of an element. Empty if there is none.
     pub fn text(&self, selector: &str) -> String {
         let selector = json!(selector);
-        string(&self.evaluate(&format!(
-            "(document.querySelector({selector})?.innerText ?? '')"
-        )))
+        string(&self.evaluate(&format!("(document.querySelector({selector})?.innerText ?? '')")))
     }
 
     /// Waits until an element has a text that contains `part`.
@@ -269,9 +242,7 @@ impl Page<'_> {
              if (!it?.checkVisibility() || it.disabled) return false; \
              it.focus(); it.click(); return true; }})()"
         );
-        eventually(&format!("{selector} can be clicked"), TIMEOUT, || {
-            (self.evaluate(&script) == true).then_some(())
-        });
+        eventually(&format!("{selector} can be clicked"), TIMEOUT, || (self.evaluate(&script) == true).then_some(()));
     }
 
     /// Focuses a field and types a text.
@@ -283,7 +254,8 @@ impl Page<'_> {
 
     /// Presses the Enter key.
     pub fn press_enter(&self) {
-        let down = json!({"type": "keyDown", "key": "Enter", "code": "Enter", "windowsVirtualKeyCode": 13, "text": "\r"});
+        let down =
+            json!({"type": "keyDown", "key": "Enter", "code": "Enter", "windowsVirtualKeyCode": 13, "text": "\r"});
         self.call("Input.dispatchKeyEvent", &down);
         let up = json!({"type": "keyUp", "key": "Enter", "code": "Enter"});
         self.call("Input.dispatchKeyEvent", &up);
@@ -303,10 +275,7 @@ impl Page<'_> {
             "defaultBackupEligibility": is_synced,
             "defaultBackupState": is_synced,
         });
-        let added = self.call(
-            "WebAuthn.addVirtualAuthenticator",
-            &json!({"options": options}),
-        );
+        let added = self.call("WebAuthn.addVirtualAuthenticator", &json!({"options": options}));
         Authenticator(string(&added["authenticatorId"]))
     }
 
@@ -320,10 +289,7 @@ impl Page<'_> {
     pub fn credentials(&self, authenticator: &Authenticator) -> Vec<Value> {
         let parameters = json!({"authenticatorId": authenticator.0});
         let answer = self.call("WebAuthn.getCredentials", &parameters);
-        answer["credentials"]
-            .as_array()
-            .cloned()
-            .unwrap_or_default()
+        answer["credentials"].as_array().cloned().unwrap_or_default()
     }
 
     /// Copies a key into an authenticator.
@@ -344,9 +310,7 @@ impl Page<'_> {
             let features = json!([{"name": "prefers-color-scheme", "value": colours}]);
             self.call("Emulation.setEmulatedMedia", &json!({"features": features}));
             let picture = self.call("Page.captureScreenshot", &json!({"format": "png"}));
-            let bytes = BASE64_STANDARD
-                .decode(string(&picture["data"]))
-                .expect("the browser sends base64");
+            let bytes = BASE64_STANDARD.decode(string(&picture["data"])).expect("the browser sends base64");
             let file = Path::new(&folder).join(format!("{name}-{colours}.png"));
             std::fs::write(file, bytes).expect("the folder is writable");
         }

@@ -13,10 +13,7 @@ use std::time::SystemTime;
 /// Returns the root of the checkout that this crate was built from.
 pub fn repository() -> PathBuf {
     let manifest = Path::new(env!("CARGO_MANIFEST_DIR"));
-    manifest
-        .parent()
-        .expect("the test crate lies one folder below the root")
-        .to_path_buf()
+    manifest.parent().expect("the test crate lies one folder below the root").to_path_buf()
 }
 
 /// Returns the path of a product binary, from the folder above the running test executable.
@@ -25,17 +22,12 @@ pub fn repository() -> PathBuf {
 /// If the binary is missing or [`Stale`]. The message says how to build it.
 pub fn binary(name: &str) -> PathBuf {
     let executable = std::env::current_exe().expect("a running test has a path");
-    let profile = executable
-        .parent()
-        .and_then(Path::parent)
-        .expect("a test executable lies in <target>/<profile>/deps");
+    let profile =
+        executable.parent().and_then(Path::parent).expect("a test executable lies in <target>/<profile>/deps");
     let path = profile.join(name);
     let dep_info = std::fs::read_to_string(profile.join(format!("{name}.d"))).ok();
     if let Err(stale) = freshness(&path, dep_info.as_deref(), &repository(), &modified) {
-        panic!(
-            "{}: {stale}; build the binaries first: make build",
-            path.display()
-        );
+        panic!("{}: {stale}; build the binaries first: make build", path.display());
     }
     path
 }
@@ -102,17 +94,10 @@ pub fn freshness(
 
 /// Reads the right-hand side of a dep-info line. A space inside a path is written as `\ `.
 fn listed_sources(dep_info: &str) -> Vec<PathBuf> {
-    let Some((_, list)) = dep_info
-        .lines()
-        .next()
-        .and_then(|line| line.split_once(": "))
-    else {
+    let Some((_, list)) = dep_info.lines().next().and_then(|line| line.split_once(": ")) else {
         return Vec::new();
     };
-    list.replace("\\ ", "\0")
-        .split_whitespace()
-        .map(|path| PathBuf::from(path.replace('\0', " ")))
-        .collect()
+    list.replace("\\ ", "\0").split_whitespace().map(|path| PathBuf::from(path.replace('\0', " "))).collect()
 }
 
 fn modified(path: &Path) -> Option<SystemTime> {
@@ -131,12 +116,7 @@ mod tests {
             let found = files.iter().find(|(name, _)| Path::new(name) == path);
             found.map(|(_, second)| at(*second))
         };
-        freshness(
-            Path::new("/t/node"),
-            dep_info,
-            Path::new("/repo"),
-            &modified,
-        )
+        freshness(Path::new("/t/node"), dep_info, Path::new("/repo"), &modified)
     }
 
     #[test]
@@ -165,9 +145,6 @@ mod tests {
         assert_eq!(judge(None, &[]), Err(Stale::Missing));
         assert_eq!(judge(None, &[("/t/node", 10)]), Err(Stale::Unlisted));
         let gone = Stale::Gone("/repo/a.rs".into());
-        assert_eq!(
-            judge(Some("/t/node: /repo/a.rs"), &[("/t/node", 10)]),
-            Err(gone)
-        );
+        assert_eq!(judge(Some("/t/node: /repo/a.rs"), &[("/t/node", 10)]), Err(gone));
     }
 }

@@ -20,13 +20,11 @@ use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_proto::v1::verifier_client::VerifierClient;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{
-    ActionPayload, CausalEnvelopeV1, GenesisV1, GitRef, Ingress, LandPayload, PermitBeatV1,
-    ProposalV1, RedScope, RedVerdictV1, RollbackPlan, SentinelRedOutboxV1, StatusV1, Text,
-    WithdrawalV1,
+    ActionPayload, CausalEnvelopeV1, GenesisV1, GitRef, Ingress, LandPayload, PermitBeatV1, ProposalV1, RedScope,
+    RedVerdictV1, RollbackPlan, SentinelRedOutboxV1, StatusV1, Text, WithdrawalV1,
 };
 use redlatch_types::{
-    Bytes, Canonical, Digest, Envelope, EventId, IntentDigest, Name, OutboxEpoch, Signed,
-    SigningKey, SubjectId,
+    Bytes, Canonical, Digest, Envelope, EventId, IntentDigest, Name, OutboxEpoch, Signed, SigningKey, SubjectId,
 };
 use tokio::runtime::Runtime;
 
@@ -79,10 +77,7 @@ impl Caller {
             let pair = |node: &str| (node.to_owned(), address(node).to_string());
             Cluster::names().map(pair).into_iter().collect()
         };
-        let runtime = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(2)
-            .enable_all()
-            .build();
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
         Caller {
             runtime: runtime.expect("a runtime"),
             dialer: Dialer::new(credentials(&organism, tls)),
@@ -210,10 +205,7 @@ impl Caller {
     pub fn leaves(&self, node: &str) -> Vec<Vec<u8>> {
         let nodes = self.only_node(node);
         self.run(async {
-            let mut stream = nodes
-                .journal(0, false, STREAM_TIMEOUT)
-                .await
-                .expect("a stream");
+            let mut stream = nodes.journal(0, false, STREAM_TIMEOUT).await.expect("a stream");
             let mut leaves = Vec::new();
             while let Some(leaf) = stream.message().await.expect("a leaf") {
                 assert_eq!(leaf.position, leaves.len() as u64, "leaves come in order");
@@ -245,10 +237,7 @@ pub fn credentials(organism: &Path, tls: &Tls) -> Credentials {
     let load = |tls: &Tls| Credentials::load(tls).expect("a certificate of the test");
     let mut tls = tls.clone();
     tls.pins = pins(organism);
-    let unpinned = Tls {
-        pins: BTreeMap::new(),
-        ..tls.clone()
-    };
+    let unpinned = Tls { pins: BTreeMap::new(), ..tls.clone() };
     tls.pins.remove(&load(&unpinned).identity().short());
     load(&tls)
 }
@@ -294,10 +283,7 @@ impl Signer {
     /// Like [`Signer::freeze`], on another branch.
     pub fn freeze_on(&self, branch: &str, state_time: u64, event: EventId) -> Vec<u8> {
         let land = LandPayload {
-            resource: GitRef {
-                repository: Name::new("demo").expect("a name"),
-                reference: Text::lossy(branch),
-            },
+            resource: GitRef { repository: Name::new("demo").expect("a name"), reference: Text::lossy(branch) },
             old: Bytes::default(),
             new: Bytes(random().0.to_vec()),
         };
@@ -330,10 +316,7 @@ impl Signer {
 
     /// Withdraws an intent. Returns the encoded command.
     pub fn withdraw(&self, state_time: u64, event: EventId, intent: IntentDigest) -> Vec<u8> {
-        let withdrawal = WithdrawalV1 {
-            intent_digest: intent,
-            reason: Text::lossy("a test"),
-        };
+        let withdrawal = WithdrawalV1 { intent_digest: intent, reason: Text::lossy("a test") };
         let payload = Bytes(withdrawal.to_canonical());
         let envelope = self.envelope(state_time, event, &payload);
         RawCommand::Withdraw(envelope, payload).to_canonical()

@@ -51,10 +51,7 @@ impl Cluster {
     /// Creates an organism of three nodes, but does not start them. `what` becomes part of the name
     /// of the temporary folder.
     pub fn create(what: &str) -> Cluster {
-        let cluster = Cluster {
-            nodes: BTreeMap::new(),
-            folder: StateFolder::new(what),
-        };
+        let cluster = Cluster { nodes: BTreeMap::new(), folder: StateFolder::new(what) };
         let organism = cluster.organism_folder();
         let mut init = command(&binary("redlatch"));
         let initialized = Answer::of(init.args(["init", "--dev"]).arg(&organism));
@@ -103,18 +100,13 @@ impl Cluster {
     /// Returns the command that starts a node.
     pub fn node_command(&self, node: &str) -> Command {
         let mut command = command(&binary("redlatch-node"));
-        command
-            .arg("--config")
-            .arg(self.node_folder(node).join("node.toml"));
+        command.arg("--config").arg(self.node_folder(node).join("node.toml"));
         command
     }
 
     /// Starts a node with this command, and does not wait for it.
     pub fn spawn(&mut self, node: &str, command: &mut Command) {
-        let output = self
-            .organism_folder()
-            .join("logs")
-            .join(format!("{node}.log"));
+        let output = self.organism_folder().join("logs").join(format!("{node}.log"));
         let process = Process::start(command, &output);
         self.nodes.insert(node.to_owned(), process);
     }
@@ -156,10 +148,7 @@ impl Cluster {
 
     /// Kills a node.
     pub fn kill(&mut self, node: &str) {
-        self.nodes
-            .remove(node)
-            .expect("the node must be running")
-            .kill();
+        self.nodes.remove(node).expect("the node must be running").kill();
     }
 
     /// Kills all running nodes at once.
@@ -181,9 +170,7 @@ impl Cluster {
     pub fn pause(&mut self, node: &str) {
         let process = self.process(node);
         process.signal(Signal::STOP);
-        eventually(&format!("{node} is suspended"), STEP_TIMEOUT, || {
-            process.is_stopped().then_some(())
-        });
+        eventually(&format!("{node} is suspended"), STEP_TIMEOUT, || process.is_stopped().then_some(()));
     }
 
     /// Resumes a suspended node.
@@ -229,10 +216,7 @@ impl Cluster {
         let answer = self.ask(&tool);
         let position = answer["position"].as_str().expect("a fresh freeze");
         let position = position.parse().expect("an integer as text");
-        (
-            answer["intent"].as_str().expect("a digest").to_owned(),
-            position,
-        )
+        (answer["intent"].as_str().expect("a digest").to_owned(), position)
     }
 
     /// Waits until a node leads and a majority agrees. Returns its name.

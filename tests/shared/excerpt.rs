@@ -136,10 +136,7 @@ mod tests {
     fn finds_every_difference() {
         let differences = [
             // Lines are missing without a mark.
-            (
-                "== one\n…\n        GREEN   until 2026-11-30T13:37:07.156Z\n== two\n…",
-                "ok first",
-            ),
+            ("== one\n…\n        GREEN   until 2026-11-30T13:37:07.156Z\n== two\n…", "ok first"),
             ("$ go\n…", "== one"),
             ("== one\n…\n    ok  second", "ok second"),
             ("== one\n$ go", "FROZEN"),
@@ -149,8 +146,7 @@ mod tests {
             ("…\nall held\nand more", "and more"),
         ];
         for (shown, names) in differences {
-            let found =
-                difference_to_printed(shown).unwrap_or_else(|| panic!("nothing found in {shown}"));
+            let found = difference_to_printed(shown).unwrap_or_else(|| panic!("nothing found in {shown}"));
             assert!(found.contains(names), "{shown}\n{found}");
         }
     }

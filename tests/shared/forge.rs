@@ -19,11 +19,7 @@ pub const RELAY_ID: u64 = 7;
 
 /// For each list, the members that a new item must have, and those that it may have.
 const MEMBERS: [(&str, &str, &str); 8] = [
-    (
-        "rulesets",
-        "name enforcement",
-        "target bypass_actors conditions rules",
-    ),
+    ("rulesets", "name enforcement", "target bypass_actors conditions rules"),
     ("keys", "key", "title read_only"),
     ("comments", "body", ""),
     ("notes", "body", ""),
@@ -33,11 +29,7 @@ const MEMBERS: [(&str, &str, &str); 8] = [
         "name",
         "push_access_level merge_access_level allow_force_push allowed_to_push allowed_to_merge",
     ),
-    (
-        "protected_tags",
-        "name",
-        "create_access_level allowed_to_create",
-    ),
+    ("protected_tags", "name", "create_access_level allowed_to_create"),
     ("statuses", "state", "context name description target_url"),
 ];
 
@@ -71,21 +63,11 @@ impl Forge {
     pub fn start(is_gitlab: bool, bare: &Path, token: &str) -> Forge {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let api = format!("http://{}", listener.local_addr().expect("an address"));
-        let stored = Stored {
-            is_gitlab,
-            bare: bare.to_owned(),
-            token: token.to_owned(),
-            role: 30,
-            ..Stored::default()
-        };
+        let stored =
+            Stored { is_gitlab, bare: bare.to_owned(), token: token.to_owned(), role: 30, ..Stored::default() };
         let stored = Arc::new(Mutex::new(stored));
         let served = Arc::clone(&stored);
-        std::thread::spawn(move || {
-            listener
-                .incoming()
-                .flatten()
-                .for_each(|it| _ = serve(&it, &served))
-        });
+        std::thread::spawn(move || listener.incoming().flatten().for_each(|it| _ = serve(&it, &served)));
         Forge { api, stored }
     }
 
@@ -97,15 +79,8 @@ impl Forge {
 
 fn serve(mut stream: &TcpStream, stored: &Mutex<Stored>) -> Option<()> {
     let mut reader = BufReader::new(stream);
-    let head: Vec<String> = (&mut reader)
-        .lines()
-        .map_while(Result::ok)
-        .take_while(|it| !it.is_empty())
-        .collect();
-    let header = |name: &str| {
-        head.iter()
-            .find_map(|it| it.strip_prefix(name)?.strip_prefix(": "))
-    };
+    let head: Vec<String> = (&mut reader).lines().map_while(Result::ok).take_while(|it| !it.is_empty()).collect();
+    let header = |name: &str| head.iter().find_map(|it| it.strip_prefix(name)?.strip_prefix(": "));
     let mut body = vec![0; header("content-length").map_or(Ok(0), str::parse).ok()?];
     reader.read_exact(&mut body).ok()?;
     let mut words = head.first()?.split(' ');
@@ -122,41 +97,22 @@ fn serve(mut stream: &TcpStream, stored: &Mutex<Stored>) -> Option<()> {
             (status, json!({ "message": format!("not for {token}") }))
         }
         None if header("user-agent").is_none() => (403, Value::Null),
-        None if token != ADMIN_TOKEN && token != stored.token => {
-            (401, json!({ "message": "Bad credentials" }))
-        }
+        None if token != ADMIN_TOKEN && token != stored.token => (401, json!({ "message": "Bad credentials" })),
         None => stored.answer(token == ADMIN_TOKEN, method, path, body),
     };
     if let Value::Array(items) = &mut answer {
-        let page: usize = query
-            .split('&')
-            .find_map(|it| it.strip_prefix("page="))
-            .unwrap_or("1")
-            .parse()
-            .ok()?;
-        headers = if items.len() > page {
-            "link: <http://unused.invalid>; rel=\"next\"\r\n"
-        } else {
-            ""
-        };
+        let page: usize = query.split('&').find_map(|it| it.strip_prefix("page=")).unwrap_or("1").parse().ok()?;
+        headers = if items.len() > page { "link: <http://unused.invalid>; rel=\"next\"\r\n" } else { "" };
         *items = items.get(page - 1).cloned().into_iter().collect();
     }
-    let text = if status == 204 {
-        String::new()
-    } else {
-        answer.to_string()
-    };
+    let text = if status == 204 { String::new() } else { answer.to_string() };
     let length = text.len();
     write!(stream, "HTTP/1.1 {status} -\r\n{headers}content-type: application/json\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n{text}").ok()
 }
 
 impl Stored {
     fn answer(&mut self, is_admin: bool, method: &str, path: &str, body: Value) -> (u16, Value) {
-        let root = if self.is_gitlab {
-            "/projects/team%2Fdemo"
-        } else {
-            "/repos/team/demo"
-        };
+        let root = if self.is_gitlab { "/projects/team%2Fdemo" } else { "/repos/team/demo" };
         let id = if is_admin { 1 } else { RELAY_ID };
         let Some(path) = path.strip_prefix(root).map(|it| it.trim_start_matches('/')) else {
             return match path == "/user" && self.is_gitlab {
@@ -165,15 +121,8 @@ impl Stored {
             };
         };
         let parts: Vec<&str> = path.split('/').collect();
-        let is_setting = [
-            "rulesets",
-            "keys",
-            "deploy_keys",
-            "protected_branches",
-            "protected_tags",
-            "members",
-        ]
-        .contains(&parts[0]);
+        let is_setting =
+            ["rulesets", "keys", "deploy_keys", "protected_branches", "protected_tags", "members"].contains(&parts[0]);
         let is_open = method == "GET" && ["rulesets", "protected_branches"].contains(&parts[0]);
         match (method, &parts[..]) {
             _ if is_setting && !is_admin && !is_open && self.role < 40 => (403, Value::Null),
@@ -185,10 +134,7 @@ impl Stored {
             }
             ("POST", ["statuses", _]) => self.create(id, "statuses", body),
             ("POST", [list] | [_, "1", list]) => self.create(id, list, body),
-            ("GET", [list] | [_, "1", list]) => (
-                200,
-                self.lists.get(*list).cloned().unwrap_or_default().into(),
-            ),
+            ("GET", [list] | [_, "1", list]) => (200, self.lists.get(*list).cloned().unwrap_or_default().into()),
             (_, [.., list, item]) => self.item(is_admin, method, (list, item), &body),
             _ => (404, Value::Null),
         }
@@ -215,89 +161,42 @@ impl Stored {
         let Some((_, required, optional)) = MEMBERS.iter().find(|(name, ..)| *name == list) else {
             return (404, Value::Null);
         };
-        let is_known = |name: &String| {
-            required
-                .split(' ')
-                .chain(optional.split(' '))
-                .any(|it| it == name)
-        };
-        let states = [
-            "pending",
-            "success",
-            if self.is_gitlab { "failed" } else { "failure" },
-        ];
+        let is_known = |name: &String| required.split(' ').chain(optional.split(' ')).any(|it| it == name);
+        let states = ["pending", "success", if self.is_gitlab { "failed" } else { "failure" }];
         let is_valid = required.split(' ').all(|it| item[it].is_string())
             && item.as_object().is_some_and(|it| it.keys().all(is_known))
             && item["state"].as_str().is_none_or(|it| states.contains(&it));
         if !is_valid {
-            return (
-                422,
-                json!({ "message": "Validation Failed", "errors": [item] }),
-            );
+            return (422, json!({ "message": "Validation Failed", "errors": [item] }));
         }
-        if item["allow_force_push"] == false
-            || item["rules"].to_string().contains("non_fast_forward")
-        {
-            git(
-                &self.bare,
-                &["config", "receive.denyNonFastForwards", "true"],
-            );
+        if item["allow_force_push"] == false || item["rules"].to_string().contains("non_fast_forward") {
+            git(&self.bare, &["config", "receive.denyNonFastForwards", "true"]);
         }
-        for right in ["push", "merge", "create"]
-            .iter()
-            .filter(|_| list.starts_with("protected_"))
-        {
-            let level = item
-                .get(format!("{right}_access_level"))
-                .map(|it| json!({ "access_level": it }));
-            let named = item[format!("allowed_to_{right}")]
-                .as_array()
-                .into_iter()
-                .flatten();
+        for right in ["push", "merge", "create"].iter().filter(|_| list.starts_with("protected_")) {
+            let level = item.get(format!("{right}_access_level")).map(|it| json!({ "access_level": it }));
+            let named = item[format!("allowed_to_{right}")].as_array().into_iter().flatten();
             // The free tier drops an entry for a user.
-            let keys = named.filter_map(|it| {
-                Some(json!({ "access_level": 40, "deploy_key_id": it.get("deploy_key_id")? }))
-            });
+            let keys =
+                named.filter_map(|it| Some(json!({ "access_level": 40, "deploy_key_id": it.get("deploy_key_id")? })));
             item[format!("{right}_access_levels")] = level.into_iter().chain(keys).collect();
         }
         self.ids += 1;
         (item["id"], item["source_type"]) = (self.ids.into(), "Repository".into());
-        item[if self.is_gitlab {
-            "author"
-        } else {
-            "performed_via_github_app"
-        }] = json!({ "id": author });
-        self.lists
-            .entry(list.to_owned())
-            .or_default()
-            .push(item.clone());
+        item[if self.is_gitlab { "author" } else { "performed_via_github_app" }] = json!({ "id": author });
+        self.lists.entry(list.to_owned()).or_default().push(item.clone());
         (201, item)
     }
 
-    fn item(
-        &mut self,
-        is_admin: bool,
-        method: &str,
-        (list, name): (&str, &str),
-        body: &Value,
-    ) -> (u16, Value) {
-        let (name, items) = (
-            name.replace("%2A", "*").replace("%2F", "/"),
-            self.lists.entry(list.to_owned()).or_default(),
-        );
-        let Some(at) = items
-            .iter()
-            .position(|it| it["name"] == name || it["id"].as_u64() == name.parse().ok())
-        else {
+    fn item(&mut self, is_admin: bool, method: &str, (list, name): (&str, &str), body: &Value) -> (u16, Value) {
+        let (name, items) =
+            (name.replace("%2A", "*").replace("%2F", "/"), self.lists.entry(list.to_owned()).or_default());
+        let Some(at) = items.iter().position(|it| it["name"] == name || it["id"].as_u64() == name.parse().ok()) else {
             return (404, Value::Null);
         };
         match (method, list) {
             ("DELETE", _) => (204, items.remove(at)),
             ("PATCH", "comments") | ("PUT", "notes" | "rulesets") => {
-                body.as_object()
-                    .into_iter()
-                    .flatten()
-                    .for_each(|(name, it)| items[at][name] = it.clone());
+                body.as_object().into_iter().flatten().for_each(|(name, it)| items[at][name] = it.clone());
                 (200, items[at].clone())
             }
             ("GET", "rulesets") => {

@@ -20,12 +20,8 @@ use crate::process::{Answer, Process, command, preload};
 use crate::{StateFolder, binary};
 
 /// The tools that make namespaces, each with its Debian package.
-const TOOLS: [(&str, &str); 4] = [
-    ("ip", "iproute2"),
-    ("unshare", "util-linux"),
-    ("nsenter", "util-linux"),
-    ("mount", "mount"),
-];
+const TOOLS: [(&str, &str); 4] =
+    [("ip", "iproute2"), ("unshare", "util-linux"), ("nsenter", "util-linux"), ("mount", "mount")];
 
 /// The people's machines have this address in the common network. Git is there, too.
 pub const PEOPLE: &str = "10.77.0.1";
@@ -70,10 +66,7 @@ impl Namespace {
         let mut line = String::new();
         let read = BufReader::new(output).read_line(&mut line);
         read.expect("a readable pipe");
-        assert_eq!(
-            line, "ready\n",
-            "the namespace was not made: see the messages above"
-        );
+        assert_eq!(line, "ready\n", "the namespace was not made: see the messages above");
         holder
     }
 
@@ -132,8 +125,7 @@ impl Network {
     /// If a tool is missing. The message names its package.
     pub fn of(hosts: &[&str]) -> Network {
         for (tool, package) in TOOLS {
-            let find =
-                Answer::of(command(Path::new("sh")).args(["-c", "command -v \"$1\"", "sh", tool]));
+            let find = Answer::of(command(Path::new("sh")).args(["-c", "command -v \"$1\"", "sh", tool]));
             assert_eq!(
                 find.code,
                 Some(0),
@@ -157,32 +149,16 @@ impl Network {
 
     /// Sets the clocks of all later machines to this time, in seconds since 1970. They run on from there.
     pub fn set_clocks(&mut self, time: i64) {
-        let library = preload("wrong_clock", self.folder.path())
-            .display()
-            .to_string();
-        let now = SystemTime::UNIX_EPOCH
-            .elapsed()
-            .expect("after 1970")
-            .as_secs()
-            .cast_signed();
-        self.variables = vec![
-            ("LD_PRELOAD", library),
-            ("CLOCK_SHIFT", (time - now).to_string()),
-        ];
+        let library = preload("wrong_clock", self.folder.path()).display().to_string();
+        let now = SystemTime::UNIX_EPOCH.elapsed().expect("after 1970").as_secs().cast_signed();
+        self.variables = vec![("LD_PRELOAD", library), ("CLOCK_SHIFT", (time - now).to_string())];
     }
 
     /// Starts a machine with empty folders.
     pub fn machine(&self, name: &str, link: Link) -> Machine {
         let tree = self.folder.process(name);
-        for folder in [
-            "etc/redlatch",
-            "var/lib/redlatch",
-            "media/a",
-            "media/b",
-            "home",
-        ] {
-            std::fs::create_dir_all(tree.join(folder))
-                .expect("the folder of this test is writable");
+        for folder in ["etc/redlatch", "var/lib/redlatch", "media/a", "media/b", "home"] {
+            std::fs::create_dir_all(tree.join(folder)).expect("the folder of this test is writable");
         }
         let files = [
             ("hosts", self.host_names()),
@@ -199,12 +175,7 @@ impl Network {
         }
         unshare.arg("--");
         let namespace = Namespace::make(unshare, MAKE_MACHINE, &[&tree.display().to_string()]);
-        let machine = Machine {
-            name: name.to_owned(),
-            namespace,
-            tree,
-            variables: self.variables.clone(),
-        };
+        let machine = Machine { name: name.to_owned(), namespace, tree, variables: self.variables.clone() };
         if link == Link::Host {
             self.connect(&machine);
         }
@@ -218,9 +189,7 @@ impl Network {
             "ip link add name {name} type veth peer name eth0 netns {id} && ip link set dev {name} master hosts up"
         );
         let address = self.address(name);
-        let configure = format!(
-            "ip link set lo up && ip address add {address}/24 dev eth0 && ip link set eth0 up"
-        );
+        let configure = format!("ip link set lo up && ip address add {address}/24 dev eth0 && ip link set eth0 up");
         for (namespace, line) in [(&self.people, &plug), (&machine.namespace, &configure)] {
             let answer = Answer::of(namespace.enter().args(["sh", "-c", line]));
             answer.assert_exit(0, &[]);

@@ -20,42 +20,23 @@ impl Authority {
     /// The authority of a development organism.
     pub fn of(organism: &Path) -> Authority {
         let place = organism.join("authority");
-        let read =
-            |name| std::fs::read_to_string(place.join(name)).expect("`redlatch init` creates it");
-        Authority(certificates::Authority::from_pem(
-            read("ca.pem"),
-            &read("ca.key"),
-        ))
+        let read = |name| std::fs::read_to_string(place.join(name)).expect("`redlatch init` creates it");
+        Authority(certificates::Authority::from_pem(read("ca.pem"), &read("ca.key")))
     }
 
     /// An authority that nobody trusts. It has the same name as the organism's authority.
     pub fn stranger() -> Authority {
-        Authority(certificates::Authority::root_named(
-            "redlatch development authority",
-        ))
+        Authority(certificates::Authority::root_named("redlatch development authority"))
     }
 
     /// Issues a certificate with a new key into `folder`. Returns the settings for calls to a
     /// cluster that trusts `trusted`.
-    pub fn issue(
-        &self,
-        organism: OrganismId,
-        role: Role,
-        name: &str,
-        folder: &Path,
-        trusted: &Authority,
-    ) -> Tls {
+    pub fn issue(&self, organism: OrganismId, role: Role, name: &str, folder: &Path, trusted: &Authority) -> Tls {
         self.sign(organism, &leaf(organism, role, name), folder, trusted)
     }
 
     /// Like [`Authority::issue`], but the certificate expired in 2001.
-    pub fn issue_expired(
-        &self,
-        organism: OrganismId,
-        role: Role,
-        name: &str,
-        folder: &Path,
-    ) -> Tls {
+    pub fn issue_expired(&self, organism: OrganismId, role: Role, name: &str, folder: &Path) -> Tls {
         let mut params = leaf(organism, role, name);
         params.not_before = rcgen::date_time_ymd(2000, 1, 1);
         params.not_after = rcgen::date_time_ymd(2001, 1, 1);
@@ -68,23 +49,15 @@ impl Authority {
         let name = folder.file_name().and_then(|it| it.to_str());
         let mut params = leaf(organism, role, name.expect("named after its holder"));
         params.not_before = rcgen::date_time_ymd(2000, 1, 1);
-        params.not_after =
-            rcgen::date_time_ymd(1970, 1, 1) + std::time::Duration::from_millis(expires_at_ms);
-        let key =
-            std::fs::read_to_string(folder.join("tls.key")).expect("`redlatch init` creates it");
+        params.not_after = rcgen::date_time_ymd(1970, 1, 1) + std::time::Duration::from_millis(expires_at_ms);
+        let key = std::fs::read_to_string(folder.join("tls.key")).expect("`redlatch init` creates it");
         let key = KeyPair::from_pem(&key).expect("a key");
         let certificate = self.0.sign(&params, &key);
         let path = folder.join("tls.pem");
         file::replace_file(&path, certificate.pem().as_bytes(), Access::Public).expect("writable");
     }
 
-    fn sign(
-        &self,
-        organism: OrganismId,
-        params: &CertificateParams,
-        folder: &Path,
-        trusted: &Authority,
-    ) -> Tls {
+    fn sign(&self, organism: OrganismId, params: &CertificateParams, folder: &Path, trusted: &Authority) -> Tls {
         let key = certificates::key();
         let certificate = self.0.sign(params, &key);
         let put = |name: &str, text: &str, access| {

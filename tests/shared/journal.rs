@@ -50,10 +50,7 @@ pub fn agreed_journal(home: &impl Home, caller: &Caller) -> ReplayedJournal {
     let (size, digests) = wait_for_equal_states(caller);
     let replayed = Replayed::of(&wait_for_equal_leaves(caller, size));
     for (node, digest) in Cluster::names().into_iter().zip(digests) {
-        assert_eq!(
-            replayed.digests[size], digest,
-            "the state of {node} after {size} leaves"
-        );
+        assert_eq!(replayed.digests[size], digest, "the state of {node} after {size} leaves");
         assert_reported_state(caller, node, &replayed.state);
         assert_genesis_receipt(&home.organism_folder(), caller, node, &replayed.roots);
     }
@@ -114,11 +111,7 @@ impl Replayed {
         for leaf in leaves {
             let event = replayed.state.replay(leaf).expect("a leaf is an event");
             if let Event::StateRoot(root) = &event {
-                assert_eq!(
-                    Some(&root.authority_digest),
-                    replayed.digests.last(),
-                    "a state root is the replayed state"
-                );
+                assert_eq!(Some(&root.authority_digest), replayed.digests.last(), "a state root is the replayed state");
             }
             replayed.events.push(event);
             replayed.roots.push(replayed.state.head().root);
@@ -144,18 +137,13 @@ pub fn wait_until_settled(caller: &Caller) {
 /// Checks the numbers that a node reports about its state.
 #[track_caller]
 fn assert_reported_state(caller: &Caller, node: &str, state: &State) {
-    let report = caller
-        .cluster_report(node)
-        .expect("the process must answer");
+    let report = caller.cluster_report(node).expect("the process must answer");
     let authority = &state.authority;
     let governance = authority.governance.as_ref().expect("after genesis");
     // The nodes may have added a clock tick after the leaves were read.
     let replayed_time = authority.clock.state_time;
     assert!(report.state_time_ms >= replayed_time, "{node}: {report:?}");
-    let replayed = (
-        authority.intents.len() as u64,
-        governance.epoch.autonomy_epoch.0,
-    );
+    let replayed = (authority.intents.len() as u64, governance.epoch.autonomy_epoch.0);
     let reported = (report.live_intents, report.autonomy_epoch);
     assert_eq!(reported, replayed, "{node}");
     assert_eq!(report.degraded, "", "{node}");
@@ -170,8 +158,7 @@ fn assert_genesis_receipt(organism: &Path, caller: &Caller, node: &str, roots: &
         Duration::from_secs(30),
     ));
     let receipt = Receipt::parse(text.expect("a majority cosigns").as_bytes()).expect("a receipt");
-    let policy =
-        std::fs::read(organism.join("trust-policy.txt")).expect("`redlatch init` creates it");
+    let policy = std::fs::read(organism.join("trust-policy.txt")).expect("`redlatch init` creates it");
     let policy = Policy::parse(&policy).expect("a policy");
     let verified = verify_for(&receipt, &policy, RequiredSigners::Nodes).expect("it must be valid");
     let size = usize::try_from(verified.size).expect("small");
@@ -212,10 +199,7 @@ pub async fn load(
         };
         match submitted.reply {
             Reply::Accepted(accepted) => {
-                acknowledged
-                    .lock()
-                    .expect("no thread may panic with the lock")
-                    .push(event);
+                acknowledged.lock().expect("no thread may panic with the lock").push(event);
                 frozen = match accepted {
                     Accepted::Frozen(digest) => Some(digest),
                     _ => None,

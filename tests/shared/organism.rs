@@ -158,9 +158,7 @@ impl Organism {
             let Ok(text) = std::fs::read_to_string(&path) else {
                 continue;
             };
-            let new = text
-                .replace(EARLIER_FOLDER, &folder)
-                .replace(EARLIER_TOOL, &tool);
+            let new = text.replace(EARLIER_FOLDER, &folder).replace(EARLIER_TOOL, &tool);
             if new != text {
                 std::fs::write(&path, new).expect("the folder of this test is writable");
             }
@@ -220,10 +218,7 @@ impl Organism {
         tool.arg("--dir").arg(self.organism_folder());
         tool.args(["gate", "watch", "--repo"]).arg(self.bare());
         let log = self.organism_folder().join("logs/gate.log");
-        let watch = Watch {
-            process: Process::start(&mut tool, &log),
-            address: home::setting(&config, "diagnostics"),
-        };
+        let watch = Watch { process: Process::start(&mut tool, &log), address: home::setting(&config, "diagnostics") };
         eventually("the gate's service is ready", STEP_TIMEOUT, || {
             page(watch.address, "/readyz").filter(|(code, _)| *code == 200)
         });
@@ -257,9 +252,7 @@ impl Organism {
 
     fn config_of(&self, name: &str) -> PathBuf {
         let (kind, folder) = Organism::kind_and_folder(name);
-        self.organism_folder()
-            .join(folder)
-            .join(format!("{kind}.toml"))
+        self.organism_folder().join(folder).join(format!("{kind}.toml"))
     }
 
     fn spawn(&mut self, name: &'static str) {
@@ -285,12 +278,8 @@ impl Organism {
         for setting in settings {
             process.args(["--set", setting]);
         }
-        let log = self
-            .organism_folder()
-            .join("logs")
-            .join(format!("{name}.log"));
-        self.running
-            .insert(name, Process::start(&mut process, &log));
+        let log = self.organism_folder().join("logs").join(format!("{name}.log"));
+        self.running.insert(name, Process::start(&mut process, &log));
     }
 
     /// Sets an environment variable for the next starts of a process. `None` removes it.
@@ -311,9 +300,7 @@ impl Organism {
     pub fn suspend(&self, name: &str) {
         let process = &self.running[name];
         process.signal(Signal::STOP);
-        eventually("every thread is suspended", STEP_TIMEOUT, || {
-            process.is_stopped().then_some(())
-        });
+        eventually("every thread is suspended", STEP_TIMEOUT, || process.is_stopped().then_some(()));
     }
 
     /// Returns a running process.
@@ -354,18 +341,12 @@ impl Organism {
 
     /// Kills a process.
     pub fn kill(&mut self, name: &str) {
-        self.running
-            .remove(name)
-            .expect("the process must be running")
-            .kill();
+        self.running.remove(name).expect("the process must be running").kill();
     }
 
     /// Waits until a process has exited by itself. Returns its exit code and its output.
     pub fn wait_for_exit(&mut self, name: &str) -> (Option<i32>, String) {
-        let mut process = self
-            .running
-            .remove(name)
-            .expect("the process must be running");
+        let mut process = self.running.remove(name).expect("the process must be running");
         let status = process.wait(&format!("{name} ends"));
         (status.code(), process.output())
     }
@@ -384,10 +365,7 @@ impl Organism {
     /// Waits until a process is ready.
     pub fn wait_ready(&mut self, name: &str) {
         let address = home::address(&self.config_of(name), "diagnostics");
-        let process = self
-            .running
-            .get_mut(name)
-            .expect("the process must be running");
+        let process = self.running.get_mut(name).expect("the process must be running");
         eventually(&format!("{name} is ready"), STEP_TIMEOUT, || {
             if let Some(status) = process.ended() {
                 panic!("{name} ended ({status}): {}", process.output());
@@ -398,10 +376,7 @@ impl Organism {
 
     /// Returns the metrics page of a running process.
     pub fn metrics(&self, name: &str) -> String {
-        let page = page(
-            home::address(&self.config_of(name), "diagnostics"),
-            "/metrics",
-        );
+        let page = page(home::address(&self.config_of(name), "diagnostics"), "/metrics");
         let (code, body) = page.expect("the process must be running");
         assert_eq!(code, 200, "{body}");
         body
@@ -431,10 +406,7 @@ impl Organism {
     /// Waits until a running process has exited by itself, with the exit code of an error.
     #[track_caller]
     pub fn wait_for_failure(&mut self, name: &str) {
-        let mut process = self
-            .running
-            .remove(name)
-            .expect("the process must be running");
+        let mut process = self.running.remove(name).expect("the process must be running");
         let status = process.wait(&format!("{name} ends"));
         let is_failure = is_failure_code(status.code());
         assert!(is_failure, "{name} ({status}): {}", process.output());
@@ -454,9 +426,7 @@ impl Organism {
         eventually(&format!("{names:?} are ready"), STEP_TIMEOUT, || {
             self.restart_ended();
             let mut names = names.iter();
-            names
-                .all(|name| self.unready_reason(name).is_empty())
-                .then_some(())
+            names.all(|name| self.unready_reason(name).is_empty()).then_some(())
         });
     }
 
@@ -516,10 +486,7 @@ impl Organism {
 
     /// Stops a process and waits for its end.
     pub fn stop(&mut self, name: &str) {
-        let mut process = self
-            .running
-            .remove(name)
-            .expect("the process must be running");
+        let mut process = self.running.remove(name).expect("the process must be running");
         process.signal(Signal::TERM);
         let status = process.wait(&format!("{name} stops"));
         assert_eq!(status.code(), Some(0), "{name}: {}", process.output());
@@ -541,9 +508,7 @@ impl Organism {
     pub fn tool_as(&self, who: &str, settings: &[(&str, &str)], arguments: &[&str]) -> Answer {
         let mut tool = command(&binary("redlatch"));
         tool.envs(settings.iter().copied());
-        tool.arg("--dir")
-            .arg(self.organism_folder())
-            .args(["--as", who]);
+        tool.arg("--dir").arg(self.organism_folder()).args(["--as", who]);
         Answer::of(tool.args(["-o", "json"]).args(arguments))
     }
 
@@ -552,10 +517,7 @@ impl Organism {
     pub fn new_key(&self, name: &str) -> String {
         let created = self.tool(&["-o", "json", "key", "new", "--out", &self.key_file(name)]);
         assert_eq!(created.code, Some(0), "{created:#?}");
-        created.json()["public_key"]
-            .as_str()
-            .expect("a key")
-            .to_owned()
+        created.json()["public_key"].as_str().expect("a key").to_owned()
     }
 
     /// Returns the path of a key that [`Organism::new_key`] created.
@@ -632,10 +594,7 @@ impl Organism {
     pub fn waiting_intent(&self) -> String {
         eventually("an intent waits", STEP_TIMEOUT, || {
             let listed = self.tool(&["-o", "json", "intent", "list"]).json();
-            let waiting = listed["intents"]
-                .as_array()?
-                .iter()
-                .find(|it| it["stage"] == "frozen")?;
+            let waiting = listed["intents"].as_array()?.iter().find(|it| it["stage"] == "frozen")?;
             waiting["intent"].as_str().map(str::to_owned)
         })
     }
@@ -673,18 +632,14 @@ impl Organism {
 
     /// Waits until there is a RED, and every RED is latched, carried out and acknowledged.
     pub fn wait_until_stops_end(&self, when: &str) {
-        eventually(
-            &format!("{when}: every stop is complete"),
-            STEP_TIMEOUT,
-            || {
-                let stops = self.tool(&["-o", "json", "red", "show"]).json();
-                let open = stops["outbox"]["open"].as_array()?;
-                let latches = stops["latches"].as_array()?;
-                let mut acknowledged = latches.iter().map(|it| it["acknowledged_at"].is_string());
-                let complete = open.is_empty() && acknowledged.all(|it| it);
-                (complete && !latches.is_empty()).then_some(())
-            },
-        );
+        eventually(&format!("{when}: every stop is complete"), STEP_TIMEOUT, || {
+            let stops = self.tool(&["-o", "json", "red", "show"]).json();
+            let open = stops["outbox"]["open"].as_array()?;
+            let latches = stops["latches"].as_array()?;
+            let mut acknowledged = latches.iter().map(|it| it["acknowledged_at"].is_string());
+            let complete = open.is_empty() && acknowledged.all(|it| it);
+            (complete && !latches.is_empty()).then_some(())
+        });
     }
 
     /// Returns the answer of `redlatch status`.
@@ -709,11 +664,7 @@ impl Organism {
         for (key, file) in [("CERTIFICATE", "tls.pem"), ("KEY", "tls.key")] {
             tool.env(format!("REDLATCH_TLS__{key}"), folder.join(file));
         }
-        Answer::of(
-            tool.arg("--dir")
-                .arg(self.organism_folder())
-                .args(arguments),
-        )
+        Answer::of(tool.arg("--dir").arg(self.organism_folder()).args(arguments))
     }
 
     /// Commits one new file on the main branch. Returns the commit's id.

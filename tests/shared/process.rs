@@ -100,10 +100,7 @@ impl Process {
         let file = file.expect("the folder of this test is writable");
         let second = file.try_clone().expect("a second descriptor");
         let child = command.stdout(file).stderr(second).spawn();
-        Process {
-            child: child.expect("the process can be started"),
-            output: output.to_path_buf(),
-        }
+        Process { child: child.expect("the process can be started"), output: output.to_path_buf() }
     }
 
     /// Returns the content of the output file, which may include earlier processes.
@@ -129,24 +126,18 @@ impl Process {
 
     /// Limits the number of open file descriptors.
     pub fn limit_descriptors(&self, max: u64) {
-        let limit = Rlimit {
-            current: Some(max),
-            maximum: Some(max),
-        };
+        let limit = Rlimit { current: Some(max), maximum: Some(max) };
         prlimit(Some(self.pid()), Resource::Nofile, limit).expect("it is a child process");
     }
 
     /// Whether a signal has suspended every thread.
     pub fn is_stopped(&self) -> bool {
-        let threads = std::fs::read_dir(format!("/proc/{}/task", self.id()))
-            .expect("the process must be running");
+        let threads = std::fs::read_dir(format!("/proc/{}/task", self.id())).expect("the process must be running");
         threads.into_iter().all(|thread| {
             let path = thread.expect("readable").path().join("stat");
             let stat = std::fs::read_to_string(path).unwrap_or_default();
             // The state follows the process name, which ends with the last parenthesis.
-            stat.rsplit(')')
-                .next()
-                .is_some_and(|rest| rest.trim_start().starts_with('T'))
+            stat.rsplit(')').next().is_some_and(|rest| rest.trim_start().starts_with('T'))
         })
     }
 

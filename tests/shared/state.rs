@@ -32,10 +32,7 @@ impl StateFolder {
             .prefix(&format!("redlatch-{what}-"))
             .tempdir()
             .expect("the system's temporary folder is writable");
-        StateFolder {
-            folder: KeptAfterFailure(Some(folder)),
-            skip_reason: OnceLock::new(),
-        }
+        StateFolder { folder: KeptAfterFailure(Some(folder)), skip_reason: OnceLock::new() }
     }
 
     /// The path of the folder.
@@ -88,10 +85,7 @@ fn pause_after(probe_time: Duration) -> Duration {
 ///
 /// # Panics
 /// After `limit`, with `what` in the message.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "other processes are observed from outside, there is nothing to await"
-)]
+#[expect(clippy::disallowed_methods, reason = "other processes are observed from outside, there is nothing to await")]
 pub fn eventually<T>(what: &str, limit: Duration, mut probe: impl FnMut() -> Option<T>) -> T {
     let mut waited = Duration::ZERO;
     loop {
@@ -121,8 +115,7 @@ mod tests {
         let (send, receive) = std::sync::mpsc::channel();
         let failed = std::thread::spawn(move || {
             let folder = StateFolder::new("kept");
-            send.send(folder.path().to_path_buf())
-                .expect("received below");
+            send.send(folder.path().to_path_buf()).expect("received below");
             panic!("a test that fails");
         });
         assert!(failed.join().is_err());

@@ -28,8 +28,7 @@ impl Failpoints {
         let number = NEXT_NUMBER.fetch_add(1, Ordering::Relaxed).to_string();
         // The rename makes the complete file appear at once.
         let temporary = self.0.join(format!("{step}.fresh"));
-        let armed = std::fs::write(&temporary, number)
-            .and_then(|()| std::fs::rename(&temporary, self.0.join(step)));
+        let armed = std::fs::write(&temporary, number).and_then(|()| std::fs::rename(&temporary, self.0.join(step)));
         armed.expect("the folder of this test is writable");
     }
 

@@ -62,9 +62,7 @@ fn node_stores(folder: &Path) -> Vec<PathBuf> {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_raft::engine::{
-        Durability, Engine, Family, RocksEngine, RocksOptions, WriteBatch,
-    };
+    use redlatch_raft::engine::{Durability, Engine, Family, RocksEngine, RocksOptions, WriteBatch};
 
     use super::*;
     use crate::StateFolder;

@@ -49,18 +49,12 @@ impl Typed {
         let shown = commands(page).into_iter();
         for shown in shown.filter(|it| it.command.starts_with(PROGRAM)) {
             let Some((_, output)) = typed.find(|(it, _)| is_same(&shown.command, it)) else {
-                return Some(format!(
-                    "the test does not type this after the commands above it: {}",
-                    shown.command
-                ));
+                return Some(format!("the test does not type this after the commands above it: {}", shown.command));
             };
             let lines: Vec<String> = shown.output.iter().map(|it| plain(it)).collect();
             let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
             let printed: Vec<String> = output.lines().map(plain).collect();
-            if let (false, Some(difference)) = (
-                lines.is_empty(),
-                first_difference(&lines, &printed.join("\n")),
-            ) {
+            if let (false, Some(difference)) = (lines.is_empty(), first_difference(&lines, &printed.join("\n"))) {
                 return Some(format!("{}\n{difference}\n\n{output}", shown.command));
             }
         }
@@ -95,11 +89,7 @@ pub fn commands(page: &str) -> Vec<Shown> {
         }
         line.push_str(code.trim_end_matches('\\'));
         if !code.is_empty() && !code.ends_with('\\') {
-            found.push(Shown {
-                place: place.to_owned(),
-                command: std::mem::take(&mut line),
-                output: Vec::new(),
-            });
+            found.push(Shown { place: place.to_owned(), command: std::mem::take(&mut line), output: Vec::new() });
         }
     }
     found
@@ -111,10 +101,7 @@ fn is_same(shown: &str, typed: &str) -> bool {
     shown.clone().count() == typed.clone().count()
         && shown.zip(typed).all(|(shown, typed)| {
             let (name, value) = shown.split_at(shown.rfind('=').map_or(0, |at| at + 1));
-            let stands_for_any = value.len() > 1
-                && value
-                    .bytes()
-                    .all(|it| it.is_ascii_uppercase() || it == b'-');
+            let stands_for_any = value.len() > 1 && value.bytes().all(|it| it.is_ascii_uppercase() || it == b'-');
             shown == typed || stands_for_any && typed.starts_with(name)
         })
 }
@@ -143,23 +130,16 @@ mod tests {
 
     #[test]
     fn a_page_may_leave_out_commands_and_lines() {
-        let one = (
-            "redlatch one --to 0a1b --from a=/srv",
-            "fingerprint ffff 0000\nx\nend",
-        );
-        assert_eq!(
-            difference(&[("redlatch zero", ""), one, ("redlatch two", "x")]),
-            None
-        );
+        let one = ("redlatch one --to 0a1b --from a=/srv", "fingerprint ffff 0000\nx\nend");
+        assert_eq!(difference(&[("redlatch zero", ""), one, ("redlatch two", "x")]), None);
     }
 
     #[test]
     fn a_comment_line_says_where_to_type_the_rest_of_its_block() {
-        let page = "1. Type:\n\n   ```sh\n   # on n1\n   one \\\n     --two   # why\n   three\n   ```\n\n```sh\nfour\n```\n";
+        let page =
+            "1. Type:\n\n   ```sh\n   # on n1\n   one \\\n     --two   # why\n   three\n   ```\n\n```sh\nfour\n```\n";
         let found = commands(page);
-        let found = found
-            .iter()
-            .map(|it| (it.place.as_str(), it.command.as_str()));
+        let found = found.iter().map(|it| (it.place.as_str(), it.command.as_str()));
         let expected = [("on n1", "one --two"), ("on n1", "three"), ("", "four")];
         assert_eq!(found.collect::<Vec<_>>(), expected);
     }
@@ -172,10 +152,7 @@ mod tests {
             &[(one, printed)],
             &[("redlatch two", ""), (one, printed)],
             &[(one, "fingerprint\nx\nother"), ("redlatch two", "")],
-            &[
-                ("redlatch one --to 0a1b --from b=/srv", printed),
-                ("redlatch two", ""),
-            ],
+            &[("redlatch one --to 0a1b --from b=/srv", printed), ("redlatch two", "")],
         ];
         for typed in cases {
             assert!(difference(typed).is_some(), "{typed:?}");

@@ -24,10 +24,7 @@ fn functions<'a>(sources: &'a [Source], folder: &str, name: &str) -> Vec<Functio
     let mut found = Vec::new();
     let opening = format!("fn {name}");
     for source in sources.iter().filter(|it| it.path.starts_with(folder)) {
-        for (line, code) in source
-            .production()
-            .filter(|(_, code)| mentions(code, &opening))
-        {
+        for (line, code) in source.production().filter(|(_, code)| mentions(code, &opening)) {
             let close = format!("{}}}", " ".repeat(indent(code)));
             let rest = source.production().skip_while(|(number, _)| *number < line);
             let mut body = String::new();
@@ -92,32 +89,19 @@ fn called(dispatch: &str, variant: &str) -> Option<(Option<String>, String)> {
 }
 
 fn unfenced(sources: &[Source]) -> Vec<Finding> {
-    let deciding: Vec<&Source> = sources
-        .iter()
-        .filter(|it| it.path.starts_with(DECIDE) && it.production().next().is_some())
-        .collect();
+    let deciding: Vec<&Source> =
+        sources.iter().filter(|it| it.path.starts_with(DECIDE) && it.production().next().is_some()).collect();
     let Some(first) = deciding.first() else {
         return Vec::new();
     };
     let definitions = functions(sources, CORE, "is_positive");
-    let variants: Vec<String> = definitions
-        .iter()
-        .flat_map(|it| positive(&it.body))
-        .collect();
+    let variants: Vec<String> = definitions.iter().flat_map(|it| positive(&it.body)).collect();
     if definitions.len() != 1 || variants.is_empty() {
-        return vec![Finding::new(
-            &first.path,
-            0,
-            "Command::is_positive does not list the positive commands",
-        )];
+        return vec![Finding::new(&first.path, 0, "Command::is_positive does not list the positive commands")];
     }
     let fences = functions(sources, CORE, "fence");
     if fences.len() != 1 {
-        return vec![Finding::new(
-            &first.path,
-            0,
-            format!("{} functions are called fence, not one", fences.len()),
-        )];
+        return vec![Finding::new(&first.path, 0, format!("{} functions are called fence, not one", fences.len()))];
     }
     let dispatch: String = deciding
         .iter()
@@ -125,10 +109,7 @@ fn unfenced(sources: &[Source]) -> Vec<Finding> {
         .flat_map(|source| source.production())
         .flat_map(|(_, code)| [code, "\n"])
         .collect();
-    variants
-        .iter()
-        .flat_map(|variant| unfenced_variant(sources, &dispatch, variant, &first.path))
-        .collect()
+    variants.iter().flat_map(|variant| unfenced_variant(sources, &dispatch, variant, &first.path)).collect()
 }
 
 /// Whether the function calls the fence, directly or through one function of its own file.
@@ -146,18 +127,9 @@ fn fenced(function: &Function<'_>) -> bool {
         })
 }
 
-fn unfenced_variant(
-    sources: &[Source],
-    dispatch: &str,
-    variant: &str,
-    place: &str,
-) -> Vec<Finding> {
+fn unfenced_variant(sources: &[Source], dispatch: &str, variant: &str, place: &str) -> Vec<Finding> {
     let Some((module, name)) = called(dispatch, variant) else {
-        return vec![Finding::new(
-            place,
-            0,
-            format!("no arm `Command::{variant}(…) => function(…)`"),
-        )];
+        return vec![Finding::new(place, 0, format!("no arm `Command::{variant}(…) => function(…)`"))];
     };
     let mut candidates = functions(sources, DECIDE, &name);
     if let Some(module) = module.filter(|module| module != "self") {
@@ -166,21 +138,10 @@ fn unfenced_variant(
         candidates.retain(|it| of_module(&it.source.path));
     }
     if candidates.is_empty() {
-        return vec![Finding::new(
-            place,
-            0,
-            format!("{variant}: fn {name} is not below {DECIDE}"),
-        )];
+        return vec![Finding::new(place, 0, format!("{variant}: fn {name} is not below {DECIDE}"))];
     }
     let open = candidates.into_iter().filter(|it| !fenced(it));
-    open.map(|it| {
-        Finding::new(
-            &it.source.path,
-            it.line,
-            format!("{variant}: fn {name} calls no fence("),
-        )
-    })
-    .collect()
+    open.map(|it| Finding::new(&it.source.path, it.line, format!("{variant}: fn {name} calls no fence("))).collect()
 }
 
 #[test]
@@ -210,8 +171,7 @@ mod bad_examples {
     fn a_positive_command_without_fence_is_found() {
         let fenced = "pub fn decide() {\n    fence(state)?;\n}\n";
         assert_eq!(judge(COMMAND, DISPATCH, fenced), []);
-        let handed =
-            "pub fn decide() {\n    try_it(state)\n}\nfn try_it() {\n    fence(state)?;\n}\n";
+        let handed = "pub fn decide() {\n    try_it(state)\n}\nfn try_it() {\n    fence(state)?;\n}\n";
         assert_eq!(judge(COMMAND, DISPATCH, handed), []);
         let open = "//! fence(\npub fn decide() {\n    // fence(state)\n}\npub fn other() {\n    fence(state);\n}\n";
         let found = judge(COMMAND, DISPATCH, open);
@@ -221,16 +181,10 @@ mod bad_examples {
     #[test]
     fn a_positive_command_without_arm_and_a_missing_list_are_found() {
         let fenced = "pub fn decide() {\n    fence(state)?;\n}\n";
-        let more = COMMAND.replace(
-            "Command::Commit(_)",
-            "Command::Commit(_) | Command::Mint(_)",
-        );
+        let more = COMMAND.replace("Command::Commit(_)", "Command::Commit(_) | Command::Mint(_)");
         assert_eq!(judge(&more, DISPATCH, fenced).len(), 1);
         assert_eq!(judge("", DISPATCH, fenced).len(), 1);
-        assert_eq!(
-            judge(COMMAND, &DISPATCH.replace("fn fence", "fn fences"), fenced).len(),
-            1
-        );
+        assert_eq!(judge(COMMAND, &DISPATCH.replace("fn fence", "fn fences"), fenced).len(), 1);
     }
 
     #[test]

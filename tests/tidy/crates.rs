@@ -12,10 +12,7 @@ use crate::source;
 /// The workspace's crates, each with those of our crates that it may depend on. The simulator and
 /// the test crate may use all of them, and no crate may use these two.
 const EDGES: [(&str, &[&str]); 37] = [
-    (
-        "redlatch-fakes",
-        &["types", "proto", "base", "journal", "kit"],
-    ),
+    ("redlatch-fakes", &["types", "proto", "base", "journal", "kit"]),
     ("redlatch-kit", &["types", "journal", "ballot", "watch"]),
     ("redlatch-types", &[]),
     ("redlatch-proto", &["types"]),
@@ -30,44 +27,13 @@ const EDGES: [(&str, &[&str]); 37] = [
     ("redlatch-watch", &["types"]),
     ("redlatch-store", &["types", "journal"]),
     ("redlatch-tiles", &["types", "link", "service", "journal"]),
-    (
-        "redlatch-raft",
-        &[
-            "types", "proto", "link", "service", "journal", "store", "tiles", "model",
-        ],
-    ),
-    (
-        "redlatch-verifier",
-        &[
-            "types",
-            "proto",
-            "link",
-            "service",
-            "cedar",
-            "ballot",
-            "brain-model",
-            "old-tests",
-        ],
-    ),
-    (
-        "redlatch-sentinel",
-        &["types", "proto", "link", "service", "cedar", "watch"],
-    ),
+    ("redlatch-raft", &["types", "proto", "link", "service", "journal", "store", "tiles", "model"]),
+    ("redlatch-verifier", &["types", "proto", "link", "service", "cedar", "ballot", "brain-model", "old-tests"]),
+    ("redlatch-sentinel", &["types", "proto", "link", "service", "cedar", "watch"]),
     ("redlatch-actuator", &["types", "proto", "link", "service"]),
-    (
-        "redlatch-node",
-        &[
-            "types", "proto", "link", "service", "journal", "raft", "ballot", "model",
-        ],
-    ),
-    (
-        "redlatch-gate",
-        &["types", "proto", "link", "service", "journal"],
-    ),
-    (
-        "redlatch-model",
-        &["types", "proto", "link", "service", "journal"],
-    ),
+    ("redlatch-node", &["types", "proto", "link", "service", "journal", "raft", "ballot", "model"]),
+    ("redlatch-gate", &["types", "proto", "link", "service", "journal"]),
+    ("redlatch-model", &["types", "proto", "link", "service", "journal"]),
     (
         "redlatch-client",
         &[
@@ -85,36 +51,15 @@ const EDGES: [(&str, &[&str]); 37] = [
         ],
     ),
     ("redlatch-terminal", &["types", "link", "journal", "client"]),
-    (
-        "redlatch-console",
-        &[
-            "types", "proto", "link", "journal", "gate", "model", "client", "terminal",
-        ],
-    ),
-    (
-        "redlatch-effector",
-        &[
-            "types", "proto", "link", "service", "gate", "client", "hooks", "terminal",
-        ],
-    ),
+    ("redlatch-console", &["types", "proto", "link", "journal", "gate", "model", "client", "terminal"]),
+    ("redlatch-effector", &["types", "proto", "link", "service", "gate", "client", "hooks", "terminal"]),
     ("redlatch-door", &["types", "link", "client", "terminal"]),
-    (
-        "redlatch-hooks",
-        &[
-            "types", "proto", "link", "service", "journal", "gate", "client", "terminal",
-        ],
-    ),
-    (
-        "redlatch-runner",
-        &["types", "proto", "link", "service", "gate", "client"],
-    ),
+    ("redlatch-hooks", &["types", "proto", "link", "service", "journal", "gate", "client", "terminal"]),
+    ("redlatch-runner", &["types", "proto", "link", "service", "gate", "client"]),
     ("redlatch-brain-model", &[]),
     ("redlatch-brain-extract", &["brain-model"]),
     ("redlatch-brain-graph", &["brain-model"]),
-    (
-        "redlatch-brain-memory",
-        &["types", "base", "service", "brain-model", "brain-graph"],
-    ),
+    ("redlatch-brain-memory", &["types", "base", "service", "brain-model", "brain-graph"]),
     (
         "redlatch-brain",
         &[
@@ -132,24 +77,18 @@ const EDGES: [(&str, &[&str]); 37] = [
     ),
     (
         "redlatch-admin",
-        &[
-            "types", "proto", "link", "service", "journal", "tiles", "model", "node", "gate",
-            "client", "terminal",
-        ],
+        &["types", "proto", "link", "service", "journal", "tiles", "model", "node", "gate", "client", "terminal"],
     ),
     (
         "redlatch-lab",
         &[
-            "types", "proto", "link", "service", "journal", "ballot", "model", "gate", "client",
-            "terminal", "admin", "promises",
+            "types", "proto", "link", "service", "journal", "ballot", "model", "gate", "client", "terminal", "admin",
+            "promises",
         ],
     ),
     (
         "redlatch",
-        &[
-            "types", "link", "model", "client", "terminal", "console", "door", "effector", "hooks",
-            "admin", "lab",
-        ],
+        &["types", "link", "model", "client", "terminal", "console", "door", "effector", "hooks", "admin", "lab"],
     ),
 ];
 
@@ -168,12 +107,7 @@ const FIXTURES: [&str; 2] = ["redlatch-kit", "redlatch-fakes"];
 const OUTSIDE: [&str; 2] = ["redlatch-sim", "redlatch-tests"];
 
 /// Crates without runtime, transport, storage and randomness.
-const PURE: [&str; 4] = [
-    "redlatch-types",
-    "redlatch-journal",
-    "redlatch-ballot",
-    "redlatch-watch",
-];
+const PURE: [&str; 4] = ["redlatch-types", "redlatch-journal", "redlatch-ballot", "redlatch-watch"];
 
 /// Packages that a pure crate must not depend on, directly or indirectly.
 const IMPURE: [&str; 19] = [
@@ -220,13 +154,7 @@ const POSITIVE: [&str; 16] = [
 ];
 
 /// Packages that the workspace must not depend on at all.
-const REFUSED: [&str; 5] = [
-    "aws-lc-rs",
-    "aws-lc-sys",
-    "openssl",
-    "openssl-sys",
-    "native-tls",
-];
+const REFUSED: [&str; 5] = ["aws-lc-rs", "aws-lc-sys", "openssl", "openssl-sys", "native-tls"];
 
 /// The only allowed version of openraft: redlatch relies on the order in which this version syncs
 /// and replicates.
@@ -261,10 +189,7 @@ fn manifest(package: &Value) -> String {
     let path = package["manifest_path"].as_str().unwrap_or_default();
     let root = redlatch_tests::repository();
     let path = std::path::Path::new(path);
-    path.strip_prefix(root)
-        .unwrap_or(path)
-        .display()
-        .to_string()
+    path.strip_prefix(root).unwrap_or(path).display().to_string()
 }
 
 fn wrong_edges(packages: &[Value]) -> Vec<Finding> {
@@ -275,11 +200,7 @@ fn wrong_edges(packages: &[Value]) -> Vec<Finding> {
             continue;
         }
         let Some((_, allowed)) = EDGES.iter().find(|(owner, _)| *owner == name) else {
-            findings.push(Finding::new(
-                &manifest(package),
-                0,
-                format!("unknown crate {name}"),
-            ));
+            findings.push(Finding::new(&manifest(package), 0, format!("unknown crate {name}")));
             continue;
         };
         for dependency in package["dependencies"].as_array().into_iter().flatten() {
@@ -287,9 +208,8 @@ fn wrong_edges(packages: &[Value]) -> Vec<Finding> {
             let ours = target == "redlatch" || target.starts_with("redlatch-");
             let short = target.trim_start_matches("redlatch-");
             // Tests of every crate may use the pure crates and the fixtures.
-            let tested = PURE.contains(&target)
-                || FIXTURES.contains(&target)
-                || TESTED_TOGETHER.contains(&(name, target));
+            let tested =
+                PURE.contains(&target) || FIXTURES.contains(&target) || TESTED_TOGETHER.contains(&(name, target));
             let tests_only = dependency["kind"] == "dev" && tested;
             if ours && !tests_only && !allowed.contains(&short) {
                 let what = format!("{name} depends on {target}");
@@ -318,14 +238,9 @@ fn tree_of(owner: &str) -> String {
 
 /// Like [`tree_of`], with options that choose the features.
 fn tree_with(owner: &str, features: &[&str]) -> String {
-    let arguments = [
-        "tree", "--locked", "-p", owner, "-e", "normal", "--prefix", "none",
-    ];
+    let arguments = ["tree", "--locked", "-p", owner, "-e", "normal", "--prefix", "none"];
     let tree = cargo(&[&arguments, features].concat()).expect("cargo tree");
-    assert!(
-        tree.starts_with(&format!("{owner} ")),
-        "cargo tree answered something else: {tree}"
-    );
+    assert!(tree.starts_with(&format!("{owner} ")), "cargo tree answered something else: {tree}");
     tree
 }
 
@@ -366,11 +281,7 @@ fn refused(lock: &str) -> Vec<Finding> {
         if let Some(origin) = value("source = ")
             && origin != "registry+https://github.com/rust-lang/crates.io-index"
         {
-            findings.push(Finding::new(
-                "Cargo.lock",
-                index + 1,
-                format!("{name} from {origin}"),
-            ));
+            findings.push(Finding::new("Cargo.lock", index + 1, format!("{name} from {origin}")));
         }
     }
     findings
@@ -379,9 +290,7 @@ fn refused(lock: &str) -> Vec<Finding> {
 /// Finds missing workspace settings (lints, licence, publish) in a manifest.
 fn unlinted(path: &str, text: &str) -> Vec<Finding> {
     let lines: Vec<&str> = text.lines().map(str::trim).collect();
-    let lints = lines
-        .windows(2)
-        .any(|it| it == ["[lints]", "workspace = true"]);
+    let lints = lines.windows(2).any(|it| it == ["[lints]", "workspace = true"]);
     let licence = lines.contains(&"license.workspace = true");
     let private = lines.contains(&"publish.workspace = true");
     let missing = [
@@ -427,21 +336,10 @@ fn pure_crates_reach_no_runtime_storage_or_randomness() {
 #[test]
 fn only_the_brain_links_a_parser() {
     let parsers = ["redlatch-brain-extract", "tree-sitter", "quick-xml", "zip"];
-    let programs = [
-        "redlatch",
-        "redlatch-node",
-        "redlatch-verifier",
-        "redlatch-sentinel",
-        "redlatch-actuator",
-        "redlatch-runner",
-    ];
-    let findings = programs
-        .into_iter()
-        .flat_map(|it| reached(it, &tree_of(it), &parsers));
-    assert_no_findings(
-        findings.collect(),
-        "Start the program redlatch-brain instead.",
-    );
+    let programs =
+        ["redlatch", "redlatch-node", "redlatch-verifier", "redlatch-sentinel", "redlatch-actuator", "redlatch-runner"];
+    let findings = programs.into_iter().flat_map(|it| reached(it, &tree_of(it), &parsers));
+    assert_no_findings(findings.collect(), "Start the program redlatch-brain instead.");
 }
 
 #[test]
@@ -462,10 +360,7 @@ fn stopping_crates_do_not_depend_on_permitting_crates() {
         packages_in(&tree_of("redlatch-actuator")),
     );
     for other in BINARIES {
-        assert!(
-            actuator <= size(other),
-            "{other} is smaller than the actuator"
-        );
+        assert!(actuator <= size(other), "{other} is smaller than the actuator");
     }
 }
 
@@ -481,17 +376,11 @@ fn services_without_outside_calls_have_no_client_for_them() {
 
 #[test]
 fn the_client_of_the_cluster_reaches_nothing_that_only_services_need() {
-    let arguments = "tree --locked -p redlatch-link --no-default-features --features outside-http -e normal --prefix none";
+    let arguments =
+        "tree --locked -p redlatch-link --no-default-features --features outside-http -e normal --prefix none";
     let tree = cargo(&arguments.split(' ').collect::<Vec<_>>()).expect("cargo tree");
     assert!(tree.contains("\nredlatch-base "), "{tree}");
-    let refused = [
-        "redlatch-service",
-        "redb",
-        "clap",
-        "tracing-subscriber",
-        "tonic-health",
-        "tonic-reflection",
-    ];
+    let refused = ["redlatch-service", "redb", "clap", "tracing-subscriber", "tonic-health", "tonic-reflection"];
     assert_no_findings(
         reached("redlatch-link", &tree, &refused),
         "Laptops build redlatch-link: move the code to redlatch-service.",
@@ -512,10 +401,7 @@ fn what_laptops_build_links_no_consensus_and_no_rocksdb() {
 #[test]
 fn refused_packages_are_not_locked() {
     let lock = source::read(&redlatch_tests::repository(), "Cargo.lock");
-    assert!(
-        lock.contains("name = \"openraft\""),
-        "Cargo.lock is not readable"
-    );
+    assert!(lock.contains("name = \"openraft\""), "Cargo.lock is not readable");
     assert_no_findings(
         refused(&lock),
         "See deny.toml: TLS is rustls with ring, openraft is =0.9.25, everything comes from crates.io.",
@@ -527,11 +413,7 @@ fn every_crate_takes_lints_and_licence_from_the_workspace() {
     let root = redlatch_tests::repository();
     let members = packages();
     assert_eq!(members.len(), EDGES.len() + OUTSIDE.len());
-    let findings = members
-        .iter()
-        .map(manifest)
-        .flat_map(|path| unlinted(&path, &source::read(&root, &path)))
-        .collect();
+    let findings = members.iter().map(manifest).flat_map(|path| unlinted(&path, &source::read(&root, &path))).collect();
     assert_no_findings(findings, "Add the line to the manifest.");
 }
 
@@ -540,10 +422,7 @@ mod bad_examples {
     use serde_json::json;
 
     fn package(name: &str, dependencies: &[&str]) -> Value {
-        let list: Vec<Value> = dependencies
-            .iter()
-            .map(|it| json!({ "name": it }))
-            .collect();
+        let list: Vec<Value> = dependencies.iter().map(|it| json!({ "name": it })).collect();
         json!({ "name": name, "manifest_path": "x/Cargo.toml", "dependencies": list })
     }
 
@@ -555,10 +434,7 @@ mod bad_examples {
     #[test]
     fn a_wrong_edge_and_an_unknown_crate_are_found() {
         let packages = [
-            package(
-                "redlatch-actuator",
-                &["redlatch-types", "redlatch-raft", "tokio"],
-            ),
+            package("redlatch-actuator", &["redlatch-types", "redlatch-raft", "tokio"]),
             package("redlatch-node", &["redlatch-sim"]),
             package("redlatch-new", &[]),
             package("redlatch-sim", &["redlatch-node"]),
@@ -568,10 +444,7 @@ mod bad_examples {
             tests_of("redlatch-raft", "redlatch-kit"),
             package("redlatch-raft", &["redlatch-kit"]),
         ];
-        let found: Vec<String> = wrong_edges(&packages)
-            .into_iter()
-            .map(|it| it.what)
-            .collect();
+        let found: Vec<String> = wrong_edges(&packages).into_iter().map(|it| it.what).collect();
         let expected = [
             "redlatch-actuator depends on redlatch-raft",
             "redlatch-node depends on redlatch-sim",
@@ -595,16 +468,9 @@ mod bad_examples {
 
     #[test]
     fn an_impure_package_at_any_depth_is_found() {
-        let tree =
-            "redlatch-types v0.1.0 (x)\nrand_core v0.6.4\ngetrandom v0.2.17\nrand v0.8.5 (*)\n";
-        let found: Vec<String> = reached("redlatch-types", tree, &IMPURE)
-            .into_iter()
-            .map(|it| it.what)
-            .collect();
-        let expected = [
-            "redlatch-types reaches getrandom",
-            "redlatch-types reaches rand",
-        ];
+        let tree = "redlatch-types v0.1.0 (x)\nrand_core v0.6.4\ngetrandom v0.2.17\nrand v0.8.5 (*)\n";
+        let found: Vec<String> = reached("redlatch-types", tree, &IMPURE).into_iter().map(|it| it.what).collect();
+        let expected = ["redlatch-types reaches getrandom", "redlatch-types reaches rand"];
         assert_eq!(found, expected);
         assert_eq!(packages_in(&format!("{tree}rand_core v0.6.4 (*)\n")), 4);
     }
@@ -624,8 +490,7 @@ mod bad_examples {
 
     #[test]
     fn a_manifest_without_lints_is_found() {
-        let text =
-            "[package]\nlicense.workspace = true\n[lints]\n[dependencies]\nworkspace = true\n";
+        let text = "[package]\nlicense.workspace = true\n[lints]\n[dependencies]\nworkspace = true\n";
         assert_eq!(unlinted("x/Cargo.toml", text).len(), 2);
     }
 }

@@ -22,11 +22,7 @@ fn prose(text: &str) -> Vec<String> {
         .map(|line| {
             let fence = line.trim_start().starts_with("```");
             fenced ^= fence;
-            if fenced || fence {
-                String::new()
-            } else {
-                without_code(line)
-            }
+            if fenced || fence { String::new() } else { without_code(line) }
         })
         .collect()
 }
@@ -61,9 +57,7 @@ fn anchors(text: &str) -> Vec<String> {
 
 fn slug(heading: &str) -> String {
     let kept = heading.to_lowercase().replace(' ', "-");
-    kept.chars()
-        .filter(|c| c.is_alphanumeric() || *c == '-' || *c == '_')
-        .collect()
+    kept.chars().filter(|c| c.is_alphanumeric() || *c == '-' || *c == '_').collect()
 }
 
 /// Resolves a relative link in `document` to a path from the repository's root.
@@ -148,28 +142,16 @@ fn every_document_that_code_or_deploy_names_exists() {
         .filter(|path| !path.ends_with(".md") && !path.starts_with(RELEASED))
         .flat_map(|path| stale(path, &source::read(&root, path), &read))
         .collect();
-    assert_no_findings(
-        findings,
-        "Correct the path or the heading; the path starts at the repository's root.",
-    );
+    assert_no_findings(findings, "Correct the path or the heading; the path starts at the repository's root.");
 }
 
 #[test]
 fn no_relative_link_dangles() {
     let root = redlatch_tests::repository();
-    let documents: Vec<String> = source::files()
-        .into_iter()
-        .filter(|path| path.ends_with(".md"))
-        .collect();
+    let documents: Vec<String> = source::files().into_iter().filter(|path| path.ends_with(".md")).collect();
     assert!(!documents.is_empty(), "the checkout has no documents");
-    let findings = documents
-        .iter()
-        .flat_map(|path| dangling(path, &source::read(&root, path), &read))
-        .collect();
-    assert_no_findings(
-        findings,
-        "Correct the path or the heading; links are relative to the document.",
-    );
+    let findings = documents.iter().flat_map(|path| dangling(path, &source::read(&root, path), &read)).collect();
+    assert_no_findings(findings, "Correct the path or the heading; links are relative to the document.");
 }
 
 /// Finds the pages to which neither the index nor the index of their own folder links.
@@ -179,23 +161,16 @@ fn unlisted(pages: &[String], read: &dyn Fn(&str) -> Option<String>) -> Vec<Find
         let mut all = text.lines().flat_map(targets);
         all.any(|target| resolve(index, target) == page)
     };
-    let is_listed = |page: &str| {
-        page == INDEX || links(INDEX, page) || links(&resolve(page, "README.md"), page)
-    };
+    let is_listed = |page: &str| page == INDEX || links(INDEX, page) || links(&resolve(page, "README.md"), page);
     let missing = pages.iter().filter(|page| !is_listed(page));
-    missing
-        .map(|page| Finding::new(page, 0, "is in no index"))
-        .collect()
+    missing.map(|page| Finding::new(page, 0, "is in no index")).collect()
 }
 
 #[test]
 fn the_index_leads_to_every_page() {
     let mut pages = source::files();
     pages.retain(|path| path.starts_with("docs/") && path.ends_with(".md"));
-    assert_no_findings(
-        unlisted(&pages, &read),
-        "Link to the page from docs/README.md, under its reader.",
-    );
+    assert_no_findings(unlisted(&pages, &read), "Link to the page from docs/README.md, under its reader.");
 }
 
 #[test]
@@ -233,8 +208,7 @@ mod bad_examples {
     #[test]
     fn a_missing_picture_is_found() {
         let read = |path: &str| (path == "docs/a.png").then(String::new);
-        let text =
-            "<img alt=\"a\" src=\"a.png\">\n<source srcset=\"b.png\">\n<img src=\"c.png\">\n";
+        let text = "<img alt=\"a\" src=\"a.png\">\n<source srcset=\"b.png\">\n<img src=\"c.png\">\n";
         let here = "docs/b.md";
         assert_eq!(places(&dangling(here, text, &read)), [(here, 2), (here, 3)]);
     }

@@ -27,9 +27,7 @@ type Case = (&'static str, &'static [(&'static str, &'static str)]);
 /// Returns the names of the tests that a macro creates from the simulator's tables: the first word
 /// of each row.
 fn simulated_tests(sources: &[Source]) -> impl Iterator<Item = &str> {
-    let tables = sources
-        .iter()
-        .filter(|source| source.path.starts_with("sim/tests/simulated/"));
+    let tables = sources.iter().filter(|source| source.path.starts_with("sim/tests/simulated/"));
     let rows = tables.flat_map(|source| &source.lines);
     rows.filter_map(|line| {
         let row = line.code.trim();
@@ -46,13 +44,9 @@ fn without_a_test(cases: &[Case], sources: &[Source]) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (case, listed) in cases {
         let missing = listed.iter().filter(|(_, test)| !tests.contains(*test));
-        findings.extend(missing.map(|(what, test)| {
-            Finding::new(
-                TABLES,
-                0,
-                format!("{case}: {what}: no test is named {test}"),
-            )
-        }));
+        findings.extend(
+            missing.map(|(what, test)| Finding::new(TABLES, 0, format!("{case}: {what}: no test is named {test}"))),
+        );
     }
     findings
 }
@@ -60,10 +54,7 @@ fn without_a_test(cases: &[Case], sources: &[Source]) -> Vec<Finding> {
 #[test]
 fn every_fault_case_has_its_tests() {
     assert_no_findings(
-        without_a_test(
-            &[&JOURNAL[..], &QUORUM, &STOP_PATH].concat(),
-            &source::all(),
-        ),
+        without_a_test(&[&JOURNAL[..], &QUORUM, &STOP_PATH].concat(), &source::all()),
         "If you renamed the test, rename it in the table too. If you removed it, name another test of the case.",
     );
 }

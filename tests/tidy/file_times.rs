@@ -16,17 +16,11 @@ fn only_an_unchanged_file_of_the_last_build_gets_its_earlier_time() {
     let [clone, target] = ["clone", "target"].map(|it| place.path().join(it));
     let fingerprints = target.join("debug/.fingerprint");
     fs::create_dir_all(&fingerprints).expect("writable");
-    let init = Command::new("git")
-        .args(["init", "-q"])
-        .arg(&clone)
-        .status();
+    let init = Command::new("git").args(["init", "-q"]).arg(&clone).status();
     assert!(init.expect("git starts").success());
     let script = |verb: &str| {
         let mut script = Command::new(redlatch_tests::repository().join("deploy/file-times.sh"));
-        script
-            .arg(verb)
-            .current_dir(&clone)
-            .env("CARGO_TARGET_DIR", &target);
+        script.arg(verb).current_dir(&clone).env("CARGO_TARGET_DIR", &target);
         let output = script.output().expect("the script starts");
         assert!(output.status.success(), "{output:?}");
     };
@@ -57,10 +51,7 @@ fn only_an_unchanged_file_of_the_last_build_gets_its_earlier_time() {
     fs::remove_file(clone.join("shrunk/b")).expect("it is there");
     script("restore");
     assert_eq!(["kept", "shrunk"].map(has_earlier_time), [true, false]);
-    assert_eq!(
-        ["same", "changed", "new"].map(has_earlier_time),
-        [true, false, false]
-    );
+    assert_eq!(["same", "changed", "new"].map(has_earlier_time), [true, false, false]);
 
     // Another checkout has built other sources into the target directory.
     write("same", "1", earlier + Duration::from_secs(1));

@@ -15,11 +15,7 @@ pub(crate) struct Finding {
 
 impl Finding {
     pub(crate) fn new(path: &str, line: usize, what: impl Into<String>) -> Finding {
-        Finding {
-            path: path.to_owned(),
-            line,
-            what: what.into(),
-        }
+        Finding { path: path.to_owned(), line, what: what.into() }
     }
 }
 
@@ -41,8 +37,5 @@ pub(crate) fn assert_no_findings(findings: Vec<Finding>, what_to_do: &str) {
 
 /// Returns path and line of each finding, for the tests of the rules.
 pub(crate) fn places(findings: &[Finding]) -> Vec<(&str, usize)> {
-    findings
-        .iter()
-        .map(|it| (it.path.as_str(), it.line))
-        .collect()
+    findings.iter().map(|it| (it.path.as_str(), it.line)).collect()
 }

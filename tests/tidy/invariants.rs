@@ -21,9 +21,7 @@ fn rows(document: &str) -> Vec<(usize, String)> {
                 _ => named.then_some(level),
             };
         }
-        let cell = line
-            .strip_prefix('|')
-            .and_then(|rest| rest.split('|').next());
+        let cell = line.strip_prefix('|').and_then(|rest| rest.split('|').next());
         if inside.is_some()
             && let Some(id) = cell.and_then(id_of)
         {
@@ -38,9 +36,7 @@ fn id_of(cell: &str) -> Option<String> {
     let word = cell.split_whitespace().next()?;
     let word = word.trim_matches(['*', '`']);
     let letters = word.starts_with(|c: char| c.is_ascii_uppercase());
-    let known = word
-        .chars()
-        .all(|c| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '-');
+    let known = word.chars().all(|c| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '-');
     let numbered = word.ends_with(|c: char| c.is_ascii_digit());
     (letters && known && numbered).then(|| word.to_lowercase().replace('-', "_"))
 }
@@ -101,11 +97,7 @@ fn mismatches(document: &str, sources: &[Source]) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (line, id) in &rows {
         if !tests.iter().any(|(_, _, name)| names(name, id)) {
-            findings.push(Finding::new(
-                TABLE,
-                *line,
-                format!("no test is named {id}_…"),
-            ));
+            findings.push(Finding::new(TABLE, *line, format!("no test is named {id}_…")));
         }
     }
     let mut families: Vec<&str> = rows.iter().map(|(_, id)| family(id)).collect();
@@ -114,11 +106,7 @@ fn mismatches(document: &str, sources: &[Source]) -> Vec<Finding> {
     for (path, line, name) in &tests {
         let ids = families.iter().flat_map(|family| ids_in(name, family));
         for id in ids.filter(|id| !rows.iter().any(|(_, row)| row == id)) {
-            findings.push(Finding::new(
-                path,
-                *line,
-                format!("{id} has no row in {TABLE}"),
-            ));
+            findings.push(Finding::new(path, *line, format!("{id} has no row in {TABLE}")));
         }
     }
     findings

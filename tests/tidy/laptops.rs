@@ -91,10 +91,7 @@ fn only_the_platform_module_names_a_system() {
 
 #[test]
 fn service_modules_are_imported_from_their_own_crate() {
-    assert_no_findings(
-        service_imports_through_link(&source::all()),
-        "Import the module from redlatch_service.",
-    );
+    assert_no_findings(service_imports_through_link(&source::all()), "Import the module from redlatch_service.");
 }
 
 mod bad_examples {
@@ -102,8 +99,7 @@ mod bad_examples {
 
     #[test]
     fn a_system_word_is_found_outside_the_platform() {
-        let text =
-            "read(\"/proc/uptime\");\n// tests/processes.rs\n#[cfg(target_os = \"linux\")]\n";
+        let text = "read(\"/proc/uptime\");\n// tests/processes.rs\n#[cfg(target_os = \"linux\")]\n";
         let here = "proto/link/src/a.rs";
         let paths = [here, "proto/base/src/platform/linux.rs", "quorum/src/a.rs"];
         let found = system_words_outside_the_platform(&paths.map(|it| Source::parse(it, text)));
@@ -112,7 +108,8 @@ mod bad_examples {
 
     #[test]
     fn a_service_module_is_found_behind_the_link() {
-        let text = "use redlatch_link::store::Store;\nuse redlatch_link::{pins, world};\nredlatch_link::file::read(store);\n";
+        let text =
+            "use redlatch_link::store::Store;\nuse redlatch_link::{pins, world};\nredlatch_link::file::read(store);\n";
         let found = service_imports_through_link(&[Source::parse("a.rs", text)]);
         assert_eq!(places(&found), [("a.rs", 1), ("a.rs", 2)]);
     }

@@ -4,34 +4,19 @@ use crate::finding::{Finding, assert_no_findings};
 use crate::source::{self, mentions};
 
 /// Words that no text may contain. They are split in two, so that this file does not contain them.
-const WORDS: [&str; 5] = [
-    concat!("FIX", "ME"),
-    concat!("TO", "DO"),
-    concat!("XX", "X"),
-    concat!("HA", "CK"),
-    concat!("for ", "now"),
-];
+const WORDS: [&str; 5] =
+    [concat!("FIX", "ME"), concat!("TO", "DO"), concat!("XX", "X"), concat!("HA", "CK"), concat!("for ", "now")];
 
 /// Words that Rust code may not contain.
-const CODE: [&str; 4] = [
-    concat!("db", "g!"),
-    concat!("to", "do!"),
-    concat!("unimple", "mented!"),
-    concat!("#[ig", "nore"),
-];
+const CODE: [&str; 4] =
+    [concat!("db", "g!"), concat!("to", "do!"), concat!("unimple", "mented!"), concat!("#[ig", "nore")];
 
 /// Home and build folders of a single machine.
-const MACHINE: [&str; 4] = [
-    concat!("/ro", "ot/"),
-    concat!("/wo", "rk/"),
-    concat!("/ho", "me/"),
-    concat!("/Us", "ers/"),
-];
+const MACHINE: [&str; 4] =
+    [concat!("/ro", "ot/"), concat!("/wo", "rk/"), concat!("/ho", "me/"), concat!("/Us", "ers/")];
 
 /// Endings of the names of text files.
-const TEXT: [&str; 10] = [
-    ".rs", ".md", ".toml", ".sh", ".proto", ".yaml", ".yml", ".service", "Makefile", ".ci/run",
-];
+const TEXT: [&str; 10] = [".rs", ".md", ".toml", ".sh", ".proto", ".yaml", ".yml", ".service", "Makefile", ".ci/run"];
 
 fn is_text(path: &str) -> bool {
     TEXT.iter().any(|end| path.ends_with(end))
@@ -77,19 +62,12 @@ fn machine_paths(path: &str, text: &str) -> Vec<Finding> {
 fn in_texts(rule: fn(&str, &str) -> Vec<Finding>) -> Vec<Finding> {
     let root = redlatch_tests::repository();
     let files = source::files();
-    files
-        .iter()
-        .filter(|path| is_text(path))
-        .flat_map(|path| rule(path, &source::read(&root, path)))
-        .collect()
+    files.iter().filter(|path| is_text(path)).flat_map(|path| rule(path, &source::read(&root, path))).collect()
 }
 
 #[test]
 fn sources_have_no_unfinished_notes() {
-    assert_no_findings(
-        in_texts(notes),
-        "Finish it or file an issue; a test that does not run is removed or repaired.",
-    );
+    assert_no_findings(in_texts(notes), "Finish it or file an issue; a test that does not run is removed or repaired.");
 }
 
 #[test]
@@ -105,10 +83,8 @@ mod bad_examples {
 
     #[test]
     fn notes_and_silenced_tests_are_found() {
-        let text = format!(
-            "// {}: later\nlet a = {}(b);\n{}]\nfn c() {{}} // HACKERS, TODOS\n",
-            WORDS[0], CODE[0], CODE[3]
-        );
+        let text =
+            format!("// {}: later\nlet a = {}(b);\n{}]\nfn c() {{}} // HACKERS, TODOS\n", WORDS[0], CODE[0], CODE[3]);
         let lines: Vec<usize> = notes("a.rs", &text).iter().map(|it| it.line).collect();
         assert_eq!(lines, [1, 2, 3]);
     }
@@ -116,10 +92,7 @@ mod bad_examples {
     #[test]
     fn an_absolute_path_is_found_and_a_relative_one_is_not() {
         let text = format!("cd {0}x\nsee docs{0}x\nsee \"{0}y\"\n", MACHINE[1]);
-        let lines: Vec<usize> = machine_paths("a.md", &text)
-            .iter()
-            .map(|it| it.line)
-            .collect();
+        let lines: Vec<usize> = machine_paths("a.md", &text).iter().map(|it| it.line).collect();
         assert_eq!(lines, [1, 3]);
     }
 }

@@ -36,26 +36,19 @@ fn section(role: &str, name: &str) -> BTreeMap<String, String> {
 fn ports(role: &str) -> BTreeMap<String, String> {
     let port = |address: String| address.rsplit(':').next().unwrap_or_default().to_owned();
     let listeners = section(role, "listen").into_iter();
-    listeners
-        .map(|(name, address)| (name, port(address)))
-        .collect()
+    listeners.map(|(name, address)| (name, port(address))).collect()
 }
 
 #[test]
 fn every_manifest_is_simple_yaml() {
     let files = source::files().into_iter();
-    let manifests: Vec<String> = files
-        .filter(|it| it.starts_with("deploy/") && it.ends_with(".yaml"))
-        .collect();
+    let manifests: Vec<String> = files.filter(|it| it.starts_with("deploy/") && it.ends_with(".yaml")).collect();
     assert!(!manifests.is_empty());
     let findings = manifests.iter().filter_map(|path| {
         let error = yaml::documents(&text(path)).err()?;
         Some(Finding::new(path, 0, error))
     });
-    assert_no_findings(
-        findings.collect(),
-        "Use only mappings, lists and lists of words in brackets.",
-    );
+    assert_no_findings(findings.collect(), "Use only mappings, lists and lists of words in brackets.");
 }
 
 /// Returns the callers that the network policies admit, by role and port.
@@ -125,10 +118,8 @@ fn the_trial_has_nine_seats_with_folders_of_their_own() {
     let services = trial[0]["services"].as_object().expect("services");
     assert_eq!(services.len(), 9);
     for (name, service) in services {
-        let folders = [
-            format!("./organism/{name}/etc:/etc/redlatch"),
-            format!("./organism/{name}/data:/var/lib/redlatch"),
-        ];
+        let folders =
+            [format!("./organism/{name}/etc:/etc/redlatch"), format!("./organism/{name}/data:/var/lib/redlatch")];
         assert_eq!(service["volumes"], serde_json::json!(folders), "{name}");
         let is_on_stop_path = ["sentinel", "actuator"].contains(&name.as_str());
         assert_eq!(!service["cpu_shares"].is_null(), is_on_stop_path, "{name}");

@@ -48,14 +48,7 @@ fn line(row: &Value) -> Option<String> {
         Some(false) => "no",
         None => "",
     };
-    let cells = [
-        text("measure")?,
-        &measured,
-        &reference,
-        &ratio.unwrap_or_default(),
-        text("target")?,
-        met,
-    ];
+    let cells = [text("measure")?, &measured, &reference, &ratio.unwrap_or_default(), text("target")?, met];
     Some(format!("| {} |", cells.join(" | ")))
 }
 

@@ -10,11 +10,7 @@ use crate::source::{self, Source};
 const PAGE: &str = "docs/reference/metrics.md";
 const ALERTS: &str = "deploy/config/alerts.yml";
 const BOARD: &str = "deploy/config/grafana.json";
-const KINDS: [&str; 3] = [
-    "CounterName::new(",
-    "GaugeName::new(",
-    "HistogramName::new(",
-];
+const KINDS: [&str; 3] = ["CounterName::new(", "GaugeName::new(", "HistogramName::new("];
 
 /// Returns name and line of each metric that the page lists.
 fn listed(page: &str) -> Vec<(usize, String)> {
@@ -63,11 +59,7 @@ fn mismatches(page: &str, sources: &[Source]) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (path, line, name) in &used {
         if !listed.iter().any(|(_, it)| it == name) {
-            findings.push(Finding::new(
-                path,
-                *line,
-                format!("{name} is not in {PAGE}"),
-            ));
+            findings.push(Finding::new(path, *line, format!("{name} is not in {PAGE}")));
         }
     }
     for (index, (line, name)) in listed.iter().enumerate() {
@@ -105,22 +97,15 @@ fn alerting_rules_and_the_board_use_only_listed_metrics() {
     let read = |path| source::read(&redlatch_tests::repository(), path);
     serde_json::from_str::<serde_json::Value>(&read(BOARD)).expect("the board must be JSON");
     for path in [ALERTS, BOARD] {
-        assert!(
-            unknown_in_queries(path, &read(path), "").len() > 5,
-            "{path} is not read"
-        );
+        assert!(unknown_in_queries(path, &read(path), "").len() > 5, "{path} is not read");
         assert_no_findings(
             unknown_in_queries(path, &read(path), &read(PAGE)),
             "Use the names of docs/reference/metrics.md.",
         );
     }
     let page = "| `redlatch_a_used_bytes` | | x |\n";
-    let alerts =
-        "- expr: redlatch_a_used_bytes > 1\n- expr: redlatch_a_used_bytes / redlatch_b_bytes > 1\n";
-    assert_eq!(
-        places(&unknown_in_queries(ALERTS, alerts, page)),
-        [(ALERTS, 2)]
-    );
+    let alerts = "- expr: redlatch_a_used_bytes > 1\n- expr: redlatch_a_used_bytes / redlatch_b_bytes > 1\n";
+    assert_eq!(places(&unknown_in_queries(ALERTS, alerts, page)), [(ALERTS, 2)]);
 }
 
 #[test]

@@ -25,8 +25,7 @@ fn names_a_test_hook(code: &str) -> bool {
 fn is_gate(raw: &str) -> bool {
     let raw = raw.trim_start();
     let cfg = raw.starts_with("#[cfg(") || raw.starts_with("#![cfg(");
-    cfg && !raw.contains("not(")
-        && (NAMES.iter().any(|name| raw.contains(name)) || raw.contains("test"))
+    cfg && !raw.contains("not(") && (NAMES.iter().any(|name| raw.contains(name)) || raw.contains("test"))
 }
 
 /// Finds production lines that name a test hook outside a gated item.
@@ -98,17 +97,11 @@ const MENTIONS: [&str; 7] = [
 /// Finds production lines that do more with planted bugs than declare them and ask for them.
 fn lines_that_plant_bugs(sources: &[Source]) -> Vec<Finding> {
     let mut findings = Vec::new();
-    let shipped = sources
-        .iter()
-        .filter(|it| it.shipped() && it.path != PLANTED);
+    let shipped = sources.iter().filter(|it| it.shipped() && it.path != PLANTED);
     for source in shipped {
         for (line, code) in source.production() {
-            let rest = MENTIONS
-                .iter()
-                .fold(code.to_owned(), |rest, it| rest.replace(it, ""));
-            let lists = ["Bug::ALL", "Bug::by_name"]
-                .iter()
-                .any(|it| rest.contains(it));
+            let rest = MENTIONS.iter().fold(code.to_owned(), |rest, it| rest.replace(it, ""));
+            let lists = ["Bug::ALL", "Bug::by_name"].iter().any(|it| rest.contains(it));
             if lists || rest.to_lowercase().contains("plant") {
                 findings.push(Finding::new(&source.path, line, code.trim()));
             }
@@ -126,13 +119,8 @@ fn shipped_sources_declare_planted_bugs_and_plant_none() {
 }
 
 /// The shipped binaries.
-pub(crate) const BINARIES: [&str; 5] = [
-    "redlatch",
-    "redlatch-node",
-    "redlatch-verifier",
-    "redlatch-sentinel",
-    "redlatch-actuator",
-];
+pub(crate) const BINARIES: [&str; 5] =
+    ["redlatch", "redlatch-node", "redlatch-verifier", "redlatch-sentinel", "redlatch-actuator"];
 
 /// Whether a binary was built so that bugs can be planted.
 fn is_marked(file: &Path) -> bool {
@@ -143,8 +131,7 @@ fn is_marked(file: &Path) -> bool {
 
 /// Returns the same binary from other build profiles, if there is one.
 fn of_other_profiles(binary: &Path) -> Vec<PathBuf> {
-    let (Some(name), Some(target)) = (binary.file_name(), binary.parent().and_then(Path::parent))
-    else {
+    let (Some(name), Some(target)) = (binary.file_name(), binary.parent().and_then(Path::parent)) else {
         return Vec::new();
     };
     ["debug", "release"]
@@ -181,10 +168,7 @@ mod bad_examples {
             Source::parse(PLANTED, bad),
         ];
         let here = "raft/src/b.rs";
-        assert_eq!(
-            places(&lines_that_plant_bugs(&sources)),
-            [(here, 1), (here, 2), (here, 3)]
-        );
+        assert_eq!(places(&lines_that_plant_bugs(&sources)), [(here, 1), (here, 2), (here, 3)]);
     }
 
     #[test]
@@ -197,10 +181,7 @@ mod bad_examples {
     #[test]
     fn an_ungated_test_hook_is_found() {
         let text = "pub fn symbolic() {}\n#[cfg(feature = \"symbolic\")]\npub fn symbolic_vote() {\n    a(mutant);\n}\n#[cfg(not(test))]\npub fn mutant() {}\n";
-        let sources = [
-            Source::parse("proto/types/src/a.rs", text),
-            Source::parse("sim/src/a.rs", text),
-        ];
+        let sources = [Source::parse("proto/types/src/a.rs", text), Source::parse("sim/src/a.rs", text)];
         let here = "proto/types/src/a.rs";
         let found = ungated_test_hooks(&sources);
         assert_eq!(places(&found), [(here, 1), (here, 7)]);
@@ -209,10 +190,7 @@ mod bad_examples {
     #[test]
     fn a_manifest_that_opens_a_gate_is_found() {
         let text = "[features]\nsymbolic = []\ndefault = [\"symbolic\"]\n[dependencies]\na = { features = [\"mutant\"] }\n[dev-dependencies]\na = { features = [\"mutant\"] }\n";
-        let lines: Vec<usize> = opened_gates("Cargo.toml", text)
-            .iter()
-            .map(|it| it.line)
-            .collect();
+        let lines: Vec<usize> = opened_gates("Cargo.toml", text).iter().map(|it| it.line).collect();
         assert_eq!(lines, [3, 5]);
     }
 }

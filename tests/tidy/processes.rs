@@ -9,13 +9,7 @@ use crate::source;
 const TABLE: &str = "sim/src/invariants/mod.rs";
 const MANIFEST: &str = "sim/Cargo.toml";
 /// Binaries that end after their answer, or that exist only for tests.
-const TOOLS: [&str; 5] = [
-    "redlatch",
-    "redlatch-sim",
-    "poison",
-    "redlatch-failpoints",
-    "redlatch-hostile",
-];
+const TOOLS: [&str; 5] = ["redlatch", "redlatch-sim", "poison", "redlatch-failpoints", "redlatch-hostile"];
 
 /// Returns the binaries that a manifest declares. Without a declaration, `main.rs` makes one with
 /// the package's name.
@@ -26,9 +20,7 @@ fn binaries(manifest: &str, has_main: bool) -> Vec<String> {
         if line.starts_with('[') {
             section = line;
         }
-        let name = line
-            .strip_prefix("name = \"")
-            .and_then(|rest| rest.strip_suffix('"'));
+        let name = line.strip_prefix("name = \"").and_then(|rest| rest.strip_suffix('"'));
         match (section, name) {
             ("[package]", Some(name)) => package = name,
             ("[[bin]]", Some(name)) => found.push(name.to_owned()),
@@ -47,18 +39,10 @@ fn left_out(processes: &[String], table: &str, manifest: &str) -> Vec<Finding> {
     for process in processes.iter().filter(|it| !TOOLS.contains(&it.as_str())) {
         let watched = table.contains(&format!("\"{process}\","));
         if !watched {
-            findings.push(Finding::new(
-                TABLE,
-                1,
-                format!("no invariant watches {process}"),
-            ));
+            findings.push(Finding::new(TABLE, 1, format!("no invariant watches {process}")));
         }
         if !manifest.contains(&format!("\n{process}.workspace = true")) {
-            findings.push(Finding::new(
-                MANIFEST,
-                1,
-                format!("{process} is not simulated"),
-            ));
+            findings.push(Finding::new(MANIFEST, 1, format!("{process} is not simulated")));
         }
     }
     findings
@@ -76,11 +60,7 @@ fn every_process_is_simulated_and_watched() {
     }
     assert!(processes.len() >= 6, "{processes:?}");
     assert_no_findings(
-        left_out(
-            &processes,
-            &source::read(&root, TABLE),
-            &source::read(&root, MANIFEST),
-        ),
+        left_out(&processes, &source::read(&root, TABLE), &source::read(&root, MANIFEST)),
         "Add the process to the simulator, together with its first invariant.",
     );
 }

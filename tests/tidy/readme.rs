@@ -14,11 +14,7 @@ fn commands(text: &str) -> Vec<(usize, String)> {
     for (index, line) in text.lines().enumerate() {
         let number = index + 1;
         if let Some(language) = line.trim_start().strip_prefix("```") {
-            block = if block.is_some() {
-                None
-            } else {
-                Some(language.trim())
-            };
+            block = if block.is_some() { None } else { Some(language.trim()) };
             continue;
         }
         match block {
@@ -111,15 +107,9 @@ fn unknown_words(words: &[&str], help: &dyn Fn(&[&str]) -> String) -> Option<Str
                 return Some(option.to_owned());
             }
         } else if !names.is_empty() {
-            let (last, others) = word
-                .split('|')
-                .collect::<Vec<_>>()
-                .split_last()
-                .map(|(last, others)| (*last, others.to_vec()))?;
-            let missing = others
-                .into_iter()
-                .chain([last])
-                .find(|it| !names.contains(it));
+            let (last, others) =
+                word.split('|').collect::<Vec<_>>().split_last().map(|(last, others)| (*last, others.to_vec()))?;
+            let missing = others.into_iter().chain([last]).find(|it| !names.contains(it));
             if let Some(missing) = missing {
                 return Some(missing.to_owned());
             }
@@ -138,13 +128,8 @@ fn help(binary: &std::path::Path, path: &[&str]) -> String {
 
 /// Returns the path of a script that the command runs.
 fn script<'a>(words: &[&'a str]) -> Option<&'a str> {
-    let called = if words[0] == "bash" {
-        words.get(1)?
-    } else {
-        words[0]
-    };
-    let ours =
-        called.starts_with("deploy/") || called.starts_with(".ci/") || called.starts_with("./");
+    let called = if words[0] == "bash" { words.get(1)? } else { words[0] };
+    let ours = called.starts_with("deploy/") || called.starts_with(".ci/") || called.starts_with("./");
     ours.then_some(called.trim_start_matches("./"))
 }
 
@@ -157,17 +142,11 @@ fn every_command_of_the_readme_exists() {
         for words in simple(&command) {
             if words[0] == "make" {
                 let unknown = unknown_targets(&words, &makefile);
-                findings.extend(
-                    unknown
-                        .iter()
-                        .map(|it| Finding::new(README, line, format!("make {it}"))),
-                );
+                findings.extend(unknown.iter().map(|it| Finding::new(README, line, format!("make {it}"))));
             } else if let Some(name) = program(words[0]) {
                 let binary = redlatch_tests::binary(name);
                 let unknown = unknown_words(&words, &|path| help(&binary, path));
-                findings.extend(
-                    unknown.map(|it| Finding::new(README, line, format!("{name} has no {it}"))),
-                );
+                findings.extend(unknown.map(|it| Finding::new(README, line, format!("{name} has no {it}"))));
             } else if let Some(path) = script(&words).filter(|path| !root.join(path).exists()) {
                 findings.push(Finding::new(README, line, format!("no file {path}")));
             }

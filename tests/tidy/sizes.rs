@@ -24,9 +24,9 @@ struct Function {
 fn function_name(code: &str) -> Option<&str> {
     let code = code.trim_start();
     let at = code.find("fn ")?;
-    let opens = code[..at].split_whitespace().all(|word| {
-        matches!(word, "pub" | "async" | "const" | "unsafe" | "extern") || word.starts_with("pub(")
-    });
+    let opens = code[..at]
+        .split_whitespace()
+        .all(|word| matches!(word, "pub" | "async" | "const" | "unsafe" | "extern") || word.starts_with("pub("));
     let name = code[at + 3..].split(['(', '<']).next()?;
     (opens && !name.is_empty()).then_some(name)
 }
@@ -47,11 +47,7 @@ fn functions(source: &Source) -> Vec<Function> {
         found.push(Function {
             name: name.to_owned(),
             line: index + 1,
-            lines: if one_line {
-                1
-            } else {
-                end.map_or(1, |end| end + 1)
-            },
+            lines: if one_line { 1 } else { end.map_or(1, |end| end + 1) },
         });
     }
     found
@@ -62,9 +58,7 @@ fn size_violation(lines: usize, limit: usize, listed: Option<usize>) -> Option<S
     match listed {
         None if lines > limit => Some(format!("{lines} lines, more than {limit}")),
         Some(allowed) if lines > allowed => Some(format!("grew from {allowed} to {lines} lines")),
-        Some(allowed) if lines < allowed => {
-            Some(format!("has {lines} lines, listed with {allowed}"))
-        }
+        Some(allowed) if lines < allowed => Some(format!("has {lines} lines, listed with {allowed}")),
         _ => None,
     }
 }
@@ -73,11 +67,8 @@ fn long_functions(sources: &[Source], listed: &[(&str, &str, usize)]) -> Vec<Fin
     let mut findings = Vec::new();
     for source in sources {
         for function in functions(source) {
-            let entry = listed
-                .iter()
-                .find(|(path, name, _)| *path == source.path && *name == function.name);
-            if let Some(what) = size_violation(function.lines, FUNCTION_LINES, entry.map(|it| it.2))
-            {
+            let entry = listed.iter().find(|(path, name, _)| *path == source.path && *name == function.name);
+            if let Some(what) = size_violation(function.lines, FUNCTION_LINES, entry.map(|it| it.2)) {
                 let what = format!("fn {}: {what}", function.name);
                 findings.push(Finding::new(&source.path, function.line, what));
             }
@@ -101,13 +92,7 @@ fn long_files(sources: &[Source], listed: &[(&str, usize)]) -> Vec<Finding> {
 fn dead_entries<'a>(sources: &[Source], paths: impl Iterator<Item = &'a str>) -> Vec<Finding> {
     paths
         .filter(|path| !sources.iter().any(|source| source.path == *path))
-        .map(|path| {
-            Finding::new(
-                "tests/tidy/sizes.rs",
-                0,
-                format!("lists {path}, which is gone"),
-            )
-        })
+        .map(|path| Finding::new("tests/tidy/sizes.rs", 0, format!("lists {path}, which is gone")))
         .collect()
 }
 
@@ -128,10 +113,7 @@ fn files_stay_within_the_line_limit() {
     );
     let listed = LONG_FILES.iter().map(|it| it.0);
     let functions = LONG_FUNCTIONS.iter().map(|it| it.0);
-    assert_no_findings(
-        dead_entries(&sources, listed.chain(functions)),
-        "Drop the entry.",
-    );
+    assert_no_findings(dead_entries(&sources, listed.chain(functions)), "Drop the entry.");
 }
 
 mod bad_examples {
@@ -139,10 +121,7 @@ mod bad_examples {
 
     fn function_of(lines: usize) -> Source {
         let body = "    step();\n".repeat(lines - 2);
-        Source::parse(
-            "a/src/x.rs",
-            &format!("fn short() {{}}\npub(crate) async fn long<T>(\n{body}}}\n"),
-        )
+        Source::parse("a/src/x.rs", &format!("fn short() {{}}\npub(crate) async fn long<T>(\n{body}}}\n"))
     }
 
     #[test]

@@ -29,33 +29,19 @@ impl Source {
     pub(crate) fn parse(path: &str, text: &str) -> Source {
         let code = strip(text);
         let raw = text.split('\n').map(str::to_owned);
-        let mut lines: Vec<Line> = raw
-            .zip(code)
-            .map(|(raw, code)| Line {
-                raw,
-                code,
-                test: false,
-            })
-            .collect();
+        let mut lines: Vec<Line> = raw.zip(code).map(|(raw, code)| Line { raw, code, test: false }).collect();
         if text.ends_with('\n') {
             lines.pop();
         }
-        let gated = lines
-            .iter()
-            .any(|line| line.code.starts_with("#![cfg(test)]"));
+        let gated = lines.iter().any(|line| line.code.starts_with("#![cfg(test)]"));
         mark_tests(&mut lines, gated || is_test_path(path));
-        Source {
-            path: path.to_owned(),
-            lines,
-        }
+        Source { path: path.to_owned(), lines }
     }
 
     /// Returns number and code of every production line.
     pub(crate) fn production(&self) -> impl Iterator<Item = (usize, &str)> {
         let numbered = self.lines.iter().enumerate();
-        numbered
-            .filter(|(_, line)| !line.test)
-            .map(|(index, line)| (index + 1, line.code.as_str()))
+        numbered.filter(|(_, line)| !line.test).map(|(index, line)| (index + 1, line.code.as_str()))
     }
 
     /// Whether the file belongs to a shipped binary. Tests, benchmarks, fuzzers and the simulator
@@ -183,9 +169,7 @@ fn mark_test_modules(sources: &mut [Source]) {
     for source in sources.iter() {
         for line in source.lines.iter().filter(|line| line.test) {
             let code = line.code.trim().trim_start_matches("pub(crate) ");
-            let name = code
-                .strip_prefix("mod ")
-                .and_then(|it| it.strip_suffix(';'));
+            let name = code.strip_prefix("mod ").and_then(|it| it.strip_suffix(';'));
             if let Some(name) = name {
                 files.push(module_stem(&source.path, name));
             }
@@ -224,9 +208,7 @@ enum Inside {
 /// Returns the code of each line.
 fn strip(text: &str) -> Vec<String> {
     let mut inside = Inside::Code;
-    text.split('\n')
-        .map(|line| strip_line(line, &mut inside))
-        .collect()
+    text.split('\n').map(|line| strip_line(line, &mut inside)).collect()
 }
 
 fn strip_line(line: &str, inside: &mut Inside) -> String {
@@ -241,9 +223,7 @@ fn strip_line(line: &str, inside: &mut Inside) -> String {
             Inside::Comment { depth } => strip_comment(rest, depth, inside),
             Inside::Text if rest[0] == '\\' => 2,
             Inside::Text if rest[0] == '"' => close_text(&mut code, inside, 1),
-            Inside::RawText { hashes } if ends_raw(rest, hashes) => {
-                close_text(&mut code, inside, 1 + hashes)
-            }
+            Inside::RawText { hashes } if ends_raw(rest, hashes) => close_text(&mut code, inside, 1 + hashes),
             Inside::Text | Inside::RawText { .. } => 1,
         };
     }
@@ -319,32 +299,19 @@ mod tests {
     use super::*;
 
     fn code_of(text: &str) -> Vec<String> {
-        Source::parse("x/src/a.rs", text)
-            .lines
-            .into_iter()
-            .map(|line| line.code)
-            .collect()
+        Source::parse("x/src/a.rs", text).lines.into_iter().map(|line| line.code).collect()
     }
 
     #[test]
     fn comments_and_string_contents_are_not_code() {
         let text = "let a = \"tokio // \\\" \"; // tokio\n/* tokio\n/* x */ tokio */ let b = 'x';\nlet c = r#\"tokio \" \n tokio\"#; let d: &'a str;\n";
-        let expected = [
-            "let a = \"\"; ",
-            "",
-            " let b = ' ';",
-            "let c = \"",
-            "\"; let d: &'a str;",
-        ];
+        let expected = ["let a = \"\"; ", "", " let b = ' ';", "let c = \"", "\"; let d: &'a str;"];
         assert_eq!(code_of(text), expected);
     }
 
     #[test]
     fn quotes_in_character_literals_do_not_open_a_string() {
-        assert_eq!(
-            code_of("f('\"', '\\'', '\\u{41}') // \"\nx"),
-            ["f(' ', ' ', ' ') ", "x"]
-        );
+        assert_eq!(code_of("f('\"', '\\'', '\\u{41}') // \"\nx"), ["f(' ', ' ', ' ') ", "x"]);
     }
 
     #[test]
@@ -387,8 +354,7 @@ mod tests {
         let output = folder.process("output");
         std::fs::write(output.join("CACHEDIR.TAG"), "").expect("the folder must be writable");
         std::fs::write(output.join("generated.rs"), "").expect("the folder must be writable");
-        std::fs::write(folder.process("src").join("a.rs"), "")
-            .expect("the folder must be writable");
+        std::fs::write(folder.process("src").join("a.rs"), "").expect("the folder must be writable");
         assert_eq!(files_below(folder.path()), ["src/a.rs"]);
     }
 }

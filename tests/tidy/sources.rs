@@ -4,12 +4,7 @@ use crate::finding::{Finding, assert_no_findings, places};
 use crate::source::{self, Source, mentions};
 
 /// Source folders of the pure crates.
-const CORES: [&str; 4] = [
-    "proto/types/src/",
-    "raft/core/src/",
-    "quorum/core/src/",
-    "sentinel/core/src/",
-];
+const CORES: [&str; 4] = ["proto/types/src/", "raft/core/src/", "quorum/core/src/", "sentinel/core/src/"];
 
 /// Words that may not appear in a pure crate: clocks, randomness, runtime, I/O, unordered maps,
 /// floats and panics would make the state differ between nodes.
@@ -57,13 +52,8 @@ const TERMINAL_CALLS: [&str; 9] = [
 const VERIFIER: &str = "proto/types/src/sign.rs";
 
 /// Calls that verify an Ed25519 signature.
-const VERIFICATIONS: [&str; 5] = [
-    "verify_strict(",
-    "verify_prehashed(",
-    "verify_batch(",
-    "raw_verify(",
-    "raw_verify_prehashed(",
-];
+const VERIFICATIONS: [&str; 5] =
+    ["verify_strict(", "verify_prehashed(", "verify_batch(", "raw_verify(", "raw_verify_prehashed("];
 
 /// A library's opening comment must contain one of these words, to say what the library does not
 /// do.
@@ -74,30 +64,20 @@ fn opens_with_purpose(sources: &[Source]) -> Vec<Finding> {
         let first = source.lines.first().map_or("", |line| line.raw.as_str());
         !first.starts_with("//! ")
     });
-    silent
-        .map(|source| Finding::new(&source.path, 1, "does not open with //!"))
-        .collect()
+    silent.map(|source| Finding::new(&source.path, 1, "does not open with //!")).collect()
 }
 
 fn libraries_open_with_a_picture(sources: &[Source]) -> Vec<Finding> {
     let mut findings = Vec::new();
     for source in sources.iter().filter(|it| it.path.ends_with("/lib.rs")) {
-        let opening: Vec<&str> = source
-            .lines
-            .iter()
-            .map(|line| line.raw.as_str())
-            .take_while(|line| line.starts_with("//!"))
-            .collect();
+        let opening: Vec<&str> =
+            source.lines.iter().map(|line| line.raw.as_str()).take_while(|line| line.starts_with("//!")).collect();
         if !opening.iter().any(|line| line.starts_with("//! ```text")) {
             findings.push(Finding::new(&source.path, 1, "no ```text diagram in //!"));
         }
         let opening = opening.join(" ").to_lowercase();
         if !DENIALS.iter().any(|word| mentions(&opening, word)) {
-            findings.push(Finding::new(
-                &source.path,
-                1,
-                "does not say what it does not do",
-            ));
+            findings.push(Finding::new(&source.path, 1, "does not say what it does not do"));
         }
     }
     findings
@@ -105,9 +85,7 @@ fn libraries_open_with_a_picture(sources: &[Source]) -> Vec<Finding> {
 
 fn banned_in_cores(sources: &[Source]) -> Vec<Finding> {
     let mut findings = Vec::new();
-    let cores = sources
-        .iter()
-        .filter(|source| CORES.iter().any(|core| source.path.starts_with(core)));
+    let cores = sources.iter().filter(|source| CORES.iter().any(|core| source.path.starts_with(core)));
     for source in cores {
         for (number, code) in source.production() {
             let attribute = code.trim_start().starts_with("#!");
@@ -122,9 +100,7 @@ fn banned_in_cores(sources: &[Source]) -> Vec<Finding> {
 }
 
 fn terminal_in_libraries(sources: &[Source]) -> Vec<Finding> {
-    let is_library = |path: &str| {
-        LIBRARIES.iter().any(|it| path.starts_with(it)) && !path.starts_with(DEV_COMMAND)
-    };
+    let is_library = |path: &str| LIBRARIES.iter().any(|it| path.starts_with(it)) && !path.starts_with(DEV_COMMAND);
     let mut findings = Vec::new();
     for source in sources.iter().filter(|it| is_library(&it.path)) {
         for (number, code) in source.production() {
@@ -139,9 +115,7 @@ fn terminal_in_libraries(sources: &[Source]) -> Vec<Finding> {
 fn verifications(sources: &[Source]) -> Vec<Finding> {
     let mut calls = Vec::new();
     for source in sources {
-        let dalek = source
-            .production()
-            .any(|(_, code)| code.contains("ed25519_dalek"));
+        let dalek = source.production().any(|(_, code)| code.contains("ed25519_dalek"));
         for (number, code) in source.production() {
             let by_name = VERIFICATIONS.iter().any(|name| code.contains(name));
             let by_trait = dalek && (code.contains(".verify(") || mentions(code, "Verifier"));
@@ -155,20 +129,10 @@ fn verifications(sources: &[Source]) -> Vec<Finding> {
 
 fn one_verification(sources: &[Source]) -> Vec<Finding> {
     let calls = verifications(sources);
-    if places(&calls)
-        .iter()
-        .filter(|(path, _)| *path == VERIFIER)
-        .count()
-        == 0
-    {
-        return vec![Finding::new(
-            VERIFIER,
-            0,
-            "the one verification is not here",
-        )];
+    if places(&calls).iter().filter(|(path, _)| *path == VERIFIER).count() == 0 {
+        return vec![Finding::new(VERIFIER, 0, "the one verification is not here")];
     }
-    let (mut here, elsewhere): (Vec<_>, Vec<_>) =
-        calls.into_iter().partition(|call| call.path == VERIFIER);
+    let (mut here, elsewhere): (Vec<_>, Vec<_>) = calls.into_iter().partition(|call| call.path == VERIFIER);
     here.drain(..1);
     here.into_iter().chain(elsewhere).collect()
 }
@@ -254,20 +218,14 @@ mod bad_examples {
     #[test]
     fn a_library_without_picture_or_limits_is_found() {
         let good = "//! A.\n//! ```text\n//! a -> b\n//! ```\n//! It does not c.\n";
-        let sources = [
-            Source::parse("a/src/lib.rs", "//! A.\n"),
-            Source::parse("b/src/lib.rs", good),
-        ];
+        let sources = [Source::parse("a/src/lib.rs", "//! A.\n"), Source::parse("b/src/lib.rs", good)];
         assert_eq!(libraries_open_with_a_picture(&sources).len(), 2);
     }
 
     #[test]
     fn banned_words_in_a_core_are_found_outside_tests_only() {
         let text = "//! Uses no HashMap.\nuse std::collections::HashMap;\nlet a: f64 = b.unwrap();\n#[cfg(test)]\nmod tests {\n    use std::collections::HashMap;\n}\n";
-        let sources = [
-            Source::parse("raft/core/src/a.rs", text),
-            Source::parse("raft/src/a.rs", text),
-        ];
+        let sources = [Source::parse("raft/core/src/a.rs", text), Source::parse("raft/src/a.rs", text)];
         let found = banned_in_cores(&sources);
         let here = "raft/core/src/a.rs";
         assert_eq!(places(&found), [(here, 2), (here, 3), (here, 3)]);
@@ -275,11 +233,7 @@ mod bad_examples {
 
     #[test]
     fn a_typed_call_that_prints_is_found() {
-        let paths = [
-            "node/admin/src/root.rs",
-            "node/admin/src/dev.rs",
-            "node/cli/src/key.rs",
-        ];
+        let paths = ["node/admin/src/root.rs", "node/admin/src/dev.rs", "node/cli/src/key.rs"];
         let sources = paths.map(|it| Source::parse(it, "output::note(text);\n"));
         assert_eq!(places(&terminal_in_libraries(&sources)), [(paths[0], 1)]);
     }
@@ -287,21 +241,13 @@ mod bad_examples {
     #[test]
     fn a_second_verification_is_found() {
         let one = Source::parse(VERIFIER, "key.verify_strict(m, &s)\n");
-        let other = Source::parse(
-            "node/src/a.rs",
-            "use ed25519_dalek::VerifyingKey;\nkey.verify(m, &s);\nour.verify(m);\n",
-        );
-        let ours = Source::parse(
-            "node/src/b.rs",
-            "sign::verify(k, m, s);\nreceipt.verify(m);\n",
-        );
+        let other =
+            Source::parse("node/src/a.rs", "use ed25519_dalek::VerifyingKey;\nkey.verify(m, &s);\nour.verify(m);\n");
+        let ours = Source::parse("node/src/b.rs", "sign::verify(k, m, s);\nreceipt.verify(m);\n");
         assert_eq!(one_verification(&[one.clone(), ours]), []);
         let found = one_verification(&[one.clone(), other]);
         assert_eq!(places(&found), [("node/src/a.rs", 2), ("node/src/a.rs", 3)]);
-        let twice = Source::parse(
-            VERIFIER,
-            "k.verify_strict(m, &s);\nk.verify_strict(m, &s);\n",
-        );
+        let twice = Source::parse(VERIFIER, "k.verify_strict(m, &s);\nk.verify_strict(m, &s);\n");
         assert_eq!(places(&one_verification(&[twice])), [(VERIFIER, 2)]);
     }
 
@@ -316,9 +262,6 @@ mod bad_examples {
         let home = Source::parse("quorum/core/src/nonce.rs", "struct N(SigningNonces);\n");
         let store = Source::parse("quorum/src/store.rs", "fn keep(n: &SigningNonces) {}\n");
         assert_eq!(bare_nonces(std::slice::from_ref(&home)), []);
-        assert_eq!(
-            places(&bare_nonces(&[home, store])),
-            [("quorum/src/store.rs", 1)]
-        );
+        assert_eq!(places(&bare_nonces(&[home, store])), [("quorum/src/store.rs", 1)]);
     }
 }

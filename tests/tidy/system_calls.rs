@@ -46,11 +46,7 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
         with: "",
         // The engine writes its stop record after the disk has failed, so a plain write must do. The files of a
         // cgroup cannot be replaced.
-        allowed_files: &[
-            "proto/base/src/file.rs",
-            "raft/store/src/rocks.rs",
-            "node/runner/src/sandbox/cgroup.rs",
-        ],
+        allowed_files: &["proto/base/src/file.rs", "raft/store/src/rocks.rs", "node/runner/src/sandbox/cgroup.rs"],
         instead: "redlatch_link::file::replace_file: whole or not at all, synced",
     },
     RestrictedCall {
@@ -97,11 +93,7 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
         call: "env::var_os(",
         with: "",
         // Git passes data to its hooks in environment variables.
-        allowed_files: &[
-            CONFIG,
-            "proto/base/src/file/credentials.rs",
-            "node/client/src/environment.rs",
-        ],
+        allowed_files: &[CONFIG, "proto/base/src/file/credentials.rs", "node/client/src/environment.rs"],
         instead: "the configuration (flag over environment over file over default)",
     },
     RestrictedCall {
@@ -117,25 +109,14 @@ fn calls_outside_their_files(sources: &[Source]) -> Vec<Finding> {
     let shipped = |it: &&Source| it.shipped() && !it.path.ends_with("build.rs");
     for source in sources.iter().filter(shipped) {
         for restricted in &RESTRICTED_CALLS {
-            let is_allowed = restricted
-                .allowed_files
-                .iter()
-                .any(|allowed| source.path.starts_with(allowed));
-            let rule_applies = source
-                .production()
-                .any(|(_, code)| code.contains(restricted.with));
+            let is_allowed = restricted.allowed_files.iter().any(|allowed| source.path.starts_with(allowed));
+            let rule_applies = source.production().any(|(_, code)| code.contains(restricted.with));
             if is_allowed || !rule_applies {
                 continue;
             }
-            let calls = source
-                .production()
-                .filter(|(_, code)| source::mentions(code, restricted.call));
+            let calls = source.production().filter(|(_, code)| source::mentions(code, restricted.call));
             findings.extend(calls.map(|(line, _)| {
-                Finding::new(
-                    &source.path,
-                    line,
-                    format!("{}: use {}", restricted.call, restricted.instead),
-                )
+                Finding::new(&source.path, line, format!("{}: use {}", restricted.call, restricted.instead))
             }));
         }
     }
@@ -165,9 +146,6 @@ mod bad_examples {
             Source::parse("proto/base/src/world.rs", "std::time::Instant::now();\n"),
         ];
         let here = "node/src/a.rs";
-        assert_eq!(
-            places(&calls_outside_their_files(&sources)),
-            [(here, 2), (here, 3)]
-        );
+        assert_eq!(places(&calls_outside_their_files(&sources)), [(here, 2), (here, 3)]);
     }
 }

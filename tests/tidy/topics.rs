@@ -89,11 +89,7 @@ fn read_tree<'a>(rest: &mut &[Token<'a>], mut segments: Vec<&'a str>) -> Vec<Pat
     if take(rest, "as") {
         name = rest.first().map_or(name, |(alias, _)| alias);
     }
-    vec![Path {
-        segments,
-        name,
-        line,
-    }]
+    vec![Path { segments, name, line }]
 }
 
 /// Returns the paths of a file that begin at a token which `begins` accepts. It gets the previous
@@ -101,9 +97,7 @@ fn read_tree<'a>(rest: &mut &[Token<'a>], mut segments: Vec<&'a str>) -> Vec<Pat
 fn paths<'a>(source: &'a Source, begins: impl Fn(&str, &str) -> bool) -> Vec<Path<'a>> {
     let tokens = tokens(source);
     let starts = (1..tokens.len()).filter(|at| begins(tokens[at - 1].0, tokens[*at].0));
-    starts
-        .flat_map(|at| read_tree(&mut &tokens[at..], Vec::new()))
-        .collect()
+    starts.flat_map(|at| read_tree(&mut &tokens[at..], Vec::new())).collect()
 }
 
 /// Counts the inline modules around a line.
@@ -127,9 +121,7 @@ fn names_from_root(source: &Source, depth: usize) -> Vec<(&str, usize)> {
         }
     };
     let paths = paths(source, begins).into_iter();
-    paths
-        .filter_map(|path| Some((*path.segments.get(first_name(&path)?)?, path.line)))
-        .collect()
+    paths.filter_map(|path| Some((*path.segments.get(first_name(&path)?)?, path.line))).collect()
 }
 
 /// The topics of a crate, and the names that its root imports.
@@ -207,11 +199,7 @@ fn circle_through<'a>(imports: &Imports<'a>, start: &'a str) -> Option<Vec<&'a s
     let mut seen = BTreeSet::new();
     let mut open = VecDeque::from([vec![start]]);
     while let Some(way) = open.pop_front() {
-        for next in imports
-            .get(way.last()?)
-            .into_iter()
-            .flat_map(BTreeMap::keys)
-        {
+        for next in imports.get(way.last()?).into_iter().flat_map(BTreeMap::keys) {
             let longer = [way.as_slice(), &[next]].concat();
             if *next == start {
                 return Some(longer);
@@ -303,10 +291,7 @@ mod bad_examples {
     #[test]
     fn every_form_of_import_is_found() {
         for (file, text) in [
-            (
-                "b.rs",
-                "use crate::{\n    c::{self, C as D},\n    a::{A},\n};",
-            ),
+            ("b.rs", "use crate::{\n    c::{self, C as D},\n    a::{A},\n};"),
             ("b.rs", "use {crate::a::A, std::fmt};"),
             ("b.rs", "use crate::*;"),
             ("b.rs", "use super::{a, c};"),

@@ -34,8 +34,7 @@ const RUNS_COMMANDS: &str = "Type=oneshot";
 /// Line for processes that become ready only after their peers.
 const START_WITHOUT_TIMEOUT: &str = "TimeoutStartSec=infinity";
 /// System calls for the sandbox of the verifier's external programs and of the brain's parsers.
-const SANDBOX: &str =
-    "SystemCallFilter=landlock_create_ruleset landlock_add_rule landlock_restrict_self seccomp";
+const SANDBOX: &str = "SystemCallFilter=landlock_create_ruleset landlock_add_rule landlock_restrict_self seccomp";
 /// Groups of system calls that units may name. systemd 252 (Debian 12) knows them, and ignores
 /// unknown groups.
 const GROUPS: [&str; 3] = ["@system-service", "@privileged", "@resources"];
@@ -62,10 +61,7 @@ fn lines_for_binary(unit: &str, binary: &str) -> Vec<&'static str> {
     if ["redlatch-sentinel", "redlatch-actuator"].contains(&binary) {
         lines.push(FIRST_ON_A_CORE);
     }
-    if values(unit, "ReadWritePaths")
-        .iter()
-        .any(|it| it.ends_with(".git"))
-    {
+    if values(unit, "ReadWritePaths").iter().any(|it| it.ends_with(".git")) {
         lines.push(READABLE_FILES);
     }
     lines
@@ -75,9 +71,7 @@ fn lines_for_binary(unit: &str, binary: &str) -> Vec<&'static str> {
 fn unknown_groups(unit: &str) -> Vec<&str> {
     let filters = values(unit, "SystemCallFilter").into_iter();
     let words = filters.flat_map(|it| it.trim_start_matches('~').split(' '));
-    words
-        .filter(|it| it.starts_with('@') && !GROUPS.contains(it))
-        .collect()
+    words.filter(|it| it.starts_with('@') && !GROUPS.contains(it)).collect()
 }
 
 /// Returns the values of a directive, in the order of the file.
@@ -101,16 +95,11 @@ fn setting<'a>(sample: &'a toml::Table, variable: &str) -> Option<&'a str> {
 /// Returns the folder in which the process of a unit stores its data or state.
 fn data_folder<'a>(unit: &'a str, sample: &'a toml::Table) -> Option<&'a str> {
     let variables = values(unit, "Environment");
-    let own = variables
-        .into_iter()
-        .find_map(|it| it.strip_prefix(OWN_STATE));
+    let own = variables.into_iter().find_map(|it| it.strip_prefix(OWN_STATE));
     let mut keys = ["data", "state"].iter();
     // The comment of a unit may name the option for `redlatch install`.
-    let installed = unit
-        .split_once("--data ")
-        .and_then(|(_, it)| it.split_whitespace().next());
-    own.or(installed)
-        .or_else(|| keys.find_map(|it| sample.get(*it)?.as_str()))
+    let installed = unit.split_once("--data ").and_then(|(_, it)| it.split_whitespace().next());
+    own.or(installed).or_else(|| keys.find_map(|it| sample.get(*it)?.as_str()))
 }
 
 /// Finds what does not fit in one unit. `samples` contains the sample configurations by their
@@ -129,11 +118,7 @@ fn unit_mismatches(
     let for_binary = lines_for_binary(unit, binary.unwrap_or_default());
     let has = |line: &str| unit.lines().any(|it| it == line);
     let runs_commands = binary == Some("redlatch") && has(RUNS_COMMANDS);
-    let left_out = if binary == Some("redlatch-runner") {
-        BREAK_BUBBLEWRAP
-    } else {
-        0
-    };
+    let left_out = if binary == Some("redlatch-runner") { BREAK_BUBBLEWRAP } else { 0 };
     let hardened = HARDENED[usize::from(runs_commands)..HARDENED.len() - left_out].iter();
     for line in hardened.copied().chain(for_binary) {
         if !has(line) {
@@ -141,33 +126,23 @@ fn unit_mismatches(
         }
     }
     if has(READABLE_FILES) && has(NO_SETGID) {
-        report(format!(
-            "has the line {NO_SETGID}, so git cannot create folders"
-        ));
+        report(format!("has the line {NO_SETGID}, so git cannot create folders"));
     }
     for group in unknown_groups(unit) {
         report(format!("names {group}, which systemd 252 does not know"));
     }
     if !binary.is_some_and(|it| binaries.iter().any(|known| known == it)) {
         let started = words.first().unwrap_or(&"nothing");
-        report(format!(
-            "starts {started}, which is not a binary of this workspace"
-        ));
+        report(format!("starts {started}, which is not a binary of this workspace"));
     }
     let config = words.iter().position(|it| *it == "--config");
     let config = config.and_then(|at| words.get(at + 1)?.strip_prefix("/etc/redlatch/"));
     // Each instance of a template, and each gate of a relay, has a folder of its own, and all use the same sample.
-    let config = config.map(|it| {
-        it.trim_start_matches("gate-%i/")
-            .trim_start_matches("effector/")
-            .to_owned()
-    });
+    let config = config.map(|it| it.trim_start_matches("gate-%i/").trim_start_matches("effector/").to_owned());
     let config = config.or(words.contains(&"relay").then(|| "gate.toml".to_owned()));
     let Some(sample) = config.as_ref().and_then(|it| samples.get(it)) else {
         let config = config.unwrap_or_else(|| "below /etc/redlatch".to_owned());
-        report(format!(
-            "its configuration {config} has no sample in {SAMPLES}"
-        ));
+        report(format!("its configuration {config} has no sample in {SAMPLES}"));
         return findings;
     };
     let credentials = credentials(unit);
@@ -198,14 +173,9 @@ fn binaries() -> Vec<String> {
     let members = manifest["workspace"]["members"].as_array().expect("a list");
     let mut found = Vec::new();
     for member in members.iter().filter_map(toml::Value::as_str) {
-        let own: toml::Table = source::read(&root, &format!("{member}/Cargo.toml"))
-            .parse()
-            .expect("TOML");
+        let own: toml::Table = source::read(&root, &format!("{member}/Cargo.toml")).parse().expect("TOML");
         let named = own.get("bin").and_then(toml::Value::as_array);
-        let named = named
-            .into_iter()
-            .flatten()
-            .filter_map(|it| it["name"].as_str());
+        let named = named.into_iter().flatten().filter_map(|it| it["name"].as_str());
         found.extend(named.map(str::to_owned));
         if root.join(member).join("src/main.rs").exists() {
             found.extend(own["package"]["name"].as_str().map(str::to_owned));
@@ -219,9 +189,7 @@ fn samples() -> BTreeMap<String, toml::Table> {
     let files = source::files().into_iter();
     let samples = files.filter_map(|path| {
         let name = path.strip_prefix(SAMPLES)?.to_owned();
-        let text = name
-            .ends_with(".toml")
-            .then(|| source::read(&root, &path))?;
+        let text = name.ends_with(".toml").then(|| source::read(&root, &path))?;
         Some((name, text.parse().expect("TOML")))
     });
     samples.collect()
@@ -232,9 +200,7 @@ fn units_fit_binaries_and_sample_configurations() {
     let root = redlatch_tests::repository();
     let (binaries, samples) = (binaries(), samples());
     let files = source::files();
-    let units = files
-        .iter()
-        .filter(|it| it.starts_with(UNITS) && it.ends_with(".service"));
+    let units = files.iter().filter(|it| it.starts_with(UNITS) && it.ends_with(".service"));
     let (mut findings, mut accounts, mut started) = (Vec::new(), Vec::new(), String::new());
     for path in units {
         let unit = source::read(&root, path);
@@ -248,10 +214,7 @@ fn units_fit_binaries_and_sample_configurations() {
     assert_eq!(accounts.len(), all, "each process needs its own account");
     for process in ["node", "verifier", "sentinel", "actuator"] {
         let start = format!("ExecStart=/usr/bin/redlatch-{process} ");
-        assert!(
-            started.contains(&start),
-            "no unit starts redlatch-{process}"
-        );
+        assert!(started.contains(&start), "no unit starts redlatch-{process}");
     }
     assert_no_findings(
         findings,
@@ -286,10 +249,7 @@ fn units_pass_the_keys_that_redlatch_enrol_draws() {
             Some(format!("\"{}\"", name.strip_suffix(".key")?))
         });
         let keys = format!("&[{}]", keys.collect::<Vec<_>>().join(", "));
-        assert!(
-            roles.contains(&keys),
-            "{process}: no role has the keys {keys}"
-        );
+        assert!(roles.contains(&keys), "{process}: no role has the keys {keys}");
         assert!(unit.contains("LoadCredential=tls.key:/etc/redlatch/tls/tls.key\n"));
     }
 }
@@ -328,10 +288,7 @@ fn reaches_alone(rules: &str, caller: (&str, &str), listener: &str) -> bool {
 #[test]
 fn the_red_line_is_open_to_the_sentinel_alone() {
     let samples = samples();
-    let rules = source::read(
-        &redlatch_tests::repository(),
-        "deploy/nftables/actuator.nft",
-    );
+    let rules = source::read(&redlatch_tests::repository(), "deploy/nftables/actuator.nft");
     let address = |sample: &str, listener: &str| {
         let listen = &samples[sample]["listen"][listener];
         listen.as_str().expect("an address").to_owned()
@@ -367,19 +324,13 @@ mod bad_examples {
             ("LimitCORE=0", "LimitCORE=infinity"),
             ("TimeoutStartSec=infinity", "TimeoutStartSec=90"),
             ("Type=notify\n", "Type=notify\nSystemCallFilter=@sandbox\n"),
-            (
-                "Type=notify\n",
-                "Type=notify\nUMask=0022\nRestrictSUIDSGID=yes\n",
-            ),
+            ("Type=notify\n", "Type=notify\nUMask=0022\nRestrictSUIDSGID=yes\n"),
             ("/usr/bin/one", "/usr/bin/two"),
             ("one.toml", "two.toml"),
             ("=/etc/one.key", "=/etc/two.key"),
             ("REDLATCH_KEYS__ONE", "REDLATCH_KEYS__TWO"),
             ("StateDirectory=one", "StateDirectory=two"),
-            (
-                "StateDirectory=one",
-                "StateDirectory=one\nEnvironment=REDLATCH_STATE=/var/lib/two",
-            ),
+            ("StateDirectory=one", "StateDirectory=one\nEnvironment=REDLATCH_STATE=/var/lib/two"),
             (":/etc/one.key", ":/etc/two.key"),
         ] {
             let changed = UNIT.replace(good, bad);
@@ -390,14 +341,8 @@ mod bad_examples {
 
     #[test]
     fn a_unit_says_what_its_binary_needs() {
-        assert_eq!(
-            lines_for_binary("", "redlatch-node"),
-            [START_WITHOUT_TIMEOUT]
-        );
-        assert_eq!(
-            lines_for_binary("", "redlatch-verifier"),
-            [START_WITHOUT_TIMEOUT, SANDBOX]
-        );
+        assert_eq!(lines_for_binary("", "redlatch-node"), [START_WITHOUT_TIMEOUT]);
+        assert_eq!(lines_for_binary("", "redlatch-verifier"), [START_WITHOUT_TIMEOUT, SANDBOX]);
         let gate = "ReadWritePaths=/srv/git/%i.git\n";
         assert_eq!(lines_for_binary(gate, "redlatch"), [READABLE_FILES]);
     }
@@ -405,14 +350,11 @@ mod bad_examples {
     #[test]
     fn a_second_way_to_the_red_line_is_found() {
         let rules = "define sentinel = 10.0.0.8\nip saddr $sentinel tcp dport 7700 accept\n";
-        let alone =
-            |rules: &str| reaches_alone(rules, ("sentinel", "10.0.0.8:7600"), "10.0.0.9:7700");
+        let alone = |rules: &str| reaches_alone(rules, ("sentinel", "10.0.0.8:7600"), "10.0.0.9:7700");
         assert!(alone(rules));
         assert!(!alone(&rules.replace("0.8", "0.7")));
         assert!(!alone(&rules.replace("saddr $sentinel", "saddr $gates")));
-        assert!(!alone(&format!(
-            "{rules}ip saddr $gates tcp dport {{ 7700, 7701 }} accept\n"
-        )));
+        assert!(!alone(&format!("{rules}ip saddr $gates tcp dport {{ 7700, 7701 }} accept\n")));
         assert!(!alone("define sentinel = 10.0.0.8\n"));
     }
 }

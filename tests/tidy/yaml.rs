@@ -22,11 +22,7 @@ pub(crate) fn documents(text: &str) -> Result<Vec<Value>, String> {
         if text == "---" {
             documents.push(std::mem::take(&mut lines));
         } else if !text.is_empty() && !text.starts_with('#') {
-            lines.push_back(Line {
-                number: index + 1,
-                indent: content.len() - text.len(),
-                text: text.to_owned(),
-            });
+            lines.push_back(Line { number: index + 1, indent: content.len() - text.len(), text: text.to_owned() });
         }
     }
     documents.push(lines);
@@ -101,8 +97,7 @@ fn entry(text: &str) -> Option<(&str, &str)> {
     if text.starts_with(['-', '"', '[']) {
         return None;
     }
-    text.split_once(": ")
-        .or_else(|| Some((text.strip_suffix(':')?, "")))
+    text.split_once(": ").or_else(|| Some((text.strip_suffix(':')?, "")))
 }
 
 fn value(text: &str) -> Result<Value, String> {
@@ -110,9 +105,7 @@ fn value(text: &str) -> Result<Value, String> {
     let Some(words) = text.strip_prefix('[') else {
         return Ok(word(text));
     };
-    let words = words
-        .strip_suffix(']')
-        .ok_or_else(|| format!("{text} lacks its closing bracket"))?;
+    let words = words.strip_suffix(']').ok_or_else(|| format!("{text} lacks its closing bracket"))?;
     Ok(Value::Array(words.split(", ").map(word).collect()))
 }
 
@@ -123,12 +116,8 @@ mod tests {
 
     #[test]
     fn reads_mappings_lists_and_several_documents() {
-        let text =
-            "# x\na:\n  - b: 1 # y\n    c: [d, \"e: f\"]\n  - g\nh: &i\n  j: {}\n---\nk: l: m\n";
-        let expected = [
-            json!({"a": [{"b": "1", "c": ["d", "e: f"]}, "g"], "h": {"j": "{}"}}),
-            json!({"k": "l: m"}),
-        ];
+        let text = "# x\na:\n  - b: 1 # y\n    c: [d, \"e: f\"]\n  - g\nh: &i\n  j: {}\n---\nk: l: m\n";
+        let expected = [json!({"a": [{"b": "1", "c": ["d", "e: f"]}, "g"], "h": {"j": "{}"}}), json!({"k": "l: m"})];
         assert_eq!(documents(text).expect("valid"), expected);
     }
 

@@ -75,17 +75,12 @@ pub struct Admit {
 ///
 /// # Errors
 /// [`Failure`] if the request does not fit the party, if persons decline, or if the time is over.
-pub async fn admit(
-    client: &Client,
-    arguments: &Admit,
-    folder: Option<&Path>,
-) -> Result<Advised<Admitted>, Failure> {
+pub async fn admit(client: &Client, arguments: &Admit, folder: Option<&Path>) -> Result<Advised<Admitted>, Failure> {
     let client = client.for_call().await?;
     let folder = folder.filter(|_| client.genesis.kind == OrganismKind::Development);
     let (newcomer, local) = match arguments.new {
         Some(role) => {
-            let (newcomer, local) =
-                development::enrol(folder, &client, role, &arguments.files, arguments.address)?;
+            let (newcomer, local) = development::enrol(folder, &client, role, &arguments.files, arguments.address)?;
             (newcomer, Some(local))
         }
         None => (read(&arguments.files)?, None),
@@ -98,23 +93,14 @@ pub async fn admit(
     ));
     let approvers = local.iter().flat_map(|it| &it.approvers);
     let approvers = Vec::from_iter(approvers);
-    let decided = get_decided(
-        client.for_call().await?,
-        folder,
-        &newcomer,
-        arguments,
-        &approvers,
-    );
+    let decided = get_decided(client.for_call().await?, folder, &newcomer, arguments, &approvers);
     let admitted = naming_stops(&client, decided).await?;
     let (until, bytes) = (admitted.record.admission.expires_at, admitted.to_bytes());
     let public = PublicFile::Admission(Box::new(admitted));
     let (path, next) = match &local {
         Some(local) => local.install(party, &public)?,
         None => {
-            let path = arguments
-                .out
-                .clone()
-                .unwrap_or_else(|| format!("{}.admission", party.name).into());
+            let path = arguments.out.clone().unwrap_or_else(|| format!("{}.admission", party.name).into());
             file::replace_file(&path, &bytes, Access::Public)?;
             let next = format!(
                 "send {} to the host of {}, and read the fingerprint aloud; there: redlatch install {}.admission, with the --folder of its enrolment",
@@ -154,7 +140,10 @@ async fn naming_stops(
         && let Some(stops) = client.describe_stops().await
     {
         failure.text += &format!(" ({stops})");
-        failure.hint = Some("every stop holds an admission: persons end it with redlatch propose reset; then run this command again".to_owned());
+        failure.hint = Some(
+            "every stop holds an admission: persons end it with redlatch propose reset; then run this command again"
+                .to_owned(),
+        );
     }
     result
 }
@@ -170,11 +159,8 @@ fn read(files: &[PathBuf]) -> Result<Newcomer, Failure> {
     }
     match <[_; 1]>::try_from(parties) {
         Ok([enrolment]) => Ok(Newcomer::new(enrolment, passkeys)),
-        Err(parties) => Err(Failure::new(
-            ExitCode::Usage,
-            format!("the files have {} enrolments", parties.len()),
-        )
-        .hint("name exactly one NAME.enrol: persons decide on each party by itself")),
+        Err(parties) => Err(Failure::new(ExitCode::Usage, format!("the files have {} enrolments", parties.len()))
+            .hint("name exactly one NAME.enrol: persons decide on each party by itself")),
     }
 }
 
@@ -194,8 +180,7 @@ async fn get_decided(
         rules.check_admission_level("an admission")?;
         let circumstances = Circumstances::of(&client, &rules).await?;
         let now = client.signed_status().await?.record().state_time;
-        let (admission, payload) =
-            change::of(newcomer, &arguments.options, &rules, client.rosters(), now)?;
+        let (admission, payload) = change::of(newcomer, &arguments.options, &rules, client.rosters(), now)?;
         let Some(payload) = payload else {
             client.reporter().notice(format!(
                 "{} is admitted already; --renew asks persons for a later end",
@@ -206,35 +191,19 @@ async fn get_decided(
         let intent = propose_once(&client, payload).await?;
         if approvers.is_empty() {
             let kind = client.genesis.kind;
-            client.reporter().notice(format!(
-                "waiting for persons: {}",
-                FollowUp::Approve {
-                    intent,
-                    others: 0,
-                    kind
-                }
-            ));
+            client.reporter().notice(format!("waiting for persons: {}", FollowUp::Approve { intent, others: 0, kind }));
         }
-        let approved =
-            crate::approvers::approve(folder, client.deadline(), approvers, intent, &rules);
-        let Err(failure) = futures::try_join!(await_change(&client, intent, until), approved)
-        else {
+        let approved = crate::approvers::approve(folder, client.deadline(), approvers, intent, &rules);
+        let Err(failure) = futures::try_join!(await_change(&client, intent, until), approved) else {
             return finish(client, folder, newcomer, admission).await;
         };
-        if !circumstances
-            .allow_another_proposal(&client, &failure)
-            .await
-        {
+        if !circumstances.allow_another_proposal(&client, &failure).await {
             return Err(match failure.code {
-                ExitCode::Unavailable => {
-                    failure.hint("run this command again: it continues with the same intent")
-                }
+                ExitCode::Unavailable => failure.hint("run this command again: it continues with the same intent"),
                 _ => failure,
             });
         }
-        client
-            .reporter()
-            .notice("proposing the admission again: a change to the organism came between");
+        client.reporter().notice("proposing the admission again: a change to the organism came between");
         client.follow().await?;
     }
 }
@@ -252,10 +221,7 @@ async fn finish(
     loop {
         client.restart_deadline();
         client.follow().await?;
-        let rules = InForce {
-            roster: client.rosters().roster().clone(),
-            ..client.in_force().await?
-        };
+        let rules = InForce { roster: client.rosters().roster().clone(), ..client.in_force().await? };
         if change::admission_of(&newcomer.enrolment, &rules) == Some(&admission) {
             return public_file::of(&client, folder, &newcomer.enrolment, &rules, admission);
         }

@@ -22,10 +22,7 @@ pub(crate) fn in_folder(organism: &Path, client: &Client) -> Vec<SubjectId> {
     };
     let subjects = client.genesis.subjects.iter();
     let persons = subjects.filter(|it| it.actor_kind == ActorKind::Human);
-    persons
-        .map(|it| it.subject_id.clone())
-        .filter(has_file)
-        .collect()
+    persons.map(|it| it.subject_id.clone()).filter(has_file).collect()
 }
 
 /// Approves an intent as so many of these persons as the rules require.
@@ -39,13 +36,8 @@ pub(crate) async fn approve(
     let Some(organism) = organism else {
         return Ok(());
     };
-    let required =
-        usize::try_from(rules.constitution.human_approvals_required).unwrap_or(usize::MAX);
-    let request = Approve {
-        intent,
-        wait: APPROVAL_TIMEOUT,
-        event_id: None,
-    };
+    let required = usize::try_from(rules.constitution.human_approvals_required).unwrap_or(usize::MAX);
+    let request = Approve { intent, wait: APPROVAL_TIMEOUT, event_id: None };
     let approvals = persons.iter().take(required).map(async |person| {
         let client = Common::of_folder(organism)
             .client(person.as_str())?

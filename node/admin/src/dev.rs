@@ -87,64 +87,26 @@ const RESTARTS_MAX: usize = 3;
 
 /// All kinds, in the order in which they are started.
 const PROCESS_KINDS: [ProcessKind; 5] = [
-    ProcessKind {
-        role: "node",
-        place: "nodes",
-        file: "node.toml",
-        binary: "redlatch-node",
-    },
-    ProcessKind {
-        role: "verifier",
-        place: "verifiers",
-        file: "verifier.toml",
-        binary: "redlatch-verifier",
-    },
-    ProcessKind {
-        role: "actuator",
-        place: "actuator",
-        file: "actuator.toml",
-        binary: "redlatch-actuator",
-    },
-    ProcessKind {
-        role: "sentinel",
-        place: "sentinel",
-        file: "sentinel.toml",
-        binary: "redlatch-sentinel",
-    },
+    ProcessKind { role: "node", place: "nodes", file: "node.toml", binary: "redlatch-node" },
+    ProcessKind { role: "verifier", place: "verifiers", file: "verifier.toml", binary: "redlatch-verifier" },
+    ProcessKind { role: "actuator", place: "actuator", file: "actuator.toml", binary: "redlatch-actuator" },
+    ProcessKind { role: "sentinel", place: "sentinel", file: "sentinel.toml", binary: "redlatch-sentinel" },
     RUNNER,
 ];
 /// A runner, worker or reviewer.
-const RUNNER: ProcessKind = ProcessKind {
-    role: "runner",
-    place: "clients",
-    file: "runner.toml",
-    binary: "redlatch-runner",
-};
+const RUNNER: ProcessKind =
+    ProcessKind { role: "runner", place: "clients", file: "runner.toml", binary: "redlatch-runner" };
 
 /// The file beside `gate.toml` that names a forge.
 const FORGE_FILE: &str = "forge.toml";
 /// The relay of a gate with a forge. It starts last. Nothing waits for it, because a drift keeps it from being ready.
-const RELAY: ProcessKind = ProcessKind {
-    role: "relay",
-    place: "clients",
-    file: FORGE_FILE,
-    binary: "redlatch",
-};
+const RELAY: ProcessKind = ProcessKind { role: "relay", place: "clients", file: FORGE_FILE, binary: "redlatch" };
 
 /// An effector. It starts after its admission.
-const EFFECTOR: ProcessKind = ProcessKind {
-    role: "effector",
-    place: "clients",
-    file: EFFECTOR_FILE,
-    binary: "redlatch",
-};
+const EFFECTOR: ProcessKind =
+    ProcessKind { role: "effector", place: "clients", file: EFFECTOR_FILE, binary: "redlatch" };
 /// The brain's service. It starts after its admission.
-const BRAIN: ProcessKind = ProcessKind {
-    role: "brain",
-    place: "clients",
-    file: BRAIN_FILE,
-    binary: "redlatch-brain",
-};
+const BRAIN: ProcessKind = ProcessKind { role: "brain", place: "clients", file: BRAIN_FILE, binary: "redlatch-brain" };
 /// The realm of the effector that `--actions` adds.
 const EFFECTOR_REALM: &str = "ops";
 
@@ -176,15 +138,10 @@ impl Process {
         };
         let config: serde_json::Value = config::load(&Sources::none().file(own))?;
         let binary = binary(kind.binary)?;
-        let is_admitted = config["tls"]["roster"]
-            .as_str()
-            .is_some_and(|it| !it.is_empty());
+        let is_admitted = config["tls"]["roster"].as_str().is_some_and(|it| !it.is_empty());
         Ok(Process {
             name: name.to_owned(),
-            role: [WORKER, REVIEWER]
-                .into_iter()
-                .find(|it| config[*it].is_object())
-                .unwrap_or(kind.role),
+            role: [WORKER, REVIEWER].into_iter().find(|it| config[*it].is_object()).unwrap_or(kind.role),
             file: file.to_owned(),
             listen: listen(&config),
             awaits_roster: !is_admitted && config["number"].as_u64().is_some_and(|it| it > 0),
@@ -211,10 +168,7 @@ impl Process {
     /// The address of one key in the `[listen]` section.
     fn address(&self, key: &str) -> Result<SocketAddr, Failure> {
         self.listen.get(key).copied().ok_or_else(|| {
-            let text = format!(
-                "`listen.{key}` is not set in the configuration of {}",
-                self.name
-            );
+            let text = format!("`listen.{key}` is not set in the configuration of {}", self.name);
             Failure::new(ExitCode::Usage, text)
         })
     }
@@ -273,17 +227,9 @@ fn start_child(name: &str, binary: &Path, file: &Path, folder: &Path) -> Result<
 /// Runs `redlatch dev`.
 pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
     let folder = &arguments.folder;
-    let actions = arguments
-        .actions
-        .as_deref()
-        .map(|it| it.canonicalize().map_err(FileError::io("read", it)))
-        .transpose()?;
-    let operator = &Common {
-        config: None,
-        dir: Some(folder.to_owned()),
-        subject: None,
-        ..common.clone()
-    };
+    let actions =
+        arguments.actions.as_deref().map(|it| it.canonicalize().map_err(FileError::io("read", it))).transpose()?;
+    let operator = &Common { config: None, dir: Some(folder.to_owned()), subject: None, ..common.clone() };
     let crew = arguments.crew.members(folder, &environment::text)?;
     let is_new = arguments.make_or_check(&crew, operator)?;
     output::note(init::WARNING);
@@ -299,13 +245,9 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
         check_builds(operator, &binary).await?;
         arguments.project.connect(folder).await?;
         if crew::is_service(folder, RUNNER.role) {
-            arguments
-                .grow(is_new, &crew, &mut processes, operator)
-                .await?;
+            arguments.grow(is_new, &crew, &mut processes, operator).await?;
         }
-        arguments
-            .add_services(actions.as_deref(), &mut processes, operator)
-            .await?;
+        arguments.add_services(actions.as_deref(), &mut processes, operator).await?;
         let tried = world::timeout(TRIAL_WAIT, &mut trying).await.ok();
         if tried.is_none() {
             output::note("the trial goes on; its result follows here and in redlatch status");
@@ -320,10 +262,7 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
     let mut all_ended = false;
     if let Ok(Some(tried)) = started {
         let trials = trial::finish(folder, operator, tried, trying);
-        all_ended = futures::future::select(pin!(watch(&mut processes)), pin!(trials))
-            .await
-            .factor_first()
-            .0;
+        all_ended = futures::future::select(pin!(watch(&mut processes)), pin!(trials)).await.factor_first().0;
     }
     output::note(&format!("stopping {} processes", processes.len()));
     stop(&mut processes).await;
@@ -367,13 +306,8 @@ impl DevArguments {
             brain::add(folder, operator).await?;
         }
         processes.extend(start_kinds(folder, &[RELAY, EFFECTOR, BRAIN])?);
-        if let Some(process) = processes
-            .iter_mut()
-            .find(|it| self.brain && it.role == BRAIN.role)
-        {
-            process
-                .until_ready(Duration::from_secs(self.ready_within))
-                .await?;
+        if let Some(process) = processes.iter_mut().find(|it| self.brain && it.role == BRAIN.role) {
+            process.until_ready(Duration::from_secs(self.ready_within)).await?;
             brain::announce(folder, process)?;
         }
         Ok(())
@@ -398,25 +332,15 @@ impl DevArguments {
             false => grow::change_sandboxes(folder, &self.project, check.as_ref())?,
         };
         files.extend(crew::admit_new(folder, crew, operator).await?);
-        for (name, file) in configurations(folder, &RUNNER)?
-            .into_iter()
-            .filter(|(_, it)| files.contains(it))
-        {
-            stop(&mut Vec::from_iter(
-                processes.extract_if(.., |it| it.file == file),
-            ))
-            .await;
+        for (name, file) in configurations(folder, &RUNNER)?.into_iter().filter(|(_, it)| files.contains(it)) {
+            stop(&mut Vec::from_iter(processes.extract_if(.., |it| it.file == file))).await;
             let mut process = Process::start(&RUNNER, &name, &file, folder)?;
             process.until_ready(ready).await?;
             processes.push(process);
         }
         let Some(check) = check else { return Ok(()) };
         let branch = client.default_branch(&rules, Some(&check.repository));
-        crew::write_brief(
-            folder,
-            branch.trim_start_matches("refs/heads/"),
-            &check.command,
-        )?;
+        crew::write_brief(folder, branch.trim_start_matches("refs/heads/"), &check.command)?;
         trial::describe(folder, &check)
     }
 }
@@ -424,37 +348,21 @@ impl DevArguments {
 /// Runs a command of the tool on the organism. Returns its output, or its errors if it fails.
 async fn run_tool(folder: &Path, arguments: &[&str]) -> Result<Vec<u8>, Failure> {
     let mut tool = Command::new(binary(EFFECTOR.binary)?);
-    tool.env_remove(config::ENV_FILE)
-        .arg("--dir")
-        .arg(folder)
-        .args(arguments)
-        .kill_on_drop(true);
+    tool.env_remove(config::ENV_FILE).arg("--dir").arg(folder).args(arguments).kill_on_drop(true);
     let errors = match tool.output().await {
         Ok(output) if output.status.success() => return Ok(output.stdout),
         Ok(output) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
         Err(error) => error.to_string(),
     };
-    Err(Failure::new(
-        ExitCode::Error,
-        format!("redlatch {} has failed: {errors}", arguments.join(" ")),
-    ))
+    Err(Failure::new(ExitCode::Error, format!("redlatch {} has failed: {errors}", arguments.join(" "))))
 }
 
 /// Admits the effector of `--actions`, unless an earlier start has done so, and links its definitions.
 async fn add_effector(folder: &Path, actions: &Path) -> Result<(), Failure> {
-    let (name, own) = (
-        EFFECTOR.role,
-        folder.join(EFFECTOR.place).join(EFFECTOR.role),
-    );
+    let (name, own) = (EFFECTOR.role, folder.join(EFFECTOR.place).join(EFFECTOR.role));
     if !own.join(EFFECTOR_FILE).exists() {
         let realm = format!("{EFFECTOR_REALM}={}", init::configs::listen()?.clients);
-        run_tool(
-            folder,
-            &[
-                "admit", name, "--new", name, "--realm", &realm, "--for", "agent",
-            ],
-        )
-        .await?;
+        run_tool(folder, &["admit", name, "--new", name, "--realm", &realm, "--for", "agent"]).await?;
     }
     let (link, credentials) = (own.join("actions"), own.join("credentials"));
     if link.canonicalize().ok().as_deref() != Some(actions) {
@@ -464,10 +372,7 @@ async fn add_effector(folder: &Path, actions: &Path) -> Result<(), Failure> {
         std::os::unix::fs::symlink(actions, &link).map_err(FileError::io("create", &link))?;
     }
     file::create_private_folder(&credentials)?;
-    output::note(&format!(
-        "the effector reads its credentials in {}",
-        credentials.display()
-    ));
+    output::note(&format!("the effector reads its credentials in {}", credentials.display()));
     // The effector starts anyway, because it reads its files again at each use.
     if let Err(failure) = run_tool(folder, &["effect", "serve", "--check"]).await {
         output::note(&format!("WARNING: {}", failure.text));
@@ -485,8 +390,7 @@ pub(crate) fn lock(folder: &Path) -> Result<File, Failure> {
     let path = run_folder.join("dev.lock");
     let in_use = |error: &dyn std::fmt::Display| {
         let text = format!("{} is in use: {error}", folder.display());
-        Failure::new(ExitCode::Unavailable, text)
-            .hint("another redlatch dev uses this folder: stop it first")
+        Failure::new(ExitCode::Unavailable, text).hint("another redlatch dev uses this folder: stop it first")
     };
     let file = File::create(&path).map_err(|error| in_use(&error))?;
     file.try_lock().map_err(|error| in_use(&error))?;
@@ -544,26 +448,20 @@ fn configurations(folder: &Path, kind: &ProcessKind) -> Result<BTreeMap<String, 
         let text = format!("{} contains no organism: {error}", folder.display());
         Failure::new(ExitCode::Usage, text).hint("create one with redlatch init --dev DIR")
     };
-    let found = std::fs::read_dir(&folder_of_kind)
-        .map_err(unreadable)?
-        .filter_map(|entry| {
-            let entry = entry.ok()?;
-            let file = entry.path().join(kind.file);
-            let name = entry.file_name().into_string().ok()?;
-            file.is_file().then_some((name, file))
-        });
+    let found = std::fs::read_dir(&folder_of_kind).map_err(unreadable)?.filter_map(|entry| {
+        let entry = entry.ok()?;
+        let file = entry.path().join(kind.file);
+        let name = entry.file_name().into_string().ok()?;
+        file.is_file().then_some((name, file))
+    });
     Ok(found.collect())
 }
 
 /// Reads the `[listen]` section of a configuration file. The process itself checks the rest.
 fn listen(config: &serde_json::Value) -> BTreeMap<String, SocketAddr> {
     let section = config["listen"].as_object().into_iter().flatten();
-    let address = |(key, value): (&String, &serde_json::Value)| {
-        Some((key.clone(), value.as_str()?.parse().ok()?))
-    };
-    let of_gate = config
-        .as_object()
-        .and_then(|it| it.get_key_value("diagnostics"));
+    let address = |(key, value): (&String, &serde_json::Value)| Some((key.clone(), value.as_str()?.parse().ok()?));
+    let of_gate = config.as_object().and_then(|it| it.get_key_value("diagnostics"));
     section.chain(of_gate).filter_map(address).collect()
 }
 
@@ -577,13 +475,7 @@ async fn supervise_until_ready(
 ) -> Result<(), Failure> {
     let started = Monotonic::now();
     let mut restarts = vec![0; processes.len()];
-    while let Err(failure) = until_ready(
-        processes,
-        operator,
-        within.saturating_sub(started.elapsed()),
-    )
-    .await
-    {
+    while let Err(failure) = until_ready(processes, operator, within.saturating_sub(started.elapsed())).await {
         let Some(index) = processes.iter_mut().position(Process::is_ended_party) else {
             return Err(failure);
         };
@@ -600,21 +492,14 @@ async fn supervise_until_ready(
 
 /// Waits until every process is ready, except nodes that the roster does not name yet. Fails as soon as a verifier, the
 /// sentinel or the actuator ends, because the others may wait for it.
-async fn until_ready(
-    processes: &mut [Process],
-    operator: &Common,
-    within: Duration,
-) -> Result<(), Failure> {
+async fn until_ready(processes: &mut [Process], operator: &Common, within: Duration) -> Result<(), Failure> {
     let has_newcomer = processes.iter().any(|it| it.is_admitted);
     let started = Monotonic::now();
     for index in 0..processes.len() {
         let mut others: Vec<&mut Process> = processes.iter_mut().collect();
         let process = others.remove(index);
         if process.awaits_roster {
-            output::note(&format!(
-                "{} is waiting until the roster names it",
-                process.name
-            ));
+            output::note(&format!("{} is waiting until the roster names it", process.name));
             continue;
         }
         let name = process.name.clone();
@@ -648,10 +533,7 @@ async fn until_removed(operator: &Common, name: &str) {
 async fn failure_of_a_party(mut processes: Vec<&mut Process>) -> Failure {
     processes.retain(|it| it.role != "node");
     loop {
-        if let Some(failure) = processes
-            .iter_mut()
-            .find_map(|it| it.child.failure(&it.name))
-        {
+        if let Some(failure) = processes.iter_mut().find_map(|it| it.child.failure(&it.name)) {
             return failure;
         }
         world::sleep(POLL_INTERVAL).await;
@@ -660,21 +542,13 @@ async fn failure_of_a_party(mut processes: Vec<&mut Process>) -> Failure {
 
 /// Checks that the running nodes are from the same build as the executable that was started.
 async fn check_builds(common: &Common, binary: &Path) -> Result<(), Failure> {
-    let file = build_id_of(binary).map_err(|error| {
-        Failure::new(
-            ExitCode::Error,
-            format!("cannot read {}: {error}", binary.display()),
-        )
-    })?;
+    let file = build_id_of(binary)
+        .map_err(|error| Failure::new(ExitCode::Error, format!("cannot read {}: {error}", binary.display())))?;
     let client = common.client("operator")?;
     for member in client.nodes.members() {
         let status = client.nodes.cluster(&member.name, client.left()).await?;
         if status.build_id != file {
-            let text = format!(
-                "{} runs a different build than {}",
-                member.name,
-                binary.display()
-            );
+            let text = format!("{} runs a different build than {}", member.name, binary.display());
             return Err(Failure::new(ExitCode::Error, text)
                 .hint("another process is already running on this folder: stop it first"));
         }
@@ -682,21 +556,13 @@ async fn check_builds(common: &Common, binary: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
-fn print_running(
-    folder: &Path,
-    processes: &[Process],
-    format: Format,
-) -> Result<output::Reader, Failure> {
+fn print_running(folder: &Path, processes: &[Process], format: Format) -> Result<output::Reader, Failure> {
     let process_answer = |it: &Process| answer::Process {
         name: it.name.clone(),
         role: it.role.to_owned(),
         pid: it.child.pid(),
         log: it.child.log().display().to_string(),
-        listen: it
-            .listen
-            .iter()
-            .map(|(key, address)| (key.clone(), address.to_string()))
-            .collect(),
+        listen: it.listen.iter().map(|(key, address)| (key.clone(), address.to_string())).collect(),
     };
     let (nodes, parties): (Vec<_>, Vec<_>) = processes.iter().partition(|it| it.role == "node");
     let answer = Running {
@@ -724,15 +590,10 @@ fn print_running(
         let absolute = folder.canonicalize().unwrap_or(folder.to_owned());
         if processes.iter().any(|it| it.role == WORKER) {
             let next = crew::next_commands(&absolute);
-            return format!(
-                "{table}\nready; Ctrl-C stops all processes. In another terminal:\n{next}"
-            );
+            return format!("{table}\nready; Ctrl-C stops all processes. In another terminal:\n{next}");
         }
         let next = match processes.iter().any(|it| it.role == "runner") {
-            true => format!(
-                "commit in your clone, and run `redlatch --dir {} land`",
-                absolute.display()
-            ),
+            true => format!("commit in your clone, and run `redlatch --dir {} land`", absolute.display()),
             false => format!("try `redlatch --dir {} status`", folder.display()),
         };
         format!("{table}\nready; {next}. Ctrl-C stops all processes.\n")
@@ -747,10 +608,7 @@ async fn watch(processes: &mut [Process]) -> bool {
             for process in processes.iter_mut() {
                 match process.child.newly_ended() {
                     Some(how) => {
-                        output::note(&format!(
-                            "{} stopped ({how}); the others continue",
-                            process.name
-                        ));
+                        output::note(&format!("{} stopped ({how}); the others continue", process.name));
                     }
                     None => running += usize::from(process.child.ended().is_none()),
                 }

@@ -51,8 +51,7 @@ pub async fn diagnose(request: &Doctor) -> Diagnosis {
     if configurations.is_empty() && troubles.is_empty() {
         troubles.push(not_installed(folder));
     }
-    let ((hosts, peers), problems) =
-        futures::join!(examine(&configurations), organism(&configurations));
+    let ((hosts, peers), problems) = futures::join!(examine(&configurations), organism(&configurations));
     troubles.extend(problems.into_iter().flatten().filter_map(of_problem));
     let now_ms = world::now_unix_ms();
     troubles.extend(hosts.iter().flat_map(|it| judge::host(it, now_ms)));
@@ -69,9 +68,7 @@ pub async fn diagnose(request: &Doctor) -> Diagnosis {
 
 /// The problems that `status` names. `None` if the host has no client that may ask, which other findings explain.
 async fn organism(configurations: &[Configuration]) -> Option<Vec<Problem>> {
-    let own = configurations
-        .iter()
-        .find(|it| it.kind.file == "client.toml")?;
+    let own = configurations.iter().find(|it| it.kind.file == "client.toml")?;
     let client = Client::open(ClientConfig::read(&own.path).ok()?).ok()?;
     let client = client.without_storing().with_deadline(STATUS_TIMEOUT);
     Some(client.status().await.ok()?.problems)
@@ -147,10 +144,7 @@ fn not_installed(folder: &Path) -> Trouble {
 
 fn asked_peer(facts: PeerFacts) -> AskedPeer {
     let (answered, build_id, clock_skew_ms) = match facts.contact {
-        Contact::Answered {
-            build_id,
-            clock_skew_ms,
-        } => (true, build_id, clock_skew_ms),
+        Contact::Answered { build_id, clock_skew_ms } => (true, build_id, clock_skew_ms),
         _ => (false, None, None),
     };
     AskedPeer {
@@ -169,9 +163,7 @@ mod tests {
     #[tokio::test]
     async fn completes_without_any_configuration() {
         let folder = tempfile::tempdir().expect("a temporary folder");
-        let arguments = Doctor {
-            folder: folder.path().to_owned(),
-        };
+        let arguments = Doctor { folder: folder.path().to_owned() };
         assert!(!diagnose(&arguments).await.healthy);
         assert!(not_installed(folder.path()).next.contains("redlatch enrol"));
     }

@@ -13,10 +13,7 @@
 //! `redlatch-client`.
 
 #![forbid(unsafe_code)]
-#![cfg_attr(
-    not(feature = "host"),
-    allow(dead_code, reason = "the commands of a host use these items")
-)]
+#![cfg_attr(not(feature = "host"), allow(dead_code, reason = "the commands of a host use these items"))]
 
 pub mod admit;
 mod advised;

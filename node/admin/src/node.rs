@@ -41,11 +41,7 @@ const LAG_ENTRIES_MAX: u64 = 64;
 ///
 /// # Errors
 /// [`Failure`] if its name or number is used, or if the journal refuses the proposal.
-pub async fn join(
-    client: &Client,
-    file: &Path,
-    terms: Terms,
-) -> Result<Answered<Proposed>, Failure> {
+pub async fn join(client: &Client, file: &Path, terms: Terms) -> Result<Answered<Proposed>, Failure> {
     let node = record::read(file)?;
     let join = async |in_force: &InForce| {
         check_can_join(in_force, &node)?;
@@ -59,12 +55,7 @@ pub async fn join(
 ///
 /// # Errors
 /// [`Failure`] if the node is no such learner, or if the journal refuses the proposal.
-pub async fn promote(
-    client: &Client,
-    name: &str,
-    unseen: bool,
-    terms: Terms,
-) -> Result<Answered<Proposed>, Failure> {
+pub async fn promote(client: &Client, name: &str, unseen: bool, terms: Terms) -> Result<Answered<Proposed>, Failure> {
     let client = client.for_call().await?;
     let promote = async |in_force: &InForce| {
         let node = find_node(in_force, name)?;
@@ -82,13 +73,8 @@ pub async fn promote(
 ///
 /// # Errors
 /// [`Failure`] if the roster has no such node, or if the journal refuses the proposal.
-pub async fn remove(
-    client: &Client,
-    name: &str,
-    terms: Terms,
-) -> Result<Answered<Proposed>, Failure> {
-    let remove =
-        async |in_force: &InForce| Ok(RosterPayload::Remove(find_node(in_force, name)?.node_id));
+pub async fn remove(client: &Client, name: &str, terms: Terms) -> Result<Answered<Proposed>, Failure> {
+    let remove = async |in_force: &InForce| Ok(RosterPayload::Remove(find_node(in_force, name)?.node_id));
     let content = Content::of("node remove").text("node", name);
     propose_change(&client.for_call().await?, content, remove, terms).await
 }
@@ -123,12 +109,8 @@ fn check_can_join(in_force: &InForce, node: &RosterNode) -> Result<(), Failure> 
     match nodes.find(|existing| existing.node_id == node.node_id || existing.name == node.name) {
         None => Ok(()),
         Some(existing) => {
-            let text = format!(
-                "the roster already has a node {} with number {}",
-                existing.name, existing.node_id
-            );
-            Err(Failure::new(ExitCode::Usage, text)
-                .hint("choose a name and a number that no node has"))
+            let text = format!("the roster already has a node {} with number {}", existing.name, existing.node_id);
+            Err(Failure::new(ExitCode::Usage, text).hint("choose a name and a number that no node has"))
         }
     }
 }
@@ -137,10 +119,7 @@ fn check_can_promote(node: &RosterNode) -> Result<(), Failure> {
     if node.seat == Seat::Learner {
         return Ok(());
     }
-    Err(Failure::new(
-        ExitCode::Usage,
-        format!("{} is already a voter", node.name),
-    ))
+    Err(Failure::new(ExitCode::Usage, format!("{} is already a voter", node.name)))
 }
 
 /// Asks the node whether it has the current journal. After its promotion it counts for the majority, so until it has
@@ -148,16 +127,13 @@ fn check_can_promote(node: &RosterNode) -> Result<(), Failure> {
 async fn check_caught_up(client: &Client, node: &RosterNode) -> Result<(), Failure> {
     let node_client = client.node_of_roster(node)?;
     let refuse = |text: String| {
-        Err(Failure::new(ExitCode::Unavailable, text)
-            .hint("wait and try again, or skip this check with --unseen"))
+        Err(Failure::new(ExitCode::Unavailable, text).hint("wait and try again, or skip this check with --unseen"))
     };
-    let status: ClusterResponse = match client
-        .ask(async |left| node_client.cluster(node.name.as_str(), left).await)
-        .await
-    {
-        Ok(status) => status,
-        Err(error) => return refuse(format!("{} does not answer: {error}", node.name)),
-    };
+    let status: ClusterResponse =
+        match client.ask(async |left| node_client.cluster(node.name.as_str(), left).await).await {
+            Ok(status) => status,
+            Err(error) => return refuse(format!("{} does not answer: {error}", node.name)),
+        };
     let highest = highest_applied(client).await;
     if status.applied.saturating_add(LAG_ENTRIES_MAX) < highest {
         return refuse(format!(
@@ -171,9 +147,7 @@ async fn check_caught_up(client: &Client, node: &RosterNode) -> Result<(), Failu
 /// The highest applied entry of all nodes that answer.
 async fn highest_applied(client: &Client) -> u64 {
     let members: Vec<_> = client.nodes.members().cloned().collect();
-    let questions = members
-        .iter()
-        .map(|member| client.nodes.cluster(&member.name, client.left()));
+    let questions = members.iter().map(|member| client.nodes.cluster(&member.name, client.left()));
     let answers = futures::future::join_all(questions).await;
     let applied = answers.into_iter().flatten().map(|status| status.applied);
     applied.max().unwrap_or_default()
@@ -183,11 +157,7 @@ async fn highest_applied(client: &Client) -> u64 {
 ///
 /// # Errors
 /// [`Failure`] if the node is still a voter after `wait`.
-pub async fn await_rejoin(
-    client: &Client,
-    name: &str,
-    wait: Duration,
-) -> Result<Advised<RejoinedNode>, Failure> {
+pub async fn await_rejoin(client: &Client, name: &str, wait: Duration) -> Result<Advised<RejoinedNode>, Failure> {
     let client = client.for_call().await?;
     let until = Monotonic::now().plus(wait);
     loop {

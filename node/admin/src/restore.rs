@@ -41,8 +41,7 @@ pub fn node(
     let act = root::read_act(act)?;
     let Some(recovery) = &act.record().recovery_optional else {
         let text = "this act of the root begins no new history";
-        return Err(Failure::new(ExitCode::Usage, text)
-            .hint("submit it to the running nodes: redlatch root bring ACT"));
+        return Err(Failure::new(ExitCode::Usage, text).hint("submit it to the running nodes: redlatch root bring ACT"));
     };
     node.check()?;
     signed_head(&TileFolder::new(backup))?;
@@ -100,9 +99,8 @@ pub async fn development_organism(
 ) -> Result<Advised<RestoredStores>, Failure> {
     if !folder.join("DEVELOPMENT").is_file() {
         let text = format!("{} has no development organism", folder.display());
-        return Err(Failure::new(ExitCode::Usage, text).hint(
-            "restore a production host with redlatch restore BACKUP ACT --config NODE.toml",
-        ));
+        return Err(Failure::new(ExitCode::Usage, text)
+            .hint("restore a production host with redlatch restore BACKUP ACT --config NODE.toml"));
     }
     let _lock = dev::lock(folder)?;
     let mut nodes: Vec<(String, NodeConfig)> = Vec::new();
@@ -115,9 +113,7 @@ pub async fn development_organism(
     for (name, node) in &nodes {
         let mut seats = act.record().roster.nodes.iter();
         if !seats.any(|it| it.name.as_str() == name) {
-            reporter.notice(format!(
-                "{name} is not in the roster of the backup, and is not restored"
-            ));
+            reporter.notice(format!("{name} is not in the roster of the backup, and is not restored"));
             continue;
         }
         restored.push(restore_store(node, backup, &act, reporter)?);

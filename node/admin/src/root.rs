@@ -78,36 +78,21 @@ pub async fn draft(client: &Client, arguments: &DraftAct) -> Result<Advised<Draf
     // The root signs every key in the draft, so the roster must be proven, not just reported by one node.
     if in_force.roster != *client.rosters().roster() {
         let text = "the roster reported by a node differs from the proven one";
-        return Err(Failure::new(ExitCode::Refused, text)
-            .hint("update the trust policy: redlatch trust-policy update"));
+        return Err(Failure::new(ExitCode::Refused, text).hint("update the trust policy: redlatch trust-policy update"));
     }
     let status = client.signed_status().await?;
     let changes = &arguments.changes;
     let additions = changes.additions.read(&in_force.roster)?;
-    let draft = Draft {
-        scope: *status.scope(),
-        act: changes.act(&in_force, &additions, status.record().state_time)?,
-    };
+    let draft = Draft { scope: *status.scope(), act: changes.act(&in_force, &additions, status.record().state_time)? };
     for addition in &additions {
         addition.store()?;
     }
     out.create(draft.text().as_bytes(), Access::Public)?;
-    let answer = DraftedAct {
-        act: draft.act.number.into(),
-        file: arguments.out.display().to_string(),
-    };
+    let answer = DraftedAct { act: draft.act.number.into(), file: arguments.out.display().to_string() };
     let lists = additions.iter().filter(|it| it.pin == Pin::Builds);
-    let place = |it: &Addition| {
-        format!(
-            "the new list of builds for {} is in {}",
-            it.added.party,
-            it.file.display()
-        )
-    };
+    let place = |it: &Addition| format!("the new list of builds for {} is in {}", it.added.party, it.file.display());
     let advice = lists.map(place).collect();
-    Ok(Advised { answer, advice }
-        .and_if(!additions.is_empty(), effect_of_additions(&draft.act))
-        .and(SIGN_NEXT))
+    Ok(Advised { answer, advice }.and_if(!additions.is_empty(), effect_of_additions(&draft.act)).and(SIGN_NEXT))
 }
 
 /// Whether an act that adds builds or repositories freezes everything. Sentinel, actuator and gates follow the journal,
@@ -179,9 +164,8 @@ pub async fn submit(client: &Client, path: &Path) -> Result<Advised<AppliedAct>,
     let (act, envelope) = (signed.record(), signed.envelope().clone());
     if act.recovery_optional.is_some() {
         let text = "this act begins a new history of the journal, and running nodes refuse it";
-        return Err(Failure::new(ExitCode::Usage, text).hint(
-            "restore every node host with it: redlatch restore BACKUP ACT --config NODE.toml",
-        ));
+        return Err(Failure::new(ExitCode::Usage, text)
+            .hint("restore every node host with it: redlatch restore BACKUP ACT --config NODE.toml"));
     }
     let client = client.for_call().await?;
     let command = RawCommand::RootAct(envelope.clone());
@@ -190,14 +174,10 @@ pub async fn submit(client: &Client, path: &Path) -> Result<Advised<AppliedAct>,
         Ok(Accepted::RootActed(number)) if number == act.number => {}
         Ok(other) => return Err(unexpected_answer(&other)),
         // The act was sent before, perhaps from another machine, and has already taken effect.
-        Err(refusal)
-            if may_be_repeat(refusal) && is_in_journal(&client, act, &envelope).await? => {}
+        Err(refusal) if may_be_repeat(refusal) && is_in_journal(&client, act, &envelope).await? => {}
         Err(refusal) => return Err(refused(refusal)),
     }
-    let answer = AppliedAct {
-        act: act.number.into(),
-        kernel: act.kernel.digest().to_string(),
-    };
+    let answer = AppliedAct { act: act.number.into(), kernel: act.kernel.digest().to_string() };
     Ok(Advised::new(answer).and(if !act.added_builds.is_empty() {
         "nothing is frozen; now give the new list of builds to the party, then install the new build"
     } else if act.only_adds_pins() {
@@ -214,16 +194,9 @@ fn may_be_repeat(refusal: Refusal) -> bool {
 }
 
 /// Whether the journal contains exactly this act with exactly this signature.
-async fn is_in_journal(
-    client: &Client,
-    act: &RootActV1,
-    envelope: &Envelope,
-) -> Result<bool, Failure> {
+async fn is_in_journal(client: &Client, act: &RootActV1, envelope: &Envelope) -> Result<bool, Failure> {
     let at = At::IndexKey(IndexKey::RootAct(act.number).to_bytes());
-    match client
-        .ask(async |left| client.nodes.leaf(at, left).await)
-        .await
-    {
+    match client.ask(async |left| client.nodes.leaf(at, left).await).await {
         Ok((_, leaf)) => Ok(matches!(
             Event::from_canonical(&leaf),
             Ok(Event::RootActed(_, _, stored)) if stored == *envelope

@@ -18,8 +18,7 @@ const PAGE_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) async fn page(address: SocketAddr, path: &str) -> io::Result<(u16, String)> {
     let fetch = async {
         let mut stream = TcpStream::connect(address).await?;
-        let request =
-            format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
+        let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
         stream.write_all(request.as_bytes()).await?;
         let mut answer = String::new();
         stream.read_to_string(&mut answer).await?;
@@ -45,18 +44,13 @@ fn parse_page(answer: &str) -> Option<(u16, String)> {
 /// [`Failure`] if it is not there.
 pub(crate) fn binary(name: &str) -> Result<PathBuf, Failure> {
     let missing = |text: String| {
-        Failure::new(ExitCode::Error, text).hint(format!(
-            "build all binaries (`make build`); {name} must be in the same folder as redlatch"
-        ))
+        Failure::new(ExitCode::Error, text)
+            .hint(format!("build all binaries (`make build`); {name} must be in the same folder as redlatch"))
     };
-    let this_executable = std::env::current_exe()
-        .map_err(|error| missing(format!("cannot find this executable: {error}")))?;
+    let this_executable =
+        std::env::current_exe().map_err(|error| missing(format!("cannot find this executable: {error}")))?;
     let path = this_executable.with_file_name(name);
-    if path.is_file() {
-        Ok(path)
-    } else {
-        Err(missing(format!("no executable {}", path.display())))
-    }
+    if path.is_file() { Ok(path) } else { Err(missing(format!("no executable {}", path.display()))) }
 }
 
 #[cfg(test)]

@@ -134,33 +134,22 @@ pub fn main() -> ExitCode {
     match words.next() {
         Some(first) if first == "parse" => {
             return redlatch_brain_extract::serve().map_or_else(
-                |error| {
-                    exit::Failure::new(Error, format!("the parser has failed: {error}")).report()
-                },
+                |error| exit::Failure::new(Error, format!("the parser has failed: {error}")).report(),
                 |()| ExitCode::SUCCESS,
             );
         }
         Some(first) if first == "serve" => return service::main(words),
         _ => {}
     }
-    let Arguments {
-        source,
-        common,
-        command,
-    } = Arguments::try_parse().unwrap_or_else(|error| output::refuse(&error));
+    let Arguments { source, common, command } = Arguments::try_parse().unwrap_or_else(|error| output::refuse(&error));
     run(&source, &common, command).map_or_else(|failure| common.report(&failure), ExitCode::from)
 }
 
 fn run(source: &Source, common: &Common, command: Command) -> Done {
     let open = || Checkout::open(&source.repo, source.cache.as_deref());
     let request = match command {
-        Command::North { task } => Request::North(North {
-            task: task.join(" "),
-        }),
-        Command::Seek { words, limit } => Request::Seek(Seek {
-            words: words.join(" "),
-            limit,
-        }),
+        Command::North { task } => Request::North(North { task: task.join(" ") }),
+        Command::Seek { words, limit } => Request::Seek(Seek { words: words.join(" "), limit }),
         Command::Impact { target, limit } => Request::Impact(Impact { target, limit }),
         Command::Context { anchors, budget } => Request::Context(Context { anchors, budget }),
         Command::Records(records) => records.request()?,
@@ -171,9 +160,7 @@ fn run(source: &Source, common: &Common, command: Command) -> Done {
             let parsers = parsers();
             let files = open()?.files(source.at.as_deref(), &parsers)?;
             for protection in parsers.missing_protections().unwrap_or_default() {
-                output::note(&format!(
-                    "warning: the parsers' sandbox lacks a protection: {protection}"
-                ));
+                output::note(&format!("warning: the parsers' sandbox lacks a protection: {protection}"));
             }
             return common.print(&Printed(files), |it| show::files(&it.0, all));
         }
@@ -183,29 +170,18 @@ fn run(source: &Source, common: &Common, command: Command) -> Done {
         }
         Command::Bench(bench) => return bench.run(source, common),
         Command::Serve => {
-            return Err(Failure::new(Usage, "`serve` must be the first word")
-                .hint("run: redlatch brain serve --config FILE"));
+            return Err(
+                Failure::new(Usage, "`serve` must be the first word").hint("run: redlatch brain serve --config FILE")
+            );
         }
     };
     let answer = ask(source, common, request)?;
     common.print(&Printed(&answer), |_| {
-        [
-            show::hits(&answer),
-            records::show(&answer),
-            analysis::text(&answer),
-            show::verdict(&answer),
-        ]
-        .concat()
+        [show::hits(&answer), records::show(&answer), analysis::text(&answer), show::verdict(&answer)].concat()
     })?;
-    let candidate = answer
-        .candidate
-        .as_ref()
-        .and_then(|it| it.commit.as_deref());
+    let candidate = answer.candidate.as_ref().and_then(|it| it.commit.as_deref());
     let landing = candidate.map(|it| format!("redlatch land --commit {}", escape::value(it)));
-    let query = answer
-        .next
-        .as_ref()
-        .map(|it| show::command(it, &source.options()));
+    let query = answer.next.as_ref().map(|it| show::command(it, &source.options()));
     if let (Some(next), output::Format::Table) = (landing.or(query), common.output) {
         output::note(&common.repeat_dir_in(&format!("next: {next}"), &["brain", "land"]));
     }
@@ -216,24 +192,13 @@ impl Source {
     /// The options that the next command needs to ask the same repository.
     fn options(&self) -> Vec<String> {
         let named = [
-            (
-                "--repo",
-                Some(self.repo.display().to_string()).filter(|it| it != "."),
-            ),
+            ("--repo", Some(self.repo.display().to_string()).filter(|it| it != ".")),
             ("--at", self.at.clone()),
-            (
-                "--cache",
-                self.cache.as_ref().map(|it| it.display().to_string()),
-            ),
+            ("--cache", self.cache.as_ref().map(|it| it.display().to_string())),
             ("--repository", self.repository.clone()),
         ];
-        let named = named
-            .into_iter()
-            .filter_map(|(name, value)| Some([name.to_owned(), value?]))
-            .flatten();
-        named
-            .chain(self.local.then(|| "--local".to_owned()))
-            .collect()
+        let named = named.into_iter().filter_map(|(name, value)| Some([name.to_owned(), value?])).flatten();
+        named.chain(self.local.then(|| "--local".to_owned())).collect()
     }
 }
 
@@ -243,43 +208,23 @@ fn read_request() -> Result<Request, Failure> {
             .hint(r#"write one JSON object, such as {"seek":{"words":"retry"}}"#)
     };
     let mut bytes = Vec::new();
-    std::io::stdin()
-        .take(REQUEST_BYTES_MAX + 1)
-        .read_to_end(&mut bytes)
-        .map_err(|it| invalid(it.to_string()))?;
+    std::io::stdin().take(REQUEST_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(|it| invalid(it.to_string()))?;
     if bytes.len() as u64 > REQUEST_BYTES_MAX {
-        return Err(invalid(format!(
-            "it has more than {REQUEST_BYTES_MAX} bytes"
-        )));
+        return Err(invalid(format!("it has more than {REQUEST_BYTES_MAX} bytes")));
     }
-    serde_json::from_slice(text::without_byte_order_mark(&bytes))
-        .map_err(|it| invalid(it.to_string()))
+    serde_json::from_slice(text::without_byte_order_mark(&bytes)).map_err(|it| invalid(it.to_string()))
 }
 
 fn ask(source: &Source, common: &Common, request: Request) -> Result<Answer, Failure> {
     let ask_clone = |subject: Option<&str>, organism: Organism| {
         let clone = Checkout::open(&source.repo, source.cache.as_deref())?;
-        clone.answer(
-            &request,
-            &local::Asking {
-                at: source.at.as_deref(),
-                subject,
-                organism,
-                extractor: &parsers(),
-            },
-        )
+        clone.answer(&request, &local::Asking { at: source.at.as_deref(), subject, organism, extractor: &parsers() })
     };
-    if common.config.is_none()
-        && common.dir.is_none()
-        && environment::variable(config::ENV_FILE).is_none()
-    {
+    if common.config.is_none() && common.dir.is_none() && environment::variable(config::ENV_FILE).is_none() {
         return ask_clone(common.subject.as_deref(), Organism::default());
     }
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build();
-    let runtime = runtime
-        .map_err(|error| Failure::new(Error, format!("cannot start the runtime: {error}")))?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| Failure::new(Error, format!("cannot start the runtime: {error}")))?;
     let client = runtime.block_on(async { common.client("agent") })?;
     // The service knows only landed commits.
     let needs_clone = source.local || source.at.is_some() || local::last_commit(&request).is_some();
@@ -298,10 +243,9 @@ fn ask(source: &Source, common: &Common, request: Request) -> Result<Answer, Fai
         Ok(organism) => ask_clone(Some(&subject), organism),
         Err(why) => {
             let mut answer = ask_clone(Some(&subject), Organism::default())?;
-            answer.limits.push(Limit {
-                kind: LimitKind::Lag,
-                text: format!("this answer knows no blocks and missions: {why}"),
-            });
+            answer
+                .limits
+                .push(Limit { kind: LimitKind::Lag, text: format!("this answer knows no blocks and missions: {why}") });
             Ok(answer)
         }
     }

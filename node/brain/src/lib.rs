@@ -23,8 +23,7 @@ mod show;
 /// The parsers, in child processes of this program.
 #[cfg(not(madsim))]
 fn parsers() -> redlatch_brain_extract::Parsers {
-    let program =
-        std::env::current_exe().unwrap_or_else(|_| redlatch_client::brain::PROGRAM.into());
+    let program = std::env::current_exe().unwrap_or_else(|_| redlatch_client::brain::PROGRAM.into());
     redlatch_brain_extract::Parsers::new(move || {
         let mut command = std::process::Command::new(&program);
         command.arg("parse");

@@ -60,10 +60,7 @@ pub(crate) fn last_commit(request: &Request) -> Option<&str> {
 impl Checkout {
     pub(crate) fn open(path: &Path, folder: Option<&Path>) -> Result<Checkout, Failure> {
         let repository = Repository::open(path).map_err(Error::from)?;
-        let folder = folder.map_or_else(
-            || repository.common_dir().join("redlatch/brain"),
-            Path::to_owned,
-        );
+        let folder = folder.map_or_else(|| repository.common_dir().join("redlatch/brain"), Path::to_owned);
         Ok(Checkout { repository, folder })
     }
 
@@ -88,10 +85,7 @@ impl Checkout {
                     "cannot store the snapshot in {}, so the next question is slow too: {error}",
                     self.folder.display()
                 );
-                answer.limits.push(Limit {
-                    kind: LimitKind::DegradedPersistence,
-                    text,
-                });
+                answer.limits.push(Limit { kind: LimitKind::DegradedPersistence, text });
             }
             Ok(answer)
         })?;
@@ -101,38 +95,20 @@ impl Checkout {
         Ok(answer)
     }
 
-    pub(crate) fn files(
-        &self,
-        at: Option<&str>,
-        extractor: &dyn Extractor,
-    ) -> Result<Files, Failure> {
-        self.with_snapshot(
-            at.unwrap_or("HEAD"),
-            extractor,
-            |Cached {
-                 snapshot,
-                 generation,
-                 ..
-             }| {
-                let mut files = Vec::new();
-                for (id, file) in snapshot.files().iter().enumerate() {
-                    let (provider, reason) =
-                        (snapshot.provider(id)?, snapshot.extraction(id)?.reason);
-                    files.push(FileOutcome {
-                        path: file.path.clone(),
-                        provider,
-                        outcome: file.outcome,
-                        reason,
-                    });
-                }
-                Ok(Files {
-                    commit: snapshot.commit().to_string(),
-                    snapshot: snapshot.digest(),
-                    generation: *generation,
-                    files,
-                })
-            },
-        )
+    pub(crate) fn files(&self, at: Option<&str>, extractor: &dyn Extractor) -> Result<Files, Failure> {
+        self.with_snapshot(at.unwrap_or("HEAD"), extractor, |Cached { snapshot, generation, .. }| {
+            let mut files = Vec::new();
+            for (id, file) in snapshot.files().iter().enumerate() {
+                let (provider, reason) = (snapshot.provider(id)?, snapshot.extraction(id)?.reason);
+                files.push(FileOutcome { path: file.path.clone(), provider, outcome: file.outcome, reason });
+            }
+            Ok(Files {
+                commit: snapshot.commit().to_string(),
+                snapshot: snapshot.digest(),
+                generation: *generation,
+                files,
+            })
+        })
     }
 
     /// Calls `read` with the snapshot of a commit. If the stored one is damaged, calls it again with a new one.
@@ -147,31 +123,19 @@ impl Checkout {
             let mut shown = shown.lock().unwrap_or_else(PoisonError::into_inner);
             if shown.elapsed() >= PROGRESS_INTERVAL {
                 *shown = Instant::now();
-                output::note(&format!(
-                    "reading file {done} of {total}; later questions read only what has changed"
-                ));
+                output::note(&format!("reading file {done} of {total}; later questions read only what has changed"));
             }
             ControlFlow::Continue(())
         };
         let commit = self.repository.resolve(at).map_err(Error::from)?;
-        let plan = Plan {
-            commit,
-            paths: &Paths::all(),
-            previous: None,
-            extractor,
-            progress: &progress,
-        };
+        let plan = Plan { commit, paths: &Paths::all(), previous: None, extractor, progress: &progress };
         let cache = Cache::new(&self.folder);
-        Ok(
-            match read(&cache.get(&self.repository, &plan).map_err(Error::from)?) {
-                Err(Error::Graph(graph::Error::Corrupt)) => read(
-                    &cache
-                        .rebuild(&self.repository, &plan)
-                        .map_err(Error::from)?,
-                ),
-                other => other,
-            }?,
-        )
+        Ok(match read(&cache.get(&self.repository, &plan).map_err(Error::from)?) {
+            Err(Error::Graph(graph::Error::Corrupt)) => {
+                read(&cache.rebuild(&self.repository, &plan).map_err(Error::from)?)
+            }
+            other => other,
+        }?)
     }
 
     /// Agents often name a file by its absolute path.
@@ -184,10 +148,7 @@ impl Checkout {
             Request::Remember(it) => &mut it.on,
             _ => &mut [],
         };
-        for (anchor, top) in anchors
-            .iter_mut()
-            .zip(self.repository.work_tree().into_iter().cycle())
-        {
+        for (anchor, top) in anchors.iter_mut().zip(self.repository.work_tree().into_iter().cycle()) {
             if let Ok(relative) = Path::new(anchor).strip_prefix(top) {
                 *anchor = relative.to_string_lossy().into_owned();
             }
@@ -198,20 +159,14 @@ impl Checkout {
     /// Names the first hit whose lines differ in the work tree.
     fn uncommitted(&self, answer: &Answer) -> Option<Limit> {
         let top = self.repository.work_tree()?;
-        let mut anchors = answer
-            .hits
-            .iter()
-            .take(COMPARED_HITS)
-            .map(|it| &it.anchor)
-            .filter(|it| it.commit == answer.commit);
+        let mut anchors =
+            answer.hits.iter().take(COMPARED_HITS).map(|it| &it.anchor).filter(|it| it.commit == answer.commit);
         let differs = anchors.find(|anchor| {
             let path = top.join(&anchor.path);
             // Only source text is compared: the lines of other formats are not those of their bytes.
             let is_source = graph::kinds::Language::of(&anchor.path).is_some()
                 && path.symlink_metadata().is_ok_and(|it| it.is_file());
-            let bytes = is_source
-                .then(|| file::read_at_most(&path, FILE_BYTES_MAX).ok())
-                .flatten();
+            let bytes = is_source.then(|| file::read_at_most(&path, FILE_BYTES_MAX).ok()).flatten();
             bytes.is_some_and(|it| {
                 std::str::from_utf8(&it).is_ok()
                     && graph::digest_of(&graph::text_of(&it), anchor.lines) != anchor.digest
@@ -219,10 +174,7 @@ impl Checkout {
         })?;
         Some(Limit {
             kind: LimitKind::Lag,
-            text: format!(
-                "{} has uncommitted changes, and the brain reads only commits",
-                differs.path
-            ),
+            text: format!("{} has uncommitted changes, and the brain reads only commits", differs.path),
         })
     }
 }

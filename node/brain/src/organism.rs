@@ -20,9 +20,7 @@ use redlatch_client::mission::outline::Outline;
 use redlatch_client::{Client, ClientConfig, ExitCode, Failure};
 use redlatch_link::{PeerIdentity, Role};
 use redlatch_types::Name;
-use redlatch_types::records::{
-    ActorKind, ClientIdentityV1, ConstitutionV1, GitRef, ServedPathsV1, Text,
-};
+use redlatch_types::records::{ActorKind, ClientIdentityV1, ConstitutionV1, GitRef, ServedPathsV1, Text};
 
 /// How many of the latest ended missions the service knows.
 const ENDED_KEPT_MAX: u64 = 1_024;
@@ -56,8 +54,7 @@ impl Facts {
     /// What the rules let the brain named `own` serve.
     fn of_rules(rules: InForce, own: &str, config: &ClientConfig) -> Facts {
         let brain = enrolled(&rules.subjects, Role::Brain, own);
-        let in_scope =
-            |it: &&ServedPathsV1| brain.is_some_and(|own| own.scopes.contains(&it.repository));
+        let in_scope = |it: &&ServedPathsV1| brain.is_some_and(|own| own.scopes.contains(&it.repository));
         let served = rules.constitution.served_paths.iter().filter(in_scope);
         let repositories = served.map(|served| {
             let name = served.repository.as_str();
@@ -71,11 +68,7 @@ impl Facts {
             };
             (name.to_owned(), served)
         });
-        Facts {
-            repositories: repositories.collect(),
-            subjects: rules.subjects,
-            ..Facts::default()
-        }
+        Facts { repositories: repositories.collect(), subjects: rules.subjects, ..Facts::default() }
     }
 
     /// Whether the repository is served, and the caller is an enrolled subject that has it in its scope.
@@ -87,18 +80,10 @@ impl Facts {
 
     /// The facts for the brain of one repository. Maintainers are the enrolled persons.
     pub fn for_brain(&self, repository: &str) -> Organism {
-        let active = self
-            .subjects
-            .iter()
-            .filter(|it| it.revoked_at_optional.is_none());
-        let persons = active
-            .clone()
-            .filter(|it| it.actor_kind == ActorKind::Human);
+        let active = self.subjects.iter().filter(|it| it.revoked_at_optional.is_none());
+        let persons = active.clone().filter(|it| it.actor_kind == ActorKind::Human);
         let is_own = |place: &Name| place.as_str() == repository;
-        let missions = self
-            .missions
-            .iter()
-            .filter(|it| it.places.iter().any(is_own));
+        let missions = self.missions.iter().filter(|it| it.places.iter().any(is_own));
         let missions = missions.map(|it| {
             let carried = it.carry_forward.iter().filter(|(place, _)| is_own(place));
             Mission {
@@ -116,25 +101,16 @@ impl Facts {
             blocks: own.map(|it| it.blocks.clone()).unwrap_or_default(),
             missions: missions.collect(),
             maintainers: persons.map(|it| it.subject_id.to_string()).collect(),
-            keys: active
-                .map(|it| (it.subject_id.to_string(), vec![it.public_key]))
-                .collect(),
-            served: served
-                .map(|(name, it)| (name.clone(), it.paths.clone()))
-                .collect(),
+            keys: active.map(|it| (it.subject_id.to_string(), vec![it.public_key])).collect(),
+            served: served.map(|(name, it)| (name.clone(), it.paths.clone())).collect(),
         }
     }
 }
 
 /// The subject that a certificate names, unless it is revoked or has another role.
-fn enrolled<'a>(
-    subjects: &'a [ClientIdentityV1],
-    role: Role,
-    name: &str,
-) -> Option<&'a ClientIdentityV1> {
+fn enrolled<'a>(subjects: &'a [ClientIdentityV1], role: Role, name: &str) -> Option<&'a ClientIdentityV1> {
     let subject = subjects.iter().find(|it| it.subject_id.as_str() == name)?;
-    (subject.revoked_at_optional.is_none() && Role::of_subject(subject.actor_kind) == role)
-        .then_some(subject)
+    (subject.revoked_at_optional.is_none() && Role::of_subject(subject.actor_kind) == role).then_some(subject)
 }
 
 fn texts<T: ToString>(values: &[T]) -> Vec<String> {
@@ -145,10 +121,7 @@ fn texts<T: ToString>(values: &[T]) -> Vec<String> {
 pub fn blocks(constitution: &ConstitutionV1, repository: &str) -> Vec<Block> {
     let all = constitution.blocks.iter().filter(|it| !it.is_archived());
     all.filter(|it| it.branch.repository.as_str() == repository)
-        .map(|it| Block {
-            name: it.name.to_string(),
-            paths: texts(&it.paths),
-        })
+        .map(|it| Block { name: it.name.to_string(), paths: texts(&it.paths) })
         .collect()
 }
 
@@ -169,19 +142,13 @@ impl Reader {
     pub async fn read(&mut self, client: &Client) -> Result<Facts, Failure> {
         let client = &client.for_call().await?;
         let position = client.signed_status().await?.record().tree_size;
-        let rules = InForce {
-            subjects: client.agreed_subjects("the same subjects").await?,
-            ..agreed_rules(client).await?
-        };
+        let rules =
+            InForce { subjects: client.agreed_subjects("the same subjects").await?, ..agreed_rules(client).await? };
         let (mut missions, ended) = client.live_outlines().await?;
         self.add_ended(client, ended).await;
         missions.extend(self.ended.values().rev().cloned());
         let own = &client.credentials().identity().name;
-        Ok(Facts {
-            position,
-            missions,
-            ..Facts::of_rules(rules, own, client.config())
-        })
+        Ok(Facts { position, missions, ..Facts::of_rules(rules, own, client.config()) })
     }
 
     /// Adds some of the missing ended missions, the latest first. The next read retries a failed one.
@@ -191,9 +158,7 @@ impl Reader {
         }
         let first = count.saturating_sub(ENDED_KEPT_MAX) + 1;
         self.ended.retain(|number, _| *number >= first);
-        let missing = (first..=count)
-            .rev()
-            .filter(|it| !self.ended.contains_key(it));
+        let missing = (first..=count).rev().filter(|it| !self.ended.contains_key(it));
         for number in Vec::from_iter(missing.take(ENDED_PER_READ_MAX)) {
             match client.ended_outline(number).await {
                 Ok(outline) => drop(self.ended.insert(number, outline)),
@@ -211,22 +176,15 @@ pub async fn for_clone(client: &Client, repository: Option<&str>) -> Result<Orga
     let facts = Reader::default().read(client).await?;
     let rules = agreed_rules(&client.for_call().await?).await?;
     let own = client.credentials().identity().clone();
-    let scopes = enrolled(&facts.subjects, own.role, &own.name)
-        .map(|it| rules.repositories_among(&it.scopes));
+    let scopes = enrolled(&facts.subjects, own.role, &own.name).map(|it| rules.repositories_among(&it.scopes));
     let repository = match (repository, scopes.as_deref()) {
         (Some(name), _) => name,
         (None, Some([only])) => only.as_str(),
         _ => {
-            return Err(Failure::new(
-                ExitCode::Usage,
-                "name the repository with --repository",
-            ));
+            return Err(Failure::new(ExitCode::Usage, "name the repository with --repository"));
         }
     };
-    Ok(Organism {
-        blocks: blocks(&rules.constitution, repository),
-        ..facts.for_brain(repository)
-    })
+    Ok(Organism { blocks: blocks(&rules.constitution, repository), ..facts.for_brain(repository) })
 }
 
 /// The rules whose constitution and repositories a majority of the voters shows.
@@ -244,15 +202,12 @@ async fn agreed_rules(client: &Client) -> Result<InForce, Failure> {
         }
     }
     let text = "no majority of the nodes shows the same constitution";
-    Err(Failure::new(ExitCode::Unavailable, text)
-        .hint("redlatch status names the nodes that are down"))
+    Err(Failure::new(ExitCode::Unavailable, text).hint("redlatch status names the nodes that are down"))
 }
 
 fn of_majority(answers: &[InForce], majority: usize) -> Option<&InForce> {
     answers.iter().find(|one| {
-        let agrees = |it: &&InForce| {
-            it.constitution == one.constitution && it.repositories == one.repositories
-        };
+        let agrees = |it: &&InForce| it.constitution == one.constitution && it.repositories == one.repositories;
         answers.iter().filter(agrees).count() >= majority
     })
 }
@@ -261,22 +216,14 @@ fn of_majority(answers: &[InForce], majority: usize) -> Option<&InForce> {
 ///
 /// # Errors
 /// [`Failure`] if a name is invalid, or if no node answers.
-pub async fn journal_head(
-    client: &Client,
-    repository: &str,
-    reference: &str,
-) -> Result<Option<String>, Failure> {
+pub async fn journal_head(client: &Client, repository: &str, reference: &str) -> Result<Option<String>, Failure> {
     let invalid = |fault: String| Failure::new(ExitCode::Usage, fault);
     let branch = GitRef {
         repository: Name::new(repository).map_err(|it| invalid(it.to_string()))?,
         reference: Text::new(reference).map_err(|it| invalid(it.to_string()))?,
     };
     let client = client.for_call().await?;
-    let head = client
-        .nodes
-        .resource(branch.id(), client.left())
-        .await?
-        .head;
+    let head = client.nodes.resource(branch.id(), client.left()).await?.head;
     Ok(head.filter(|it| !it.is_empty()).map(hex::encode))
 }
 
@@ -299,21 +246,17 @@ mod tests {
     /// An organism with a brain, in whose repository `src` is served. Returns the repository's name too.
     fn rules() -> (InForce, String) {
         let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
-        let agent = enrolled(&rules.subjects, Role::Client, "agent")
-            .expect("an agent")
-            .clone();
+        let agent = enrolled(&rules.subjects, Role::Client, "agent").expect("an agent").clone();
         let repository = agent.scopes[0].clone();
         rules.subjects.push(ClientIdentityV1 {
             subject_id: "brain".parse().expect("a name"),
             actor_kind: ActorKind::Brain,
             ..agent
         });
-        rules.constitution.served_paths = Vec::from([repository.clone(), name("other")].map(
-            |repository| ServedPathsV1 {
-                repository,
-                paths: vec![Text::lossy("src")],
-            },
-        ));
+        rules.constitution.served_paths = Vec::from(
+            [repository.clone(), name("other")]
+                .map(|repository| ServedPathsV1 { repository, paths: vec![Text::lossy("src")] }),
+        );
         (rules, repository.to_string())
     }
 
@@ -327,15 +270,8 @@ mod tests {
         let served = facts(rules.clone()).repositories;
         assert_eq!(Vec::from_iter(served.keys()), [&repository]);
         let permits = |path| served[&repository].paths.permits(path);
-        assert_eq!(
-            ["src/a/b.rs", "SRC/a.rs", "src2/a.rs", ".env"].map(permits),
-            [true, false, false, false]
-        );
-        rules
-            .subjects
-            .last_mut()
-            .expect("the brain")
-            .revoked_at_optional = Some(1);
+        assert_eq!(["src/a/b.rs", "SRC/a.rs", "src2/a.rs", ".env"].map(permits), [true, false, false, false]);
+        rules.subjects.last_mut().expect("the brain").revoked_at_optional = Some(1);
         assert!(facts(rules).repositories.is_empty());
     }
 
@@ -344,16 +280,9 @@ mod tests {
         let (rules, repository) = rules();
         let may_ask = |role, change: fn(&mut ClientIdentityV1)| {
             let mut rules = rules.clone();
-            rules
-                .subjects
-                .iter_mut()
-                .filter(|it| it.subject_id.as_str() == "agent")
-                .for_each(change);
+            rules.subjects.iter_mut().filter(|it| it.subject_id.as_str() == "agent").for_each(change);
             let organism = redlatch_kit::genesis_of_init().organism_id();
-            facts(rules).may_ask(
-                &PeerIdentity::new(organism, role, "agent").expect("a name"),
-                &repository,
-            )
+            facts(rules).may_ask(&PeerIdentity::new(organism, role, "agent").expect("a name"), &repository)
         };
         assert!(may_ask(Role::Client, |_| ()));
         assert!(!may_ask(Role::Operator, |_| ()));
@@ -368,10 +297,7 @@ mod tests {
         wider.constitution.served_paths[0].paths = vec![Text::lossy("**")];
         let answers = [wider, honest.clone(), honest.clone()];
         assert!(of_majority(&answers[..2], 2).is_none());
-        assert_eq!(
-            of_majority(&answers, 2).expect("agreed").constitution,
-            honest.constitution
-        );
+        assert_eq!(of_majority(&answers, 2).expect("agreed").constitution, honest.constitution);
     }
 
     #[test]
@@ -392,20 +318,15 @@ mod tests {
             ended(&[&repository], &repository),
         ];
         let organism = facts.for_brain(&repository);
-        assert_eq!(
-            Vec::from_iter(organism.missions.iter().map(|it| it.carry_forward.len())),
-            [0, 1]
-        );
+        assert_eq!(Vec::from_iter(organism.missions.iter().map(|it| it.carry_forward.len())), [0, 1]);
         assert!(!organism.maintainers.is_empty() && !organism.maintainers.contains("agent"));
     }
 
     #[test]
     fn only_an_approved_carry_forward_counts() {
-        for (answer, is_carried) in [
-            (MissionDecision::Approve, true),
-            (MissionDecision::Decline, false),
-            (MissionDecision::Unblock(1), false),
-        ] {
+        for (answer, is_carried) in
+            [(MissionDecision::Approve, true), (MissionDecision::Decline, false), (MissionDecision::Unblock(1), false)]
+        {
             let mut world = World::with_work(blocker("any").contract);
             let mission = MissionNumber(1);
             let mut contract = contract(StepPhase::Work, ProofMethod::Judgement, "notes", "yes");
@@ -417,11 +338,7 @@ mod tests {
                 world.ok(reading);
             };
             solved(&mut world);
-            let branch = BranchV1 {
-                kind: BranchKind::CarryForward,
-                contract,
-                ..blocker("notes")
-            };
+            let branch = BranchV1 { kind: BranchKind::CarryForward, contract, ..blocker("notes") };
             world.act(mission, MissionActV1::Branch(Box::new(branch)));
             // The last approval is that of the mission's acceptance.
             for decision in [answer, MissionDecision::Approve] {

@@ -14,113 +14,48 @@ pub(crate) fn hits(answer: &Answer) -> String {
     let mut text = String::new();
     let is_found = |kind| matches!(kind, HitKind::File | HitKind::Symbol | HitKind::Section);
     for hit in &answer.hits {
-        let mut line = if is_found(hit.kind) {
-            String::new()
-        } else {
-            format!("{:11}", hit.kind.word().replace('_', "-"))
-        };
+        let mut line =
+            if is_found(hit.kind) { String::new() } else { format!("{:11}", hit.kind.word().replace('_', "-")) };
         let _ = write!(line, "{}", hit.anchor);
         line.extend(hit.name.as_ref().map(|it| format!("  {it}")));
-        let hops = hit
-            .hops
-            .filter(|it| *it > 1)
-            .map(|it| format!("{it} hops: "));
-        let _ = writeln!(
-            text,
-            "{}",
-            escape::line(&format!(
-                "{line}  ({}{})",
-                hops.unwrap_or_default(),
-                hit.reason
-            ))
-        );
-        for line in hit
-            .data
-            .iter()
-            .filter(|_| !is_found(hit.kind))
-            .flat_map(|it| it.lines())
-        {
+        let hops = hit.hops.filter(|it| *it > 1).map(|it| format!("{it} hops: "));
+        let _ = writeln!(text, "{}", escape::line(&format!("{line}  ({}{})", hops.unwrap_or_default(), hit.reason)));
+        for line in hit.data.iter().filter(|_| !is_found(hit.kind)).flat_map(|it| it.lines()) {
             let _ = writeln!(text, "  | {}", escape::line(&line.replace('\t', "    ")));
         }
     }
     for anchor in &answer.omitted {
-        let _ = writeln!(
-            text,
-            "{:11}{}",
-            "omitted",
-            escape::line(&anchor.to_string())
-        );
+        let _ = writeln!(text, "{:11}{}", "omitted", escape::line(&anchor.to_string()));
     }
     if !answer.blocks.is_empty() {
-        let _ = writeln!(
-            text,
-            "{:11}{}",
-            "blocks",
-            escape::line(&answer.blocks.join(", "))
-        );
+        let _ = writeln!(text, "{:11}{}", "blocks", escape::line(&answer.blocks.join(", ")));
     }
     text
 }
 
 /// The verdict and the limits.
 pub(crate) fn verdict(answer: &Answer) -> String {
-    let verdict = format!(
-        "{}: {} (commit {:.12})",
-        answer.verdict.word(),
-        answer.reason,
-        answer.commit
-    );
+    let verdict = format!("{}: {} (commit {:.12})", answer.verdict.word(), answer.reason, answer.commit);
     let limits = answer.limits.iter().map(|it| format!("limit: {}", it.text));
-    std::iter::once(verdict)
-        .chain(limits)
-        .map(|it| escape::line(&it) + "\n")
-        .collect()
+    std::iter::once(verdict).chain(limits).map(|it| escape::line(&it) + "\n").collect()
 }
 
 /// The outcomes of an ingest. Without `all`, lists only the files that a parser has tried and not read completely.
 pub(crate) fn files(ingested: &Files, all: bool) -> String {
     let word = |outcome: Outcome| format!("{outcome:?}").to_uppercase();
     let is_listed = |it: &&crate::local::FileOutcome| {
-        all || it.outcome == Outcome::Failed
-            || (it.outcome != Outcome::Ingested && !it.provider.starts_with("text/"))
+        all || it.outcome == Outcome::Failed || (it.outcome != Outcome::Ingested && !it.provider.starts_with("text/"))
     };
     let row = |it: &crate::local::FileOutcome| {
-        vec![
-            word(it.outcome),
-            it.provider.clone(),
-            it.path.clone(),
-            it.reason.clone(),
-        ]
+        vec![word(it.outcome), it.provider.clone(), it.path.clone(), it.reason.clone()]
     };
     let rows: Vec<Vec<String>> = ingested.files.iter().filter(is_listed).map(row).collect();
-    let count = |outcome| {
-        format!(
-            "{} {}",
-            ingested
-                .files
-                .iter()
-                .filter(|it| it.outcome == outcome)
-                .count(),
-            word(outcome)
-        )
-    };
-    let counts = [
-        Outcome::Ingested,
-        Outcome::Degraded,
-        Outcome::Unsupported,
-        Outcome::Failed,
-    ]
-    .map(count)
-    .join(", ");
-    let table = if rows.is_empty() {
-        String::new()
-    } else {
-        output::table(&["outcome", "provider", "path", "reason"], &rows)
-    };
-    format!(
-        "{table}{counts} (commit {:.12}, snapshot {:.12})\n",
-        ingested.commit, ingested.snapshot
-    )
+    let count =
+        |outcome| format!("{} {}", ingested.files.iter().filter(|it| it.outcome == outcome).count(), word(outcome));
+    let counts = [Outcome::Ingested, Outcome::Degraded, Outcome::Unsupported, Outcome::Failed].map(count).join(", ");
+    let table =
+        if rows.is_empty() { String::new() } else { output::table(&["outcome", "provider", "path", "reason"], &rows) };
+    format!("{table}{counts} (commit {:.12}, snapshot {:.12})\n", ingested.commit, ingested.snapshot)
 }
 
 /// The command line that asks `request`.
@@ -134,14 +69,8 @@ pub(crate) fn command(request: &Request, options: &[String]) -> String {
         _ => ("--help", &[][..]),
     };
     let separator = words.iter().any(|it| it.starts_with('-')).then_some("--");
-    let words = options
-        .iter()
-        .map(String::as_str)
-        .chain(separator)
-        .chain(words.iter().map(String::as_str));
-    words.fold(format!("redlatch brain {name}"), |line, word| {
-        format!("{line} {}", quoted(word))
-    })
+    let words = options.iter().map(String::as_str).chain(separator).chain(words.iter().map(String::as_str));
+    words.fold(format!("redlatch brain {name}"), |line, word| format!("{line} {}", quoted(word)))
 }
 
 #[cfg(test)]
@@ -168,27 +97,15 @@ mod tests {
             hops: None,
             data: Some(forged.to_owned()),
         };
-        let answer = Answer {
-            hits: vec![hit],
-            reason: forged.to_owned(),
-            ..Answer::default()
-        };
+        let answer = Answer { hits: vec![hit], reason: forged.to_owned(), ..Answer::default() };
         let text = hits(&answer) + &verdict(&answer);
-        assert!(
-            !text.contains("\nact") && !text.contains('\u{1b}'),
-            "{text}"
-        );
+        assert!(!text.contains("\nact") && !text.contains('\u{1b}'), "{text}");
     }
 
     #[test]
     fn the_next_command_quotes_paths_for_the_shell() {
-        let request = Request::Context(Context {
-            anchors: vec!["-a.rs".to_owned(), "$(it's).rs:1-2".to_owned()],
-            budget: None,
-        });
-        assert_eq!(
-            command(&request, &[]),
-            r"redlatch brain context -- -a.rs '$(it'\''s).rs:1-2'"
-        );
+        let request =
+            Request::Context(Context { anchors: vec!["-a.rs".to_owned(), "$(it's).rs:1-2".to_owned()], budget: None });
+        assert_eq!(command(&request, &[]), r"redlatch brain context -- -a.rs '$(it'\''s).rs:1-2'");
     }
 }

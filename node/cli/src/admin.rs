@@ -36,11 +36,7 @@ fn ask(question: &str, word: &str) -> Result<bool, Failure> {
 }
 
 /// Prints an answer, and then its advice on standard error.
-fn print<T: Answer>(
-    common: &Common,
-    advised: &Advised<T>,
-    text: impl FnOnce(&T) -> String,
-) -> Done {
+fn print<T: Answer>(common: &Common, advised: &Advised<T>, text: impl FnOnce(&T) -> String) -> Done {
     common.print(&advised.answer, text)?;
     advised.advice.iter().for_each(|it| output::note(it));
     Ok(0)

@@ -23,9 +23,7 @@ pub(crate) fn text(advice: &[Advice], stream: impl AsFd) -> String {
     let columns = screen::columns(stream);
     for (names, reasons) in dissents(advice) {
         let names = names.join(", ");
-        let reasons = reasons
-            .iter()
-            .map(|(by, what)| (by.as_str(), what.as_str()));
+        let reasons = reasons.iter().map(|(by, what)| (by.as_str(), what.as_str()));
         text += &format!("{names} would reject:\n");
         text += &screen::frame(&names, &reasons.collect::<Vec<_>>(), columns);
     }
@@ -85,11 +83,7 @@ mod tests {
     use super::*;
 
     fn advice(verifier: &str, verdict: &str, sentence: &str) -> Advice {
-        let finding = Finding {
-            evaluator: "git".into(),
-            verdict: verdict.into(),
-            sentences: vec![sentence.into()],
-        };
+        let finding = Finding { evaluator: "git".into(), verdict: verdict.into(), sentences: vec![sentence.into()] };
         Advice {
             verifier: verifier.into(),
             failure_domain: "east".into(),
@@ -121,10 +115,7 @@ mod tests {
 
     #[test]
     fn a_verifier_name_cannot_begin_a_line() {
-        let text = text(
-            &[advice("vb would approve\nva", "unknown", "")],
-            std::io::stderr(),
-        );
+        let text = text(&[advice("vb would approve\nva", "unknown", "")], std::io::stderr());
         assert!(!text.contains("\nva"), "{text}");
         assert!(text.contains("would reject:"), "{text}");
     }

@@ -70,10 +70,7 @@ pub(crate) fn create_authenticator(arguments: &NewAuthenticator, format: Format)
             ("record", answer.record.clone()),
         ])
     })?;
-    note(&format!(
-        "next: redlatch propose key enrol {}",
-        answer.record
-    ));
+    note(&format!("next: redlatch propose key enrol {}", answer.record));
     Ok(0)
 }
 
@@ -90,11 +87,7 @@ pub(crate) async fn approve(arguments: &Approve, common: &Common) -> Done {
 }
 
 pub(crate) async fn decline(arguments: Decline, common: &Common) -> Done {
-    let request = decline::Decline {
-        intent: arguments.intent,
-        reason: arguments.reason,
-        event_id: arguments.event_id,
-    };
+    let request = decline::Decline { intent: arguments.intent, reason: arguments.reason, event_id: arguments.event_id };
     let client = client_of_person(arguments.yes, common)?;
     let declined = client.decline(&request, confirm("decline", arguments.yes));
     common.print(&declined.await?, declined_text)
@@ -107,41 +100,25 @@ async fn show_call(client: &Client, intent: IntentDigest) -> Result<(), Failure>
         return Ok(());
     };
     let is_promotion = intent.promoted_manifest().is_some();
-    match client
-        .call_preview(payload, &intent.proposer_subject_id)
-        .await
-    {
+    match client.call_preview(payload, &intent.proposer_subject_id).await {
         Ok(preview) => {
-            let show =
-                |title: String, text| note(&format!("{title}:\n{}", crate::effect::framed(text)));
+            let show = |title: String, text| note(&format!("{title}:\n{}", crate::effect::framed(text)));
             for (input, content) in payload.call.inputs.iter().zip(&preview.inputs) {
                 let name = escape::value(input.name.as_str());
                 match content {
-                    InputPreview::Text(text) if is_promotion => {
-                        show(format!("The rollback plan {name}"), text)
-                    }
+                    InputPreview::Text(text) if is_promotion => show(format!("The rollback plan {name}"), text),
                     // The summary lists the other files.
-                    InputPreview::Unreadable(_)
-                        if is_promotion && Some(input) != payload.call.inputs.last() => {}
+                    InputPreview::Unreadable(_) if is_promotion && Some(input) != payload.call.inputs.last() => {}
                     InputPreview::Text(text) => show(format!("The input {name}"), text),
-                    InputPreview::Output(text) => {
-                        show(format!("The output of the call that made {name}"), text)
+                    InputPreview::Output(text) => show(format!("The output of the call that made {name}"), text),
+                    InputPreview::Unreadable(why) => {
+                        note(&format!("The input {name} is not shown: {}", escape::value(why)))
                     }
-                    InputPreview::Unreadable(why) => note(&format!(
-                        "The input {name} is not shown: {}",
-                        escape::value(why)
-                    )),
                 }
             }
-            show(
-                format!("The definition of {}", payload.call.action),
-                &preview.definition,
-            );
+            show(format!("The definition of {}", payload.call.action), &preview.definition);
         }
-        Err(failure) => note(&format!(
-            "WARNING: cannot show what this call does: {}",
-            escape::value(&failure.text)
-        )),
+        Err(failure) => note(&format!("WARNING: cannot show what this call does: {}", escape::value(&failure.text))),
     }
     Ok(())
 }

@@ -34,9 +34,7 @@ enum AutonomyCommand {
 pub(crate) async fn run(arguments: AutonomyArguments, common: &Common) -> Done {
     let client = common.client("operator")?;
     let Some(AutonomyCommand::Wrong { landing, reason }) = arguments.command else {
-        let answer = client
-            .autonomy(&mut Ledger::default(), arguments.subject.as_ref())
-            .await?;
+        let answer = client.autonomy(&mut Ledger::default(), arguments.subject.as_ref()).await?;
         return common.print(&answer, |it| common.repeat_dir_in(&text(it), &["propose"]));
     };
     let name = pasted_id(&landing).unwrap_or(landing);
@@ -62,24 +60,12 @@ pub(crate) async fn run(arguments: AutonomyArguments, common: &Common) -> Done {
 
 /// What a new error changes. After a demotion that is only the tier.
 fn errors(answer: Autonomy) -> Vec<(u64, u64, Option<String>)> {
-    answer
-        .standings
-        .into_iter()
-        .map(|it| (it.errors.0, it.recent_errors.0, it.tier))
-        .collect()
+    answer.standings.into_iter().map(|it| (it.errors.0, it.recent_errors.0, it.tier)).collect()
 }
 
 fn marked_text(it: &Marked) -> String {
-    let marked = if it.is_repeat {
-        "marked before"
-    } else {
-        "marked"
-    };
-    output::lines(&[
-        (marked, it.intent.clone()),
-        ("change", it.change.clone()),
-        ("error of", it.subject.clone()),
-    ])
+    let marked = if it.is_repeat { "marked before" } else { "marked" };
+    output::lines(&[(marked, it.intent.clone()), ("change", it.change.clone()), ("error of", it.subject.clone())])
 }
 
 fn text(answer: &Autonomy) -> String {
@@ -88,59 +74,21 @@ fn text(answer: &Autonomy) -> String {
     head.extend(answer.hints.iter().map(|it| ("note", it.clone())));
     let mut parts = vec![output::lines(&head)];
     if !answer.standings.is_empty() {
-        let headings = [
-            "SUBJECT",
-            "TIER",
-            "FOR",
-            "CASES",
-            "APPROVALS",
-            "ERRORS",
-            "PENDING",
-            "UPPER BOUND",
-            "EVIDENCE",
-        ];
-        parts.push(output::table(
-            &headings,
-            &Vec::from_iter(answer.standings.iter().map(row)),
-        ));
+        let headings = ["SUBJECT", "TIER", "FOR", "CASES", "APPROVALS", "ERRORS", "PENDING", "UPPER BOUND", "EVIDENCE"];
+        parts.push(output::table(&headings, &Vec::from_iter(answer.standings.iter().map(row))));
     }
-    parts.extend(
-        answer
-            .standings
-            .iter()
-            .map(|it| details(it, &answer.standings)),
-    );
+    parts.extend(answer.standings.iter().map(|it| details(it, &answer.standings)));
     parts.join("\n")
 }
 
 fn rule_lines(rule: &EvidenceRule) -> Vec<(&'static str, String)> {
-    let release = rule
-        .mode_release
-        .as_ref()
-        .map(|it| format!(", and needs release {it}"));
-    let reviewers = rule
-        .reviewers
-        .first()
-        .map(|_| rule.reviewer.summary.clone());
+    let release = rule.mode_release.as_ref().map(|it| format!(", and needs release {it}"));
+    let reviewers = rule.reviewers.first().map(|_| rule.reviewer.summary.clone());
     let mut lines = vec![
         ("agents need", rule.agent.summary.clone()),
         ("reviewers need", reviewers.unwrap_or_default()),
-        (
-            "canary",
-            format!(
-                "allows {}, then waits {}",
-                rule.canary_actions,
-                duration_text(rule.canary_seconds.0)
-            ),
-        ),
-        (
-            "a higher mode",
-            format!(
-                "waits {}{}",
-                duration_text(rule.mode_delay_seconds.0),
-                release.unwrap_or_default()
-            ),
-        ),
+        ("canary", format!("allows {}, then waits {}", rule.canary_actions, duration_text(rule.canary_seconds.0))),
+        ("a higher mode", format!("waits {}{}", duration_text(rule.mode_delay_seconds.0), release.unwrap_or_default())),
         ("measured by", rule.runners.join(", ")),
         ("releases", rule.releases.join(", ")),
     ];
@@ -149,31 +97,16 @@ fn rule_lines(rule: &EvidenceRule) -> Vec<(&'static str, String)> {
 }
 
 fn row(it: &Standing) -> Vec<String> {
-    let action = if it.role == "reviewer" {
-        "review"
-    } else {
-        &it.action
-    };
+    let action = if it.role == "reviewer" { "review" } else { &it.action };
     let tier = it.tier.as_deref().unwrap_or("-");
-    let mut cells = vec![
-        it.subject.clone(),
-        tier.to_owned(),
-        format!("{action} {}", it.resources),
-    ];
+    let mut cells = vec![it.subject.clone(), tier.to_owned(), format!("{action} {}", it.resources)];
     cells.extend([it.cases, it.approvals, it.errors, it.pending].map(|it| it.to_string()));
-    cells.extend([
-        it.upper_bound.clone(),
-        if it.proven { "proven" } else { "not proven" }.to_owned(),
-    ]);
+    cells.extend([it.upper_bound.clone(), if it.proven { "proven" } else { "not proven" }.to_owned()]);
     cells
 }
 
 fn details(it: &Standing, all: &[Standing]) -> String {
-    let summary = match all
-        .iter()
-        .filter(|other| other.subject == it.subject)
-        .count()
-    {
+    let summary = match all.iter().filter(|other| other.subject == it.subject).count() {
         1 => it.summary.clone(),
         _ => format!("{} ({} {})", it.summary, it.action, it.resources),
     };
@@ -181,10 +114,7 @@ fn details(it: &Standing, all: &[Standing]) -> String {
     if it.recent.0 > it.cases.0 + it.pending.0 {
         lines.push((
             "  errors",
-            format!(
-                "{} in its latest {} actions, with those that no person decided",
-                it.recent_errors, it.recent
-            ),
+            format!("{} in its latest {} actions, with those that no person decided", it.recent_errors, it.recent),
         ));
     }
     lines.extend(it.missing.iter().map(|it| ("  missing", it.clone())));

@@ -63,10 +63,7 @@ pub(crate) struct Ratify {
 
 fn named_command(text: &str) -> Result<(Name, String), String> {
     let (name, command) = text.split_once('=').ok_or("write NAME=COMMAND")?;
-    Ok((
-        Name::new(name).map_err(|it| it.to_string())?,
-        command.to_owned(),
-    ))
+    Ok((Name::new(name).map_err(|it| it.to_string())?, command.to_owned()))
 }
 
 pub(crate) async fn run(command: BlockCommand, common: &Common) -> Done {
@@ -128,17 +125,7 @@ fn table(answer: &Blocks) -> String {
         ]
     };
     output::table(
-        &[
-            "REPOSITORY",
-            "BLOCK",
-            "BRANCH",
-            "PATHS",
-            "RISK",
-            "BOUNDARY",
-            "CONTRACT",
-            "RECEIPTS",
-            "NOT FRESH",
-        ],
+        &["REPOSITORY", "BLOCK", "BRANCH", "PATHS", "RISK", "BOUNDARY", "CONTRACT", "RECEIPTS", "NOT FRESH"],
         &Vec::from_iter(answer.blocks.iter().map(row)),
     )
 }

@@ -49,10 +49,7 @@ mod tests {
             ("brain --help", "--help"),
             ("brain --repo . seek -- -x", "--repo . seek -- -x"),
             ("-ojson brain seek brain", "-ojson seek brain"),
-            (
-                "--dir brain -o json --as=a brain north x --at v1",
-                "--dir brain -o json --as=a north x --at v1",
-            ),
+            ("--dir brain -o json --as=a brain north x --at v1", "--dir brain -o json --as=a north x --at v1"),
         ] {
             let words = |line: &str| Vec::from_iter(line.split(' ').map(OsString::from));
             let whole = words(&format!("redlatch {line}"));

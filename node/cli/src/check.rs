@@ -55,10 +55,7 @@ pub(crate) async fn run(command: CheckCommand, common: &Common) -> Done {
         CheckCommand::Log { digest, of } => {
             let answer = client.check_log(&of.into(), digest).await?;
             common.print(&answer, |it| {
-                it.log
-                    .lines()
-                    .map(|line| escape::line(&line.replace('\t', "    ")) + "\n")
-                    .collect()
+                it.log.lines().map(|line| escape::line(&line.replace('\t', "    ")) + "\n").collect()
             })
         }
     }
@@ -66,33 +63,13 @@ pub(crate) async fn run(command: CheckCommand, common: &Common) -> Done {
 
 fn table(answer: &CommitChecks) -> String {
     if answer.tries.is_empty() {
-        return format!(
-            "no check has run on {}; redlatch land requests them\n",
-            answer.commit
-        );
+        return format!("no check has run on {}; redlatch land requests them\n", answer.commit);
     }
     let row = |it: &CheckTry| {
-        let (runner, log) = (
-            it.runner.clone().unwrap_or_default(),
-            it.log_digest.clone().unwrap_or_default(),
-        );
-        vec![
-            it.check.clone(),
-            it.number.to_string(),
-            it.state.clone(),
-            runner,
-            log,
-            it.findings.join("; "),
-        ]
+        let (runner, log) = (it.runner.clone().unwrap_or_default(), it.log_digest.clone().unwrap_or_default());
+        vec![it.check.clone(), it.number.to_string(), it.state.clone(), runner, log, it.findings.join("; ")]
     };
     let rows: Vec<Vec<String>> = answer.tries.iter().map(row).collect();
-    let more = if answer.is_cut {
-        "the commit has more tries than these\n"
-    } else {
-        ""
-    };
-    output::table(
-        &["CHECK", "TRY", "STATE", "RUNNER", "LOG", "FINDINGS"],
-        &rows,
-    ) + more
+    let more = if answer.is_cut { "the commit has more tries than these\n" } else { "" };
+    output::table(&["CHECK", "TRY", "STATE", "RUNNER", "LOG", "FINDINGS"], &rows) + more
 }

@@ -47,10 +47,7 @@ fn a_typed_request_has_the_digest_of_its_command_line() {
     let id = "1a".repeat(32);
     let mut command = command();
     for line in LINES {
-        let words = ["redlatch"]
-            .into_iter()
-            .chain(line.split(' '))
-            .chain(["--event-id", "ID"]);
+        let words = ["redlatch"].into_iter().chain(line.split(' ')).chain(["--event-id", "ID"]);
         let words = words.map(|word| match word {
             "ID" => &id,
             "FILE" => concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml"),
@@ -65,12 +62,8 @@ fn a_typed_request_has_the_digest_of_its_command_line() {
 
 fn typed_digest(command: Command) -> Digest {
     let content = match command {
-        Command::Intent {
-            command: IntentCommand::Freeze(it),
-        } => Freeze::from(it).content(),
-        Command::Mission {
-            command: MissionCommand::New(it),
-        } => New::from(it).content(),
+        Command::Intent { command: IntentCommand::Freeze(it) } => Freeze::from(it).content(),
+        Command::Mission { command: MissionCommand::New(it) } => New::from(it).content(),
         Command::Mission { command } => {
             let (_, act) = command.act().expect("an act of the agent");
             act.content(parse_number("m7").expect("a mission"))

@@ -86,9 +86,7 @@ pub(crate) struct Patience {
 }
 
 fn named<T: From<String>>(text: &str) -> Result<(String, T), &'static str> {
-    let (name, value) = text
-        .split_once('=')
-        .ok_or("write a name, then =, then the value")?;
+    let (name, value) = text.split_once('=').ok_or("write a name, then =, then the value")?;
     Ok((name.to_owned(), value.to_owned().into()))
 }
 
@@ -96,58 +94,23 @@ pub(crate) async fn run(command: EffectCommand, common: &Common) -> Done {
     let gate = || common.client("gate");
     match command {
         EffectCommand::Actions => common.print(&caller(common)?.actions().await?, actions_text),
-        EffectCommand::Call {
-            action,
-            arguments,
-            inputs,
-            realm,
-            patience,
-            event_id,
-        } => {
-            let call = Call {
-                action,
-                realm,
-                arguments,
-                inputs,
-                event_id,
-                is_event_id_generated: false,
-            };
-            common.print_result(
-                caller(common)?.call(&call, time_limit(patience.wait)).await,
-                called_text,
-            )
+        EffectCommand::Call { action, arguments, inputs, realm, patience, event_id } => {
+            let call = Call { action, realm, arguments, inputs, event_id, is_event_id_generated: false };
+            common.print_result(caller(common)?.call(&call, time_limit(patience.wait)).await, called_text)
         }
-        EffectCommand::Wait { intent, patience } => common.print_result(
-            caller(common)?
-                .await_call(intent, time_limit(patience.wait))
-                .await,
-            called_text,
-        ),
+        EffectCommand::Wait { intent, patience } => {
+            common.print_result(caller(common)?.await_call(intent, time_limit(patience.wait)).await, called_text)
+        }
         #[cfg(feature = "host")]
         EffectCommand::Serve { check } => serve(check, common).await,
         EffectCommand::Claim { intent, once: true } => {
             common.print(&gate()?.claim_effect_once(intent).await?, claimed_text)
         }
-        EffectCommand::Claim {
-            intent,
-            once: false,
-        } => common.print(&gate()?.claim_effect(intent).await?, claimed_text),
-        EffectCommand::Report {
-            intent,
-            outcome,
-            head,
-            detail,
-            rollback,
-            effect_key,
-        } => {
-            let request = Report {
-                intent,
-                outcome,
-                head,
-                detail,
-                rollback,
-                effect_key,
-            };
+        EffectCommand::Claim { intent, once: false } => {
+            common.print(&gate()?.claim_effect(intent).await?, claimed_text)
+        }
+        EffectCommand::Report { intent, outcome, head, detail, rollback, effect_key } => {
+            let request = Report { intent, outcome, head, detail, rollback, effect_key };
             common.print(&gate()?.report_effect(&request).await?, reported_text)
         }
     }
@@ -156,9 +119,7 @@ pub(crate) async fn run(command: EffectCommand, common: &Common) -> Done {
 /// An agent's client. The command that it suggests to persons runs in another shell, so it repeats `--dir`.
 fn caller(common: &Common) -> Result<Client, Failure> {
     let options = common.clone();
-    let reporter = Reporter::new(move |it| {
-        output::note(&options.repeat_dir_in(&it.to_string(), &["approve"]))
-    });
+    let reporter = Reporter::new(move |it| output::note(&options.repeat_dir_in(&it.to_string(), &["approve"])));
     Ok(common.client("agent")?.with_reporter(reporter))
 }
 
@@ -170,37 +131,20 @@ async fn serve(check: bool, common: &Common) -> Done {
         return Ok(0);
     }
     let checked = redlatch_effector::check(&config).await?;
-    common.print(&redlatch_client::answer::CheckedActions { checked }, |it| {
-        format!("ok: {} actions\n", it.checked.len())
-    })
+    common
+        .print(&redlatch_client::answer::CheckedActions { checked }, |it| format!("ok: {} actions\n", it.checked.len()))
 }
 
 fn actions_text(answer: &Actions) -> String {
     let mut blocks = Vec::new();
     for it in &answer.actions {
-        let mut lines = vec![
-            ("action", it.action.clone()),
-            ("about", it.about.clone()),
-            ("resource", it.resource.clone()),
-        ];
-        lines.extend(
-            it.arguments
-                .iter()
-                .map(|(name, text)| ("--arg", format!("{name}: {text}"))),
-        );
-        lines.extend(
-            it.inputs
-                .iter()
-                .map(|(name, text)| ("--input", format!("{name}: {text}"))),
-        );
+        let mut lines =
+            vec![("action", it.action.clone()), ("about", it.about.clone()), ("resource", it.resource.clone())];
+        lines.extend(it.arguments.iter().map(|(name, text)| ("--arg", format!("{name}: {text}"))));
+        lines.extend(it.inputs.iter().map(|(name, text)| ("--input", format!("{name}: {text}"))));
         blocks.push(output::lines(&lines));
     }
-    blocks.extend(
-        answer
-            .unanswered
-            .values()
-            .map(|it| output::lines(&[("no answer", it.clone())])),
-    );
+    blocks.extend(answer.unanswered.values().map(|it| output::lines(&[("no answer", it.clone())])));
     match blocks.is_empty() {
         true => "no effector offers you an action\n".to_owned(),
         false => blocks.join("\n"),
@@ -209,9 +153,7 @@ fn actions_text(answer: &Actions) -> String {
 
 /// A program's output in a frame. No character in it can control the terminal.
 pub(crate) fn framed(text: &str) -> String {
-    text.lines()
-        .map(|it| format!("  | {}\n", escape::line(it)))
-        .collect()
+    text.lines().map(|it| format!("  | {}\n", escape::line(it))).collect()
 }
 
 fn called_text(answer: &Called) -> String {
@@ -235,8 +177,5 @@ fn claimed_text(answer: &Claimed) -> String {
 }
 
 fn reported_text(answer: &Reported) -> String {
-    output::lines(&[
-        ("reported", answer.outcome.clone()),
-        ("transaction", answer.transaction.clone()),
-    ])
+    output::lines(&[("reported", answer.outcome.clone()), ("transaction", answer.transaction.clone())])
 }

@@ -15,9 +15,7 @@ pub(crate) async fn constitution(common: &Common) -> Done {
 
 pub(crate) async fn raise_level(common: &Common) -> Done {
     let level = common.client("operator")?.raise_level().await?;
-    common.print(&level, |it| {
-        output::lines(&[("feature level", it.feature_level.to_string())])
-    })
+    common.print(&level, |it| output::lines(&[("feature level", it.feature_level.to_string())]))
 }
 
 /// Commands of `redlatch upgrade`.
@@ -40,29 +38,16 @@ fn upgrade_text(upgrade: &Upgrade) -> String {
             Some(0) => "below 9".to_owned(),
             Some(level) => level.to_string(),
         };
-        vec![
-            it.party.clone(),
-            it.build_id.get(..12).unwrap_or("-").to_owned(),
-            level,
-        ]
+        vec![it.party.clone(), it.build_id.get(..12).unwrap_or("-").to_owned(), level]
     });
-    let level = format!(
-        "{} in force, {} in this tool",
-        upgrade.feature_level, upgrade.supported_level
-    );
+    let level = format!("{} in force, {} in this tool", upgrade.feature_level, upgrade.supported_level);
     let mut lines = vec![("feature level", level)];
-    for (name, builds) in [
-        ("listed for nodes", &upgrade.node_builds),
-        ("listed for verifiers", &upgrade.verifier_builds),
-    ] {
+    for (name, builds) in
+        [("listed for nodes", &upgrade.node_builds), ("listed for verifiers", &upgrade.verifier_builds)]
+    {
         lines.extend(builds.iter().map(|it| (name, it.clone())));
     }
-    lines.extend(
-        upgrade
-            .obstacles
-            .iter()
-            .map(|it| ("in the way", it.clone())),
-    );
+    lines.extend(upgrade.obstacles.iter().map(|it| ("in the way", it.clone())));
     lines.push(("next", upgrade.next.clone()));
     let table = output::table(&["PARTY", "BUILD", "LEVEL"], &rows.collect::<Vec<_>>());
     format!("{table}\n{}", output::lines(&lines))
@@ -93,31 +78,14 @@ fn text(rules: &Governed) -> String {
         vec![name, it.kind.clone(), it.scopes.join(" "), note]
     });
     part(&["SUBJECT", "KIND", "SCOPES", "NOTE"], subjects.collect());
-    let headings = [
-        "GRANT",
-        "SUBJECT",
-        "TIER",
-        "MODE",
-        "ACTIONS",
-        "USED",
-        "UNTIL",
-        "RESOURCES",
-    ];
+    let headings = ["GRANT", "SUBJECT", "TIER", "MODE", "ACTIONS", "USED", "UNTIL", "RESOURCES"];
     part(&headings, rules.grants.iter().map(grant_row).collect());
-    let repositories = rules
-        .repositories
-        .iter()
-        .map(|it| vec![it.repository.clone(), it.url.clone()]);
+    let repositories = rules.repositories.iter().map(|it| vec![it.repository.clone(), it.url.clone()]);
     part(&["REPOSITORY", "URL"], repositories.collect());
-    let keys = rules.human_keys.iter().map(|it| {
-        vec![
-            it.key.clone(),
-            it.person.clone(),
-            it.device.clone(),
-            it.location.clone(),
-            note(it.revoked),
-        ]
-    });
+    let keys = rules
+        .human_keys
+        .iter()
+        .map(|it| vec![it.key.clone(), it.person.clone(), it.device.clone(), it.location.clone(), note(it.revoked)]);
     part(&["KEY", "PERSON", "DEVICE", "KEPT", "NOTE"], keys.collect());
     let grounds = rules.grounds.iter();
     let grounds = grounds.map(|it| vec![it.ground.to_string(), it.cause.clone()]);
@@ -127,12 +95,7 @@ fn text(rules: &Governed) -> String {
 
 fn grant_row(it: &GovernedGrant) -> Vec<String> {
     let daily = it.daily_budget.map(|it| format!(", {it} a day"));
-    let used = format!(
-        "{} of {}{}",
-        it.committed,
-        it.budget,
-        daily.unwrap_or_default()
-    );
+    let used = format!("{} of {}{}", it.committed, it.budget, daily.unwrap_or_default());
     let was = it.restorable_tier.as_ref().map(|it| format!(" (was {it})"));
     let tier = format!("{}{}", it.tier, was.unwrap_or_default());
     vec![
@@ -157,21 +120,13 @@ fn deciders_text(deciders: &[GovernedDecider]) -> String {
         .map(|it| {
             let approves = if it.can_approve { "yes" } else { "no" };
             let others = if it.may_be_absent { "yes" } else { "NO" };
-            vec![
-                it.person.clone(),
-                approves.to_owned(),
-                it.keys.to_string(),
-                others.to_owned(),
-            ]
+            vec![it.person.clone(), approves.to_owned(), it.keys.to_string(), others.to_owned()]
         })
         .collect();
     let headings = ["PERSON", "CAN APPROVE", "KEYS", "OTHERS CAN DECIDE ALONE"];
     let mut text = format!("\n{}", output::table(&headings, &rows));
     for it in deciders.iter().filter(|it| !it.may_be_absent) {
-        text += &format!(
-            "warning: without {}, nobody could decide: enrol a key of another person\n",
-            it.person
-        );
+        text += &format!("warning: without {}, nobody could decide: enrol a key of another person\n", it.person);
     }
     for it in deciders.iter().filter(|it| it.needs_second_key) {
         text += &format!("warning: {} has one key; {SECOND_KEY}\n", it.person);
@@ -188,29 +143,17 @@ mod tests {
     #[test]
     fn warns_about_a_person_on_whom_the_organism_depends() {
         let mut rules =
-            redlatch_client::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init())
-                .expect("a mode");
+            redlatch_client::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         let shown = text(&Governed::from(&rules));
-        assert!(
-            shown.contains("PERSON    CAN APPROVE") && !shown.contains("warning"),
-            "{shown}"
-        );
+        assert!(shown.contains("PERSON    CAN APPROVE") && !shown.contains("warning"), "{shown}");
         for key in &mut rules.human_keys {
             key.attestation_class = AttestationClass::Platform;
         }
         let shown = text(&Governed::from(&rules));
-        assert!(
-            shown.contains("warning: deputy has one key; a person with one key is locked out"),
-            "{shown}"
-        );
-        rules
-            .human_keys
-            .retain(|it| it.subject_id.as_str() == "approver");
+        assert!(shown.contains("warning: deputy has one key; a person with one key is locked out"), "{shown}");
+        rules.human_keys.retain(|it| it.subject_id.as_str() == "approver");
         let shown = text(&Governed::from(&rules));
-        assert!(
-            shown.contains("warning: without approver, nobody could decide"),
-            "{shown}"
-        );
+        assert!(shown.contains("warning: without approver, nobody could decide"), "{shown}");
         rules.human_keys.clear();
         let shown = text(&Governed::from(&rules));
         assert!(shown.contains("warning: no person can approve"), "{shown}");

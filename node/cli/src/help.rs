@@ -9,27 +9,12 @@ use redlatch_terminal::{Done, output};
 
 /// Every command under its heading, daily work first.
 const GROUPS: [(&str, &[&str]); 6] = [
-    (
-        "Work",
-        &[
-            "land", "check", "brain", "block", "mission", "release", "gate", "intent", "propose",
-            "effect",
-        ],
-    ),
+    ("Work", &["land", "check", "brain", "block", "mission", "release", "gate", "intent", "propose", "effect"]),
     ("Connect an agent", &["attach", "mcp", "serve", "hook"]),
     ("Decide and stop", &["console", "approve", "decline", "red"]),
     (
         "Inspect",
-        &[
-            "status",
-            "manifest",
-            "journal",
-            "receipt",
-            "governance",
-            "autonomy",
-            "constitution",
-            "trust-policy",
-        ],
+        &["status", "manifest", "journal", "receipt", "governance", "autonomy", "constitution", "trust-policy"],
     ),
     (
         "Operate",
@@ -52,10 +37,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "manual",
         ],
     ),
-    (
-        "Try",
-        &["demo", "chaos", "dev", "init", "authenticator", "bench"],
-    ),
+    ("Try", &["demo", "chaos", "dev", "init", "authenticator", "bench"]),
 ];
 
 const EXAMPLE: &str = "Example:
@@ -68,23 +50,14 @@ pub(crate) fn grouped(command: Command) -> Command {
     let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
     for (heading, names) in GROUPS {
         let found = names.iter().filter_map(|name| {
-            let found = command
-                .find_subcommand(name)
-                .filter(|it| !it.is_hide_set())?;
+            let found = command.find_subcommand(name).filter(|it| !it.is_hide_set())?;
             Some(Command::new(name).about(found.get_about()?.clone()))
         });
         let group = Command::new(heading).subcommands(found);
-        let mut group = group
-            .disable_help_subcommand(true)
-            .help_template("{subcommands}");
-        template += &format!(
-            "\n{heading}:\n{}\n",
-            group.render_help().to_string().trim_end()
-        );
+        let mut group = group.disable_help_subcommand(true).help_template("{subcommands}");
+        template += &format!("\n{heading}:\n{}\n", group.render_help().to_string().trim_end());
     }
-    command.help_template(format!(
-        "{template}\nGlobal options:\n{{options}}\n\n{EXAMPLE}"
-    ))
+    command.help_template(format!("{template}\nGlobal options:\n{{options}}\n\n{EXAMPLE}"))
 }
 
 /// `redlatch completion`.
@@ -99,13 +72,9 @@ pub(crate) fn completion(mut command: Command, shell: Shell) -> Done {
 pub(crate) fn manual(command: Command, folder: &Path) -> Done {
     // A page must not show the values that variables have on the machine that writes it.
     let command = command.mut_args(|it| it.hide_env_values(true));
-    let written =
-        std::fs::create_dir_all(folder).and_then(|()| clap_mangen::generate_to(command, folder));
+    let written = std::fs::create_dir_all(folder).and_then(|()| clap_mangen::generate_to(command, folder));
     written.map_err(FileError::io("write", folder))?;
-    output::note(&format!(
-        "next: man -l {}",
-        folder.join("redlatch.1").display()
-    ));
+    output::note(&format!("next: man -l {}", folder.join("redlatch.1").display()));
     Ok(0)
 }
 
@@ -126,14 +95,8 @@ mod tests {
     fn the_help_begins_with_daily_work_and_ends_with_a_valid_example() {
         let help = crate::command().render_help().to_string();
         assert!(help.contains("\n\nWork:\n  land "), "{help}");
-        assert!(
-            help.contains("\n\nGlobal options:\n") && help.contains("--deadline"),
-            "{help}"
-        );
-        let example = help
-            .split("Example:\n")
-            .nth(1)
-            .and_then(|it| it.lines().next());
+        assert!(help.contains("\n\nGlobal options:\n") && help.contains("--deadline"), "{help}");
+        let example = help.split("Example:\n").nth(1).and_then(|it| it.lines().next());
         let words = example.expect("an example").split_whitespace();
         crate::command().try_get_matches_from(words).expect("valid");
     }
@@ -143,13 +106,7 @@ mod tests {
         let help = crate::command().try_get_matches_from(["redlatch", "land", "-h"]);
         let help = help.expect_err("the help").to_string();
         let (own, global) = help.split_once("Global options:").expect("a heading");
-        assert!(
-            own.contains("--commit") && !own.contains("--deadline"),
-            "{help}"
-        );
-        assert!(
-            global.contains("--deadline") && !global.contains("--commit"),
-            "{help}"
-        );
+        assert!(own.contains("--commit") && !own.contains("--deadline"), "{help}");
+        assert!(global.contains("--deadline") && !global.contains("--commit"), "{help}");
     }
 }

@@ -77,11 +77,9 @@ pub(crate) async fn run(command: IntentCommand, common: &Common) -> Done {
     let client = common.client("agent")?;
     match command {
         IntentCommand::Freeze(it) => common.print(&client.freeze(&it.into()).await?, text),
-        IntentCommand::Withdraw {
-            intent,
-            reason,
-            event_id,
-        } => common.print(&client.withdraw(intent, &reason, event_id).await?, text),
+        IntentCommand::Withdraw { intent, reason, event_id } => {
+            common.print(&client.withdraw(intent, &reason, event_id).await?, text)
+        }
         IntentCommand::List => common.print_answered(&client.intents().await?, list_text),
         IntentCommand::Show { intent } => common.print(&client.intent(intent).await?, report::of),
     }
@@ -107,16 +105,7 @@ fn list_text(answer: &LiveIntents) -> String {
         return "no live intents\n".to_owned();
     }
     let rows: Vec<Vec<String>> = answer.intents.iter().map(row).collect();
-    let headings = [
-        "INTENT",
-        "STAGE",
-        "DECIDED BY",
-        "APPROVALS",
-        "UNTIL",
-        "PROPOSER",
-        "RESOURCE",
-        "WHAT",
-    ];
+    let headings = ["INTENT", "STAGE", "DECIDED BY", "APPROVALS", "UNTIL", "PROPOSER", "RESOURCE", "WHAT"];
     let more = match answer.is_cut {
         true => "older intents may be missing: upgrade the nodes\n",
         false => "",
@@ -169,10 +158,7 @@ mod tests {
     #[test]
     fn shows_the_approvals_and_escapes_texts() {
         let intents = vec![intent("frozen")];
-        let shown = list_text(&LiveIntents {
-            intents,
-            is_cut: true,
-        });
+        let shown = list_text(&LiveIntents { intents, is_cut: true });
         assert!(shown.contains("may be missing"), "{shown}");
         let words = ["1 of 2", "m\\u{430}in", "land: from 0b to 1c", "1970-01-01"];
         assert!(words.iter().all(|it| shown.contains(it)), "{shown}");
@@ -180,12 +166,6 @@ mod tests {
             assert_eq!(row(&intent(stage))[3], "", "{stage}");
         }
         let intents = Vec::new();
-        assert_eq!(
-            list_text(&LiveIntents {
-                intents,
-                is_cut: false
-            }),
-            "no live intents\n"
-        );
+        assert_eq!(list_text(&LiveIntents { intents, is_cut: false }), "no live intents\n");
     }
 }

@@ -54,17 +54,10 @@ pub(crate) async fn run(command: &JournalCommand, common: &Common) -> Done {
             }
         }
         JournalCommand::Export { folder } => snapshot::save(folder, Source::LastHead, common).await,
-        JournalCommand::Verify { folder } => {
-            snapshot::verify(folder, VerifiedJournal::audit_failure, common)
-        }
-        JournalCommand::Replay { folder, to } => {
-            common.print(&replay(folder, *to, &output::reporter())?, |answer| {
-                output::lines(&[
-                    ("leaves", answer.leaves.to_string()),
-                    ("digest", answer.digest.clone()),
-                ])
-            })
-        }
+        JournalCommand::Verify { folder } => snapshot::verify(folder, VerifiedJournal::audit_failure, common),
+        JournalCommand::Replay { folder, to } => common.print(&replay(folder, *to, &output::reporter())?, |answer| {
+            output::lines(&[("leaves", answer.leaves.to_string()), ("digest", answer.digest.clone())])
+        }),
     }
 }
 
@@ -72,11 +65,7 @@ pub(crate) async fn run(command: &JournalCommand, common: &Common) -> Done {
 async fn print(mut leaves: Leaves, format: Format) -> Done {
     let line = |leaf: &Leaf| {
         let (position, event) = (leaf.position.0, &leaf.event_view);
-        format!(
-            "{position:>8}  {:<22} {}\n",
-            describe::word(event),
-            describe::line(event)
-        )
+        format!("{position:>8}  {:<22} {}\n", describe::word(event), describe::line(event))
     };
     while let Some(leaf) = leaves.next().await? {
         if output::print(format, &leaf, line)? == Reader::Gone {

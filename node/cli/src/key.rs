@@ -74,15 +74,9 @@ pub(crate) async fn run(command: KeyCommand, common: &Common) -> Done {
 fn new(out: &Path, format: Format) -> Done {
     let destination = output::destination(out)?;
     let key = keys::create_key_at(&destination, &mut world::rng())?;
-    let answer = NewKey {
-        public_key: key.public_key().to_string(),
-        file: out.display().to_string(),
-    };
+    let answer = NewKey { public_key: key.public_key().to_string(), file: out.display().to_string() };
     output::print(format, &answer, |answer| {
-        output::lines(&[
-            ("public key", answer.public_key.clone()),
-            ("file", answer.file.clone()),
-        ])
+        output::lines(&[("public key", answer.public_key.clone()), ("file", answer.file.clone())])
     })?;
     Ok(0)
 }
@@ -91,9 +85,7 @@ async fn status(common: &Common) -> Done {
     let (answer, tolerance) = common.client("operator")?.key_status().await?;
     output::print(common.output, &answer, |answer| {
         let key = match answer.quorum_key_epoch.0 {
-            0 => {
-                "none: the four verifiers create the next one as soon as all of them run".to_owned()
-            }
+            0 => "none: the four verifiers create the next one as soon as all of them run".to_owned(),
             epoch => format!("epoch {epoch}, confirmed by all four"),
         };
         let mut text = output::lines(&[

@@ -90,10 +90,7 @@ pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
     let has_landed = landed.is_ok();
     common.print_result(landed, |answer| {
         let mut lines = vec![
-            (
-                if has_landed { "landed" } else { "commit" },
-                answer.new.clone(),
-            ),
+            (if has_landed { "landed" } else { "commit" }, answer.new.clone()),
             ("ref", answer.r#ref.clone()),
             ("intent", answer.intent.to_string()),
             ("marker", answer.marker.to_string()),
@@ -109,31 +106,14 @@ pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
 
 /// The lines that say where the commit is now, and how it gets further.
 fn location(answer: &Landed) -> impl Iterator<Item = (&'static str, String)> {
-    let Location {
-        address,
-        is_origin,
-        push_command,
-        pull_command,
-    } = &answer.location;
-    let created = answer
-        .creates_protected_ref
-        .then(|| format!("{}, which is protected", answer.r#ref));
+    let Location { address, is_origin, push_command, pull_command } = &answer.location;
+    let created = answer.creates_protected_ref.then(|| format!("{}, which is protected", answer.r#ref));
     let origin = if *is_origin { ", which is origin" } else { "" };
     [
         ("created", created),
         ("now in", Some(format!("{address}{origin}"))),
-        (
-            "origin",
-            push_command
-                .as_ref()
-                .map(|it| format!("is not updated; to publish the commit: {it}")),
-        ),
-        (
-            "clone",
-            pull_command
-                .as_ref()
-                .map(|it| format!("to update your branch: {it}")),
-        ),
+        ("origin", push_command.as_ref().map(|it| format!("is not updated; to publish the commit: {it}"))),
+        ("clone", pull_command.as_ref().map(|it| format!("to update your branch: {it}"))),
     ]
     .into_iter()
     .filter_map(|(label, text)| Some((label, text?)))
@@ -141,7 +121,5 @@ fn location(answer: &Landed) -> impl Iterator<Item = (&'static str, String)> {
 
 /// An unset variable of a script must not mean the default branch.
 fn branch(name: &str) -> Result<String, &'static str> {
-    Some(name.to_owned())
-        .filter(|it| !it.is_empty())
-        .ok_or("name a branch, such as main")
+    Some(name.to_owned()).filter(|it| !it.is_empty()).ok_or("name a branch, such as main")
 }

@@ -243,12 +243,7 @@ enum Command {
 
 /// Reads the command line. Ends the process for `--help` and for invalid arguments.
 fn arguments() -> Arguments {
-    let parse = |mut command: clap::Command| {
-        Ok((
-            command.try_get_matches_from_mut(std::env::args_os())?,
-            command,
-        ))
-    };
+    let parse = |mut command: clap::Command| Ok((command.try_get_matches_from_mut(std::env::args_os())?, command));
     let parsed = parse(quick_command()).or_else(|_: clap::Error| parse(command()));
     let (matches, mut command) = parsed.unwrap_or_else(|error| refuse(&error));
     // A variable gives way to an option. Two options contradict each other.
@@ -261,8 +256,7 @@ fn arguments() -> Arguments {
         Ok(mut arguments) => {
             arguments.common.command_line = CommandLine::of(&command, &matches);
             // Clap does not read the options after the brain's first word.
-            if matches!(arguments.command, Command::Brain(_)) && asks_for_json(std::env::args_os())
-            {
+            if matches!(arguments.command, Command::Brain(_)) && asks_for_json(std::env::args_os()) {
                 arguments.common.output = output::Format::Json;
             }
             arguments
@@ -295,18 +289,11 @@ fn main() -> ExitCode {
     let arguments = arguments();
     let mut common = arguments.common.clone();
     // `dev` has a folder of its own, and its failures need no hint how to start it.
-    common
-        .dir
-        .take_if(|_| matches!(arguments.command, Command::Dev(_)));
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build();
+    common.dir.take_if(|_| matches!(arguments.command, Command::Dev(_)));
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let done = match runtime {
         Ok(runtime) => {
-            let serves_agent = matches!(
-                arguments.command,
-                Command::Mcp(_) | Command::Serve(_) | Command::Hook(_)
-            );
+            let serves_agent = matches!(arguments.command, Command::Mcp(_) | Command::Serve(_) | Command::Hook(_));
             let done = runtime.block_on(run(arguments));
             if serves_agent {
                 // A task may wait for a git that hangs, and holds the lock of its landing meanwhile.
@@ -314,10 +301,7 @@ fn main() -> ExitCode {
             }
             done
         }
-        Err(error) => Err(Failure::new(
-            exit::ExitCode::Error,
-            format!("cannot start the async runtime: {error}"),
-        )),
+        Err(error) => Err(Failure::new(exit::ExitCode::Error, format!("cannot start the async runtime: {error}"))),
     };
     match done {
         Ok(code) => ExitCode::from(code),
@@ -353,9 +337,7 @@ async fn run(Arguments { common, command }: Arguments) -> Done {
         Command::Propose(arguments) => propose::run(arguments, &common).await,
         Command::Approve(arguments) => approve::approve(&arguments, &common).await,
         Command::Decline(arguments) => approve::decline(arguments, &common).await,
-        Command::Authenticator(arguments) => {
-            approve::create_authenticator(&arguments, common.output)
-        }
+        Command::Authenticator(arguments) => approve::create_authenticator(&arguments, common.output),
         Command::Key { command } => key::run(command, &common).await,
         Command::Autonomy(arguments) => autonomy::run(arguments, &common).await,
         Command::Release { command } => release::run(command, &common).await,
@@ -385,8 +367,7 @@ async fn run(Arguments { common, command }: Arguments) -> Done {
         #[cfg(not(feature = "host"))]
         Command::OfHost { .. } => {
             let text = "this build of redlatch lacks the commands for the hosts of an organism";
-            let hint =
-                "run it on a host, or install redlatch on Linux without --no-default-features";
+            let hint = "run it on a host, or install redlatch on Linux without --no-default-features";
             Err(Failure::new(exit::ExitCode::Usage, text).hint(hint))
         }
         Command::Completion { shell } => help::completion(self::command(), shell),
@@ -427,24 +408,8 @@ mod tests {
         let lines: [&[&str]; 4] = [
             &["receipt", "get", "--intent", &pasted],
             &["approve", &pasted],
-            &[
-                "intent",
-                "withdraw",
-                "--intent",
-                &pasted,
-                "--event-id",
-                &pasted,
-            ],
-            &[
-                "root",
-                "draft",
-                "--out",
-                "act",
-                "--reason",
-                "lost",
-                "--sentinel-key",
-                &pasted,
-            ],
+            &["intent", "withdraw", "--intent", &pasted, "--event-id", &pasted],
+            &["root", "draft", "--out", "act", "--reason", "lost", "--sentinel-key", &pasted],
         ];
         for line in lines {
             let command = pasted::accept_pasted_ids(Arguments::command());
@@ -454,10 +419,7 @@ mod tests {
         let command = pasted::accept_pasted_ids(Arguments::command());
         let read = command.try_get_matches_from(["redlatch", "approve", "0a1b"]);
         let message = read.expect_err("too short").to_string();
-        assert!(
-            message.contains("64 lower-case hexadecimal digits"),
-            "{message}"
-        );
+        assert!(message.contains("64 lower-case hexadecimal digits"), "{message}");
     }
 
     #[test]
@@ -476,12 +438,7 @@ mod tests {
     #[test]
     fn finds_the_wish_for_json_in_a_refused_command_line() {
         let asks = |line: &str| asks_for_json(line.split(' ').map(OsString::from));
-        for line in [
-            "-o json land",
-            "land --output json",
-            "-ojson",
-            "x --output=json",
-        ] {
+        for line in ["-o json land", "land --output json", "-ojson", "x --output=json"] {
             assert!(asks(line), "{line}");
         }
         for line in ["land", "-o table json", "land -- -o json"] {

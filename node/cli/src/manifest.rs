@@ -23,23 +23,9 @@ fn text(manifest: &Manifest) -> String {
         ]
     };
     let agent = |it: &Present| {
-        vec![
-            it.subject.clone(),
-            it.ingress.clone(),
-            it.instance.clone(),
-            seconds(it.age_ms),
-            it.activity.clone(),
-        ]
+        vec![it.subject.clone(), it.ingress.clone(), it.instance.clone(), seconds(it.age_ms), it.activity.clone()]
     };
-    let headings = [
-        "FACT",
-        "FRESHNESS",
-        "AGE",
-        "SOURCE",
-        "REVISION",
-        "DIGEST",
-        "DETAIL",
-    ];
+    let headings = ["FACT", "FRESHNESS", "AGE", "SOURCE", "REVISION", "DIGEST", "DETAIL"];
     let mut facts = output::table(&headings, &Vec::from_iter(manifest.facts.iter().map(fact)));
     for it in &manifest.problems {
         let line = escape::line(&it.text);
@@ -49,8 +35,5 @@ fn text(manifest: &Manifest) -> String {
         return facts;
     }
     let agents = Vec::from_iter(manifest.present.iter().map(agent));
-    format!(
-        "{facts}\n{}",
-        output::table(&["AGENT", "VIA", "INSTANCE", "AGE", "ACTIVITY"], &agents)
-    )
+    format!("{facts}\n{}", output::table(&["AGENT", "VIA", "INSTANCE", "AGE", "ACTIVITY"], &agents))
 }

@@ -271,19 +271,14 @@ pub(crate) struct Export {
 pub(crate) async fn run(command: MissionCommand, common: &Common) -> Done {
     let agent = || common.client("agent");
     match command {
-        MissionCommand::New(it) => {
-            common.print_answered(&agent()?.propose_mission(&it.into()).await?, changed_text)
-        }
+        MissionCommand::New(it) => common.print_answered(&agent()?.propose_mission(&it.into()).await?, changed_text),
         MissionCommand::Confirm(it) => person::confirm(&it, common).await,
         MissionCommand::Answer(it) => person::answer(&it, common).await,
         MissionCommand::Close(it) if it.ending().is_none() => person::close(&it, common).await,
         MissionCommand::Verify(it) => {
             it.log.iter().for_each(|it| output::keep_apart(it));
             let (client, request) = (common.client("runner")?, it.into());
-            common.print(
-                &client.verify_mission(&request, DedicatedProcess).await?,
-                changed_text,
-            )
+            common.print(&client.verify_mission(&request, DedicatedProcess).await?, changed_text)
         }
         MissionCommand::Next { mission } => {
             let mut answer = agent()?.next_step(mission).await?;
@@ -291,9 +286,7 @@ pub(crate) async fn run(command: MissionCommand, common: &Common) -> Done {
             common.print(&answer, next_text)
         }
         MissionCommand::Watch { mission } => watch::run(mission, common).await,
-        MissionCommand::Show { mission } => {
-            common.print(&agent()?.mission(mission).await?, report_text)
-        }
+        MissionCommand::Show { mission } => common.print(&agent()?.mission(mission).await?, report_text),
         MissionCommand::List => common.print(&agent()?.missions().await?, list_text),
         MissionCommand::Export(Export { out }) => {
             let client = common.client("operator")?;
@@ -302,10 +295,7 @@ pub(crate) async fn run(command: MissionCommand, common: &Common) -> Done {
         other => {
             let no_act = || Failure::new(ExitCode::Usage, "this command is no act of an agent");
             let (AgentAct { mission, event_id }, act) = other.act().ok_or_else(no_act)?;
-            common.print(
-                &agent()?.act_on_mission(mission, &act, event_id).await?,
-                changed_text,
-            )
+            common.print(&agent()?.act_on_mission(mission, &act, event_id).await?, changed_text)
         }
     }
 }
@@ -334,28 +324,14 @@ impl MissionCommand {
                 };
                 (it.act, Act::Branch(Box::new(branch)))
             }
-            MissionCommand::Resolve { act, branch, park } => (
-                act,
-                if park {
-                    Act::Park(branch)
-                } else {
-                    Act::Enter(branch)
-                },
-            ),
-            MissionCommand::Spend {
-                act,
-                amount,
-                purpose,
-            } => (act, Act::Spend(amount, purpose)),
+            MissionCommand::Resolve { act, branch, park } => {
+                (act, if park { Act::Park(branch) } else { Act::Enter(branch) })
+            }
+            MissionCommand::Spend { act, amount, purpose } => (act, Act::Spend(amount, purpose)),
             MissionCommand::Note { act, text } => (act, Act::Note(text)),
             MissionCommand::CarryForward { act, notes } => (act, Act::CarryForward(notes)),
             MissionCommand::Delegate(it) => {
-                let part = mission::Delegation {
-                    work: it.work,
-                    paths: it.paths,
-                    to: it.to,
-                    attempts: it.attempts,
-                };
+                let part = mission::Delegation { work: it.work, paths: it.paths, to: it.to, attempts: it.attempts };
                 (it.act, Act::Delegate(part))
             }
             MissionCommand::GiveUp { act, reason } => (act, Act::GiveUp(reason)),
@@ -371,11 +347,7 @@ impl MissionCommand {
 
 impl From<New> for mission::New {
     fn from(it: New) -> mission::New {
-        mission::New {
-            file: it.file,
-            renew: it.renew,
-            event_id: it.event_id,
-        }
+        mission::New { file: it.file, renew: it.renew, event_id: it.event_id }
     }
 }
 

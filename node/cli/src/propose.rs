@@ -12,9 +12,7 @@ use redlatch_client::propose::{self, CHECK_SECONDS, Change, Check, Terms};
 use redlatch_link::text::pasted_id;
 use redlatch_terminal::proposal::{Proposal, Subject};
 use redlatch_terminal::{Common, Done};
-use redlatch_types::records::{
-    ActionClass, Mode, OutcomeKind, ResolvePayload, ResourceScope, RiskClass, Tier,
-};
+use redlatch_types::records::{ActionClass, Mode, OutcomeKind, ResolvePayload, ResourceScope, RiskClass, Tier};
 use redlatch_types::{Bytes, EventId, GrantId, HumanKeyId, Name, SubjectId, TransactionId};
 
 #[derive(Args)]
@@ -66,11 +64,7 @@ enum Kind {
     /// Decide which paths of a repository the brain's service reads and shows. The list replaces the present one.
     Brain {
         /// A file, a folder or a pattern with *, ** and ?; may be repeated. '**' is every path.
-        #[arg(
-            long = "path",
-            value_name = "PATTERN",
-            required_unless_present = "remove"
-        )]
+        #[arg(long = "path", value_name = "PATTERN", required_unless_present = "remove")]
         paths: Vec<String>,
         /// The repository. Not needed if the organism has only one.
         #[arg(long, value_name = "NAME")]
@@ -224,10 +218,7 @@ struct Justification {
 
 impl From<Justification> for grants::Justification {
     fn from(it: Justification) -> grants::Justification {
-        grants::Justification {
-            dataset: it.dataset,
-            rollback_plan: it.rollback_plan,
-        }
+        grants::Justification { dataset: it.dataset, rollback_plan: it.rollback_plan }
     }
 }
 
@@ -313,16 +304,10 @@ pub(crate) async fn run(arguments: Propose, common: &Common) -> Done {
 impl Propose {
     pub(crate) fn change(self) -> Change {
         match self.change {
-            Kind::Mode(it) => Change::Mode {
-                mode: it.mode,
-                evidence: it.evidence,
-                rollback_plan: it.rollback_plan,
-            },
+            Kind::Mode(it) => Change::Mode { mode: it.mode, evidence: it.evidence, rollback_plan: it.rollback_plan },
             Kind::Grant(it) => it.into(),
             Kind::Evidence(it) => (*it).into(),
-            Kind::Subject(SubjectChange::Scopes { subject, scopes }) => {
-                Change::ScopeSubject(subject, scopes)
-            }
+            Kind::Subject(SubjectChange::Scopes { subject, scopes }) => Change::ScopeSubject(subject, scopes),
             Kind::Subject(SubjectChange::Enrol(it)) => Change::EnrolSubject(it.into()),
             Kind::Subject(SubjectChange::Rotate(it)) => Change::RotateSubject(it.into()),
             Kind::Subject(SubjectChange::Revoke { subject }) => Change::RevokeSubject(subject),
@@ -330,18 +315,12 @@ impl Propose {
             Kind::Key(KeyChange::Rotate { key, file }) => Change::RotateKey(key, file),
             Kind::Key(KeyChange::Revoke { key }) => Change::RevokeKey(key),
             Kind::Check(it) => Change::Check(it.into()),
-            Kind::Protect {
-                refs,
-                repository,
-                submodules,
-            } => Change::Protect(propose::Protection {
+            Kind::Protect { refs, repository, submodules } => Change::Protect(propose::Protection {
                 repository: repository.map(|it| it.to_string()).unwrap_or_default(),
                 refs,
                 submodules,
             }),
-            Kind::Brain {
-                paths, repository, ..
-            } => Change::Serve(propose::ServedPaths {
+            Kind::Brain { paths, repository, .. } => Change::Serve(propose::ServedPaths {
                 repository: repository.map(|it| it.to_string()).unwrap_or_default(),
                 paths,
             }),
@@ -349,15 +328,9 @@ impl Propose {
             Kind::Adopt(it) => Change::Adopt(it.into()),
             Kind::Constitution { file } => Change::Constitution(file),
             Kind::Reset { cause, grounds } => Change::Reset { cause, grounds },
-            Kind::Resolve {
-                transaction,
-                outcome,
-                head,
-            } => Change::Resolve(ResolvePayload {
-                transaction_id: transaction,
-                outcome,
-                observed_head: head,
-            }),
+            Kind::Resolve { transaction, outcome, head } => {
+                Change::Resolve(ResolvePayload { transaction_id: transaction, outcome, observed_head: head })
+            }
             Kind::Release(it) => Change::Release(it.into()),
             Kind::BlockRatify(it) => Change::BlockRatify(it.into()),
             Kind::BlockArchive(it) => Change::BlockArchive(it.into()),
@@ -371,28 +344,18 @@ impl From<GrantChange> for Change {
         match change {
             GrantChange::Promote(it) => Change::PromoteGrant(Box::new((*it).into())),
             GrantChange::Demote { grant, tier } => Change::DemoteGrant(grant, tier),
-            GrantChange::Renew {
-                grant,
-                budget,
-                daily_budget,
-                life,
-                justification,
-            } => Change::RenewGrant(grants::Renewal {
-                grant,
-                budget,
-                daily_budget,
-                life,
-                justification: justification.into(),
-            }),
-            GrantChange::Restore {
-                grants,
-                tier,
-                justification,
-            } => Change::RestoreGrants(grants::Restoration {
-                grants,
-                tier,
-                justification: justification.into(),
-            }),
+            GrantChange::Renew { grant, budget, daily_budget, life, justification } => {
+                Change::RenewGrant(grants::Renewal {
+                    grant,
+                    budget,
+                    daily_budget,
+                    life,
+                    justification: justification.into(),
+                })
+            }
+            GrantChange::Restore { grants, tier, justification } => {
+                Change::RestoreGrants(grants::Restoration { grants, tier, justification: justification.into() })
+            }
             GrantChange::Revoke { grant } => Change::RevokeGrant(grant),
         }
     }
@@ -419,24 +382,14 @@ impl From<Promotion> for propose::Promotion {
 
 impl From<Swap> for propose::Swap {
     fn from(it: Swap) -> propose::Swap {
-        propose::Swap {
-            realm: it.realm,
-            path: it.path,
-            old: it.old,
-            new: it.new,
-            executor: it.executor,
-        }
+        propose::Swap { realm: it.realm, path: it.path, old: it.old, new: it.new, executor: it.executor }
     }
 }
 
 #[derive(Args)]
 struct Builds {
     /// A build of redlatch-node to add: the executable, or its SHA-256; may be repeated. `any` removes the list.
-    #[arg(
-        long = "node",
-        value_name = "BUILD",
-        required_unless_present = "verifiers"
-    )]
+    #[arg(long = "node", value_name = "BUILD", required_unless_present = "verifiers")]
     nodes: Vec<propose::Build>,
     /// The same for redlatch-verifier.
     #[arg(long = "verifier", value_name = "BUILD")]
@@ -448,11 +401,7 @@ struct Builds {
 
 impl From<Builds> for propose::Builds {
     fn from(it: Builds) -> propose::Builds {
-        propose::Builds {
-            nodes: it.nodes,
-            verifiers: it.verifiers,
-            only: it.only,
-        }
+        propose::Builds { nodes: it.nodes, verifiers: it.verifiers, only: it.only }
     }
 }
 

@@ -76,9 +76,7 @@ impl Leaf {
 pub(crate) async fn run(command: &ReceiptCommand, common: &Common) -> Done {
     match command {
         ReceiptCommand::Get { leaf, wait } => {
-            let leaf = leaf
-                .selected()
-                .ok_or_else(|| Failure::new(ExitCode::Usage, "no leaf selected"))?;
+            let leaf = leaf.selected().ok_or_else(|| Failure::new(ExitCode::Usage, "no leaf selected"))?;
             let client = common.client("operator")?;
             let proof = client.receipt(leaf, Duration::from_secs(*wait)).await?;
             common.print(&proof, |it| it.receipt.clone())
@@ -97,10 +95,7 @@ pub(crate) fn reject(rejection: Rejection, format: Format) -> Done {
     };
     match format {
         Format::Json => {
-            let answer = Invalid {
-                valid: false,
-                reason,
-            };
+            let answer = Invalid { valid: false, reason };
             output::print(format, &answer, |it| it.reason.clone())?;
         }
         Format::Table => output::note(&reason),
@@ -112,10 +107,7 @@ fn text(answer: &Valid) -> String {
     let mut pairs = vec![
         ("valid", format!("yes, by the policy's {}", answer.group)),
         ("origin", answer.origin.clone()),
-        (
-            "position",
-            format!("{} of {} leaves", answer.position, answer.tree_size),
-        ),
+        ("position", format!("{} of {} leaves", answer.position, answer.tree_size)),
         ("root", answer.root.clone()),
         ("seen at", answer.seen_at.clone()),
         ("event", describe::word(&answer.event_view)),

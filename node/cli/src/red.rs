@@ -45,8 +45,7 @@ pub(crate) struct Report {
 }
 
 fn verb(text: &str) -> Result<NegativeVerb, String> {
-    NegativeVerb::from_word(text)
-        .ok_or_else(|| format!("{text} is not one of revoke, abort_prepare, demote, rollback"))
+    NegativeVerb::from_word(text).ok_or_else(|| format!("{text} is not one of revoke, abort_prepare, demote, rollback"))
 }
 
 pub(crate) async fn run(command: RedCommand, common: &Common) -> Done {
@@ -97,10 +96,7 @@ fn readings_text(answer: &Readings) -> String {
         [] => "all readings are in bounds\n".to_owned(),
         reds => {
             let numbers: Vec<String> = reds.iter().map(ToString::to_string).collect();
-            format!(
-                "out of bounds: the sentinel has raised RED {}\n",
-                numbers.join(", ")
-            )
+            format!("out of bounds: the sentinel has raised RED {}\n", numbers.join(", "))
         }
     }
 }

@@ -71,24 +71,18 @@ pub(crate) struct Folder {
 }
 
 impl Folder {
-    async fn save(
-        &self,
-        client: &Client,
-        report: ReleaseReport,
-    ) -> Result<ReleaseReport, Unsuccessful<ReleaseReport>> {
+    async fn save(&self, client: &Client, report: ReleaseReport) -> Result<ReleaseReport, Unsuccessful<ReleaseReport>> {
         let Some(folder) = &self.out else {
             return Ok(report);
         };
-        let mission =
-            parse_number(&report.mission).map_err(|it| Failure::new(ExitCode::Error, it))?;
+        let mission = parse_number(&report.mission).map_err(|it| Failure::new(ExitCode::Error, it))?;
         Unsuccessful::unless(client.save_release(mission, folder).await.err(), report)
     }
 }
 
 pub(crate) async fn run(command: ReleaseCommand, common: &Common) -> Done {
     let options = common.clone();
-    let reporter =
-        Reporter::new(move |it| output::note(&options.repeat_dir_in(&it.to_string(), &SUGGESTED)));
+    let reporter = Reporter::new(move |it| output::note(&options.repeat_dir_in(&it.to_string(), &SUGGESTED)));
     let result = match command {
         ReleaseCommand::New(new) => {
             let client = common.client("agent")?.with_reporter(reporter);
@@ -110,30 +104,20 @@ pub(crate) async fn run(command: ReleaseCommand, common: &Common) -> Done {
             let client = common.client("agent")?;
             folder.save(&client, client.release(mission).await?).await
         }
-        ReleaseCommand::Verify {
-            folder,
-            policy,
-            channel,
-        } => {
+        ReleaseCommand::Verify { folder, policy, channel } => {
             return match release::verify(&folder, &policy, channel)? {
                 Ok(verified) => common.print(&verified, verified_text),
                 Err(rejection) => receipt::reject(rejection, common.output),
             };
         }
     };
-    common.print_result(result, |it| {
-        text(it) + &common.repeat_dir_in(&follow_up(it), &SUGGESTED)
-    })
+    common.print_result(result, |it| text(it) + &common.repeat_dir_in(&follow_up(it), &SUGGESTED))
 }
 
 fn result_row(it: &ReleaseResult) -> Vec<String> {
     let optional = (!it.is_required).then_some("not required");
     let findings = it.findings.iter().map(String::as_str);
-    let notes = optional
-        .into_iter()
-        .chain([it.about.as_str()])
-        .chain(findings)
-        .filter(|it| !it.is_empty());
+    let notes = optional.into_iter().chain([it.about.as_str()]).chain(findings).filter(|it| !it.is_empty());
     vec![
         it.name.clone(),
         it.state.replace('_', " "),
@@ -149,36 +133,22 @@ fn text(report: &ReleaseReport) -> String {
         ("release", format!("{} {}", manifest.name, manifest.version)),
         ("mission", format!("{}, {}", report.mission, report.state)),
         ("manifest", manifest.digest.clone()),
-        (
-            "commit",
-            format!("{} of {}", manifest.commit, manifest.repository),
-        ),
+        ("commit", format!("{} of {}", manifest.commit, manifest.repository)),
         ("promoted to", channels.unwrap_or("no channel".to_owned())),
     ]);
-    let files = manifest.files.iter().map(|it| {
-        vec![
-            it.name.clone(),
-            it.kind.replace('_', " "),
-            it.bytes.to_string(),
-            it.sha256.clone(),
-        ]
-    });
+    let files = manifest
+        .files
+        .iter()
+        .map(|it| vec![it.name.clone(), it.kind.replace('_', " "), it.bytes.to_string(), it.sha256.clone()]);
     let mut results = Vec::from_iter(report.gates.iter().chain([&report.review]).map(result_row));
     let (claim, note) = match report.is_final_gate_claimed {
         true => ("claimed", ""),
         false => ("not claimed", "needs every row above, and stable"),
     };
-    results.push(
-        [&report.final_gate, claim, "", note]
-            .map(str::to_owned)
-            .into(),
-    );
+    results.push([&report.final_gate, claim, "", note].map(str::to_owned).into());
     [
         head,
-        output::table(
-            &["FILE", "KIND", "BYTES", "SHA-256"],
-            &Vec::from_iter(files),
-        ),
+        output::table(&["FILE", "KIND", "BYTES", "SHA-256"], &Vec::from_iter(files)),
         output::table(&["GATE", "STATE", "BY", "NOTE"], &results),
     ]
     .join("\n")
@@ -186,11 +156,7 @@ fn text(report: &ReleaseReport) -> String {
 
 /// The log of a failed gate, and the next act.
 fn follow_up(report: &ReleaseReport) -> String {
-    let logs = report
-        .gates
-        .iter()
-        .filter(|it| it.state == "failed")
-        .filter_map(|it| it.log_digest.as_ref());
+    let logs = report.gates.iter().filter(|it| it.state == "failed").filter_map(|it| it.log_digest.as_ref());
     let logs = logs.map(|it| ("log", format!("redlatch check log {it}")));
     match Vec::from_iter(logs.chain(report.next.clone().map(|it| ("next", it)))) {
         lines if lines.is_empty() => String::new(),
@@ -203,15 +169,6 @@ fn verified_text(answer: &VerifiedRelease) -> String {
         true => "fixed by the evidence rule",
         false => "chosen by the brief, without an evidence rule",
     };
-    let verdict = [
-        ("valid", "yes".to_owned()),
-        ("origin", answer.origin.clone()),
-        ("gates", gates.to_owned()),
-    ];
-    format!(
-        "{}\n{}{}",
-        text(&answer.release),
-        output::lines(&verdict),
-        receipt::HISTORY_ONLY
-    )
+    let verdict = [("valid", "yes".to_owned()), ("origin", answer.origin.clone()), ("gates", gates.to_owned())];
+    format!("{}\n{}{}", text(&answer.release), output::lines(&verdict), receipt::HISTORY_ONLY)
 }

@@ -47,10 +47,7 @@ pub(crate) async fn save(folder: &Path, source: Source<'_>, common: &Common) -> 
     common.print(&answer, |answer| {
         output::lines(&[
             ("journal", answer.origin.clone()),
-            (
-                "leaves",
-                format!("{} ({} new)", answer.leaves, answer.new_leaves),
-            ),
+            ("leaves", format!("{} ({} new)", answer.leaves, answer.new_leaves)),
             ("head", head.signatures()),
             ("folder", answer.folder.clone()),
         ])
@@ -58,28 +55,18 @@ pub(crate) async fn save(folder: &Path, source: Source<'_>, common: &Common) -> 
 }
 
 /// Checks a saved journal. `judge` can fail one whose leaves are good.
-pub(crate) fn verify(
-    folder: &Path,
-    judge: fn(&VerifiedJournal) -> Option<Failure>,
-    common: &Common,
-) -> Done {
+pub(crate) fn verify(folder: &Path, judge: fn(&VerifiedJournal) -> Option<Failure>, common: &Common) -> Done {
     let (answer, head) = snapshot::verify(folder, &output::reporter())?;
     common.print_result(Unsuccessful::unless(judge(&answer), answer), |answer| {
         let mut lines = vec![
             ("journal", answer.origin.clone()),
-            (
-                "leaves",
-                format!("{}, each follows from the leaves before it", answer.leaves),
-            ),
+            ("leaves", format!("{}, each follows from the leaves before it", answer.leaves)),
             ("head", head.signatures()),
             ("digest", answer.digest.clone()),
         ];
         if answer.measurements.0 > 0 {
             let wrong = answer.false_measurements.len();
-            lines.push((
-                "measurements",
-                format!("{} computed again, {wrong} false", answer.measurements),
-            ));
+            lines.push(("measurements", format!("{} computed again, {wrong} false", answer.measurements)));
         }
         output::lines(&lines)
     })
@@ -90,17 +77,8 @@ fn list_text(answer: &ListedJournals) -> String {
     let row = |it: &ListedJournal| {
         let [leaves, history] = [it.leaves, it.history].map(|it| it.map(|it| it.to_string()));
         let [signed_at, problem] = [&it.signed_at, &it.problem].map(text);
-        vec![
-            it.name.clone(),
-            text(&leaves),
-            text(&history),
-            signed_at,
-            problem,
-        ]
+        vec![it.name.clone(), text(&leaves), text(&history), signed_at, problem]
     };
     let rows: Vec<Vec<String>> = answer.journals.iter().map(row).collect();
-    output::table(
-        &["FOLDER", "LEAVES", "HISTORY", "SIGNED AT", "PROBLEM"],
-        &rows,
-    )
+    output::table(&["FOLDER", "LEAVES", "HISTORY", "SIGNED AT", "PROBLEM"], &rows)
 }

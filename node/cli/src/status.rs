@@ -68,8 +68,7 @@ fn text(report: &Status) -> String {
     text.push_str(&pins_text(&report.parties));
     for it in &report.unlisted_builds {
         let [role, name, build] = [&it.role, &it.name, &it.build_id].map(|it| escape::value(it));
-        let remedy =
-            format!("if you have installed it, run redlatch propose builds --{role} {build}");
+        let remedy = format!("if you have installed it, run redlatch propose builds --{role} {build}");
         text.push_str(&match it.is_certain {
             true => format!("UNLISTED BUILD on {role} {name}; {remedy}\n"),
             false => format!("cannot compare the build of {role} {name}, because the roster has only the digest of its list; {remedy}\n"),
@@ -78,22 +77,18 @@ fn text(report: &Status) -> String {
     for drift in &report.drifts {
         let (name, what) = (&drift.repository, escape::line(&drift.text));
         text.push_str(&match drift.kind.as_str() {
-            "moved" => format!(
-                "DRIFT in {name}: {what}; to accept that, run redlatch propose adopt REF in a clone\n"
-            ),
+            "moved" => format!("DRIFT in {name}: {what}; to accept that, run redlatch propose adopt REF in a clone\n"),
             "weakened" => format!("DRIFT in {name}: {what}; run redlatch gate connect again\n"),
             _ => format!("{name}: {what}\n"),
         });
     }
     for name in &report.unchecked_repositories {
-        text.push_str(&format!("{name} has no named check, so any command counts there: see redlatch propose check --help\n"));
+        text.push_str(&format!(
+            "{name} has no named check, so any command counts there: see redlatch propose check --help\n"
+        ));
     }
     for hint in &report.hints {
-        let start = if hint.starts_with("WARNING") {
-            ""
-        } else {
-            "hint: "
-        };
+        let start = if hint.starts_with("WARNING") { "" } else { "hint: " };
         text.push_str(&format!("{start}{}\n", escape::line(hint)));
     }
     text
@@ -101,20 +96,13 @@ fn text(report: &Status) -> String {
 
 /// Everything that concerns the whole organism.
 fn summary(report: &Status) -> String {
-    let kind = if report.development {
-        " (development)"
-    } else {
-        ""
-    };
+    let kind = if report.development { " (development)" } else { "" };
     let history = match report.begun_by {
         None => report.history.to_string(),
         Some(act) => format!("{}, begun by act {act} of the root", report.history),
     };
     let mut pairs = vec![
-        (
-            "organism",
-            format!("{} {}{kind}", report.organism_name, report.organism),
-        ),
+        ("organism", format!("{} {}{kind}", report.organism_name, report.organism)),
         ("state", report.state.word().to_owned()),
         ("history", history),
     ];
@@ -158,17 +146,8 @@ fn journal_lines(report: &Status) -> Vec<(&'static str, String)> {
         "constitution {}, roster {}, feature level {}",
         report.constitution_epoch, report.roster_epoch, report.feature_level
     );
-    let live = format!(
-        "{} intents, {} transactions",
-        report.live_intents, report.live_transactions
-    );
-    vec![
-        ("mode", mode),
-        ("quorum key", key),
-        ("rules", rules),
-        ("live", live),
-        ("stop path", stop_path_words(report)),
-    ]
+    let live = format!("{} intents, {} transactions", report.live_intents, report.live_transactions);
+    vec![("mode", mode), ("quorum key", key), ("rules", rules), ("live", live), ("stop path", stop_path_words(report))]
 }
 
 fn stop_path_words(report: &Status) -> String {
@@ -204,11 +183,7 @@ fn nodes_table(nodes: &[Node]) -> String {
 
 fn row(node: &Node) -> Vec<String> {
     if let Some(why) = &node.unreachable {
-        let mut row = vec![
-            node.name.clone(),
-            node.address.clone(),
-            "unreachable".to_owned(),
-        ];
+        let mut row = vec![node.name.clone(), node.address.clone(), "unreachable".to_owned()];
         row.extend(std::iter::repeat_n("-".to_owned(), 8));
         row.push(why.clone());
         return row;
@@ -311,15 +286,9 @@ mod tests {
 
     #[test]
     fn shows_only_the_verifier_that_does_not_answer() {
-        let asked = |name: &str, note: &str| AskedVerifier {
-            name: name.to_owned(),
-            note: note.to_owned(),
-        };
+        let asked = |name: &str, note: &str| AskedVerifier { name: name.to_owned(), note: note.to_owned() };
         let shown = verifiers_text(&[asked("v1", ""), asked("v2", "connection refused")]);
-        assert_eq!(
-            shown,
-            "verifier    v2 does not answer: connection refused\n"
-        );
+        assert_eq!(shown, "verifier    v2 does not answer: connection refused\n");
     }
 
     #[test]

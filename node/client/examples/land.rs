@@ -15,10 +15,7 @@ async fn main() -> Result<(), Failure> {
     };
     let reporter = Reporter::new(|progress| eprintln!("{progress}"));
     let client = Client::open(ClientConfig::read(Path::new(config))?)?.with_reporter(reporter);
-    let request = Land {
-        evidence: receipts.iter().map(PathBuf::from).collect(),
-        ..Land::new(repo, branch, commit)
-    };
+    let request = Land { evidence: receipts.iter().map(PathBuf::from).collect(), ..Land::new(repo, branch, commit) };
     let landed = client.land(&request).await?;
     println!("landed {} as intent {}", landed.new, landed.intent);
     Ok(())

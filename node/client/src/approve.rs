@@ -24,9 +24,7 @@ use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_proto::v1::support_request::Support;
 use redlatch_types::event::Event;
-use redlatch_types::records::{
-    ActionPayload, HumanApprovalV1, HumanKeyV1, SovereignActionIntentV1, Text,
-};
+use redlatch_types::records::{ActionPayload, HumanApprovalV1, HumanKeyV1, SovereignActionIntentV1, Text};
 use redlatch_types::{ChallengeId, Digest, EventId, IntentDigest, Refusal, SubjectId};
 
 use crate::answer::{Advice, Approved};
@@ -66,30 +64,20 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the journal refuses the approval, or if the intent does not take effect in time.
-    pub async fn approve(
-        &self,
-        request: &Approve,
-        confirm: impl Confirm,
-    ) -> Result<Approved, Failure> {
+    pub async fn approve(&self, request: &Approve, confirm: impl Confirm) -> Result<Approved, Failure> {
         let client = &self.for_call().await?;
         let answer = approve(client, request, confirm).await;
         answer.map_err(|it| client.with_event_id(it))
     }
 }
 
-async fn approve(
-    client: &Client,
-    request: &Approve,
-    confirm: impl Confirm,
-) -> Result<Approved, Failure> {
+async fn approve(client: &Client, request: &Approve, confirm: impl Confirm) -> Result<Approved, Failure> {
     let decider = Decider::new(client).await?;
     let intent = fetch_intent(client, request.intent).await?;
     check_approvable(client, request.intent, &intent).await?;
 
     let content = Content::of("approve").text("intent", request.intent);
-    let question = decider
-        .question(request.intent, request.event_id, content)
-        .await?;
+    let question = decider.question(request.intent, request.event_id, content).await?;
     if !confirm(&question, &fetch_advice(client, request.intent).await)? {
         let text = "not approved: nothing was signed";
         return Err(Failure::new(ExitCode::Refused, text));
@@ -118,15 +106,10 @@ async fn approve(
 ///
 /// # Errors
 /// [`Failure`] if no node proves it.
-pub async fn fetch_intent(
-    client: &Client,
-    digest: IntentDigest,
-) -> Result<SovereignActionIntentV1, Failure> {
+pub async fn fetch_intent(client: &Client, digest: IntentDigest) -> Result<SovereignActionIntentV1, Failure> {
     let at = At::IndexKey(IndexKey::Frozen(digest).to_bytes());
     match client.proven(at).await?.0 {
-        Event::Frozen(found, _, intent, _) if found == digest && intent.digest() == digest => {
-            Ok(*intent)
-        }
+        Event::Frozen(found, _, intent, _) if found == digest && intent.digest() == digest => Ok(*intent),
         other => Err(unexpected_answer(&other)),
     }
 }
@@ -153,21 +136,14 @@ impl<'a> Decider<'a> {
 
         let (owner, credential_id) = authenticator::identity(client.authenticator()?)?;
         let key = person.in_force().human_keys.iter().find(|key| {
-            key.subject_id == owner
-                && key.credential_id.0 == credential_id
-                && key.revoked_at_optional.is_none()
+            key.subject_id == owner && key.credential_id.0 == credential_id && key.revoked_at_optional.is_none()
         });
         let key = key.cloned().ok_or_else(|| {
-            let text =
-                format!("this authenticator's key is not enrolled for {owner}, or is revoked");
+            let text = format!("this authenticator's key is not enrolled for {owner}, or is revoked");
             Failure::new(ExitCode::Refused, text)
                 .hint("enrol it with redlatch propose key enrol; persons must approve that")
         })?;
-        Ok(Decider {
-            client,
-            person: person.with_name(owner),
-            key,
-        })
+        Ok(Decider { client, person: person.with_name(owner), key })
     }
 
     /// Gets the question of a new request, or that of an earlier attempt.
@@ -188,11 +164,7 @@ impl<'a> Decider<'a> {
     /// Signs the answer with the authenticator.
     fn sign(&self, question: &Question, answer: &Answer) -> Result<SoftAssertion, Failure> {
         let relying_party = self.relying_party()?;
-        if !self
-            .person
-            .keys(question.intent.action)
-            .contains(&&self.key)
-        {
+        if !self.person.keys(question.intent.action).contains(&&self.key) {
             return Err(refused(Refusal::ApproverExcluded));
         }
         self.ask_authenticator(relying_party, &question.to_sign(answer))
@@ -224,26 +196,15 @@ impl<'a> Decider<'a> {
         })
     }
 
-    fn ask_authenticator(
-        &self,
-        (rp_id, origin): (&Text, &Text),
-        value: &Digest,
-    ) -> Result<SoftAssertion, Failure> {
+    fn ask_authenticator(&self, (rp_id, origin): (&Text, &Text), value: &Digest) -> Result<SoftAssertion, Failure> {
         let file = self.client.authenticator()?;
         authenticator::answer(file, rp_id.as_str(), origin.as_str(), value)
     }
 
     /// Sends the approval to the leader.
-    async fn send_approval(
-        &self,
-        question: &Question,
-        approval: &Support,
-        until: Monotonic,
-    ) -> Result<(), Failure> {
+    async fn send_approval(&self, question: &Question, approval: &Support, until: Monotonic) -> Result<(), Failure> {
         let response = match self.person.submit(approval.clone(), until).await? {
-            Ok(Recorded {
-                persons, required, ..
-            }) => {
+            Ok(Recorded { persons, required, .. }) => {
                 self.client.report(Progress::Approved { persons, required });
                 return Ok(());
             }
@@ -252,19 +213,13 @@ impl<'a> Decider<'a> {
         let decision = IndexKey::Authorized(question.digest);
         match response.refusal.parse::<Refusal>() {
             // Other approvals were enough. Continue, and report their result.
-            Ok(Refusal::UnknownChallenge | Refusal::AlreadySpent)
-                if self.person.find(&decision).await.is_some() =>
-            {
-                self.client
-                    .reporter()
-                    .notice("other persons have already approved this intent");
+            Ok(Refusal::UnknownChallenge | Refusal::AlreadySpent) if self.person.find(&decision).await.is_some() => {
+                self.client.reporter().notice("other persons have already approved this intent");
                 Ok(())
             }
             // An earlier attempt with the same event id has answered the challenge.
             Ok(Refusal::AlreadySpent) => {
-                self.client
-                    .reporter()
-                    .notice("this challenge is answered already: waiting for the decision");
+                self.client.reporter().notice("this challenge is answered already: waiting for the decision");
                 Ok(())
             }
             _ => Err(reason::failure(&response, &self.key.id())),
@@ -272,12 +227,7 @@ impl<'a> Decider<'a> {
     }
 
     /// Waits until the intent takes effect. Meanwhile, sends the approval again and again.
-    async fn wait(
-        &self,
-        intent: IntentDigest,
-        approval: &Support,
-        until: Monotonic,
-    ) -> Result<Completion, Failure> {
+    async fn wait(&self, intent: IntentDigest, approval: &Support, until: Monotonic) -> Result<Completion, Failure> {
         let mut watch = Watch::new(self.client, intent).await?;
         tokio::select! {
             biased;

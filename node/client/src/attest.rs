@@ -27,9 +27,7 @@ use std::time::Duration;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access, Destination};
 use redlatch_link::{build_id, world};
-use redlatch_types::records::{
-    ActorKind, GateFindingsV1, GateReceiptV1, GateVerdict, Text, candidate_digest,
-};
+use redlatch_types::records::{ActorKind, GateFindingsV1, GateReceiptV1, GateVerdict, Text, candidate_digest};
 use redlatch_types::{Bytes, Canonical, Digest, Name};
 use rustix::process::Pid;
 
@@ -125,13 +123,7 @@ impl Attest {
     /// The receipt that says why the claim of a candidate does not hold, although no command has run.
     pub(crate) fn refutation(&self, candidate: Digest, reason: &str) -> GateReceiptV1 {
         let run = Run::prevented(reason.to_owned());
-        receipt(
-            self,
-            Text::lossy(&self.command),
-            candidate,
-            findings(&run, None),
-            run.environment,
-        )
+        receipt(self, Text::lossy(&self.command), candidate, findings(&run, None), run.environment)
     }
 }
 
@@ -203,14 +195,9 @@ impl Run {
 /// Says that a commit does not contain what its mission has landed. `None` if it does.
 fn lacks(git: &Git, commit: &ObjectId, landed: Option<&Bytes>) -> Option<String> {
     let landed = &landed?.0;
-    let contains = ObjectId::of_bytes(landed)
-        .is_some_and(|(it, _)| git.is_ancestor(&it, commit).unwrap_or(false));
-    (!contains).then(|| {
-        format!(
-            "commit {commit} does not contain {}, which the mission has landed",
-            hex::encode(landed)
-        )
-    })
+    let contains = ObjectId::of_bytes(landed).is_some_and(|(it, _)| git.is_ancestor(&it, commit).unwrap_or(false));
+    (!contains)
+        .then(|| format!("commit {commit} does not contain {}, which the mission has landed", hex::encode(landed)))
 }
 
 impl Client {
@@ -218,21 +205,14 @@ impl Client {
     ///
     /// # Errors
     /// The command could not run, or it did not pass. If it did not pass, the error has the answer.
-    pub async fn attest(
-        &self,
-        request: &Attest,
-        _: DedicatedProcess,
-    ) -> Result<Attested, Unsuccessful<Attested>> {
+    pub async fn attest(&self, request: &Attest, _: DedicatedProcess) -> Result<Attested, Unsuccessful<Attested>> {
         let (answer, failure) = attest(self, request).await?;
         Unsuccessful::unless(failure, answer)
     }
 }
 
 /// The answer, and the failure if the check has not passed.
-async fn attest(
-    client: &Client,
-    arguments: &Attest,
-) -> Result<(Attested, Option<Failure>), Failure> {
+async fn attest(client: &Client, arguments: &Attest) -> Result<(Attested, Option<Failure>), Failure> {
     let command: Text = bounded("--command", &arguments.command)?;
     if command.as_str().trim().is_empty() {
         return Err(usage("--command is empty"));
@@ -241,15 +221,7 @@ async fn attest(
     // The receipt names the organism's epoch. Use the newest one that a node proves, or else the known one.
     let client = client.for_call().await?;
     let signer = client.signer_by_genesis().await?;
-    let checked = check(
-        arguments,
-        command,
-        None,
-        &signer,
-        &outputs.log,
-        client.reporter(),
-    )
-    .await?;
+    let checked = check(arguments, command, None, &signer, &outputs.log, client.reporter()).await?;
     let envelope = signer.seal(client.rosters().scope(), &checked.receipt);
     let bytes = envelope.to_canonical();
     outputs.receipt.write(&bytes, Access::Public)?;
@@ -284,21 +256,15 @@ fn outputs(arguments: &Attest, reporter: &Reporter) -> Result<Outputs, Failure> 
         (None, Some(_)) => arguments.out.with_extension("log"),
         (None, None) => {
             let out = arguments.out.display();
-            return Err(usage(&format!(
-                "{out} is not a regular file, so the log cannot be written beside it"
-            ))
-            .hint("choose a file for the log with --log"));
+            return Err(usage(&format!("{out} is not a regular file, so the log cannot be written beside it"))
+                .hint("choose a file for the log with --log"));
         }
     };
     let log = reporter.destination(&log_name)?;
     if log == receipt && !matches!(log, Destination::Stream(_)) {
         return Err(usage("--out and --log name the same file"));
     }
-    Ok(Outputs {
-        receipt,
-        log,
-        log_name,
-    })
+    Ok(Outputs { receipt, log, log_name })
 }
 
 /// Runs the command on the commit, which must contain `landed`, and writes the log. Leaves no process and no checkout behind.
@@ -360,13 +326,8 @@ pub(crate) async fn check(
 fn repository(arguments: &Attest, signer: &Signer) -> Result<Name, Failure> {
     let subject = &signer.subject;
     if subject.actor_kind != ActorKind::Runner {
-        let text = format!(
-            "{} is enrolled as {}, not as runner",
-            subject.subject_id, subject.actor_kind
-        );
-        return Err(
-            Failure::new(ExitCode::Refused, text).hint("configure the key of an enrolled runner")
-        );
+        let text = format!("{} is enrolled as {}, not as runner", subject.subject_id, subject.actor_kind);
+        return Err(Failure::new(ExitCode::Refused, text).hint("configure the key of an enrolled runner"));
     }
     match (&arguments.repository, &subject.scopes[..]) {
         (Some(name), scopes) if scopes.contains(name) => Ok(name.clone()),
@@ -374,23 +335,16 @@ fn repository(arguments: &Attest, signer: &Signer) -> Result<Name, Failure> {
         (None, []) => Err(signer.no_repository()),
         (Some(name), _) => Err(Failure::new(
             ExitCode::Refused,
-            format!(
-                "{} is not enrolled for repository {name}",
-                subject.subject_id
-            ),
+            format!("{} is not enrolled for repository {name}", subject.subject_id),
         )
         .hint("use a runner of that repository: redlatch governance lists the subjects")),
         (None, scopes) => {
-            let origin = || {
-                Git::in_folder(Path::new(&arguments.repo))
-                    .line(&["remote", "get-url", "origin"])
-                    .ok()
-            };
+            let origin = || Git::in_folder(Path::new(&arguments.repo)).line(&["remote", "get-url", "origin"]).ok();
             let found = repository_at(&origin().unwrap_or_default(), &[], scopes)
                 .or_else(|| repository_at(&arguments.repo, &[], scopes));
-            found.cloned().ok_or_else(|| {
-                usage("this runner may use several repositories: choose one with --repository")
-            })
+            found
+                .cloned()
+                .ok_or_else(|| usage("this runner may use several repositories: choose one with --repository"))
         }
     }
 }
@@ -402,10 +356,7 @@ fn variables(arguments: &Attest, work: &Path) -> Vec<(String, String)> {
     let mut variables = vec![
         ("HOME".to_owned(), folder("home")),
         ("LANG".to_owned(), "C.UTF-8".to_owned()),
-        (
-            "PATH".to_owned(),
-            variable("PATH").unwrap_or_else(|| PATH.to_owned()),
-        ),
+        ("PATH".to_owned(), variable("PATH").unwrap_or_else(|| PATH.to_owned())),
         ("TMPDIR".to_owned(), folder("tmp")),
     ];
     for name in &arguments.pass_env {
@@ -421,10 +372,8 @@ fn variables(arguments: &Attest, work: &Path) -> Vec<(String, String)> {
 /// Digest of the environment, without the temporary folder of this run.
 fn environment_digest(variables: &[(String, String)], work: &Path) -> Digest {
     let work = work.to_string_lossy();
-    let lines: Vec<String> = variables
-        .iter()
-        .map(|(name, value)| format!("{name}={}", value.replace(&*work, "")))
-        .collect();
+    let lines: Vec<String> =
+        variables.iter().map(|(name, value)| format!("{name}={}", value.replace(&*work, ""))).collect();
     Digest::of(&lines.to_canonical())
 }
 
@@ -438,9 +387,7 @@ async fn execute(
 ) -> Result<Run, Failure> {
     children.adopt_orphans()?;
     let output = File::create(log).map_err(|error| failed("create the log", &error))?;
-    let errors = output
-        .try_clone()
-        .map_err(|error| failed("share the log", &error))?;
+    let errors = output.try_clone().map_err(|error| failed("share the log", &error))?;
     let variables = variables(arguments, work);
     let started_at = world::now_unix_ms();
     let mut child = tokio::process::Command::new("/bin/sh")
@@ -464,9 +411,7 @@ async fn execute(
     let ended_at = world::now_unix_ms().max(started_at);
     let end = match (cut_log(log)?, end?, failed_writer?) {
         (Some(bytes), ..) => CommandEnd::LogLimit(bytes),
-        (None, CommandEnd::Exit(status), Some(writer)) if status.success() => {
-            CommandEnd::FailedInPipe(writer)
-        }
+        (None, CommandEnd::Exit(status), Some(writer)) if status.success() => CommandEnd::FailedInPipe(writer),
         (None, end, _) => end,
     };
     Ok(Run {
@@ -558,10 +503,7 @@ fn advice(end: &CommandEnd, log: &[u8]) -> Option<String> {
 }
 
 fn contains(bytes: &[u8], expected: &[u8]) -> bool {
-    expected.is_empty()
-        || bytes
-            .windows(expected.len())
-            .any(|window| window == expected)
+    expected.is_empty() || bytes.windows(expected.len()).any(|window| window == expected)
 }
 
 /// The verdict on a run. A command without output, or without the expected text, has checked nothing.
@@ -572,9 +514,7 @@ fn judge(end: &CommandEnd, wrote: bool, found: bool) -> (GateVerdict, String) {
             return failed(format!("stopped at the time limit of {seconds} s"));
         }
         CommandEnd::LogLimit(bytes) => {
-            return failed(format!(
-                "stopped: the log has {bytes} bytes, but the limit is {LOG_BYTES_MAX}"
-            ));
+            return failed(format!("stopped: the log has {bytes} bytes, but the limit is {LOG_BYTES_MAX}"));
         }
         CommandEnd::FailedInPipe(FailedWriter { command, code }) => {
             return failed(format!("exit code {code} inside a pipe: {command}"));
@@ -586,19 +526,12 @@ fn judge(end: &CommandEnd, wrote: bool, found: bool) -> (GateVerdict, String) {
         return (GateVerdict::Failed, format!("ended by signal {signal}"));
     }
     match status.code() {
-        Some(0) if !wrote => (
-            GateVerdict::NothingChecked,
-            "exit code 0 and an empty log".into(),
-        ),
-        Some(0) if !found => (
-            GateVerdict::NothingChecked,
-            "exit code 0, but the log does not contain the expected text".into(),
-        ),
+        Some(0) if !wrote => (GateVerdict::NothingChecked, "exit code 0 and an empty log".into()),
+        Some(0) if !found => {
+            (GateVerdict::NothingChecked, "exit code 0, but the log does not contain the expected text".into())
+        }
         Some(0) => (GateVerdict::Passed, "exit code 0".into()),
-        code => (
-            GateVerdict::Failed,
-            format!("exit code {}", code.unwrap_or(-1)),
-        ),
+        code => (GateVerdict::Failed, format!("exit code {}", code.unwrap_or(-1))),
     }
 }
 
@@ -644,21 +577,12 @@ mod tests {
             (exit(0), true, false, GateVerdict::NothingChecked),
             (exit(1), true, true, GateVerdict::Failed),
             (exit(127), true, true, GateVerdict::Failed),
-            (
-                CommandEnd::Exit(ExitStatus::from_raw(9)),
-                true,
-                true,
-                GateVerdict::Failed,
-            ),
+            (CommandEnd::Exit(ExitStatus::from_raw(9)), true, true, GateVerdict::Failed),
             (CommandEnd::TimeLimit(1), true, true, GateVerdict::Failed),
             (CommandEnd::LogLimit(1), true, true, GateVerdict::Failed),
         ];
         for (end, wrote, found, expected) in table {
-            assert_eq!(
-                judge(&end, wrote, found).0,
-                expected,
-                "{end:?} {wrote} {found}"
-            );
+            assert_eq!(judge(&end, wrote, found).0, expected, "{end:?} {wrote} {found}");
         }
     }
 
@@ -668,9 +592,6 @@ mod tests {
         let digest = |work| environment_digest(&variables(work), Path::new(work));
         assert_eq!(digest("/tmp/a"), digest("/tmp/b"));
         let other = vec![("HOME".to_owned(), "/srv".to_owned())];
-        assert_ne!(
-            digest("/tmp/a"),
-            environment_digest(&other, Path::new("/tmp/a"))
-        );
+        assert_ne!(digest("/tmp/a"), environment_digest(&other, Path::new("/tmp/a")));
     }
 }

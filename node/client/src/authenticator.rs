@@ -52,12 +52,8 @@ pub(crate) fn command_for_person(kind: OrganismKind, in_terminal: String) -> Str
 pub(crate) fn missing(kind: OrganismKind) -> Failure {
     let text = "`authenticator` is not set in the configuration";
     Failure::new(ExitCode::Usage, text).hint(match kind {
-        OrganismKind::Development => {
-            "act as a person who has an authenticator, for example with --as approver"
-        }
-        OrganismKind::Production => {
-            "decide in a browser with redlatch console: this organism accepts only passkeys"
-        }
+        OrganismKind::Development => "act as a person who has an authenticator, for example with --as approver",
+        OrganismKind::Production => "decide in a browser with redlatch console: this organism accepts only passkeys",
     })
 }
 
@@ -65,11 +61,7 @@ pub(crate) fn missing(kind: OrganismKind) -> Failure {
 ///
 /// # Errors
 /// [`Failure`] if the file cannot be written.
-pub fn create(
-    file: &Path,
-    person: SubjectId,
-    rng: &mut impl RngCore,
-) -> Result<HumanKeyV1, Failure> {
+pub fn create(file: &Path, person: SubjectId, rng: &mut impl RngCore) -> Result<HumanKeyV1, Failure> {
     let mut credential_id = vec![0; CREDENTIAL_ID_LEN];
     rng.fill_bytes(&mut credential_id);
     // Almost every 256-bit value is a valid P-256 scalar. Draw again if this one is not.
@@ -87,9 +79,7 @@ pub fn create(
         counter: 0,
     };
     file::create_file(file, print(&stored)?.as_bytes(), Access::Private)?;
-    authenticator
-        .enrolled(person, 0)
-        .map_err(|error| broken(file, &error))
+    authenticator.enrolled(person, 0).map_err(|error| broken(file, &error))
 }
 
 /// The owner of the authenticator, and its credential id.
@@ -99,10 +89,7 @@ pub fn create(
 pub(crate) fn identity(file: &Path) -> Result<(SubjectId, Vec<u8>), Failure> {
     let stored = read(file)?;
     let id = hex::decode(&stored.credential_id).map_err(|error| broken(file, &error))?;
-    let person = stored
-        .person
-        .parse()
-        .map_err(|error| broken(file, &error))?;
+    let person = stored.person.parse().map_err(|error| broken(file, &error))?;
     Ok((person, id))
 }
 
@@ -110,12 +97,7 @@ pub(crate) fn identity(file: &Path) -> Result<(SubjectId, Vec<u8>), Failure> {
 ///
 /// # Errors
 /// [`Failure`] if the file cannot be read or written. Then there is no signature.
-pub(crate) fn answer(
-    file: &Path,
-    rp_id: &str,
-    origin: &str,
-    challenge: &Digest,
-) -> Result<SoftAssertion, Failure> {
+pub(crate) fn answer(file: &Path, rp_id: &str, origin: &str, challenge: &Digest) -> Result<SoftAssertion, Failure> {
     let _lock = AuthenticatorLock::with(file)?;
     let mut stored = read(file)?;
     let bad = |error: &dyn std::fmt::Display| broken(file, error);
@@ -163,9 +145,7 @@ fn read(file: &Path) -> Result<AuthenticatorFile, Failure> {
 }
 
 fn print(stored: &AuthenticatorFile) -> Result<Zeroizing<String>, Failure> {
-    toml::to_string(stored)
-        .map(Zeroizing::new)
-        .map_err(|error| Failure::new(ExitCode::Error, error.to_string()))
+    toml::to_string(stored).map(Zeroizing::new).map_err(|error| Failure::new(ExitCode::Error, error.to_string()))
 }
 
 fn broken(file: &Path, error: &dyn std::fmt::Display) -> Failure {
@@ -206,10 +186,9 @@ mod tests {
 
     #[test]
     fn sends_persons_of_a_production_organism_to_the_console() {
-        for (kind, command) in [
-            (OrganismKind::Development, "--as approver"),
-            (OrganismKind::Production, "redlatch console"),
-        ] {
+        for (kind, command) in
+            [(OrganismKind::Development, "--as approver"), (OrganismKind::Production, "redlatch console")]
+        {
             let hint = missing(kind).hint.expect("a hint");
             assert!(hint.contains(command), "{hint}");
         }
@@ -222,14 +201,10 @@ mod tests {
         let person: SubjectId = "approver".parse().expect("a name");
         let key = create(&file, person.clone(), &mut world::rng()).expect("made");
         assert_eq!(key.attestation_class, AttestationClass::Software);
-        assert_eq!(
-            identity(&file).expect("read"),
-            (person, key.credential_id.0.clone())
-        );
+        assert_eq!(identity(&file).expect("read"), (person, key.credential_id.0.clone()));
         let challenge = Digest::of(b"challenge");
         for counter in 1..=3 {
-            let answer =
-                answer(&file, "localhost", "https://localhost", &challenge).expect("answered");
+            let answer = answer(&file, "localhost", "https://localhost", &challenge).expect("answered");
             assert_eq!(answer.credential_id, key.credential_id.0);
             assert_eq!(answer.authenticator_data[33..37], u32::to_be_bytes(counter));
             assert_eq!(read(&file).expect("read").counter, counter);
@@ -240,14 +215,9 @@ mod tests {
             let calls: Vec<_> = (0..8).map(|_| scope.spawn(ask)).collect();
             let counter = |it: SoftAssertion| it.authenticator_data[33..37].to_vec();
             let answered = calls.into_iter().map(|it| it.join().expect("no panic"));
-            answered
-                .map(|it| counter(it.expect("answered")))
-                .collect::<BTreeSet<_>>()
+            answered.map(|it| counter(it.expect("answered"))).collect::<BTreeSet<_>>()
         });
-        assert_eq!(
-            answers,
-            (4..12).map(|n: u32| n.to_be_bytes().to_vec()).collect()
-        );
+        assert_eq!(answers, (4..12).map(|n: u32| n.to_be_bytes().to_vec()).collect());
         std::fs::write(&file, "person = 1").expect("written");
         assert!(answer(&file, "localhost", "https://localhost", &challenge).is_err());
     }

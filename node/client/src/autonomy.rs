@@ -34,11 +34,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the subject is not measured, or as from [`Client::catch_up`].
-    pub async fn autonomy(
-        &self,
-        ledger: &mut Ledger,
-        subject: Option<&SubjectId>,
-    ) -> Result<Autonomy, Failure> {
+    pub async fn autonomy(&self, ledger: &mut Ledger, subject: Option<&SubjectId>) -> Result<Autonomy, Failure> {
         let rules = self.for_call().await?.in_force().await?;
         if rules.evidence_rule().is_none() {
             return Ok(report::unmeasured(&rules));
@@ -49,8 +45,7 @@ impl Client {
             answer.standings.retain(|it| it.subject == subject.as_str());
             if answer.standings.is_empty() {
                 return Err(
-                    usage(&format!("{subject} is no measured agent or reviewer"))
-                        .hint("redlatch autonomy lists them"),
+                    usage(&format!("{subject} is no measured agent or reviewer")).hint("redlatch autonomy lists them")
                 );
             }
         }
@@ -67,11 +62,7 @@ impl Client {
     }
 
     /// Like [`Client::catch_up`]. `observe` sees each new event, with the ledger that contains it.
-    async fn read_leaves(
-        &self,
-        ledger: &mut Ledger,
-        mut observe: impl FnMut(&Ledger, &Event),
-    ) -> Result<(), Failure> {
+    async fn read_leaves(&self, ledger: &mut Ledger, mut observe: impl FnMut(&Ledger, &Event)) -> Result<(), Failure> {
         let client = self.for_call().await?;
         let head = client.fresh_head().await?;
         loop {
@@ -81,18 +72,12 @@ impl Client {
             while ledger.size() < head.size {
                 let (position, until) = (ledger.size(), Monotonic::now().plus(client.deadline()));
                 let leaf = tail.next(until).await?.ok_or_else(|| {
-                    Failure::new(
-                        ExitCode::Unavailable,
-                        format!("no node has sent leaf {position} in time"),
-                    )
-                    .hint("check the nodes with redlatch status, then try again")
+                    Failure::new(ExitCode::Unavailable, format!("no node has sent leaf {position} in time"))
+                        .hint("check the nodes with redlatch status, then try again")
                 })?;
                 let event = ledger.take(&leaf.leaf).map_err(|fault| {
-                    Failure::new(
-                        ExitCode::Error,
-                        format!("cannot read leaf {position}: {fault}"),
-                    )
-                    .hint("install the version that the nodes run")
+                    Failure::new(ExitCode::Error, format!("cannot read leaf {position}: {fault}"))
+                        .hint("install the version that the nodes run")
                 })?;
                 observe(ledger, &event);
                 meter.show(ledger.size());
@@ -112,24 +97,17 @@ impl Client {
     async fn fresh_head(&self) -> Result<Verified, Failure> {
         let size = self.signed_status().await?.record().tree_size;
         let last = At::Position(size.saturating_sub(1));
-        let receipt = self
-            .nodes
-            .receipt_for(last, RequiredSigners::Nodes, self.left())
-            .await?;
+        let receipt = self.nodes.receipt_for(last, RequiredSigners::Nodes, self.left()).await?;
         let receipt = Receipt::parse(receipt.as_bytes()).map_err(unproven)?;
-        let policy = self
-            .rosters()
-            .policy(&read_policy(self.policy_file())?)
-            .map_err(unproven)?;
+        let policy = self.rosters().policy(&read_policy(self.policy_file())?).map_err(unproven)?;
         let head = verify_for(&receipt, &policy, RequiredSigners::Nodes).map_err(unproven)?;
         let is_fresh = head.size >= size && head.origin.history >= self.history();
-        is_fresh
-            .then_some(head)
-            .ok_or_else(|| unproven("a node has sent an old head"))
+        is_fresh.then_some(head).ok_or_else(|| unproven("a node has sent an old head"))
     }
 }
 
 fn unproven(fault: impl std::fmt::Display) -> Failure {
-    Failure::new(ExitCode::Error, format!("cannot prove the leaves of the journal: {fault}"))
-        .hint("run redlatch trust-policy update and try again; if it stays, show this message to the operators of the nodes")
+    Failure::new(ExitCode::Error, format!("cannot prove the leaves of the journal: {fault}")).hint(
+        "run redlatch trust-policy update and try again; if it stays, show this message to the operators of the nodes",
+    )
 }

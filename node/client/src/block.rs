@@ -32,17 +32,12 @@ pub async fn list(client: &Client, constitution: &ConstitutionV1) -> Result<Bloc
         let state = client.ask(async |left| client.nodes.resource(branch, left).await);
         fresh.insert(branch, state.await?.block_receipts);
     }
-    let blocks = ratified
-        .iter()
-        .map(|it| listed(it, &fresh[&it.branch.id()]))
-        .collect();
+    let blocks = ratified.iter().map(|it| listed(it, &fresh[&it.branch.id()])).collect();
     Ok(Blocks { blocks })
 }
 
 fn listed(block: &BlockV1, fresh: &[Vec<u8>]) -> ListedBlock {
-    let mut receipts = fresh
-        .iter()
-        .filter_map(|it| BlockReceiptV1::from_canonical(it).ok());
+    let mut receipts = fresh.iter().filter_map(|it| BlockReceiptV1::from_canonical(it).ok());
     let receipt = receipts.find(|it| block.has_scope(&it.scope) && !it.checks.is_empty());
     let passed = BTreeMap::from_iter(receipt.iter().flat_map(|it| it.checks.clone()));
     let checks = Vec::from_iter(block.checks.iter().map(|it| BlockCheck {

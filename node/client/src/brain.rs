@@ -30,7 +30,8 @@ use crate::git::read_at_most;
 /// The name of the program.
 pub const PROGRAM: &str = "redlatch-brain";
 
-const INSTALL: &str = "install it from a clone of redlatch: cargo install --locked --git \"file://$PWD\" redlatch-brain";
+const INSTALL: &str =
+    "install it from a clone of redlatch: cargo install --locked --git \"file://$PWD\" redlatch-brain";
 const SAME_VERSION: &str = "install redlatch and redlatch-brain in the same version";
 const ANSWER_BYTES_MAX: u64 = 16 << 20;
 const MESSAGE_BYTES_MAX: u64 = 64 << 10;
@@ -72,11 +73,7 @@ impl Brain {
 
     /// Like [`Brain::of_clone`], with this program.
     pub fn with_program(program: PathBuf, repository: &Path) -> Brain {
-        let brain = Brain {
-            program,
-            options: Vec::new(),
-            has_variables: false,
-        };
+        let brain = Brain { program, options: Vec::new(), has_variables: false };
         brain.option("--repo", repository)
     }
 
@@ -110,9 +107,7 @@ impl Brain {
     /// # Errors
     /// The program's own [`Failure`]. After the time, one with [`ExitCode::Unavailable`].
     pub async fn ask(&self, request: &Request, within: Duration) -> Result<Answer, Failure> {
-        let failed = |why: io::Error| {
-            error(format!("cannot run {}: {why}", self.program.display())).hint(INSTALL)
-        };
+        let failed = |why: io::Error| error(format!("cannot run {}: {why}", self.program.display())).hint(INSTALL);
         let request = serde_json::to_vec(request).map_err(|it| failed(it.into()))?;
         let child = self.command().spawn().map_err(failed)?;
         let Ok(output) = world::timeout(within, exchange(child, &request)).await else {
@@ -152,17 +147,9 @@ async fn exchange(mut child: Child, request: &[u8]) -> io::Result<Output> {
         let _ = stdin.write_all(request).await;
         Ok::<_, io::Error>(())
     };
-    let ((), (stdout, _), (stderr, _)) = try_join3(
-        write,
-        read_at_most(stdout, ANSWER_BYTES_MAX),
-        read_at_most(stderr, MESSAGE_BYTES_MAX),
-    )
-    .await?;
-    Ok(Output {
-        status: child.wait().await?,
-        stdout,
-        stderr,
-    })
+    let ((), (stdout, _), (stderr, _)) =
+        try_join3(write, read_at_most(stdout, ANSWER_BYTES_MAX), read_at_most(stderr, MESSAGE_BYTES_MAX)).await?;
+    Ok(Output { status: child.wait().await?, stdout, stderr })
 }
 
 fn answer_of(output: &Output) -> Result<Answer, Failure> {
@@ -171,9 +158,8 @@ fn answer_of(output: &Output) -> Result<Answer, Failure> {
         return Err(error(text).hint("ask for less"));
     }
     if output.status.success() {
-        return serde_json::from_slice(&output.stdout).map_err(|why| {
-            error(format!("cannot read the answer of {PROGRAM}: {why}")).hint(SAME_VERSION)
-        });
+        return serde_json::from_slice(&output.stdout)
+            .map_err(|why| error(format!("cannot read the answer of {PROGRAM}: {why}")).hint(SAME_VERSION));
     }
     let Ok(Failed { error: view }) = serde_json::from_slice(&output.stdout) else {
         let messages = String::from_utf8_lossy(&output.stderr);
@@ -185,10 +171,7 @@ fn answer_of(output: &Output) -> Result<Answer, Failure> {
     use ExitCode::{Indeterminate, Refused, Unavailable, Usage};
     let mut codes = [Usage, Refused, Unavailable, Indeterminate].into_iter();
     let code = codes.find(|it| u32::from(*it as u8) == view.exit_code);
-    Err(Failure {
-        hint: view.hint,
-        ..Failure::new(code.unwrap_or(ExitCode::Error), view.cause)
-    })
+    Err(Failure { hint: view.hint, ..Failure::new(code.unwrap_or(ExitCode::Error), view.cause) })
 }
 
 #[cfg(test)]
@@ -210,9 +193,8 @@ mod tests {
     #[tokio::test]
     async fn passes_options_and_request_and_reads_the_answer() {
         let answer = serde_json::to_string(&Answer::default()).unwrap();
-        let script = format!(
-            r#"[ "$* $(cat)" = '--repo=-clone -o json ask {{"north":{{"task":""}}}}' ] && echo '{answer}'"#
-        );
+        let script =
+            format!(r#"[ "$* $(cat)" = '--repo=-clone -o json ask {{"north":{{"task":""}}}}' ] && echo '{answer}'"#);
         assert_eq!(ask(&script, LONG).await, Ok(Answer::default()));
     }
 

@@ -20,9 +20,7 @@ use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::event::Accepted;
 use redlatch_types::limits::CALL_INPUT_BYTES_MAX;
-use redlatch_types::records::{
-    ActionPayload, AuthorityVariant, CallPayload, CallV1, ExternalResource, Text,
-};
+use redlatch_types::records::{ActionPayload, AuthorityVariant, CallPayload, CallV1, ExternalResource, Text};
 use redlatch_types::{Bytes, Canonical, Digest, EventId, IntentDigest, Name, Refusal};
 
 use crate::answer::{Actions, Called, DefinedAction, EventView, IntentReport};
@@ -41,13 +39,7 @@ pub use redlatch_gate::rules::binding::call_of;
 /// The pause between two looks at a call grows from the first to the second.
 const POLL_INTERVALS: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(1)];
 /// The states of an intent in which a call goes on.
-const OPEN_STATES: [&str; 5] = [
-    "undecided",
-    "authorized",
-    "prepared",
-    "committed",
-    "claimed",
-];
+const OPEN_STATES: [&str; 5] = ["undecided", "authorized", "prepared", "committed", "claimed"];
 
 /// A request for one action of an effector.
 #[derive(Clone, Debug, Default)]
@@ -96,9 +88,7 @@ impl Client {
     /// [`Failure`] if the effector or the journal refuses the call.
     pub async fn propose_call(&self, call: &Call) -> Result<(IntentDigest, EventId), Failure> {
         let client = &self.for_call().await?;
-        propose(client, call)
-            .await
-            .map_err(|it| client.with_event_id(it))
+        propose(client, call).await.map_err(|it| client.with_event_id(it))
     }
 
     /// Proposes a call, and waits for its end.
@@ -110,8 +100,7 @@ impl Client {
         self.reporter().notice(format!("intent {intent}"));
         self.await_call(intent, wait).await.map_err(|mut it| {
             // A repeat without this id may be a second call.
-            (it.failure.event_id, it.failure.is_repeat) =
-                (Some(event_id), call.event_id == Some(event_id));
+            (it.failure.event_id, it.failure.is_repeat) = (Some(event_id), call.event_id == Some(event_id));
             it
         })
     }
@@ -120,22 +109,13 @@ impl Client {
     ///
     /// # Errors
     /// [`Unsuccessful`] unless the call is done.
-    pub async fn await_call(
-        &self,
-        intent: IntentDigest,
-        wait: Duration,
-    ) -> Result<Called, Unsuccessful<Called>> {
-        let (until, mut pause) = (
-            Monotonic::now().plus(wait.min(TIME_LIMIT_MAX)),
-            POLL_INTERVALS[0],
-        );
+    pub async fn await_call(&self, intent: IntentDigest, wait: Duration) -> Result<Called, Unsuccessful<Called>> {
+        let (until, mut pause) = (Monotonic::now().plus(wait.min(TIME_LIMIT_MAX)), POLL_INTERVALS[0]);
         let mut shown = String::new();
         let again = format!("redlatch effect wait {intent}");
         loop {
             let report = match current_report(self, intent).await {
-                Err(failure)
-                    if failure.code == ExitCode::Unavailable && Monotonic::now() < until =>
-                {
+                Err(failure) if failure.code == ExitCode::Unavailable && Monotonic::now() < until => {
                     world::sleep(POLL_INTERVALS[1]).await;
                     continue;
                 }
@@ -149,22 +129,13 @@ impl Client {
                 return finish(self, intent, &report, called).await;
             }
             if Monotonic::now() >= until {
-                let failure = Failure::new(
-                    ExitCode::Unavailable,
-                    format!("the call has not ended yet: {}", called.detail),
-                );
-                return Unsuccessful::unless(
-                    Some(failure.hint(format!("it goes on: {again}"))),
-                    called,
-                );
+                let failure =
+                    Failure::new(ExitCode::Unavailable, format!("the call has not ended yet: {}", called.detail));
+                return Unsuccessful::unless(Some(failure.hint(format!("it goes on: {again}"))), called);
             }
             if shown != called.state {
                 shown.clone_from(&called.state);
-                let approve = FollowUp::Approve {
-                    intent,
-                    others: 0,
-                    kind: self.genesis.kind,
-                };
+                let approve = FollowUp::Approve { intent, others: 0, kind: self.genesis.kind };
                 self.reporter().notice(match called.waits_for_persons() {
                     true => format!("waiting for persons: {approve}"),
                     false => format!("{}: {}", called.state, called.detail),
@@ -178,37 +149,26 @@ impl Client {
 
 fn realms(signer: &Signer, rules: &InForce) -> Vec<Name> {
     let scopes = signer.subject.scopes.iter();
-    scopes
-        .filter(|it| rules.effector_address(it).is_some())
-        .cloned()
-        .collect()
+    scopes.filter(|it| rules.effector_address(it).is_some()).cloned().collect()
 }
 
 async fn actions(client: &Client, rules: &InForce, realms: &[Name]) -> Actions {
     let questions = realms.iter().map(|realm| async move {
         let effector = Effector::of(client, rules, realm).await?;
-        effector
-            .ask(|mut it| async move { it.actions(v1::ActionsRequest {}).await })
-            .await
+        effector.ask(|mut it| async move { it.actions(v1::ActionsRequest {}).await }).await
     });
-    let by_name =
-        |texts: Vec<v1::NamedText>| texts.into_iter().map(|it| (it.name, it.text)).collect();
-    let mut all = Actions {
-        actions: Vec::new(),
-        unanswered: Default::default(),
-    };
+    let by_name = |texts: Vec<v1::NamedText>| texts.into_iter().map(|it| (it.name, it.text)).collect();
+    let mut all = Actions { actions: Vec::new(), unanswered: Default::default() };
     for (realm, answer) in realms.iter().zip(join_all(questions).await) {
         match answer {
-            Ok(answer) => all
-                .actions
-                .extend(answer.actions.into_iter().map(|it| DefinedAction {
-                    action: it.name,
-                    realm: realm.to_string(),
-                    about: it.about,
-                    resource: format!("{realm}:{}", it.path),
-                    arguments: by_name(it.arguments),
-                    inputs: by_name(it.inputs),
-                })),
+            Ok(answer) => all.actions.extend(answer.actions.into_iter().map(|it| DefinedAction {
+                action: it.name,
+                realm: realm.to_string(),
+                about: it.about,
+                resource: format!("{realm}:{}", it.path),
+                arguments: by_name(it.arguments),
+                inputs: by_name(it.inputs),
+            })),
             Err(failure) => drop(all.unanswered.insert(realm.to_string(), failure.text)),
         }
     }
@@ -216,21 +176,14 @@ async fn actions(client: &Client, rules: &InForce, realms: &[Name]) -> Actions {
 }
 
 /// The realm that the caller means. An effector that does not answer may have the action too.
-async fn realm_of(
-    client: &Client,
-    (signer, rules): (&Signer, &InForce),
-    call: &Call,
-) -> Result<Name, Failure> {
+async fn realm_of(client: &Client, (signer, rules): (&Signer, &InForce), call: &Call) -> Result<Name, Failure> {
     let mut realms = realms(signer, rules);
     realms.retain(|it| call.realm.as_ref().is_none_or(|named| named == it));
     if realms.len() > 1 {
         let listed = actions(client, rules, &realms).await;
         let has_it = |realm: &str| {
             listed.unanswered.contains_key(realm)
-                || listed
-                    .actions
-                    .iter()
-                    .any(|it| it.realm == realm && it.action == call.action)
+                || listed.actions.iter().any(|it| it.realm == realm && it.action == call.action)
         };
         realms.retain(|it| has_it(it.as_str()));
     }
@@ -245,40 +198,17 @@ async fn realm_of(
 fn read_inputs(call: &Call) -> Result<v1::StageRequest, Failure> {
     let (mut inputs, mut left) = (Vec::new(), CALL_INPUT_BYTES_MAX);
     for (name, path) in &call.inputs {
-        let content = file::read_at_most(path, left).map_err(|it| Failure {
-            code: ExitCode::Usage,
-            ..it.into()
-        })?;
+        let content = file::read_at_most(path, left).map_err(|it| Failure { code: ExitCode::Usage, ..it.into() })?;
         left = left.saturating_sub(content.len() as u64);
-        inputs.push(v1::NamedFile {
-            name: name.clone(),
-            content,
-        });
+        inputs.push(v1::NamedFile { name: name.clone(), content });
     }
-    let arguments = call
-        .arguments
-        .iter()
-        .cloned()
-        .map(|(name, text)| v1::NamedText { name, text });
-    Ok(v1::StageRequest {
-        action: call.action.clone(),
-        arguments: arguments.collect(),
-        inputs,
-    })
+    let arguments = call.arguments.iter().cloned().map(|(name, text)| v1::NamedText { name, text });
+    Ok(v1::StageRequest { action: call.action.clone(), arguments: arguments.collect(), inputs })
 }
 
 fn content(call: &Call, staged: &v1::StageRequest) -> Content {
-    let mut arguments = Vec::from_iter(
-        call.arguments
-            .iter()
-            .map(|(name, value)| format!("{name}={value}")),
-    );
-    let mut inputs = Vec::from_iter(
-        staged
-            .inputs
-            .iter()
-            .map(|it| format!("{}={}", it.name, Digest::of(&it.content))),
-    );
+    let mut arguments = Vec::from_iter(call.arguments.iter().map(|(name, value)| format!("{name}={value}")));
+    let mut inputs = Vec::from_iter(staged.inputs.iter().map(|it| format!("{}={}", it.name, Digest::of(&it.content))));
     arguments.sort();
     inputs.sort();
     Content::of("effect call")
@@ -290,30 +220,19 @@ fn content(call: &Call, staged: &v1::StageRequest) -> Content {
 
 async fn propose(client: &Client, call: &Call) -> Result<(IntentDigest, EventId), Failure> {
     let ((signer, rules), staged) = (client.signer().await?, read_inputs(call)?);
-    let (request, first) = client
-        .request(&signer, call.event_id, content(call, &staged).digest()?)
-        .await?;
+    let (request, first) = client.request(&signer, call.event_id, content(call, &staged).digest()?).await?;
     let submitted = match first {
         Some(first) => first,
         None => {
             let realm = realm_of(client, (&signer, &rules), call).await?;
-            let payload = stage(
-                client,
-                &Effector::of(client, &rules, &realm).await?,
-                &staged,
-            )
-            .await?;
-            if let Some((intent, event_id)) =
-                waiting_intent(client, (&signer, &rules), &payload).await?
-            {
+            let payload = stage(client, &Effector::of(client, &rules, &realm).await?, &staged).await?;
+            if let Some((intent, event_id)) = waiting_intent(client, (&signer, &rules), &payload).await? {
                 if call.event_id.is_some() && !call.is_event_id_generated {
                     let text = format!("the same call is still open, as intent {intent}");
                     return Err(Failure::of_refusal(Refusal::ResourceReserved, text)
                         .hint(format!("wait for that call: redlatch effect wait {intent}")));
                 }
-                client
-                    .reporter()
-                    .notice("the same call is still open, so it is not proposed again");
+                client.reporter().notice("the same call is still open, so it is not proposed again");
                 return Ok((intent, event_id));
             }
             let now = client.signed_status().await?.record().state_time;
@@ -327,51 +246,27 @@ async fn propose(client: &Client, call: &Call) -> Result<(IntentDigest, EventId)
     }
 }
 
-async fn stage(
-    client: &Client,
-    effector: &Effector,
-    request: &v1::StageRequest,
-) -> Result<ActionPayload, Failure> {
+async fn stage(client: &Client, effector: &Effector, request: &v1::StageRequest) -> Result<ActionPayload, Failure> {
     let staged = effector.ask(|mut it| {
         let request = request.clone();
         async move { it.stage(request).await }
     });
     let staged = staged.await?;
-    let (Ok(call), Ok(path)) = (
-        CallV1::from_canonical(&staged.call),
-        Text::new(&staged.path),
-    ) else {
-        return Err(
-            Failure::new(ExitCode::Error, "cannot read the effector's answer")
-                .hint("install the same version of redlatch as on the effector"),
-        );
+    let (Ok(call), Ok(path)) = (CallV1::from_canonical(&staged.call), Text::new(&staged.path)) else {
+        return Err(Failure::new(ExitCode::Error, "cannot read the effector's answer")
+            .hint("install the same version of redlatch as on the effector"));
     };
-    let mut payload = CallPayload::new(
-        ExternalResource {
-            realm: effector.realm.clone(),
-            path,
-        },
-        Bytes::default(),
-        call,
-    );
-    let id = ActionPayload::Call(Box::new(payload.clone()))
-        .resource()
-        .id();
-    if let Some(head) = client
-        .ask(async |left| client.nodes.resource(id, left).await)
-        .await?
-        .head
-    {
+    let mut payload =
+        CallPayload::new(ExternalResource { realm: effector.realm.clone(), path }, Bytes::default(), call);
+    let id = ActionPayload::Call(Box::new(payload.clone())).resource().id();
+    if let Some(head) = client.ask(async |left| client.nodes.resource(id, left).await).await?.head {
         payload = CallPayload::new(payload.swap.resource, Bytes(head), payload.call);
     }
     Ok(ActionPayload::Call(Box::new(payload)))
 }
 
 /// What has happened to a call, by a node that is not behind.
-pub(crate) async fn current_report(
-    client: &Client,
-    intent: IntentDigest,
-) -> Result<IntentReport, Failure> {
+pub(crate) async fn current_report(client: &Client, intent: IntentDigest) -> Result<IntentReport, Failure> {
     let look = async || {
         let client = client.for_call().await?;
         // The node that answers has caught up, and gets the next questions.
@@ -396,23 +291,12 @@ pub(crate) fn called(report: &IntentReport) -> Called {
         output_digest: None,
         output: None,
     };
-    let reported = report.leaves.iter().find(|it| {
-        matches!(
-            it.leaf.event_view,
-            EventView::EffectReported { .. } | EventView::EffectResolved { .. }
-        )
-    });
+    let reported = report
+        .leaves
+        .iter()
+        .find(|it| matches!(it.leaf.event_view, EventView::EffectReported { .. } | EventView::EffectResolved { .. }));
     match reported.map(|it| (it.proven, &it.leaf.event_view)) {
-        Some((
-            true,
-            EventView::EffectReported {
-                outcome,
-                detail,
-                exit_code,
-                output_digest,
-                ..
-            },
-        )) => {
+        Some((true, EventView::EffectReported { outcome, detail, exit_code, output_digest, .. })) => {
             (called.exit_code, called.output_digest) = (*exit_code, output_digest.clone());
             // After a stop with a rollback, the state is about that.
             if *outcome == called.state {
@@ -421,10 +305,8 @@ pub(crate) fn called(report: &IntentReport) -> Called {
         }
         Some((true, _)) | None => {}
         Some((false, _)) => {
-            (called.state, called.detail) = (
-                "claimed".to_owned(),
-                "a node shows an outcome without its proof".to_owned(),
-            )
+            (called.state, called.detail) =
+                ("claimed".to_owned(), "a node shows an outcome without its proof".to_owned())
         }
     }
     called
@@ -445,12 +327,8 @@ async fn finish(
         .resource
         .realm;
     if let Some(digest) = &called.output_digest {
-        let output = async {
-            Effector::of(client, &client.in_force().await?, realm)
-                .await?
-                .output(intent, digest)
-                .await
-        };
+        let output =
+            async { Effector::of(client, &client.in_force().await?, realm).await?.output(intent, digest).await };
         match output.await {
             Ok(output) => called.output = Some(output),
             // The outcome stays what it is. A failure here could lead to a second call.
@@ -460,31 +338,16 @@ async fn finish(
     let text = format!("{}: {}", called.state, called.detail);
     let failure = match called.state.as_str() {
         "done" => return Ok(called),
-        "outcome_unknown" | "being_undone" | "not_undone" => {
-            Failure::new(ExitCode::Indeterminate, text)
-        }
+        "outcome_unknown" | "being_undone" | "not_undone" => Failure::new(ExitCode::Indeterminate, text),
         "withheld" => Failure::of_refusal(Refusal::RedLatched, text),
         _ => Failure {
-            refusal: report
-                .decision
-                .refusal
-                .as_ref()
-                .and_then(|it| it.parse().ok()),
+            refusal: report.decision.refusal.as_ref().and_then(|it| it.parse().ok()),
             ..Failure::new(ExitCode::Refused, text)
         },
     };
     if called.state == "refused" {
         // Otherwise a repeat of the call would find this intent until it expires. Only its proposer succeeds.
-        let _ = client
-            .with_reporter(Default::default())
-            .withdraw(intent, &called.detail, None)
-            .await;
+        let _ = client.with_reporter(Default::default()).withdraw(intent, &called.detail, None).await;
     }
-    Unsuccessful::unless(
-        Some(Failure {
-            hint: report.next.clone(),
-            ..failure
-        }),
-        called,
-    )
+    Unsuccessful::unless(Some(Failure { hint: report.next.clone(), ..failure }), called)
 }

@@ -53,113 +53,64 @@ impl Client {
         let git = Git::in_folder(&of.source);
 
         let name = Remote::name(&signer, &in_force, &git, of.repository.as_ref(), &of.repo)?;
-        let (commit, _) = source::commit(
-            &of.commit,
-            &of.source.to_string_lossy(),
-            &Reporter::default(),
-        )?;
+        let (commit, _) = source::commit(&of.commit, &of.source.to_string_lossy(), &Reporter::default())?;
         let candidate = candidate_digest(&name, &Bytes(commit.bytes().to_vec()));
-        let listed = client
-            .ask(async |left| client.nodes.checks(candidate, left).await)
-            .await?;
+        let listed = client.ask(async |left| client.nodes.checks(candidate, left).await).await?;
 
         let mut tries: Vec<CheckTry> = Vec::new();
-        let mut add =
-            |check: String, state: String, runner: String, receipt: Option<GateReceiptV1>| {
-                let old_tests = receipt
-                    .iter()
-                    .filter_map(|it| it.check_optional.as_ref()?.old_tests_optional.as_ref());
-                let reasons = Vec::from_iter(old_tests.flat_map(|it| it.reasons()));
-                let found = receipt.map(|it| it.verdict_and_findings);
-                tries.push(CheckTry {
-                    number: Decimal(tries.iter().filter(|it| it.check == check).count() as u64 + 1),
-                    check,
-                    state,
-                    runner: Some(runner).filter(|it| !it.is_empty()),
-                    findings: found
-                        .iter()
-                        .flat_map(|it| &it.findings)
-                        .map(Text::to_string)
-                        .chain(reasons)
-                        .collect(),
-                    log_digest: found.map(|it| it.log_digest.to_string()),
-                });
-            };
+        let mut add = |check: String, state: String, runner: String, receipt: Option<GateReceiptV1>| {
+            let old_tests = receipt.iter().filter_map(|it| it.check_optional.as_ref()?.old_tests_optional.as_ref());
+            let reasons = Vec::from_iter(old_tests.flat_map(|it| it.reasons()));
+            let found = receipt.map(|it| it.verdict_and_findings);
+            tries.push(CheckTry {
+                number: Decimal(tries.iter().filter(|it| it.check == check).count() as u64 + 1),
+                check,
+                state,
+                runner: Some(runner).filter(|it| !it.is_empty()),
+                findings: found.iter().flat_map(|it| &it.findings).map(Text::to_string).chain(reasons).collect(),
+                log_digest: found.map(|it| it.log_digest.to_string()),
+            });
+        };
         for result in listed.results {
             if let Some(it) = receipt_in(&result.receipt) {
-                add(
-                    it.gate_id.to_string(),
-                    it.verdict_and_findings.verdict.to_string(),
-                    result.runner,
-                    Some(it),
-                );
+                add(it.gate_id.to_string(), it.verdict_and_findings.verdict.to_string(), result.runner, Some(it));
             }
         }
-        for job in listed
-            .jobs
-            .into_iter()
-            .filter(|it| matches!(it.state.as_str(), "waiting" | "running"))
-        {
+        for job in listed.jobs.into_iter().filter(|it| matches!(it.state.as_str(), "waiting" | "running")) {
             add(job.name, job.state, job.runner, None);
         }
-        Ok(CommitChecks {
-            repository: name.to_string(),
-            commit: commit.to_string(),
-            tries,
-            is_cut: listed.is_cut,
-        })
+        Ok(CommitChecks { repository: name.to_string(), commit: commit.to_string(), tries, is_cut: listed.is_cut })
     }
 
     /// The log with this digest, or else that of the commit's last failed try, or else of its last try.
     ///
     /// # Errors
     /// [`Failure`] if there is no such log, or if its bytes do not have its digest.
-    pub async fn check_log(
-        &self,
-        of: &CheckedCommit,
-        digest: Option<Digest>,
-    ) -> Result<CheckLog, Failure> {
+    pub async fn check_log(&self, of: &CheckedCommit, digest: Option<Digest>) -> Result<CheckLog, Failure> {
         let digest = match digest {
             Some(digest) => digest,
             None => {
                 let tries = self.checks(of).await?.tries;
-                let ended = tries.iter().filter_map(|it| {
-                    Some((it.state != "passed", it.log_digest.as_ref()?.parse().ok()?))
-                });
-                let (_, digest) =
-                    ended
-                        .max_by_key(|(has_failed, _)| *has_failed)
-                        .ok_or_else(|| {
-                            usage("no check of this commit has ended")
-                                .hint("redlatch land requests the checks")
-                        })?;
+                let ended =
+                    tries.iter().filter_map(|it| Some((it.state != "passed", it.log_digest.as_ref()?.parse().ok()?)));
+                let (_, digest) = ended.max_by_key(|(has_failed, _)| *has_failed).ok_or_else(|| {
+                    usage("no check of this commit has ended").hint("redlatch land requests the checks")
+                })?;
                 digest
             }
         };
         let client = &self.for_call().await?;
         let (signer, in_force) = client.signer().await?;
         let git = Git::in_folder(&of.source);
-        let remote = Remote::find(
-            client,
-            (&signer, &in_force),
-            &git,
-            of.repository.as_ref(),
-            &of.repo,
-        )?;
+        let remote = Remote::find(client, (&signer, &in_force), &git, of.repository.as_ref(), &of.repo)?;
         let bytes = read_log(&git, &remote.address, &digest).await?;
-        Ok(CheckLog {
-            log_digest: digest.to_string(),
-            log: String::from_utf8_lossy(&bytes).into_owned(),
-        })
+        Ok(CheckLog { log_digest: digest.to_string(), log: String::from_utf8_lossy(&bytes).into_owned() })
     }
 }
 
 /// The receipt in the bytes of an envelope, if its signature holds.
 pub(crate) fn receipt_in(bytes: &[u8]) -> Option<GateReceiptV1> {
-    let signed = Envelope::from_canonical(bytes)
-        .ok()?
-        .open::<GateReceiptV1>()
-        .ok()?;
+    let signed = Envelope::from_canonical(bytes).ok()?.open::<GateReceiptV1>().ok()?;
     Some(signed.record().clone())
 }
 
@@ -169,50 +120,29 @@ pub fn log_archive(digest: &Digest) -> String {
 }
 
 /// Fetches a log from a gated repository, and checks it against its digest. `git` knows the names of remotes.
-pub(crate) async fn read_log(
-    git: &Git,
-    address: &str,
-    digest: &Digest,
-) -> Result<Vec<u8>, Failure> {
+pub(crate) async fn read_log(git: &Git, address: &str, digest: &Digest) -> Result<Vec<u8>, Failure> {
     let unusable = |what: &str| Failure::new(ExitCode::Error, format!("the log {digest} {what}"));
-    let missing = || {
-        unusable("is not in the repository").hint("redlatch check show lists the logs of a commit")
-    };
+    let missing = || unusable("is not in the repository").hint("redlatch check show lists the logs of a commit");
     let (own_ref, archive) = (format!("{LOGS}{digest}"), log_archive(digest));
     let list = ["ls-remote", "--end-of-options", address, &own_ref, &archive];
     let refs = listed_refs(&git.for_remote().run(&list)?);
     let (id, path) = match refs.get(&own_ref) {
         Some(blob) => (blob, String::new()),
-        None => (
-            refs.get(&archive).ok_or_else(missing)?,
-            format!(":{digest}"),
-        ),
+        None => (refs.get(&archive).ok_or_else(missing)?, format!(":{digest}")),
     };
     let (id, format) = ObjectId::of_bytes(id).ok_or_else(missing)?;
     let folder = tempfile::tempdir().map_err(GitError::Start)?;
     let own = Git::init(folder.path(), format)?;
     let url = clone::url(git, address);
     let near = git.folder().join(&url);
-    let url = if Path::exists(&near) {
-        near.to_string_lossy().into_owned()
-    } else {
-        url
-    };
+    let url = if Path::exists(&near) { near.to_string_lossy().into_owned() } else { url };
     checkout::fetch(folder.path(), &url, &id, &Reporter::default())?;
     let name = format!("{id}{path}");
     own.run(&["cat-file", "-e", &name]).map_err(|_| missing())?;
-    let (bytes, _) = own
-        .run_limited(
-            &["cat-file", "blob", &name],
-            LOG_BYTES_MAX + 1,
-            READ_TIMEOUT,
-        )
-        .await?;
+    let (bytes, _) = own.run_limited(&["cat-file", "blob", &name], LOG_BYTES_MAX + 1, READ_TIMEOUT).await?;
     match Digest::of(&bytes) == *digest {
         true => Ok(bytes),
-        false => Err(unusable(
-            "is cut or changed: its content does not match its digest",
-        )),
+        false => Err(unusable("is cut or changed: its content does not match its digest")),
     }
 }
 
@@ -220,11 +150,9 @@ pub(crate) async fn read_log(
 pub(crate) fn log_end(log: &[u8]) -> String {
     let text = String::from_utf8_lossy(log);
     let lines: Vec<&str> = text.trim_end().lines().collect();
-    let shown = lines[lines.len().saturating_sub(END_LINES)..]
-        .iter()
-        .map(|line| {
-            let line: String = line.chars().take(LINE_CHARS_MAX).collect();
-            format!("\n  | {}", escape::line(&line.replace('\t', "    ")))
-        });
+    let shown = lines[lines.len().saturating_sub(END_LINES)..].iter().map(|line| {
+        let line: String = line.chars().take(LINE_CHARS_MAX).collect();
+        format!("\n  | {}", escape::line(&line.replace('\t', "    ")))
+    });
     shown.collect()
 }

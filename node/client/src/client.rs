@@ -27,13 +27,9 @@ use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Event, Reply};
 use redlatch_types::limits::INTENT_TTL_MS_MAX;
 use redlatch_types::receipt::{Receipt, ReceiptError, verify_for};
-use redlatch_types::records::{
-    ClientIdentityV1, GenesisV1, Ingress, RosterNode, SovereignActionIntentV1, StatusV1,
-};
+use redlatch_types::records::{ClientIdentityV1, GenesisV1, Ingress, RosterNode, SovereignActionIntentV1, StatusV1};
 use redlatch_types::roster_chain::RosterChain;
-use redlatch_types::{
-    Canonical, Digest, EventId, NodeId, Refusal, Scope, Signed, SigningKey, proven,
-};
+use redlatch_types::{Canonical, Digest, EventId, NodeId, Refusal, Scope, Signed, SigningKey, proven};
 
 use crate::authenticator;
 use crate::config::{ClientConfig, MissionSources, is_unset, read_policy};
@@ -147,12 +143,11 @@ impl Client {
     /// # Errors
     /// [`Failure`] that names the invalid file or key.
     pub fn open(config: ClientConfig) -> Result<Client, Failure> {
-        if (config.nodes.is_empty() && is_unset(&config.tls.roster))
-            || config.genesis.as_os_str().is_empty()
-        {
+        if (config.nodes.is_empty() && is_unset(&config.tls.roster)) || config.genesis.as_os_str().is_empty() {
             let text = "no configuration: `nodes` or `genesis` is not set";
-            return Err(Failure::new(ExitCode::Usage, text)
-                .hint("pass --config PATH, or --dir DIR for a development organism"));
+            return Err(
+                Failure::new(ExitCode::Usage, text).hint("pass --config PATH, or --dir DIR for a development organism")
+            );
         }
         let genesis = setup::read_genesis(&config.genesis)?.record().clone();
         let credentials = Credentials::load(&config.tls)?;
@@ -163,11 +158,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the stored rosters or an address cannot be used.
-    pub fn of_files(
-        config: ClientConfig,
-        genesis: GenesisV1,
-        credentials: Credentials,
-    ) -> Result<Client, Failure> {
+    pub fn of_files(config: ClientConfig, genesis: GenesisV1, credentials: Credentials) -> Result<Client, Failure> {
         let dialer = Dialer::new(credentials);
         let rosters = crate::rosters::read(&config.state, &genesis)?;
         Ok(Client {
@@ -190,29 +181,20 @@ impl Client {
     #[must_use]
     pub fn with_deadline(&self, deadline: Duration) -> Client {
         let deadline = deadline.min(TIME_LIMIT_MAX);
-        Client {
-            deadline,
-            ..self.clone()
-        }
+        Client { deadline, ..self.clone() }
     }
 
     /// A client with the same connections, whose calls report their progress.
     #[must_use]
     pub fn with_reporter(&self, reporter: Reporter) -> Client {
-        Client {
-            reporter,
-            ..self.clone()
-        }
+        Client { reporter, ..self.clone() }
     }
 
     /// A client with the same connections, for which a repeated request may also have stored one of these digests.
     /// Earlier versions of the tool stored a digest of their command line.
     #[must_use]
     pub fn with_older_digests(&self, older_digests: Vec<Digest>) -> Client {
-        Client {
-            older_digests,
-            ..self.clone()
-        }
+        Client { older_digests, ..self.clone() }
     }
 
     /// The client for one call: it has the whole deadline, and has followed the roster changes. If no node answers, it
@@ -253,15 +235,9 @@ impl Client {
     fn share_rosters(&self) {
         let mut followed = locked(&self.followed);
         let links = |rosters: &RosterChain| rosters.links().len();
-        if followed
-            .as_ref()
-            .is_none_or(|it| links(&it.rosters) <= links(&self.rosters))
-        {
-            *followed = Some(Followed {
-                at: Monotonic::now(),
-                rosters: Arc::clone(&self.rosters),
-                nodes: self.nodes.clone(),
-            });
+        if followed.as_ref().is_none_or(|it| links(&it.rosters) <= links(&self.rosters)) {
+            *followed =
+                Some(Followed { at: Monotonic::now(), rosters: Arc::clone(&self.rosters), nodes: self.nodes.clone() });
         }
     }
 
@@ -270,11 +246,7 @@ impl Client {
         let Some((event_id, is_repeat)) = *locked(&self.sent) else {
             return failure;
         };
-        Failure {
-            event_id: Some(event_id),
-            is_repeat,
-            ..failure
-        }
+        Failure { event_id: Some(event_id), is_repeat, ..failure }
     }
 
     /// Receives the progress of this client's calls.
@@ -327,8 +299,7 @@ impl Client {
     pub async fn follow(&mut self) -> Result<(), Failure> {
         let deadline = self.left().min(ROSTER_TIMEOUT);
         let roster_chain = Arc::make_mut(&mut self.rosters);
-        let followed =
-            rosters::follow(&self.dialer, &self.config.nodes, roster_chain, deadline).await?;
+        let followed = rosters::follow(&self.dialer, &self.config.nodes, roster_chain, deadline).await?;
         for (node, why) in &followed.refused {
             let text = format!("ignored an unproven roster change from {node}: {why}");
             self.reporter.notice(text);
@@ -405,12 +376,7 @@ impl Client {
     pub(crate) fn has_verifiers(&self) -> bool {
         !self.config.verifiers.is_empty()
             || self.dialer.identity().role == Role::Operator
-                && self
-                    .rosters
-                    .roster()
-                    .verifiers
-                    .iter()
-                    .all(|it| it.admission_optional.is_some())
+                && self.rosters.roster().verifiers.iter().all(|it| it.admission_optional.is_some())
     }
 
     /// A link to a verifier, not connected yet.
@@ -418,10 +384,7 @@ impl Client {
     /// # Errors
     /// [`Failure`] if the configuration has no address for it.
     pub fn verifier(&self, name: &str) -> Result<Link, Failure> {
-        let addresses = self
-            .dialer
-            .directory()
-            .addresses(Service::Verifier, &self.config.verifiers);
+        let addresses = self.dialer.directory().addresses(Service::Verifier, &self.config.verifiers);
         let address = addresses.get(name).map_or("", String::as_str);
         self.link(&format!("verifiers.{name}"), Role::Verifier, name, address)
     }
@@ -430,11 +393,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the actuator holds it, does not permit it `within` this time, or is not configured.
-    pub(crate) async fn permits(
-        &self,
-        intent: &SovereignActionIntentV1,
-        within: Duration,
-    ) -> Result<(), Failure> {
+    pub(crate) async fn permits(&self, intent: &SovereignActionIntentV1, within: Duration) -> Result<(), Failure> {
         let line = HoldLine::new(&self.dialer, self.rosters.roster(), &self.config.actuator)
             .map_err(|what| Failure::new(ExitCode::Usage, format!("`actuator`: {what}")))?;
         Ok(line.permits(intent, within).await?)
@@ -449,17 +408,10 @@ impl Client {
         self.link("actuator", Role::Actuator, name, &self.config.actuator)
     }
 
-    pub(crate) fn link(
-        &self,
-        key: &str,
-        role: Role,
-        name: &str,
-        address: &str,
-    ) -> Result<Link, Failure> {
+    pub(crate) fn link(&self, key: &str, role: Role, name: &str, address: &str) -> Result<Link, Failure> {
         if address.is_empty() {
             let text = format!("`{key}` is not set in the configuration");
-            return Err(Failure::new(ExitCode::Usage, text)
-                .hint(format!("set `{key}` to the {role}'s host:port")));
+            return Err(Failure::new(ExitCode::Usage, text).hint(format!("set `{key}` to the {role}'s host:port")));
         }
         let organism = self.genesis.organism_id();
         let peer = PeerIdentity::new(organism, role, name)
@@ -476,8 +428,7 @@ impl Client {
     /// [`Failure`] if no node has this name.
     pub fn node(&self, name: &str) -> Result<Nodes, Failure> {
         let one = self.nodes.members().find(|member| member.name == name);
-        let one =
-            one.ok_or_else(|| Failure::new(ExitCode::Usage, format!("no node is named {name}")))?;
+        let one = one.ok_or_else(|| Failure::new(ExitCode::Usage, format!("no node is named {name}")))?;
         Ok(Nodes::new(&self.dialer, std::slice::from_ref(one))?)
     }
 
@@ -487,20 +438,13 @@ impl Client {
     /// # Errors
     /// [`Failure`] that names the first voter without an address.
     pub fn voters(&self) -> Result<Vec<(NodeId, &str)>, Failure> {
-        let named =
-            |node: &'_ RosterNode| self.nodes.members().any(|it| it.name == node.name.as_str());
+        let named = |node: &'_ RosterNode| self.nodes.members().any(|it| it.name == node.name.as_str());
         let roster = self.rosters.roster();
         match roster.voters().find(|node| !named(node)) {
-            None => Ok(roster
-                .voters()
-                .map(|node| (node.node_id, node.name.as_str()))
-                .collect()),
+            None => Ok(roster.voters().map(|node| (node.node_id, node.name.as_str())).collect()),
             Some(node) => Err(Failure::new(
                 ExitCode::Usage,
-                format!(
-                    "`nodes.{}` is not set; every voter must be asked",
-                    node.name
-                ),
+                format!("`nodes.{}` is not set; every voter must be asked", node.name),
             )),
         }
     }
@@ -511,19 +455,12 @@ impl Client {
     /// [`Failure`] if the configuration has no address for it.
     pub fn node_of_roster(&self, node: &RosterNode) -> Result<Nodes, Failure> {
         let name = node.name.as_str();
-        let mut addresses = self
-            .dialer
-            .directory()
-            .addresses(Service::Node, &self.config.nodes);
+        let mut addresses = self.dialer.directory().addresses(Service::Node, &self.config.nodes);
         let address = addresses.remove(name).ok_or_else(|| {
             Failure::new(ExitCode::Usage, format!("`nodes.{name}` is not set"))
                 .hint("set it to the host:port of the node's client listener")
         })?;
-        let member = Member {
-            name: name.to_owned(),
-            address,
-            record_key: node.record_key,
-        };
+        let member = Member { name: name.to_owned(), address, record_key: node.record_key };
         Ok(Nodes::new(&self.dialer, &[member])?)
     }
 
@@ -563,11 +500,7 @@ impl Client {
             Err(failure) if failure.code == ExitCode::Refused => return Ok(self.signer().await?.0),
             found => found?,
         };
-        if let Ok((current, _)) = self
-            .with_deadline(self.left().min(ROSTER_TIMEOUT))
-            .signer()
-            .await
-        {
+        if let Ok((current, _)) = self.with_deadline(self.left().min(ROSTER_TIMEOUT)).signer().await {
             signer.subject.scopes = current.subject.scopes;
         }
         Ok(signer)
@@ -585,23 +518,14 @@ impl Client {
     fn signer_among(&self, subjects: &[ClientIdentityV1]) -> Result<Signer, Failure> {
         let key = self.key()?;
         let public = key.public_key();
-        let enrolled = subjects
-            .iter()
-            .find(|it| it.public_key == public && it.revoked_at_optional.is_none());
+        let enrolled = subjects.iter().find(|it| it.public_key == public && it.revoked_at_optional.is_none());
         let subject = enrolled.cloned().ok_or_else(|| {
             let path = self.config.signing_key.display();
-            Failure::new(
-                ExitCode::Refused,
-                format!("no subject is enrolled with the key in {path}"),
-            )
-            .hint("set `signing_key` to the key of an enrolled subject")
+            Failure::new(ExitCode::Refused, format!("no subject is enrolled with the key in {path}"))
+                .hint("set `signing_key` to the key of an enrolled subject")
         })?;
         let ingress = self.ingress;
-        Ok(Signer {
-            subject,
-            key,
-            ingress,
-        })
+        Ok(Signer { subject, key, ingress })
     }
 
     /// Fetches the current rules and parties from any node. They are not proven.
@@ -662,11 +586,8 @@ impl Client {
     /// [`Failure`]. [`ExitCode::Error`] means that the proof is invalid; other codes mean that it could not be checked.
     pub fn verified(&self, receipt: &str) -> Result<(Event, Origin), Failure> {
         let bad = |what: String| {
-            Failure::new(
-                ExitCode::Error,
-                format!("invalid receipt from a node: {what}"),
-            )
-            .hint("stop here, and show this message to the operators of the nodes")
+            Failure::new(ExitCode::Error, format!("invalid receipt from a node: {what}"))
+                .hint("stop here, and show this message to the operators of the nodes")
         };
         let policy = read_policy(&self.config.policy)?;
         let policy = self.rosters.policy(&policy).map_err(|error| {
@@ -676,15 +597,14 @@ impl Client {
         let proof = Receipt::parse(receipt.as_bytes()).map_err(|error| bad(error.to_string()))?;
         let event = Event::from_canonical(&proof.leaf).map_err(|error| bad(error.to_string()))?;
         let required_signers = proven::required_signers(Some(&event));
-        let verified =
-            verify_for(&proof, &policy, required_signers).map_err(|error| match error {
-                ReceiptError::Invalid(why) => bad(why.to_string()),
-                // More nodes may still sign it.
-                ReceiptError::NotMet(why) => {
-                    let text = format!("the receipt has too few signatures so far: {why}");
-                    Failure::new(ExitCode::Unavailable, text).hint("try again in a moment")
-                }
-            })?;
+        let verified = verify_for(&proof, &policy, required_signers).map_err(|error| match error {
+            ReceiptError::Invalid(why) => bad(why.to_string()),
+            // More nodes may still sign it.
+            ReceiptError::NotMet(why) => {
+                let text = format!("the receipt has too few signatures so far: {why}");
+                Failure::new(ExitCode::Unavailable, text).hint("try again in a moment")
+            }
+        })?;
         Ok((event, verified.origin))
     }
 
@@ -694,8 +614,7 @@ impl Client {
     /// [`CallError`].
     pub async fn signed_status(&self) -> Result<Signed<StatusV1>, CallError> {
         let history = self.history();
-        self.ask(async |left| self.nodes.fetch_status_since(history, random(), left).await)
-            .await
+        self.ask(async |left| self.nodes.fetch_status_since(history, random(), left).await).await
     }
 
     /// Fetches the state time, and returns issue and expiry times for commands that are valid for `ttl_ms`.
@@ -705,11 +624,7 @@ impl Client {
     pub async fn stamp(&self, ttl_ms: u64) -> Result<Stamp, CallError> {
         let status = self.signed_status().await?;
         let state_time = status.record().state_time;
-        Ok(Stamp {
-            scope: *status.scope(),
-            state_time,
-            expires_at: state_time.saturating_add(ttl_ms),
-        })
+        Ok(Stamp { scope: *status.scope(), state_time, expires_at: state_time.saturating_add(ttl_ms) })
     }
 
     /// Submits a command that the journal answers the same way each time, and retries until there is an answer.
@@ -719,11 +634,8 @@ impl Client {
     pub async fn submit(&self, command: &RawCommand) -> Result<Submitted, Failure> {
         let (bytes, retry) = (command.to_canonical(), Retry::SameAnswer);
         let submitted = self.send(&bytes, &retry);
-        let repeat =
-            "run the same command again: a repeat has no second effect and gets the same answer";
-        submitted
-            .await
-            .map_err(|error| with_repeat_hint(&error, repeat))
+        let repeat = "run the same command again: a repeat has no second effect and gets the same answer";
+        submitted.await.map_err(|error| with_repeat_hint(&error, repeat))
     }
 
     async fn send(&self, bytes: &[u8], retry: &Retry) -> Result<Submitted, CallError> {

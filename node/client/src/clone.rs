@@ -31,24 +31,11 @@ impl Remote {
         let name = Remote::name(signer, in_force, git, name, address)?;
         let given = Some(address.to_owned()).filter(|it| !it.is_empty());
         let configured = || Some(client.config().address_of(name.as_str())?.to_owned());
-        let added = || {
-            Some(
-                in_force
-                    .repositories
-                    .iter()
-                    .find(|it| it.name == name)?
-                    .url
-                    .to_string(),
-            )
-        };
-        let address = given
-            .or_else(configured)
-            .or_else(|| remote_of(git))
-            .or_else(added)
-            .ok_or_else(|| {
-                usage(&format!("cannot tell where the repository {name} is"))
-                    .hint("run this command in a clone of it, or name it with --repo")
-            })?;
+        let added = || Some(in_force.repositories.iter().find(|it| it.name == name)?.url.to_string());
+        let address = given.or_else(configured).or_else(|| remote_of(git)).or_else(added).ok_or_else(|| {
+            usage(&format!("cannot tell where the repository {name} is"))
+                .hint("run this command in a clone of it, or name it with --repo")
+        })?;
         Ok(Remote { name, address })
     }
 
@@ -65,14 +52,11 @@ impl Remote {
             (Some(name), _) | (None, [name]) => Ok(name.clone()),
             (None, []) => Err(signer.no_repository()),
             (None, scopes) => {
-                let address = Some(address.to_owned())
-                    .filter(|it| !it.is_empty())
-                    .or_else(|| remote_of(git));
-                let found = address
-                    .and_then(|it| repository_at(&url(git, &it), &in_force.repositories, scopes));
-                found.cloned().ok_or_else(|| {
-                    usage("this subject may use several repositories: choose one with --repository")
-                })
+                let address = Some(address.to_owned()).filter(|it| !it.is_empty()).or_else(|| remote_of(git));
+                let found = address.and_then(|it| repository_at(&url(git, &it), &in_force.repositories, scopes));
+                found
+                    .cloned()
+                    .ok_or_else(|| usage("this subject may use several repositories: choose one with --repository"))
             }
         }
     }
@@ -80,17 +64,13 @@ impl Remote {
 
 /// The remote of the current branch, or else `origin`. `None` if the clone has neither.
 pub(crate) fn remote_of(git: &Git) -> Option<String> {
-    let remote = upstream(git, "remotename")
-        .filter(|it| it != ".")
-        .unwrap_or("origin".to_owned());
+    let remote = upstream(git, "remotename").filter(|it| it != ".").unwrap_or("origin".to_owned());
     (url(git, &remote) != remote).then_some(remote)
 }
 
 /// The path or URL that git uses for an address.
 pub(crate) fn url(git: &Git, address: &str) -> String {
-    let expanded = git
-        .for_remote()
-        .line(&["ls-remote", "--get-url", "--end-of-options", address]);
+    let expanded = git.for_remote().line(&["ls-remote", "--get-url", "--end-of-options", address]);
     expanded.unwrap_or_else(|_| address.to_owned())
 }
 
@@ -116,19 +96,14 @@ pub(crate) fn branch(
 ) -> Result<(String, Option<Vec<u8>>), Failure> {
     let arguments = ["ls-remote", "--symref", "--end-of-options", address, "HEAD"];
     let followed = upstream(git, "remoteref").filter(|it| is_target(it));
-    let listed = git
-        .for_remote()
-        .line(&[&arguments[..], &Vec::from_iter(followed.as_deref())].concat())?;
+    let listed = git.for_remote().line(&[&arguments[..], &Vec::from_iter(followed.as_deref())].concat())?;
     // The clone may follow a branch that only another remote has.
     let mut heads = listed_refs(listed.as_bytes());
     let default = default_in(&listed);
-    let followed = followed
-        .and_then(|it| heads.remove_entry(&it))
-        .map(|(name, head)| (name, Some(head)));
+    let followed = followed.and_then(|it| heads.remove_entry(&it)).map(|(name, head)| (name, Some(head)));
     let found = followed.or(default.map(|it| (it.to_owned(), heads.remove("HEAD"))));
     found.ok_or_else(|| {
-        usage("the repository has no default branch yet")
-            .hint("name the branch with --ref, such as --ref main")
+        usage("the repository has no default branch yet").hint("name the branch with --ref, such as --ref main")
     })
 }
 
@@ -136,23 +111,14 @@ pub(crate) fn branch(
 ///
 /// # Errors
 /// [`Failure`] if the repository cannot be read.
-pub(crate) fn default_branch(
-    git: &Git,
-    address: &str,
-) -> Result<Option<(String, Vec<u8>)>, Failure> {
-    let listed =
-        git.for_remote()
-            .line(&["ls-remote", "--symref", "--end-of-options", address, "HEAD"])?;
-    Ok(default_in(&listed)
-        .map(str::to_owned)
-        .zip(listed_refs(listed.as_bytes()).remove("HEAD")))
+pub(crate) fn default_branch(git: &Git, address: &str) -> Result<Option<(String, Vec<u8>)>, Failure> {
+    let listed = git.for_remote().line(&["ls-remote", "--symref", "--end-of-options", address, "HEAD"])?;
+    Ok(default_in(&listed).map(str::to_owned).zip(listed_refs(listed.as_bytes()).remove("HEAD")))
 }
 
 /// The ref that HEAD names, in the output of `ls-remote --symref`.
 fn default_in(listed: &str) -> Option<&str> {
-    listed
-        .lines()
-        .find_map(|it| it.strip_prefix("ref: ")?.strip_suffix("\tHEAD"))
+    listed.lines().find_map(|it| it.strip_prefix("ref: ")?.strip_suffix("\tHEAD"))
 }
 
 /// A field of the upstream of the current branch.

@@ -107,8 +107,7 @@ pub fn is_unset(path: &Path) -> bool {
 pub fn read_policy(file: &Path) -> Result<Policy, Failure> {
     text::trust_policy(&read_named(file)?).map_err(|error| {
         let text = format!("{} must not be used: {error}", file.display());
-        Failure::new(ExitCode::Usage, text)
-            .hint("use the trust policy that was published for this organism")
+        Failure::new(ExitCode::Usage, text).hint("use the trust policy that was published for this organism")
     })
 }
 
@@ -116,10 +115,7 @@ pub fn read_policy(file: &Path) -> Result<Policy, Failure> {
 pub(crate) fn read_named(path: &Path) -> Result<Vec<u8>, Failure> {
     file::read_file(path).map_err(|error| {
         let failure = Failure::from(error);
-        Failure {
-            code: ExitCode::Usage,
-            ..failure
-        }
+        Failure { code: ExitCode::Usage, ..failure }
     })
 }
 

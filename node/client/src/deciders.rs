@@ -7,18 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_types::SubjectId;
 use redlatch_types::records::{
-    ActionClass, ActionPayload, ActorKind, AttestationClass, ClientIdentityV1, HumanKeyV1,
-    KeyPayload, ORGANISM_REALM, SubjectPayload,
+    ActionClass, ActionPayload, ActorKind, AttestationClass, ClientIdentityV1, HumanKeyV1, KeyPayload, ORGANISM_REALM,
+    SubjectPayload,
 };
 
 use crate::in_force::InForce;
 
 /// Actions with which persons can repair an organism. The journal counts persons by the same actions.
-pub const RECOVERY_ACTIONS: [ActionClass; 3] = [
-    ActionClass::ConstitutionAmend,
-    ActionClass::KeyChange,
-    ActionClass::ResetFrozen,
-];
+pub const RECOVERY_ACTIONS: [ActionClass; 3] =
+    [ActionClass::ConstitutionAmend, ActionClass::KeyChange, ActionClass::ResetFrozen];
 
 /// A person who can approve, or who is the only one who can propose.
 #[derive(Debug, PartialEq, Eq)]
@@ -36,8 +33,7 @@ pub(crate) struct Decider {
 }
 
 /// Why each person enrols two keys.
-pub const SECOND_KEY: &str =
-    "a person with one key is locked out when it is lost: enrol a second one";
+pub const SECOND_KEY: &str = "a person with one key is locked out when it is lost: enrol a second one";
 
 /// Everyone who matters for decisions about the organism, in the order of their names.
 pub(crate) fn of(rules: &InForce) -> Vec<Decider> {
@@ -52,9 +48,7 @@ pub(crate) fn of(rules: &InForce) -> Vec<Decider> {
         keys: keys.get(person).map_or(0, Vec::len),
         needs_second_key: keys.get(person).is_some_and(|it| is_single_device(it)),
     });
-    deciders
-        .filter(|it| it.can_approve || !it.may_be_absent)
-        .collect()
+    deciders.filter(|it| it.can_approve || !it.may_be_absent).collect()
 }
 
 /// What the proposer of a change should know about the persons after it.
@@ -66,9 +60,7 @@ pub(crate) fn notes(rules: &InForce, change: &ActionPayload) -> Vec<String> {
         )
     });
     let dependence = new_dependence(rules, change).map(|names| {
-        format!(
-            "warning: after this change, nobody could decide without {names}: first enrol a key of another person"
-        )
+        format!("warning: after this change, nobody could decide without {names}: first enrol a key of another person")
     });
     let single_key = new_single_keys(rules, change)
         .into_iter()
@@ -102,9 +94,7 @@ fn new_person(change: &ActionPayload) -> Option<&SubjectId> {
         return None;
     };
     match &**change {
-        SubjectPayload::Enrol(it)
-            if it.actor_kind == ActorKind::Human && it.person_optional.is_none() =>
-        {
+        SubjectPayload::Enrol(it) if it.actor_kind == ActorKind::Human && it.person_optional.is_none() => {
             Some(&it.subject_id)
         }
         _ => None,
@@ -207,12 +197,7 @@ fn proposers(rules: &InForce) -> BTreeSet<&SubjectId> {
             && !matches!(it.actor_kind, ActorKind::Gate | ActorKind::Brain)
             && scopes.any(|it| it.as_str() == ORGANISM_REALM)
     };
-    rules
-        .subjects
-        .iter()
-        .filter(can_propose)
-        .map(ClientIdentityV1::person)
-        .collect()
+    rules.subjects.iter().filter(can_propose).map(ClientIdentityV1::person).collect()
 }
 
 fn is_active(subject: &ClientIdentityV1) -> bool {
@@ -235,8 +220,7 @@ mod tests {
 
     #[test]
     fn names_the_persons_without_whom_nobody_could_decide() {
-        let rules =
-            crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
+        let rules = crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         let deciders = of(&rules);
         let names: Vec<&str> = deciders.iter().map(|it| it.person.as_str()).collect();
         assert_eq!(names, ["approver", "deputy"]);
@@ -246,21 +230,16 @@ mod tests {
         let alone = after(&rules, &change);
         assert_eq!(needed(&alone), ["approver"]);
         let notes = notes(&rules, &change);
-        assert!(
-            notes[0].contains("nobody could decide without approver"),
-            "{notes:?}"
-        );
+        assert!(notes[0].contains("nobody could decide without approver"), "{notes:?}");
 
-        let mut both =
-            crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
+        let mut both = crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         both.constitution.human_approvals_required = 2;
         assert_eq!(needed(&both), ["approver", "deputy", "operator"]);
     }
 
     #[test]
     fn counts_only_persons_whose_keys_have_a_relying_party() {
-        let mut rules =
-            crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
+        let mut rules = crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         let deputy = |it: &&mut HumanKeyV1| it.subject_id.as_str() == "deputy";
         let key = rules.human_keys.iter_mut().find(deputy).expect("a key");
         let listed = &rules.constitution.relying_parties[0];
@@ -270,16 +249,12 @@ mod tests {
         constitution.relying_parties.clear();
         let change = ActionPayload::ConstitutionAmend(Box::new(AmendPayload { constitution }));
         let notes = notes(&rules, &change);
-        assert!(
-            notes[0].contains("nobody could decide without approver"),
-            "{notes:?}"
-        );
+        assert!(notes[0].contains("nobody could decide without approver"), "{notes:?}");
     }
 
     #[test]
     fn counts_no_client_of_a_person_as_another_person() {
-        let mut rules =
-            crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
+        let mut rules = crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         let mut subjects = rules.subjects.iter_mut();
         let deputy = subjects.find(|it| it.subject_id.as_str() == "deputy");
         deputy.expect("a person").person_optional = Some("approver".parse().expect("a name"));
@@ -288,13 +263,9 @@ mod tests {
 
     #[test]
     fn warns_about_a_person_with_a_single_key() {
-        let mut rules =
-            crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
+        let mut rules = crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         assert!(of(&rules).iter().all(|it| it.keys == 1));
-        assert!(
-            of(&rules).iter().all(|it| !it.needs_second_key),
-            "a file can be copied"
-        );
+        assert!(of(&rules).iter().all(|it| !it.needs_second_key), "a file can be copied");
         for key in &mut rules.human_keys {
             key.attestation_class = AttestationClass::Hardware;
         }
@@ -305,8 +276,7 @@ mod tests {
             credential_id: Bytes(vec![1]),
             ..rules.human_keys.iter().find(deputy).expect("a key").clone()
         };
-        let enrol =
-            |key: &HumanKeyV1| ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(key.clone())));
+        let enrol = |key: &HumanKeyV1| ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(key.clone())));
         assert_eq!(notes(&rules, &enrol(&second)), [""; 0]);
         let mut without_deputy = rules.clone();
         without_deputy.human_keys.retain(|it| !deputy(&it));
@@ -322,8 +292,7 @@ mod tests {
     #[test]
     fn answers_soon_for_many_persons() {
         const ADDED: usize = 2_000;
-        let mut rules =
-            crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
+        let mut rules = crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         let mut subjects = rules.subjects.iter();
         let subject = subjects.find(|it| it.subject_id.as_str() == "deputy");
         let subject = subject.expect("a person").clone();
@@ -332,14 +301,8 @@ mod tests {
         let key = key.expect("a key").clone();
         for number in 0..ADDED {
             let subject_id: SubjectId = format!("person{number}").parse().expect("a name");
-            rules.subjects.push(ClientIdentityV1 {
-                subject_id: subject_id.clone(),
-                ..subject.clone()
-            });
-            rules.human_keys.push(HumanKeyV1 {
-                subject_id,
-                ..key.clone()
-            });
+            rules.subjects.push(ClientIdentityV1 { subject_id: subject_id.clone(), ..subject.clone() });
+            rules.human_keys.push(HumanKeyV1 { subject_id, ..key.clone() });
         }
         let deciders = of(&rules);
         assert_eq!(deciders.len(), ADDED + 2);
@@ -348,8 +311,7 @@ mod tests {
 
     #[test]
     fn says_that_a_human_without_a_person_is_a_new_person() {
-        let rules =
-            crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
+        let rules = crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         let enrol = |kind, person: Option<&SubjectId>| {
             let subject = ClientIdentityV1 {
                 subject_id: "laptop".parse().expect("a name"),
@@ -357,10 +319,7 @@ mod tests {
                 person_optional: person.cloned(),
                 ..rules.subjects[0].clone()
             };
-            notes(
-                &rules,
-                &ActionPayload::SubjectChange(Box::new(SubjectPayload::Enrol(subject))),
-            )
+            notes(&rules, &ActionPayload::SubjectChange(Box::new(SubjectPayload::Enrol(subject))))
         };
         assert!(enrol(ActorKind::Human, None)[0].contains("a new person with a voice"));
         let approver: SubjectId = "approver".parse().expect("a name");

@@ -19,11 +19,9 @@ pub fn event_view(event: &Event) -> EventView {
             nodes: count(genesis.roster.nodes.len()),
             verifiers: count(genesis.roster.verifiers.len()),
         },
-        Event::Ticked(number, time, readings) => EventView::Ticked {
-            tick: number.0.into(),
-            state_time: rfc3339(*time),
-            readings: count(readings.len()),
-        },
+        Event::Ticked(number, time, readings) => {
+            EventView::Ticked { tick: number.0.into(), state_time: rfc3339(*time), readings: count(readings.len()) }
+        }
         Event::QuorumKeyActivated(epoch, key, transcript, _) => EventView::QuorumKeyActivated {
             key_epoch: epoch.0.into(),
             group_key: key.to_string(),
@@ -55,10 +53,9 @@ pub fn event_view(event: &Event) -> EventView {
             label: body.decision.label.to_string(),
             votes: count(body.votes().len()),
         },
-        Event::Prepared(id, transaction) => EventView::Prepared {
-            transaction: id.to_string(),
-            intent: transaction.binding.intent_digest.to_string(),
-        },
+        Event::Prepared(id, transaction) => {
+            EventView::Prepared { transaction: id.to_string(), intent: transaction.binding.intent_digest.to_string() }
+        }
         Event::Committed(marker) => EventView::Committed {
             marker: marker.marker.0.into(),
             transaction: marker.transaction_id.to_string(),
@@ -71,20 +68,9 @@ pub fn event_view(event: &Event) -> EventView {
 }
 
 fn call_text(call: &CallV1) -> String {
-    let arguments = call
-        .arguments
-        .iter()
-        .map(|it| format!(" {}={:?}", it.name, it.value.as_str()));
-    let inputs = call
-        .inputs
-        .iter()
-        .map(|it| format!(" {}@{}", it.name, it.digest));
-    format!(
-        "{}@{}{}",
-        call.action,
-        call.definition_digest,
-        String::from_iter(arguments.chain(inputs))
-    )
+    let arguments = call.arguments.iter().map(|it| format!(" {}={:?}", it.name, it.value.as_str()));
+    let inputs = call.inputs.iter().map(|it| format!(" {}@{}", it.name, it.digest));
+    format!("{}@{}{}", call.action, call.definition_digest, String::from_iter(arguments.chain(inputs)))
 }
 
 /// Events that end an action.
@@ -100,15 +86,10 @@ fn end(event: &Event) -> EventView {
             caller: origin.subject_id.to_string(),
             event_id: origin.event_id.to_string(),
         },
-        Event::Declined(intent, person, reason) => EventView::Declined {
-            intent: intent.to_string(),
-            person: person.to_string(),
-            reason: reason.to_string(),
-        },
-        Event::Voided(intent, id) => EventView::Voided {
-            intent: intent.to_string(),
-            transaction: id.to_string(),
-        },
+        Event::Declined(intent, person, reason) => {
+            EventView::Declined { intent: intent.to_string(), person: person.to_string(), reason: reason.to_string() }
+        }
+        Event::Voided(intent, id) => EventView::Voided { intent: intent.to_string(), transaction: id.to_string() },
         other => repository_or_effect(other),
     }
 }
@@ -116,10 +97,9 @@ fn end(event: &Event) -> EventView {
 /// Events about a repository, or about the effect of an action.
 fn repository_or_effect(event: &Event) -> EventView {
     match event {
-        Event::RepositoryAdded(it) => EventView::RepositoryAdded {
-            repository: it.name.to_string(),
-            url: it.url.to_string(),
-        },
+        Event::RepositoryAdded(it) => {
+            EventView::RepositoryAdded { repository: it.name.to_string(), url: it.url.to_string() }
+        }
         Event::CheckRequested(job, _) => EventView::CheckRequested {
             job: job.request.job_id().to_string(),
             repository: job.check.repository.to_string(),
@@ -127,21 +107,14 @@ fn repository_or_effect(event: &Event) -> EventView {
             commit: hex::encode(&job.request.land.new.0),
         },
         Event::CheckReported(runner, receipt, _) => EventView::CheckReported {
-            job: receipt
-                .job_id()
-                .map(|it| it.to_string())
-                .unwrap_or_default(),
+            job: receipt.job_id().map(|it| it.to_string()).unwrap_or_default(),
             runner: runner.to_string(),
             verdict: receipt.verdict_and_findings.verdict.to_string(),
         },
         Event::GateReported(it, _) => EventView::GateReported {
             repository: it.repository.to_string(),
             is_relay: it.is_relay,
-            moved: it
-                .moved
-                .iter()
-                .map(|it| it.resource.reference.to_string())
-                .collect(),
+            moved: it.moved.iter().map(|it| it.resource.reference.to_string()).collect(),
             weakness: it.weakness.to_string(),
             unknown: it.unknown.to_string(),
         },
@@ -161,18 +134,14 @@ fn repository_or_effect(event: &Event) -> EventView {
                 transaction: id.to_string(),
                 outcome: outcome.to_string(),
                 head: hex::encode(&head.0),
-                detail: record
-                    .as_ref()
-                    .map(|it| it.detail.to_string())
-                    .unwrap_or_default(),
+                detail: record.as_ref().map(|it| it.detail.to_string()).unwrap_or_default(),
                 exit_code: result.and_then(|it| it.exit_code_optional?.try_into().ok()),
                 output_digest: result.map(|it| it.output_digest.to_string()),
             }
         }
-        Event::EffectWithheld(id, marker) => EventView::EffectWithheld {
-            transaction: id.to_string(),
-            marker: marker.0.into(),
-        },
+        Event::EffectWithheld(id, marker) => {
+            EventView::EffectWithheld { transaction: id.to_string(), marker: marker.0.into() }
+        }
         other => question_or_answer(other),
     }
 }
@@ -201,18 +170,12 @@ fn question_or_answer(event: &Event) -> EventView {
             head: event.head.into(),
             change: event.change.word().to_owned(),
         },
-        Event::MissionsRecorded(count, origin) => EventView::MissionsRecorded {
-            records: (*count).into(),
-            by: origin.subject_id.to_string(),
-        },
+        Event::MissionsRecorded(count, origin) => {
+            EventView::MissionsRecorded { records: (*count).into(), by: origin.subject_id.to_string() }
+        }
         Event::Evidence(act, origin) => {
             let (about, detail) = evidence_words(act);
-            EventView::Evidence {
-                act: act.word().to_owned(),
-                by: origin.subject_id.to_string(),
-                about,
-                detail,
-            }
+            EventView::Evidence { act: act.word().to_owned(), by: origin.subject_id.to_string(), about, detail }
         }
         other => organism_change(other),
     }
@@ -223,22 +186,15 @@ fn evidence_words(act: &EvidenceActV1) -> (String, String) {
     match act {
         EvidenceActV1::Request(it) => (it.subject_id.to_string(), it.role.to_string()),
         EvidenceActV1::Measure(it) => {
-            let parts = it
-                .counts
-                .iter()
-                .map(|it| format!("cases {}, errors {}", it.cases, it.errors));
-            (
-                it.cohort.subject_id.to_string(),
-                Vec::from_iter(parts).join("; "),
-            )
+            let parts = it.counts.iter().map(|it| format!("cases {}, errors {}", it.cases, it.errors));
+            (it.cohort.subject_id.to_string(), Vec::from_iter(parts).join("; "))
         }
         EvidenceActV1::MarkWrong(intent, _, reason) => (intent.to_string(), reason.to_string()),
         EvidenceActV1::Seal(intent, seal) => (intent.to_string(), seal.to_string()),
         EvidenceActV1::Reveal(intent, it, _) => (intent.to_string(), it.verdict.to_string()),
-        EvidenceActV1::Gate(mission, it) => (
-            mission.id().to_string(),
-            format!("{} {}", it.gate_id, it.verdict_and_findings.verdict),
-        ),
+        EvidenceActV1::Gate(mission, it) => {
+            (mission.id().to_string(), format!("{} {}", it.gate_id, it.verdict_and_findings.verdict))
+        }
         EvidenceActV1::Review(mission, _, it) => (mission.id().to_string(), it.verdict.to_string()),
     }
 }
@@ -268,35 +224,20 @@ fn organism_change(event: &Event) -> EventView {
             subject: key.subject_id.to_string(),
             revoked: key.revoked_at_optional.is_some(),
         },
-        Event::RosterChanged(roster) => EventView::RosterChanged {
-            roster_epoch: roster.roster_epoch.0.into(),
-        },
-        Event::NodeRejoined(roster, _) => EventView::NodeRejoined {
-            roster_epoch: roster.roster_epoch.0.into(),
-        },
-        Event::BootCounted(claim, _) => EventView::BootCounted {
-            verifier: claim.verifier_id.to_string(),
-            boot: claim.generation.into(),
-        },
-        Event::QuorumKeyVoided(epoch) => EventView::QuorumKeyVoided {
-            key_epoch: epoch.0.into(),
-        },
-        Event::GroundsReset(grounds) => EventView::GroundsReset {
-            grounds: grounds
-                .iter()
-                .map(ToString::to_string)
-                .collect::<Vec<_>>()
-                .join(" "),
-        },
+        Event::RosterChanged(roster) => EventView::RosterChanged { roster_epoch: roster.roster_epoch.0.into() },
+        Event::NodeRejoined(roster, _) => EventView::NodeRejoined { roster_epoch: roster.roster_epoch.0.into() },
+        Event::BootCounted(claim, _) => {
+            EventView::BootCounted { verifier: claim.verifier_id.to_string(), boot: claim.generation.into() }
+        }
+        Event::QuorumKeyVoided(epoch) => EventView::QuorumKeyVoided { key_epoch: epoch.0.into() },
+        Event::GroundsReset(grounds) => {
+            EventView::GroundsReset { grounds: grounds.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ") }
+        }
         Event::RootActed(act, ground, _) => EventView::RootActed {
             act: act.number.into(),
-            ground: ground
-                .as_ref()
-                .map_or_else(|| "none".to_owned(), ground_words),
+            ground: ground.as_ref().map_or_else(|| "none".to_owned(), ground_words),
         },
-        Event::FeatureLevelRaised(level, _) => EventView::FeatureLevelRaised {
-            feature_level: (*level).into(),
-        },
+        Event::FeatureLevelRaised(level, _) => EventView::FeatureLevelRaised { feature_level: (*level).into() },
         Event::EffectResolved(id, outcome, head) => EventView::EffectResolved {
             transaction: id.to_string(),
             outcome: outcome.to_string(),
@@ -316,36 +257,26 @@ fn stop_or_journal_event(event: &Event) -> EventView {
             latched_at: rfc3339(receipt.latched_at),
             ground: ground_words(ground),
         },
-        Event::RedChained(epoch, root) => EventView::RedChained {
-            outbox_epoch: epoch.0.into(),
-            root: root.to_string(),
-        },
-        Event::GrantRevoked(grant) => EventView::GrantRevoked {
-            grant: grant.to_string(),
-        },
-        Event::GrantDemoted(grant, fresh) => EventView::GrantDemoted {
-            grant: grant.to_string(),
-            becomes: fresh.id().to_string(),
-        },
+        Event::RedChained(epoch, root) => {
+            EventView::RedChained { outbox_epoch: epoch.0.into(), root: root.to_string() }
+        }
+        Event::GrantRevoked(grant) => EventView::GrantRevoked { grant: grant.to_string() },
+        Event::GrantDemoted(grant, fresh) => {
+            EventView::GrantDemoted { grant: grant.to_string(), becomes: fresh.id().to_string() }
+        }
         Event::SafetyIntentStored(_) => EventView::SafetyIntentStored {},
-        Event::SafetyPrepared(id, ..) => EventView::SafetyPrepared {
-            transaction: id.to_string(),
-        },
-        Event::LatchCommitting(latch, id) => EventView::LatchCommitting {
-            latch: latch.0.into(),
-            transaction: id.to_string(),
-        },
-        Event::SafetyTerminal(latch, id) => EventView::SafetyTerminal {
-            latch: latch.0.into(),
-            transaction: id.to_string(),
-        },
+        Event::SafetyPrepared(id, ..) => EventView::SafetyPrepared { transaction: id.to_string() },
+        Event::LatchCommitting(latch, id) => {
+            EventView::LatchCommitting { latch: latch.0.into(), transaction: id.to_string() }
+        }
+        Event::SafetyTerminal(latch, id) => {
+            EventView::SafetyTerminal { latch: latch.0.into(), transaction: id.to_string() }
+        }
         Event::SafetyCommitted(marker) => EventView::SafetyCommitted {
             marker: marker.marker.0.into(),
             transaction: marker.transaction_id.to_string(),
         },
-        Event::StopPathProven(as_of, ..) => EventView::StopPathProven {
-            as_of: rfc3339(*as_of),
-        },
+        Event::StopPathProven(as_of, ..) => EventView::StopPathProven { as_of: rfc3339(*as_of) },
         Event::RollbackOrdered(order) => EventView::RollbackOrdered {
             transaction: order.transaction_id.to_string(),
             latch: order.latch_epoch.0.into(),
@@ -357,9 +288,7 @@ fn stop_or_journal_event(event: &Event) -> EventView {
             autonomy_epoch: epoch.autonomy_epoch.0.into(),
             mode: epoch.active_mode.to_string(),
         },
-        Event::OutboxAcknowledged(latch, _) => EventView::OutboxAcknowledged {
-            latch: latch.0.into(),
-        },
+        Event::OutboxAcknowledged(latch, _) => EventView::OutboxAcknowledged { latch: latch.0.into() },
         Event::Refused(subject, refusal, command) => EventView::Refused {
             subject: subject.to_string(),
             code: refusal.code().to_owned(),
@@ -428,12 +357,7 @@ fn ground_words(ground: &Ground) -> String {
             other => format!("{other:?}"),
         })
         .collect();
-    format!(
-        "{} by {}: {}",
-        ground.number,
-        ground.cause,
-        scopes.join(", ")
-    )
+    format!("{} by {}: {}", ground.number, ground.cause, scopes.join(", "))
 }
 
 #[cfg(test)]
@@ -445,17 +369,11 @@ mod tests {
     #[test]
     fn a_line_has_field_names_and_short_digests() {
         let event = Event::Ticked(TickNumber(7), 1_700_000_000_000, vec![]);
-        assert_eq!(
-            line(&event_view(&event)),
-            "tick=7 state_time=2023-11-14T22:13:20.000Z readings=0"
-        );
+        assert_eq!(line(&event_view(&event)), "tick=7 state_time=2023-11-14T22:13:20.000Z readings=0");
         let subject: SubjectId = "agent".parse().expect("a name");
         let digest = redlatch_types::Digest([0xab; 32]);
         let event = Event::Refused(subject, redlatch_types::Refusal::Frozen, digest);
-        assert_eq!(
-            line(&event_view(&event)),
-            "subject=agent code=frozen command=abababababab…"
-        );
+        assert_eq!(line(&event_view(&event)), "subject=agent code=frozen command=abababababab…");
     }
 
     #[test]
@@ -471,14 +389,8 @@ mod tests {
             line(&event)
         };
         let forged = ordered("a\" latch=\"2");
-        assert!(
-            forged.ends_with("resource=\"a\\\" latch=\\\"2\""),
-            "{forged}"
-        );
+        assert!(forged.ends_with("resource=\"a\\\" latch=\\\"2\""), "{forged}");
         let alike = ordered("refs/heads/m\u{430}in");
-        assert!(
-            alike.ends_with("resource=refs/heads/m\\u{430}in"),
-            "{alike}"
-        );
+        assert!(alike.ends_with("resource=refs/heads/m\\u{430}in"), "{alike}");
     }
 }

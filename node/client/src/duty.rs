@@ -21,8 +21,8 @@ use redlatch_link::world;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::records::{
-    ContractV1, MissionActV1, MissionBasis, MissionChange, MissionCommandV1, MissionEventV1,
-    ProofMethod, RunActV1, RunChange,
+    ContractV1, MissionActV1, MissionBasis, MissionChange, MissionCommandV1, MissionEventV1, ProofMethod, RunActV1,
+    RunChange,
 };
 use redlatch_types::{Bytes, Digest, MissionNumber, Name, Refusal, SubjectId};
 
@@ -63,16 +63,9 @@ pub struct Assignment {
 
 impl Client {
     /// The configured path or URL of a repository, or else the one with which persons have added it.
-    pub(crate) fn address_for_service(
-        &self,
-        rules: &InForce,
-        name: &Name,
-    ) -> Result<String, Failure> {
+    pub(crate) fn address_for_service(&self, rules: &InForce, name: &Name) -> Result<String, Failure> {
         let added = rules.repositories.iter().find(|it| it.name == *name);
-        let address = self
-            .config()
-            .address_of(name.as_str())
-            .or(added.map(|it| it.url.as_str()));
+        let address = self.config().address_of(name.as_str()).or(added.map(|it| it.url.as_str()));
         address.map(str::to_owned).ok_or_else(|| {
             usage(&format!(
                 "`repositories.{name}` is not set in the configuration of {}",
@@ -85,21 +78,11 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the mission has ended, or if no node answers.
-    pub async fn assignment(
-        &self,
-        mission: MissionNumber,
-        id: Digest,
-    ) -> Result<Assignment, Failure> {
+    pub async fn assignment(&self, mission: MissionNumber, id: Digest) -> Result<Assignment, Failure> {
         let client = self.for_call().await?;
         let (signer, rules) = client.signer().await?;
         let facts = MissionFacts::fetch(&client, mission).await?;
-        Ok(Assignment {
-            id,
-            facts,
-            client,
-            signer,
-            rules,
-        })
+        Ok(Assignment { id, facts, client, signer, rules })
     }
 }
 
@@ -109,11 +92,7 @@ pub(crate) async fn through_outage<T, F: Future<Output = Result<T, Failure>>>(
 ) -> Result<T, Failure> {
     for _ in 1..TRIES_MAX {
         match call().await {
-            Err(failure)
-                if matches!(
-                    failure.code,
-                    ExitCode::Unavailable | ExitCode::Indeterminate
-                ) => {}
+            Err(failure) if matches!(failure.code, ExitCode::Unavailable | ExitCode::Indeterminate) => {}
             result => return result,
         }
         world::sleep(RETRY_PAUSE).await;
@@ -122,10 +101,7 @@ pub(crate) async fn through_outage<T, F: Future<Output = Result<T, Failure>>>(
 }
 
 pub(crate) fn unproven(what: &str) -> Failure {
-    Failure::new(
-        ExitCode::Error,
-        format!("the journal does not prove {what}"),
-    )
+    Failure::new(ExitCode::Error, format!("the journal does not prove {what}"))
 }
 
 impl Assignment {
@@ -139,11 +115,7 @@ impl Assignment {
     /// # Errors
     /// [`Failure`] if it has ended.
     pub fn run(&self) -> Result<&Run, Failure> {
-        self.facts
-            .state
-            .open_run()
-            .filter(|it| it.id == self.id)
-            .ok_or_else(|| refused(Refusal::WrongState))
+        self.facts.state.open_run().filter(|it| it.id == self.id).ok_or_else(|| refused(Refusal::WrongState))
     }
 
     /// The proven contract of the current position.
@@ -151,10 +123,7 @@ impl Assignment {
     /// # Errors
     /// [`Failure`] if there is none, or if no node proves it.
     pub async fn contract(&self) -> Result<ContractV1, Failure> {
-        let contract = self
-            .facts
-            .proven_contract(&self.client.for_call().await?)
-            .await?;
+        let contract = self.facts.proven_contract(&self.client.for_call().await?).await?;
         contract.ok_or_else(|| refused(Refusal::WrongState))
     }
 
@@ -168,18 +137,11 @@ impl Assignment {
 
     /// Returns the number of the event. Each try has the same event id, so it gets the first outcome.
     async fn submit(&self, act: RunActV1, request: &Request) -> Result<u64, Failure> {
-        let command = &MissionCommandV1 {
-            mission: self.facts.number,
-            head: 0,
-            act: MissionActV1::Run(self.id, Box::new(act)),
-        };
+        let command =
+            &MissionCommandV1 { mission: self.facts.number, head: 0, act: MissionActV1::Run(self.id, Box::new(act)) };
         let submit = move || async move {
             let sign = |stamp: &_| self.signer.mission(stamp, request, command);
-            self.client
-                .for_call()
-                .await?
-                .submit_stamped(&self.signer, request, COMMAND_TTL_MS, sign)
-                .await
+            self.client.for_call().await?.submit_stamped(&self.signer, request, COMMAND_TTL_MS, sign).await
         };
         match through_outage(submit).await?.accepted().map_err(refused)? {
             Accepted::Mission(_, head) => Ok(head),
@@ -191,21 +153,13 @@ impl Assignment {
     ///
     /// # Errors
     /// [`Failure`] unless a receipt proves that this very call has started the run.
-    pub async fn start(
-        &self,
-        contract: &ContractV1,
-        checkout: &Checkout<'_>,
-    ) -> Result<Packet, Failure> {
+    pub async fn start(&self, contract: &ContractV1, checkout: &Checkout<'_>) -> Result<Packet, Failure> {
         let request = Request::unrepeatable();
-        let head = self
-            .submit(RunActV1::Start(checkout.base()), &request)
-            .await?;
+        let head = self.submit(RunActV1::Start(checkout.base()), &request).await?;
         let event = self.proven(self.facts.number, head).await?;
         match (&event.basis, &event.change) {
             (MissionBasis::Command(origin), MissionChange::Run(id, RunChange::Started(packet)))
-                if origin.event_id == request.event
-                    && origin.subject_id == *self.subject()
-                    && *id == self.id =>
+                if origin.event_id == request.event && origin.subject_id == *self.subject() && *id == self.id =>
             {
                 self.read_packet(contract, packet).await
             }
@@ -228,55 +182,32 @@ impl Assignment {
     ///
     /// # Errors
     /// [`Failure`] if no receipt proves such an event.
-    pub async fn proven_change<T>(
-        &self,
-        select: fn(&RunChange) -> Option<T>,
-    ) -> Result<T, Failure> {
+    pub async fn proven_change<T>(&self, select: fn(&RunChange) -> Option<T>) -> Result<T, Failure> {
         let of = |event: &MissionEventV1| match &event.change {
             MissionChange::Run(id, change) if *id == self.id => select(change),
             _ => None,
         };
-        let head = self
-            .facts
-            .events
-            .iter()
-            .find(|it| of(it).is_some())
-            .map(|it| it.head);
-        let event = self
-            .proven(self.facts.number, head.ok_or_else(|| unproven("the duty"))?)
-            .await?;
+        let head = self.facts.events.iter().find(|it| of(it).is_some()).map(|it| it.head);
+        let event = self.proven(self.facts.number, head.ok_or_else(|| unproven("the duty"))?).await?;
         of(&event).ok_or_else(|| unproven("the duty"))
     }
 
     fn remote(&self, name: &Name) -> Result<Remote, Failure> {
-        Ok(Remote {
-            name: name.clone(),
-            address: self.client.address_for_service(&self.rules, name)?,
-        })
+        Ok(Remote { name: name.clone(), address: self.client.address_for_service(&self.rules, name)? })
     }
 
     /// Checks out the head of the branch on which the contract or its mission lands, below `folder`.
     ///
     /// # Errors
     /// [`Failure`] if the repository does not answer, or lacks that branch.
-    pub async fn check_out_head(
-        &self,
-        folder: &Path,
-        contract: &ContractV1,
-    ) -> Result<Checkout<'_>, Failure> {
+    pub async fn check_out_head(&self, folder: &Path, contract: &ContractV1) -> Result<Checkout<'_>, Failure> {
         let mut contracts = [contract].into_iter().chain(&self.facts.brief.steps);
-        let landing =
-            contracts.find(|it| it.method == ProofMethod::Landing && it.place == contract.place);
+        let landing = contracts.find(|it| it.method == ProofMethod::Landing && it.place == contract.place);
         let reference = landing.map_or("HEAD", |it| it.target.as_str());
         let check_out = move || async move {
             let address = self.remote(&contract.place)?.address;
-            let (head, _) =
-                source::commit(reference, &address, &Reporter::default()).map_err(|failure| {
-                    Failure {
-                        text: failure.text.replace("--commit: ", ""),
-                        ..failure
-                    }
-                })?;
+            let (head, _) = source::commit(reference, &address, &Reporter::default())
+                .map_err(|failure| Failure { text: failure.text.replace("--commit: ", ""), ..failure })?;
             self.check_out(folder, contract, &bytes(&head))
         };
         through_outage(check_out).await
@@ -286,12 +217,7 @@ impl Assignment {
     ///
     /// # Errors
     /// [`Failure`] if the repository does not give the commit.
-    pub fn check_out(
-        &self,
-        folder: &Path,
-        contract: &ContractV1,
-        commit: &Bytes,
-    ) -> Result<Checkout<'_>, Failure> {
+    pub fn check_out(&self, folder: &Path, contract: &ContractV1, commit: &Bytes) -> Result<Checkout<'_>, Failure> {
         Checkout::fetch(self, folder, &contract.place, commit)?.with_files()
     }
 
@@ -300,10 +226,7 @@ impl Assignment {
     /// # Errors
     /// As from [`Client::act_on_mission`].
     pub async fn act(&self, act: &Act) -> Result<(), Failure> {
-        self.client
-            .act_on_mission(self.facts.number, act, None)
-            .await
-            .map(drop)
+        self.client.act_on_mission(self.facts.number, act, None).await.map(drop)
     }
 
     /// Claims that the current step holds on what the mission has landed. A runner then finds out whether it does.
@@ -312,28 +235,16 @@ impl Assignment {
     /// [`Failure`] if the journal refuses the claim, or if no node answers.
     pub async fn claim(&self) -> Result<(), Failure> {
         let contract = self.contract().await?;
-        let commit = match (
-            contract.method,
-            self.facts.state.delivery.landed.get(&contract.place),
-        ) {
+        let commit = match (contract.method, self.facts.state.delivery.landed.get(&contract.place)) {
             (ProofMethod::Command, Some(landed)) => Some(hex::encode(&landed.0)),
             (ProofMethod::Command, None) => {
                 let address = self.remote(&contract.place)?.address;
-                Some(
-                    source::commit("HEAD", &address, &Reporter::default())?
-                        .0
-                        .to_string(),
-                )
+                Some(source::commit("HEAD", &address, &Reporter::default())?.0.to_string())
             }
             _ => None,
         };
         let absent = contract.expected.as_str() == "absent";
-        self.act(&Act::Claim(Claim {
-            commit,
-            absent,
-            ..Claim::default()
-        }))
-        .await
+        self.act(&Act::Claim(Claim { commit, absent, ..Claim::default() })).await
     }
 
     /// Completes the mission. If landed runs have notes for later missions, a founder decides about those first.

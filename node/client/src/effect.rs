@@ -35,9 +35,7 @@ use redlatch_types::records::{
     CommitMarkerV1, EffectClaimV1, EffectOutcomeV1, OutcomeKind, PositiveAuthorityTransactionV1,
     SovereignActionIntentV1, Text,
 };
-use redlatch_types::{
-    Bytes, Canonical, Digest, Envelope, IntentDigest, MarkerNumber, NodeId, Refusal, TransactionId,
-};
+use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, MarkerNumber, NodeId, Refusal, TransactionId};
 
 use crate::answer::{Claimed, Reported};
 use crate::client::{Client, Signer, random};
@@ -91,11 +89,7 @@ impl Client {
         self.claim_with(intent, Some(random())).await
     }
 
-    async fn claim_with(
-        &self,
-        intent: IntentDigest,
-        key: Option<Digest>,
-    ) -> Result<Claimed, Failure> {
+    async fn claim_with(&self, intent: IntentDigest, key: Option<Digest>) -> Result<Claimed, Failure> {
         let client = &self.for_call().await?;
         let (signer, _) = client.signer().await?;
         client.voters()?;
@@ -122,7 +116,8 @@ impl Client {
         let record = target.record(request.outcome, request.head.as_deref(), &request.detail)?;
         let reported = report(client, &signer, &record).await;
         reported.map_err(|failure| match failure.refusal {
-            Some(Refusal::WrongState) if !request.rollback => failure.hint("report only a claimed effect; after claim --once, pass the --effect-key that it has printed"),
+            Some(Refusal::WrongState) if !request.rollback => failure
+                .hint("report only a claimed effect; after claim --once, pass the --effect-key that it has printed"),
             _ => failure,
         })
     }
@@ -143,15 +138,9 @@ impl Committed {
         let (committed, origin) = client.proven(at(IndexKey::Committed(id))).await?;
         match (frozen, committed) {
             (Event::Frozen(found, _, intent, _), Event::Committed(marker))
-                if found == digest
-                    && intent.digest() == digest
-                    && marker.intent_digest == digest =>
+                if found == digest && intent.digest() == digest && marker.intent_digest == digest =>
             {
-                Ok(Committed {
-                    intent: *intent,
-                    marker: *marker,
-                    history: origin.history,
-                })
+                Ok(Committed { intent: *intent, marker: *marker, history: origin.history })
             }
             _ => Err(not_committed()),
         }
@@ -193,22 +182,17 @@ impl Committed {
 /// Fetches the event of a leaf, without a proof. If there is no such leaf, the effect is not committed.
 async fn fetch_event(client: &Client, key: IndexKey) -> Result<Event, Failure> {
     let at = At::IndexKey(key.to_bytes());
-    match client
-        .ask(async |left| client.nodes.leaf(at, left).await)
-        .await
-    {
-        Ok((_, bytes)) => Event::from_canonical(&bytes)
-            .map_err(|error| Failure::new(ExitCode::Error, error.to_string())),
+    match client.ask(async |left| client.nodes.leaf(at, left).await).await {
+        Ok((_, bytes)) => {
+            Event::from_canonical(&bytes).map_err(|error| Failure::new(ExitCode::Error, error.to_string()))
+        }
         Err(CallError::Absent(_)) => Err(not_committed()),
         Err(other) => Err(other.into()),
     }
 }
 
 fn not_committed() -> Failure {
-    Failure::new(
-        ExitCode::Refused,
-        "not committed: there is no effect to carry out",
-    )
+    Failure::new(ExitCode::Refused, "not committed: there is no effect to carry out")
 }
 
 async fn claim(
@@ -235,10 +219,7 @@ async fn claim(
     }
     let scope = *client.signed_status().await?.scope();
     let command = RawCommand::ClaimEffect(signer.seal(scope, &claim));
-    let token = Token {
-        history: committed.history,
-        marker: claim.marker,
-    };
+    let token = Token { history: committed.history, marker: claim.marker };
     match submit(client, &command).await {
         Ok(Accepted::EffectClaimed(marker)) if marker == claim.marker => {}
         Ok(other) => return Err(unexpected_answer(&other)),
@@ -291,12 +272,7 @@ async fn give_up(
     client.restart_deadline();
     let reported = async {
         let target = ReportTarget::of_effect(committed, claim);
-        report(
-            client,
-            signer,
-            &target.record(OutcomeKind::Failed, None, "not permitted after its claim")?,
-        )
-        .await
+        report(client, signer, &target.record(OutcomeKind::Failed, None, "not permitted after its claim")?).await
     };
     let (intent, key) = (committed.marker.intent_digest, claim.effect_key);
     failure.hint(match reported.await {
@@ -310,7 +286,7 @@ fn not_permitted(mut failure: Failure) -> Failure {
     if failure.code == ExitCode::Refused {
         failure.text = format!("claimed, but refused now: {}", failure.text);
         failure.hint(
-                "do not carry it out. Report the real outcome: `failed` if it was not carried out, `done` if it was \
+            "do not carry it out. Report the real outcome: `failed` if it was not carried out, `done` if it was \
                  carried out earlier, `outcome_unknown` if you do not know",
         )
     } else {
@@ -340,21 +316,13 @@ async fn check_nodes(
         }
     }
     let roster = client.rosters().roster();
-    let question = Question {
-        token,
-        roster: roster.roster_epoch,
-        majority: roster.majority(),
-    };
+    let question = Question { token, roster: roster.roster_epoch, majority: roster.majority() };
     match judge(&question, &statuses, Waiting::Over) {
         Judgement::Permit => Ok(()),
-        Judgement::Deny(why) => Err(not_permitted(Failure::new(
-            ExitCode::Refused,
-            why.to_string(),
-        ))),
+        Judgement::Deny(why) => Err(not_permitted(Failure::new(ExitCode::Refused, why.to_string()))),
         Judgement::Wait | Judgement::NoMajority => {
             let (answered, total) = (statuses.len(), voters.len());
-            let text =
-                format!("only {answered} of {total} nodes confirm that nothing stops the effect");
+            let text = format!("only {answered} of {total} nodes confirm that nothing stops the effect");
             Err(not_permitted(Failure::new(ExitCode::Unavailable, text)))
         }
     }
@@ -375,8 +343,7 @@ struct ReportTarget {
 impl ReportTarget {
     fn of_effect(committed: &Committed, claim: &EffectClaimV1) -> ReportTarget {
         let heads = committed.intent.payload.swap();
-        let (failed, done) =
-            heads.map_or_else(Default::default, |(old, new)| (old.clone(), new.clone()));
+        let (failed, done) = heads.map_or_else(Default::default, |(old, new)| (old.clone(), new.clone()));
         ReportTarget {
             transaction_id: claim.transaction_id,
             marker: claim.marker,
@@ -387,22 +354,14 @@ impl ReportTarget {
     }
 
     /// Finds the rollback order for an intent. A majority must list it as open, and its receipt must be valid.
-    async fn of_rollback(
-        client: &Client,
-        signer: &Signer,
-        intent: IntentDigest,
-    ) -> Result<ReportTarget, Failure> {
+    async fn of_rollback(client: &Client, signer: &Signer, intent: IntentDigest) -> Result<ReportTarget, Failure> {
         let voters = client.voters()?;
         let majority = client.rosters().roster().majority();
         let executor = &signer.subject.subject_id;
         let names = voters.iter().map(|(_, name)| *name);
-        let open =
-            rollbacks::fetch_orders(&client.nodes, names, majority, executor, NODE_TIMEOUT).await;
+        let open = rollbacks::fetch_orders(&client.nodes, names, majority, executor, NODE_TIMEOUT).await;
         let open = open.map_err(|NoMajority(answered)| {
-            let text = format!(
-                "only {answered} of {} nodes answered which rollbacks are open",
-                voters.len()
-            );
+            let text = format!("only {answered} of {} nodes answered which rollbacks are open", voters.len());
             Failure::new(ExitCode::Unavailable, text)
         })?;
         let mut orders = open.into_iter().map(|it| it.order);
@@ -426,12 +385,7 @@ impl ReportTarget {
         })
     }
 
-    fn record(
-        &self,
-        outcome: OutcomeKind,
-        head: Option<&str>,
-        detail: &str,
-    ) -> Result<EffectOutcomeV1, Failure> {
+    fn record(&self, outcome: OutcomeKind, head: Option<&str>, detail: &str) -> Result<EffectOutcomeV1, Failure> {
         Ok(EffectOutcomeV1 {
             transaction_id: self.transaction_id,
             marker: self.marker,
@@ -457,18 +411,11 @@ impl ReportTarget {
     }
 }
 
-async fn report(
-    client: &Client,
-    signer: &Signer,
-    record: &EffectOutcomeV1,
-) -> Result<Reported, Failure> {
+async fn report(client: &Client, signer: &Signer, record: &EffectOutcomeV1) -> Result<Reported, Failure> {
     let scope = *client.signed_status().await?.scope();
     let envelope: Envelope = signer.seal(scope, record);
     submit(client, &RawCommand::ReportOutcome(envelope)).await?;
-    Ok(Reported {
-        transaction: record.transaction_id.to_string(),
-        outcome: record.outcome.to_string(),
-    })
+    Ok(Reported { transaction: record.transaction_id.to_string(), outcome: record.outcome.to_string() })
 }
 
 async fn submit(client: &Client, command: &RawCommand) -> Result<Accepted, Failure> {

@@ -31,19 +31,11 @@ pub(crate) fn blocking<T>(work: impl FnOnce() -> T) -> T {
 }
 
 /// Runs two pieces of blocking work at the same time. Most calls of git take no longer than the start of its process.
-pub fn together<A, B: Send>(
-    first: impl FnOnce() -> A,
-    second: impl FnOnce() -> B + Send,
-) -> (A, B) {
+pub fn together<A, B: Send>(first: impl FnOnce() -> A, second: impl FnOnce() -> B + Send) -> (A, B) {
     blocking(|| {
         std::thread::scope(|scope| {
             let second = scope.spawn(second);
-            (
-                first(),
-                second
-                    .join()
-                    .unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
-            )
+            (first(), second.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
         })
     })
 }
@@ -53,9 +45,6 @@ pub fn together<A, B: Send>(
 pub(crate) fn program(name: &str) -> PathBuf {
     let folders = variable("PATH").unwrap_or_default();
     let mut paths = std::env::split_paths(&folders).map(|it| it.join(name));
-    let found = paths
-        .find(|it| it.is_file() && rustix::fs::access(it, rustix::fs::Access::EXEC_OK).is_ok());
-    found
-        .filter(|it| it.is_absolute())
-        .unwrap_or_else(|| name.into())
+    let found = paths.find(|it| it.is_file() && rustix::fs::access(it, rustix::fs::Access::EXEC_OK).is_ok());
+    found.filter(|it| it.is_absolute()).unwrap_or_else(|| name.into())
 }

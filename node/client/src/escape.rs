@@ -76,10 +76,7 @@ pub fn value(text: &str) -> String {
 
 /// Quotes a word for a POSIX shell.
 pub fn shell_word(word: &str) -> String {
-    match word
-        .chars()
-        .all(|it| it.is_ascii_alphanumeric() || "/._-+".contains(it))
-    {
+    match word.chars().all(|it| it.is_ascii_alphanumeric() || "/._-+".contains(it)) {
         true => word.to_owned(),
         false => format!("'{}'", word.replace('\'', r"'\''")),
     }
@@ -165,9 +162,7 @@ fn push_prose(shown: &mut String, token: &str) {
             let before = shown.chars().next_back().unwrap_or(' ');
             let is_escaped = match is_hidden(it) {
                 true => accents > ACCENTS_MAX || !is_spelling(before, it),
-                false => {
-                    is_disguised && !it.is_ascii() && it.is_alphabetic() && looks_like_ascii(it)
-                }
+                false => is_disguised && !it.is_ascii() && it.is_alphabetic() && looks_like_ascii(it),
             };
             push(shown, it, is_escaped);
         }
@@ -181,8 +176,7 @@ fn is_spelling(before: char, it: char) -> bool {
         '\u{a0}' | '\u{2009}' | '\u{202f}' | '\u{3000}' => !before.is_whitespace(),
         // Joiners shape the letters of Arabic and Indic scripts, and combine emoji.
         '\u{200c}' | '\u{200d}' => {
-            matches!(before, '\u{620}'..='\u{dff}' | EMOJI_FORM)
-                || before > '\u{25ff}' && is_symbol(before)
+            matches!(before, '\u{620}'..='\u{dff}' | EMOJI_FORM) || before > '\u{25ff}' && is_symbol(before)
         }
         EMOJI_FORM => is_symbol(before),
         _ => is_accent(it) && (before.is_alphabetic() || is_accent(before)),
@@ -304,10 +298,7 @@ mod tests {
         for (raw, shown) in [
             // A Cyrillic letter inside a Latin word, and a word of such letters alone.
             ("refs/heads/m\u{430}in", "refs/heads/m\\u{430}in"),
-            (
-                "refs/heads/\u{430}\u{441}\u{435}",
-                "refs/heads/\\u{430}\\u{441}\\u{435}",
-            ),
+            ("refs/heads/\u{430}\u{441}\u{435}", "refs/heads/\\u{430}\\u{441}\\u{435}"),
             ("\u{430}\u{441}\u{435}", "\\u{430}\\u{441}\\u{435}"),
             // A Latin letter without a dot, a full-width one, and a mathematical one.
             ("ma\u{131}n", "ma\\u{131}n"),
@@ -364,10 +355,7 @@ mod tests {
             ("refs\u{2215}heads/a", "refs\\u{2215}heads/a"),
             ("see g\u{131}t.example", "see g\\u{131}t.example"),
             ("a\u{3000}\u{3000}b", "a\u{3000}\\u{3000}b"),
-            (
-                "a\u{301}\u{301}\u{301}\u{301}",
-                "a\u{301}\u{301}\u{301}\\u{301}",
-            ),
+            ("a\u{301}\u{301}\u{301}\u{301}", "a\u{301}\u{301}\u{301}\\u{301}"),
         ] {
             assert_eq!(prose(raw), shown);
             assert_eq!(lines(shown), shown, "escaping twice changes nothing");

@@ -8,9 +8,7 @@ use redlatch_link::exit::ExitCode;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::limits::DAY_MS;
-use redlatch_types::records::{
-    ActionPayload, CohortV1, EvidenceActV1, EvidenceRuleV1, GrantPayload, Text,
-};
+use redlatch_types::records::{ActionPayload, CohortV1, EvidenceActV1, EvidenceRuleV1, GrantPayload, Text};
 use redlatch_types::{Canonical, Refusal};
 
 use crate::client::request::Request;
@@ -40,53 +38,32 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] that says what is missing, or that the runners disagree or do not answer.
-    pub async fn measure_for(
-        &self,
-        payload: &ActionPayload,
-        by_persons: bool,
-    ) -> Result<(), Failure> {
-        let request = v1::EvidenceRequest {
-            payload: Some(payload.to_canonical()),
-            by_persons,
-            with_candidates: false,
-        };
+    pub async fn measure_for(&self, payload: &ActionPayload, by_persons: bool) -> Result<(), Failure> {
+        let request = v1::EvidenceRequest { payload: Some(payload.to_canonical()), by_persons, with_candidates: false };
         let found = self.nodes.evidence(request.clone(), self.left()).await?;
-        let is_about_cases =
-            found.refusal.is_empty() || found.refusal == Refusal::NotMeasured.code();
+        let is_about_cases = found.refusal.is_empty() || found.refusal == Refusal::NotMeasured.code();
         if found.cohorts.is_empty() || !is_about_cases {
             return verdict(&found, &[], payload);
         }
         let now = self.signed_status().await?.record().state_time;
         let needed_until = now.max(payload.activates_at()).saturating_add(DAY_MS);
-        let lasts = |all: &[Measuring]| {
-            all.iter()
-                .flat_map(|it| &it.agreed)
-                .all(|it| it.expires_at > needed_until)
-        };
+        let lasts = |all: &[Measuring]| all.iter().flat_map(|it| &it.agreed).all(|it| it.expires_at > needed_until);
         if found.missing.is_empty() && lasts(&decode_all(&found.measurings).map_err(unreadable)?) {
             return Ok(());
         }
         let rules = self.in_force().await?;
-        if let Some(lack) = rules
-            .evidence_rule()
-            .and_then(|it| lack_of_runners(&rules, it))
-        {
+        if let Some(lack) = rules.evidence_rule().and_then(|it| lack_of_runners(&rules, it)) {
             return Err(refused(Refusal::NotMeasured).hint(lack));
         }
         for cohort in decode_all::<CohortV1>(&found.cohorts).map_err(unreadable)? {
-            self.reporter()
-                .notice(format!("two runners measure {}", cohort.subject_id));
-            self.record_evidence(&EvidenceActV1::Request(cohort))
-                .await?;
+            self.reporter().notice(format!("two runners measure {}", cohort.subject_id));
+            self.record_evidence(&EvidenceActV1::Request(cohort)).await?;
             self.restart_deadline();
         }
         let until = Monotonic::now().plus(self.deadline() * MEASURE_DEADLINES);
         loop {
             world::sleep(POLL_INTERVAL).await;
-            let found = self
-                .nodes
-                .evidence(request.clone(), self.deadline())
-                .await?;
+            let found = self.nodes.evidence(request.clone(), self.deadline()).await?;
             let all: Vec<Measuring> = decode_all(&found.measurings).map_err(unreadable)?;
             match all.iter().find(|it| it.is_open()) {
                 None => return verdict(&found, &all, payload),
@@ -100,20 +77,14 @@ impl Client {
 
 /// Says so if the rule's runners can never agree on a measurement.
 pub(crate) fn lack_of_runners(rules: &InForce, rule: &EvidenceRuleV1) -> Option<String> {
-    let listed = rules
-        .subjects
-        .iter()
-        .filter(|it| rule.runners.contains(&it.subject_id) && it.revoked_at_optional.is_none());
+    let listed =
+        rules.subjects.iter().filter(|it| rule.runners.contains(&it.subject_id) && it.revoked_at_optional.is_none());
     let persons = BTreeSet::from_iter(listed.map(|it| it.person())).len();
     (persons < 2).then(|| format!("a measurement needs two runners of different persons, and the rule has {persons}: admit one, then run redlatch propose evidence again"))
 }
 
 /// The result once no request is open.
-fn verdict(
-    found: &v1::EvidenceResponse,
-    closed: &[Measuring],
-    payload: &ActionPayload,
-) -> Result<(), Failure> {
+fn verdict(found: &v1::EvidenceResponse, closed: &[Measuring], payload: &ActionPayload) -> Result<(), Failure> {
     if found.missing.is_empty() {
         return Ok(());
     }
@@ -128,15 +99,8 @@ fn verdict(
     } else {
         "redlatch autonomy shows the numbers; a case is a landing that persons decide, as with redlatch land --ask"
     };
-    Err(Failure::of_refusal(
-        refusal,
-        format!(
-            "refused: {}: {}",
-            refusal.code(),
-            Text::lossy(&found.missing)
-        ),
-    )
-    .hint(hint))
+    Err(Failure::of_refusal(refusal, format!("refused: {}: {}", refusal.code(), Text::lossy(&found.missing)))
+        .hint(hint))
 }
 
 fn unanswered(open: &Measuring, rules: &InForce) -> Failure {

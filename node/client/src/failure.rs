@@ -26,22 +26,12 @@ pub struct Failure {
 impl Failure {
     /// A failure without advice.
     pub fn new(code: ExitCode, text: impl Into<String>) -> Failure {
-        Failure {
-            code,
-            text: text.into(),
-            hint: None,
-            refusal: None,
-            event_id: None,
-            is_repeat: false,
-        }
+        Failure { code, text: text.into(), hint: None, refusal: None, event_id: None, is_repeat: false }
     }
 
     /// A refusal, in other words than its general ones.
     pub(crate) fn of_refusal(refusal: Refusal, text: impl Into<String>) -> Failure {
-        Failure {
-            refusal: Some(refusal),
-            ..Failure::new(ExitCode::Refused, text)
-        }
+        Failure { refusal: Some(refusal), ..Failure::new(ExitCode::Refused, text) }
     }
 
     /// Adds a hint.
@@ -64,11 +54,7 @@ impl Failure {
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let shown = exit::Failure {
-            code: self.code,
-            text: self.text.clone(),
-            hint: self.hint.clone(),
-        };
+        let shown = exit::Failure { code: self.code, text: self.text.clone(), hint: self.hint.clone() };
         shown.fmt(f)
     }
 }
@@ -78,10 +64,7 @@ impl std::error::Error for Failure {}
 impl<E: Into<exit::Failure>> From<E> for Failure {
     fn from(error: E) -> Failure {
         let exit::Failure { code, text, hint } = error.into();
-        Failure {
-            hint,
-            ..Failure::new(code, text)
-        }
+        Failure { hint, ..Failure::new(code, text) }
     }
 }
 
@@ -154,12 +137,7 @@ mod tests {
     fn a_request_that_was_sent_is_safe_to_retry_only_with_its_event_id() {
         let is_safe = |code, event_id, is_repeat| {
             let failure = Failure::new(code, "failed");
-            Failure {
-                event_id,
-                is_repeat,
-                ..failure
-            }
-            .is_retry_safe()
+            Failure { event_id, is_repeat, ..failure }.is_retry_safe()
         };
         let id = Some(EventId(Digest::ZERO));
         assert!(is_safe(ExitCode::Unavailable, None, false));

@@ -40,27 +40,19 @@ pub enum FollowUp {
 impl fmt::Display for FollowUp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            FollowUp::Approve {
-                intent,
-                others,
-                kind,
-            } => {
+            FollowUp::Approve { intent, others, kind } => {
                 let command = command_for_person(*kind, format!("redlatch approve {intent}"));
                 match others {
                     0 => f.write_str(&command),
                     _ => write!(f, "{command}\n{others} more wait for persons"),
                 }
             }
-            FollowUp::StoreReadiness(mission, agent) => write!(
-                f,
-                "{agent} runs redlatch mission new FILE --renew {}",
-                mission.id()
-            ),
-            FollowUp::ProveReadiness(mission) => write!(
-                f,
-                "prove the readiness; redlatch mission next {} says how",
-                mission.id()
-            ),
+            FollowUp::StoreReadiness(mission, agent) => {
+                write!(f, "{agent} runs redlatch mission new FILE --renew {}", mission.id())
+            }
+            FollowUp::ProveReadiness(mission) => {
+                write!(f, "prove the readiness; redlatch mission next {} says how", mission.id())
+            }
             FollowUp::Confirm(mission, kind) => {
                 let confirm = format!("redlatch mission confirm {}", mission.id());
                 write!(f, "a person runs {}", command_for_person(*kind, confirm))

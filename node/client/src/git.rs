@@ -92,9 +92,7 @@ impl ProcessError for GitError {
     fn hint(&self) -> Option<String> {
         let hint = match self {
             GitError::Missing => "install git",
-            GitError::NoCommit(_) => {
-                "name a commit that the repository has; fetch it first if necessary"
-            }
+            GitError::NoCommit(_) => "name a commit that the repository has; fetch it first if necessary",
             GitError::Unreached { obstacle, .. } => obstacle.hint(),
             GitError::NotItself(_) => "do not trust this repository; run git fsck in a copy of it",
             _ => return None,
@@ -259,19 +257,13 @@ impl Git {
     /// Prepares calls to a remote repository. The caller's environment and git configuration say how to connect:
     /// credentials, certificate authorities, proxies, ssh command and rewritten URLs.
     pub fn for_remote(&self) -> Git {
-        Git {
-            is_remote: true,
-            ..self.clone()
-        }
+        Git { is_remote: true, ..self.clone() }
     }
 
     /// Kills each call with its helper processes after this time. Needs the program `timeout`.
     #[must_use]
     pub fn within(self, limit: Duration) -> Git {
-        Git {
-            time_limit: Some(limit),
-            ..self
-        }
+        Git { time_limit: Some(limit), ..self }
     }
 
     /// The folder in which git runs.
@@ -286,11 +278,7 @@ impl Git {
     }
 
     fn command<S: AsRef<OsStr>>(&self, arguments: &[S]) -> Command {
-        let mut command = Command::new(environment::program(if self.time_limit.is_some() {
-            "timeout"
-        } else {
-            "git"
-        }));
+        let mut command = Command::new(environment::program(if self.time_limit.is_some() { "timeout" } else { "git" }));
         if let Some(limit) = self.time_limit {
             command.args(["-s", "KILL", &limit.as_secs_f64().to_string(), "git"]);
         }
@@ -302,9 +290,7 @@ impl Git {
         } else {
             let passed_variables = self.passed_variables.iter();
             command
-                .envs(
-                    passed_variables.filter_map(|name| Some((name, environment::variable(name)?))),
-                )
+                .envs(passed_variables.filter_map(|name| Some((name, environment::variable(name)?))))
                 .env("GIT_CONFIG_NOSYSTEM", "1")
                 .env("GIT_CONFIG_GLOBAL", "/dev/null")
                 .env("GIT_ALLOW_PROTOCOL", "file");
@@ -313,14 +299,7 @@ impl Git {
             .env("LC_ALL", "C")
             .env("GIT_ATTR_NOSYSTEM", "1")
             .env("GIT_NO_REPLACE_OBJECTS", "1")
-            .env(
-                "GIT_NO_LAZY_FETCH",
-                if self.is_remote && self.is_lazy {
-                    "0"
-                } else {
-                    "1"
-                },
-            )
+            .env("GIT_NO_LAZY_FETCH", if self.is_remote && self.is_lazy { "0" } else { "1" })
             .env("GIT_OPTIONAL_LOCKS", "0")
             .env("GIT_TERMINAL_PROMPT", "0")
             .env("GIT_LITERAL_PATHSPECS", "1");
@@ -366,30 +345,18 @@ impl Git {
         let pipes = child.stdout.take().zip(child.stderr.take());
         let (stdout, stderr) = pipes.ok_or(GitError::Unreadable("output"))?;
         let run = async move {
-            let ((stdout, is_cut), (stderr, _)) = try_join(
-                read_at_most(stdout, bytes_max),
-                read_at_most(stderr, MESSAGE_BYTES_MAX),
-            )
-            .await?;
+            let ((stdout, is_cut), (stderr, _)) =
+                try_join(read_at_most(stdout, bytes_max), read_at_most(stderr, MESSAGE_BYTES_MAX)).await?;
             let status = child.wait().await?;
-            let output = Output {
-                status,
-                stdout,
-                stderr,
-            };
+            let output = Output { status, stdout, stderr };
             Ok::<_, io::Error>((output, is_cut))
         };
         match world::timeout(within, run).await {
             // Git fails when it writes to a pipe that is closed at the limit.
-            Ok(Ok((output, is_cut))) if is_cut || output.status.success() => {
-                Ok((output.stdout, is_cut))
-            }
+            Ok(Ok((output, is_cut))) if is_cut || output.status.success() => Ok((output.stdout, is_cut)),
             Ok(Ok((output, _))) => Err(self.failure(arguments, &output)),
             Ok(Err(error)) => Err(GitError::Start(error)),
-            Err(_) => Err(GitError::TimeLimit {
-                command: subcommand(arguments),
-                seconds: within.as_secs(),
-            }),
+            Err(_) => Err(GitError::TimeLimit { command: subcommand(arguments), seconds: within.as_secs() }),
         }
     }
 
@@ -436,19 +403,13 @@ impl Git {
     fn failure<S: AsRef<OsStr>>(&self, arguments: &[S], output: &Output) -> GitError {
         let stderr = String::from_utf8_lossy(&output.stderr);
         if let Some(limit) = self.time_limit.filter(|_| output.status.code().is_none()) {
-            return GitError::TimeLimit {
-                command: subcommand(arguments),
-                seconds: limit.as_secs(),
-            };
+            return GitError::TimeLimit { command: subcommand(arguments), seconds: limit.as_secs() };
         }
         let reason = reason(&stderr);
         if let Some(obstacle) = obstacle(&stderr).filter(|_| self.is_remote) {
             return GitError::Unreached { obstacle, reason };
         }
-        GitError::Failed {
-            command: subcommand(arguments),
-            stderr: reason,
-        }
+        GitError::Failed { command: subcommand(arguments), stderr: reason }
     }
 
     /// Runs git, which must succeed. Returns its output as one line of text.
@@ -475,13 +436,7 @@ impl Git {
     /// [`GitError::NoCommit`] if no commit has this name.
     pub fn resolve(&self, name: &str, format: ObjectFormat) -> Result<ObjectId, GitError> {
         let spec = format!("{name}^{{commit}}");
-        let output = self.output(&[
-            "rev-parse",
-            "--verify",
-            "--quiet",
-            "--end-of-options",
-            &spec,
-        ])?;
+        let output = self.output(&["rev-parse", "--verify", "--quiet", "--end-of-options", &spec])?;
         let text = String::from_utf8_lossy(&output.stdout);
         ObjectId::parse(text.trim_end(), format)
             .filter(|_| output.status.success())
@@ -504,11 +459,7 @@ impl Git {
             });
         }
         let hashed = format.id_of("commit", &output.stdout);
-        if hashed.as_deref() == Some(id.bytes()) {
-            Ok(output.stdout)
-        } else {
-            Err(GitError::NotItself(id.to_string()))
-        }
+        if hashed.as_deref() == Some(id.bytes()) { Ok(output.stdout) } else { Err(GitError::NotItself(id.to_string())) }
     }
 
     /// Like [`Git::format`], [`Git::resolve`] and [`Git::commit`] together, in one call of git.
@@ -520,16 +471,12 @@ impl Git {
         if name.contains(['\n', '\0']) {
             return Err(missing());
         }
-        let read = self.run_with_input(
-            &["cat-file", "--batch=%(objectname)"],
-            format!("{name}^{{commit}}\n").as_bytes(),
-        );
+        let read =
+            self.run_with_input(&["cat-file", "--batch=%(objectname)"], format!("{name}^{{commit}}\n").as_bytes());
         // Git also fails for some names, such as `@{u}` without an upstream.
         let found = read.or_else(|error| self.resolve(name, self.format()?).and(Err(error)))?;
         let mut parts = found.splitn(2, |byte| *byte == b'\n');
-        let id = parts
-            .next()
-            .and_then(|it| ObjectId::of_bytes(&hex::decode(it).ok()?));
+        let id = parts.next().and_then(|it| ObjectId::of_bytes(&hex::decode(it).ok()?));
         let (id, format) = id.ok_or_else(missing)?;
         let content = parts.next().and_then(|it| it.strip_suffix(b"\n"));
         match content.and_then(|it| format.id_of("commit", it)).as_deref() == Some(id.bytes()) {
@@ -542,16 +489,10 @@ impl Git {
     ///
     /// # Errors
     /// [`GitError`].
-    pub fn changes_gitlinks(
-        &self,
-        old: Option<&ObjectId>,
-        new: &ObjectId,
-    ) -> Result<bool, GitError> {
+    pub fn changes_gitlinks(&self, old: Option<&ObjectId>, new: &ObjectId) -> Result<bool, GitError> {
         let Some(old) = old else {
             let listed = self.run(&["ls-tree", "-r", "-z", "--full-tree", &new.to_string()])?;
-            return Ok(listed
-                .split(|byte| *byte == 0)
-                .any(|entry| entry.starts_with(b"160000 ")));
+            return Ok(listed.split(|byte| *byte == 0).any(|entry| entry.starts_with(b"160000 ")));
         };
         let listed = self.run(&[
             "diff-tree",
@@ -587,8 +528,7 @@ impl Git {
 pub fn listed_refs(listed: &[u8]) -> Refs {
     let text = String::from_utf8_lossy(listed);
     let refs = text.lines().filter_map(|line| line.split_once('\t'));
-    refs.filter_map(|(id, name)| Some((name.to_owned(), hex::decode(id).ok()?)))
-        .collect()
+    refs.filter_map(|(id, name)| Some((name.to_owned(), hex::decode(id).ok()?))).collect()
 }
 
 /// The full name of a ref that a user typed: `main` and `heads/main` mean `refs/heads/main`. A name below `refs/` and an
@@ -608,10 +548,7 @@ fn subcommand<S: AsRef<OsStr>>(arguments: &[S]) -> String {
 }
 
 /// Reads a pipe to its end, or to a limit. Returns whether the limit was reached. Then closes the pipe.
-pub(crate) async fn read_at_most(
-    pipe: impl AsyncRead + Unpin,
-    bytes_max: u64,
-) -> io::Result<(Vec<u8>, bool)> {
+pub(crate) async fn read_at_most(pipe: impl AsyncRead + Unpin, bytes_max: u64) -> io::Result<(Vec<u8>, bool)> {
     let mut bytes = Vec::new();
     let mut limited = pipe.take(bytes_max);
     limited.read_to_end(&mut bytes).await?;
@@ -633,32 +570,12 @@ mod tests {
         for format in [ObjectFormat::Sha1, ObjectFormat::Sha256] {
             let folder = tempfile::tempdir().expect("a folder");
             let git = Git::init(folder.path(), format).expect("a repository");
-            let commit = [
-                "-c",
-                "user.name=a",
-                "-c",
-                "user.email=a@b",
-                "commit",
-                "--allow-empty",
-                "-m",
-                "a b",
-            ];
+            let commit = ["-c", "user.name=a", "-c", "user.email=a@b", "commit", "--allow-empty", "-m", "a b"];
             git.run(&commit).expect("a commit");
             let head = git.resolve("HEAD", format).expect("a head");
             assert_eq!(git.named_commit("HEAD").expect("a commit"), (head, format));
-            for name in [
-                "",
-                "other",
-                "@{u}",
-                "HEAD@{9}",
-                "HEAD^{tree}",
-                "HEAD\nHEAD",
-                "--all",
-            ] {
-                assert!(
-                    matches!(git.named_commit(name), Err(GitError::NoCommit(_))),
-                    "{name}"
-                );
+            for name in ["", "other", "@{u}", "HEAD@{9}", "HEAD^{tree}", "HEAD\nHEAD", "--all"] {
+                assert!(matches!(git.named_commit(name), Err(GitError::NoCommit(_))), "{name}");
             }
         }
     }
@@ -668,10 +585,7 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let git = Git::in_folder(folder.path());
         let minute = Duration::from_secs(60);
-        let (whole, is_cut) = git
-            .run_limited(&["--version"], 1_000, minute)
-            .await
-            .expect("git must succeed");
+        let (whole, is_cut) = git.run_limited(&["--version"], 1_000, minute).await.expect("git must succeed");
         assert!(whole.starts_with(b"git version") && !is_cut);
         let endless = ["-c", "alias.yes=!yes", "yes"];
         let cut = git.run_limited(&endless, 10, minute).await;
@@ -685,15 +599,9 @@ mod tests {
     fn objects_are_hashed_as_git_does() {
         // The empty tree, known under both names.
         let sha1 = ObjectFormat::Sha1.id_of("tree", b"").expect("no collision");
-        assert_eq!(
-            hex::encode(sha1),
-            "4b825dc642cb6eb9a060e54bf8d69288fbee4904"
-        );
+        assert_eq!(hex::encode(sha1), "4b825dc642cb6eb9a060e54bf8d69288fbee4904");
         let sha256 = ObjectFormat::Sha256.id_of("tree", b"").expect("a hash");
-        assert_eq!(
-            hex::encode(sha256),
-            "6ef19b41225c5369f1c104d45d8d85efa9b057b53b14b4b9b939dd74decc5321"
-        );
+        assert_eq!(hex::encode(sha256), "6ef19b41225c5369f1c104d45d8d85efa9b057b53b14b4b9b939dd74decc5321");
     }
 
     #[test]
@@ -709,13 +617,7 @@ mod tests {
         let full = "4b825dc642cb6eb9a060e54bf8d69288fbee4904";
         assert!(ObjectId::parse(full, ObjectFormat::Sha1).is_some());
         assert!(ObjectId::parse(full, ObjectFormat::Sha256).is_none());
-        for bad in [
-            &full[..39],
-            &full.to_uppercase(),
-            &"0".repeat(40),
-            "main",
-            "",
-        ] {
+        for bad in [&full[..39], &full.to_uppercase(), &"0".repeat(40), "main", ""] {
             assert!(ObjectId::parse(bad, ObjectFormat::Sha1).is_none(), "{bad}");
         }
     }

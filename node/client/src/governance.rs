@@ -12,8 +12,8 @@ use redlatch_types::records::AutonomyGrantV1;
 use redlatch_types::time::rfc3339;
 
 use crate::answer::{
-    Governed, GovernedDecider, GovernedGrant, GovernedGround, GovernedKey, GovernedNode,
-    GovernedRepository, GovernedSubject, KeyStatus, SeatedVerifier,
+    Governed, GovernedDecider, GovernedGrant, GovernedGround, GovernedKey, GovernedNode, GovernedRepository,
+    GovernedSubject, KeyStatus, SeatedVerifier,
 };
 use crate::client::Client;
 use crate::deciders;
@@ -55,10 +55,7 @@ fn answer(in_force: &InForce) -> Governed {
         kind: it.actor_kind.to_string(),
         scopes: texts(&it.scopes),
         person: it.person_optional.as_ref().map(ToString::to_string),
-        admitted_until: it
-            .admission_optional
-            .as_ref()
-            .map(|it| rfc3339(it.expires_at)),
+        admitted_until: it.admission_optional.as_ref().map(|it| rfc3339(it.expires_at)),
         revoked: it.revoked_at_optional.is_some(),
     };
     let nodes = in_force.roster.nodes.iter().map(|it| GovernedNode {
@@ -66,10 +63,10 @@ fn answer(in_force: &InForce) -> Governed {
         number: it.node_id.0.into(),
         seat: it.seat.to_string(),
     });
-    let repositories = in_force.repositories.iter().map(|it| GovernedRepository {
-        repository: it.name.to_string(),
-        url: it.url.to_string(),
-    });
+    let repositories = in_force
+        .repositories
+        .iter()
+        .map(|it| GovernedRepository { repository: it.name.to_string(), url: it.url.to_string() });
     let keys = in_force.human_keys.iter().map(|it| GovernedKey {
         key: it.id().to_string(),
         person: it.subject_id.to_string(),
@@ -78,19 +75,15 @@ fn answer(in_force: &InForce) -> Governed {
         location: it.location().to_owned(),
         revoked: it.revoked_at_optional.is_some(),
     });
-    let grounds = in_force.grounds.iter().map(|it| GovernedGround {
-        ground: it.number.0.into(),
-        cause: it.cause.to_string(),
+    let grounds =
+        in_force.grounds.iter().map(|it| GovernedGround { ground: it.number.0.into(), cause: it.cause.to_string() });
+    let deciders = deciders::of(in_force).into_iter().map(|it| GovernedDecider {
+        person: it.person.to_string(),
+        can_approve: it.can_approve,
+        may_be_absent: it.may_be_absent,
+        keys: (it.keys as u64).into(),
+        needs_second_key: it.needs_second_key,
     });
-    let deciders = deciders::of(in_force)
-        .into_iter()
-        .map(|it| GovernedDecider {
-            person: it.person.to_string(),
-            can_approve: it.can_approve,
-            may_be_absent: it.may_be_absent,
-            keys: (it.keys as u64).into(),
-            needs_second_key: it.needs_second_key,
-        });
     Governed {
         mode: in_force.epoch.active_mode.to_string(),
         autonomy_epoch: in_force.epoch.autonomy_epoch.0.into(),
@@ -117,11 +110,7 @@ fn grant_answer((it, committed): &(AutonomyGrantV1, u64)) -> GovernedGrant {
         budget: it.budget.into(),
         committed: (*committed).into(),
         expires_at: rfc3339(it.expires_at),
-        resources: it
-            .resource_environment_scope
-            .iter()
-            .map(parse::written)
-            .collect(),
+        resources: it.resource_environment_scope.iter().map(parse::written).collect(),
         daily_budget: it.daily_budget_optional.map(Into::into),
         restorable_tier: it.restorable_tier_optional.map(|tier| tier.to_string()),
     }

@@ -73,12 +73,7 @@ impl Status {
         problems.extend(degraded);
         problems.extend(self.drifts.iter().filter(|it| it.is_known()).map(|it| {
             let text = format!("drift in {}", it.repository);
-            Problem::new(
-                Effect::Degraded,
-                text,
-                "Examine the drift that redlatch status lists",
-            )
-            .at(&it.repository)
+            Problem::new(Effect::Degraded, text, "Examine the drift that redlatch status lists").at(&it.repository)
         }));
         self.conclude(problems);
     }
@@ -106,8 +101,7 @@ impl Status {
 
     /// Whether a majority of the nodes answers, with a leader.
     pub fn has_majority(&self) -> bool {
-        self.answering().count() > self.nodes.len() / 2
-            && self.answering().any(|it| it.role == "leader")
+        self.answering().count() > self.nodes.len() / 2 && self.answering().any(|it| it.role == "leader")
     }
 }
 
@@ -120,13 +114,7 @@ impl Drift {
 
 impl Problem {
     fn new(effect: Effect, text: impl Into<String>, next: impl Into<String>) -> Problem {
-        Problem {
-            effect,
-            party: String::new(),
-            repository: String::new(),
-            text: text.into(),
-            next: next.into(),
-        }
+        Problem { effect, party: String::new(), repository: String::new(), text: text.into(), next: next.into() }
     }
 
     /// A reason why nothing can land in any repository.
@@ -168,13 +156,13 @@ fn of_nodes(status: &Status) -> Vec<Problem> {
     let is_stopped = !status.stops.is_empty() || status.answering().any(|it| it.held_reds.0 > 0);
     let stopped = is_stopped.then(|| stop("the nodes have a stop"));
     // A rollback that is not done keeps its resource closed, even if nothing else is frozen any more.
-    let open = status
-        .rollbacks
-        .iter()
-        .filter(|it| it.state != OutcomeKind::Done.word());
+    let open = status.rollbacks.iter().filter(|it| it.state != OutcomeKind::Done.word());
     let rollbacks = open.map(|it| {
-stop(format!("the rollback of {} is not done: it needs its gate or effector, or redlatch gate reconcile", it.resource))
-});
+        stop(format!(
+            "the rollback of {} is not done: it needs its gate or effector, or redlatch gate reconcile",
+            it.resource
+        ))
+    });
     let text = "no majority of the nodes with a leader answers, so nothing lands";
     let outage = (!status.has_majority()).then(|| Problem::unavailable(text, EXAMINE));
     stopped.into_iter().chain(rollbacks).chain(outage).collect()
@@ -212,9 +200,7 @@ fn of_organism(status: &Status, rules: &InForce, parties: &[Party]) -> Vec<Probl
     }));
     let is_down = |name: &str| parties::is_down(parties, "verifier", name);
     if let Some(names) = landings::lacking_verifiers(rules, is_down) {
-        let text = format!(
-            "too few verifiers run: {GROUP_SIGNERS} in different failure domains are needed"
-        );
+        let text = format!("too few verifiers run: {GROUP_SIGNERS} in different failure domains are needed");
         let next = format!("Start {names}, or run redlatch doctor on their hosts");
         problems.push(Problem::unavailable(text, next));
     }
@@ -224,10 +210,7 @@ fn of_organism(status: &Status, rules: &InForce, parties: &[Party]) -> Vec<Probl
     }
     let is_full = |it: &&Node| it.role == "leader" && it.disk.starts_with("disk full");
     problems.extend(status.answering().filter(is_full).map(|it| {
-        let text = format!(
-            "the disk of the leader {} is full, so nothing lands",
-            it.name
-        );
+        let text = format!("the disk of the leader {} is full, so nothing lands", it.name);
         Problem::unavailable(text, "Give it space").of(format!("node/{}", it.name))
     }));
     let end = rules.constitution.expires_at_optional;

@@ -11,14 +11,12 @@ use redlatch_link::exit::ExitCode;
 use redlatch_proto::v1;
 use redlatch_types::event::Ground;
 use redlatch_types::records::{
-    ActionPayload, ActorKind, AuthorityVariant, AutonomyEpochV1, AutonomyGrantV1, ClientIdentityV1,
-    ConstitutionV1, EvidenceRuleV1, GenesisV1, HumanKeyV1, Ingress, ORGANISM_REALM, RepositoryV1,
-    ResetPayload, RosterV1, SafetyKernelV1, SafetyState,
+    ActionPayload, ActorKind, AuthorityVariant, AutonomyEpochV1, AutonomyGrantV1, ClientIdentityV1, ConstitutionV1,
+    EvidenceRuleV1, GenesisV1, HumanKeyV1, Ingress, ORGANISM_REALM, RepositoryV1, ResetPayload, RosterV1,
+    SafetyKernelV1, SafetyState,
 };
 use redlatch_types::time::rfc3339;
-use redlatch_types::{
-    Canonical, Digest, GrantId, KeyEpoch, Name, NotCanonical, Refusal, SubjectId,
-};
+use redlatch_types::{Canonical, Digest, GrantId, KeyEpoch, Name, NotCanonical, Refusal, SubjectId};
 
 use crate::failure::Failure;
 
@@ -71,21 +69,11 @@ impl InForce {
                 Ok((grant, it.committed))
             });
             let used_today = answer.grants.iter().filter(|it| it.committed_today > 0);
-            let used_today = used_today.map(|it| {
-                Ok((
-                    AutonomyGrantV1::from_canonical(&it.grant)?.id(),
-                    it.committed_today,
-                ))
-            });
-            let canaries = answer
-                .grants
-                .iter()
-                .filter_map(|it| Some((&it.grant, it.canary.as_ref()?)));
+            let used_today =
+                used_today.map(|it| Ok((AutonomyGrantV1::from_canonical(&it.grant)?.id(), it.committed_today)));
+            let canaries = answer.grants.iter().filter_map(|it| Some((&it.grant, it.canary.as_ref()?)));
             let canaries = canaries.map(|(grant, canary)| {
-                Ok((
-                    AutonomyGrantV1::from_canonical(grant)?.id(),
-                    Canary::from_canonical(canary)?,
-                ))
+                Ok((AutonomyGrantV1::from_canonical(grant)?.id(), Canary::from_canonical(canary)?))
             });
             Ok(InForce {
                 canaries: canaries.collect::<Result<_, NotCanonical>>()?,
@@ -152,12 +140,7 @@ impl InForce {
 
     /// The subject's grant that a proposal of this action should name at state time `now`. `None` if no grant reaches
     /// the action. Persons then decide, where the mode lets them.
-    pub fn grant(
-        &self,
-        subject: &SubjectId,
-        payload: &ActionPayload,
-        now: u64,
-    ) -> Option<&AutonomyGrantV1> {
+    pub fn grant(&self, subject: &SubjectId, payload: &ActionPayload, now: u64) -> Option<&AutonomyGrantV1> {
         if payload.needs_persons()
             || self.constitution.reserves(payload)
             || self.constitution.gets_other_checks_by(payload)
@@ -167,12 +150,9 @@ impl InForce {
         let (mode, clauses) = (self.epoch.active_mode, &self.constitution.policy_clauses);
         let action = classify(Ingress::Cli, payload, mode, FEATURE_LEVEL, clauses).ok()?;
         let grants = self.grants.iter();
-        let mut reaching = grants.filter(|(grant, _)| {
-            grant.subject_id == *subject && self.reaches(grant, payload, &action)
-        });
-        let usable = reaching
-            .clone()
-            .find(|(grant, _)| self.allows_more(grant, now));
+        let mut reaching =
+            grants.filter(|(grant, _)| grant.subject_id == *subject && self.reaches(grant, payload, &action));
+        let usable = reaching.clone().find(|(grant, _)| self.allows_more(grant, now));
         // A used or expired grant must not keep persons from deciding. If they do not decide the action, name the grant
         // anyway: the journal's refusal then says what is wrong with it.
         let by_persons = payload.call().is_some()
@@ -183,11 +163,7 @@ impl InForce {
 
     /// Whether a grant has time and budget left at state time `now`.
     pub(crate) fn allows_more(&self, grant: &AutonomyGrantV1, now: u64) -> bool {
-        let used = self
-            .grants
-            .iter()
-            .find(|(it, _)| it == grant)
-            .map_or(0, |(_, committed)| *committed);
+        let used = self.grants.iter().find(|(it, _)| it == grant).map_or(0, |(_, committed)| *committed);
         let today = self.committed_today.get(&grant.id()).copied();
         now < grant.expires_at
             && grant.left(used, today.unwrap_or_default()) > 0
@@ -196,10 +172,7 @@ impl InForce {
 
     /// Why the canary of a grant allows no action at state time `now`.
     pub(crate) fn canary_pause(&self, grant: &AutonomyGrantV1, now: u64) -> Option<String> {
-        let canary = self
-            .canaries
-            .get(&grant.id())
-            .filter(|it| it.left(now) == 0)?;
+        let canary = self.canaries.get(&grant.id()).filter(|it| it.left(now) == 0)?;
         Some(match canary.ends_at {
             Some(end) => format!("the canary is used up until {}", rfc3339(end)),
             None => "an error has closed the canary until the grant is renewed".to_owned(),
@@ -228,12 +201,7 @@ impl InForce {
     }
 
     /// Whether a grant covers the action's mode, class, tier, risk and resource. The journal checks the same.
-    fn reaches(
-        &self,
-        grant: &AutonomyGrantV1,
-        payload: &ActionPayload,
-        action: &Classification,
-    ) -> bool {
+    fn reaches(&self, grant: &AutonomyGrantV1, payload: &ActionPayload, action: &Classification) -> bool {
         let resource = payload.resource();
         let mut scopes = grant.resource_environment_scope.iter();
         grant.mode == self.epoch.active_mode
@@ -247,28 +215,20 @@ impl InForce {
 
     /// `host:port` of the realm's effector. `None` for a repository.
     pub fn effector_address(&self, realm: &Name) -> Option<&str> {
-        self.repositories
-            .iter()
-            .find(|it| it.name == *realm)?
-            .effector_address()
+        self.repositories.iter().find(|it| it.name == *realm)?.effector_address()
     }
 
     /// The repositories among these realms: all except the organism, and the realms of effectors.
     pub fn repositories_among<'a>(&self, realms: impl IntoIterator<Item = &'a Name>) -> Vec<Name> {
-        let is_repository =
-            |it: &&Name| it.as_str() != ORGANISM_REALM && self.effector_address(it).is_none();
+        let is_repository = |it: &&Name| it.as_str() != ORGANISM_REALM && self.effector_address(it).is_none();
         realms.into_iter().filter(is_repository).cloned().collect()
     }
 
     /// The repositories that have a gate, ascending.
     pub(crate) fn gated_repositories(&self) -> Vec<&Name> {
-        let gates = self
-            .subjects
-            .iter()
-            .filter(|it| it.actor_kind == ActorKind::Gate && it.revoked_at_optional.is_none());
-        let realms = gates
-            .flat_map(|it| &it.scopes)
-            .filter(|it| self.effector_address(it).is_none());
+        let gates =
+            self.subjects.iter().filter(|it| it.actor_kind == ActorKind::Gate && it.revoked_at_optional.is_none());
+        let realms = gates.flat_map(|it| &it.scopes).filter(|it| self.effector_address(it).is_none());
         Vec::from_iter(BTreeSet::from_iter(realms))
     }
 
@@ -278,11 +238,8 @@ impl InForce {
         gated.retain(|it| name.is_empty() || it.as_str() == name);
         match gated[..] {
             [only] => Ok(only.to_string()),
-            _ => Err(Failure::new(
-                ExitCode::Usage,
-                "name a repository that has a gate with --repository",
-            )
-            .hint("redlatch governance lists the gates")),
+            _ => Err(Failure::new(ExitCode::Usage, "name a repository that has a gate with --repository")
+                .hint("redlatch governance lists the gates")),
         }
     }
 
@@ -300,9 +257,7 @@ impl InForce {
         match (gates.next(), gates.next()) {
             (Some(gate), None) => Ok(gate.subject_id.clone()),
             (None, _) => Err(usage(format!("no gate is enrolled for {realm}"))),
-            (Some(_), Some(_)) => {
-                Err(usage(format!("{realm} has several gates")).hint("name one with --executor"))
-            }
+            (Some(_), Some(_)) => Err(usage(format!("{realm} has several gates")).hint("name one with --executor")),
         }
     }
 
@@ -310,8 +265,7 @@ impl InForce {
     pub fn subjects_to_restore(&self, reset: &ResetPayload) -> BTreeSet<&str> {
         let needs_restoration = |it: &&AutonomyGrantV1| {
             let is_lowered = it.restorable_tier_optional.is_some();
-            self.feature_level >= ADMISSION_LEVEL
-                && (is_lowered || reset_lowers(self.grounds.iter(), reset, it))
+            self.feature_level >= ADMISSION_LEVEL && (is_lowered || reset_lowers(self.grounds.iter(), reset, it))
         };
         let grants = self.grants.iter().map(|(it, _)| it);
         let found = grants.filter(needs_restoration);
@@ -322,31 +276,20 @@ impl InForce {
     pub(crate) fn step_after(&self, reset: &ResetPayload) -> Option<String> {
         let subjects = Vec::from_iter(self.subjects_to_restore(reset)).join(", ");
         let text = format!("after the reset, the grants of {subjects} are at tier A0");
-        (!subjects.is_empty())
-            .then(|| format!("{text}. Restore them: redlatch propose grant restore"))
+        (!subjects.is_empty()).then(|| format!("{text}. Restore them: redlatch propose grant restore"))
     }
 }
 
 /// The repository among `names` that a path or URL means: the one that persons have added with it, or else the one that
 /// has the name of its last part.
-pub(crate) fn repository_at<'a>(
-    url: &str,
-    added: &[RepositoryV1],
-    names: &'a [Name],
-) -> Option<&'a Name> {
-    let plain = |url: &str| {
-        url.trim_end_matches('/')
-            .trim_end_matches(".git")
-            .to_owned()
-    };
+pub(crate) fn repository_at<'a>(url: &str, added: &[RepositoryV1], names: &'a [Name]) -> Option<&'a Name> {
+    let plain = |url: &str| url.trim_end_matches('/').trim_end_matches(".git").to_owned();
     let url = plain(url);
     let name = match added.iter().find(|it| plain(it.url.as_str()) == url) {
         Some(added) => added.name.as_str(),
         None => url.rsplit(['/', ':']).next()?,
     };
-    names
-        .iter()
-        .find(|it| it.as_str().eq_ignore_ascii_case(name))
+    names.iter().find(|it| it.as_str().eq_ignore_ascii_case(name))
 }
 
 pub(crate) fn unreadable(fault: impl std::fmt::Display) -> Failure {
@@ -381,8 +324,7 @@ mod tests {
         let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         let agent = rules.grants[0].0.subject_id.clone();
         let main = landing("refs/heads/main");
-        let names_one =
-            |rules: &InForce, payload: &ActionPayload| rules.grant(&agent, payload, 0).is_some();
+        let names_one = |rules: &InForce, payload: &ActionPayload| rules.grant(&agent, payload, 0).is_some();
         assert!(names_one(&rules, &main));
         assert!(!names_one(&rules, &landing("refs/tags/v1")));
         rules.epoch.active_mode = Mode::HumanGated;
@@ -390,10 +332,7 @@ mod tests {
         rules.grants[0].0.mode = Mode::HumanGated;
         assert!(names_one(&rules, &main));
         rules.grants[0].0.max_tier = Tier::A1;
-        assert!(
-            !names_one(&rules, &main),
-            "a first grant is too low for a landing"
-        );
+        assert!(!names_one(&rules, &main), "a first grant is too low for a landing");
     }
 
     #[test]
@@ -414,14 +353,8 @@ mod tests {
 
     #[test]
     fn finds_the_name_of_a_repository_from_its_url() {
-        let names: Vec<Name> = ["demo", "web"]
-            .iter()
-            .map(|it| it.parse().expect("a name"))
-            .collect();
-        let added = [RepositoryV1 {
-            name: names[1].clone(),
-            url: Text::lossy("https://git.example/site/demo.git"),
-        }];
+        let names: Vec<Name> = ["demo", "web"].iter().map(|it| it.parse().expect("a name")).collect();
+        let added = [RepositoryV1 { name: names[1].clone(), url: Text::lossy("https://git.example/site/demo.git") }];
         let found = |url| repository_at(url, &added, &names).map(Name::as_str);
         assert_eq!(found("https://git.example/site/demo/"), Some("web"));
         assert_eq!(found("git@git.example:Demo.git"), Some("demo"));

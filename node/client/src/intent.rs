@@ -17,8 +17,7 @@ use redlatch_link::nodes::Submitted;
 use redlatch_link::spelling::ref_name_flaw;
 use redlatch_types::event::Accepted;
 use redlatch_types::records::{
-    ActionPayload, AutonomyGrantV1, GitRef, GrantPayload, LandPayload, ProposalV1, RollbackPlan,
-    Text, WithdrawalV1,
+    ActionPayload, AutonomyGrantV1, GitRef, GrantPayload, LandPayload, ProposalV1, RollbackPlan, Text, WithdrawalV1,
 };
 use redlatch_types::{Bytes, EventId, IntentDigest, Name, SubjectId};
 
@@ -146,10 +145,7 @@ async fn withdraw(
     let content = Content::of("intent withdraw").text("intent", intent);
     let digest = content.unless("reason", reason, NOT_WANTED).digest()?;
     let (request, first) = client.request(&signer, event_id, digest).await?;
-    let withdrawal = WithdrawalV1 {
-        intent_digest: intent,
-        reason: Text::lossy(reason),
-    };
+    let withdrawal = WithdrawalV1 { intent_digest: intent, reason: Text::lossy(reason) };
     let submitted = match first {
         Some(first) => first,
         None => {
@@ -185,20 +181,14 @@ fn result(submitted: Submitted, event: EventId) -> Result<answer::Submitted, Fai
 fn land(arguments: &Freeze) -> Result<LandPayload, Failure> {
     let usage = |text: String| Failure::new(ExitCode::Usage, text);
     let object = |name: &str, text: &str| {
-        let bytes = hex::decode(text)
-            .ok()
-            .filter(|it| matches!(it.len(), 0 | 20 | 32));
+        let bytes = hex::decode(text).ok().filter(|it| matches!(it.len(), 0 | 20 | 32));
         let resolve = || {
             let git = Git::in_folder(Path::new("."));
             Some(git.resolve(text, git.format().ok()?).ok()?.bytes().to_vec())
         };
         bytes.or_else(resolve).map(Bytes).ok_or_else(|| {
-            usage(format!(
-                "--{name}: {text} is not a full object id, and no commit in the current folder"
-            ))
-            .hint(
-                "run this command in the repository, or give the full id that git rev-parse prints",
-            )
+            usage(format!("--{name}: {text} is not a full object id, and no commit in the current folder"))
+                .hint("run this command in the repository, or give the full id that git rev-parse prints")
         })
     };
     // A full name is frozen as it is. The gate decides whether it moves such a ref.
@@ -206,13 +196,10 @@ fn land(arguments: &Freeze) -> Result<LandPayload, Failure> {
     if let Some(flaw) = flaw.filter(|_| !arguments.reference.starts_with("refs/")) {
         return Err(usage(format!("--ref: {flaw}")));
     }
-    let reference = Text::new(&git::full_ref(&arguments.reference))
-        .map_err(|error| usage(format!("--ref: {error}")))?;
+    let reference =
+        Text::new(&git::full_ref(&arguments.reference)).map_err(|error| usage(format!("--ref: {error}")))?;
     Ok(LandPayload {
-        resource: GitRef {
-            repository: arguments.repo.clone(),
-            reference,
-        },
+        resource: GitRef { repository: arguments.repo.clone(), reference },
         old: object("old", &arguments.old)?,
         new: object("new", &arguments.new)?,
     })
@@ -232,8 +219,8 @@ pub fn proposal(
 ) -> Result<ProposalV1, Failure> {
     let class = payload.class();
     let grant = in_force.grant(&signer.subject.subject_id, &payload, now);
-    let realm = Name::new(payload.resource().realm())
-        .map_err(|error| Failure::new(ExitCode::Usage, error.to_string()))?;
+    let realm =
+        Name::new(payload.resource().realm()).map_err(|error| Failure::new(ExitCode::Usage, error.to_string()))?;
     let executor = match (class.is_external(), executor) {
         (true, None) => Some(in_force.only_gate(&realm)?),
         (_, named) => named,
@@ -243,8 +230,7 @@ pub fn proposal(
         Some(_) => RollbackPlan::MoveRefBack,
         None => RollbackPlan::FreezeRef,
     };
-    let (expected_boundary_version, expected_contract_version) =
-        in_force.constitution.versions_for(&payload);
+    let (expected_boundary_version, expected_contract_version) = in_force.constitution.versions_for(&payload);
     Ok(ProposalV1 {
         audience: realm,
         applicable_grant_id: grant.map(AutonomyGrantV1::id),
@@ -274,10 +260,9 @@ fn promoted(payload: &ActionPayload) -> Option<SubjectId> {
     match payload {
         ActionPayload::GrantChange(change) => match &**change {
             GrantPayload::Promote(promotion) => Some(promotion.grant.subject_id.clone()),
-            GrantPayload::Demote(..)
-            | GrantPayload::Revoke(_)
-            | GrantPayload::Renew(_)
-            | GrantPayload::Restore(_) => None,
+            GrantPayload::Demote(..) | GrantPayload::Revoke(_) | GrantPayload::Renew(_) | GrantPayload::Restore(_) => {
+                None
+            }
         },
         _ => None,
     }

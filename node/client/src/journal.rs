@@ -45,11 +45,7 @@ impl Client {
             true => Tail::new(&client.nodes, from),
             false => Tail::until_end(&client.nodes, from),
         };
-        Ok(Leaves {
-            client,
-            tail,
-            follow,
-        })
+        Ok(Leaves { client, tail, follow })
     }
 }
 
@@ -87,14 +83,8 @@ impl Leaves {
 
 fn read(leaf: &JournalLeaf) -> Result<Leaf, Failure> {
     let event = Event::from_canonical(&leaf.leaf).map_err(|fault| {
-        let text = format!(
-            "this version of redlatch cannot read leaf {}: {fault}",
-            leaf.position
-        );
+        let text = format!("this version of redlatch cannot read leaf {}: {fault}", leaf.position);
         Failure::new(ExitCode::Error, text).hint("install the version that the nodes run")
     })?;
-    Ok(Leaf {
-        position: leaf.position.into(),
-        event_view: describe::event_view(&event),
-    })
+    Ok(Leaf { position: leaf.position.into(), event_view: describe::event_view(&event) })
 }

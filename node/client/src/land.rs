@@ -32,9 +32,7 @@ use redlatch_gate::push::EVIDENCE;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_types::records::{GitRef, LandPayload, OutcomeKind, PullRequestV1};
-use redlatch_types::{
-    Bytes, Canonical, Digest, EventId, IntentDigest, MissionNumber, Name, Refusal, SubjectId,
-};
+use redlatch_types::{Bytes, Canonical, Digest, EventId, IntentDigest, MissionNumber, Name, Refusal, SubjectId};
 
 use crate::answer::{Decimal, Landed};
 use crate::client::request::Request;
@@ -193,18 +191,13 @@ impl Client {
         let (signer, in_force) = &client.signer().await?;
         let resolved = complete(&mut request, client, signer, in_force)?;
         let plan = plan(&request, resolved, client, signer, in_force).await?;
-        checks::collect(client, signer, in_force, &plan)
-            .await
-            .map(drop)
+        checks::collect(client, signer, in_force, &plan).await.map(drop)
     }
 }
 
 /// The answer, and the failure that the gate reports after the push. Begins again if a change to the organism voids the
 /// intent, or if another landing came first and this one can follow it.
-async fn land(
-    mut client: Client,
-    mut arguments: Land,
-) -> Result<(Landed, Option<Failure>), Failure> {
+async fn land(mut client: Client, mut arguments: Land) -> Result<(Landed, Option<Failure>), Failure> {
     let (mut races, mut was_drift, mut original) = (0, false, None);
     loop {
         let started = Monotonic::now();
@@ -220,11 +213,7 @@ async fn land(
             creates_ref = plan.land.old.0.is_empty();
             // Persons have confirmed the branches of a mission.
             if is_new && creates_ref && !arguments.new_branch && arguments.mission.is_none() {
-                branch::check_new_name(
-                    &plan.git,
-                    plan.remote,
-                    plan.land.resource.reference.as_str(),
-                )?;
+                branch::check_new_name(&plan.git, plan.remote, plan.land.resource.reference.as_str())?;
             }
             attempt(&client, &signer, &in_force, plan).await
         };
@@ -234,9 +223,7 @@ async fn land(
             }
             Err(failure) => client.with_event_id(failure),
         };
-        let wait = arguments
-            .wait
-            .map(|it| it.saturating_sub(started.elapsed()));
+        let wait = arguments.wait.map(|it| it.saturating_sub(started.elapsed()));
         // A new branch names the head of the branch that it has left. If that one moves, the commit needs no rebase.
         let may_follow = arguments.rebase || arguments.pull_request.is_some() || creates_ref;
         let has_lost = may_follow && races < RACES_MAX && branch::has_lost_a_race(&failure, &mut was_drift)
@@ -247,10 +234,7 @@ async fn land(
         } else if has_lost {
             races += 1;
             world::sleep(RETRY_PAUSE).await;
-        } else if circumstances
-            .allow_another_proposal(&client, &failure)
-            .await
-        {
+        } else if circumstances.allow_another_proposal(&client, &failure).await {
             let cause = "a change to the organism came between";
             client.report(Progress::ProposingAgain(cause.to_owned()));
         } else {
@@ -263,22 +247,11 @@ async fn land(
 
 /// Fills in what the clone says, and rebases the commit if that is asked for. A name such as HEAD becomes an id, because
 /// it may mean another commit later.
-fn complete(
-    arguments: &mut Land,
-    client: &Client,
-    signer: &Signer,
-    in_force: &InForce,
-) -> Result<Resolved, Failure> {
+fn complete(arguments: &mut Land, client: &Client, signer: &Signer, in_force: &InForce) -> Result<Resolved, Failure> {
     let git = Git::in_folder(&arguments.source).with_lazy_fetch();
     let (named, format) = git.named_commit(&arguments.commit).map_err(no_source)?;
     let (mut commit, mut listed_head) = (named.clone(), None);
-    let remote = Remote::find(
-        client,
-        (signer, in_force),
-        &git,
-        arguments.repository.as_ref(),
-        &arguments.repo,
-    )?;
+    let remote = Remote::find(client, (signer, in_force), &git, arguments.repository.as_ref(), &arguments.repo)?;
     if arguments.reference.is_empty() {
         let protection = in_force.constitution.protection_of(&remote.name);
         let is_target = |it: &str| arguments.pull_request.is_none() && protection.covers(it);
@@ -297,13 +270,8 @@ fn complete(
         (pull_request, commit) = (Some(request), candidate);
     }
     if arguments.rebase {
-        if !arguments.evidence.is_empty()
-            || arguments.intent.is_some()
-            || arguments.event_id.is_some()
-        {
-            return Err(usage(
-                "--rebase makes another commit, so it takes no --evidence, --intent or --event-id",
-            ));
+        if !arguments.evidence.is_empty() || arguments.intent.is_some() || arguments.event_id.is_some() {
+            return Err(usage("--rebase makes another commit, so it takes no --evidence, --intent or --event-id"));
         }
         let reference = branch::name(&git, &arguments.reference)?;
         let branch = (remote.address.as_str(), reference.as_str());
@@ -351,21 +319,13 @@ async fn attempt(
         push_candidate(&plan, (signer, *client.signed_status().await?.scope()))?;
     }
     let plan = &plan;
-    let proposer = Proposer {
-        client,
-        signer,
-        in_force,
-        plan,
-        checked,
-    };
+    let proposer = Proposer { client, signer, in_force, plan, checked };
     let (mut watch, commit_leaf) = proposer.commit().await?;
     let intent = watch.intent();
     // The wait for COMMIT may have used up the deadline.
     client.restart_deadline();
     let transaction = commit_leaf.transaction;
-    let is_relayed = in_force
-        .relayed
-        .contains(plan.land.resource.repository.as_str());
+    let is_relayed = in_force.relayed.contains(plan.land.resource.repository.as_str());
     let landed_at = match plan.start {
         Start::Resume(_) => gate_claim::landed_at(client, transaction).await,
         Start::Freeze(..) => None,
@@ -388,12 +348,7 @@ async fn attempt(
 
 /// Sends the commit, its evidence and its Git LFS content to the gated repository. A new landing must move the branch
 /// forward.
-async fn send_candidate(
-    client: &Client,
-    signer: &Signer,
-    plan: &Plan<'_>,
-    is_new: bool,
-) -> Result<(), Failure> {
+async fn send_candidate(client: &Client, signer: &Signer, plan: &Plan<'_>, is_new: bool) -> Result<(), Failure> {
     let scope = *client.signed_status().await?.scope();
     if is_new {
         branch::complete_history(plan, client.reporter())?;
@@ -424,10 +379,7 @@ async fn plan<'a>(
     let Resolved { commit, format, .. } = resolved;
     let git = Git::in_folder(&arguments.source).with_lazy_fetch();
     let resource = GitRef {
-        repository: arguments
-            .repository
-            .clone()
-            .ok_or_else(|| signer.no_repository())?,
+        repository: arguments.repository.clone().ok_or_else(|| signer.no_repository())?,
         reference: branch::name(&git, &arguments.reference)?,
     };
     // A repeat is the same request if commit and branch are the same, whatever names the user gave for them.
@@ -449,14 +401,9 @@ async fn plan<'a>(
             mission::check_landing(client, mission, arguments.step, resource.id()).await?;
         }
         let listed = resolved.listed_head;
-        let read_head =
-            || push::remote_head(&git, &arguments.repo, resource.reference.as_str(), format);
+        let read_head = || push::remote_head(&git, &arguments.repo, resource.reference.as_str(), format);
         let (old, store_version) = branch::state(client, &resource, listed, read_head).await?;
-        let land = LandPayload {
-            resource,
-            old: Bytes(old),
-            new: Bytes(commit.bytes().to_vec()),
-        };
+        let land = LandPayload { resource, old: Bytes(old), new: Bytes(commit.bytes().to_vec()) };
         (Start::Freeze(request, store_version), land)
     };
     let (organism, subjects) = (client.genesis.organism_id(), &in_force.subjects);
@@ -468,8 +415,7 @@ async fn plan<'a>(
         remote: &arguments.repo,
         waived: Vec::from_iter(BTreeSet::from_iter(arguments.waive.clone())),
         pull_request: resolved.pull_request,
-        creates_protected_ref: land.old.0.is_empty()
-            && in_force.constitution.protects(&land.resource),
+        creates_protected_ref: land.old.0.is_empty() && in_force.constitution.protects(&land.resource),
         land,
         commit,
         rebased_from: resolved.rebased_from,
@@ -494,10 +440,7 @@ fn no_source(error: GitError) -> Failure {
 
 /// Pushes the candidate and its evidence to the gate, signed by this subject. Returns the candidate's ref.
 fn push_candidate(plan: &Plan<'_>, seal: Seal<'_>) -> Result<String, Failure> {
-    let remote = Remote {
-        name: plan.land.resource.repository.clone(),
-        address: plan.remote.to_owned(),
-    };
+    let remote = Remote { name: plan.land.resource.repository.clone(), address: plan.remote.to_owned() };
     let mut refs = vec![Stored::candidate(&plan.commit)];
     for evidence in &plan.evidence {
         refs.push(Stored::blob(&plan.git, EVIDENCE, &evidence.bytes)?);
@@ -521,12 +464,7 @@ fn push_wait(client: &Client, plan: &Plan<'_>, watch: &Watch<'_>, leaf: &CommitL
 }
 
 /// Pushes the branch after COMMIT. A repeated push leads to the same claim, so the push is retried through an outage.
-async fn push_branch(
-    client: &Client,
-    plan: &Plan<'_>,
-    watch: &Watch<'_>,
-    until: Monotonic,
-) -> Result<(), Failure> {
+async fn push_branch(client: &Client, plan: &Plan<'_>, watch: &Watch<'_>, until: Monotonic) -> Result<(), Failure> {
     let (reference, intent) = (plan.land.resource.reference.as_str(), watch.intent());
     let (mut pause, mut last_reason) = (RETRY_PAUSE, String::new());
     loop {
@@ -553,25 +491,18 @@ async fn push_branch(
 
 /// A leader can show a COMMIT and die before its followers apply it. The gate then finds none until the next election.
 fn is_temporary_after_commit(failure: &Failure) -> bool {
-    matches!(
-        failure.code,
-        ExitCode::Unavailable | ExitCode::Indeterminate
-    ) || failure.text.contains(": refused not_committed:")
+    matches!(failure.code, ExitCode::Unavailable | ExitCode::Indeterminate)
+        || failure.text.contains(": refused not_committed:")
 }
 
 /// Says how to go on after a failed push. The decision still counts, unless the gate has refused it.
 fn after_commit(failure: Failure, intent: IntentDigest) -> Failure {
     let first = match failure.code {
         ExitCode::Refused => return failure,
-        ExitCode::Unavailable | ExitCode::Indeterminate => {
-            "find the party that is down with redlatch status"
-        }
+        ExitCode::Unavailable | ExitCode::Indeterminate => "find the party that is down with redlatch status",
         _ => failure.hint.as_deref().unwrap_or("remove that cause"),
     };
-    let hint = format!(
-        "{first}; the decision still counts, so then {}",
-        resume_hint(intent)
-    );
+    let hint = format!("{first}; the decision still counts, so then {}", resume_hint(intent));
     failure.hint(hint)
 }
 
@@ -609,10 +540,7 @@ fn report(
 
 /// The failure for an outcome other than `done`. Git accepted the push, but something else has moved the branch since.
 fn outcome_failure(branch: &GitRef, intent: IntentDigest, outcome: OutcomeKind) -> Option<Failure> {
-    let GitRef {
-        repository,
-        reference,
-    } = branch;
+    let GitRef { repository, reference } = branch;
     let text = match outcome {
         OutcomeKind::Done => return None,
         OutcomeKind::Failed => {

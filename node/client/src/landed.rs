@@ -20,11 +20,10 @@ impl Client {
                 "{} of {} is not protected, so no commit counts as landed there",
                 branch.reference, branch.repository
             );
-            return Err(usage(&text).hint("name a protected branch, or have persons protect this one: redlatch propose protect"));
+            return Err(usage(&text)
+                .hint("name a protected branch, or have persons protect this one: redlatch propose protect"));
         }
-        let state = self
-            .ask(async |left| self.nodes.resource(branch.id(), left).await)
-            .await?;
+        let state = self.ask(async |left| self.nodes.resource(branch.id(), left).await).await?;
         Ok(state.head.map(Bytes))
     }
 }
@@ -46,19 +45,8 @@ impl Git {
             return Ok(false);
         }
         let later = format!("{}..{}", hex::encode(&commit.0), hex::encode(&head.0));
-        let messages = self.run(&[
-            "log",
-            "-z",
-            "--format=%B",
-            "--basic-regexp",
-            "--grep=^Undo ",
-            &later,
-            "--",
-        ])?;
-        for (old, new) in String::from_utf8_lossy(&messages)
-            .split('\0')
-            .filter_map(RollbackOrderV1::reverted_by)
-        {
+        let messages = self.run(&["log", "-z", "--format=%B", "--basic-regexp", "--grep=^Undo ", &later, "--"])?;
+        for (old, new) in String::from_utf8_lossy(&messages).split('\0').filter_map(RollbackOrderV1::reverted_by) {
             // A commit between the landing and its revert has the undone files too.
             let is_near = self.contains(&new, commit)? || self.contains(commit, &new)?;
             if is_near && !self.contains(&old, commit)? {
@@ -73,9 +61,7 @@ impl Git {
             let (id, format) = ObjectId::of_bytes(&id.0)?;
             self.commit(&id, format).is_ok().then_some(id)
         };
-        known(commit)
-            .zip(known(head))
-            .map_or(Ok(false), |(commit, head)| self.is_ancestor(&commit, &head))
+        known(commit).zip(known(head)).map_or(Ok(false), |(commit, head)| self.is_ancestor(&commit, &head))
     }
 }
 
@@ -93,15 +79,8 @@ mod tests {
         let git = Git::init(folder.path(), ObjectFormat::Sha1).expect("git runs");
         let commit = |message: &str| {
             let author = ["-c", "user.name=a", "-c", "user.email=a@example.org"];
-            git.run(&[&author[..], &["commit", "--allow-empty", "-m", message]].concat())
-                .expect("git runs");
-            Bytes(
-                git.named_commit("HEAD")
-                    .expect("a commit")
-                    .0
-                    .bytes()
-                    .to_vec(),
-            )
+            git.run(&[&author[..], &["commit", "--allow-empty", "-m", message]].concat()).expect("git runs");
+            Bytes(git.named_commit("HEAD").expect("a commit").0.bytes().to_vec())
         };
         let [old, inner, new] = ["good", "bad", "worse"].map(commit);
         let order = RollbackOrderV1 {

@@ -9,24 +9,18 @@ pub(crate) fn check(field: &str, amount: u64, unit: &str, limit: u64) -> Result<
     if amount <= limit {
         return Ok(());
     }
-    Err(usage(&format!(
-        "{field} has {amount} {unit}, but the limit is {limit}"
-    )))
+    Err(usage(&format!("{field} has {amount} {unit}, but the limit is {limit}")))
 }
 
 /// A text for a record.
 ///
 /// # Errors
 /// [`Failure`] if the text is too long, or has a control character.
-pub(crate) fn bounded<const MAX: usize>(
-    field: &str,
-    value: &str,
-) -> Result<BoundedText<MAX>, Failure> {
+pub(crate) fn bounded<const MAX: usize>(field: &str, value: &str) -> Result<BoundedText<MAX>, Failure> {
     check(field, value.len() as u64, "bytes", MAX as u64)?;
     BoundedText::new(value).map_err(|_| {
         let control = value.chars().find(|it| it.is_control());
         let control = control.unwrap_or_default().escape_default();
-        usage(&format!("{field} has the control character {control}"))
-            .hint("remove it, or write a blank")
+        usage(&format!("{field} has the control character {control}")).hint("remove it, or write a blank")
     })
 }

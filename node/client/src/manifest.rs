@@ -42,11 +42,7 @@ impl Client {
         let own = v1::Connection {
             instance: instance.0.to_vec(),
             ingress: ingress.word().to_owned(),
-            activity: activity
-                .unwrap_or_default()
-                .chars()
-                .take(ACTIVITY_CHARS_MAX)
-                .collect(),
+            activity: activity.unwrap_or_default().chars().take(ACTIVITY_CHARS_MAX).collect(),
             is_closed: activity.is_none(),
         };
         if let Ok(client) = self.for_call().await {
@@ -58,10 +54,7 @@ impl Client {
 impl Manifest {
     /// The value of a fact, if it is fresh.
     pub fn fresh(&self, name: &str) -> Option<&str> {
-        let fact = self
-            .facts
-            .iter()
-            .find(|it| it.name == name && it.freshness == "fresh");
+        let fact = self.facts.iter().find(|it| it.name == name && it.freshness == "fresh");
         fact?.value.as_deref()
     }
 }
@@ -83,11 +76,7 @@ impl Fact {
     fn with(self, value: String, revision: u64, record: Option<Digest>) -> Fact {
         Fact {
             freshness: "fresh".to_owned(),
-            digest: Some(
-                record
-                    .unwrap_or_else(|| Digest::of(value.as_bytes()))
-                    .to_string(),
-            ),
+            digest: Some(record.unwrap_or_else(|| Digest::of(value.as_bytes())).to_string()),
             value: Some(value),
             revision: Some(Decimal(revision)),
             age_ms: Some(Decimal(0)),
@@ -97,12 +86,7 @@ impl Fact {
 }
 
 /// The manifest of a judged status. Nodes show the `rules` only with a majority behind them.
-pub fn assemble(
-    status: &Status,
-    rules: Option<&InForce>,
-    observed: &Observed,
-    now_ms: u64,
-) -> Manifest {
+pub fn assemble(status: &Status, rules: Option<&InForce>, observed: &Observed, now_ms: u64) -> Manifest {
     let is_fresh = rules.is_some() && status.has_majority();
     let mut facts = Vec::from(of_nodes(status, is_fresh, now_ms));
     facts.extend(of_rules(rules));
@@ -110,10 +94,7 @@ pub fn assemble(
     let presence = Fact::unknown("connections", "memory of the nodes");
     facts.push(match observed.present.is_empty() {
         true => presence,
-        false => Fact {
-            revision: None,
-            ..presence.with(present.len().to_string(), 0, None)
-        },
+        false => Fact { revision: None, ..presence.with(present.len().to_string(), 0, None) },
     });
     let mut manifest = Manifest {
         schema: "OrganismManifestV1".to_owned(),
@@ -136,8 +117,7 @@ fn of_nodes(status: &Status, is_fresh: bool, now_ms: u64) -> [Fact; 4] {
         let Some(node) = newest else {
             return Fact::unknown(name, "nodes");
         };
-        let fact =
-            Fact::unknown(name, &format!("node {}", node.name)).with(value, node.tree_size.0, None);
+        let fact = Fact::unknown(name, &format!("node {}", node.name)).with(value, node.tree_size.0, None);
         match is_fresh {
             true => fact,
             false => Fact {
@@ -157,26 +137,13 @@ fn of_nodes(status: &Status, is_fresh: bool, now_ms: u64) -> [Fact; 4] {
         count => format!(", drift: {count} builds"),
     };
     let degraded = answering().filter(|it| !it.degraded.is_empty() || !it.disk.is_empty());
-    let degraded: String = degraded
-        .map(|it| format!(", {} degraded", it.name))
-        .collect();
-    let stop_path = if status.stop_path_proven {
-        "proven"
-    } else {
-        "not proven"
-    };
+    let degraded: String = degraded.map(|it| format!(", {} degraded", it.name)).collect();
+    let stop_path = if status.stop_path_proven { "proven" } else { "not proven" };
     [
         fact("state", status.state.word().to_owned()),
         fact("stops", stops),
         fact("stop_path", stop_path.to_owned()),
-        fact(
-            "nodes",
-            format!(
-                "{} of {} answer{drift}{degraded}",
-                answering().count(),
-                status.nodes.len()
-            ),
-        ),
+        fact("nodes", format!("{} of {} answer{drift}{degraded}", answering().count(), status.nodes.len())),
     ]
 }
 
@@ -192,46 +159,18 @@ fn of_rules(rules: Option<&InForce>) -> [Fact; 6] {
         Some(Digest::of(&record.to_canonical()))
     }
     [
-        fact("mode", |it| {
-            (
-                it.epoch.active_mode.to_string(),
-                it.epoch.autonomy_epoch.0,
-                digest(&it.epoch),
-            )
-        }),
+        fact("mode", |it| (it.epoch.active_mode.to_string(), it.epoch.autonomy_epoch.0, digest(&it.epoch))),
         fact("constitution", |it| {
             let value = format!("named checks: {}", it.constitution.checks.len());
-            (
-                value,
-                it.epoch.constitution_epoch.0,
-                Some(it.epoch.constitution_digest),
-            )
+            (value, it.epoch.constitution_epoch.0, Some(it.epoch.constitution_digest))
         }),
-        fact("kernel", |it| {
-            (
-                format!("acts of the root: {}", it.root_acts),
-                it.root_acts,
-                digest(&it.kernel),
-            )
-        }),
-        fact("grants", |it| {
-            (
-                it.grants.len().to_string(),
-                it.epoch.autonomy_epoch.0,
-                Some(it.epoch.grants_digest),
-            )
-        }),
+        fact("kernel", |it| (format!("acts of the root: {}", it.root_acts), it.root_acts, digest(&it.kernel))),
+        fact("grants", |it| (it.grants.len().to_string(), it.epoch.autonomy_epoch.0, Some(it.epoch.grants_digest))),
         fact("roster", |it| {
-            let value = format!(
-                "{} voters, {} verifiers",
-                it.roster.voters().count(),
-                it.roster.verifiers.len()
-            );
+            let value = format!("{} voters, {} verifiers", it.roster.voters().count(), it.roster.verifiers.len());
             (value, it.roster.roster_epoch.0, digest(&it.roster))
         }),
-        fact("feature_level", |it| {
-            (it.feature_level.to_string(), it.feature_level, None)
-        }),
+        fact("feature_level", |it| (it.feature_level.to_string(), it.feature_level, None)),
     ]
 }
 
@@ -261,30 +200,16 @@ mod tests {
     #[test]
     fn knows_nothing_without_answers() {
         let facts = assemble(&Status::default(), None, &Observed::default(), 1).facts;
-        assert!(
-            facts
-                .iter()
-                .all(|it| *it == Fact::unknown(&it.name, &it.source)),
-            "{facts:#?}"
-        );
+        assert!(facts.iter().all(|it| *it == Fact::unknown(&it.name, &it.source)), "{facts:#?}");
     }
 
     #[test]
     fn the_word_of_a_lone_node_is_as_old_as_its_last_entry() {
-        let node = Node {
-            state_time_ms: Decimal(1_000),
-            ..Node::default()
-        };
-        let status = Status {
-            nodes: vec![node],
-            ..Status::default()
-        };
+        let node = Node { state_time_ms: Decimal(1_000), ..Node::default() };
+        let status = Status { nodes: vec![node], ..Status::default() };
         let manifest = assemble(&status, None, &Observed::default(), 61_000);
         let stops = &manifest.facts[1];
-        assert_eq!(
-            (stops.value.as_deref(), stops.freshness.as_str()),
-            (Some("none"), "stale")
-        );
+        assert_eq!((stops.value.as_deref(), stops.freshness.as_str()), (Some("none"), "stale"));
         assert_eq!(stops.age_ms, Some(Decimal(60_000)));
         assert_eq!(manifest.fresh("stops"), None);
     }
@@ -292,21 +217,11 @@ mod tests {
     #[test]
     fn lists_a_connection_once_with_its_latest_activity() {
         let heard = |activity: &str, age_ms| {
-            let connection = v1::Connection {
-                instance: vec![1; 32],
-                activity: activity.to_owned(),
-                ..Default::default()
-            };
-            vec![v1::Present {
-                connection: Some(connection),
-                age_ms,
-                ..Default::default()
-            }]
+            let connection =
+                v1::Connection { instance: vec![1; 32], activity: activity.to_owned(), ..Default::default() };
+            vec![v1::Present { connection: Some(connection), age_ms, ..Default::default() }]
         };
         let present = merged(&[heard("status", 9_000), heard("land", 5), heard("wait", 700)]);
-        assert_eq!(
-            Vec::from_iter(present.iter().map(|it| it.activity.as_str())),
-            ["land"]
-        );
+        assert_eq!(Vec::from_iter(present.iter().map(|it| it.activity.as_str())), ["land"]);
     }
 }

@@ -64,10 +64,7 @@ fn merge((status, reports): Reported, mut observed: Observed) -> (Status, Observ
 /// Asks everyone at the same time.
 async fn ask_services(client: &Client) -> Observed {
     let within = client.left().min(NODE_TIMEOUT);
-    let (hurried, caller) = (
-        client.with_deadline(within),
-        client.credentials().identity().role,
-    );
+    let (hurried, caller) = (client.with_deadline(within), client.credentials().identity().role);
     let verifiers = client.rosters().roster().verifiers.iter();
     let verifiers = verifiers.map(|it| client.verifier(it.verifier_id.as_str()));
     // The configuration may have no address for a party.
@@ -77,16 +74,10 @@ async fn ask_services(client: &Client) -> Observed {
     let (answers, outbox, hold, presence) = futures::join!(
         join_all(links.map(|it| ask_party(client, it, within))),
         OptionFuture::from((caller == Role::Operator).then(|| show::outbox(&hurried))),
-        OptionFuture::from(
-            matches!(caller, Role::Operator | Role::Gate).then(|| show::hold(&hurried))
-        ),
+        OptionFuture::from(matches!(caller, Role::Operator | Role::Gate).then(|| show::hold(&hurried))),
         client.nodes.presence(None, within),
     );
-    let mut observed = Observed {
-        outbox: outbox.and_then(view),
-        hold: hold.and_then(view),
-        ..Observed::default()
-    };
+    let mut observed = Observed { outbox: outbox.and_then(view), hold: hold.and_then(view), ..Observed::default() };
     for (party, is_down, report) in answers {
         observed.down.extend(is_down.then(|| party.clone()));
         observed.reports.extend(report.map(|it| (party, it)));
@@ -121,23 +112,17 @@ enum Response {
 }
 
 /// The party's `role/name`, whether it is known to be down, and its report.
-async fn ask_party(
-    client: &Client,
-    link: Link,
-    within: Duration,
-) -> (String, bool, Option<v1::PartyReport>) {
+async fn ask_party(client: &Client, link: Link, within: Duration) -> (String, bool, Option<v1::PartyReport>) {
     let mut party = PartyClient::with_interceptor(link.channel(), link.interceptor());
-    let (response, report) =
-        match world::timeout(within, party.meet(v1::MeetRequest::default())).await {
-            Ok(Ok(answer)) => (Response::Runs, answer.into_inner().report),
-            Ok(Err(status)) => (response(&status), None),
-            Err(_) => (Response::Silence, None),
-        };
+    let (response, report) = match world::timeout(within, party.meet(v1::MeetRequest::default())).await {
+        Ok(Ok(answer)) => (Response::Runs, answer.into_inner().report),
+        Ok(Err(status)) => (response(&status), None),
+        Err(_) => (Response::Silence, None),
+    };
     let (caller, party) = (client.credentials().identity().role, link.peer());
     // Persons have the role of agents, but must reach the sentinel to raise a RED.
     let is_silent_sentinel = (party.role, response) == (Role::Sentinel, Response::Silence);
-    let is_down = is_down(caller, party.role, response)
-        || (is_silent_sentinel && is_person(client, within).await);
+    let is_down = is_down(caller, party.role, response) || (is_silent_sentinel && is_person(client, within).await);
     (party.short(), is_down, report)
 }
 
@@ -149,10 +134,7 @@ async fn is_person(client: &Client, within: Duration) -> bool {
 fn response(status: &tonic::Status) -> Response {
     // A verifier does not have this service.
     let rejects_call = matches!(status.code(), Code::Unimplemented | Code::PermissionDenied);
-    let rejects_caller = matches!(
-        transport::failed(status),
-        Failed::NotTrusted(NotTrusted::OurCertificate { .. })
-    );
+    let rejects_caller = matches!(transport::failed(status), Failed::NotTrusted(NotTrusted::OurCertificate { .. }));
     let mut causes = std::iter::successors(status.source(), |&it| it.source());
     let is_refused = |error: &io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
     if rejects_call || rejects_caller {
@@ -169,9 +151,7 @@ fn is_down(caller: Role, party: Role, response: Response) -> bool {
     match (caller, party) {
         (Role::Operator, _) | (Role::Gate, Role::Actuator) => response != Response::Runs,
         // The sentinel admits these roles, but its firewall may drop their calls.
-        (Role::Client | Role::Runner | Role::Gate, Role::Sentinel) => {
-            response == Response::NoListener
-        }
+        (Role::Client | Role::Runner | Role::Gate, Role::Sentinel) => response == Response::NoListener,
         _ => false,
     }
 }

@@ -104,69 +104,50 @@ pub enum Step {
 impl fmt::Display for Progress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Progress::EventId(id) => write!(
-                f,
-                "event id {id}: if this command is interrupted, run it again with --event-id"
-            ),
-            Progress::SentBefore(position) => write!(
-                f,
-                "sent before: this is the first outcome, at position {position}"
-            ),
+            Progress::EventId(id) => {
+                write!(f, "event id {id}: if this command is interrupted, run it again with --event-id")
+            }
+            Progress::SentBefore(position) => {
+                write!(f, "sent before: this is the first outcome, at position {position}")
+            }
             Progress::WaitingForNodes => f.write_str("waiting for an answer from the nodes"),
             Progress::NoNode(reason) => write!(f, "waiting for a node: {reason}"),
-            Progress::WaitingForFolder(path) => write!(
-                f,
-                "waiting for another command that uses {}",
-                path.display()
-            ),
-            Progress::WaitingForReader(path) => write!(
-                f,
-                "{} is a pipe: waiting until a program reads it",
-                path.display()
-            ),
+            Progress::WaitingForFolder(path) => write!(f, "waiting for another command that uses {}", path.display()),
+            Progress::WaitingForReader(path) => {
+                write!(f, "{} is a pipe: waiting until a program reads it", path.display())
+            }
             Progress::Notice(text) => f.write_str(text),
-            Progress::Landing(
-                commit,
-                GitRef {
-                    repository,
-                    reference,
-                },
-            ) => write!(f, "landing commit {commit} on {reference} of {repository}"),
+            Progress::Landing(commit, GitRef { repository, reference }) => {
+                write!(f, "landing commit {commit} on {reference} of {repository}")
+            }
             Progress::CandidatePushed(reference) => write!(f, "candidate pushed to {reference}"),
             Progress::LfsUploaded(count) => write!(f, "uploaded {count} files of Git LFS"),
             Progress::Check(name, state) => write!(f, "check {name}: {state}"),
-            Progress::Rebased(head, commit) => write!(
-                f,
-                "rebased on {head}: the commit is now {commit}, and your files are unchanged"
-            ),
-            Progress::BranchReserved => f.write_str(
-                "another landing has reserved the branch; this landing waits until it is finished",
-            ),
-            Progress::WaitingForPersons(until) => write!(
-                f,
-                "persons decide: waiting for them until {}",
-                rfc3339(*until)
-            ),
+            Progress::Rebased(head, commit) => {
+                write!(f, "rebased on {head}: the commit is now {commit}, and your files are unchanged")
+            }
+            Progress::BranchReserved => {
+                f.write_str("another landing has reserved the branch; this landing waits until it is finished")
+            }
+            Progress::WaitingForPersons(until) => {
+                write!(f, "persons decide: waiting for them until {}", rfc3339(*until))
+            }
             Progress::Step(position, step) => write!(f, "{position:>8}  {step}"),
             Progress::Ballot(line) => write!(f, "{:>8}  {line}", ""),
             Progress::Withdrawn(intent) => write!(f, "intent {intent} was withdrawn"),
             Progress::ProposingAgain(cause) => write!(f, "proposing the landing again: {cause}"),
             Progress::RetryingPush(cause) => write!(f, "retrying the push: {cause}"),
             Progress::Pushed => f.write_str("pushed: the gate accepted it"),
-            Progress::Approved { persons, required } => write!(
-                f,
-                "approval accepted: {persons} of {required} persons have approved"
-            ),
+            Progress::Approved { persons, required } => {
+                write!(f, "approval accepted: {persons} of {required} persons have approved")
+            }
             Progress::CommitNamed(name, id) => write!(f, "{} is commit {id}", escape::value(name)),
             Progress::Read(source, result) => {
                 write!(f, "read from {}: {result}", escape::value(source))
             }
-            Progress::Leaves {
-                verb,
-                done,
-                size,
-                per_second,
-            } => write!(f, "{verb} {done} of {size} leaves, {per_second} per second"),
+            Progress::Leaves { verb, done, size, per_second } => {
+                write!(f, "{verb} {done} of {size} leaves, {per_second} per second")
+            }
         }
     }
 }

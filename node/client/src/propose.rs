@@ -41,13 +41,10 @@ use redlatch_proto::v1;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::INTENT_TTL_MS_MAX;
 use redlatch_types::records::{
-    ActionPayload, AmendPayload, AuthorityVariant, AutonomyGrantV1, CheckV1, ClientIdentityV1,
-    ExternalResource, GrantPayload, HumanKeyV1, KeyPayload, PromotionPayload, ResetPayload,
-    SubjectPayload, SwapPayload, Text, Tier,
+    ActionPayload, AmendPayload, AuthorityVariant, AutonomyGrantV1, CheckV1, ClientIdentityV1, ExternalResource,
+    GrantPayload, HumanKeyV1, KeyPayload, PromotionPayload, ResetPayload, SubjectPayload, SwapPayload, Text, Tier,
 };
-use redlatch_types::{
-    AutonomyEpoch, Canonical, Digest, EventId, GroundNumber, IntentDigest, Name, SubjectId,
-};
+use redlatch_types::{AutonomyEpoch, Canonical, Digest, EventId, GroundNumber, IntentDigest, Name, SubjectId};
 
 use crate::answer::Proposed;
 use crate::approve::fetch_intent;
@@ -83,10 +80,7 @@ pub struct Terms {
 
 impl Default for Terms {
     fn default() -> Terms {
-        Terms {
-            ttl: 86_400,
-            event_id: None,
-        }
+        Terms { ttl: 86_400, event_id: None }
     }
 }
 
@@ -98,11 +92,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the change is not valid, if the journal refuses it, or if no node answers.
-    pub async fn propose(
-        &self,
-        change: &Change,
-        terms: Terms,
-    ) -> Result<Answered<Proposed>, Failure> {
+    pub async fn propose(&self, change: &Change, terms: Terms) -> Result<Answered<Proposed>, Failure> {
         self.propose_with(change, Vec::new(), terms).await
     }
 
@@ -117,19 +107,13 @@ impl Client {
         terms: Terms,
     ) -> Result<Answered<Proposed>, Failure> {
         let in_force = self.for_call().await?.in_force().await?;
-        let named = Check {
-            repository: in_force.named_repository(&check.repository)?,
-            ..check.clone()
-        };
+        let named = Check { repository: in_force.named_repository(&check.repository)?, ..check.clone() };
         let record = check::completed(named, &in_force)?;
         let evidence = trial(&record).await?.evidence(&record);
         if record.terms.is_empty() {
-            self.reporter().notice(
-                "warning: persons do not see the trial of a check without a setup and test paths",
-            );
+            self.reporter().notice("warning: persons do not see the trial of a check without a setup and test paths");
         }
-        self.propose_with(&Change::Check(check.clone()), vec![evidence], terms)
-            .await
+        self.propose_with(&Change::Check(check.clone()), vec![evidence], terms).await
     }
 
     async fn propose_with(
@@ -193,16 +177,8 @@ async fn freeze(
         other => return Err(unexpected_answer(&other)),
     };
     let variant = variant(client, digest).await?;
-    let answer = Proposed {
-        intent: digest,
-        decided_by: variant.to_string(),
-        event_id: request.event,
-    };
-    let next = FollowUp::Approve {
-        intent: digest,
-        others: 0,
-        kind: client.genesis.kind,
-    };
+    let answer = Proposed { intent: digest, decided_by: variant.to_string(), event_id: request.event };
+    let next = FollowUp::Approve { intent: digest, others: 0, kind: client.genesis.kind };
     let next = (variant == AuthorityVariant::Human).then_some(next);
     Ok(Answered { answer, next })
 }
@@ -219,10 +195,7 @@ async fn prepare(
         client.reporter().notice(text);
     }
     let mut now = client.signed_status().await?.record().state_time;
-    let is_measured = matches!(
-        payload,
-        ActionPayload::GrantChange(_) | ActionPayload::ModeActivate(_)
-    );
+    let is_measured = matches!(payload, ActionPayload::GrantChange(_) | ActionPayload::ModeActivate(_));
     if is_measured && in_force.evidence_rule().is_some() {
         // The measurements must outlast the delay, and the delay begins after them.
         mode::delay(payload, in_force, now);
@@ -231,12 +204,7 @@ async fn prepare(
     }
     let delay = mode::delay(payload, in_force, now);
     mode::report_delays(client, payload, in_force).await;
-    Ok((
-        now,
-        ttl.saturating_add(delay)
-            .min(INTENT_TTL_MS_MAX / 1_000)
-            .max(ttl),
-    ))
+    Ok((now, ttl.saturating_add(delay).min(INTENT_TTL_MS_MAX / 1_000).max(ttl)))
 }
 
 /// Freezes a change to the organism, unless this subject's intent for the same change still waits. So a command that was
@@ -244,10 +212,7 @@ async fn prepare(
 ///
 /// # Errors
 /// [`Failure`], also if the journal refuses the change.
-pub async fn propose_once(
-    client: &Client,
-    mut payload: ActionPayload,
-) -> Result<IntentDigest, Failure> {
+pub async fn propose_once(client: &Client, mut payload: ActionPayload) -> Result<IntentDigest, Failure> {
     let (signer, in_force) = client.signer().await?;
     if let Some((digest, _)) = waiting_intent(client, (&signer, &in_force), &payload).await? {
         return Ok(digest);
@@ -255,11 +220,7 @@ pub async fn propose_once(
     let (_, ttl) = prepare(client, &in_force, &mut payload, Terms::default().ttl).await?;
     let proposal = intent::proposal(&signer, &in_force, payload, None, 0)?;
     let request = Request::unrepeatable();
-    match intent::submit(client, &signer, proposal, &request, ttl)
-        .await?
-        .accepted()
-        .map_err(refused)?
-    {
+    match intent::submit(client, &signer, proposal, &request, ttl).await?.accepted().map_err(refused)? {
         Accepted::Frozen(digest) => Ok(digest),
         other => Err(unexpected_answer(&other)),
     }
@@ -271,25 +232,17 @@ pub(crate) async fn waiting_intent(
     (signer, in_force): (&Signer, &InForce),
     payload: &ActionPayload,
 ) -> Result<Option<(IntentDigest, EventId)>, Failure> {
-    let (live, _) = client
-        .ask(async |left| client.nodes.all_intents(left).await)
-        .await?;
-    let is_similar = |it: &&v1::LiveIntent| {
-        it.proposer == signer.subject.subject_id.as_str() && it.action == payload.class().word()
-    };
+    let (live, _) = client.ask(async |left| client.nodes.all_intents(left).await).await?;
+    let is_similar =
+        |it: &&v1::LiveIntent| it.proposer == signer.subject.subject_id.as_str() && it.action == payload.class().word();
     for listed in live.iter().filter(is_similar) {
-        let Ok(digest) = listed.intent_digest[..]
-            .try_into()
-            .map(|it| IntentDigest(Digest(it)))
-        else {
+        let Ok(digest) = listed.intent_digest[..].try_into().map(|it| IntentDigest(Digest(it))) else {
             continue;
         };
         let intent = fetch_intent(client, digest).await?;
         // A claimed call outlives a change of the organism.
         let is_running = payload.call().is_some() && listed.stage == "committed";
-        if intent.payload == *payload
-            && (is_running || intent.autonomy_epoch == in_force.epoch.autonomy_epoch)
-        {
+        if intent.payload == *payload && (is_running || intent.autonomy_epoch == in_force.epoch.autonomy_epoch) {
             return Ok(Some((digest, intent.idempotency_key)));
         }
     }
@@ -300,16 +253,8 @@ pub(crate) async fn waiting_intent(
 ///
 /// # Errors
 /// [`Failure`] if the intent ends, or if the time is up. In that case the intent still waits.
-pub async fn await_change(
-    client: &Client,
-    intent: IntentDigest,
-    until: Monotonic,
-) -> Result<(), Failure> {
-    Watch::new(client, intent)
-        .await?
-        .await_effect(until)
-        .await
-        .map(drop)
+pub async fn await_change(client: &Client, intent: IntentDigest, until: Monotonic) -> Result<(), Failure> {
+    Watch::new(client, intent).await?.await_effect(until).await.map(drop)
 }
 
 /// Who decides the frozen intent, according to the journal.
@@ -322,25 +267,17 @@ async fn variant(client: &Client, digest: IntentDigest) -> Result<AuthorityVaria
     }
 }
 
-async fn payload(
-    client: &Client,
-    change: &Change,
-    in_force: &InForce,
-    now: u64,
-) -> Result<Action, Failure> {
+async fn payload(client: &Client, change: &Change, in_force: &InForce, now: u64) -> Result<Action, Failure> {
     let reporter = client.reporter();
     let grant = |it| ActionPayload::GrantChange(Box::new(it));
     let subject = |it| ActionPayload::SubjectChange(Box::new(it));
     let key = |it| ActionPayload::KeyChange(Box::new(it));
-    let amend =
-        |constitution| ActionPayload::ConstitutionAmend(Box::new(AmendPayload { constitution }));
+    let amend = |constitution| ActionPayload::ConstitutionAmend(Box::new(AmendPayload { constitution }));
     let seats = || in_force.roster.verifiers.clone();
     let payload = match change {
-        Change::Mode {
-            mode,
-            evidence,
-            rollback_plan,
-        } => mode::activation(*mode, evidence, rollback_plan.as_ref(), in_force)?,
+        Change::Mode { mode, evidence, rollback_plan } => {
+            mode::activation(*mode, evidence, rollback_plan.as_ref(), in_force)?
+        }
         Change::PromoteGrant(it) => grant(promotion(it, in_force, now, reporter)?),
         Change::Evidence(it) => it.payload(client, in_force).await?,
         Change::RemoveEvidence => evidence::removal(in_force)?,
@@ -350,9 +287,9 @@ async fn payload(
         Change::ScopeSubject(name, scopes) => subject(rescoped(name, scopes, in_force, reporter)?),
         Change::RevokeGrant(id) => grant(GrantPayload::Revoke(*id)),
         Change::EnrolSubject(it) => subject(SubjectPayload::Enrol(it.record(None, now))),
-        Change::RotateSubject(it) => subject(SubjectPayload::Rotate(
-            it.record(Some(find_subject(in_force, &it.subject)?), now),
-        )),
+        Change::RotateSubject(it) => {
+            subject(SubjectPayload::Rotate(it.record(Some(find_subject(in_force, &it.subject)?), now)))
+        }
         Change::RevokeSubject(id) => subject(SubjectPayload::Revoke(id.clone())),
         Change::EnrolKey(file) => key(KeyPayload::Enrol(key_record(file)?)),
         Change::RotateKey(id, file) => key(KeyPayload::Rotate(*id, key_record(file)?)),
@@ -363,9 +300,7 @@ async fn payload(
         Change::ArchiveBlock(of, name) => block::archival(of.as_ref(), name, in_force)?,
         Change::Protect(it) => amend(it.amended(in_force, now, reporter)?),
         Change::Serve(it) => amend(it.amended(in_force, now)?),
-        Change::Reset { cause, grounds } => {
-            ActionPayload::ResetFrozen(reset(cause, grounds, in_force, reporter)?)
-        }
+        Change::Reset { cause, grounds } => ActionPayload::ResetFrozen(reset(cause, grounds, in_force, reporter)?),
         Change::Adopt(it) => ActionPayload::AdoptHead(it.payload(client).await?),
         Change::Resolve(it) => ActionPayload::ResolveEffect(it.clone()),
         Change::Release(it) => return swap(it, ActionPayload::ReleasePromote),
@@ -374,19 +309,14 @@ async fn payload(
         Change::Effect(it) => return swap(it, ActionPayload::ExternalEffect),
         Change::Builds(it) => it.payload(&in_force.roster.builds)?,
         Change::NewQuorumKey => ActionPayload::VerifierSetChange(seats()),
-        Change::ReplaceVerifier(it) => {
-            ActionPayload::VerifierSetChange(verifiers::replaced(seats(), it)?)
-        }
+        Change::ReplaceVerifier(it) => ActionPayload::VerifierSetChange(verifiers::replaced(seats(), it)?),
     };
     Ok((payload, None))
 }
 
 fn swap(swap: &Swap, action: impl FnOnce(SwapPayload) -> ActionPayload) -> Result<Action, Failure> {
     let payload = SwapPayload {
-        resource: ExternalResource {
-            realm: swap.realm.clone(),
-            path: text("--path", &swap.path)?,
-        },
+        resource: ExternalResource { realm: swap.realm.clone(), path: text("--path", &swap.path)? },
         old: swap.old.clone(),
         new: swap.new.clone(),
     };
@@ -401,24 +331,14 @@ fn rescoped(
     reporter: &Reporter,
 ) -> Result<SubjectPayload, Failure> {
     find_subject(in_force, name)?;
-    let is_new = |scope: &&Name| {
-        in_force
-            .subjects
-            .iter()
-            .all(|it| !it.scopes.contains(scope))
-    };
+    let is_new = |scope: &&Name| in_force.subjects.iter().all(|it| !it.scopes.contains(scope));
     for scope in scopes.iter().filter(is_new) {
-        reporter.notice(format!(
-            "no subject has the scope {scope} yet: check its spelling"
-        ));
+        reporter.notice(format!("no subject has the scope {scope} yet: check its spelling"));
     }
     Ok(SubjectPayload::Rescope(name.clone(), scopes.to_vec()))
 }
 
-fn find_subject<'a>(
-    in_force: &'a InForce,
-    name: &SubjectId,
-) -> Result<&'a ClientIdentityV1, Failure> {
+fn find_subject<'a>(in_force: &'a InForce, name: &SubjectId) -> Result<&'a ClientIdentityV1, Failure> {
     let found = in_force.subjects.iter().find(|it| it.subject_id == *name);
     found.ok_or_else(|| usage(&format!("no subject is named {name}")))
 }
@@ -427,18 +347,9 @@ fn text(what: &str, value: &str) -> Result<Text, Failure> {
     Text::new(value).map_err(|error| Failure::new(ExitCode::Usage, format!("{what}: {error}")))
 }
 
-fn promotion(
-    it: &Promotion,
-    in_force: &InForce,
-    now: u64,
-    reporter: &Reporter,
-) -> Result<GrantPayload, Failure> {
+fn promotion(it: &Promotion, in_force: &InForce, now: u64, reporter: &Reporter) -> Result<GrantPayload, Failure> {
     let (dataset_digest, rollback_digest) = it.justification.digests(in_force)?;
-    let old = it
-        .replaces
-        .as_ref()
-        .map(|it| grants::only(in_force, it))
-        .transpose()?;
+    let old = it.replaces.as_ref().map(|it| grants::only(in_force, it)).transpose()?;
     Ok(GrantPayload::Promote(PromotionPayload {
         grant: promoted(it, old, in_force, now, reporter)?,
         replaces_optional: old.map(AutonomyGrantV1::id),
@@ -467,10 +378,7 @@ fn promoted(
             ..old.clone()
         });
     }
-    let known = in_force
-        .grants
-        .iter()
-        .flat_map(|(it, _)| &it.resource_environment_scope);
+    let known = in_force.grants.iter().flat_map(|(it, _)| &it.resource_environment_scope);
     if let Some(flaw) = parse::flaws(&promotion.resources, &promotion.actions, known).first() {
         return Err(usage(&format!("--resource {flaw}")));
     }
@@ -480,9 +388,7 @@ fn promoted(
         ("--resource", promotion.resources.len()),
     ];
     for (option, _) in lists.iter().filter(|(_, count)| *count == 0) {
-        reporter.notice(format!(
-            "warning: without {option} this grant allows nothing"
-        ));
+        reporter.notice(format!("warning: without {option} this grant allows nothing"));
     }
     let subject = promotion.subject.clone();
     Ok(AutonomyGrantV1 {
@@ -517,12 +423,7 @@ pub fn key_record(path: &Path) -> Result<HumanKeyV1, Failure> {
     })
 }
 
-fn reset(
-    cause: &str,
-    grounds: &[u64],
-    in_force: &InForce,
-    reporter: &Reporter,
-) -> Result<ResetPayload, Failure> {
+fn reset(cause: &str, grounds: &[u64], in_force: &InForce, reporter: &Reporter) -> Result<ResetPayload, Failure> {
     let mut numbers: Vec<GroundNumber> = match grounds {
         [] => in_force.grounds.iter().map(|it| it.number).collect(),
         named => named.iter().map(|it| GroundNumber(*it)).collect(),
@@ -530,22 +431,13 @@ fn reset(
     numbers.sort();
     numbers.dedup();
     if numbers.is_empty() {
-        return Err(Failure::new(
-            ExitCode::Usage,
-            "there is nothing to reset: nothing is frozen",
-        ));
+        return Err(Failure::new(ExitCode::Usage, "there is nothing to reset: nothing is frozen"));
     }
     let cause = text("--cause", cause)?;
     if cause.as_str().trim().is_empty() {
-        return Err(Failure::new(
-            ExitCode::Usage,
-            "--cause is empty: say what went wrong and how it was repaired",
-        ));
+        return Err(Failure::new(ExitCode::Usage, "--cause is empty: say what went wrong and how it was repaired"));
     }
-    let reset = ResetPayload {
-        grounds: numbers,
-        cause,
-    };
+    let reset = ResetPayload { grounds: numbers, cause };
     if !names_every_ground(in_force.grounds.iter(), &reset) {
         reporter.notice(
             "warning: the journal will not carry out this reset. Name only grounds in force, and all that share a \

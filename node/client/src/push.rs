@@ -21,30 +21,19 @@ pub(crate) fn remote_head(
     reference: &str,
     format: ObjectFormat,
 ) -> Result<Option<ObjectId>, Failure> {
-    let listed = git
-        .for_remote()
-        .run(&["ls-remote", "--end-of-options", remote, reference])
-        .map_err(unreachable)?;
+    let listed = git.for_remote().run(&["ls-remote", "--end-of-options", remote, reference]).map_err(unreachable)?;
     let text = String::from_utf8_lossy(&listed);
-    let exact = text
-        .lines()
-        .filter_map(|line| line.split_once('\t'))
-        .find(|(_, name)| *name == reference);
+    let exact = text.lines().filter_map(|line| line.split_once('\t')).find(|(_, name)| *name == reference);
     Ok(exact.and_then(|(id, _)| ObjectId::parse(id, format)))
 }
 
 /// Nothing was sent yet. So a failure without a better explanation counts as temporary.
 fn unreachable(error: GitError) -> Failure {
     match error {
-        GitError::Failed { stderr, .. } => GitError::Unreached {
-            obstacle: Obstacle::Silence,
-            reason: stderr,
+        GitError::Failed { stderr, .. } => GitError::Unreached { obstacle: Obstacle::Silence, reason: stderr }.into(),
+        GitError::Unreached { obstacle: Obstacle::NoRepository, .. } => {
+            Failure::from(error).hint("check --repo; a relative path starts at --source")
         }
-        .into(),
-        GitError::Unreached {
-            obstacle: Obstacle::NoRepository,
-            ..
-        } => Failure::from(error).hint("check --repo; a relative path starts at --source"),
         other => other.into(),
     }
 }
@@ -58,18 +47,13 @@ pub(crate) struct Stored {
 impl Stored {
     /// The ref of a candidate.
     pub(crate) fn candidate(commit: &ObjectId) -> Stored {
-        Stored {
-            reference: format!("{CANDIDATES}{commit}"),
-            object: commit.clone(),
-        }
+        Stored { reference: format!("{CANDIDATES}{commit}"), object: commit.clone() }
     }
 
     /// Writes a blob. Its ref is below `folder`, and its digest names it.
     pub(crate) fn blob(git: &Git, folder: &str, bytes: &[u8]) -> Result<Stored, GitError> {
         let id = git.run_with_input(&["hash-object", "-w", "--no-filters", "--stdin"], bytes)?;
-        let id = hex::decode(id.trim_ascii())
-            .ok()
-            .and_then(|it| ObjectId::of_bytes(&it));
+        let id = hex::decode(id.trim_ascii()).ok().and_then(|it| ObjectId::of_bytes(&it));
         Ok(Stored {
             reference: format!("{folder}{}", Digest::of(bytes)),
             object: id.ok_or(GitError::Unreadable("hash-object"))?.0,
@@ -77,38 +61,18 @@ impl Stored {
     }
 
     fn exists(&self, git: &Git, remote: &Remote) -> Result<bool, Failure> {
-        let (_, format) =
-            ObjectId::of_bytes(self.object.bytes()).ok_or(GitError::Unreadable("an id"))?;
-        Ok(
-            remote_head(git, &remote.address, &self.reference, format)?.as_ref()
-                == Some(&self.object),
-        )
+        let (_, format) = ObjectId::of_bytes(self.object.bytes()).ok_or(GitError::Unreadable("an id"))?;
+        Ok(remote_head(git, &remote.address, &self.reference, format)?.as_ref() == Some(&self.object))
     }
 }
 
 /// Creates refs unless they exist, each signed by a subject.
-pub(crate) fn store(
-    git: &Git,
-    remote: &Remote,
-    refs: &[Stored],
-    (signer, scope): Seal<'_>,
-) -> Result<(), Failure> {
+pub(crate) fn store(git: &Git, remote: &Remote, refs: &[Stored], (signer, scope): Seal<'_>) -> Result<(), Failure> {
     let update = |it: &Stored| {
-        let statement = CandidatePushV1 {
-            repository: remote.name.clone(),
-            object: Bytes(it.object.bytes().to_vec()),
-        };
-        (
-            candidate_option(&signer.seal(scope, &statement)),
-            it.object.clone(),
-            it.reference.clone(),
-        )
+        let statement = CandidatePushV1 { repository: remote.name.clone(), object: Bytes(it.object.bytes().to_vec()) };
+        (candidate_option(&signer.seal(scope, &statement)), it.object.clone(), it.reference.clone())
     };
-    let Err(failure) = push(
-        git,
-        &remote.address,
-        &refs.iter().map(update).collect::<Vec<_>>(),
-    ) else {
+    let Err(failure) = push(git, &remote.address, &refs.iter().map(update).collect::<Vec<_>>()) else {
         return Ok(());
     };
     match refs {
@@ -116,9 +80,7 @@ pub(crate) fn store(
         [only] => only.exists(git, remote)?.then_some(()).ok_or(failure),
         _ if failure.code == ExitCode::Unavailable => Err(failure),
         // A gate of an earlier build takes one ref at a time. This also tells which ref is refused.
-        _ => refs
-            .chunks(1)
-            .try_for_each(|it| store(git, remote, it, (signer, scope))),
+        _ => refs.chunks(1).try_for_each(|it| store(git, remote, it, (signer, scope))),
     }
 }
 
@@ -130,15 +92,7 @@ pub(crate) fn landing(
     reference: &str,
     intent: IntentDigest,
 ) -> Result<(), Failure> {
-    push(
-        git,
-        remote,
-        &[(
-            format!("{INTENT_OPTION}{intent}"),
-            commit.clone(),
-            reference.to_owned(),
-        )],
-    )
+    push(git, remote, &[(format!("{INTENT_OPTION}{intent}"), commit.clone(), reference.to_owned())])
 }
 
 /// Pushes objects to refs, each with its option. A failure names the first ref.
@@ -146,29 +100,14 @@ fn push(git: &Git, remote: &str, updates: &[(String, ObjectId, String)]) -> Resu
     let Some((.., reference)) = updates.first() else {
         return Ok(());
     };
-    let fixed = [
-        "-c",
-        "push.followTags=false",
-        "push",
-        "--porcelain",
-        "--no-verify",
-        "--no-signed",
-        "--recurse-submodules=no",
-    ];
+    let fixed =
+        ["-c", "push.followTags=false", "push", "--porcelain", "--no-verify", "--no-signed", "--recurse-submodules=no"];
     let mut arguments = Vec::from(fixed.map(str::to_owned));
     // Git then runs each hook only once.
     arguments.extend((updates.len() > 1).then(|| "--atomic".to_owned()));
-    arguments.extend(
-        updates
-            .iter()
-            .flat_map(|(option, ..)| ["-o".to_owned(), option.clone()]),
-    );
+    arguments.extend(updates.iter().flat_map(|(option, ..)| ["-o".to_owned(), option.clone()]));
     arguments.extend(["--end-of-options", remote].map(str::to_owned));
-    arguments.extend(
-        updates
-            .iter()
-            .map(|(_, object, reference)| format!("{object}:{reference}")),
-    );
+    arguments.extend(updates.iter().map(|(_, object, reference)| format!("{object}:{reference}")));
     let pushed = git.for_remote().output(&arguments)?;
     if pushed.status.success() {
         return Ok(());
@@ -179,25 +118,19 @@ fn push(git: &Git, remote: &str, updates: &[(String, ObjectId, String)]) -> Resu
     let messages: Vec<&str> = messages.lines().chain(refused).collect();
     let messages = messages.join("\n");
     let failure = push_failure(&messages, reference);
-    Err(
-        match lacks_history(&messages).then(|| git.completing_command()) {
-            Some(Some(command)) => failure.hint(format!(
-                "the source repository lacks a part of its history: run {command} in it"
-            )),
-            _ => failure,
-        },
-    )
+    Err(match lacks_history(&messages).then(|| git.completing_command()) {
+        Some(Some(command)) => {
+            failure.hint(format!("the source repository lacks a part of its history: run {command} in it"))
+        }
+        _ => failure,
+    })
 }
 
 /// Whether the push failed because a shallow or partial clone lacks objects.
 fn lacks_history(messages: &str) -> bool {
-    [
-        "shallow update not allowed",
-        "from promisor remote",
-        "eof before pack header",
-    ]
-    .iter()
-    .any(|it| messages.contains(it))
+    ["shallow update not allowed", "from promisor remote", "eof before pack header"]
+        .iter()
+        .any(|it| messages.contains(it))
 }
 
 /// Whether the connection ended without an answer about the ref, and without a reason.
@@ -211,9 +144,7 @@ fn is_cut_off(messages: &str) -> bool {
 fn push_failure(messages: &str, reference: &str) -> Failure {
     // Some of git's own lines also begin with `error: ` (`error: failed to push some refs`), so read only `remote:`
     // lines.
-    let hook_lines = messages
-        .lines()
-        .filter_map(|line| line.strip_prefix("remote:"));
+    let hook_lines = messages.lines().filter_map(|line| line.strip_prefix("remote:"));
     let hook_lines: Vec<String> = hook_lines.map(|line| escape::line(line.trim())).collect();
     let after = |mark: &'static str| {
         let lines = hook_lines.iter();
@@ -230,9 +161,7 @@ fn push_failure(messages: &str, reference: &str) -> Failure {
             if let Some(rest) = line.strip_prefix(kind) {
                 let word = rest.split([':', ' ']).next();
                 let failure = Failure {
-                    refusal: word
-                        .and_then(|it| it.parse().ok())
-                        .filter(|_| code == ExitCode::Refused),
+                    refusal: word.and_then(|it| it.parse().ok()).filter(|_| code == ExitCode::Refused),
                     ..Failure::new(code, format!("the gate of {reference}: {line}"))
                 };
                 return match after("hint: ").next() {
@@ -249,11 +178,8 @@ fn push_failure(messages: &str, reference: &str) -> Failure {
             .hint("on the repository's host, run redlatch gate install --repo PATH --config FILE");
     }
     if has_line("[rejected]") || has_line("non-fast-forward") {
-        let text = format!(
-            "refused: stale_head: {reference} moved, or the commit is not based on its head"
-        );
-        return Failure::new(ExitCode::Refused, text)
-            .hint("rebase on the current head, then run redlatch land again");
+        let text = format!("refused: stale_head: {reference} moved, or the commit is not based on its head");
+        return Failure::new(ExitCode::Refused, text).hint("rebase on the current head, then run redlatch land again");
     }
     let reason = git::reason(messages);
     // An answer about the ref shows that git did reach the repository.
@@ -281,48 +207,22 @@ mod tests {
                     remote:  hint: See status.        \nTo /srv/repo.git\n ! [remote rejected] main\n";
         let failure = push_failure(messages, "refs/heads/main");
         assert_eq!(failure.code, ExitCode::Refused);
-        assert!(
-            failure.text.contains("refused red_latched: A RED"),
-            "{}",
-            failure.text
-        );
+        assert!(failure.text.contains("refused red_latched: A RED"), "{}", failure.text);
         assert_eq!(failure.hint.as_deref(), Some("See status."));
         let cases = [
-            (
-                "remote: error: unavailable no node\n",
-                ExitCode::Unavailable,
-            ),
-            (
-                "remote: error: indeterminate cut off\n",
-                ExitCode::Indeterminate,
-            ),
+            ("remote: error: unavailable no node\n", ExitCode::Unavailable),
+            ("remote: error: indeterminate cut off\n", ExitCode::Indeterminate),
             ("remote: error: failed git is missing\n", ExitCode::Error),
-            (
-                "!\tx:refs/heads/main\t[rejected] (fetch first)\n",
-                ExitCode::Refused,
-            ),
+            ("!\tx:refs/heads/main\t[rejected] (fetch first)\n", ExitCode::Refused),
             ("fatal: bad tree object\n", ExitCode::Error),
             (GONE, ExitCode::Usage),
-            (
-                "fatal: the remote end hung up unexpectedly\n",
-                ExitCode::Indeterminate,
-            ),
+            ("fatal: the remote end hung up unexpectedly\n", ExitCode::Indeterminate),
             (DENIED, ExitCode::Refused),
-            (
-                "remote: fatal: cannot exec 'a': Permission denied\n!\tx:y\t[remote rejected] (hook)\n",
-                ExitCode::Error,
-            ),
-            (
-                "fatal: the receiving end does not support push options\n",
-                ExitCode::Error,
-            ),
+            ("remote: fatal: cannot exec 'a': Permission denied\n!\tx:y\t[remote rejected] (hook)\n", ExitCode::Error),
+            ("fatal: the receiving end does not support push options\n", ExitCode::Error),
         ];
         for (messages, code) in cases {
-            assert_eq!(
-                push_failure(messages, "refs/heads/main").code,
-                code,
-                "{messages}"
-            );
+            assert_eq!(push_failure(messages, "refs/heads/main").code, code, "{messages}");
         }
     }
 
@@ -340,26 +240,11 @@ mod tests {
         let shallow = "error: failed to push some refs to '/srv/repo.git'\n\
             !\t1:refs/heads/main\t[remote rejected] (shallow update not allowed)\n";
         let failure = push_failure(shallow, "refs/heads/main");
-        assert_eq!(
-            failure.text,
-            "git push of refs/heads/main failed: [remote rejected] (shallow update not allowed)"
-        );
+        assert_eq!(failure.text, "git push of refs/heads/main failed: [remote rejected] (shallow update not allowed)");
         assert!(lacks_history(shallow) && !lacks_history(GONE));
         let failure = push_failure(GONE, "refs/heads/main");
-        assert!(
-            failure
-                .text
-                .ends_with("does not appear to be a git repository"),
-            "{}",
-            failure.text
-        );
-        let colours = push_failure(
-            "remote: error: refused held: \u{1b}[2K\nremote: hint: \u{1b}c\n",
-            "a",
-        );
-        assert_eq!(
-            colours.to_string(),
-            "error: the gate of a: refused held: \\u{1b}[2K\n hint: \\u{1b}c"
-        );
+        assert!(failure.text.ends_with("does not appear to be a git repository"), "{}", failure.text);
+        let colours = push_failure("remote: error: refused held: \u{1b}[2K\nremote: hint: \u{1b}c\n", "a");
+        assert_eq!(colours.to_string(), "error: the gate of a: refused held: \\u{1b}[2K\n hint: \\u{1b}c");
     }
 }

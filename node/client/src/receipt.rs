@@ -75,10 +75,7 @@ pub fn verify(receipt: &Path, policy: &Path) -> Result<Result<Valid, Rejection>,
 }
 
 /// Like [`judge`], for the content of a file.
-pub(crate) fn judge_bytes(
-    bytes: &[u8],
-    policy: &Policy,
-) -> Result<(Verified, Option<Event>), Rejection> {
+pub(crate) fn judge_bytes(bytes: &[u8], policy: &Policy) -> Result<(Verified, Option<Event>), Rejection> {
     let invalid = |error| Rejection::Invalid(format!("invalid receipt: {error}"));
     judge(&tidied(&text::decode(bytes).map_err(invalid)?), policy)
 }
@@ -105,20 +102,16 @@ fn valid(verified: &Verified, event: Option<&Event>) -> Valid {
 /// Removes trailing spaces and empty lines, which mail programs and editors add.
 fn tidied(text: &str) -> String {
     let lines = text.trim_end().lines();
-    lines
-        .map(|line| line.trim_end().to_owned() + "\n")
-        .collect()
+    lines.map(|line| line.trim_end().to_owned() + "\n").collect()
 }
 
 /// What a receipt proves, or why it is rejected.
 pub fn judge(text: &str, policy: &Policy) -> Result<(Verified, Option<Event>), Rejection> {
-    let verdict = Receipt::parse(text.as_bytes())
-        .map_err(ReceiptError::from)
-        .and_then(|receipt| {
-            let event = Event::from_canonical(&receipt.leaf).ok();
-            let required_signers = proven::required_signers(event.as_ref());
-            verify_for(&receipt, policy, required_signers).map(|verified| (verified, event))
-        });
+    let verdict = Receipt::parse(text.as_bytes()).map_err(ReceiptError::from).and_then(|receipt| {
+        let event = Event::from_canonical(&receipt.leaf).ok();
+        let required_signers = proven::required_signers(event.as_ref());
+        verify_for(&receipt, policy, required_signers).map(|verified| (verified, event))
+    });
     verdict.map_err(|error| match error {
         ReceiptError::Invalid(_) => Rejection::Invalid(error.to_string()),
         ReceiptError::NotMet(_) => Rejection::PolicyNotMet(error.to_string()),

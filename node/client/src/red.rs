@@ -77,10 +77,8 @@ impl Client {
 
 async fn raise(client: &Client, arguments: &Raise) -> Result<Raised, Failure> {
     if arguments.reason.trim().is_empty() {
-        return Err(
-            Failure::new(ExitCode::Usage, "--reason is empty: an order says why")
-                .hint("describe the reason for the people who will read it"),
-        );
+        return Err(Failure::new(ExitCode::Usage, "--reason is empty: an order says why")
+            .hint("describe the reason for the people who will read it"));
     }
     let order_id = arguments.order_id.unwrap_or_else(random);
     let order = RaiseOrderV1 {
@@ -128,11 +126,8 @@ async fn rollback_plan(client: &Client, arguments: &Raise) -> Result<Option<Dige
         return Ok(None);
     }
     let RedScope::Intent(intent) = arguments.scope else {
-        return Err(Failure::new(
-            ExitCode::Usage,
-            "the verb rollback needs --scope intent:DIGEST",
-        )
-        .hint("each intent has its own rollback plan"));
+        return Err(Failure::new(ExitCode::Usage, "the verb rollback needs --scope intent:DIGEST")
+            .hint("each intent has its own rollback plan"));
     };
     let at = At::IndexKey(IndexKey::Frozen(intent).to_bytes());
     let leaf = client.ask(async |left| client.nodes.leaf(at, left).await);
@@ -141,10 +136,7 @@ async fn rollback_plan(client: &Client, arguments: &Raise) -> Result<Option<Dige
         Ok(Event::Frozen(_, _, frozen, _)) if frozen.digest() == intent => {
             Ok(Some(frozen.rollback.digest(&frozen.payload)))
         }
-        _ => Err(Failure::new(
-            ExitCode::Error,
-            "unexpected leaf from a node instead of the intent's freeze",
-        )),
+        _ => Err(Failure::new(ExitCode::Error, "unexpected leaf from a node instead of the intent's freeze")),
     }
 }
 
@@ -156,14 +148,11 @@ async fn send_order(client: &Client, order: Vec<u8>) -> Result<v1::RaiseResponse
     let mut uncertain = false;
     loop {
         let left = until.since(Monotonic::now());
-        let request = v1::RaiseRequest {
-            order: order.clone(),
-        };
+        let request = v1::RaiseRequest { order: order.clone() };
         let failure = match world::timeout(left, sentinel.raise(request)).await {
             Ok(Ok(answer)) => return Ok(answer.into_inner()),
             Ok(Err(status)) => {
-                uncertain |=
-                    NoAnswer::of(&status).is_none() && transport::failed(&status) == Failed::CutOff;
+                uncertain |= NoAnswer::of(&status).is_none() && transport::failed(&status) == Failed::CutOff;
                 let failure = failure_of_status(&status);
                 if failure.code == ExitCode::Refused {
                     return Err(failure);
@@ -176,15 +165,8 @@ async fn send_order(client: &Client, order: Vec<u8>) -> Result<v1::RaiseResponse
             }
         };
         if until.since(Monotonic::now()) <= RETRY_PAUSE {
-            let code = if uncertain {
-                ExitCode::Indeterminate
-            } else {
-                ExitCode::Unavailable
-            };
-            return Err(Failure::new(
-                code,
-                format!("no answer from the sentinel: {}", failure.text),
-            ));
+            let code = if uncertain { ExitCode::Indeterminate } else { ExitCode::Unavailable };
+            return Err(Failure::new(code, format!("no answer from the sentinel: {}", failure.text)));
         }
         world::sleep(RETRY_PAUSE).await;
     }
@@ -202,10 +184,7 @@ fn failure_of_status(status: &Status) -> Failure {
         return reason.into();
     }
     let text = transport::status_text(status);
-    let refused = matches!(
-        NoAnswer::of(status),
-        Some(NoAnswer::Denied | NoAnswer::Invalid)
-    );
+    let refused = matches!(NoAnswer::of(status), Some(NoAnswer::Denied | NoAnswer::Invalid));
     if refused {
         Failure::new(ExitCode::Refused, format!("refused: {text}"))
     } else {
@@ -220,13 +199,7 @@ mod tests {
     #[test]
     fn parses_and_prints_every_scope() {
         let intent = format!("intent:{}", "ab".repeat(32));
-        for text in [
-            intent.as_str(),
-            "mission:m1",
-            "subject:agent",
-            "action:land",
-            "everything",
-        ] {
+        for text in [intent.as_str(), "mission:m1", "subject:agent", "action:land", "everything"] {
             let scope: RedScope = text.parse().unwrap();
             assert_eq!(scope.to_string(), text);
         }

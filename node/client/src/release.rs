@@ -68,10 +68,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Unsuccessful`] unless the channel has the candidate.
-    pub async fn new_release(
-        &self,
-        request: &NewRelease,
-    ) -> Result<ReleaseReport, Unsuccessful<ReleaseReport>> {
+    pub async fn new_release(&self, request: &NewRelease) -> Result<ReleaseReport, Unsuccessful<ReleaseReport>> {
         let mission = begin(self, request).await?;
         let failure = drive::drive(self, mission, request).await.err();
         match self.release(Some(mission)).await {
@@ -91,9 +88,7 @@ impl Client {
             None => latest(client).await?,
         };
         let manifest = client.release_manifest(mission).await?;
-        let next = Stage::fetch(client, mission, &manifest)
-            .await?
-            .sentence(&manifest);
+        let next = Stage::fetch(client, mission, &manifest).await?.sentence(&manifest);
         let (record, state) = record::fetch(client, mission, manifest).await?;
         Ok(record.report(state, next))
     }
@@ -101,18 +96,12 @@ impl Client {
     /// The manifest of a release, as a receipt proves it.
     async fn release_manifest(&self, mission: MissionNumber) -> Result<ManifestV1, Failure> {
         let client = &self.for_call().await?;
-        let none = || {
-            usage(&format!("{} is no release", mission.id()))
-                .hint("redlatch release show shows the latest one")
-        };
+        let none =
+            || usage(&format!("{} is no release", mission.id())).hint("redlatch release show shows the latest one");
         if !(1..=fetch_live(client, Some(mission)).await?.last).contains(&mission.0) {
             return Err(none());
         }
-        fetch_brief(client, mission)
-            .await?
-            .manifest()
-            .cloned()
-            .ok_or_else(none)
+        fetch_brief(client, mission).await?.manifest().cloned().ok_or_else(none)
     }
 }
 
@@ -123,20 +112,13 @@ async fn begin(client: &Client, request: &NewRelease) -> Result<MissionNumber, F
     let commit = Git::in_folder(&request.source).named_commit(&request.commit)?;
     let client = &client.for_call().await?;
     if let Some(mission) = earlier(client, &brief, &version, &commit.0).await? {
-        client.reporter().notice(format!(
-            "{} has this candidate, so nothing is built",
-            mission.id()
-        ));
+        client.reporter().notice(format!("{} has this candidate, so nothing is built", mission.id()));
         restore_files(client, mission, request.saved.as_deref()).await?;
         return Ok(mission);
     }
     let manifest = build::candidate(client, &brief, &request.source, version, commit).await?;
     let mission = client.draft_release(&manifest, brief.deadline).await?;
-    client.reporter().notice(format!(
-        "mission {}, manifest {}",
-        mission.id(),
-        manifest.digest()
-    ));
+    client.reporter().notice(format!("mission {}, manifest {}", mission.id(), manifest.digest()));
     Ok(mission)
 }
 
@@ -150,10 +132,7 @@ async fn earlier(
     let ((signer, rules), name) = (client.signer().await?, brief.name()?);
     rules.check_admission_level("a release")?;
     for mission in client.missions_of(&signer.subject.subject_id).await? {
-        let Some(open) = live_manifest(client, mission)
-            .await?
-            .filter(|it| it.terms.name == name)
-        else {
+        let Some(open) = live_manifest(client, mission).await?.filter(|it| it.terms.name == name) else {
             continue;
         };
         if open.version == *version && open.commit.0 == commit.bytes() {
@@ -161,19 +140,19 @@ async fn earlier(
         }
         let (id, at) = (mission.id(), hex::encode(&open.commit.0));
         let Stage::Failed(reason) = Stage::fetch(client, mission, &open).await? else {
-            return Err(Failure::new(ExitCode::Refused, format!("{id} still releases {name} {} from commit {at}", open.version))
-                .hint(format!("continue it with that version and --commit, or end it: redlatch mission give-up {id} --reason TEXT")));
+            return Err(Failure::new(
+                ExitCode::Refused,
+                format!("{id} still releases {name} {} from commit {at}", open.version),
+            )
+            .hint(format!(
+                "continue it with that version and --commit, or end it: redlatch mission give-up {id} --reason TEXT"
+            )));
         };
-        client
-            .reporter()
-            .notice(drive::give_up(client, mission, &reason).await?);
+        client.reporter().notice(drive::give_up(client, mission, &reason).await?);
     }
     match released(client, &name, version).await? {
         Some(it) if it.manifest.commit.0 != commit.bytes() => {
-            let text = format!(
-                "{} has released {name} {version} from another commit",
-                it.mission.id()
-            );
+            let text = format!("{} has released {name} {version} from another commit", it.mission.id());
             Err(usage(&text).hint("choose a new version"))
         }
         released => Ok(released.map(|it| it.mission)),
@@ -181,27 +160,15 @@ async fn earlier(
 }
 
 /// The candidate with this version that has reached stable. The state keeps only the latest one, so this reads briefs.
-async fn released(
-    client: &Client,
-    name: &Name,
-    version: &Text,
-) -> Result<Option<Candidate>, Failure> {
+async fn released(client: &Client, name: &Name, version: &Text) -> Result<Option<Candidate>, Failure> {
     let last = fetch_live(client, None).await?.last;
-    let missions = Vec::from_iter(
-        (1..=last)
-            .rev()
-            .take(SEARCHED_MISSIONS_MAX)
-            .map(MissionNumber),
-    );
+    let missions = Vec::from_iter((1..=last).rev().take(SEARCHED_MISSIONS_MAX).map(MissionNumber));
     for missions in missions.chunks(MISSIONS_PER_READ) {
         let briefs = join_all(missions.iter().map(|it| fetch_unproven_brief(client, *it))).await;
         client.restart_deadline();
         for (mission, brief) in missions.iter().zip(briefs) {
             let brief = brief?;
-            if let Some(manifest) = brief
-                .manifest()
-                .filter(|it| it.terms.name == *name && it.version == *version)
-            {
+            if let Some(manifest) = brief.manifest().filter(|it| it.terms.name == *name && it.version == *version) {
                 let (record, _) = record::fetch(client, *mission, manifest.clone()).await?;
                 if record.candidate.is_released() {
                     return Ok(Some(record.candidate));
@@ -218,23 +185,14 @@ async fn released(
 }
 
 /// Refuses to wait for an open release whose files are gone, unless the saved folder replaces them.
-async fn restore_files(
-    client: &Client,
-    mission: MissionNumber,
-    saved: Option<&Path>,
-) -> Result<(), Failure> {
+async fn restore_files(client: &Client, mission: MissionNumber, saved: Option<&Path>) -> Result<(), Failure> {
     let manifest = client.release_manifest(mission).await?;
     let stage = Stage::fetch(client, mission, &manifest).await?;
-    if matches!(
-        stage,
-        Stage::Ended | Stage::Complete | Stage::Failed(_) | Stage::Blocked(_)
-    ) {
+    if matches!(stage, Stage::Ended | Stage::Complete | Stage::Failed(_) | Stage::Blocked(_)) {
         return Ok(());
     }
-    let (store, copies) = (
-        Store::of(client, &manifest.terms.realm).await?,
-        saved.and_then(|it| folder::intact_files(it, &manifest)),
-    );
+    let (store, copies) =
+        (Store::of(client, &manifest.terms.realm).await?, saved.and_then(|it| folder::intact_files(it, &manifest)));
     for file in Vec::from_iter(manifest.files()) {
         match &copies {
             Some(copies) => store.put(file, &copies.join(file.name.as_str())).await?,
@@ -249,44 +207,20 @@ async fn restore_files(
 }
 
 /// The manifest of a live mission, unproven.
-async fn live_manifest(
-    client: &Client,
-    mission: MissionNumber,
-) -> Result<Option<ManifestV1>, Failure> {
-    let manifest = |(_, state): (_, Mission)| {
-        state
-            .scope
-            .steps
-            .into_iter()
-            .find_map(|it| it.terms.release_optional)
-    };
-    Ok(fetch_state(client, mission)
-        .await?
-        .and_then(manifest)
-        .map(|it| *it))
+async fn live_manifest(client: &Client, mission: MissionNumber) -> Result<Option<ManifestV1>, Failure> {
+    let manifest = |(_, state): (_, Mission)| state.scope.steps.into_iter().find_map(|it| it.terms.release_optional);
+    Ok(fetch_state(client, mission).await?.and_then(manifest).map(|it| *it))
 }
 
 /// The latest candidate of each release, unproven.
 async fn candidates(client: &Client) -> Result<Vec<Candidate>, Failure> {
-    let request = v1::EvidenceRequest {
-        with_candidates: true,
-        ..Default::default()
-    };
-    let answer = client
-        .ask(async |left| client.nodes.evidence(request, left).await)
-        .await?;
-    answer
-        .candidates
-        .iter()
-        .map(|it| Candidate::from_canonical(it).map_err(unreadable))
-        .collect()
+    let request = v1::EvidenceRequest { with_candidates: true, ..Default::default() };
+    let answer = client.ask(async |left| client.nodes.evidence(request, left).await).await?;
+    answer.candidates.iter().map(|it| Candidate::from_canonical(it).map_err(unreadable)).collect()
 }
 
 async fn latest(client: &Client) -> Result<MissionNumber, Failure> {
-    client
-        .in_force()
-        .await?
-        .check_admission_level("a release")?;
+    client.in_force().await?.check_admission_level("a release")?;
     let live = fetch_live(client, None).await?.missions;
     let mut latest = candidates(client).await?.iter().map(|it| it.mission).max();
     for listed in live {
@@ -295,15 +229,10 @@ async fn latest(client: &Client) -> Result<MissionNumber, Failure> {
             latest = Some(mission);
         }
     }
-    latest.ok_or_else(|| {
-        usage("there is no release yet").hint("redlatch release new VERSION begins one")
-    })
+    latest.ok_or_else(|| usage("there is no release yet").hint("redlatch release new VERSION begins one"))
 }
 
 fn unreadable(fault: impl std::fmt::Display) -> Failure {
-    Failure::new(
-        ExitCode::Error,
-        format!("cannot read a node's answer about the release: {fault}"),
-    )
-    .hint("install the version that the nodes run")
+    Failure::new(ExitCode::Error, format!("cannot read a node's answer about the release: {fault}"))
+        .hint("install the version that the nodes run")
 }

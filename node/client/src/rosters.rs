@@ -50,15 +50,14 @@ pub fn read(folder: &Path, genesis: &GenesisV1) -> Result<RosterChain, Failure> 
     let unusable = |what: &str| {
         let text = format!("{} must not be used: {what}", path.display());
         Failure::new(ExitCode::Error, text)
-                .hint("move it away only if the disk damaged it: the nodes then show the roster changes again")
+            .hint("move it away only if the disk damaged it: the nodes then show the roster changes again")
     };
     let mut roster_chain = RosterChain::of_genesis(genesis)
         .map_err(|error| unusable(&format!("invalid roster in the genesis: {error}")))?;
     let Some(bytes) = file::read_if_exists(&path)? else {
         return Ok(roster_chain);
     };
-    let stored =
-        StoredRostersV1::from_canonical(&bytes).map_err(|error| unusable(&error.to_string()))?;
+    let stored = StoredRostersV1::from_canonical(&bytes).map_err(|error| unusable(&error.to_string()))?;
     if (stored.organism, stored.history) != (genesis.organism_id(), 0) {
         return Err(unusable("it belongs to another journal"));
     }

@@ -18,8 +18,7 @@ use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
 use redlatch_types::reach::Reach;
 use redlatch_types::records::{
-    CheckJobV1, CheckRequestV1, CheckedV1, EvidenceActV1, GateReceiptV1, GateVerdict, GitRef,
-    ProtectionV1, Text,
+    CheckJobV1, CheckRequestV1, CheckedV1, EvidenceActV1, GateReceiptV1, GateVerdict, GitRef, ProtectionV1, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, EventId, Refusal};
 
@@ -88,53 +87,30 @@ impl ProvenJob {
 
     /// The job's branch, or the one that a new branch has left.
     fn base_branch(&self) -> GitRef {
-        let CheckRequestV1 {
-            land,
-            base_optional,
-            ..
-        } = &self.job.request;
+        let CheckRequestV1 { land, base_optional, .. } = &self.job.request;
         let left = base_optional.as_ref().map(|it| &it.reference);
-        GitRef {
-            reference: left.unwrap_or(&land.resource.reference).clone(),
-            ..land.resource.clone()
-        }
+        GitRef { reference: left.unwrap_or(&land.resource.reference).clone(), ..land.resource.clone() }
     }
 
     /// Runs the check. Returns the unsigned receipt, the log, and the log of a run with the base's tests.
-    async fn run(
-        &self,
-        workspace: &Workspace<'_>,
-    ) -> Result<(GateReceiptV1, Vec<u8>, Option<Vec<u8>>), Failure> {
-        let CheckJobV1 {
-            request,
-            check,
-            blocks,
-            ..
-        } = &self.job;
+    async fn run(&self, workspace: &Workspace<'_>) -> Result<(GateReceiptV1, Vec<u8>, Option<Vec<u8>>), Failure> {
+        let CheckJobV1 { request, check, blocks, .. } = &self.job;
         let compared = async {
             let paths = workspace.paths_against(request.base_commit()).await?;
             Ok::<_, Failure>((workspace.resolve(blocks, &paths).await?, paths))
         };
         let (blocks, paths, obstacle) = match compared.await {
             Ok((scopes, paths)) => (scopes, paths, None),
-            Err(failure) => (
-                blocks.iter().map(|it| it.scope_in(&[])).collect(),
-                Vec::new(),
-                Some(failure),
-            ),
+            Err(failure) => (blocks.iter().map(|it| it.scope_in(&[])).collect(), Vec::new(), Some(failure)),
         };
         let cache = match workspace.may_reuse(self.cached_commit.as_ref(), request.base_commit()) {
             true => Cache::Copy(self.cache_key()),
             false => Cache::None,
         };
         let (mut receipt, log) = workspace.run(None, obstacle, cache).await?;
-        self.recent
-            .compare_with_base(&self.job, workspace, cache, &mut receipt)
-            .await?;
+        self.recent.compare_with_base(&self.job, workspace, cache, &mut receipt).await?;
         let judged = match receipt.verdict_and_findings.verdict {
-            GateVerdict::Passed => {
-                old_tests::judge(workspace, check, (request.base_commit(), &paths), cache).await?
-            }
+            GateVerdict::Passed => old_tests::judge(workspace, check, (request.base_commit(), &paths), cache).await?,
             GateVerdict::Failed | GateVerdict::NothingChecked => None,
         };
         let (old_tests_optional, old_log) = judged.unzip();
@@ -149,9 +125,7 @@ impl ProvenJob {
         });
         let finding = redefining.map(|it| {
             let it: String = it.chars().take(FINDING_CHARS_MAX).collect();
-            Text::lossy(&format!(
-                "{it} defines this check and has changed, so persons decide"
-            ))
+            Text::lossy(&format!("{it} defines this check and has changed, so persons decide"))
         });
         receipt.verdict_and_findings.findings.extend(finding);
         Ok((receipt, log, old_log.flatten()))
@@ -159,13 +133,7 @@ impl ProvenJob {
 
     /// Names the cache of the job's check on the job's branch. So a branch with fewer checks cannot feed another one.
     pub fn cache_key(&self) -> Digest {
-        Digest::of(
-            &(
-                self.job.check.digest(),
-                self.job.request.land.resource.clone(),
-            )
-                .to_canonical(),
-        )
+        Digest::of(&(self.job.check.digest(), self.job.request.land.resource.clone()).to_canonical())
     }
 
     /// The head that the job's branch had at the request.
@@ -180,21 +148,14 @@ impl ProvenJob {
     pub fn landed_commit(&self) -> Result<Option<String>, Failure> {
         let reference = self.job.request.land.resource.reference.to_string();
         let listed = source::refs(&self.address, std::slice::from_ref(&reference))?;
-        Ok(listed
-            .into_iter()
-            .find(|(name, _)| *name == reference)
-            .map(|(_, id)| id))
+        Ok(listed.into_iter().find(|(name, _)| *name == reference).map(|(_, id)| id))
     }
 
     /// Runs the check on a landed commit, so that later checks begin with what it leaves in its home folder.
     ///
     /// # Errors
     /// [`Failure`] if the repository does not answer, or if the sandbox does not work.
-    pub async fn fill_cache(
-        &self,
-        landed: &str,
-        sandbox: &dyn Sandbox,
-    ) -> Result<GateVerdict, Failure> {
+    pub async fn fill_cache(&self, landed: &str, sandbox: &dyn Sandbox) -> Result<GateVerdict, Failure> {
         let attest = self.attest(landed);
         let head = Bytes(hex::decode(landed).unwrap_or_default());
         let workspace = self.workspace(sandbox, &attest, Some(head.clone()))?;
@@ -213,11 +174,7 @@ impl Client {
     /// # Errors
     /// [`Failure`] if the journal refuses the act, or after a long outage.
     pub async fn deliver_evidence(&self, act: &EvidenceActV1) -> Result<(), Failure> {
-        match through_outage(
-            move || async move { self.for_call().await?.record_evidence(act).await },
-        )
-        .await
-        {
+        match through_outage(move || async move { self.for_call().await?.record_evidence(act).await }).await {
             Err(failure) if failure.refusal == Some(Refusal::AlreadySpent) => Ok(()),
             result => result,
         }
@@ -231,29 +188,17 @@ impl Client {
         let client = self.for_call().await?;
         let (event, _) = client.proven(At::IndexKey(key)).await?;
         let Event::CheckRequested(job, origin) = event else {
-            return Err(Failure::new(
-                ExitCode::Error,
-                format!("unexpected leaf from a node: {}", event.word()),
-            ));
+            return Err(Failure::new(ExitCode::Error, format!("unexpected leaf from a node: {}", event.word())));
         };
         let name = job.check.repository.as_str();
-        let address = self
-            .config()
-            .address_of(name)
-            .or(job.url_optional.as_ref().map(Text::as_str));
+        let address = self.config().address_of(name).or(job.url_optional.as_ref().map(Text::as_str));
         let address = address.ok_or_else(|| {
-            usage(&format!(
-                "this runner does not know where the repository {name} is"
-            ))
-            .hint(format!("set `repositories.{name}` to its path or URL"))
+            usage(&format!("this runner does not know where the repository {name} is"))
+                .hint(format!("set `repositories.{name}` to its path or URL"))
         })?;
         Ok(ProvenJob {
             address: address.to_owned(),
-            protection: client
-                .in_force()
-                .await?
-                .constitution
-                .protection_of(&job.check.repository),
+            protection: client.in_force().await?.constitution.protection_of(&job.check.repository),
             job: *job,
             request_id: origin.event_id,
             cached_commit: None,
@@ -270,10 +215,7 @@ impl Client {
         let request = &proven.job.request;
         let (client, branch) = (self.for_call().await?, &request.land.resource);
         let (signer, rules) = client.signer().await?;
-        let reach = Reach::of_landing_work(
-            std::slice::from_ref(&branch.repository),
-            &signer.subject.subject_id,
-        );
+        let reach = Reach::of_landing_work(std::slice::from_ref(&branch.repository), &signer.subject.subject_id);
         if rules.grounds.iter().any(|it| reach.meets(&it.scopes)) {
             return Ok(None);
         }
@@ -296,11 +238,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if there is no result in the journal.
-    pub async fn run_check(
-        &self,
-        proven: &ProvenJob,
-        sandbox: &dyn Sandbox,
-    ) -> Result<GateVerdict, Failure> {
+    pub async fn run_check(&self, proven: &ProvenJob, sandbox: &dyn Sandbox) -> Result<GateVerdict, Failure> {
         let attest = proven.attest(&hex::encode(&proven.job.request.land.new.0));
         let workspace = proven.workspace(sandbox, &attest, self.protected_base(proven).await)?;
         let (receipt, log, old_log) = proven.run(&workspace).await?;
@@ -315,11 +253,7 @@ impl Client {
                 workspace.push(log, None, (&signer, scope))?;
             }
             workspace.push(&log, passed, (&signer, scope))?;
-            match client
-                .submit(&RawCommand::ReportCheck(envelope))
-                .await?
-                .accepted()
-            {
+            match client.submit(&RawCommand::ReportCheck(envelope)).await?.accepted() {
                 // Another runner was faster.
                 Ok(_) | Err(Refusal::AlreadySpent) => Ok(verdict),
                 Err(refusal) => Err(refused(refusal)),
@@ -327,10 +261,9 @@ impl Client {
         };
         for _ in 1..DELIVERIES_MAX {
             match deliver().await {
-                Err(Failure {
-                    code: ExitCode::Unavailable | ExitCode::Indeterminate,
-                    ..
-                }) => world::sleep(RETRY_PAUSE).await,
+                Err(Failure { code: ExitCode::Unavailable | ExitCode::Indeterminate, .. }) => {
+                    world::sleep(RETRY_PAUSE).await
+                }
                 result => return result,
             }
         }

@@ -13,14 +13,8 @@ const PART_BYTES_MIN: usize = 8;
 
 /// Each credential, in each form that is masked.
 pub fn forms<'a>(secrets: impl Iterator<Item = &'a str>) -> Vec<Zeroizing<Vec<u8>>> {
-    let forms: BTreeSet<String> = secrets
-        .flat_map(forms_of)
-        .filter(|it| it.len() >= PART_BYTES_MIN)
-        .collect();
-    forms
-        .into_iter()
-        .map(|it| Zeroizing::new(it.into_bytes()))
-        .collect()
+    let forms: BTreeSet<String> = secrets.flat_map(forms_of).filter(|it| it.len() >= PART_BYTES_MIN).collect();
+    forms.into_iter().map(|it| Zeroizing::new(it.into_bytes())).collect()
 }
 
 /// A credential as it is, each of its lines, and its usual encodings.
@@ -40,9 +34,7 @@ fn forms_of(secret: &str) -> Vec<String> {
     // In a longer text, such as `user:password`, the credential can begin at any of three offsets.
     for rest in (0..3).filter_map(|it| secret.as_bytes().get(it..)) {
         let whole_groups = &rest[..rest.len() / 3 * 3];
-        forms.extend(
-            [BASE64_STANDARD_NO_PAD, BASE64_URL_SAFE_NO_PAD].map(|it| it.encode(whole_groups)),
-        );
+        forms.extend([BASE64_STANDARD_NO_PAD, BASE64_URL_SAFE_NO_PAD].map(|it| it.encode(whole_groups)));
     }
     forms
 }
@@ -58,10 +50,7 @@ pub struct Masker {
 impl Masker {
     /// A masker for these credentials.
     pub fn new<'a>(secrets: impl Iterator<Item = &'a str>) -> Masker {
-        Masker {
-            forms: forms(secrets),
-            pending: Vec::new(),
-        }
+        Masker { forms: forms(secrets), pending: Vec::new() }
     }
 
     /// Takes the next bytes, and returns those that can be shown now.
@@ -76,10 +65,7 @@ impl Masker {
             if !is_last && forms.clone().any(|it| it.starts_with(rest)) {
                 break;
             }
-            let found = forms
-                .filter(|it| rest.starts_with(it))
-                .map(|it| it.len())
-                .max();
+            let found = forms.filter(|it| rest.starts_with(it)).map(|it| it.len()).max();
             shown.extend(found.map_or(&rest[..1], |_| MASK));
             rest = &rest[found.unwrap_or(1)..];
         }
@@ -102,10 +88,7 @@ mod tests {
         let text = b"key sk-0123456789, not sk-0";
         for at in 0..text.len() {
             let mut masker = Masker::new(["sk-0123456789"].into_iter());
-            let shown = [
-                masker.push(&text[..at], false),
-                masker.push(&text[at..], true),
-            ];
+            let shown = [masker.push(&text[..at], false), masker.push(&text[at..], true)];
             assert_eq!(shown.concat(), b"key [masked], not sk-0");
         }
     }

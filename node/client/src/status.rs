@@ -32,18 +32,13 @@ pub(crate) type Reported = (Status, Vec<v1::PartyReport>);
 /// Every detail of a status, with the rules in force. Its state is still that of the nodes alone.
 pub(crate) async fn of_all(client: &Client) -> Result<(Reported, Option<InForce>), Failure> {
     let deadline = client.left().min(NODE_TIMEOUT);
-    let (answers, (parties, party_certificates), verifiers) = futures::join!(
-        ask_nodes(client, true),
-        pins::ask(client, deadline),
-        verifiers::ask(client, deadline),
-    );
+    let (answers, (parties, party_certificates), verifiers) =
+        futures::join!(ask_nodes(client, true), pins::ask(client, deadline), verifiers::ask(client, deadline),);
     let mut report = report(client, &answers)?;
     let own_certificate = [client.certificate()].into_iter();
     let of_nodes = answers.iter().flatten().filter_map(certificates::of_node);
-    report.certificates = certificates::judge(
-        own_certificate.chain(of_nodes).chain(party_certificates),
-        world::now_unix_ms(),
-    );
+    report.certificates =
+        certificates::judge(own_certificate.chain(of_nodes).chain(party_certificates), world::now_unix_ms());
     report.parties = parties;
     report.verifiers = verifiers;
     let rules = add_backup_and_hints(client, &mut report).await;
@@ -59,11 +54,7 @@ fn reports_of_leader(answers: &[Result<ClusterResponse, CallError>]) -> Vec<v1::
 impl Status {
     /// The latest state time that a node reports.
     pub fn state_time(&self) -> u64 {
-        self.nodes
-            .iter()
-            .map(|it| it.state_time_ms.0)
-            .max()
-            .unwrap_or_default()
+        self.nodes.iter().map(|it| it.state_time_ms.0).max().unwrap_or_default()
     }
 }
 
@@ -74,9 +65,7 @@ async fn add_backup_and_hints(client: &Client, report: &mut Status) -> Option<In
         None => Ok(None),
     };
     let backup = backup.unwrap_or_else(|failure| {
-        client
-            .reporter()
-            .notice(format!("the backup cannot be used: {}", failure.text));
+        client.reporter().notice(format!("the backup cannot be used: {}", failure.text));
         None
     });
     let now_ms = world::now_unix_ms();
@@ -87,11 +76,7 @@ async fn add_backup_and_hints(client: &Client, report: &mut Status) -> Option<In
     let answering = roster.voters().filter(answers).count();
     let mut in_force = None;
     if answering > 0 {
-        let governance = client
-            .nodes
-            .governance(client.left().min(NODE_TIMEOUT))
-            .await
-            .ok();
+        let governance = client.nodes.governance(client.left().min(NODE_TIMEOUT)).await.ok();
         in_force = governance.and_then(|it| InForce::read(&it).ok());
     }
     let situation = hints::Situation {
@@ -104,32 +89,16 @@ async fn add_backup_and_hints(client: &Client, report: &mut Status) -> Option<In
         backed_up: backup.map(|it| it.checkpoint.origin.history),
     };
     report.hints = situation.hints();
-    report.hints.splice(
-        ..0,
-        (answering == 0)
-            .then(|| client.config().start_hint())
-            .flatten(),
-    );
+    report.hints.splice(..0, (answering == 0).then(|| client.config().start_hint()).flatten());
     if report.rollbacks.len() >= redlatch_model::view::ROLLBACKS_MAX {
         let hint = "more rollbacks may exist: redlatch red show lists all";
         report.hints.push(hint.to_owned());
     }
     if let Some(in_force) = &in_force {
-        report
-            .hints
-            .extend(ends::hints(in_force, report.state_time()));
+        report.hints.extend(ends::hints(in_force, report.state_time()));
         report.hints.extend(client.config().trial_warning(in_force));
-        let has_checks = |name: &&Name| {
-            in_force
-                .constitution
-                .checks
-                .iter()
-                .any(|it| it.repository == **name)
-        };
-        let unchecked = in_force
-            .gated_repositories()
-            .into_iter()
-            .filter(|it| !has_checks(it));
+        let has_checks = |name: &&Name| in_force.constitution.checks.iter().any(|it| it.repository == **name);
+        let unchecked = in_force.gated_repositories().into_iter().filter(|it| !has_checks(it));
         report.unchecked_repositories = unchecked.map(ToString::to_string).collect();
     }
     in_force
@@ -153,21 +122,13 @@ pub(crate) async fn with_reports(client: &Client) -> Result<Reported, Failure> {
 /// The answer of each member, in the order of the members. A node reads its whole state for `state_digest`.
 async fn ask_nodes(client: &Client, state_digest: bool) -> Vec<Result<ClusterResponse, CallError>> {
     let (nodes, within) = (&client.nodes, client.left().min(NODE_TIMEOUT));
-    let request = v1::ClusterRequest {
-        state_digest,
-        ..v1::ClusterRequest::default()
-    };
-    let questions = nodes
-        .members()
-        .map(|it| nodes.shown(&it.name, request.clone(), within));
+    let request = v1::ClusterRequest { state_digest, ..v1::ClusterRequest::default() };
+    let questions = nodes.members().map(|it| nodes.shown(&it.name, request.clone(), within));
     join_all(questions).await
 }
 
 /// The report about the nodes.
-fn report(
-    client: &Client,
-    answers: &[Result<ClusterResponse, CallError>],
-) -> Result<Status, Failure> {
+fn report(client: &Client, answers: &[Result<ClusterResponse, CallError>]) -> Result<Status, Failure> {
     // If no node accepts the caller, say so instead of reporting the cluster as down.
     let denied = answers.iter().find_map(|answer| match answer {
         Err(error @ (CallError::Denied(_) | CallError::NotTrusted(_))) => Some(error.clone()),
@@ -242,11 +203,7 @@ fn difference(a: u64, b: u64) -> i64 {
     i64::try_from(i128::from(a) - i128::from(b)).unwrap_or(i64::MAX)
 }
 
-fn summary(
-    client: &Client,
-    nodes: Vec<Node>,
-    answers: &[Result<ClusterResponse, CallError>],
-) -> Status {
+fn summary(client: &Client, nodes: Vec<Node>, answers: &[Result<ClusterResponse, CallError>]) -> Status {
     let history = client.history();
     let answered = || {
         let shown = answers.iter().flatten();
@@ -300,11 +257,7 @@ fn stop_path(status: &ClusterResponse) -> (Option<u64>, bool) {
 }
 
 fn drift(it: v1::Drift) -> Drift {
-    Drift {
-        repository: it.repository,
-        kind: it.kind,
-        text: it.text,
-    }
+    Drift { repository: it.repository, kind: it.kind, text: it.text }
 }
 
 /// Lists a party once, also if two nodes believe that they lead.
@@ -315,12 +268,7 @@ fn unlisted_builds<'a>(answers: impl Iterator<Item = &'a ClusterResponse>) -> Ve
 
 impl From<v1::UnlistedBuild> for UnlistedBuild {
     fn from(it: v1::UnlistedBuild) -> UnlistedBuild {
-        UnlistedBuild {
-            role: it.role,
-            name: it.name,
-            build_id: it.build_id,
-            is_certain: it.is_certain,
-        }
+        UnlistedBuild { role: it.role, name: it.name, build_id: it.build_id, is_certain: it.is_certain }
     }
 }
 

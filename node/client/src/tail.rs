@@ -38,21 +38,12 @@ pub enum Next {
 impl Tail {
     /// Starts at position `next`. Uses its own choice of node, independent of other users of `nodes`.
     pub fn new(nodes: &Nodes, next: u64) -> Tail {
-        Tail {
-            nodes: nodes.with_own_preference(),
-            next,
-            follow: true,
-            stream: None,
-            last_message: Monotonic::now(),
-        }
+        Tail { nodes: nodes.with_own_preference(), next, follow: true, stream: None, last_message: Monotonic::now() }
     }
 
     /// Like [`Tail::new`], but stops at the current end of the journal.
     pub fn until_end(nodes: &Nodes, next: u64) -> Tail {
-        Tail {
-            follow: false,
-            ..Tail::new(nodes, next)
-        }
+        Tail { follow: false, ..Tail::new(nodes, next) }
     }
 
     /// The next position to read.

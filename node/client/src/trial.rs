@@ -2,9 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use redlatch_types::records::{
-    CheckV1, GateReceiptV1, GateVerdict, ProtectionV1, Text, path_matcher,
-};
+use redlatch_types::records::{CheckV1, GateReceiptV1, GateVerdict, ProtectionV1, Text, path_matcher};
 use redlatch_types::{Bytes, Digest};
 use serde::{Deserialize, Serialize};
 
@@ -25,9 +23,8 @@ pub const FILE: &str = "trial.json";
 
 /// The endings of the files that a trial breaks. It also breaks executable files.
 const SOURCE_ENDINGS: [&str; 30] = [
-    "py", "pyx", "js", "mjs", "cjs", "jsx", "ts", "mts", "cts", "tsx", "vue", "svelte", "rs", "go",
-    "java", "kt", "scala", "groovy", "c", "h", "cc", "cpp", "hpp", "cs", "rb", "php", "pl", "pm",
-    "swift", "sh",
+    "py", "pyx", "js", "mjs", "cjs", "jsx", "ts", "mts", "cts", "tsx", "vue", "svelte", "rs", "go", "java", "kt",
+    "scala", "groovy", "c", "h", "cc", "cpp", "hpp", "cs", "rb", "php", "pl", "pm", "swift", "sh",
 ];
 /// Not valid in any of these languages.
 const BROKEN: &[u8] = b") ] } redlatch has broken this file on purpose\n";
@@ -89,14 +86,7 @@ pub async fn run(
     let (branch, id) = crate::clone::default_branch(&Git::in_folder(Path::new(".")), repo)?
         .ok_or_else(|| usage(&format!("{repo} has no default branch")))?;
     let (branch, id) = (branch.trim_start_matches("refs/heads/"), hex::encode(id));
-    let attest = Attest::of(
-        check.name.clone(),
-        &check.repository,
-        repo,
-        &id,
-        &check.command,
-        check.time_limit_seconds,
-    );
+    let attest = Attest::of(check.name.clone(), &check.repository, repo, &id, &check.command, check.time_limit_seconds);
     let mut workspace = Workspace::fetch(sandbox, &attest)?;
     workspace.terms = check.terms.clone();
     workspace.protection = Some(protection);
@@ -109,10 +99,7 @@ pub async fn run(
     };
     let (receipt, log) = workspace.run(None, None, Cache::None).await?;
     if !has_passed(&receipt) {
-        return Ok(result(
-            TrialVerdict::HeadFails,
-            failure_text(&head, &receipt, &log),
-        ));
+        return Ok(result(TrialVerdict::HeadFails, failure_text(&head, &receipt, &log)));
     }
     let Some(broken) = broken_copy(&workspace, check).await? else {
         return Ok(result(
@@ -120,21 +107,16 @@ pub async fn run(
             format!("passes on {head}, which has no source file that the trial could break"),
         ));
     };
-    Ok(
-        match has_passed(&workspace.run_other(&broken, Cache::None).await?.0) {
-            true => result(
-                TrialVerdict::BrokenPasses,
-                format!(
-                    "does not test the commit: it passes on {head}, and also if every source file is broken on purpose. \
+    Ok(match has_passed(&workspace.run_other(&broken, Cache::None).await?.0) {
+        true => result(
+            TrialVerdict::BrokenPasses,
+            format!(
+                "does not test the commit: it passes on {head}, and also if every source file is broken on purpose. \
              It may test an installed copy of the project, or find no tests."
-                ),
             ),
-            false => result(
-                TrialVerdict::Sound,
-                format!("passes on {head}, and fails if the source files are broken"),
-            ),
-        },
-    )
+        ),
+        false => result(TrialVerdict::Sound, format!("passes on {head}, and fails if the source files are broken")),
+    })
 }
 
 fn has_passed(receipt: &GateReceiptV1) -> bool {
@@ -143,13 +125,7 @@ fn has_passed(receipt: &GateReceiptV1) -> bool {
 
 fn failure_text(head: &str, receipt: &GateReceiptV1, log: &[u8]) -> String {
     let found = &receipt.verdict_and_findings;
-    let findings = Vec::from_iter(
-        found
-            .findings
-            .iter()
-            .map(Text::as_str)
-            .filter(|it| *it != SETUP_CACHED),
-    );
+    let findings = Vec::from_iter(found.findings.iter().map(Text::as_str).filter(|it| *it != SETUP_CACHED));
     let cause = likely_cause(log).unwrap_or(match found.verdict {
         GateVerdict::NothingChecked => "the command prints nothing: make it print what it checks",
         _ if findings.contains(&SETUP_FAILED) => "the setup does not fit this project: choose another one with --setup",
@@ -166,52 +142,28 @@ fn failure_text(head: &str, receipt: &GateReceiptV1, log: &[u8]) -> String {
 /// The entries of `git ls-tree -r -z` that are source files: mode and path. Tests and defining paths are none.
 fn sources<'a>(check: &CheckV1, listing: &'a str) -> Vec<(&'a str, &'a str)> {
     let is_kept = path_matcher(&[&check.defining_paths[..], &check.terms.test_paths].concat());
-    let entries = listing
-        .split_terminator('\0')
-        .filter_map(|it| Some((it.get(..6)?, it.split_once('\t')?.1)));
-    let has_ending = |path: &str| {
-        path.rsplit_once('.')
-            .is_some_and(|(_, it)| SOURCE_ENDINGS.contains(&it))
-    };
+    let entries = listing.split_terminator('\0').filter_map(|it| Some((it.get(..6)?, it.split_once('\t')?.1)));
+    let has_ending = |path: &str| path.rsplit_once('.').is_some_and(|(_, it)| SOURCE_ENDINGS.contains(&it));
     let is_source = |mode, path| mode == "100755" || mode == "100644" && has_ending(path);
     // The script that a command names is the check, whatever its name.
-    let is_named = |path| {
-        check
-            .command
-            .as_str()
-            .split_whitespace()
-            .any(|it| it == path)
-    };
-    entries
-        .filter(|(mode, path)| is_source(*mode, path) && !is_kept(path) && !is_named(*path))
-        .collect()
+    let is_named = |path| check.command.as_str().split_whitespace().any(|it| it == path);
+    entries.filter(|(mode, path)| is_source(*mode, path) && !is_kept(path) && !is_named(*path)).collect()
 }
 
 /// A child of the workspace's commit in which every source file is broken. `None` if there is no source file.
-async fn broken_copy(
-    workspace: &Workspace<'_>,
-    check: &CheckV1,
-) -> Result<Option<ObjectId>, Failure> {
+async fn broken_copy(workspace: &Workspace<'_>, check: &CheckV1) -> Result<Option<ObjectId>, Failure> {
     let head = workspace.commit().to_string();
     let listing = workspace.list(&["ls-tree", "-r", "-z", &head]).await?;
     let sources = sources(check, &listing);
     if sources.is_empty() {
         return Ok(None);
     }
-    let git = workspace
-        .git()
-        .clone()
-        .with("GIT_INDEX_FILE", workspace.folder.path().join("broken"));
+    let git = workspace.git().clone().with("GIT_INDEX_FILE", workspace.folder.path().join("broken"));
     let blob = git.run_with_input(&["hash-object", "-w", "--stdin"], BROKEN)?;
     let blob = String::from_utf8_lossy(blob.trim_ascii());
-    let entries = sources
-        .iter()
-        .map(|(mode, path)| format!("{mode} {blob}\t{path}\0"));
+    let entries = sources.iter().map(|(mode, path)| format!("{mode} {blob}\t{path}\0"));
     git.run(&["read-tree", &head])?;
-    git.run_with_input(
-        &["update-index", "-z", "--index-info"],
-        String::from_iter(entries).as_bytes(),
-    )?;
+    git.run_with_input(&["update-index", "-z", "--index-info"], String::from_iter(entries).as_bytes())?;
     let tree = git.line(&["write-tree"])?;
     let commit = git.line(&[
         "-c",

@@ -58,9 +58,7 @@ struct Prepared {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 enum NotUpdated {
     /// The nodes prove fewer roster changes than the file already includes.
-    #[error(
-        "the policy file is for roster {file}, but the nodes prove only rosters up to {proven}"
-    )]
+    #[error("the policy file is for roster {file}, but the nodes prove only rosters up to {proven}")]
     NodesBehind {
         /// Roster of the file.
         file: RosterEpoch,
@@ -84,9 +82,9 @@ impl From<NotUpdated> for Failure {
     fn from(error: NotUpdated) -> Failure {
         let failure = Failure::new(ExitCode::Refused, format!("refused: {error}"));
         match error {
-            NotUpdated::NodesBehind { .. } | NotUpdated::EarlierHistory { .. } => failure.hint(
-                    "the nodes that answered are behind, or hide changes: try again when other nodes answer",
-            ),
+            NotUpdated::NodesBehind { .. } | NotUpdated::EarlierHistory { .. } => {
+                failure.hint("the nodes that answered are behind, or hide changes: try again when other nodes answer")
+            }
             NotUpdated::NoKnownRoster(_) => {
                 failure.hint("start from the trust policy that was published with this genesis")
             }
@@ -94,33 +92,23 @@ impl From<NotUpdated> for Failure {
     }
 }
 
-fn prepare(
-    old: &Policy,
-    mark: Option<RosterEpoch>,
-    rosters: &RosterChain,
-) -> Result<Prepared, NotUpdated> {
+fn prepare(old: &Policy, mark: Option<RosterEpoch>, rosters: &RosterChain) -> Result<Prepared, NotUpdated> {
     let proven = rosters.epoch();
     if let Some(file) = mark.filter(|file| *file > proven) {
         return Err(NotUpdated::NodesBehind { file, proven });
     }
     let (file, known) = (old.origin(), rosters.origin());
     if file.organism == known.organism && file.history > known.history {
-        return Err(NotUpdated::EarlierHistory {
-            file: file.history,
-            proven: known.history,
-        });
+        return Err(NotUpdated::EarlierHistory { file: file.history, proven: known.history });
     }
-    Ok(Prepared {
-        epoch: proven,
-        policy: rosters.policy(old).map_err(NotUpdated::NoKnownRoster)?,
-    })
+    Ok(Prepared { epoch: proven, policy: rosters.policy(old).map_err(NotUpdated::NoKnownRoster)? })
 }
 
 /// The roster that the file names. A file published with a genesis, or written by hand, names none.
 fn read_mark(path: &Path) -> Result<Option<RosterEpoch>, Failure> {
     let bytes = file::read_file(path)?;
-    let text = text::decode(&bytes)
-        .map_err(|error| Failure::new(ExitCode::Usage, format!("{}: {error}", path.display())))?;
+    let text =
+        text::decode(&bytes).map_err(|error| Failure::new(ExitCode::Usage, format!("{}: {error}", path.display())))?;
     let mut marks = text.lines().filter_map(|line| line.strip_prefix(MARK));
     let Some(mark) = marks.next() else {
         return Ok(None);
@@ -142,9 +130,7 @@ fn answer(path: &Path, old: &Policy, update: &Prepared) -> PolicyUpdated {
     let keys = |policy: &Policy| -> Vec<(String, String)> {
         let groups = [Some(policy.nodes()), policy.witnesses()];
         let members = groups.into_iter().flatten().flat_map(|it| &it.members);
-        members
-            .map(|it| (it.label.clone(), it.key.to_string()))
-            .collect()
+        members.map(|it| (it.label.clone(), it.key.to_string())).collect()
     };
     let (before, after) = (keys(old), keys(&update.policy));
     let labels_missing_in = |other: &[(String, String)], keys: &[(String, String)]| {

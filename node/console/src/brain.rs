@@ -34,9 +34,7 @@ const ANSWERS_MAX: usize = 32;
 
 /// These routes answer at once, so they never keep a connection of the browser.
 pub(crate) fn routes() -> Routes {
-    Router::new()
-        .route(impact::POLL, get(impact::poll))
-        .route(drift::POLL, get(drift::poll))
+    Router::new().route(impact::POLL, get(impact::poll)).route(drift::POLL, get(drift::poll))
 }
 
 /// `None` while the brain works.
@@ -139,10 +137,7 @@ mod tests {
             tokio::task::yield_now().await;
         }
         let shown = part("x", "/poll", &get("a", Visit::Poll), |_| html! {}).0;
-        assert!(
-            shown.contains("Not known: &lt;b&gt;; install it"),
-            "{shown}"
-        );
+        assert!(shown.contains("Not known: &lt;b&gt;; install it"), "{shown}");
         assert!(!shown.contains("data-pending"), "{shown}");
         assert_eq!(get("a", Visit::Load), None);
 

@@ -42,10 +42,8 @@ impl SharedCases {
         let mut ledger = Ledger::default();
         loop {
             self.wanted.notified().await;
-            let count =
-                async { common.client("approver")?.autonomy(&mut ledger, None).await }.await;
-            self.latest
-                .send_replace(Some((Monotonic::now(), Arc::new(count))));
+            let count = async { common.client("approver")?.autonomy(&mut ledger, None).await }.await;
+            self.latest.send_replace(Some((Monotonic::now(), Arc::new(count))));
             world::sleep(COUNT_PAUSE).await;
         }
     }

@@ -43,9 +43,8 @@ async fn load(context: &ConsoleContext, part: &str, query: &Query) -> Result<Res
         let format = ObjectFormat::of_name(&query.require::<String>("format")?)?;
         let repository = Repository::of(context, &query.require("repository")?, format)?;
         let log = repository.log(&query.require("digest")?).await;
-        let log = log.map_err(|it| {
-            it.hint("only a runner service stores its logs, and only in the gated repository")
-        })?;
+        let log =
+            log.map_err(|it| it.hint("only a runner service stores its logs, and only in the gated repository"))?;
         return Ok(listing("the program", &String::from_utf8_lossy(&log)).into_response());
     }
     let range = Range::of_query(query)?;
@@ -56,9 +55,7 @@ async fn load(context: &ConsoleContext, part: &str, query: &Query) -> Result<Res
     }
     let files = comparison.files().await?;
     if part == "files" {
-        return Ok(view::files(&comparison, &files, skip)
-            .await?
-            .into_response());
+        return Ok(view::files(&comparison, &files, skip).await?.into_response());
     }
     let number: usize = query.require("file")?;
     let file = files.get(number).ok_or_else(|| invalid("file"))?;
@@ -75,15 +72,8 @@ async fn load(context: &ConsoleContext, part: &str, query: &Query) -> Result<Res
 
 /// A fold that loads the log of a check or a run when it is opened.
 pub(crate) fn log(repository: &Name, commit: &str, digest: &Digest, summary: Markup) -> Markup {
-    let format = if commit.len() == ObjectFormat::Sha256.digits() {
-        "sha256"
-    } else {
-        "sha1"
-    };
-    let url = Query::default()
-        .with("repository", repository)
-        .with("format", format)
-        .with("digest", digest)
-        .at("/git/log");
+    let format = if commit.len() == ObjectFormat::Sha256.digits() { "sha256" } else { "sha1" };
+    let url =
+        Query::default().with("repository", repository).with("format", format).with("digest", digest).at("/git/log");
     html! { details.log { summary { (summary) " " span.link { "log" } } (loader(&url, "Load the log", false)) } }
 }

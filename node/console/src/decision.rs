@@ -174,11 +174,7 @@ async fn send_answer(
 
 /// What the page says after the journal has recorded the answer.
 fn outcome(answer: &Answer, recorded: Recorded) -> Value {
-    let Recorded {
-        persons,
-        required,
-        ended,
-    } = recorded;
+    let Recorded { persons, required, ended } = recorded;
     let is_decided = ended || persons >= required;
     let text = match answer {
         Answer::Approve => format!("approved: {persons} of {required} persons"),
@@ -195,10 +191,8 @@ async fn explain(client: &Client, digest: IntentDigest, failure: Failure) -> Fai
     match client.intent(digest).await {
         Ok(report) if report.state != UNDECIDED => {
             let state = report.state.replace('_', " ");
-            let text = format!(
-                "your answer was not recorded, because this intent is {state} already: {}",
-                report.summary
-            );
+            let text =
+                format!("your answer was not recorded, because this intent is {state} already: {}", report.summary);
             Failure::new(ExitCode::Refused, text).hint("load the page again to see what happened")
         }
         _ => failure,
@@ -242,11 +236,7 @@ mod tests {
 
     #[test]
     fn says_how_many_persons_have_approved() {
-        let recorded = |persons, ended| Recorded {
-            persons,
-            required: 2,
-            ended,
-        };
+        let recorded = |persons, ended| Recorded { persons, required: 2, ended };
         let first = outcome(&Answer::Approve, recorded(1, false));
         assert_eq!(first["outcome"], "approved: 1 of 2 persons");
         assert_eq!(first["ended"], false);

@@ -109,14 +109,11 @@ fn report(session: &Session, format: Format) -> Done {
     let records = session.folder.written.iter();
     let answer = EnrolledPasskeys {
         person: session.person.to_string(),
-        records: records
-            .map(|(path, _)| path.display().to_string())
-            .collect(),
+        records: records.map(|(path, _)| path.display().to_string()).collect(),
     };
     if answer.records.is_empty() {
         let text = format!("no passkey of {} was written", answer.person);
-        return Err(Failure::new(ExitCode::Error, text)
-            .hint("run the command again, and follow the page to its end"));
+        return Err(Failure::new(ExitCode::Error, text).hint("run the command again, and follow the page to its end"));
     }
     output::print(format, &answer, |answer| {
         let records = answer.records.iter().map(|it| ("record", it.clone()));
@@ -124,10 +121,7 @@ fn report(session: &Session, format: Format) -> Done {
         output::lines(&[person].into_iter().chain(records).collect::<Vec<_>>())
     })?;
     for (path, fingerprint) in &session.folder.written {
-        note(&format!(
-            "{} has the fingerprint {fingerprint}",
-            path.display()
-        ));
+        note(&format!("{} has the fingerprint {fingerprint}", path.display()));
     }
     note(
         "next: redlatch found plan or redlatch admit takes these files; for a person who is in the organism, run redlatch propose key enrol FILE for each",
@@ -186,8 +180,7 @@ fn main_part(session: &Session) -> Markup {
 /// The names of the devices that have a passkey.
 fn names(session: &Session) -> Vec<String> {
     let keys = session.folder.keys.iter();
-    keys.map(|key| escape::value(key.platform.as_str()))
-        .collect()
+    keys.map(|key| escape::value(key.platform.as_str())).collect()
 }
 
 /// The page's request to start with a new passkey.
@@ -206,19 +199,14 @@ async fn registered(State(enrolment): State<Arc<Enrolment>>, body: Bytes) -> Res
 
 async fn signed(State(enrolment): State<Arc<Enrolment>>, body: Bytes) -> Response {
     let mut session = enrolment.session();
-    let written =
-        read_json(&body).and_then(|it: SignedByBrowser| session.signed(&SoftAssertion::from(it)));
+    let written = read_json(&body).and_then(|it: SignedByBrowser| session.signed(&SoftAssertion::from(it)));
     json_answer(written.map(|key| {
         let device = escape::value(key.platform.as_str());
         let is_complete = session.is_complete();
         if is_complete {
             enrolment.finished.notify_one();
         }
-        progress(
-            &session,
-            is_complete,
-            &format!("The passkey of “{device}” works."),
-        )
+        progress(&session, is_complete, &format!("The passkey of “{device}” works."))
     }))
 }
 

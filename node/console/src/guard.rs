@@ -95,30 +95,18 @@ enum Refused {
 impl Guard {
     /// The guard of a person's own console, with new secrets.
     pub(super) fn of_person(origin: String) -> Guard {
-        let session = Session {
-            start_key: random().to_string(),
-            cookie: random().to_string(),
-            token: random().to_string(),
-        };
+        let session =
+            Session { start_key: random().to_string(), cookie: random().to_string(), token: random().to_string() };
         Guard::new(origin, Some(session))
     }
 
     /// The guard of the shared page.
     pub(super) fn of_shared_page(origin: String, password: Option<String>) -> Guard {
-        Guard {
-            password,
-            ..Guard::new(origin, None)
-        }
+        Guard { password, ..Guard::new(origin, None) }
     }
 
     fn new(origin: String, session: Option<Session>) -> Guard {
-        Guard {
-            origin,
-            session,
-            password: None,
-            requests: Semaphore::new(REQUESTS_MAX),
-            refusals: Mutex::default(),
-        }
+        Guard { origin, session, password: None, requests: Semaphore::new(REQUESTS_MAX), refusals: Mutex::default() }
     }
 
     /// The URL that opens a session. `None` for the shared page.
@@ -138,20 +126,12 @@ impl Guard {
         if !is_own_host(headers, &self.origin) {
             return Err(Refused::ForeignHost);
         }
-        if self
-            .password
-            .as_ref()
-            .is_some_and(|it| !has_password(headers, it))
-        {
+        if self.password.as_ref().is_some_and(|it| !has_password(headers, it)) {
             return Err(Refused::NoPassword);
         }
         let Some(session) = &self.session else {
             // The shared page changes nothing.
-            return if is_change {
-                Err(Refused::NoSession)
-            } else {
-                Ok(())
-            };
+            return if is_change { Err(Refused::NoSession) } else { Ok(()) };
         };
         if !has_cookie(headers, &cookie_name(&self.origin), &session.cookie) {
             return Err(Refused::NoSession);
@@ -168,46 +148,24 @@ impl Guard {
     /// Answers the start URL: sets the cookie and leads to the first page.
     fn start(&self, uri: &Uri, headers: &HeaderMap) -> Result<Response, Refused> {
         let session = self.session.as_ref();
-        let opened = session
-            .filter(|it| is_own_host(headers, &self.origin) && has_start_key(uri, &it.start_key));
+        let opened = session.filter(|it| is_own_host(headers, &self.origin) && has_start_key(uri, &it.start_key));
         let session = opened.ok_or(Refused::NoSession)?;
         let name = cookie_name(&self.origin);
-        let cookie = format!(
-            "{name}={}; HttpOnly; SameSite=Strict; Path=/",
-            session.cookie
-        );
-        let headers = [
-            (header::LOCATION, "/".to_owned()),
-            (header::SET_COOKIE, cookie),
-        ];
+        let cookie = format!("{name}={}; HttpOnly; SameSite=Strict; Path=/", session.cookie);
+        let headers = [(header::LOCATION, "/".to_owned()), (header::SET_COOKIE, cookie)];
         Ok((StatusCode::SEE_OTHER, headers).into_response())
     }
 
     /// Logs and answers a refused request. The log gets no query and no header, because those may have a secret.
     fn refuse(&self, refused: Refused, request: &Request) -> Response {
         let (method, path) = (request.method(), request.uri().path());
-        let (failure, peer) = (
-            refused.failure(&self.origin),
-            request.extensions().get::<IpAddr>().copied(),
-        );
-        let count = self
-            .refusals
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .count(peer, Monotonic::now());
+        let (failure, peer) = (refused.failure(&self.origin), request.extensions().get::<IpAddr>().copied());
+        let count = self.refusals.lock().unwrap_or_else(PoisonError::into_inner).count(peer, Monotonic::now());
         if count <= REFUSALS_MAX {
             let asked = plain(shorten(format!("{method} {path}"), LOGGED_CHARS_MAX));
             let peer = peer.map_or("this computer".to_owned(), |it| it.to_string());
-            let last = if count == REFUSALS_MAX {
-                "; its further refusals in this minute are not logged"
-            } else {
-                ""
-            };
-            note(&format!(
-                "{} refused {asked} from {peer}: {}{last}",
-                time(world::now_unix_ms()),
-                failure.text
-            ));
+            let last = if count == REFUSALS_MAX { "; its further refusals in this minute are not logged" } else { "" };
+            note(&format!("{} refused {asked} from {peer}: {}{last}", time(world::now_unix_ms()), failure.text));
         }
         // A browser asks for the password only after this answer. Behind a proxy, all browsers have one address.
         let is_first_visit = !request.headers().contains_key(header::AUTHORIZATION);
@@ -217,19 +175,13 @@ impl Guard {
         }
         if count > REFUSALS_MAX {
             let pause = [(header::RETRY_AFTER, WINDOW.as_secs())];
-            return (
-                StatusCode::TOO_MANY_REQUESTS,
-                pause,
-                page::json_problem(&failure),
-            )
-                .into_response();
+            return (StatusCode::TOO_MANY_REQUESTS, pause, page::json_problem(&failure)).into_response();
         }
         if *method != Method::GET {
             return page::json_problem(&failure);
         }
         // A link from another site brings no cookie, but a link on this page does.
-        let again = (refused == Refused::NoSession && path != START)
-            .then(|| format!("{}{path}", self.origin));
+        let again = (refused == Refused::NoSession && path != START).then(|| format!("{}{path}", self.origin));
         page::refusal(&failure, again.as_deref())
     }
 }
@@ -237,26 +189,17 @@ impl Guard {
 impl Refused {
     fn failure(self, origin: &str) -> Failure {
         let (text, hint) = match self {
-            Refused::ForeignHost => (
-                "this address is not the console's own",
-                format!("open {origin}"),
-            ),
+            Refused::ForeignHost => ("this address is not the console's own", format!("open {origin}")),
             Refused::NoSession => (
                 "this browser has no session with the console",
                 "open the start URL that `redlatch console` printed in the terminal".to_owned(),
             ),
-            Refused::ForeignOrigin => (
-                "the request comes from another site",
-                format!("open {origin} and act there"),
-            ),
+            Refused::ForeignOrigin => ("the request comes from another site", format!("open {origin} and act there")),
             Refused::NoPassword => (
                 "the token of this page is missing or wrong",
                 "log in with any name, and the token as the password".to_owned(),
             ),
-            Refused::NoToken => (
-                "the page is from an earlier run of the console",
-                "load the page again".to_owned(),
-            ),
+            Refused::NoToken => ("the page is from an earlier run of the console", "load the page again".to_owned()),
         };
         Failure::new(ExitCode::Refused, text).hint(hint)
     }
@@ -264,19 +207,14 @@ impl Refused {
 
 /// Puts the guard before all routes, and the security headers on all responses.
 pub(super) fn protect(routes: Router, guard: Arc<Guard>) -> Router {
-    routes
-        .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
-        .layer(middleware::from_fn_with_state(guard, answer))
+    routes.layer(DefaultBodyLimit::max(BODY_BYTES_MAX)).layer(middleware::from_fn_with_state(guard, answer))
 }
 
 async fn answer(State(guard): State<Arc<Guard>>, request: Request, next: Next) -> Response {
     let mut response = judge(&guard, request, next).await;
     for (name, value) in RESPONSE_HEADERS {
         let headers = response.headers_mut();
-        headers.insert(
-            HeaderName::from_static(name),
-            HeaderValue::from_static(value),
-        );
+        headers.insert(HeaderName::from_static(name), HeaderValue::from_static(value));
     }
     response
 }
@@ -306,13 +244,7 @@ fn has_password(headers: &HeaderMap, password: &str) -> bool {
         let (scheme, value) = only(headers, "authorization")?.split_once(' ')?;
         match scheme.to_ascii_lowercase().as_str() {
             "bearer" => Some(value.to_owned()),
-            "basic" => Some(
-                String::from_utf8(BASE64_STANDARD.decode(value).ok()?)
-                    .ok()?
-                    .split_once(':')?
-                    .1
-                    .to_owned(),
-            ),
+            "basic" => Some(String::from_utf8(BASE64_STANDARD.decode(value).ok()?).ok()?.split_once(':')?.1.to_owned()),
             _ => None,
         }
     };
@@ -419,19 +351,11 @@ mod tests {
             ("cookie", Some("redlatch-7480=00"), Refused::NoSession),
             ("origin", None, Refused::ForeignOrigin),
             ("origin", Some("null"), Refused::ForeignOrigin),
-            (
-                "origin",
-                Some("http://localhost:7481"),
-                Refused::ForeignOrigin,
-            ),
+            ("origin", Some("http://localhost:7481"), Refused::ForeignOrigin),
             (TOKEN_HEADER, None, Refused::NoToken),
             (TOKEN_HEADER, Some("00"), Refused::NoToken),
         ] {
-            assert_eq!(
-                change(&guard, name, value),
-                Err(expected),
-                "{name} {value:?}"
-            );
+            assert_eq!(change(&guard, name, value), Err(expected), "{name} {value:?}");
         }
     }
 
@@ -458,18 +382,12 @@ mod tests {
     fn only_the_start_url_opens_a_session() {
         let guard = Guard::of_person(ORIGIN.to_owned());
         let own = headers(&[("host", "localhost:7480")]);
-        let url: Uri = guard
-            .start_url()
-            .and_then(|it| it.parse().ok())
-            .expect("a URL");
+        let url: Uri = guard.start_url().and_then(|it| it.parse().ok()).expect("a URL");
         let opened = guard.start(&url, &own).expect("opened");
         assert_eq!(opened.status(), StatusCode::SEE_OTHER);
         let cookie = opened.headers().get(header::SET_COOKIE);
         let cookie = cookie.and_then(|it| it.to_str().ok()).expect("a cookie");
-        assert!(
-            cookie.contains("; HttpOnly; SameSite=Strict; Path=/"),
-            "{cookie}"
-        );
+        assert!(cookie.contains("; HttpOnly; SameSite=Strict; Path=/"), "{cookie}");
         for wrong in ["/start", "/start?key=", "/start?key=00"] {
             let answer = guard.start(&Uri::from_static(wrong), &own);
             assert_eq!(answer.err(), Some(Refused::NoSession), "{wrong}");
@@ -489,39 +407,20 @@ mod tests {
         assert_eq!(guard.token(), None);
     }
 
-    async fn status(
-        guard: &Arc<Guard>,
-        method: Method,
-        path: &'static str,
-        sent: &[(&'static str, &str)],
-    ) -> u16 {
+    async fn status(guard: &Arc<Guard>, method: Method, path: &'static str, sent: &[(&'static str, &str)]) -> u16 {
         let mut request: Request = Request::default();
         (*request.method_mut(), *request.uri_mut()) = (method, Uri::from_static(path));
         *request.headers_mut() = headers(&[&[("host", "localhost:7480")], sent].concat());
         let routes = protect(Router::new().fallback(async || "done"), Arc::clone(guard));
-        routes
-            .oneshot(request)
-            .await
-            .expect("an answer")
-            .status()
-            .as_u16()
+        routes.oneshot(request).await.expect("an answer").status().as_u16()
     }
 
     #[tokio::test]
     async fn limits_wrong_passwords_and_still_lets_readers_log_in() {
-        let guard = Arc::new(Guard::of_shared_page(
-            ORIGIN.to_owned(),
-            Some("secret".to_owned()),
-        ));
-        let with =
-            async |value: &str| status(&guard, Method::GET, "/", &[("authorization", value)]).await;
+        let guard = Arc::new(Guard::of_shared_page(ORIGIN.to_owned(), Some("secret".to_owned())));
+        let with = async |value: &str| status(&guard, Method::GET, "/", &[("authorization", value)]).await;
         let basic = |pair: &str| format!("Basic {}", BASE64_STANDARD.encode(pair));
-        let wrong = [
-            basic("secret:"),
-            basic("secret"),
-            "Bearer secre".to_owned(),
-            "secret".to_owned(),
-        ];
+        let wrong = [basic("secret:"), basic("secret"), "Bearer secre".to_owned(), "secret".to_owned()];
         for (_, value) in (0..REFUSALS_MAX).zip(wrong.iter().cycle()) {
             assert_eq!(with(value).await, 401, "{value}");
         }
@@ -534,21 +433,14 @@ mod tests {
     #[tokio::test]
     async fn no_limit_keeps_a_person_from_a_stop() {
         let guard = Arc::new(Guard::of_person(ORIGIN.to_owned()));
-        let _busy = guard
-            .requests
-            .try_acquire_many(REQUESTS_MAX.try_into().unwrap())
-            .unwrap();
+        let _busy = guard.requests.try_acquire_many(REQUESTS_MAX.try_into().unwrap()).unwrap();
         for _ in 0..REFUSALS_MAX {
             assert_eq!(status(&guard, Method::POST, "/red", &[]).await, 403);
         }
         assert_eq!(status(&guard, Method::POST, "/red", &[]).await, 429);
         let session = guard.session.as_ref().expect("a session");
         let cookie = format!("redlatch-7480={}", session.cookie);
-        let own = [
-            ("cookie", &*cookie),
-            ("origin", ORIGIN),
-            (TOKEN_HEADER, &session.token),
-        ];
+        let own = [("cookie", &*cookie), ("origin", ORIGIN), (TOKEN_HEADER, &session.token)];
         assert_eq!(status(&guard, Method::GET, "/history", &own).await, 503);
         assert_eq!(status(&guard, Method::GET, "/", &own).await, 200);
         assert_eq!(status(&guard, Method::POST, "/red", &own).await, 200);

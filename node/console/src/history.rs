@@ -62,10 +62,7 @@ impl History {
     /// Begins again, unless the index is of this journal.
     fn enter(&mut self, journal: String) {
         if self.journal != journal {
-            *self = History {
-                journal,
-                ..History::default()
-            };
+            *self = History { journal, ..History::default() };
         }
     }
 
@@ -88,12 +85,8 @@ impl History {
     /// A missing or damaged file gives an empty history.
     fn load(path: &Path) -> History {
         let bytes = std::fs::read(path).unwrap_or_default();
-        let checked = bytes
-            .split_first_chunk()
-            .filter(|(digest, rest)| Digest::of(rest).0 == **digest);
-        checked
-            .and_then(|(_, rest)| minicbor::decode(rest).ok())
-            .unwrap_or_default()
+        let checked = bytes.split_first_chunk().filter(|(digest, rest)| Digest::of(rest).0 == **digest);
+        checked.and_then(|(_, rest)| minicbor::decode(rest).ok()).unwrap_or_default()
     }
 
     fn save(&self, path: &Path) {
@@ -102,14 +95,8 @@ impl History {
             return;
         }
         let bytes = self.to_canonical();
-        if let Err(error) = file::replace_file(
-            path,
-            &[&Digest::of(&bytes).0, &bytes[..]].concat(),
-            Access::Private,
-        ) {
-            note(&format!(
-                "the next start will read the whole journal again: {error}"
-            ));
+        if let Err(error) = file::replace_file(path, &[&Digest::of(&bytes).0, &bytes[..]].concat(), Access::Private) {
+            note(&format!("the next start will read the whole journal again: {error}"));
         }
     }
 }
@@ -136,30 +123,17 @@ impl SharedHistory {
         self.change(|it| *it = loaded);
         loop {
             // The strip on each page says why no node answers.
-            if self
-                .follow_for_a_while(&common, &path, &mut saved)
-                .await
-                .is_err()
-            {
+            if self.follow_for_a_while(&common, &path, &mut saved).await.is_err() {
                 self.change(|it| it.is_caught_up = false);
                 world::sleep(POLL_INTERVAL).await;
             }
         }
     }
 
-    async fn follow_for_a_while(
-        &self,
-        common: &Common,
-        path: &Path,
-        saved: &mut u64,
-    ) -> Result<(), Failure> {
-        let (client, until) = (
-            common.client("approver")?,
-            Monotonic::now().plus(CLIENT_LIFETIME),
-        );
+    async fn follow_for_a_while(&self, common: &Common, path: &Path, saved: &mut u64) -> Result<(), Failure> {
+        let (client, until) = (common.client("approver")?, Monotonic::now().plus(CLIENT_LIFETIME));
         while Monotonic::now() < until {
-            self.read_new_leaves(&client.for_call().await?, until)
-                .await?;
+            self.read_new_leaves(&client.for_call().await?, until).await?;
             let size = self.read().size;
             if size.abs_diff(*saved) > *saved / GROWTH_BETWEEN_SAVES {
                 tokio::task::block_in_place(|| self.read().save(path));

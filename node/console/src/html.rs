@@ -85,8 +85,7 @@ pub(crate) fn is_time(word: &str) -> bool {
 }
 
 fn abridged(escaped: &str) -> Markup {
-    let is_id =
-        |word: &str| matches!(word.len(), 40 | 64) && word.bytes().all(|it| it.is_ascii_hexdigit());
+    let is_id = |word: &str| matches!(word.len(), 40 | 64) && word.bytes().all(|it| it.is_ascii_hexdigit());
     html! {
         @for piece in escaped.split_inclusive(' ') {
             @let word = piece.trim_end_matches([' ', ',', ';', ':', '.']);
@@ -140,10 +139,7 @@ pub(crate) fn free_text(author: &str, texts: &[(&str, &str)]) -> Markup {
         true => escape::lines(text),
         false => Vec::from_iter(text.split('\n').map(escape::line)).join("\n"),
     };
-    framed(
-        author,
-        html! { dl { @for (name, text) in texts { (row(name, html! { (escaped(name, text)) })) } } },
-    )
+    framed(author, html! { dl { @for (name, text) in texts { (row(name, html! { (escaped(name, text)) })) } } })
 }
 
 /// A file or a log, in a frame with its author.
@@ -183,10 +179,7 @@ pub(crate) fn loader(url: &str, text: &str, is_required: bool) -> Markup {
 }
 
 /// A table whose rows become cards on a narrow screen.
-pub(crate) fn table<const N: usize>(
-    headings: [&str; N],
-    rows: impl IntoIterator<Item = [Markup; N]>,
-) -> Markup {
+pub(crate) fn table<const N: usize>(headings: [&str; N], rows: impl IntoIterator<Item = [Markup; N]>) -> Markup {
     html! {
         table.list {
             thead { tr { @for heading in headings { th scope="col" { (heading) } } } }
@@ -216,16 +209,10 @@ mod tests {
             fact("resource", hostile),
         ] {
             let shown = shown.into_string();
-            assert!(
-                shown.contains(r"&lt;b&gt;&quot;fixed\u{202e}\u{7}"),
-                "{shown}"
-            );
+            assert!(shown.contains(r"&lt;b&gt;&quot;fixed\u{202e}\u{7}"), "{shown}");
             assert!(shown.is_ascii() && !shown.contains("<b>"), "{shown}");
         }
-        for line in [
-            fact("resource", "main\nrisk: low"),
-            quoted("main\nrisk: low"),
-        ] {
+        for line in [fact("resource", "main\nrisk: low"), quoted("main\nrisk: low")] {
             assert!(line.0.contains(r"main\u{a}risk: low"), "{line:?}");
         }
     }

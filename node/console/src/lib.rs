@@ -163,14 +163,10 @@ impl ConsoleContext {
 /// The folder for the index and the clones. It is a temporary one if the client has no state folder to write to.
 fn cache_folder(state: &Path) -> Result<(PathBuf, Option<TempDir>), FileError> {
     let kept = std::path::absolute(state).map(|it| it.join("console"));
-    if let Some(kept) = kept
-        .ok()
-        .filter(|it| file::create_private_folder(it).is_ok())
-    {
+    if let Some(kept) = kept.ok().filter(|it| file::create_private_folder(it).is_ok()) {
         return Ok((kept, None));
     }
-    let temporary =
-        tempfile::tempdir().map_err(FileError::io("create a folder in", &std::env::temp_dir()))?;
+    let temporary = tempfile::tempdir().map_err(FileError::io("create a folder in", &std::env::temp_dir()))?;
     let private = temporary.path().join("console");
     file::create_private_folder(&private)?;
     Ok((private, Some(temporary)))
@@ -190,12 +186,9 @@ fn repository(text: &str) -> Result<(String, String), String> {
 /// Reads a web origin, with or without a slash at its end.
 fn origin(text: &str) -> Result<String, String> {
     let origin = text.strip_suffix('/').unwrap_or(text);
-    let host = origin
-        .strip_prefix("https://")
-        .or_else(|| origin.strip_prefix("http://"));
+    let host = origin.strip_prefix("https://").or_else(|| origin.strip_prefix("http://"));
     let is_host = |host: &str| {
-        let is_allowed =
-            |it: char| it.is_ascii_lowercase() || it.is_ascii_digit() || ".-:[]".contains(it);
+        let is_allowed = |it: char| it.is_ascii_lowercase() || it.is_ascii_digit() || ".-:[]".contains(it);
         !host.is_empty() && host.chars().all(is_allowed)
     };
     match host {
@@ -209,12 +202,7 @@ fn origin(text: &str) -> Result<String, String> {
 /// # Errors
 /// [`Failure`] if the configuration is not valid, or if the port is taken.
 pub async fn run(arguments: Console, common: &Common) -> Done {
-    let Console {
-        port,
-        repositories,
-        notify,
-        command,
-    } = arguments;
+    let Console { port, repositories, notify, command } = arguments;
     match command {
         None => run_own(port, repositories, notify, common).await,
         Some(ConsoleCommand::Enrol(arguments)) => enrol::run(&arguments, common.output).await,
@@ -223,12 +211,7 @@ pub async fn run(arguments: Console, common: &Common) -> Done {
 }
 
 /// Runs a person's own console.
-async fn run_own(
-    port: u16,
-    repositories: Vec<(String, String)>,
-    mut notify: NotifySettings,
-    common: &Common,
-) -> Done {
+async fn run_own(port: u16, repositories: Vec<(String, String)>, mut notify: NotifySettings, common: &Common) -> Done {
     // Report a missing key or a wrong option now, and not on the first page.
     common.client("approver")?.key()?;
     notify.webhook()?;
@@ -269,11 +252,7 @@ fn own_routes(context: Arc<ConsoleContext>) -> Router {
 fn announce(common: &Common, url: String, about: &str) -> Result<(), Failure> {
     let answer = Serving { url };
     output::print(common.output, &answer, |answer| {
-        output::lines(&[
-            ("open", answer.url.clone()),
-            ("note", about.to_owned()),
-            ("end", "Ctrl-C".to_owned()),
-        ])
+        output::lines(&[("open", answer.url.clone()), ("note", about.to_owned()), ("end", "Ctrl-C".to_owned())])
     })?;
     Ok(())
 }
@@ -327,18 +306,13 @@ fn not_bound(address: SocketAddr, option: &str, error: &io::Error) -> Failure {
 /// The address of a console for its own browser.
 fn origin_of(listeners: &[SameUserListener], port: u16) -> String {
     let bound = listeners.first().and_then(|it| it.local_addr().ok());
-    format!(
-        "http://localhost:{}",
-        bound.map_or(port, |address| address.port())
-    )
+    format!("http://localhost:{}", bound.map_or(port, |address| address.port()))
 }
 
 /// Serves until Ctrl-C or SIGTERM, and lets running requests finish.
 async fn serve(listeners: Vec<impl Listener<Addr = SocketAddr>>, routes: Router) {
     let servers = listeners.into_iter().map(|listener| {
-        axum::serve(listener, routes.clone())
-            .with_graceful_shutdown(world::stop_signal())
-            .into_future()
+        axum::serve(listener, routes.clone()).with_graceful_shutdown(world::stop_signal()).into_future()
     });
     let stopped = async {
         world::stop_signal().await;
@@ -435,10 +409,7 @@ mod tests {
     #[test]
     fn a_repository_cannot_pass_for_an_option_of_git() {
         let pair = |name: &str, place: &str| Ok((name.to_owned(), place.to_owned()));
-        assert_eq!(
-            repository("demo=/srv/a=b.git"),
-            pair("demo", "/srv/a=b.git")
-        );
+        assert_eq!(repository("demo=/srv/a=b.git"), pair("demo", "/srv/a=b.git"));
         for wrong in ["", "demo", "=x", "demo=", "demo=--upload-pack=reboot"] {
             assert!(repository(wrong).is_err(), "{wrong}");
         }
@@ -446,10 +417,7 @@ mod tests {
 
     #[test]
     fn an_origin_has_no_path() {
-        assert_eq!(
-            origin("https://ops.example/"),
-            Ok("https://ops.example".to_owned())
-        );
+        assert_eq!(origin("https://ops.example/"), Ok("https://ops.example".to_owned()));
         for wrong in ["", "ops.example", "https://", "https://a/b", "https://a@b"] {
             assert!(origin(wrong).is_err(), "{wrong}");
         }

@@ -141,16 +141,8 @@ impl LiveView {
 
     /// How many intents and missions wait for the console's person.
     pub(crate) fn questions(&self) -> usize {
-        let missions = self
-            .missions
-            .iter()
-            .flatten()
-            .filter(|it| it.asks(self.person.as_ref()));
-        self.intents
-            .iter()
-            .filter(|it| self.waits_for_me(it))
-            .count()
-            + missions.count()
+        let missions = self.missions.iter().flatten().filter(|it| it.asks(self.person.as_ref()));
+        self.intents.iter().filter(|it| self.waits_for_me(it)).count() + missions.count()
     }
 
     /// Whether an intent waits for a decision of the console's person.
@@ -172,10 +164,7 @@ pub(crate) fn waits_for_people(intent: &v1::LiveIntent) -> bool {
 
 /// Reads the organism until the process ends.
 pub(super) async fn follow(common: Common, views: Sender<Arc<LiveView>>) -> Infallible {
-    let common = Common {
-        deadline: ANSWER_SECONDS,
-        ..common
-    };
+    let common = Common { deadline: ANSWER_SECONDS, ..common };
     let mut reader = None;
     loop {
         let mut view = LiveView::clone(&views.borrow());
@@ -197,11 +186,7 @@ pub(super) async fn follow(common: Common, views: Sender<Arc<LiveView>>) -> Infa
 }
 
 /// Reads everything once, and opens new connections if there are none or they are old.
-async fn read(
-    common: &Common,
-    reader: &mut Option<Reader>,
-    view: &mut LiveView,
-) -> Result<(), Failure> {
+async fn read(common: &Common, reader: &mut Option<Reader>, view: &mut LiveView) -> Result<(), Failure> {
     let is_old = |it: &Reader| it.opened_at.elapsed() > CLIENT_LIFETIME;
     if reader.as_ref().is_none_or(is_old) {
         *reader = Some(Reader::open(common, view).await?);
@@ -209,9 +194,7 @@ async fn read(
     if let Some(reader) = reader {
         reader.read(view).await?;
         reader.client.restart_deadline();
-        view.blocks = block::list(&reader.client, &reader.rules.constitution)
-            .await
-            .ok();
+        view.blocks = block::list(&reader.client, &reader.rules.constitution).await.ok();
     }
     Ok(())
 }
@@ -237,12 +220,7 @@ impl Reader {
         };
         // After a recovery, the number of a ground may mean another stop.
         view.stops.clear();
-        Ok(Reader {
-            client,
-            opened_at: Monotonic::now(),
-            rules: Arc::new(in_force),
-            parties_asked_at: None,
-        })
+        Ok(Reader { client, opened_at: Monotonic::now(), rules: Arc::new(in_force), parties_asked_at: None })
     }
 
     async fn read(&mut self, view: &mut LiveView) -> Result<(), Failure> {
@@ -257,11 +235,8 @@ impl Reader {
                 false => Ok((status::of_nodes(client).await?, view.observed.clone())),
             }
         };
-        let (facts, intents, missions) = futures::join!(
-            facts,
-            client.nodes.intents(client.deadline()),
-            missions::read(client, &self.rules, known),
-        );
+        let (facts, intents, missions) =
+            futures::join!(facts, client.nodes.intents(client.deadline()), missions::read(client, &self.rules, known),);
         if is_due {
             self.parties_asked_at = Some(Monotonic::now());
             view.manifest = None;
@@ -272,8 +247,7 @@ impl Reader {
         if report.nodes.iter().all(|it| it.unreachable.is_some()) {
             return Err(Failure::new(ExitCode::Unavailable, "no node answers"));
         }
-        let has_changed = (&report.stops, report.autonomy_epoch)
-            != (&view.status.stops, view.status.autonomy_epoch);
+        let has_changed = (&report.stops, report.autonomy_epoch) != (&view.status.stops, view.status.autonomy_epoch);
         client.restart_deadline();
         // Without a majority the earlier rules stay, and the status says so.
         let mut fresh_rules = None;
@@ -293,18 +267,9 @@ impl Reader {
         view.origins = Some(origins(&self.rules));
         view.status = report;
         let (grants, now) = (self.rules.grants.iter(), view.status.state_time());
-        view.running_out = grants
-            .filter(|(it, committed)| it.is_running_out(*committed, now))
-            .cloned()
-            .collect();
+        view.running_out = grants.filter(|(it, committed)| it.is_running_out(*committed, now)).cloned().collect();
         view.intents = intents?.intents;
-        view.stops = join_all(
-            self.rules
-                .grounds
-                .iter()
-                .map(|it| read_stop(client, it, &view.stops)),
-        )
-        .await;
+        view.stops = join_all(self.rules.grounds.iter().map(|it| read_stop(client, it, &view.stops))).await;
         read_waiting(client, view).await;
         Ok(())
     }
@@ -327,10 +292,7 @@ async fn read_leaf(client: &Client, key: IndexKey) -> Option<(u64, Event)> {
 }
 
 async fn read_stop(client: &Client, ground: &Ground, known: &[Stop]) -> Stop {
-    if let Some(known) = known
-        .iter()
-        .find(|it| it.ground == *ground && it.position.is_some())
-    {
+    if let Some(known) = known.iter().find(|it| it.ground == *ground && it.position.is_some()) {
         return known.clone();
     }
     let leaf = match ground.cause {
@@ -344,26 +306,13 @@ async fn read_stop(client: &Client, ground: &Ground, known: &[Stop]) -> Stop {
 
 /// Reads the freezes of the intents that wait for persons. The history may not have reached them yet.
 async fn read_waiting(client: &Client, view: &mut LiveView) {
-    let digests = || {
-        view.intents
-            .iter()
-            .filter(|it| waits_for_people(it))
-            .map(|it| &it.intent_digest)
-    };
-    view.waiting
-        .retain(|known, _| digests().any(|it| it == known));
+    let digests = || view.intents.iter().filter(|it| waits_for_people(it)).map(|it| &it.intent_digest);
+    view.waiting.retain(|known, _| digests().any(|it| it == known));
     let missing = digests().filter(|it| !view.waiting.contains_key(*it));
-    let keys = missing.filter_map(|it| {
-        Some(IndexKey::Frozen(IntentDigest(Digest(
-            it[..].try_into().ok()?,
-        ))))
-    });
+    let keys = missing.filter_map(|it| Some(IndexKey::Frozen(IntentDigest(Digest(it[..].try_into().ok()?)))));
     for leaf in join_all(keys.take(FETCHES_MAX).map(|it| read_leaf(client, it))).await {
         if let Some((position, Event::Frozen(digest, at, intent, _))) = leaf {
-            view.waiting.insert(
-                digest.0.0.to_vec(),
-                Action::new(digest, at, &intent, position),
-            );
+            view.waiting.insert(digest.0.0.to_vec(), Action::new(digest, at, &intent, position));
         }
     }
 }

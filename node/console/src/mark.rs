@@ -34,14 +34,7 @@ async fn mark(State(context): Context, Path(digest): Path<String>, body: Bytes) 
         let (intent, form) = (parse(&digest, "intent")?, read_json::<Form>(&body)?);
         let client = context.common.client("approver")?;
         client.mark_wrong(intent, form.cause.trim()).await?;
-        let is_shown = || {
-            context
-                .history
-                .read()
-                .index
-                .action(&intent)
-                .is_some_and(|it| it.mark.is_some())
-        };
+        let is_shown = || context.history.read().index.action(&intent).is_some_and(|it| it.mark.is_some());
         let shown = async {
             while !is_shown() {
                 world::sleep(POLL_INTERVAL).await;

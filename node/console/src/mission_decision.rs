@@ -35,31 +35,18 @@ use super::{ConsoleContext, Routes, passkey};
 pub(super) type Button = (&'static str, &'static str);
 
 /// The ends that a person can give a mission.
-pub(super) const ENDS: [Button; 3] = [
-    ("failed", "End as failed"),
-    ("cancelled", "End as cancelled"),
-    ("superseded", "End as superseded"),
-];
+pub(super) const ENDS: [Button; 3] =
+    [("failed", "End as failed"), ("cancelled", "End as cancelled"), ("superseded", "End as superseded")];
 
 pub(super) fn routes() -> Routes {
-    Router::new()
-        .route("/missions/{id}/question", post(ask))
-        .route("/missions/{id}/answer", post(send))
+    Router::new().route("/missions/{id}/question", post(ask)).route("/missions/{id}/answer", post(send))
 }
 
-async fn ask(
-    State(context): State<Arc<ConsoleContext>>,
-    Path(id): Path<String>,
-    body: Bytes,
-) -> Response {
+async fn ask(State(context): State<Arc<ConsoleContext>>, Path(id): Path<String>, body: Bytes) -> Response {
     json_answer(complete(signing_options(&context, &id, &body)))
 }
 
-async fn send(
-    State(context): State<Arc<ConsoleContext>>,
-    Path(id): Path<String>,
-    body: Bytes,
-) -> Response {
+async fn send(State(context): State<Arc<ConsoleContext>>, Path(id): Path<String>, body: Bytes) -> Response {
     json_answer(complete(submit_answer(&context, &id, &body)))
 }
 
@@ -103,11 +90,7 @@ fn decision(answer: &str, branch: Option<u64>) -> Result<MissionDecision, Failur
 }
 
 /// The answer that a click means, and the value that the passkey signs. Fails if the page shows another text.
-async fn unsigned_answer(
-    client: &Client,
-    id: &str,
-    click: &Click,
-) -> Result<(MissionAnswerV1, Digest), Failure> {
+async fn unsigned_answer(client: &Client, id: &str, click: &Click) -> Result<(MissionAnswerV1, Digest), Failure> {
     let mission = MissionFacts::fetch(client, number(id)?).await?;
     click.check_text(read(&mission)?.to_text().as_bytes())?;
     let decision = decision(&click.answer, current_branch(&mission))?;
@@ -122,11 +105,7 @@ async fn unsigned_answer(
 }
 
 /// The options with which the browser asks for a signature. Writes nothing.
-async fn signing_options(
-    context: &ConsoleContext,
-    id: &str,
-    body: &[u8],
-) -> Result<Value, Failure> {
+async fn signing_options(context: &ConsoleContext, id: &str, body: &[u8]) -> Result<Value, Failure> {
     let click: Click = read_json(body)?;
     let client = context.common.current_client("approver").await?;
     let person = Person::new(&client).await?;
@@ -179,10 +158,7 @@ mod tests {
         assert_eq!(read("decline"), Some(MissionDecision::Decline));
         assert_eq!(read("unblock"), Some(MissionDecision::Unblock(3)));
         for (end, _) in ENDS {
-            assert!(
-                matches!(read(end), Some(MissionDecision::Close(_))),
-                "{end}"
-            );
+            assert!(matches!(read(end), Some(MissionDecision::Close(_))), "{end}");
         }
         let complete = MissionDisposition::Complete.word();
         assert_eq!(read(complete), None, "only the agent completes a mission");

@@ -161,8 +161,7 @@ impl NotifySettings {
 fn read_secret(path: &Path) -> Result<Zeroizing<Vec<u8>>, Failure> {
     parse_secret(&file::read_private(path)?).ok_or_else(|| {
         let text = format!("--notify-secret: {} has no valid secret", path.display());
-        Failure::new(ExitCode::Usage, text)
-            .hint("a secret is whsec_ and 24 to 64 random bytes in base64")
+        Failure::new(ExitCode::Usage, text).hint("a secret is whsec_ and 24 to 64 random bytes in base64")
     })
 }
 
@@ -181,11 +180,8 @@ impl Webhook {
     async fn send(&self, message: &Message) -> Result<(), String> {
         let timestamp = (world::now_unix_ms() / 1_000).to_string();
         let signature = sign(&self.key, &message.id, &timestamp, &message.body);
-        let headers = [
-            ("webhook-id", message.id.clone()),
-            ("webhook-timestamp", timestamp),
-            ("webhook-signature", signature),
-        ];
+        let headers =
+            [("webhook-id", message.id.clone()), ("webhook-timestamp", timestamp), ("webhook-signature", signature)];
         let told = self.service.tell(&headers, message.body.clone());
         let status = world::timeout(ATTEMPT_TIMEOUT, told).await;
         let status = status
@@ -258,21 +254,9 @@ fn add_events(queue: &mut Queue, shown: &LiveView, origin: &str, now: Monotonic)
         }
     }
     for drift in shown.status.drifts.iter().filter(|it| it.is_known()) {
-        let about = Digest::of(
-            format!(
-                "{} {} {}",
-                shown.status.organism, drift.repository, drift.text
-            )
-            .as_bytes(),
-        );
+        let about = Digest::of(format!("{} {} {}", shown.status.organism, drift.repository, drift.text).as_bytes());
         let sentence = format!("drift in {}: {}", drift.repository, drift.text);
-        let body = || {
-            body(
-                "repository.drifted",
-                chat_text(&sentence, &format!("{origin}/")),
-                drift,
-            )
-        };
+        let body = || body("repository.drifted", chat_text(&sentence, &format!("{origin}/")), drift);
         is_full |= queue.add(format!("drift-{about}"), true, body, now);
     }
     // The latest intent comes first in the view. If there are too many, it must stay in the queue.
@@ -326,10 +310,8 @@ fn grant_body(grant: &AutonomyGrantV1, committed: u64, origin: &str) -> Vec<u8> 
         expires_at: output::time(grant.expires_at),
         link: format!("{origin}/"),
     };
-    let sentence = format!(
-        "a grant of {} runs out, with {} actions left until {}",
-        data.subject, data.left, data.expires_at
-    );
+    let sentence =
+        format!("a grant of {} runs out, with {} actions left until {}", data.subject, data.left, data.expires_at);
     body("grant.running_out", chat_text(&sentence, &data.link), data)
 }
 
@@ -344,9 +326,7 @@ fn mission_body(number: &str, mission: &ListedMission, origin: &str) -> Vec<u8> 
         link: format!("{origin}/missions/{number}"),
     };
     let (agent, next) = (data.agent, data.next);
-    let cause = mission
-        .stall
-        .map_or_else(String::new, |it| format!(", because {}", stall_words(it).0));
+    let cause = mission.stall.map_or_else(String::new, |it| format!(", because {}", stall_words(it).0));
     let sentence = format!("mission {number} of {agent} waits for persons to {next}{cause}");
     body("mission.waiting", chat_text(&sentence, &data.link), data)
 }
@@ -370,11 +350,7 @@ fn approval_body(digest: &str, intent: &v1::LiveIntent, origin: &str) -> Vec<u8>
 }
 
 fn red_body(latch: u64, stop: &str, origin: &str) -> Vec<u8> {
-    let data = LatchedRed {
-        latch: latch.to_string(),
-        stop,
-        link: format!("{origin}/"),
-    };
+    let data = LatchedRed { latch: latch.to_string(), stop, link: format!("{origin}/") };
     let sentence = format!("a RED has stopped work, {stop}");
     body("red.latched", chat_text(&sentence, &data.link), data)
 }
@@ -382,18 +358,11 @@ fn red_body(latch: u64, stop: &str, origin: &str) -> Vec<u8> {
 /// One line for a chat. Slack reads `<…>` as a link or a mention, and an agent chooses the name of a branch.
 fn chat_text(sentence: &str, link: &str) -> String {
     let text = escape::value(&format!("redlatch: {sentence}: {link}"));
-    text.replace('&', "&amp;")
-        .replace('<', "&lt;")
-        .replace('>', "&gt;")
+    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
 
 fn body<T: Serialize>(kind: &'static str, text: String, data: T) -> Vec<u8> {
-    let body = Body {
-        r#type: kind,
-        timestamp: output::time(world::now_unix_ms()),
-        text,
-        data,
-    };
+    let body = Body { r#type: kind, timestamp: output::time(world::now_unix_ms()), text, data };
     serde_json::to_vec(&body).expect("text and numbers are JSON")
 }
 

@@ -21,21 +21,9 @@ use super::live::{Condition, LiveView};
 const ASSETS: [(&str, &str, &str); 5] = [
     ("style.css", "text/css", include_str!("assets/style.css")),
     ("live.js", "text/javascript", include_str!("assets/live.js")),
-    (
-        "ceremony.js",
-        "text/javascript",
-        include_str!("assets/ceremony.js"),
-    ),
-    (
-        "decide.js",
-        "text/javascript",
-        include_str!("assets/decide.js"),
-    ),
-    (
-        "enrol.js",
-        "text/javascript",
-        include_str!("assets/enrol.js"),
-    ),
+    ("ceremony.js", "text/javascript", include_str!("assets/ceremony.js")),
+    ("decide.js", "text/javascript", include_str!("assets/decide.js")),
+    ("enrol.js", "text/javascript", include_str!("assets/enrol.js")),
 ];
 
 /// The address that keeps only the strip current.
@@ -54,13 +42,8 @@ const NAVIGATION: [(&str, &str); 7] = [
 /// A whole page with navigation. `live` is the address of its parts that change.
 pub(super) fn page(context: &ConsoleContext, title: &str, live: &str, body: Markup) -> Response {
     let view = context.live();
-    let has_blocks = view
-        .rules
-        .iter()
-        .any(|it| !it.constitution.blocks.is_empty());
-    let navigation = NAVIGATION
-        .into_iter()
-        .filter(|(_, path)| has_blocks || *path != "/blocks");
+    let has_blocks = view.rules.iter().any(|it| !it.constitution.blocks.is_empty());
+    let navigation = NAVIGATION.into_iter().filter(|(_, path)| has_blocks || *path != "/blocks");
     let frame = html! {
         header {
             div.top {
@@ -119,27 +102,14 @@ fn strip(view: &LiveView, live: &str) -> Markup {
     let worst = problems.iter().filter(|it| it.effect == problems[0].effect);
     let worst = Vec::from_iter(worst.map(|it| it.text.as_str())).join("; ");
     let (tone, word, path, detail) = match view.condition() {
-        Condition::Running => (
-            Tone::Good,
-            "Running",
-            "/organism",
-            "nothing is stopped".to_owned(),
-        ),
+        Condition::Running => (Tone::Good, "Running", "/organism", "nothing is stopped".to_owned()),
         Condition::Degraded => (Tone::Doubt, "Degraded", "/organism", worst),
         Condition::Unavailable => (Tone::Bad, "Unavailable", "/organism", worst),
         Condition::Stopped if view.stops.is_empty() => (Tone::Bad, "Stopped", "/stops", worst),
-        Condition::Stopped => (
-            Tone::Bad,
-            "Stopped",
-            "/stops",
-            scopes(view.stops.iter().flat_map(|it| &it.ground.scopes)),
-        ),
-        Condition::Unknown => (
-            Tone::Doubt,
-            "Unknown",
-            "/organism",
-            format!("do not rely on this page: {worst}"),
-        ),
+        Condition::Stopped => {
+            (Tone::Bad, "Stopped", "/stops", scopes(view.stops.iter().flat_map(|it| &it.ground.scopes)))
+        }
+        Condition::Unknown => (Tone::Doubt, "Unknown", "/organism", format!("do not rely on this page: {worst}")),
     };
     html! {
         div #strip .(tone.class()) data-live=(live) {
@@ -219,10 +189,7 @@ pub(super) fn read_json<T: serde::de::DeserializeOwned>(body: &[u8]) -> Result<T
 pub(super) fn download(name: &str, content: Vec<u8>) -> Response {
     let headers = [
         (header::CONTENT_TYPE, "application/octet-stream".to_owned()),
-        (
-            header::CONTENT_DISPOSITION,
-            format!("attachment; filename={name}"),
-        ),
+        (header::CONTENT_DISPOSITION, format!("attachment; filename={name}")),
     ];
     (headers, content).into_response()
 }
@@ -230,9 +197,7 @@ pub(super) fn download(name: &str, content: Vec<u8>) -> Response {
 /// The files that pages load.
 pub(super) fn assets<S: Clone + Send + Sync + 'static>() -> Router<S> {
     let no_icon = || async { StatusCode::NO_CONTENT };
-    Router::new()
-        .route("/assets/{name}", get(asset))
-        .route("/favicon.ico", get(no_icon))
+    Router::new().route("/assets/{name}", get(asset)).route("/favicon.ico", get(no_icon))
 }
 
 async fn asset(Path(name): Path<String>) -> Response {
@@ -311,9 +276,7 @@ pub(super) fn unlisted_origin(view: &LiveView, origin: &str) -> Option<String> {
         listed if listed.iter().any(|it| it == origin) => return None,
         listed => format!("It works at: {}.", listed.join(", ")),
     };
-    Some(format!(
-        "Approving will not work at {origin}, because the constitution does not list it. {works}"
-    ))
+    Some(format!("Approving will not work at {origin}, because the constitution does not list it. {works}"))
 }
 
 /// The HTTP status that fits a failure.
@@ -379,19 +342,11 @@ mod tests {
         let mut view = crate::live::tests::running();
         view.status.mode = "HUMAN_GATED".to_owned();
         let shown = strip(&view, STRIP).0;
-        assert!(
-            ["Running", "HUMAN_GATED", "read "]
-                .iter()
-                .all(|it| shown.contains(it)),
-            "{shown}"
-        );
+        assert!(["Running", "HUMAN_GATED", "read "].iter().all(|it| shown.contains(it)), "{shown}");
         view.problem = Some("no node answers".to_owned());
         for view in [view, LiveView::default()] {
             let shown = strip(&view, STRIP).0;
-            assert!(
-                shown.contains("Unknown") && !shown.contains("Running"),
-                "{shown}"
-            );
+            assert!(shown.contains("Unknown") && !shown.contains("Running"), "{shown}");
         }
     }
 

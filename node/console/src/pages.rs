@@ -36,30 +36,17 @@ const PLACE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pages that the shared page has too.
 pub(crate) fn lists() -> Routes {
     Router::new()
-        .route(
-            STRIP,
-            get(async |State(context): Context| update(&context, STRIP, html! {})),
-        )
+        .route(STRIP, get(async |State(context): Context| update(&context, STRIP, html! {})))
         .route("/", get(inbox::show))
         .route(inbox::LIVE, get(inbox::live))
         .route("/autonomy", get(autonomy::show))
         .route(autonomy::LIVE, get(autonomy::live))
         .route("/history", get(history::show))
-        .merge(list(
-            "Missions",
-            "/missions",
-            "/live/missions",
-            missions::parts,
-        ))
+        .merge(list("Missions", "/missions", "/live/missions", missions::parts))
         .route("/blocks", get(blocks::show))
         .route(blocks::LIVE, get(blocks::live))
         .merge(list("Stops", "/stops", "/live/stops", stops::parts))
-        .merge(list(
-            "Organism",
-            "/organism",
-            "/live/organism",
-            organism::parts,
-        ))
+        .merge(list("Organism", "/organism", "/live/organism", organism::parts))
 }
 
 /// The pages that only a person's own console has.
@@ -90,26 +77,13 @@ fn limited(routes: Routes, context: Arc<ConsoleContext>) -> Routes {
 }
 
 /// A page whose `parts` all stay current.
-fn list(
-    title: &'static str,
-    path: &str,
-    live: &'static str,
-    parts: fn(&ConsoleContext) -> Markup,
-) -> Routes {
+fn list(title: &'static str, path: &str, live: &'static str, parts: fn(&ConsoleContext) -> Markup) -> Routes {
     let whole = move |State(context): Context| async move {
         context.wait_for_first_view().await;
-        page(
-            &context,
-            title,
-            live,
-            html! { h1 { (title) } (parts(&context)) },
-        )
+        page(&context, title, live, html! { h1 { (title) } (parts(&context)) })
     };
-    let changing =
-        move |State(context): Context| async move { update(&context, live, parts(&context)) };
-    Router::new()
-        .route(path, get(whole))
-        .route(live, get(changing))
+    let changing = move |State(context): Context| async move { update(&context, live, parts(&context)) };
+    Router::new().route(path, get(whole)).route(live, get(changing))
 }
 
 #[cfg(test)]

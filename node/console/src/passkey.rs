@@ -24,9 +24,7 @@ pub(super) fn usable<'a>(
     }
     let passkeys = keys.iter().filter(|key| is_passkey(key));
     let places = passkeys.filter_map(|key| constitution.relying_party_of(key));
-    let places: BTreeSet<&str> = places
-        .flat_map(|(_, origins)| origins.iter().map(|it| it.as_str()))
-        .collect();
+    let places: BTreeSet<&str> = places.flat_map(|(_, origins)| origins.iter().map(|it| it.as_str())).collect();
     let refused = |text: String| Failure::new(ExitCode::Refused, text);
     Err(match (keys.is_empty(), places.is_empty()) {
         (true, _) => refused(format!("{name} has no key that may decide this")).hint(
@@ -68,20 +66,13 @@ fn of_origin<'a>(
     constitution: &'a ConstitutionV1,
     origin: &str,
 ) -> Option<(&'a str, Vec<&'a HumanKeyV1>)> {
-    let rp_id = keys
-        .iter()
-        .find_map(|key| relying_party(key, constitution, origin))?;
-    let is_of_party =
-        |key: &&'a HumanKeyV1| relying_party(key, constitution, origin) == Some(rp_id);
+    let rp_id = keys.iter().find_map(|key| relying_party(key, constitution, origin))?;
+    let is_of_party = |key: &&'a HumanKeyV1| relying_party(key, constitution, origin) == Some(rp_id);
     Some((rp_id, keys.iter().copied().filter(is_of_party).collect()))
 }
 
 /// The relying party of a passkey that works at this origin.
-fn relying_party<'a>(
-    key: &HumanKeyV1,
-    constitution: &'a ConstitutionV1,
-    origin: &str,
-) -> Option<&'a str> {
+fn relying_party<'a>(key: &HumanKeyV1, constitution: &'a ConstitutionV1, origin: &str) -> Option<&'a str> {
     let (rp_id, origins) = constitution.relying_party_of(key)?;
     let works_here = is_passkey(key) && origins.iter().any(|it| it.as_str() == origin);
     works_here.then(|| rp_id.as_str())
@@ -114,28 +105,18 @@ mod tests {
 
     #[test]
     fn offers_only_passkeys_that_work_at_the_address_of_the_page() {
-        let rules = redlatch_client::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init())
-            .expect("a mode");
+        let rules = redlatch_client::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         let mut constitution = rules.constitution;
         constitution.relying_parties = vec![
-            RelyingPartyV1 {
-                rp_id: text("ops.example"),
-                origins: vec![text("https://ops.example")],
-            },
-            RelyingPartyV1 {
-                rp_id: text("here"),
-                origins: vec![text(HERE)],
-            },
+            RelyingPartyV1 { rp_id: text("ops.example"), origins: vec![text("https://ops.example")] },
+            RelyingPartyV1 { rp_id: text("here"), origins: vec![text(HERE)] },
         ];
         let file = &rules.human_keys[0];
         let keys = [
             passkey(file, 1, "ops.example"),
             passkey(file, 0xfb, "here"),
             passkey(file, 3, "here"),
-            HumanKeyV1 {
-                attestation_class: AttestationClass::Software,
-                ..passkey(file, 4, "here")
-            },
+            HumanKeyV1 { attestation_class: AttestationClass::Software, ..passkey(file, 4, "here") },
         ];
         let keys: Vec<&HumanKeyV1> = keys.iter().collect();
         let (rp_id, usable) = of_origin(&keys, &constitution, HERE).expect("two passkeys");

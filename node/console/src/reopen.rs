@@ -11,9 +11,7 @@ use redlatch_client::in_force::InForce;
 use redlatch_client::propose::propose_once;
 use redlatch_client::{ExitCode, Failure};
 use redlatch_journal::decide::names_every_ground;
-use redlatch_types::records::{
-    ActionPayload, GrantPayload, ResetPayload, RestorationPayload, RestoredGrant, Text,
-};
+use redlatch_types::records::{ActionPayload, GrantPayload, ResetPayload, RestorationPayload, RestoredGrant, Text};
 use redlatch_types::{Digest, IntentDigest};
 use serde::Deserialize;
 use serde_json::json;
@@ -37,16 +35,11 @@ struct Form {
 
 pub(crate) fn routes() -> Routes {
     Router::new()
-        .route(
-            "/stops/reset",
-            post(async |State(context): Context, body: Bytes| propose(&context, &body, reset)),
-        )
+        .route("/stops/reset", post(async |State(context): Context, body: Bytes| propose(&context, &body, reset)))
         .route(
             "/stops/restore",
             post(async |State(context): Context, body: Bytes| {
-                propose(&context, &body, |form, rules| {
-                    restoration(form, rules, last_reset(&context)?)
-                })
+                propose(&context, &body, |form, rules| restoration(form, rules, last_reset(&context)?))
             }),
         )
 }
@@ -71,33 +64,21 @@ fn usage(text: impl Into<String>) -> Failure {
 
 impl Form {
     /// Those of `offered` that the person has chosen. All must still be there.
-    fn select<T>(
-        &self,
-        offered: impl Iterator<Item = T>,
-        id: impl Fn(&T) -> String,
-    ) -> Result<Vec<T>, Failure> {
+    fn select<T>(&self, offered: impl Iterator<Item = T>, id: impl Fn(&T) -> String) -> Result<Vec<T>, Failure> {
         let found = Vec::from_iter(offered.filter(|it| self.chosen.contains(&id(it))));
         match self.chosen.len() {
             0 => Err(usage("nothing is chosen").hint("tick at least one box")),
-            count if count != found.len() => {
-                Err(usage("the list has changed meanwhile").hint("load the page again"))
-            }
+            count if count != found.len() => Err(usage("the list has changed meanwhile").hint("load the page again")),
             _ => Ok(found),
         }
     }
 }
 
 fn reset(form: &Form, rules: &InForce) -> Result<ActionPayload, Failure> {
-    let grounds = form.select(
-        rules.grounds.iter().map(|it| it.number),
-        ToString::to_string,
-    )?;
-    let cause = Text::new(form.cause.trim())
-        .map_err(|it| usage(format!("the cause cannot be recorded: {it}")))?;
+    let grounds = form.select(rules.grounds.iter().map(|it| it.number), ToString::to_string)?;
+    let cause = Text::new(form.cause.trim()).map_err(|it| usage(format!("the cause cannot be recorded: {it}")))?;
     if cause.as_str().is_empty() {
-        return Err(
-            usage("the cause is empty").hint("say what went wrong, and how it was repaired")
-        );
+        return Err(usage("the cause is empty").hint("say what went wrong, and how it was repaired"));
     }
     let reset = ResetPayload { grounds, cause };
     match names_every_ground(rules.grounds.iter(), &reset) {
@@ -109,53 +90,29 @@ fn reset(form: &Form, rules: &InForce) -> Result<ActionPayload, Failure> {
 /// The grants that a reset has lowered, each with its earlier tier.
 pub(crate) fn lowered(rules: &InForce) -> impl Iterator<Item = RestoredGrant> {
     rules.grants.iter().filter_map(|(it, _)| {
-        let tier = it
-            .restorable_tier_optional
-            .filter(|tier| *tier > it.max_tier)?;
-        Some(RestoredGrant {
-            grant_id: it.id(),
-            subject_id: it.subject_id.clone(),
-            tier,
-        })
+        let tier = it.restorable_tier_optional.filter(|tier| *tier > it.max_tier)?;
+        Some(RestoredGrant { grant_id: it.id(), subject_id: it.subject_id.clone(), tier })
     })
 }
 
 /// The data that justify the restoration are the reset, because approvers can read its cause in the journal.
-fn restoration(
-    form: &Form,
-    rules: &InForce,
-    reset: IntentDigest,
-) -> Result<ActionPayload, Failure> {
+fn restoration(form: &Form, rules: &InForce, reset: IntentDigest) -> Result<ActionPayload, Failure> {
     let mut grants = form.select(lowered(rules), |it| it.grant_id.to_string())?;
     grants.sort_by_key(|it| it.grant_id);
-    let restoration = RestorationPayload {
-        grants,
-        dataset_digest: reset.0,
-        rollback_digest: Digest::of(ROLLBACK_PLAN.as_bytes()),
-    };
-    Ok(ActionPayload::GrantChange(Box::new(GrantPayload::Restore(
-        restoration,
-    ))))
+    let restoration =
+        RestorationPayload { grants, dataset_digest: reset.0, rollback_digest: Digest::of(ROLLBACK_PLAN.as_bytes()) };
+    Ok(ActionPayload::GrantChange(Box::new(GrantPayload::Restore(restoration))))
 }
 
 /// # Errors
 /// [`Failure`] until the history has the end of every stop.
 pub(crate) fn last_reset(context: &ConsoleContext) -> Result<IntentDigest, Failure> {
     let history = context.history.read();
-    let last = history
-        .index
-        .stops
-        .iter()
-        .max_by_key(|it| it.reset.map_or(u64::MAX, |(_, at)| at));
-    let reset = last
-        .and_then(|it| it.reset)
-        .filter(|_| history.is_caught_up);
+    let last = history.index.stops.iter().max_by_key(|it| it.reset.map_or(u64::MAX, |(_, at)| at));
+    let reset = last.and_then(|it| it.reset).filter(|_| history.is_caught_up);
     reset.map(|(intent, _)| intent).ok_or_else(|| {
-        Failure::new(
-            ExitCode::Unavailable,
-            "a stop is in force, or the console has not read its reset yet",
-        )
-        .hint("load the page again in a moment")
+        Failure::new(ExitCode::Unavailable, "a stop is in force, or the console has not read its reset yet")
+            .hint("load the page again in a moment")
     })
 }
 
@@ -177,23 +134,14 @@ mod tests {
         };
         rules.grounds = vec![ground(1), ground(2)];
         let propose = |chosen: &str, cause: &str| {
-            let form = Form {
-                chosen: chosen.chars().map(String::from).collect(),
-                cause: cause.to_owned(),
-            };
+            let form = Form { chosen: chosen.chars().map(String::from).collect(), cause: cause.to_owned() };
             reset(&form, &rules).map(drop).map_err(|it| it.text)
         };
         assert_eq!(propose("21", "repaired"), Ok(()));
-        for (chosen, cause, why) in [
-            ("1", "x", "another stop"),
-            ("", "x", "nothing"),
-            ("123", "x", "changed"),
-            ("12", " ", "empty"),
-        ] {
-            assert!(
-                propose(chosen, cause).is_err_and(|it| it.contains(why)),
-                "{why}"
-            );
+        for (chosen, cause, why) in
+            [("1", "x", "another stop"), ("", "x", "nothing"), ("123", "x", "changed"), ("12", " ", "empty")]
+        {
+            assert!(propose(chosen, cause).is_err_and(|it| it.contains(why)), "{why}");
         }
     }
 }

@@ -27,12 +27,7 @@ pub(crate) struct Query(BTreeMap<String, String>);
 impl Query {
     pub(crate) fn of(uri: &Uri) -> Query {
         let pairs = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
-        Query(
-            pairs
-                .into_owned()
-                .filter(|(_, value)| !value.is_empty())
-                .collect(),
-        )
+        Query(pairs.into_owned().filter(|(_, value)| !value.is_empty()).collect())
     }
 
     /// # Errors
@@ -48,9 +43,7 @@ impl Query {
 
     /// The address of `path` with these values.
     pub(crate) fn at(&self, path: &str) -> String {
-        let query = form_urlencoded::Serializer::new(String::new())
-            .extend_pairs(&self.0)
-            .finish();
+        let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(&self.0).finish();
         format!("{path}?{query}")
     }
 
@@ -70,11 +63,8 @@ pub(crate) fn parse<T: FromStr>(text: &str, name: &str) -> Result<T, Failure> {
 }
 
 pub(crate) fn invalid(name: &str) -> Failure {
-    Failure::new(
-        ExitCode::Usage,
-        format!("the address has no valid `{name}`"),
-    )
-    .hint("follow a link on a page of the console")
+    Failure::new(ExitCode::Usage, format!("the address has no valid `{name}`"))
+        .hint("follow a link on a page of the console")
 }
 
 /// Completes the work of one request on this thread. Some of it waits for git, which blocks the thread. The work ends

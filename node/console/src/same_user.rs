@@ -26,10 +26,7 @@ pub(super) struct SameUserListener {
 
 impl SameUserListener {
     pub(super) fn new(tcp: TcpListener) -> SameUserListener {
-        SameUserListener {
-            tcp,
-            has_warned: false,
-        }
+        SameUserListener { tcp, has_warned: false }
     }
 
     /// Says once in the terminal that connections are refused. Another user could cause any number of them.
@@ -42,9 +39,7 @@ impl SameUserListener {
             Some(user) => format!("of another user of this computer (uid {user})"),
             None => "whose user is unknown".to_owned(),
         };
-        note(&format!(
-            "refused a connection {whose}: run the console and the browser as the same user"
-        ));
+        note(&format!("refused a connection {whose}: run the console and the browser as the same user"));
     }
 }
 

@@ -54,10 +54,7 @@ impl SharedPage {
         self.notify.origin = OWN_CONSOLE.to_owned();
         let tls = self.tls.acceptor()?;
         if tls.is_some() && !self.origin.starts_with("https://") {
-            return Err(Failure::new(
-                ExitCode::Usage,
-                "with TLS, --origin must begin with https://",
-            ));
+            return Err(Failure::new(ExitCode::Usage, "with TLS, --origin must begin with https://"));
         }
         let token = self.token_file.as_deref().map(serving::token).transpose()?;
         let listener = listen(self.listen, "--listen").await?;
@@ -65,33 +62,19 @@ impl SharedPage {
             note(&warning);
         }
         let guard = Arc::new(Guard::of_shared_page(self.origin.clone(), token));
-        let (context, views) =
-            ConsoleContext::start(common, self.origin.clone(), &guard, Vec::new())?;
-        let login = self.token_file.map(|it| {
-            format!(
-                "; log in with any name, and the token in {} as the password",
-                it.display()
-            )
-        });
-        announce(
-            common,
-            self.origin,
-            &format!("this page only shows{}", login.unwrap_or_default()),
-        )?;
+        let (context, views) = ConsoleContext::start(common, self.origin.clone(), &guard, Vec::new())?;
+        let login = self
+            .token_file
+            .map(|it| format!("; log in with any name, and the token in {} as the password", it.display()));
+        announce(common, self.origin, &format!("this page only shows{}", login.unwrap_or_default()))?;
         let notifying = notify::run(self.notify, views.subscribe());
         let routes = guard::protect(routes(context), guard);
-        let accepting = serving::accept(
-            listener,
-            tls,
-            CONNECTION_LIFETIME,
-            move |mut request, peer| {
-                request.extensions_mut().insert(peer.ip());
-                let answer = routes.clone().oneshot(request);
-                async move { answer.await.unwrap_or_else(|never| match never {}) }
-            },
-        );
-        let background =
-            async { futures::join!(accepting, live::follow(common.clone(), views), notifying).0 };
+        let accepting = serving::accept(listener, tls, CONNECTION_LIFETIME, move |mut request, peer| {
+            request.extensions_mut().insert(peer.ip());
+            let answer = routes.clone().oneshot(request);
+            async move { answer.await.unwrap_or_else(|never| match never {}) }
+        });
+        let background = async { futures::join!(accepting, live::follow(common.clone(), views), notifying).0 };
         tokio::select! {
             () = world::stop_signal() => Ok(0),
             never = background => match never {},
@@ -100,9 +83,7 @@ impl SharedPage {
 }
 
 pub(crate) fn routes(context: Arc<ConsoleContext>) -> Router {
-    let metrics = async |State(context): State<Arc<ConsoleContext>>| {
-        health::metrics(&context.live().problems())
-    };
+    let metrics = async |State(context): State<Arc<ConsoleContext>>| health::metrics(&context.live().problems());
     let routes = pages::lists().route("/metrics", get(metrics));
     routes.merge(page::assets()).with_state(context)
 }
@@ -110,21 +91,14 @@ pub(crate) fn routes(context: Arc<ConsoleContext>) -> Router {
 /// What an operator must know about a page that other computers can reach.
 fn warnings(listen: SocketAddr, has_token: bool, has_tls: bool) -> Vec<String> {
     let lacks = [
-        (
-            has_token,
-            "WITHOUT A LOGIN: everyone who reaches it reads what agents and persons do. Pass --token-file",
-        ),
+        (has_token, "WITHOUT A LOGIN: everyone who reaches it reads what agents and persons do. Pass --token-file"),
         (
             has_tls,
             "WITHOUT TLS: the network can read and change all that is sent. Pass --tls-certificate and --tls-key",
         ),
     ];
-    let lacks = lacks
-        .into_iter()
-        .filter(|(has, _)| !has && !listen.ip().to_canonical().is_loopback());
-    lacks
-        .map(|(_, text)| format!("WARNING: this page listens on {listen} {text}"))
-        .collect()
+    let lacks = lacks.into_iter().filter(|(has, _)| !has && !listen.ip().to_canonical().is_loopback());
+    lacks.map(|(_, text)| format!("WARNING: this page listens on {listen} {text}")).collect()
 }
 
 #[cfg(test)]

@@ -51,8 +51,9 @@ async fn order_red(context: &ConsoleContext, body: &[u8]) -> Result<Value, Failu
 /// Says how to repeat an order whose outcome is unknown.
 fn with_next_step(failure: Failure) -> Failure {
     match failure.code {
-        ExitCode::Unavailable | ExitCode::Indeterminate => failure
-            .hint("press the button again with the same reason: this cannot raise a second RED"),
+        ExitCode::Unavailable | ExitCode::Indeterminate => {
+            failure.hint("press the button again with the same reason: this cannot raise a second RED")
+        }
         _ => failure,
     }
 }
@@ -62,18 +63,13 @@ fn read_order(body: &[u8]) -> Result<RaiseOrderV1, Failure> {
     let order: Order = page::read_json(body)?;
     if order.reason.trim().is_empty() {
         let text = "the reason is empty: an order says why";
-        return Err(Failure::new(ExitCode::Usage, text)
-            .hint("describe the reason for the people who will read it"));
+        return Err(Failure::new(ExitCode::Usage, text).hint("describe the reason for the people who will read it"));
     }
     let usage = |error: String| Failure::new(ExitCode::Usage, error).hint("load the page again");
-    let order_id = order
-        .order_id
-        .parse::<Digest>()
-        .map_err(|error| usage(format!("the order has no valid id: {error}")))?;
-    let scope = order
-        .scope
-        .parse::<RedScope>()
-        .map_err(|error| usage(format!("the order has no valid scope: {error}")))?;
+    let order_id =
+        order.order_id.parse::<Digest>().map_err(|error| usage(format!("the order has no valid id: {error}")))?;
+    let scope =
+        order.scope.parse::<RedScope>().map_err(|error| usage(format!("the order has no valid scope: {error}")))?;
     Ok(RaiseOrderV1 {
         order_id,
         scope,
@@ -95,10 +91,7 @@ mod tests {
     #[test]
     fn says_that_an_unanswered_order_can_be_repeated() {
         let late = with_next_step(Failure::new(ExitCode::Indeterminate, "no answer"));
-        assert!(
-            late.hint
-                .is_some_and(|it| it.contains("press the button again"))
-        );
+        assert!(late.hint.is_some_and(|it| it.contains("press the button again")));
         let refused = with_next_step(Failure::new(ExitCode::Refused, "unauthorized"));
         assert_eq!(refused.hint, None);
     }
@@ -112,11 +105,7 @@ mod tests {
         assert_eq!(order.reason.as_str(), "odd deploys");
         let intent = format!("intent:{id}");
         assert!(read(&id, &intent, "wrong").is_ok());
-        for (id, scope, reason) in [
-            ("", "everything", "x"),
-            (id.as_str(), "", "x"),
-            (id.as_str(), "everything", " "),
-        ] {
+        for (id, scope, reason) in [("", "everything", "x"), (id.as_str(), "", "x"), (id.as_str(), "everything", " ")] {
             let refused = read(id, scope, reason).expect_err("incomplete");
             assert_eq!(refused.code, ExitCode::Usage);
         }

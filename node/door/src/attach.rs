@@ -51,32 +51,18 @@ impl Attach {
             false => Some(command(common).await?),
         };
         let root = Git::in_folder(Path::new(".")).line(&["rev-parse", "--show-toplevel"]);
-        let root = root
-            .map_err(|error| Failure::from(error).hint("run this command in the agent's clone"))?;
-        let root = Path::new(&root)
-            .canonicalize()
-            .map_err(FileError::io("find", Path::new(&root)))?;
-        let mut edits = Edits {
-            root,
-            files: BTreeMap::new(),
-        };
+        let root = root.map_err(|error| Failure::from(error).hint("run this command in the agent's clone"))?;
+        let root = Path::new(&root).canonicalize().map_err(FileError::io("find", Path::new(&root)))?;
+        let mut edits = Edits { root, files: BTreeMap::new() };
         self.plan(&mut edits, command.as_deref())?;
         self.keep_hook_out_of_commits(&mut edits)?;
-        let answer = Attached {
-            host: self.host.layout().name.to_owned(),
-            changed: edits.write()?,
-        };
+        let answer = Attached { host: self.host.layout().name.to_owned(), changed: edits.write()? };
         common.print(&answer, |it| match it.changed.as_slice() {
             [] => "nothing to change\n".to_owned(),
-            changed => output::lines(&Vec::from_iter(
-                changed.iter().map(|it| ("changed", it.clone())),
-            )),
+            changed => output::lines(&Vec::from_iter(changed.iter().map(|it| ("changed", it.clone())))),
         })?;
         if !self.undo {
-            output::note(&format!(
-                "next: start {} in this project, and let it trust these settings",
-                answer.host
-            ));
+            output::note(&format!("next: start {} in this project, and let it trust these settings", answer.host));
         }
         Ok(0)
     }
@@ -90,12 +76,7 @@ impl Attach {
                 "warning: git tracks {hooks}. Do not commit the hook: it blocks every call elsewhere"
             ));
         }
-        let exclude = git.line(&[
-            "rev-parse",
-            "--path-format=absolute",
-            "--git-path",
-            "info/exclude",
-        ])?;
+        let exclude = git.line(&["rev-parse", "--path-format=absolute", "--git-path", "info/exclude"])?;
         let lines = format!("\n# redlatch attach\n/{hooks}\n");
         edits.change(&exclude, |text| {
             Ok(match (has_hook, text.contains(&lines)) {
@@ -117,17 +98,10 @@ impl Attach {
         // Hosts can share one file of instructions, also through a link.
         let own = edits.real_path(layout.instructions)?;
         let is_shared = Host::value_variants().iter().any(|other| {
-            let is_attached = edits
-                .read(other.layout().servers)
-                .is_ok_and(|(_, text)| edit::has_server(*other, &text));
-            is_attached
-                && edits
-                    .real_path(other.layout().instructions)
-                    .is_ok_and(|it| it == own)
+            let is_attached = edits.read(other.layout().servers).is_ok_and(|(_, text)| edit::has_server(*other, &text));
+            is_attached && edits.real_path(other.layout().instructions).is_ok_and(|it| it == own)
         });
-        edits.change(layout.instructions, |text| {
-            edit::instruction(text, is_shared)
-        })
+        edits.change(layout.instructions, |text| edit::instruction(text, is_shared))
     }
 }
 
@@ -142,34 +116,21 @@ async fn command(common: &Common) -> Result<Vec<String>, Failure> {
     let own = std::env::current_exe().and_then(|it| it.canonicalize());
     let own = own.map_err(FileError::io("find", Path::new("redlatch")))?;
     let folders = environment::variable("PATH").unwrap_or_default();
-    let found =
-        std::env::split_paths(&folders).find_map(|it| it.join("redlatch").canonicalize().ok());
-    let program = if found.as_ref() == Some(&own) {
-        PathBuf::from("redlatch")
-    } else {
-        own
-    };
+    let found = std::env::split_paths(&folders).find_map(|it| it.join("redlatch").canonicalize().ok());
+    let program = if found.as_ref() == Some(&own) { PathBuf::from("redlatch") } else { own };
     let mut words = vec![program];
     match (common.config, common.dir) {
         (Some(file), _) => words.extend(["--config".into(), file]),
         (None, Some(folder)) => {
             words.extend(["--dir".into(), folder]);
-            words.extend(
-                common
-                    .subject
-                    .into_iter()
-                    .flat_map(|it| ["--as".into(), it.into()]),
-            );
+            words.extend(common.subject.into_iter().flat_map(|it| ["--as".into(), it.into()]));
         }
         (None, None) => {
             return Err(usage("the host needs a configuration file").hint("pass --config or --dir"));
         }
     }
-    let text = |it: PathBuf| {
-        it.into_os_string()
-            .into_string()
-            .map_err(|it| usage(format!("the path {it:?} is not UTF-8")))
-    };
+    let text =
+        |it: PathBuf| it.into_os_string().into_string().map_err(|it| usage(format!("the path {it:?} is not UTF-8")));
     words.into_iter().map(text).collect()
 }
 
@@ -182,15 +143,10 @@ impl Edits {
             if path.is_symlink() {
                 let real = path.canonicalize().ok();
                 path = real
-                    .filter(|it| {
-                        it.starts_with(&self.root) && !it.starts_with(self.root.join(".git"))
-                    })
+                    .filter(|it| it.starts_with(&self.root) && !it.starts_with(self.root.join(".git")))
                     .ok_or_else(|| {
-                        usage(format!(
-                            "{} is a link that leads to no file of this project",
-                            path.display()
-                        ))
-                        .hint("replace the link, or edit the file by hand")
+                        usage(format!("{} is a link that leads to no file of this project", path.display()))
+                            .hint("replace the link, or edit the file by hand")
                     })?;
             }
         }
@@ -209,11 +165,7 @@ impl Edits {
         Ok((path, text))
     }
 
-    fn change(
-        &mut self,
-        name: &str,
-        edit: impl FnOnce(&str) -> Result<String, String>,
-    ) -> Result<(), Failure> {
+    fn change(&mut self, name: &str, edit: impl FnOnce(&str) -> Result<String, String>) -> Result<(), Failure> {
         let (path, text) = self.read(name)?;
         let edited = edit::as_saved(&text, edit).map_err(|why| {
             usage(format!("cannot edit {name}: {why}"))
@@ -236,12 +188,7 @@ impl Edits {
                 std::fs::create_dir_all(folder).map_err(FileError::io("create", folder))?;
                 file::replace_file(path, text.as_bytes(), Access::Public)?;
             }
-            changed.push(
-                path.strip_prefix(&self.root)
-                    .unwrap_or(path)
-                    .display()
-                    .to_string(),
-            );
+            changed.push(path.strip_prefix(&self.root).unwrap_or(path).display().to_string());
         }
         Ok(changed)
     }
@@ -254,17 +201,9 @@ mod tests {
     use super::*;
 
     fn attach(root: &Path, host: Host, undo: bool) -> Result<Vec<String>, Failure> {
-        let mut edits = Edits {
-            root: root.canonicalize().unwrap(),
-            files: BTreeMap::new(),
-        };
+        let mut edits = Edits { root: root.canonicalize().unwrap(), files: BTreeMap::new() };
         let command = ["redlatch".to_owned()];
-        Attach {
-            host,
-            hook: !undo,
-            undo,
-        }
-        .plan(&mut edits, (!undo).then_some(&command))?;
+        Attach { host, hook: !undo, undo }.plan(&mut edits, (!undo).then_some(&command))?;
         edits.write()
     }
 
@@ -286,25 +225,12 @@ mod tests {
         let (root, shared) = (root.path(), root.path().join("AGENTS.md"));
         std::fs::write(&shared, "# Rules\n").unwrap();
         symlink("AGENTS.md", root.join("CLAUDE.md")).unwrap();
-        for (host, undo) in [
-            (Host::Claude, false),
-            (Host::Codex, false),
-            (Host::Claude, true),
-        ] {
+        for (host, undo) in [(Host::Claude, false), (Host::Codex, false), (Host::Claude, true)] {
             attach(root, host, undo).unwrap();
-            assert_eq!(
-                std::fs::read_to_string(&shared)
-                    .unwrap()
-                    .matches("redlatch guards")
-                    .count(),
-                1
-            );
+            assert_eq!(std::fs::read_to_string(&shared).unwrap().matches("redlatch guards").count(), 1);
         }
         attach(root, Host::Codex, true).unwrap();
-        assert_eq!(
-            std::fs::read_to_string(root.join("CLAUDE.md")).unwrap(),
-            "# Rules\n"
-        );
+        assert_eq!(std::fs::read_to_string(root.join("CLAUDE.md")).unwrap(), "# Rules\n");
     }
 
     #[test]
@@ -318,12 +244,6 @@ mod tests {
             let failure = attach(root, host, false).unwrap_err();
             assert!(failure.text.contains(cause), "{failure}");
         }
-        assert_eq!(
-            (
-                root.read_dir().unwrap().count(),
-                outside.path().read_dir().unwrap().count()
-            ),
-            (2, 0)
-        );
+        assert_eq!((root.read_dir().unwrap().count(), outside.path().read_dir().unwrap().count()), (2, 0));
     }
 }

@@ -27,13 +27,7 @@ const ANSWER_TIME: Duration = Duration::from_secs(24);
 /// How long the nodes may take to say whose key this is.
 const IDENTITY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Failures that a stop can cause.
-const CODES_OF_STOPS: [&str; 5] = [
-    "red_latched",
-    "frozen",
-    "sentinel_required",
-    "epoch_fenced",
-    "refused",
-];
+const CODES_OF_STOPS: [&str; 5] = ["red_latched", "frozen", "sentinel_required", "epoch_fenced", "refused"];
 
 /// What an operation does besides answering.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -124,24 +118,14 @@ pub(crate) static CATALOG: LazyLock<[Operation; 21]> = LazyLock::new(|| {
             landing::withdraw,
             "Withdraws an intent of yours that is not committed yet.",
         ),
-        Operation::new(
-            "check_log",
-            Reads,
-            inspect::check_log,
-            "Reads the end of the log of a named check.",
-        ),
+        Operation::new("check_log", Reads, inspect::check_log, "Reads the end of the log of a named check."),
         Operation::new(
             "receipt",
             Reads,
             inspect::receipt,
             "Says what became of an intent, with a receipt that proves its last step offline.",
         ),
-        Operation::new(
-            "journal",
-            Reads,
-            inspect::journal,
-            "Reads one page of the journal's events.",
-        ),
+        Operation::new("journal", Reads, inspect::journal, "Reads one page of the journal's events."),
         Operation::new(
             "autonomy",
             Reads,
@@ -196,12 +180,7 @@ pub(crate) static CATALOG: LazyLock<[Operation; 21]> = LazyLock::new(|| {
             brain::remember,
             "Keeps a signed note for later agents and persons. Also locks, trails, and reports of wrong answers.",
         ),
-        Operation::new(
-            "recall",
-            Asks,
-            brain::recall,
-            "Lists notes and other records, or shows one with its history.",
-        ),
+        Operation::new("recall", Asks, brain::recall, "Lists notes and other records, or shows one with its history."),
         Operation::new(
             "prove",
             Stores,
@@ -223,8 +202,7 @@ pub(crate) fn find(name: &str) -> Option<&'static Operation> {
 
 /// A schema without references, because many hosts do not follow them.
 fn schema_of<T: JsonSchema>() -> Arguments {
-    let settings = SchemaSettings::draft2020_12()
-        .with(|it| (it.inline_subschemas, it.meta_schema) = (true, None));
+    let settings = SchemaSettings::draft2020_12().with(|it| (it.inline_subschemas, it.meta_schema) = (true, None));
     // Hosts warn about formats that they do not know, such as `uint16`.
     let without_formats = RecursiveTransform(|it: &mut Schema| {
         // Without its format, only a maximum says which numbers the type refuses.
@@ -232,31 +210,20 @@ fn schema_of<T: JsonSchema>() -> Arguments {
             it.insert("maximum".to_owned(), u32::MAX.into());
         }
     });
-    let mut schema = settings
-        .with_transform(without_formats)
-        .into_generator()
-        .into_root_schema_for::<T>();
+    let mut schema = settings.with_transform(without_formats).into_generator().into_root_schema_for::<T>();
     schema.remove("title");
     schema.as_object().cloned().unwrap_or_default()
 }
 
 /// JSON Schema counts `2.0` as an integer, and some hosts write numbers so.
 fn as_integer_if_whole(value: &mut Value) {
-    if let Some(whole) = value
-        .as_f64()
-        .and_then(|it| it.to_string().parse::<u32>().ok())
-    {
+    if let Some(whole) = value.as_f64().and_then(|it| it.to_string().parse::<u32>().ok()) {
         *value = whole.into();
     }
 }
 
 impl Operation {
-    fn new<I, D, F>(
-        name: &'static str,
-        effect: Effect,
-        run: fn(Arc<Door>, I) -> F,
-        about: &'static str,
-    ) -> Operation
+    fn new<I, D, F>(name: &'static str, effect: Effect, run: fn(Arc<Door>, I) -> F, about: &'static str) -> Operation
     where
         I: DeserializeOwned + JsonSchema + 'static,
         D: Serialize + JsonSchema + 'static,
@@ -264,8 +231,7 @@ impl Operation {
     {
         let start = move |door, arguments| -> Result<Running, Failure> {
             let input = serde_json::from_value(Value::Object(arguments)).map_err(|error| {
-                usage(format!("invalid arguments: {error}"))
-                    .hint(format!("Correct them by the schema of {name}."))
+                usage(format!("invalid arguments: {error}")).hint(format!("Correct them by the schema of {name}."))
             })?;
             let running = run(door, input);
             Ok(Box::pin(async move {
@@ -277,17 +243,8 @@ impl Operation {
         // The operation has its own text.
         input.remove("description");
         // Some hosts refuse an object without this member.
-        input
-            .entry("properties")
-            .or_insert(Value::Object(Arguments::new()));
-        Operation {
-            name,
-            about,
-            effect,
-            input,
-            output: schema_of::<Reply<D>>(),
-            start: Box::new(start),
-        }
+        input.entry("properties").or_insert(Value::Object(Arguments::new()));
+        Operation { name, about, effect, input, output: schema_of::<Reply<D>>(), start: Box::new(start) }
     }
 
     /// Answers within [`ANSWER_TIME`]. The work goes on after that time, and after the caller has left.
@@ -299,22 +256,14 @@ impl Operation {
         door: &Arc<Door>,
         mut arguments: Arguments,
     ) -> Result<Reply<Value>, Failure> {
-        if matches!(self.effect, Effect::Records | Effect::Calls)
-            && arguments.get("key").is_none_or(Value::is_null)
-        {
+        if matches!(self.effect, Effect::Records | Effect::Calls) && arguments.get("key").is_none_or(Value::is_null) {
             arguments.insert("key".to_owned(), Key::generate().0.into());
         }
         arguments.values_mut().for_each(as_integer_if_whole);
         let running = (self.start)(Arc::clone(door), arguments.clone())?;
         if self.effect != Effect::Continues {
-            let object = ["mission", "ref", "action"]
-                .iter()
-                .find_map(|it| arguments.get(*it)?.as_str());
-            door.activity.send_replace(
-                format!("{} {}", self.name, object.unwrap_or_default())
-                    .trim_end()
-                    .to_owned(),
-            );
+            let object = ["mission", "ref", "action"].iter().find_map(|it| arguments.get(*it)?.as_str());
+            door.activity.send_replace(format!("{} {}", self.name, object.unwrap_or_default()).trim_end().to_owned());
         }
         let task = world::spawn(self.run(Arc::clone(door), running));
         let mut reply = match world::timeout(ANSWER_TIME, task).await {
@@ -324,14 +273,11 @@ impl Operation {
         if reply.is_interrupted() && reply.next.tool.is_none() {
             reply.next = match self.effect {
                 // HEAD may be another commit by then.
-                Effect::Proposes => Next::say(
-                    "Repeat the call in a minute, with the id of the same commit as `commit`.",
-                ),
+                Effect::Proposes => {
+                    Next::say("Repeat the call in a minute, with the id of the same commit as `commit`.")
+                }
                 _ => Next::call(
-                    &format!(
-                        "Use `{}` again in a minute, with these arguments. That has no second effect.",
-                        self.name
-                    ),
+                    &format!("Use `{}` again in a minute, with these arguments. That has no second effect.", self.name),
                     self.name,
                     arguments.into(),
                 ),
@@ -354,17 +300,11 @@ impl Operation {
             _ => {}
         }
         let mut reply = running.await;
-        let is_waiting =
-            reply.state == State::Waiting && reply.next.tool.as_deref() == Some("wait");
-        let may_be_stop = reply
-            .code
-            .as_deref()
-            .is_some_and(|it| CODES_OF_STOPS.contains(&it));
+        let is_waiting = reply.state == State::Waiting && reply.next.tool.as_deref() == Some("wait");
+        let may_be_stop = reply.code.as_deref().is_some_and(|it| CODES_OF_STOPS.contains(&it));
         if may_be_stop && !matches!(self.effect, Effect::Asks | Effect::Stores) {
             match door.client.own_stop().await {
-                Ok(Some(OwnStop::Covers(_))) => {
-                    (reply.state, reply.next) = (State::Stopped, Next::stopped())
-                }
+                Ok(Some(OwnStop::Covers(_))) => (reply.state, reply.next) = (State::Stopped, Next::stopped()),
                 Ok(Some(OwnStop::Pending)) => reply.next = Next::pending(),
                 _ => {}
             }

@@ -61,17 +61,12 @@ pub(crate) struct Door {
 
 impl Door {
     /// Opens the door also while the nodes are down, so that the agent can ask what is wrong.
-    pub(crate) async fn open(
-        options: &DoorOptions,
-        common: &Common,
-        ingress: Ingress,
-    ) -> Result<Arc<Door>, Failure> {
+    pub(crate) async fn open(options: &DoorOptions, common: &Common, ingress: Ingress) -> Result<Arc<Door>, Failure> {
         let common = absolute(common)?;
         let client = common.client("agent")?.with_reporter(Reporter::default());
         client.key()?;
         if options.source.as_os_str() != "." {
-            std::env::set_current_dir(&options.source)
-                .map_err(FileError::io("enter", &options.source))?;
+            std::env::set_current_dir(&options.source).map_err(FileError::io("enter", &options.source))?;
         }
         let door = Door {
             client: client.with_ingress(ingress),
@@ -106,11 +101,7 @@ impl Door {
             ended = server => ended,
             never = self.announce() => match never {},
         };
-        let _ = world::timeout(
-            START_TIMEOUT,
-            self.client.announce(self.instance, self.ingress, None),
-        )
-        .await;
+        let _ = world::timeout(START_TIMEOUT, self.client.announce(self.instance, self.ingress, None)).await;
         ended
     }
 
@@ -118,9 +109,7 @@ impl Door {
         let mut changes = self.activity.subscribe();
         loop {
             let activity = changes.borrow_and_update().clone();
-            self.client
-                .announce(self.instance, self.ingress, Some(&activity))
-                .await;
+            self.client.announce(self.instance, self.ingress, Some(&activity)).await;
             world::sleep(ANNOUNCE_PAUSE).await;
             let _ = world::timeout(ANNOUNCE_INTERVAL - ANNOUNCE_PAUSE, changes.changed()).await;
         }
@@ -143,9 +132,7 @@ pub(crate) async fn check_agent(client: &Client) -> Result<(), Failure> {
 /// The same options with paths that hold in any folder. Includes the file that the environment names.
 pub(crate) fn absolute(common: &Common) -> Result<Common, Failure> {
     let of_variable = redlatch_client::environment::variable(redlatch_link::config::ENV_FILE);
-    let of_variable = of_variable
-        .filter(|_| common.dir.is_none())
-        .map(PathBuf::from);
+    let of_variable = of_variable.filter(|_| common.dir.is_none()).map(PathBuf::from);
     let absolute = |path: Option<PathBuf>| {
         let found = path.map(|it| std::path::absolute(&it).map_err(FileError::io("find", &it)));
         found.transpose()

@@ -39,16 +39,8 @@ impl Hook {
     pub async fn run(&self, common: &Common) -> Done {
         let limit = Duration::from_secs(self.within);
         let common = common.clone();
-        let judged = world::timeout(
-            limit,
-            world::spawn(async move { objection(&common, limit).await }),
-        )
-        .await;
-        let unknown = |why: &str| {
-            Some(format!(
-                "Whether a stop covers you is unknown: {why}. Tell your user."
-            ))
-        };
+        let judged = world::timeout(limit, world::spawn(async move { objection(&common, limit).await })).await;
+        let unknown = |why: &str| Some(format!("Whether a stop covers you is unknown: {why}. Tell your user."));
         let objection = match judged {
             Ok(Ok(Ok(objection))) => objection,
             Ok(Ok(Err(failure))) => unknown(&escape::line(&failure.text)),
@@ -71,29 +63,14 @@ impl Hook {
 
 async fn objection(common: &Common, limit: Duration) -> Result<Option<String>, Failure> {
     // JSON has no zero byte, so this is the whole input.
-    let call = input::parts(0, CALL_BYTES_MAX)
-        .recv()
-        .await
-        .and_then(Result::ok);
-    let call =
-        call.ok_or_else(|| usage("the host's description of the call is missing or too long"))?;
+    let call = input::parts(0, CALL_BYTES_MAX).recv().await.and_then(Result::ok);
+    let call = call.ok_or_else(|| usage("the host's description of the call is missing or too long"))?;
     let call: Value = json::read(call.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&call))
-        .map_err(|why| {
-            usage(format!(
-                "the host's description of the call is invalid: {why}"
-            ))
-        })?;
-    let client = common
-        .client("agent")?
-        .with_reporter(Reporter::default())
-        .with_deadline(limit);
+        .map_err(|why| usage(format!("the host's description of the call is invalid: {why}")))?;
+    let client = common.client("agent")?.with_reporter(Reporter::default()).with_deadline(limit);
     match client.own_stop().await? {
         Some(OwnStop::Covers(stop)) => {
-            return Ok(Some(format!(
-                "{} Cause: {}.",
-                Next::stopped().text,
-                escape::line(&stop)
-            )));
+            return Ok(Some(format!("{} Cause: {}.", Next::stopped().text, escape::line(&stop))));
         }
         Some(OwnStop::Pending) => return Ok(Some(Next::pending().text)),
         None => {}
@@ -103,15 +80,8 @@ async fn objection(common: &Common, limit: Duration) -> Result<Option<String>, F
         return Ok(None);
     }
     let (signer, rules) = client.for_call().await?.signer().await?;
-    let folder = Path::new(
-        call["cwd"]
-            .as_str()
-            .filter(|it| !it.is_empty())
-            .unwrap_or("."),
-    );
-    let current = Git::in_folder(folder)
-        .line(&["branch", "--show-current"])
-        .unwrap_or_default();
+    let folder = Path::new(call["cwd"].as_str().filter(|it| !it.is_empty()).unwrap_or("."));
+    let current = Git::in_folder(folder).line(&["branch", "--show-current"]).unwrap_or_default();
     let is_protected = |branch: &String| {
         let reference = git::full_ref(if branch == "HEAD" { &current } else { branch });
         rules
@@ -125,11 +95,7 @@ async fn objection(common: &Common, limit: Duration) -> Result<Option<String>, F
 
 /// The shell command of a call. Empty if the call has none.
 fn command_of(call: &Value) -> String {
-    match call["tool_input"]
-        .get("command")
-        .filter(|it| !it.is_null())
-        .unwrap_or(&call["command"])
-    {
+    match call["tool_input"].get("command").filter(|it| !it.is_null()).unwrap_or(&call["command"]) {
         Value::Array(words) => {
             // The words are a command, or a shell with its script.
             let words = Vec::from_iter(words.iter().filter_map(Value::as_str));
@@ -144,10 +110,7 @@ fn pushed_branches(command: &str) -> Vec<String> {
     let mut branches = Vec::new();
     for simple in command.split([';', '&', '|', '(', ')', '\n']) {
         let mut words = simple.split_whitespace().skip_while(|it| it.contains('='));
-        if !words
-            .next()
-            .is_some_and(|it| it == "git" || it.ends_with("/git"))
-        {
+        if !words.next().is_some_and(|it| it == "git" || it.ends_with("/git")) {
             continue;
         }
         let mut operands = Vec::new();
@@ -178,14 +141,8 @@ mod tests {
         let cases: [(&str, &[&str]); 8] = [
             ("git push", &["HEAD"]),
             ("git push origin 2>&1 | tail", &["HEAD"]),
-            (
-                "make && A=b git -C work push -f origin +HEAD:main topic",
-                &["main", "topic"],
-            ),
-            (
-                "cd x\n/usr/bin/git push -u origin 'topic' > log",
-                &["topic"],
-            ),
+            ("make && A=b git -C work push -f origin +HEAD:main topic", &["main", "topic"]),
+            ("cd x\n/usr/bin/git push -u origin 'topic' > log", &["topic"]),
             ("git commit -m 'explain git push'", &[]),
             ("git stash push", &[]),
             ("echo git push", &[]),

@@ -35,20 +35,8 @@ pub(crate) struct Layout {
 impl Host {
     pub(crate) fn layout(self) -> Layout {
         let (name, servers, instructions, hooks, events): (_, _, _, _, &[&str]) = match self {
-            Host::Claude => (
-                "claude",
-                ".mcp.json",
-                "CLAUDE.md",
-                ".claude/settings.local.json",
-                &["PreToolUse"],
-            ),
-            Host::Codex => (
-                "codex",
-                ".codex/config.toml",
-                "AGENTS.md",
-                ".codex/hooks.json",
-                &["PreToolUse"],
-            ),
+            Host::Claude => ("claude", ".mcp.json", "CLAUDE.md", ".claude/settings.local.json", &["PreToolUse"]),
+            Host::Codex => ("codex", ".codex/config.toml", "AGENTS.md", ".codex/hooks.json", &["PreToolUse"]),
             Host::Cursor => (
                 "cursor",
                 ".cursor/mcp.json",
@@ -56,20 +44,8 @@ impl Host {
                 ".cursor/hooks.json",
                 &["beforeShellExecution", "beforeMCPExecution"],
             ),
-            Host::Gemini => (
-                "gemini",
-                ".gemini/settings.json",
-                "GEMINI.md",
-                ".gemini/settings.json",
-                &["BeforeTool"],
-            ),
+            Host::Gemini => ("gemini", ".gemini/settings.json", "GEMINI.md", ".gemini/settings.json", &["BeforeTool"]),
         };
-        Layout {
-            name,
-            servers,
-            instructions,
-            hooks,
-            events,
-        }
+        Layout { name, servers, instructions, hooks, events }
     }
 }

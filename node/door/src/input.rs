@@ -14,18 +14,12 @@ pub(crate) fn parts(separator: u8, bytes_max: usize) -> mpsc::Receiver<Result<Ve
         let mut input = io::stdin().lock();
         loop {
             let mut part = Vec::new();
-            let Ok(1..) = input
-                .by_ref()
-                .take(bytes_max as u64 + 1)
-                .read_until(separator, &mut part)
-            else {
+            let Ok(1..) = input.by_ref().take(bytes_max as u64 + 1).read_until(separator, &mut part) else {
                 return;
             };
             let has_rest = part.last() != Some(&separator) && part.len() > bytes_max;
             let part = if has_rest { Err(TooLong) } else { Ok(part) };
-            if sender.blocking_send(part).is_err()
-                || has_rest && input.skip_until(separator).is_err()
-            {
+            if sender.blocking_send(part).is_err() || has_rest && input.skip_until(separator).is_err() {
                 return;
             }
         }

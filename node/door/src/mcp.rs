@@ -9,8 +9,8 @@ use redlatch_terminal::output::{self, Reader};
 use redlatch_terminal::{Common, Done};
 use redlatch_types::records::Ingress;
 use rmcp::model::{
-    CallToolRequestParams, CallToolResponse, CallToolResult, Implementation, ListToolsResult,
-    PaginatedRequestParams, ServerCapabilities, ServerConfig, Tool, ToolAnnotations,
+    CallToolRequestParams, CallToolResponse, CallToolResult, Implementation, ListToolsResult, PaginatedRequestParams,
+    ServerCapabilities, ServerConfig, Tool, ToolAnnotations,
 };
 use rmcp::service::{RequestContext, ServerInitializeError};
 use rmcp::{ErrorData, RoleServer, ServerHandler, ServiceExt};
@@ -43,29 +43,19 @@ impl Mcp {
     pub async fn run(&self, common: &Common) -> Done {
         let door = Door::open(&self.door, common, Ingress::Mcp).await?;
         world::spawn(landing::resume(Arc::clone(&door)));
-        let ((to_server, requests), (answers, from_server)) =
-            (tokio::io::duplex(1 << 16), tokio::io::duplex(1 << 16));
+        let ((to_server, requests), (answers, from_server)) = (tokio::io::duplex(1 << 16), tokio::io::duplex(1 << 16));
         world::spawn(pass_requests(to_server));
         let serving = async {
             match Tools(Arc::clone(&door)).serve((requests, answers)).await {
-                Ok(server) => server
-                    .waiting()
-                    .await
-                    .map(drop)
-                    .map_err(|it| it.to_string()),
+                Ok(server) => server.waiting().await.map(drop).map_err(|it| it.to_string()),
                 Err(ServerInitializeError::ConnectionClosed(_)) => Ok(()),
                 Err(error) => Err(error.to_string()),
             }
         };
-        let (served, ()) = door
-            .present_during(async { futures::join!(serving, pass_answers(from_server)) })
-            .await;
+        let (served, ()) = door.present_during(async { futures::join!(serving, pass_answers(from_server)) }).await;
         served.map(|()| 0).map_err(|why| {
-            Failure::new(
-                ExitCode::Error,
-                format!("the MCP connection has failed: {why}"),
-            )
-            .hint("an agent's host starts this command: run redlatch attach")
+            Failure::new(ExitCode::Error, format!("the MCP connection has failed: {why}"))
+                .hint("an agent's host starts this command: run redlatch attach")
         })
     }
 }
@@ -85,17 +75,10 @@ async fn pass_requests(mut server: DuplexStream) {
 /// The line, or the error that answers it.
 fn checked(line: Result<Vec<u8>, TooLong>) -> Result<Vec<u8>, Value> {
     let error = |id: &Value, why: String| json!({ "jsonrpc": "2.0", "id": id, "error": { "code": INVALID_REQUEST, "message": why } });
-    let line = line.map_err(|TooLong| {
-        error(
-            &Value::Null,
-            format!("a message has at most {MESSAGE_BYTES_MAX} bytes"),
-        )
-    })?;
+    let line =
+        line.map_err(|TooLong| error(&Value::Null, format!("a message has at most {MESSAGE_BYTES_MAX} bytes")))?;
     let text = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&line);
-    match (
-        json::read::<Value>(text),
-        serde_json::from_slice::<Value>(text),
-    ) {
+    match (json::read::<Value>(text), serde_json::from_slice::<Value>(text)) {
         (Err(why), Ok(lenient)) => Err(error(&lenient["id"], why)),
         _ => Ok(line),
     }
@@ -119,10 +102,7 @@ fn tool(operation: &Operation) -> Tool {
     let hints = ToolAnnotations::new()
         .read_only(matches!(operation.effect, Effect::Reads | Effect::Asks))
         .destructive(matches!(operation.effect, Effect::Proposes | Effect::Calls))
-        .idempotent(!matches!(
-            operation.effect,
-            Effect::Records | Effect::Calls | Effect::Stores
-        ));
+        .idempotent(!matches!(operation.effect, Effect::Records | Effect::Calls | Effect::Stores));
     Tool::new(operation.name, operation.about, operation.input.clone())
         .with_raw_output_schema(Arc::new(operation.output.clone()))
         .with_annotations(hints)
@@ -140,9 +120,7 @@ impl ServerHandler for Tools {
         _: Option<PaginatedRequestParams>,
         _: RequestContext<RoleServer>,
     ) -> Result<ListToolsResult, ErrorData> {
-        Ok(ListToolsResult::with_all_items(
-            CATALOG.iter().map(tool).collect(),
-        ))
+        Ok(ListToolsResult::with_all_items(CATALOG.iter().map(tool).collect()))
     }
 
     async fn call_tool(
@@ -151,12 +129,9 @@ impl ServerHandler for Tools {
         _: RequestContext<RoleServer>,
     ) -> Result<CallToolResponse, ErrorData> {
         let operation = catalog::find(&request.name);
-        let operation = operation.ok_or_else(|| {
-            ErrorData::invalid_params("no tool has this name: list the tools", None)
-        })?;
-        let reply = operation
-            .call(&self.0, request.arguments.unwrap_or_default())
-            .await;
+        let operation =
+            operation.ok_or_else(|| ErrorData::invalid_params("no tool has this name: list the tools", None))?;
+        let reply = operation.call(&self.0, request.arguments.unwrap_or_default()).await;
         let reply = reply.unwrap_or_else(Reply::from);
         let result = match reply.code {
             Some(_) => CallToolResult::structured_error(json!(reply)),
@@ -174,10 +149,7 @@ mod tests {
     fn answers_a_repeated_member_with_an_error_for_its_request() {
         let line = br#"{"id":7,"params":{"arguments":{"ref":"topic","ref":"main"}}}"#;
         assert_eq!(checked(Ok(line.to_vec())).unwrap_err()["id"], 7);
-        assert_eq!(
-            checked(Err(TooLong)).unwrap_err()["error"]["code"],
-            INVALID_REQUEST
-        );
+        assert_eq!(checked(Err(TooLong)).unwrap_err()["error"]["code"], INVALID_REQUEST);
         assert!(checked(Ok(b"{\"id\":7}\r\n".to_vec())).is_ok());
     }
 }

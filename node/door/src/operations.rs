@@ -41,16 +41,10 @@ pub(crate) enum Awaited {
 pub(crate) async fn wait(door: Arc<Door>, wait: Wait) -> Result<Reply<Awaited>, Failure> {
     match (wait.landing, wait.mission, wait.call) {
         (None, None, Some(intent)) => {
-            Ok(
-                call::wait(&door, parse("call", &intent.0)?, Monotonic::now())
-                    .await
-                    .map(Awaited::Call),
-            )
+            Ok(call::wait(&door, parse("call", &intent.0)?, Monotonic::now()).await.map(Awaited::Call))
         }
         (Some(key), None, None) => Ok(landing::wait(&door, &key).await?.map(Awaited::Landing)),
-        (None, Some(name), None) => Ok(mission::wait(&door, &name)
-            .await?
-            .map(|it| Awaited::Mission(Box::new(it)))),
+        (None, Some(name), None) => Ok(mission::wait(&door, &name).await?.map(|it| Awaited::Mission(Box::new(it)))),
         _ => Err(usage("name one of `landing`, `mission` and `call`")),
     }
 }

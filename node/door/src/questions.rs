@@ -33,10 +33,7 @@ impl Questions {
         work: impl Future<Output = Outcome> + Send + 'static,
     ) -> Result<Option<Answer>, Failure> {
         let mut ending = self.join(request, work)?;
-        if world::timeout(wait, ending.wait_for(Option::is_some))
-            .await
-            .is_err()
-        {
+        if world::timeout(wait, ending.wait_for(Option::is_some)).await.is_err() {
             return Ok(None);
         }
         self.open().retain(|(_, it)| !it.same_channel(&ending));
@@ -49,11 +46,7 @@ impl Questions {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn join(
-        &self,
-        request: &Request,
-        work: impl Future<Output = Outcome> + Send + 'static,
-    ) -> Result<Ending, Failure> {
+    fn join(&self, request: &Request, work: impl Future<Output = Outcome> + Send + 'static) -> Result<Ending, Failure> {
         let age = |ending: &Ending| ending.borrow().as_ref().map(|(at, _)| at.elapsed());
         let mut open = self.open();
         // A repeat of these must not have a second effect.
@@ -97,10 +90,7 @@ mod tests {
     }
 
     fn answer(generation: u64) -> Answer {
-        Answer {
-            generation,
-            ..Answer::default()
-        }
+        Answer { generation, ..Answer::default() }
     }
 
     #[tokio::test]

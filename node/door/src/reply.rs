@@ -51,65 +51,33 @@ pub(crate) struct Next {
 
 impl Next {
     pub(crate) fn say(text: &str) -> Next {
-        Next {
-            text: text.to_owned(),
-            tool: None,
-            arguments: None,
-        }
+        Next { text: text.to_owned(), tool: None, arguments: None }
     }
 
     /// Names a call. Leaves out the arguments that are null or false.
     pub(crate) fn call(text: &str, tool: &str, arguments: Value) -> Next {
         let mut arguments = arguments.as_object().cloned().unwrap_or_default();
         arguments.retain(|_, it| !it.is_null() && *it != Value::Bool(false));
-        Next {
-            tool: Some(tool.to_owned()),
-            arguments: Some(arguments),
-            ..Next::say(text)
-        }
+        Next { tool: Some(tool.to_owned()), arguments: Some(arguments), ..Next::say(text) }
     }
 
     pub(crate) fn pending() -> Next {
-        Next::call(
-            "A RED has been raised, and may cover you. Try again in a few seconds.",
-            "status",
-            Value::Null,
-        )
+        Next::call("A RED has been raised, and may cover you. Try again in a few seconds.", "status", Value::Null)
     }
 
     pub(crate) fn stopped() -> Next {
-        Next::say(
-            "A stop covers you, and only persons can end it. Tell your user, and do not try another way.",
-        )
+        Next::say("A stop covers you, and only persons can end it. Tell your user, and do not try another way.")
     }
 }
 
 impl<D> Reply<D> {
     pub(crate) fn new(state: State, data: D, next: Next) -> Reply<D> {
-        Reply {
-            state,
-            code: None,
-            next,
-            untrusted_data: Some(data),
-            untrusted_text: None,
-        }
+        Reply { state, code: None, next, untrusted_data: Some(data), untrusted_text: None }
     }
 
     pub(crate) fn map<T>(self, change: impl FnOnce(D) -> T) -> Reply<T> {
-        let Reply {
-            state,
-            code,
-            next,
-            untrusted_data,
-            untrusted_text,
-        } = self;
-        Reply {
-            state,
-            code,
-            next,
-            untrusted_data: untrusted_data.map(change),
-            untrusted_text,
-        }
+        let Reply { state, code, next, untrusted_data, untrusted_text } = self;
+        Reply { state, code, next, untrusted_data: untrusted_data.map(change), untrusted_text }
     }
 
     /// Adds the sentence that names the stops in force.
@@ -153,15 +121,8 @@ pub(crate) fn shortened(text: &str, chars_max: usize) -> String {
     if chars.len() <= chars_max {
         return text.to_owned();
     }
-    let (start, end) = (
-        &chars[..chars_max / 4],
-        &chars[chars.len() - chars_max * 3 / 4..],
-    );
-    format!(
-        "{}\n…\n{}",
-        String::from_iter(start),
-        String::from_iter(end)
-    )
+    let (start, end) = (&chars[..chars_max / 4], &chars[chars.len() - chars_max * 3 / 4..]);
+    format!("{}\n…\n{}", String::from_iter(start), String::from_iter(end))
 }
 
 #[cfg(test)]

@@ -63,21 +63,13 @@ impl Serve {
         }
         let token = serving::token(token_file)?;
         let door = Door::open(&self.door, common, Ingress::Rest).await?;
-        let bound = TcpListener::bind(self.listen)
-            .await
-            .and_then(|it| Ok((it.local_addr()?, it)));
+        let bound = TcpListener::bind(self.listen).await.and_then(|it| Ok((it.local_addr()?, it)));
         let (address, listener) = bound.map_err(|error| {
-            Failure::new(
-                ExitCode::Unavailable,
-                format!("cannot listen on {}: {error}", self.listen),
-            )
-            .hint("choose another address with --listen")
+            Failure::new(ExitCode::Unavailable, format!("cannot listen on {}: {error}", self.listen))
+                .hint("choose another address with --listen")
         })?;
         world::spawn(landing::resume(Arc::clone(&door)));
-        let url = format!(
-            "{}://{address}",
-            if tls.is_some() { "https" } else { "http" }
-        );
+        let url = format!("{}://{address}", if tls.is_some() { "https" } else { "http" });
         common.print(&Serving { url }, |it| {
             output::lines(&[
                 ("url", it.url.clone()),
@@ -87,15 +79,10 @@ impl Serve {
         })?;
         let guard = Guard::new(&token, address.ip(), &self.hosts, self.rate);
         let routes = Arc::new(Routes::new(Arc::clone(&door), guard));
-        let accepting = serving::accept(
-            listener,
-            tls,
-            STREAM_TIME + 2 * READ_TIMEOUT,
-            move |request, _| {
-                let routes = Arc::clone(&routes);
-                async move { routes.answer(request).await }
-            },
-        );
+        let accepting = serving::accept(listener, tls, STREAM_TIME + 2 * READ_TIMEOUT, move |request, _| {
+            let routes = Arc::clone(&routes);
+            async move { routes.answer(request).await }
+        });
         let serving = async {
             tokio::select! {
                 () = world::stop_signal() => {}

@@ -92,10 +92,7 @@ impl Key {
 
     /// The same key always leads to the same command in the journal.
     pub(crate) fn event_id(&self) -> EventId {
-        EventId(Digest::of_parts(&[
-            b"redlatch/v1/door-key\0",
-            self.0.as_bytes(),
-        ]))
+        EventId(Digest::of_parts(&[b"redlatch/v1/door-key\0", self.0.as_bytes()]))
     }
 }
 
@@ -113,8 +110,7 @@ impl Number {
 
 /// Reads the argument `name` as a type of the client library.
 pub(crate) fn parse<T: FromStr<Err: Display>>(name: &str, text: &str) -> Result<T, Failure> {
-    text.parse()
-        .map_err(|error| usage(format!("`{name}`: {error}")))
+    text.parse().map_err(|error| usage(format!("`{name}`: {error}")))
 }
 
 pub(crate) fn usage(text: impl Into<String>) -> Failure {
@@ -128,15 +124,7 @@ mod tests {
     #[test]
     fn refuses_a_name_that_looks_like_an_option_or_has_several_words() {
         let accepts = |text: &str| GitName::try_from(text.to_owned()).is_ok();
-        assert!(
-            ["HEAD~1", "refs/heads/a-b", "größe"]
-                .into_iter()
-                .all(accepts)
-        );
-        assert!(
-            !["", "--upload-pack=x", "a b", "a\nb", &"a".repeat(256)]
-                .into_iter()
-                .any(accepts)
-        );
+        assert!(["HEAD~1", "refs/heads/a-b", "größe"].into_iter().all(accepts));
+        assert!(!["", "--upload-pack=x", "a b", "a\nb", &"a".repeat(256)].into_iter().any(accepts));
     }
 }

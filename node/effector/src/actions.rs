@@ -72,20 +72,12 @@ impl Action {
     fn read(definition: Definition, folder: &Path) -> Result<Action, String> {
         definition.check()?;
         let mut scripts = BTreeMap::new();
-        for word in definition
-            .command
-            .iter()
-            .chain(&definition.check)
-            .filter(|it| it.starts_with("./"))
-        {
+        for word in definition.command.iter().chain(&definition.check).filter(|it| it.starts_with("./")) {
             let script = file::read_at_most(&folder.join(word), FILE_BYTES_MAX).map_err(to_text)?;
             let first_line = script.split(|it| *it == b'\n').next().unwrap_or_default();
-            if first_line.starts_with(b"\xef\xbb\xbf#!")
-                || first_line.starts_with(b"#!") && first_line.ends_with(b"\r")
+            if first_line.starts_with(b"\xef\xbb\xbf#!") || first_line.starts_with(b"#!") && first_line.ends_with(b"\r")
             {
-                return Err(format!(
-                    "{word} cannot run: save it with Unix line ends, and without a byte-order mark"
-                ));
+                return Err(format!("{word} cannot run: save it with Unix line ends, and without a byte-order mark"));
             }
             scripts.insert(word.clone(), script);
         }
@@ -94,11 +86,7 @@ impl Action {
             // Writing into a string cannot fail.
             let _ = writeln!(text, "# SHA-256 of {word:?}: {}", Digest::of(script));
         }
-        Ok(Action {
-            definition,
-            scripts,
-            text,
-        })
+        Ok(Action { definition, scripts, text })
     }
 
     /// The digest that a call freezes.
@@ -114,19 +102,13 @@ impl EffectorConfig {
         for path in self.definition_files().map_err(to_text)? {
             let about = |what: String| format!("{}: {what}", path.display());
             let bytes = file::read_at_most(&path, FILE_BYTES_MAX).map_err(to_text)?;
-            let content = text::decode(&bytes)
-                .map_err(|it| about(it.to_string()))?
-                .replace("\r\n", "\n");
-            let defined: DefinitionsFile =
-                toml::from_str(&content).map_err(|it| about(it.to_string()))?;
+            let content = text::decode(&bytes).map_err(|it| about(it.to_string()))?.replace("\r\n", "\n");
+            let defined: DefinitionsFile = toml::from_str(&content).map_err(|it| about(it.to_string()))?;
             for (name, definition) in defined.actions {
                 let about = |what: String| about(format!("action {name}: {what}"));
-                let action =
-                    Action::read(definition, path.parent().unwrap_or(&path)).map_err(about)?;
+                let action = Action::read(definition, path.parent().unwrap_or(&path)).map_err(about)?;
                 if action.definition.release().is_some_and(|it| it != name) {
-                    return Err(about(format!(
-                        "the resource of this release must be releases/{name}"
-                    )));
+                    return Err(about(format!("the resource of this release must be releases/{name}")));
                 }
                 let name = Name::new(&name).map_err(|it| about(it.to_string()))?;
                 if actions.insert(name, action).is_some() {
@@ -136,19 +118,11 @@ impl EffectorConfig {
         }
         for (name, action) in &actions {
             let keeps = |earlier: &str| {
-                actions
-                    .iter()
-                    .any(|(name, it)| name.as_str() == earlier && it.definition.keeps.is_some())
+                actions.iter().any(|(name, it)| name.as_str() == earlier && it.definition.keeps.is_some())
             };
-            let mut earlier = action
-                .definition
-                .inputs
-                .values()
-                .filter_map(|it| it.kept_by.as_deref());
+            let mut earlier = action.definition.inputs.values().filter_map(|it| it.kept_by.as_deref());
             if let Some(earlier) = earlier.find(|it| !keeps(it)) {
-                return Err(format!(
-                    "action {name}: `kept_by` names {earlier}, which is no action with `keeps`"
-                ));
+                return Err(format!("action {name}: `kept_by` names {earlier}, which is no action with `keeps`"));
             }
         }
         Ok(actions)
@@ -160,17 +134,11 @@ impl EffectorConfig {
         if !self.actions.is_dir() {
             return Ok(vec![resolved(&self.actions)?]);
         }
-        let entries =
-            std::fs::read_dir(&self.actions).map_err(FileError::io("read", &self.actions))?;
-        let paths = entries
-            .flatten()
-            .filter(|it| !it.file_name().as_encoded_bytes().starts_with(b"."))
-            .map(|it| it.path());
+        let entries = std::fs::read_dir(&self.actions).map_err(FileError::io("read", &self.actions))?;
+        let paths =
+            entries.flatten().filter(|it| !it.file_name().as_encoded_bytes().starts_with(b".")).map(|it| it.path());
         paths
-            .filter(|it| {
-                it.extension()
-                    .is_some_and(|it| it.eq_ignore_ascii_case("toml"))
-            })
+            .filter(|it| it.extension().is_some_and(|it| it.eq_ignore_ascii_case("toml")))
             .map(|it| resolved(&it))
             .collect()
     }
@@ -179,14 +147,12 @@ impl EffectorConfig {
     pub(crate) fn secrets(&self, definition: &Definition) -> Result<Secrets, String> {
         let read = |name: &String| {
             let bytes = file::read_private(&self.credentials.join(name)).map_err(to_text)?;
-            let value = std::str::from_utf8(text::without_byte_order_mark(&bytes))
-                .unwrap_or_default()
-                .trim();
+            let value = std::str::from_utf8(text::without_byte_order_mark(&bytes)).unwrap_or_default().trim();
             match value.len() >= CREDENTIAL_BYTES_MIN && !value.contains('\0') {
                 true => Ok((name.clone(), Zeroizing::new(value.to_owned()))),
-                false => Err(format!(
-                    "the credential {name} must be UTF-8 text of at least {CREDENTIAL_BYTES_MIN} bytes"
-                )),
+                false => {
+                    Err(format!("the credential {name} must be UTF-8 text of at least {CREDENTIAL_BYTES_MIN} bytes"))
+                }
             }
         };
         definition.credentials.iter().map(read).collect()
@@ -202,56 +168,27 @@ mod tests {
     fn digest_of(definitions: &str, script: &str) -> Result<Digest, String> {
         let folder = tempfile::tempdir().unwrap();
         for (name, content) in [("a.TOML", definitions), ("run.sh", script)] {
-            file::replace_file(
-                &folder.path().join(name),
-                content.as_bytes(),
-                Access::Public,
-            )
-            .unwrap();
+            file::replace_file(&folder.path().join(name), content.as_bytes(), Access::Public).unwrap();
         }
-        let config = EffectorConfig {
-            actions: folder.path().to_owned(),
-            ..EffectorConfig::default()
-        };
+        let config = EffectorConfig { actions: folder.path().to_owned(), ..EffectorConfig::default() };
         Ok(config.actions()?.values().next().unwrap().digest())
     }
 
     #[test]
     fn the_digest_covers_settings_and_scripts_but_not_the_form_of_the_file() {
-        let (plain, script) = (
-            "[actions.a]\nresource = 'calls/a'\ncommand = ['./run.sh']\n",
-            "#!/bin/sh\n",
-        );
+        let (plain, script) = ("[actions.a]\nresource = 'calls/a'\ncommand = ['./run.sh']\n", "#!/bin/sh\n");
         let digest = digest_of(plain, script);
         let saved_on_windows = format!("\u{feff}# a comment\n{plain}").replace('\n', "\r\n");
-        assert_eq!(
-            digest_of(&saved_on_windows, script).unwrap(),
-            digest.clone().unwrap()
-        );
+        assert_eq!(digest_of(&saved_on_windows, script).unwrap(), digest.clone().unwrap());
         assert_ne!(digest_of(plain, "#!/bin/bash\n"), digest);
-        assert_ne!(
-            digest_of(&format!("{plain}environment.A = 'b'"), script),
-            digest
-        );
-        assert!(
-            digest_of(plain, "#!/bin/sh\r\n")
-                .unwrap_err()
-                .contains("Unix line ends")
-        );
+        assert_ne!(digest_of(&format!("{plain}environment.A = 'b'"), script), digest);
+        assert!(digest_of(plain, "#!/bin/sh\r\n").unwrap_err().contains("Unix line ends"));
     }
 
     #[test]
     fn the_shipped_definitions_are_valid() {
         let actions = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/actions");
-        let actions = EffectorConfig {
-            actions,
-            ..EffectorConfig::default()
-        }
-        .actions()
-        .unwrap();
-        assert_eq!(
-            Vec::from_iter(actions.keys().map(Name::as_str)),
-            ["app", "apply", "plan", "publish", "write-file"]
-        );
+        let actions = EffectorConfig { actions, ..EffectorConfig::default() }.actions().unwrap();
+        assert_eq!(Vec::from_iter(actions.keys().map(Name::as_str)), ["app", "apply", "plan", "publish", "write-file"]);
     }
 }

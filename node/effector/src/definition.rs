@@ -115,11 +115,7 @@ impl Argument {
             Kind::Boolean => "true or false".to_owned(),
             Kind::Object => "a JSON object without repeated members".to_owned(),
         };
-        kind + &self
-            .default
-            .as_ref()
-            .map(|it| format!("; default: {it}"))
-            .unwrap_or_default()
+        kind + &self.default.as_ref().map(|it| format!("; default: {it}")).unwrap_or_default()
     }
 
     /// The value as a tool gets it. `None` if the argument does not accept it.
@@ -127,9 +123,7 @@ impl Argument {
         let is_word = |it: char| it.is_ascii_alphanumeric() || WORD_SIGNS.contains(it);
         let is_listed = self.one_of.iter().any(|it| it == text);
         let value = match self.kind {
-            Kind::Word => {
-                (is_listed || !text.is_empty() && text.chars().all(is_word)).then(|| text.into())
-            }
+            Kind::Word => (is_listed || !text.is_empty() && text.chars().all(is_word)).then(|| text.into()),
             Kind::Text => Some(text.into()),
             Kind::Integer => text.parse::<i64>().ok().map(Value::from),
             Kind::Boolean => text.parse::<bool>().ok().map(Value::from),
@@ -141,9 +135,7 @@ impl Argument {
 
 /// The name in `{name}`, if that is the whole word.
 pub(crate) fn placeholder(word: &str) -> Option<&str> {
-    word.strip_prefix('{')?
-        .strip_suffix('}')
-        .filter(|it| is_parameter_name(it))
+    word.strip_prefix('{')?.strip_suffix('}').filter(|it| is_parameter_name(it))
 }
 
 fn is_file_name(name: &str) -> bool {
@@ -151,10 +143,7 @@ fn is_file_name(name: &str) -> bool {
 }
 
 fn is_variable(name: &str) -> bool {
-    !name.is_empty()
-        && name
-            .bytes()
-            .all(|it| it.is_ascii_alphanumeric() || it == b'_')
+    !name.is_empty() && name.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'_')
 }
 
 impl Definition {
@@ -167,10 +156,7 @@ impl Definition {
     pub(crate) fn check(&self) -> Result<(), String> {
         let names = || self.arguments.keys().chain(self.inputs.keys());
         let files = || self.inputs.values().map(|it| &it.file).chain(&self.keeps);
-        let mut defaults = self
-            .arguments
-            .iter()
-            .filter_map(|(name, it)| Some((name, it.default.as_ref()?)));
+        let mut defaults = self.arguments.iter().filter_map(|(name, it)| Some((name, it.default.as_ref()?)));
         let is_known = self.resource.starts_with(CALLS) || self.release().is_some();
         let mistakes = [
             (
@@ -178,14 +164,8 @@ impl Definition {
                 "`resource` must be a path that begins with calls/ or releases/, such as calls/npm/app",
             ),
             (self.command.is_empty(), "`command` is empty"),
-            (
-                !(1..=SECONDS_MAX).contains(&self.seconds_max),
-                "`seconds_max` must be 1 to 86400",
-            ),
-            (
-                names().count() > CALL_PARAMETERS_MAX,
-                "it has more than 32 arguments and inputs",
-            ),
+            (!(1..=SECONDS_MAX).contains(&self.seconds_max), "`seconds_max` must be 1 to 86400"),
+            (names().count() > CALL_PARAMETERS_MAX, "it has more than 32 arguments and inputs"),
             (
                 !names().all(|it| is_parameter_name(it)),
                 "a name must begin with a letter, and have only letters, digits, _ and -",
@@ -194,32 +174,14 @@ impl Definition {
                 self.arguments.keys().any(|it| self.inputs.contains_key(it)),
                 "an argument and an input have the same name",
             ),
+            (!files().all(|it| is_file_name(it)), "`file` and `keeps` must be plain names of files"),
+            (files().any(|file| files().filter(|it| *it == file).count() > 1), "two files have the same name"),
+            (self.inputs.values().any(|it| it.bytes_max > CALL_INPUT_BYTES_MAX), "`bytes_max` is above 64 MiB"),
             (
-                !files().all(|it| is_file_name(it)),
-                "`file` and `keeps` must be plain names of files",
-            ),
-            (
-                files().any(|file| files().filter(|it| *it == file).count() > 1),
-                "two files have the same name",
-            ),
-            (
-                self.inputs
-                    .values()
-                    .any(|it| it.bytes_max > CALL_INPUT_BYTES_MAX),
-                "`bytes_max` is above 64 MiB",
-            ),
-            (
-                !self
-                    .credentials
-                    .iter()
-                    .chain(self.environment.keys())
-                    .all(|it| is_variable(it)),
+                !self.credentials.iter().chain(self.environment.keys()).all(|it| is_variable(it)),
                 "a credential or variable must have a name such as NPM_TOKEN",
             ),
-            (
-                defaults.any(|(name, it)| self.value(name, it).is_err()),
-                "an argument does not accept its `default`",
-            ),
+            (defaults.any(|(name, it)| self.value(name, it).is_err()), "an argument does not accept its `default`"),
             (
                 self.tool.is_some() && self.command.iter().any(|it| placeholder(it).is_some()),
                 "the `command` of a tool has no placeholders: the tool gets the arguments",
@@ -232,33 +194,21 @@ impl Definition {
     }
 
     fn check_placeholders(&self) -> Result<(), String> {
-        let mut names = Vec::from_iter(
-            self.arguments
-                .keys()
-                .chain(self.inputs.keys())
-                .map(String::as_str),
-        );
+        let mut names = Vec::from_iter(self.arguments.keys().chain(self.inputs.keys()).map(String::as_str));
         if self.release().is_some() {
             if !names.is_empty() || self.keeps.is_some() || self.tool.is_some() {
                 return Err("a release has no `arguments`, `inputs`, `keeps` or `tool`".to_owned());
             }
             names.extend(RELEASE_WORDS);
         }
-        for (index, word) in self
-            .command
-            .iter()
-            .enumerate()
-            .chain(self.check.iter().enumerate())
-        {
+        for (index, word) in self.command.iter().enumerate().chain(self.check.iter().enumerate()) {
             match placeholder(word) {
                 Some(_) if index == 0 => return Err(format!("{word} must not be the program")),
                 Some(name) if !names.contains(&name) => {
                     return Err(format!("{word} names no argument or input"));
                 }
                 None if names.iter().any(|it| word.contains(&format!("{{{it}}}"))) => {
-                    return Err(format!(
-                        "a placeholder must fill a whole word, unlike in {word:?}"
-                    ));
+                    return Err(format!("a placeholder must fill a whole word, unlike in {word:?}"));
                 }
                 _ => {}
             }
@@ -269,16 +219,9 @@ impl Definition {
     /// What each argument accepts, for people. An input that an earlier call has left is named by an argument.
     pub(crate) fn accepted_arguments(&self) -> BTreeMap<&str, String> {
         let earlier = self.inputs.iter().filter_map(|(name, it)| {
-            Some((
-                name.as_str(),
-                format!("the intent of a finished call of {}", it.kept_by.as_ref()?),
-            ))
+            Some((name.as_str(), format!("the intent of a finished call of {}", it.kept_by.as_ref()?)))
         });
-        self.arguments
-            .iter()
-            .map(|(name, it)| (name.as_str(), it.accepts()))
-            .chain(earlier)
-            .collect()
+        self.arguments.iter().map(|(name, it)| (name.as_str(), it.accepts())).chain(earlier).collect()
     }
 
     /// The value of an argument as the call freezes it.
@@ -288,19 +231,14 @@ impl Definition {
         };
         let value = match self.arguments.get(name) {
             Some(argument) => argument.read(text),
-            None => text
-                .parse::<IntentDigest>()
-                .ok()
-                .map(|it| it.to_string().into()),
+            None => text.parse::<IntentDigest>().ok().map(|it| it.to_string().into()),
         };
         let value = match value.ok_or_else(|| format!("{name} must be {accepted}"))? {
             Value::String(text) => text,
             other => other.to_string(),
         };
         if value.starts_with('-') && self.tool.is_none() {
-            return Err(format!(
-                "{name} must not begin with -, because the program would read an option"
-            ));
+            return Err(format!("{name} must not begin with -, because the program would read an option"));
         }
         Text::new(&value).map_err(|error| format!("{name}: {error}"))
     }
@@ -312,21 +250,14 @@ impl Definition {
     ) -> Result<BTreeMap<String, Text>, String> {
         let mut values = BTreeMap::new();
         for (name, text) in given {
-            if values
-                .insert(name.to_owned(), self.value(name, text)?)
-                .is_some()
-            {
+            if values.insert(name.to_owned(), self.value(name, text)?).is_some() {
                 return Err(format!("{name} is given twice"));
             }
         }
         for (name, accepted) in self.accepted_arguments() {
             if !values.contains_key(name) {
-                let default = self
-                    .arguments
-                    .get(name)
-                    .and_then(|it| it.default.as_deref());
-                let default = default
-                    .ok_or_else(|| format!("the argument {name} is missing: it is {accepted}"))?;
+                let default = self.arguments.get(name).and_then(|it| it.default.as_deref());
+                let default = default.ok_or_else(|| format!("the argument {name} is missing: it is {accepted}"))?;
                 values.insert(name.to_owned(), self.value(name, default)?);
             }
         }
@@ -336,45 +267,26 @@ impl Definition {
     /// Checks a frozen call. Its proposer may have built it without this effector.
     pub(crate) fn check_call(&self, path: &str, call: &CallV1) -> Result<(), String> {
         // The journal permits no call on a channel, so this is a promotion, whose words come from its manifest.
-        if self.release().is_some()
-            && path
-                .rsplit_once('/')
-                .is_some_and(|(it, _)| it == self.resource)
-        {
+        if self.release().is_some() && path.rsplit_once('/').is_some_and(|(it, _)| it == self.resource) {
             return Ok(());
         }
         if path != self.resource {
-            return Err(format!(
-                "the action's resource is {}, and the call names another one",
-                self.resource
-            ));
+            return Err(format!("the action's resource is {}, and the call names another one", self.resource));
         }
-        let frozen = || {
-            call.arguments
-                .iter()
-                .map(|it| (it.name.as_str(), it.value.as_str()))
-        };
+        let frozen = || call.arguments.iter().map(|it| (it.name.as_str(), it.value.as_str()));
         let values = self.values(frozen())?;
-        if !values
-            .iter()
-            .map(|(name, it)| (name.as_str(), it.as_str()))
-            .eq(frozen())
-        {
+        if !values.iter().map(|(name, it)| (name.as_str(), it.as_str())).eq(frozen()) {
             return Err("the call leaves out an argument, or writes it in another form".to_owned());
         }
         let mut inputs = self.inputs.iter().zip(&call.inputs);
         let fits = self.inputs.len() == call.inputs.len()
-            && inputs.all(|((name, defined), it)| {
-                name == it.name.as_str() && it.bytes <= defined.bytes_max
-            });
-        fits.then_some(())
-            .ok_or("the inputs of the call are not those of the action".to_owned())
+            && inputs.all(|((name, defined), it)| name == it.name.as_str() && it.bytes <= defined.bytes_max);
+        fits.then_some(()).ok_or("the inputs of the call are not those of the action".to_owned())
     }
 
     /// The arguments of a checked call, as its tool gets them.
     pub(crate) fn members(&self, call: &CallV1) -> Map<String, Value> {
-        let member =
-            |(name, it): (&String, &Argument)| Some((name.clone(), it.read(call.argument(name)?)?));
+        let member = |(name, it): (&String, &Argument)| Some((name.clone(), it.read(call.argument(name)?)?));
         self.arguments.iter().filter_map(member).collect()
     }
 }
@@ -401,28 +313,12 @@ mod tests {
     #[test]
     fn refuses_an_argument_that_looks_like_an_option_or_a_shell_command() {
         let values = |given: &[(&str, &str)]| definition(PUBLISH).values(given.iter().copied());
-        assert_eq!(
-            values(&[("version", "1.0.0-rc.1")]).unwrap()["tag"].as_str(),
-            "next"
-        );
-        for version in [
-            "--force",
-            "-f",
-            "1; rm x",
-            "$(id)",
-            "`id`",
-            "1\n2",
-            "a b",
-            "",
-            &"1".repeat(1_025),
-        ] {
+        assert_eq!(values(&[("version", "1.0.0-rc.1")]).unwrap()["tag"].as_str(), "next");
+        for version in ["--force", "-f", "1; rm x", "$(id)", "`id`", "1\n2", "a b", "", &"1".repeat(1_025)] {
             assert!(values(&[("version", version)]).is_err(), "{version}");
         }
         for (given, reason) in [
-            (
-                &[("version", "1"), ("tag", "beta")][..],
-                "one of next, latest",
-            ),
+            (&[("version", "1"), ("tag", "beta")][..], "one of next, latest"),
             (&[("version", "1"), ("version", "2")], "given twice"),
             (&[("version", "1"), ("registry", "x")], "no argument"),
             (&[], "version is missing"),
@@ -433,27 +329,15 @@ mod tests {
 
     #[test]
     fn freezes_the_json_that_a_tool_gets_and_refuses_repeated_members() {
-        let tool = definition(
-            "resource = 'calls/x'\ncommand = ['s']\ntool.name = 't'\narguments.o.type = 'object'",
-        );
-        assert_eq!(
-            tool.value("o", r#"{ "a" : "\u0041" }"#).unwrap().as_str(),
-            r#"{"a":"A"}"#
-        );
+        let tool = definition("resource = 'calls/x'\ncommand = ['s']\ntool.name = 't'\narguments.o.type = 'object'");
+        assert_eq!(tool.value("o", r#"{ "a" : "\u0041" }"#).unwrap().as_str(), r#"{"a":"A"}"#);
         assert!(tool.value("o", r#"{"a":{"b":1,"b":2}}"#).is_err());
     }
 
     #[test]
     fn refuses_a_frozen_call_that_the_effector_would_not_have_staged() {
-        let argument = |(name, value)| CallArgumentV1 {
-            name: Text::lossy(name),
-            value: Text::lossy(value),
-        };
-        let input = CallInputV1 {
-            name: Text::lossy("package"),
-            digest: Digest::ZERO,
-            bytes: 10,
-        };
+        let argument = |(name, value)| CallArgumentV1 { name: Text::lossy(name), value: Text::lossy(value) };
+        let input = CallInputV1 { name: Text::lossy("package"), digest: Digest::ZERO, bytes: 10 };
         let call = CallV1 {
             action: "publish".parse().unwrap(),
             definition_digest: Digest::ZERO,
@@ -478,10 +362,7 @@ mod tests {
         for change in changes {
             let mut changed = call.clone();
             change(&mut changed);
-            assert!(
-                publish.check_call("calls/npm/app", &changed).is_err(),
-                "{changed:?}"
-            );
+            assert!(publish.check_call("calls/npm/app", &changed).is_err(), "{changed:?}");
         }
     }
 

@@ -39,10 +39,7 @@ fn now() -> SystemTime {
 
 /// Whether an entry has not changed for [`KEPT`].
 fn is_old(entry: &DirEntry) -> bool {
-    entry
-        .metadata()
-        .and_then(|it| it.modified())
-        .is_ok_and(|it| it + KEPT < now())
+    entry.metadata().and_then(|it| it.modified()).is_ok_and(|it| it + KEPT < now())
 }
 
 /// A file name for a name that may contain a slash.
@@ -85,72 +82,38 @@ impl Folder {
     pub(crate) fn stage(&self, caller: &SubjectId, content: &[u8]) -> Result<Digest, String> {
         let (folder, digest) = (self.inputs(caller), Digest::of(content));
         let path = folder.join(digest.to_string());
-        let others = entries(&folder)
-            .filter(|it| it.path() != path)
-            .filter_map(|it| it.metadata().ok());
-        if others.map(|it| it.len().max(FILE_BYTES_MIN)).sum::<u64>() + content.len() as u64
-            > STAGED_BYTES_MAX
-        {
-            return Err(format!(
-                "the effector keeps 1 GiB of inputs of {caller} already, each for 7 days"
-            ));
+        let others = entries(&folder).filter(|it| it.path() != path).filter_map(|it| it.metadata().ok());
+        if others.map(|it| it.len().max(FILE_BYTES_MIN)).sum::<u64>() + content.len() as u64 > STAGED_BYTES_MAX {
+            return Err(format!("the effector keeps 1 GiB of inputs of {caller} already, each for 7 days"));
         }
         write(&path, content).map_err(to_text)?;
         Ok(digest)
     }
 
     pub(crate) fn staged(&self, caller: &SubjectId, digest: Digest) -> Option<Vec<u8>> {
-        file::read_at_most(
-            &self.inputs(caller).join(digest.to_string()),
-            CALL_INPUT_BYTES_MAX,
-        )
-        .ok()
+        file::read_at_most(&self.inputs(caller).join(digest.to_string()), CALL_INPUT_BYTES_MAX).ok()
     }
 
     /// Keeps the masked output of a call durably.
-    pub(crate) fn put_output(
-        &self,
-        intent: IntentDigest,
-        proposer: &SubjectId,
-        output: &str,
-    ) -> Result<(), FileError> {
-        write(
-            &self.result(intent, "proposer"),
-            proposer.as_str().as_bytes(),
-        )?;
+    pub(crate) fn put_output(&self, intent: IntentDigest, proposer: &SubjectId, output: &str) -> Result<(), FileError> {
+        write(&self.result(intent, "proposer"), proposer.as_str().as_bytes())?;
         write(&self.result(intent, "output"), output.as_bytes())
     }
 
     /// The proposer and the output of a call.
     pub(crate) fn output(&self, intent: IntentDigest) -> Option<(String, String)> {
-        let read = |name| {
-            String::from_utf8(
-                file::read_at_most(&self.result(intent, name), CALL_INPUT_BYTES_MAX).ok()?,
-            )
-            .ok()
-        };
+        let read =
+            |name| String::from_utf8(file::read_at_most(&self.result(intent, name), CALL_INPUT_BYTES_MAX).ok()?).ok();
         read("proposer").zip(read("output"))
     }
 
     /// Keeps the file that a call of `action` has left for later calls.
-    pub(crate) fn keep(
-        &self,
-        intent: IntentDigest,
-        action: &str,
-        path: &Path,
-    ) -> Result<(), FileError> {
-        write(
-            &self.kept_file(intent, action),
-            &file::read_at_most(path, CALL_INPUT_BYTES_MAX)?,
-        )
+    pub(crate) fn keep(&self, intent: IntentDigest, action: &str, path: &Path) -> Result<(), FileError> {
+        write(&self.kept_file(intent, action), &file::read_at_most(path, CALL_INPUT_BYTES_MAX)?)
     }
 
     pub(crate) fn kept(&self, intent: &str, action: &str) -> Option<Vec<u8>> {
-        file::read_at_most(
-            &self.kept_file(intent.parse().ok()?, action),
-            CALL_INPUT_BYTES_MAX,
-        )
-        .ok()
+        file::read_at_most(&self.kept_file(intent.parse().ok()?, action), CALL_INPUT_BYTES_MAX).ok()
     }
 
     fn kept_file(&self, intent: IntentDigest, action: &str) -> PathBuf {
@@ -160,9 +123,7 @@ impl Folder {
     /// Removes what is older than [`KEPT`]. The next call tries again what fails.
     pub(crate) fn remove_old(&self) {
         let inputs = entries(&self.0.join("inputs")).flat_map(|it| entries(&it.path()));
-        let folders = ["results", "work"]
-            .into_iter()
-            .flat_map(|it| entries(&self.0.join(it)));
+        let folders = ["results", "work"].into_iter().flat_map(|it| entries(&self.0.join(it)));
         for path in inputs.chain(folders).filter(is_old).map(|it| it.path()) {
             let _ = std::fs::remove_file(&path).or_else(|_| std::fs::remove_dir_all(&path));
         }
@@ -178,15 +139,10 @@ mod tests {
     #[test]
     fn keeps_the_inputs_of_each_caller_apart_within_a_limit_and_for_seven_days() {
         let state = tempfile::tempdir().unwrap();
-        let (folder, [robin, sam]) = (
-            Folder::new(state.path()).unwrap(),
-            ["robin", "sam"].map(|it| it.parse::<SubjectId>().unwrap()),
-        );
+        let (folder, [robin, sam]) =
+            (Folder::new(state.path()).unwrap(), ["robin", "sam"].map(|it| it.parse::<SubjectId>().unwrap()));
         let digest = folder.stage(&robin, b"a").unwrap();
-        assert_eq!(
-            [&robin, &sam].map(|it| folder.staged(it, digest)),
-            [Some(b"a".to_vec()), None]
-        );
+        assert_eq!([&robin, &sam].map(|it| folder.staged(it, digest)), [Some(b"a".to_vec()), None]);
 
         let large = File::create(folder.inputs(&robin).join("large")).unwrap();
         large.set_len(STAGED_BYTES_MAX).unwrap();

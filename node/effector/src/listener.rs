@@ -15,9 +15,7 @@ use redlatch_proto::v1::artifacts_server::ArtifactsServer;
 use redlatch_proto::v1::effector_server::{Effector, EffectorServer};
 use redlatch_types::in_force::AdmittedV1;
 use redlatch_types::limits::{CALL_INPUT_BYTES_MAX, COMMAND_BYTES_MAX};
-use redlatch_types::records::{
-    ActorKind, CallArgumentV1, CallInputV1, CallV1, ClientIdentityV1, ManifestV1, Text,
-};
+use redlatch_types::records::{ActorKind, CallArgumentV1, CallInputV1, CallV1, ClientIdentityV1, ManifestV1, Text};
 use redlatch_types::{Canonical, Digest, IntentDigest, Name, SubjectId};
 use tonic::{Request, Response, Status};
 
@@ -51,12 +49,7 @@ fn decides(subject: &ClientIdentityV1) -> bool {
 
 impl Listener {
     pub(crate) fn new(host: Host, realm: Name) -> Listener {
-        Listener {
-            host,
-            realm,
-            subjects: Arc::default(),
-            candidates: Arc::default(),
-        }
+        Listener { host, realm, subjects: Arc::default(), candidates: Arc::default() }
     }
 
     pub(crate) fn routes(&self) -> Routes {
@@ -68,13 +61,8 @@ impl Listener {
 
     /// Takes the enrolled subjects, for handshakes and for calls.
     pub(crate) fn learn(&self, subjects: Vec<ClientIdentityV1>, credentials: &Credentials) {
-        credentials
-            .directory()
-            .learn_subjects(AdmittedV1::of_all(&subjects));
-        *self
-            .subjects
-            .write()
-            .unwrap_or_else(PoisonError::into_inner) = Some((subjects, Monotonic::now()));
+        credentials.directory().learn_subjects(AdmittedV1::of_all(&subjects));
+        *self.subjects.write().unwrap_or_else(PoisonError::into_inner) = Some((subjects, Monotonic::now()));
     }
 
     /// The caller, if it may act in the realm.
@@ -88,51 +76,32 @@ impl Listener {
         request: &Request<T>,
         is_guest: impl Fn(&SubjectId) -> bool,
     ) -> Result<ClientIdentityV1, Status> {
-        let (peer, listed) = (
-            caller(request)?,
-            self.subjects.read().unwrap_or_else(PoisonError::into_inner),
-        );
-        let Some((subjects, _)) = listed
-            .as_ref()
-            .filter(|(_, at)| at.elapsed() < SUBJECTS_AGE_MAX)
-        else {
-            return Err(NoAnswer::Unavailable
-                .status("no majority of the nodes has listed the enrolled subjects"));
+        let (peer, listed) = (caller(request)?, self.subjects.read().unwrap_or_else(PoisonError::into_inner));
+        let Some((subjects, _)) = listed.as_ref().filter(|(_, at)| at.elapsed() < SUBJECTS_AGE_MAX) else {
+            return Err(NoAnswer::Unavailable.status("no majority of the nodes has listed the enrolled subjects"));
         };
         let found = subjects.iter().find(|it| {
             it.subject_id.as_str() == peer.name.as_str()
                 && Role::of_subject(it.actor_kind) == peer.role
-                && (it.scopes.contains(&self.realm) && peer.role != Role::Runner
-                    || is_guest(&it.subject_id))
+                && (it.scopes.contains(&self.realm) && peer.role != Role::Runner || is_guest(&it.subject_id))
         });
-        found.cloned().ok_or_else(|| {
-            NoAnswer::Denied.status(format!(
-                "{} may not act in the realm {}",
-                peer.name, self.realm
-            ))
-        })
+        found
+            .cloned()
+            .ok_or_else(|| NoAnswer::Denied.status(format!("{} may not act in the realm {}", peer.name, self.realm)))
     }
 }
 
 impl Host {
     fn all_actions(&self) -> Result<BTreeMap<Name, Action>, Status> {
         // The mistake may quote the operator's files. The readiness has it.
-        self.config.actions().map_err(|_| {
-            NoAnswer::Unavailable.status("its definitions have a mistake, which its log names")
-        })
+        self.config
+            .actions()
+            .map_err(|_| NoAnswer::Unavailable.status("its definitions have a mistake, which its log names"))
     }
 
     fn action(&self, name: &str) -> Result<(Name, Action), Status> {
-        let found = self
-            .all_actions()?
-            .into_iter()
-            .find(|(it, _)| it.as_str() == name);
-        found.ok_or_else(|| {
-            invalid(format!(
-                "there is no action {:?}",
-                Text::lossy(name).as_str()
-            ))
-        })
+        let found = self.all_actions()?.into_iter().find(|(it, _)| it.as_str() == name);
+        found.ok_or_else(|| invalid(format!("there is no action {:?}", Text::lossy(name).as_str())))
     }
 
     /// Keeps the files that the caller has sent, and finds those that earlier calls have left.
@@ -144,110 +113,53 @@ impl Host {
         mut files: Vec<v1::NamedFile>,
     ) -> Result<Vec<CallInputV1>, Status> {
         let sent = Vec::from_iter(
-            definition
-                .inputs
-                .iter()
-                .filter(|(_, it)| it.kept_by.is_none())
-                .map(|(name, _)| name.as_str()),
+            definition.inputs.iter().filter(|(_, it)| it.kept_by.is_none()).map(|(name, _)| name.as_str()),
         );
         files.sort_by(|a, b| a.name.cmp(&b.name));
-        if !files
-            .iter()
-            .map(|it| it.name.as_str())
-            .eq(sent.iter().copied())
-        {
-            return Err(invalid(format!(
-                "the action needs exactly these input files: [{}]",
-                sent.join(", ")
-            )));
+        if !files.iter().map(|it| it.name.as_str()).eq(sent.iter().copied()) {
+            return Err(invalid(format!("the action needs exactly these input files: [{}]", sent.join(", "))));
         }
         let (mut inputs, mut files) = (Vec::new(), files.into_iter());
         for (name, input) in &definition.inputs {
             let content = match &input.kept_by {
-                Some(earlier) => values
-                    .get(name)
-                    .and_then(|it| self.folder.kept(it.as_str(), earlier)),
+                Some(earlier) => values.get(name).and_then(|it| self.folder.kept(it.as_str(), earlier)),
                 None => files.next().map(|it| it.content),
             };
-            let content = content.ok_or_else(|| {
-                invalid(format!(
-                    "{name} names no call of the last 7 days that has left its file"
-                ))
-            })?;
+            let content = content
+                .ok_or_else(|| invalid(format!("{name} names no call of the last 7 days that has left its file")))?;
             if content.len() as u64 > input.bytes_max {
-                return Err(invalid(format!(
-                    "{name} has more than {} bytes",
-                    input.bytes_max
-                )));
+                return Err(invalid(format!("{name} has more than {} bytes", input.bytes_max)));
             }
             let digest = match input.kept_by {
                 Some(_) => Digest::of(&content),
-                None => self
-                    .folder
-                    .stage(&caller.subject_id, &content)
-                    .map_err(|it| NoAnswer::Limit.status(it))?,
+                None => self.folder.stage(&caller.subject_id, &content).map_err(|it| NoAnswer::Limit.status(it))?,
             };
-            inputs.push(CallInputV1 {
-                name: Text::lossy(name),
-                digest,
-                bytes: content.len() as u64,
-            });
+            inputs.push(CallInputV1 { name: Text::lossy(name), digest, bytes: content.len() as u64 });
         }
         Ok(inputs)
     }
 
-    fn stage(
-        &self,
-        caller: &ClientIdentityV1,
-        request: v1::StageRequest,
-    ) -> Result<v1::StageResponse, Status> {
+    fn stage(&self, caller: &ClientIdentityV1, request: v1::StageRequest) -> Result<v1::StageResponse, Status> {
         let (name, action) = self.action(&request.action)?;
         let (definition, given) = (&action.definition, &request.arguments);
         if definition.release().is_some() {
-            return Err(invalid(format!(
-                "only redlatch release new uses the action {name}"
-            )));
+            return Err(invalid(format!("only redlatch release new uses the action {name}")));
         }
-        let values = definition
-            .values(given.iter().map(|it| (it.name.as_str(), it.text.as_str())))
-            .map_err(invalid)?;
+        let values = definition.values(given.iter().map(|it| (it.name.as_str(), it.text.as_str()))).map_err(invalid)?;
         let inputs = self.stage_inputs(caller, definition, &values, request.inputs)?;
-        let arguments = values.into_iter().map(|(name, value)| CallArgumentV1 {
-            name: Text::lossy(&name),
-            value,
-        });
-        let call = CallV1 {
-            action: name,
-            definition_digest: action.digest(),
-            arguments: arguments.collect(),
-            inputs,
-        };
-        Ok(v1::StageResponse {
-            call: call.to_canonical(),
-            path: definition.resource.clone(),
-        })
+        let arguments = values.into_iter().map(|(name, value)| CallArgumentV1 { name: Text::lossy(&name), value });
+        let call = CallV1 { action: name, definition_digest: action.digest(), arguments: arguments.collect(), inputs };
+        Ok(v1::StageResponse { call: call.to_canonical(), path: definition.resource.clone() })
     }
 }
 
 fn listed((name, Action { definition, .. }): (Name, Action)) -> v1::EffectorAction {
-    let named = |(name, text): (&str, String)| v1::NamedText {
-        name: name.to_owned(),
-        text,
-    };
-    let sent = definition
-        .inputs
-        .iter()
-        .filter(|(_, it)| it.kept_by.is_none());
+    let named = |(name, text): (&str, String)| v1::NamedText { name: name.to_owned(), text };
+    let sent = definition.inputs.iter().filter(|(_, it)| it.kept_by.is_none());
     v1::EffectorAction {
         name: name.to_string(),
-        arguments: definition
-            .accepted_arguments()
-            .into_iter()
-            .map(named)
-            .collect(),
-        inputs: sent
-            .map(|(name, it)| named((name, format!("{}, at most {} bytes", it.file, it.bytes_max))))
-            .collect(),
+        arguments: definition.accepted_arguments().into_iter().map(named).collect(),
+        inputs: sent.map(|(name, it)| named((name, format!("{}, at most {} bytes", it.file, it.bytes_max)))).collect(),
         about: definition.about,
         path: definition.resource,
     }
@@ -258,31 +170,21 @@ impl Effector for Listener {
     async fn actions(&self, request: Request<v1::ActionsRequest>) -> Answer<v1::ActionsResponse> {
         self.caller(&request)?;
         let all = self.host.all_actions()?.into_iter();
-        let actions = all
-            .filter(|(_, it)| it.definition.release().is_none())
-            .map(listed)
-            .collect();
+        let actions = all.filter(|(_, it)| it.definition.release().is_none()).map(listed).collect();
         Ok(Response::new(v1::ActionsResponse { actions }))
     }
 
     async fn stage(&self, request: Request<v1::StageRequest>) -> Answer<v1::StageResponse> {
         let (caller, host) = (self.caller(&request)?, self.host.clone());
-        world::blocking(move || host.stage(&caller, request.into_inner()))
-            .await
-            .map(Response::new)
+        world::blocking(move || host.stage(&caller, request.into_inner())).await.map(Response::new)
     }
 
-    async fn definition(
-        &self,
-        request: Request<v1::DefinitionRequest>,
-    ) -> Answer<v1::DefinitionResponse> {
+    async fn definition(&self, request: Request<v1::DefinitionRequest>) -> Answer<v1::DefinitionResponse> {
         if !decides(&self.caller(&request)?) {
             return Err(NoAnswer::Denied.status("only persons and operators read definitions"));
         }
         let (_, action) = self.host.action(&request.get_ref().action)?;
-        Ok(Response::new(v1::DefinitionResponse {
-            definition: action.text,
-        }))
+        Ok(Response::new(v1::DefinitionResponse { definition: action.text }))
     }
 
     async fn input(&self, request: Request<v1::InputRequest>) -> Answer<v1::InputResponse> {
@@ -290,36 +192,25 @@ impl Effector for Listener {
             return Err(NoAnswer::Denied.status("only persons and operators read inputs"));
         }
         let (v1::InputRequest { caller, digest }, host) = (request.into_inner(), self.host.clone());
-        let staged = world::blocking(move || {
-            host.folder
-                .staged(&caller.parse().ok()?, Digest(digest.try_into().ok()?))
-        });
-        let content = staged.await.ok_or_else(|| {
-            NoAnswer::Absent.status("it does not have this input; it keeps each for 7 days")
-        })?;
+        let staged =
+            world::blocking(move || host.folder.staged(&caller.parse().ok()?, Digest(digest.try_into().ok()?)));
+        let content = staged
+            .await
+            .ok_or_else(|| NoAnswer::Absent.status("it does not have this input; it keeps each for 7 days"))?;
         Ok(Response::new(v1::InputResponse { content }))
     }
 
     async fn output(&self, request: Request<v1::OutputRequest>) -> Answer<v1::OutputResponse> {
-        let (caller, digest) = (
-            self.caller(&request)?,
-            request.get_ref().intent_digest[..].try_into(),
-        );
-        let intent = IntentDigest(Digest(
-            digest.map_err(|_| invalid("`intent_digest` must have 32 bytes"))?,
-        ));
+        let (caller, digest) = (self.caller(&request)?, request.get_ref().intent_digest[..].try_into());
+        let intent = IntentDigest(Digest(digest.map_err(|_| invalid("`intent_digest` must have 32 bytes"))?));
         match self.host.folder.output(intent) {
-            None => {
-                Err(NoAnswer::Absent
-                    .status("it has no output of this call; it keeps each for 7 days"))
-            }
-            Some((proposer, output))
-                if proposer == caller.subject_id.as_str() || decides(&caller) =>
-            {
+            None => Err(NoAnswer::Absent.status("it has no output of this call; it keeps each for 7 days")),
+            Some((proposer, output)) if proposer == caller.subject_id.as_str() || decides(&caller) => {
                 Ok(Response::new(v1::OutputResponse { output }))
             }
-            Some(_) => Err(NoAnswer::Denied
-                .status("only its proposer, persons and operators read the output of a call")),
+            Some(_) => {
+                Err(NoAnswer::Denied.status("only its proposer, persons and operators read the output of a call"))
+            }
         }
     }
 }

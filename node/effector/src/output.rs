@@ -34,12 +34,10 @@ impl Output {
     }
 
     pub(crate) fn push(&mut self, bytes: &[u8]) {
-        let (head, rest) =
-            bytes.split_at(bytes.len().min(HEAD_BYTES + self.margin - self.head.len()));
+        let (head, rest) = bytes.split_at(bytes.len().min(HEAD_BYTES + self.margin - self.head.len()));
         self.head.extend(head);
         self.tail.extend(rest);
-        self.tail
-            .drain(..self.tail.len().saturating_sub(TAIL_BYTES + self.margin));
+        self.tail.drain(..self.tail.len().saturating_sub(TAIL_BYTES + self.margin));
         self.total += bytes.len() as u64;
     }
 
@@ -56,10 +54,7 @@ impl Output {
             return self.masked(&all, 0..all.len());
         }
         let left_out = self.total - (HEAD_BYTES + TAIL_BYTES) as u64;
-        let (head, tail) = (
-            self.masked(&self.head, 0..HEAD_BYTES),
-            self.masked(&tail, self.margin..tail.len()),
-        );
+        let (head, tail) = (self.masked(&self.head, 0..HEAD_BYTES), self.masked(&tail, self.margin..tail.len()));
         format!("{head}\n[{left_out} bytes are left out]\n{tail}")
     }
 
@@ -67,10 +62,7 @@ impl Output {
     fn masked(&self, bytes: &[u8], shown: Range<usize>) -> String {
         let (mut text, mut hidden_until, mut is_masking) = (Vec::new(), 0, false);
         for (at, byte) in bytes[..shown.end].iter().enumerate() {
-            let found = self
-                .forms
-                .iter()
-                .filter(|it| it[0] == *byte && bytes[at..].starts_with(it));
+            let found = self.forms.iter().filter(|it| it[0] == *byte && bytes[at..].starts_with(it));
             hidden_until = found.map(|it| at + it.len()).fold(hidden_until, usize::max);
             if at < shown.start {
                 continue;
@@ -104,10 +96,7 @@ mod tests {
     #[test]
     fn masks_a_credential_in_its_usual_encodings_and_across_writes() {
         assert_eq!(text_of(&[b"a ZQ/ZQ\"", b"ZQ+ZQZQ-ZQ b"]), "a [masked] b");
-        assert_eq!(
-            text_of(&[br#"ZQ/ZQ\"ZQ+ZQZQ-ZQ ZQ%2FZQ%22ZQ%2BZQZQ-ZQ"#]),
-            "[masked] [masked]"
-        );
+        assert_eq!(text_of(&[br#"ZQ/ZQ\"ZQ+ZQZQ-ZQ ZQ%2FZQ%22ZQ%2BZQZQ-ZQ"#]), "[masked] [masked]");
         for user in ["a:", "ab:", "abc:"] {
             let header = BASE64_STANDARD.encode(format!("{user}{SECRET}"));
             assert!(text_of(&[header.as_bytes()]).contains("[masked]"), "{user}");
@@ -117,20 +106,10 @@ mod tests {
     #[test]
     fn keeps_both_ends_of_an_endless_output_and_no_part_of_a_credential_at_a_cut() {
         for across in [1, 7, SECRET.len() - 1] {
-            let filler =
-                [HEAD_BYTES - across, 3 << 20, TAIL_BYTES - across].map(|it| vec![b'.'; it]);
-            let text = text_of(&[
-                &filler[0],
-                SECRET.as_bytes(),
-                &filler[1],
-                SECRET.as_bytes(),
-                &filler[2],
-            ]);
+            let filler = [HEAD_BYTES - across, 3 << 20, TAIL_BYTES - across].map(|it| vec![b'.'; it]);
+            let text = text_of(&[&filler[0], SECRET.as_bytes(), &filler[1], SECRET.as_bytes(), &filler[2]]);
             let rest = text.replace('.', "");
-            assert!(
-                rest.starts_with("[masked]\n[") && rest.ends_with("left out]\n[masked]"),
-                "{rest}"
-            );
+            assert!(rest.starts_with("[masked]\n[") && rest.ends_with("left out]\n[masked]"), "{rest}");
             assert!(text.len() < HEAD_BYTES + TAIL_BYTES + 100);
         }
     }

@@ -37,11 +37,7 @@ pub(crate) enum Streams {
 }
 
 impl Process {
-    pub(crate) fn start(
-        mut command: Command,
-        streams: Streams,
-        output: Output,
-    ) -> io::Result<Process> {
+    pub(crate) fn start(mut command: Command, streams: Streams, output: Output) -> io::Result<Process> {
         let (reader, writer) = io::pipe()?;
         let mut reader = Receiver::from_owned_fd(OwnedFd::from(reader))?;
         match streams {
@@ -58,12 +54,7 @@ impl Process {
             }
         });
         let group = child.id().and_then(|it| Pid::from_raw(it.try_into().ok()?));
-        Ok(Process {
-            child,
-            group,
-            output,
-            reader,
-        })
+        Ok(Process { child, group, output, reader })
     }
 
     /// Waits for the end, and interrupts the program when `interruption` resolves. Returns the exit code, and the reason of
@@ -89,11 +80,7 @@ impl Process {
     pub(crate) async fn end(&mut self) {
         self.signal(Signal::KILL);
         self.group = None;
-        let _ = world::timeout(
-            DRAIN_TIME,
-            futures::future::join(self.child.wait(), &mut self.reader),
-        )
-        .await;
+        let _ = world::timeout(DRAIN_TIME, futures::future::join(self.child.wait(), &mut self.reader)).await;
     }
 
     pub(crate) fn output(&self) -> MutexGuard<'_, Output> {

@@ -66,11 +66,7 @@ struct Observed {
 
 impl Workplace {
     /// Scripts are written on the thread that starts all programs. A file that a child has open for writing cannot run.
-    pub(crate) fn new(
-        config: &EffectorConfig,
-        action: Action,
-        folder: TempDir,
-    ) -> Result<Workplace, String> {
+    pub(crate) fn new(config: &EffectorConfig, action: Action, folder: TempDir) -> Result<Workplace, String> {
         let (home, mut words) = (folder.path().join("home"), BTreeMap::new());
         file::create_private_folder(&home).map_err(to_text)?;
         for (number, (word, script)) in action.scripts.into_iter().enumerate() {
@@ -94,25 +90,14 @@ impl Workplace {
     }
 
     fn start(&self, words: &[String], streams: Streams) -> Result<Process, String> {
-        let mut filled = words
-            .iter()
-            .map(|it| self.words.get(it).cloned().unwrap_or_else(|| it.into()));
+        let mut filled = words.iter().map(|it| self.words.get(it).cloned().unwrap_or_else(|| it.into()));
         let mut command = Command::new(filled.next().unwrap_or_default());
         command.args(filled).current_dir(&self.home).env_clear();
         command.envs(environment::variable("PATH").map(|it| ("PATH", it)));
-        command
-            .env("HOME", &self.home)
-            .env("TMPDIR", &self.home)
-            .env("LANG", "C.UTF-8");
-        command
-            .envs(&self.definition.environment)
-            .envs(self.secrets.iter().map(|(name, it)| (name, it.as_str())));
-        Process::start(command, streams, self.output()).map_err(|error| {
-            format!(
-                "cannot start {}: {error}",
-                words.first().map_or("", String::as_str)
-            )
-        })
+        command.env("HOME", &self.home).env("TMPDIR", &self.home).env("LANG", "C.UTF-8");
+        command.envs(&self.definition.environment).envs(self.secrets.iter().map(|(name, it)| (name, it.as_str())));
+        Process::start(command, streams, self.output())
+            .map_err(|error| format!("cannot start {}: {error}", words.first().map_or("", String::as_str)))
     }
 
     /// Starts the MCP server of a tool. `None` for a program.
@@ -147,18 +132,14 @@ impl Workplace {
     async fn check(&self) -> Option<i32> {
         let words = Some(&self.definition.check).filter(|it| !it.is_empty())?;
         let mut process = self.start(words, Streams::Output).ok()?;
-        let (code, reason) = process
-            .wait(self.interruption(std::future::pending()))
-            .await;
+        let (code, reason) = process.wait(self.interruption(std::future::pending())).await;
         code.filter(|_| reason.is_none())
     }
 
     async fn run_program(&self, stop: impl Future<Output = ()>) -> Result<Observed, String> {
         let mut process = self.start(&self.definition.command, Streams::Output)?;
         let (exit_code, reason) = process.wait(self.interruption(stop)).await;
-        let end = exit_code.map_or("a signal has ended it".to_owned(), |it| {
-            format!("exit code {it}")
-        });
+        let end = exit_code.map_or("a signal has ended it".to_owned(), |it| format!("exit code {it}"));
         let output = process.output();
         Ok(Observed {
             // A program may answer SIGINT with exit code 0, before its work is complete.
@@ -198,14 +179,10 @@ impl Workplace {
             true => (OutcomeKind::Failed, ""),
             false => match self.check().await {
                 Some(0) => (OutcomeKind::Done, "; its check has found the effect"),
-                Some(EXIT_UNCHANGED) if has_ended => (
-                    OutcomeKind::Failed,
-                    "; its check has found that nothing has changed",
-                ),
-                _ => (
-                    OutcomeKind::OutcomeUnknown,
-                    "; it may have changed something",
-                ),
+                Some(EXIT_UNCHANGED) if has_ended => {
+                    (OutcomeKind::Failed, "; its check has found that nothing has changed")
+                }
+                _ => (OutcomeKind::OutcomeUnknown, "; it may have changed something"),
             },
         };
         Ending::new(outcome, &format!("{text}{why}"))
@@ -226,49 +203,32 @@ impl Host {
         let action = action
             .filter(|it| it.digest() == call.definition_digest)
             .ok_or("the definition has changed since the call was proposed")?;
-        action
-            .definition
-            .check_call(job.payload.swap.resource.path.as_str(), call)?;
-        let mut workplace = self
-            .folder
-            .work()
-            .and_then(|it| Workplace::new(&self.config, action, it))
-            .map_err(hidden)?;
+        action.definition.check_call(job.payload.swap.resource.path.as_str(), call)?;
+        let mut workplace =
+            self.folder.work().and_then(|it| Workplace::new(&self.config, action, it)).map_err(hidden)?;
         for argument in &call.arguments {
-            workplace.words.insert(
-                format!("{{{}}}", argument.name),
-                argument.value.as_str().into(),
-            );
+            workplace.words.insert(format!("{{{}}}", argument.name), argument.value.as_str().into());
         }
         if workplace.definition.release().is_some() {
             self.copy_release(job, &mut workplace).await?;
         }
         for ((name, defined), frozen) in workplace.definition.inputs.iter().zip(&call.inputs) {
             let path = workplace.home.join(&defined.file);
-            workplace
-                .words
-                .insert(format!("{{{name}}}"), path.clone().into());
-            let earlier = defined
-                .kept_by
-                .clone()
-                .zip(call.argument(name).map(str::to_owned));
-            let (folder, proposer, frozen) =
-                (self.folder.clone(), job.proposer.clone(), frozen.clone());
+            workplace.words.insert(format!("{{{name}}}"), path.clone().into());
+            let earlier = defined.kept_by.clone().zip(call.argument(name).map(str::to_owned));
+            let (folder, proposer, frozen) = (self.folder.clone(), job.proposer.clone(), frozen.clone());
             let copied = world::blocking(move || {
                 let content = match earlier {
                     Some((action, intent)) => folder.kept(&intent, &action),
                     None => folder.staged(&proposer, frozen.digest),
                 };
-                let content = content.filter(|it| {
-                    Digest::of(it) == frozen.digest && it.len() as u64 == frozen.bytes
-                })?;
+                let content =
+                    content.filter(|it| Digest::of(it) == frozen.digest && it.len() as u64 == frozen.bytes)?;
                 Some(file::create_file(&path, &content, Access::Private).map_err(to_text))
             });
             copied
                 .await
-                .ok_or(format!(
-                    "the input {name} is gone, or has changed since the call was proposed"
-                ))?
+                .ok_or(format!("the input {name} is gone, or has changed since the call was proposed"))?
                 .map_err(hidden)?;
         }
         Ok(workplace)
@@ -277,41 +237,26 @@ impl Host {
     /// Gives a promotion its own copies of the manifest's files, and hashes these.
     async fn copy_release(&self, job: &Job, workplace: &mut Workplace) -> Result<(), String> {
         let folder = workplace.home.join("files");
-        workplace
-            .words
-            .insert("{files}".to_owned(), folder.clone().into());
+        workplace.words.insert("{files}".to_owned(), folder.clone().into());
         let (store, files) = (self.folder.artifacts(), job.payload.call.inputs.clone());
         world::blocking(move || {
-            files
-                .iter()
-                .try_for_each(|it| match store.copy(it, &folder) {
-                    Ok(true) => Ok(()),
-                    Ok(false) => Err(format!("{} is gone, or differs from the manifest", it.name)),
-                    Err(error) => Err(hidden(to_text(error))),
-                })
+            files.iter().try_for_each(|it| match store.copy(it, &folder) {
+                Ok(true) => Ok(()),
+                Ok(false) => Err(format!("{} is gone, or differs from the manifest", it.name)),
+                Err(error) => Err(hidden(to_text(error))),
+            })
         })
         .await
     }
 
     /// Keeps the output, and the file that the definition names.
     fn store(&self, job: &Job, workplace: &Workplace, observed: &Observed) -> Result<(), String> {
-        self.folder
-            .put_output(job.intent, &job.proposer, &observed.output)
-            .map_err(to_text)?;
-        match workplace
-            .definition
-            .keeps
-            .as_ref()
-            .filter(|_| observed.has_succeeded)
-        {
+        self.folder.put_output(job.intent, &job.proposer, &observed.output).map_err(to_text)?;
+        match workplace.definition.keeps.as_ref().filter(|_| observed.has_succeeded) {
             Some(_) if observed.is_cut => Err("persons could not read the whole output".to_owned()),
             Some(name) => self
                 .folder
-                .keep(
-                    job.intent,
-                    job.payload.call.action.as_str(),
-                    &workplace.home.join(name),
-                )
+                .keep(job.intent, job.payload.call.action.as_str(), &workplace.home.join(name))
                 .map_err(to_text),
             None => Ok(()),
         }
@@ -324,40 +269,15 @@ impl Programs for Host {
     async fn prepare(&self, job: &Job) -> Result<Prepared, String> {
         let workplace = self.workplace(job).await?;
         let mut members = workplace.definition.members(&job.payload.call);
-        for (name, input) in workplace
-            .definition
-            .inputs
-            .iter()
-            .filter(|_| workplace.definition.tool.is_some())
-        {
+        for (name, input) in workplace.definition.inputs.iter().filter(|_| workplace.definition.tool.is_some()) {
             let content = std::fs::read_to_string(workplace.home.join(&input.file));
-            members.insert(
-                name.clone(),
-                content
-                    .map_err(|_| format!("the input {name} is not UTF-8 text"))?
-                    .into(),
-            );
+            members.insert(name.clone(), content.map_err(|_| format!("the input {name} is not UTF-8 text"))?.into());
         }
-        let tool = workplace
-            .connect()
-            .await?
-            .map(|(process, server)| (process, server, members));
-        Ok(Prepared {
-            job: job.clone(),
-            workplace,
-            tool,
-        })
+        let tool = workplace.connect().await?.map(|(process, server)| (process, server, members));
+        Ok(Prepared { job: job.clone(), workplace, tool })
     }
 
-    async fn run(
-        &self,
-        Prepared {
-            job,
-            mut workplace,
-            tool,
-        }: Prepared,
-        stop: impl Future<Output = ()>,
-    ) -> Ending {
+    async fn run(&self, Prepared { job, mut workplace, tool }: Prepared, stop: impl Future<Output = ()>) -> Ending {
         let observed = match tool {
             Some(tool) => workplace.run_tool(tool, stop).await,
             None => match workplace.run_program(stop).await {
@@ -367,10 +287,7 @@ impl Programs for Host {
         };
         let mut text = observed.text.clone();
         if let Err(reason) = self.store(&job, &workplace, &observed) {
-            note(&format!(
-                "redlatch: the results of intent {} are not kept: {reason}",
-                job.intent
-            ));
+            note(&format!("redlatch: the results of intent {} are not kept: {reason}", job.intent));
             text += "; its results are not kept, and the effector's log says why";
         }
         let ending = match observed.has_succeeded {
@@ -390,10 +307,7 @@ impl Programs for Host {
             exit_code_optional: observed.exit_code.and_then(|it| it.try_into().ok()),
             output_digest: Digest::of(observed.output.as_bytes()),
         };
-        Ending {
-            result: Some(result),
-            ..ending
-        }
+        Ending { result: Some(result), ..ending }
     }
 
     async fn recover(&self, job: &Job) -> Ending {
@@ -401,10 +315,7 @@ impl Programs for Host {
         match self.workplace(job).await {
             // The program may have outlived the effector.
             Ok(workplace) => workplace.judge(text, false).await,
-            Err(reason) => Ending::new(
-                OutcomeKind::OutcomeUnknown,
-                &format!("{text}, and {reason}"),
-            ),
+            Err(reason) => Ending::new(OutcomeKind::OutcomeUnknown, &format!("{text}, and {reason}")),
         }
     }
 }

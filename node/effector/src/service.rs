@@ -40,9 +40,8 @@ fn usage(text: String) -> Failure {
 fn read_config(gate_config: &Path) -> Result<EffectorConfig, Failure> {
     let file = gate_config.with_file_name(FILE);
     if !file.exists() {
-        return Err(usage(format!("{} does not exist", file.display())).hint(
-            "pass --config with the gate.toml that redlatch install has written for an effector",
-        ));
+        return Err(usage(format!("{} does not exist", file.display()))
+            .hint("pass --config with the gate.toml that redlatch install has written for an effector"));
     }
     Ok(config::load(&Sources::none().file(file))?)
 }
@@ -54,14 +53,8 @@ fn read_config(gate_config: &Path) -> Result<EffectorConfig, Failure> {
 pub async fn check(gate_config: &Path) -> Result<Vec<String>, Failure> {
     let (config, mut names) = (read_config(gate_config)?, Vec::new());
     for (name, action) in config.actions().map_err(usage)? {
-        let checked = async {
-            Workplace::new(&config, action, tempfile::tempdir().map_err(to_text)?)?
-                .connect()
-                .await
-        };
-        checked
-            .await
-            .map_err(|it| usage(format!("action {name}: {it}")))?;
+        let checked = async { Workplace::new(&config, action, tempfile::tempdir().map_err(to_text)?)?.connect().await };
+        checked.await.map_err(|it| usage(format!("action {name}: {it}")))?;
         names.push(name.to_string());
     }
     Ok(names)
@@ -93,31 +86,16 @@ impl Calls<'_> {
              () = rounds => {}
             }
         };
-        futures::join!(
-            asking,
-            due.for_each_concurrent(None, |intent| self.run(intent))
-        );
+        futures::join!(asking, due.for_each_concurrent(None, |intent| self.run(intent)));
     }
 
     /// Each call has a gate of its own, because it may follow the roster.
     async fn run(&self, intent: IntentDigest) {
         let carried_out = async {
-            carry_out(
-                &mut LoadedGate::open(self.gate_config).await?.gate,
-                &self.host,
-                &self.state,
-                intent,
-            )
-            .await
+            carry_out(&mut LoadedGate::open(self.gate_config).await?.gate, &self.host, &self.state, intent).await
         };
         if let Err(fault) = carried_out.await.map_err(|it| it.to_string()) {
-            if self
-                .faults
-                .borrow_mut()
-                .insert(intent, fault.clone())
-                .as_ref()
-                != Some(&fault)
-            {
+            if self.faults.borrow_mut().insert(intent, fault.clone()).as_ref() != Some(&fault) {
                 note(&format!("redlatch: intent {intent}: {fault}"));
             }
             world::sleep(RETRY_PAUSE).await;
@@ -143,21 +121,14 @@ impl Round<'_> {
         if is_reloaded {
             // The status of the certificate says why a reload was refused.
             let _ = self.credentials.reload();
-            self.certificate
-                .show(&self.credentials.validity(), world::now_unix_ms());
+            self.certificate.show(&self.credentials.validity(), world::now_unix_ms());
             self.calls.host.folder.remove_old();
         }
         // A call that ends while the nodes answer is still in their list.
         let earlier = self.calls.running.borrow().clone();
-        let (calls, mut open) = (
-            self.calls,
-            open_calls(&loaded.gate, &self.calls.state).await?,
-        );
+        let (calls, mut open) = (self.calls, open_calls(&loaded.gate, &self.calls.state).await?);
         self.open.set(open.due.len() + open.foreign.len());
-        calls
-            .faults
-            .borrow_mut()
-            .retain(|it, _| open.due.contains(it));
+        calls.faults.borrow_mut().retain(|it, _| open.due.contains(it));
         for intent in open.due.into_iter().filter(|it| !earlier.contains(it)) {
             let mut running = calls.running.borrow_mut();
             if running.len() < CALLS_MAX && running.insert(intent) {
@@ -165,13 +136,8 @@ impl Round<'_> {
                 let _ = self.due.unbounded_send(intent);
             }
         }
-        if is_reloaded
-            || self
-                .subjects_asked
-                .is_none_or(|it| it.elapsed() >= SUBJECTS_INTERVAL)
-        {
-            self.listener
-                .learn(loaded.subjects().await?, &self.credentials);
+        if is_reloaded || self.subjects_asked.is_none_or(|it| it.elapsed() >= SUBJECTS_INTERVAL) {
+            self.listener.learn(loaded.subjects().await?, &self.credentials);
             self.subjects_asked = Some(Monotonic::now());
             let actions = calls.host.config.actions().map_err(usage)?;
             if actions.values().any(|it| it.definition.release().is_some()) {
@@ -199,63 +165,31 @@ impl Round<'_> {
 /// [`Failure`] if the configuration cannot be used, or if another effector has the same folder.
 pub async fn serve(gate_config: &Path) -> Result<(), Failure> {
     private_memory::protect()?;
-    let (shell, stopped, config) = (
-        Shell::new()?,
-        world::stop_signal(),
-        read_config(gate_config)?,
-    );
+    let (shell, stopped, config) = (Shell::new()?, world::stop_signal(), read_config(gate_config)?);
     let loaded = LoadedGate::open(gate_config).await?;
     if !loaded.gate.has_hold_line() {
         return Err(gate_config_error("an effector needs `hold_line`"));
     }
     let (state, credentials) = (loaded.state(RETRY_PAUSE).await?, loaded.credentials.clone());
-    let limits = Limits {
-        calls_per_caller_max: CALLS_MAX,
-        ..Limits::default()
-    };
-    let socket = transport::Listener::bind(
-        config.listen,
-        &credentials,
-        &[Role::Client, Role::Operator, Role::Runner],
-        limits,
-    )
-    .await?;
-    let host = Host {
-        config,
-        folder: Folder::new(&loaded.state)?,
-    };
+    let limits = Limits { calls_per_caller_max: CALLS_MAX, ..Limits::default() };
+    let socket =
+        transport::Listener::bind(config.listen, &credentials, &[Role::Client, Role::Operator, Role::Runner], limits)
+            .await?;
+    let host = Host { config, folder: Folder::new(&loaded.state)? };
     let listener = Listener::new(host.clone(), loaded.gate.identity().repository.clone());
-    let calls = &Calls {
-        gate_config,
-        host,
-        state,
-        running: RefCell::default(),
-        faults: RefCell::default(),
-    };
+    let calls = &Calls { gate_config, host, state, running: RefCell::default(), faults: RefCell::default() };
     let ((due, begun), routes) = (unbounded(), listener.routes());
     let mut round = Round {
         calls,
         due,
         listener,
-        certificate: CertificateStatus::new(
-            &shell.diagnostics,
-            &credentials.validity(),
-            world::now_unix_ms(),
-        ),
+        certificate: CertificateStatus::new(&shell.diagnostics, &credentials.validity(), world::now_unix_ms()),
         credentials,
-        open: shell
-            .diagnostics
-            .metrics
-            .gauge(OPEN, "Committed calls without an outcome.", &[]),
+        open: shell.diagnostics.metrics.gauge(OPEN, "Committed calls without an outcome.", &[]),
         subjects_asked: None,
     };
-    let (rounds, addresses) = (
-        shell.rounds("calls", gate_config, &loaded),
-        loaded.diagnostics.clone(),
-    );
-    let rounds = rounds.repeat(loaded, async move |loaded, is_reloaded| {
-        round.run(loaded, is_reloaded).await
-    });
+    let (rounds, addresses) = (shell.rounds("calls", gate_config, &loaded), loaded.diagnostics.clone());
+    let rounds = rounds.repeat(loaded, async move |loaded, is_reloaded| round.run(loaded, is_reloaded).await);
     let work = async {
         tokio::select! {
             biased;

@@ -38,10 +38,7 @@ impl Server {
         let listed = world::timeout(START_TIMEOUT, listed).await.ok().flatten();
         let (client, tools) = listed.ok_or("the MCP server has not listed its tools")?;
         let name = tool.name.clone();
-        let found = tools
-            .iter()
-            .find(|it| it.name == name)
-            .ok_or(format!("the MCP server has no tool {name}"))?;
+        let found = tools.iter().find(|it| it.name == name).ok_or(format!("the MCP server has no tool {name}"))?;
         let mut schema = Value::Object((*found.input_schema).clone());
         schema.sort_all_objects();
         let digest = Digest::of(schema.to_string().as_bytes()).to_string();
@@ -63,14 +60,8 @@ impl Server {
                     Some(part) => format!("{}\n", part.text),
                     None => format!("{}\n", serde_json::json!(it)),
                 });
-                let structured = result
-                    .structured_content
-                    .as_ref()
-                    .filter(|_| result.content.is_empty());
-                (
-                    result.is_error != Some(true),
-                    parts.chain(structured.map(Value::to_string)).collect(),
-                )
+                let structured = result.structured_content.as_ref().filter(|_| result.content.is_empty());
+                (result.is_error != Some(true), parts.chain(structured.map(Value::to_string)).collect())
             }
             Err(error) => (false, format!("{error}\n")),
         }

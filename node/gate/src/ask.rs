@@ -17,12 +17,10 @@ use redlatch_types::event::{Accepted, Event};
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::receipt::Receipt;
 use redlatch_types::records::{
-    CommitMarkerV1, EffectOutcomeV1, OutcomeKind, PositiveAuthorityTransactionV1,
-    SovereignActionIntentV1, StatusV1, Text,
+    CommitMarkerV1, EffectOutcomeV1, OutcomeKind, PositiveAuthorityTransactionV1, SovereignActionIntentV1, StatusV1,
+    Text,
 };
-use redlatch_types::{
-    Bytes, Canonical, Digest, Envelope, IntentDigest, NodeId, Refusal, Scope, Signed, TransactionId,
-};
+use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, NodeId, Refusal, Scope, Signed, TransactionId};
 
 use crate::gate::Gate;
 use crate::planted::Bug;
@@ -48,14 +46,7 @@ impl Gate {
     pub async fn permit(&self, wanted: &Move, asked: IntentDigest) -> Result<Permit, GateError> {
         let intent = self.frozen(asked).await?;
         let (origin, marker) = self.marker_of(asked).await?;
-        Ok(bind(
-            &self.parts.identity,
-            wanted,
-            asked,
-            &intent,
-            &origin,
-            &marker,
-        )?)
+        Ok(bind(&self.parts.identity, wanted, asked, &intent, &origin, &marker)?)
     }
 
     /// Fetches the intent of an open landing, and checks its proof. Returns `None` if the landing has another executor.
@@ -63,29 +54,20 @@ impl Gate {
         &self,
         landing: &OpenLanding,
     ) -> Result<Option<(Box<SovereignActionIntentV1>, Permit)>, GateError> {
-        let digest = landing.intent_digest[..]
-            .try_into()
-            .map_err(|_| Refusal::UnknownIntent)?;
+        let digest = landing.intent_digest[..].try_into().map_err(|_| Refusal::UnknownIntent)?;
         let digest = IntentDigest(Digest(digest));
         let intent = self.frozen(digest).await?;
         let land = intent.payload.land().ok_or(Refused::IntentMismatch)?;
         if intent.executor_subject_id_optional.as_ref() != Some(&self.identity().subject) {
             return Ok(None);
         }
-        let wanted = Move {
-            reference: land.resource.reference.clone(),
-            old: land.old.clone(),
-            new: land.new.clone(),
-        };
+        let wanted = Move { reference: land.resource.reference.clone(), old: land.old.clone(), new: land.new.clone() };
         let permit = self.permit(&wanted, digest).await?;
         Ok(Some((intent, permit)))
     }
 
     /// Fetches the proven commit marker that the nodes show for an intent. The caller compares it with the intent.
-    pub(crate) async fn marker_of(
-        &self,
-        asked: IntentDigest,
-    ) -> Result<(Origin, CommitMarkerV1), GateError> {
+    pub(crate) async fn marker_of(&self, asked: IntentDigest) -> Result<(Origin, CommitMarkerV1), GateError> {
         // Leaves (entries of the journal) come without proof. The digest proves the intent, and the receipt proves the
         // commit marker.
         let authorized = self.leaf(IndexKey::Authorized(asked)).await?;
@@ -99,10 +81,7 @@ impl Gate {
     }
 
     /// Fetches an intent. [`bind`] compares it with its digest.
-    pub(crate) async fn frozen(
-        &self,
-        digest: IntentDigest,
-    ) -> Result<Box<SovereignActionIntentV1>, GateError> {
+    pub(crate) async fn frozen(&self, digest: IntentDigest) -> Result<Box<SovereignActionIntentV1>, GateError> {
         match self.leaf(IndexKey::Frozen(digest)).await? {
             Some(Event::Frozen(_, _, intent, _)) => Ok(intent),
             _ => Err(Refusal::UnknownIntent.into()),
@@ -124,11 +103,7 @@ impl Gate {
     /// Fetches and verifies the event that commits a transaction: a commit marker or a rollback
     /// order. Fails with `unproven` if its receipt does not meet this gate's trust policy. The gate
     /// is unavailable while the nodes still wait for cosignatures.
-    pub(crate) async fn proven(
-        &self,
-        id: TransactionId,
-        unproven: &Refused,
-    ) -> Result<ProvenEvent, GateError> {
+    pub(crate) async fn proven(&self, id: TransactionId, unproven: &Refused) -> Result<ProvenEvent, GateError> {
         let at = At::IndexKey(IndexKey::Committed(id).to_bytes());
         let text = match self.receipt(&at).await {
             Err(CallError::NotYet(_)) => return Err(GateError::Unavailable(unproven.to_string())),
@@ -142,9 +117,7 @@ impl Gate {
     /// because one node may be behind.
     async fn receipt(&self, at: &At) -> Result<String, CallError> {
         let nodes = &self.roster_view.nodes;
-        let node_count = u32::try_from(self.roster_view.voters.len())
-            .unwrap_or(1)
-            .max(1);
+        let node_count = u32::try_from(self.roster_view.voters.len()).unwrap_or(1).max(1);
         let timeout = self.parts.bounds.deadline / node_count;
         for _ in 1..node_count {
             match nodes.receipt(at.clone(), timeout).await {
@@ -161,12 +134,7 @@ impl Gate {
         let begun = Monotonic::now();
         loop {
             let at = At::IndexKey(key.to_bytes());
-            match self
-                .roster_view
-                .nodes
-                .leaf(at, self.parts.bounds.deadline)
-                .await
-            {
+            match self.roster_view.nodes.leaf(at, self.parts.bounds.deadline).await {
                 Ok((_, bytes)) => return Ok(Event::from_canonical(&bytes).ok()),
                 Err(CallError::Absent(_)) if begun.elapsed() < LEAF_TIMEOUT => {
                     self.roster_view.nodes.prefer_next_node();
@@ -185,11 +153,7 @@ impl Gate {
     /// [`GateError`] if no node answers.
     pub(crate) async fn scope(&self) -> Result<Scope, GateError> {
         let history = self.parts.rosters.origin().history;
-        let status = self
-            .roster_view
-            .nodes
-            .fetch_status_since(history, nonce(), self.parts.bounds.deadline)
-            .await?;
+        let status = self.roster_view.nodes.fetch_status_since(history, nonce(), self.parts.bounds.deadline).await?;
         Ok(*status.scope())
     }
 
@@ -233,28 +197,17 @@ impl Gate {
     }
 
     fn scope_of(&self, open: &OpenClaim) -> Scope {
-        Scope {
-            organism_id: self.parts.identity.organism,
-            organism_epoch: open.organism_epoch,
-        }
+        Scope { organism_id: self.parts.identity.organism, organism_epoch: open.organism_epoch }
     }
 
     /// Submits a claim or a report. Both are idempotent: the journal answers a repeat like the
     /// first one, so a retry is safe.
-    pub(crate) async fn submit(
-        &self,
-        command: RawCommand,
-    ) -> Result<Result<Accepted, Refusal>, GateError> {
+    pub(crate) async fn submit(&self, command: RawCommand) -> Result<Result<Accepted, Refusal>, GateError> {
         let bytes = command.to_canonical();
         let submitted = self
             .roster_view
             .nodes
-            .submit(
-                &bytes,
-                &Retry::SameAnswer,
-                self.parts.bounds.deadline,
-                Duration::ZERO,
-            )
+            .submit(&bytes, &Retry::SameAnswer, self.parts.bounds.deadline, Duration::ZERO)
             .await?;
         Ok(submitted.accepted())
     }
@@ -266,11 +219,7 @@ impl Gate {
     /// - [`GateError::Refused`] if one node reports a stop, or if a majority reports that the claim
     ///   is no longer open.
     /// - [`GateError::Unavailable`] if too few nodes answer in time.
-    pub(crate) async fn fresh_status(
-        &self,
-        permit: &Permit,
-        scope: &Scope,
-    ) -> Result<Monotonic, GateError> {
+    pub(crate) async fn fresh_status(&self, permit: &Permit, scope: &Scope) -> Result<Monotonic, GateError> {
         let asked = Monotonic::now();
         if Bug::NodesUnasked.planted() {
             return Ok(asked);
@@ -314,10 +263,7 @@ impl Gate {
     ///
     /// # Errors
     /// [`GateError`] if no majority of the voters answers, or if no node proves the commit marker.
-    pub(crate) async fn retry_refusal(
-        &self,
-        open: &OpenClaim,
-    ) -> Result<Option<Refused>, GateError> {
+    pub(crate) async fn retry_refusal(&self, open: &OpenClaim) -> Result<Option<Refused>, GateError> {
         if Bug::NodesUnasked.planted() {
             return Ok(None);
         }
@@ -337,8 +283,7 @@ impl Gate {
         });
         let (majority, within) = (self.roster().majority(), self.parts.bounds.freshness);
         let statuses = voters::answers(questions, majority, within).await;
-        let statuses =
-            statuses.map_err(|error| error.to_gate_error(all.len(), "about an open claim"))?;
+        let statuses = statuses.map_err(|error| error.to_gate_error(all.len(), "about an open claim"))?;
         // A stop needs no receipt, so missing witnesses do not delay a rollback.
         if let Some(refused) = retry::stopped(&statuses) {
             return Ok(Some(refused));
@@ -348,10 +293,8 @@ impl Gate {
             GateError::Refused(refused) => GateError::Unavailable(refused.to_string()),
             other => other,
         })?;
-        let validity = Validity {
-            deadline: marker.effect_deadline,
-            epoch: marker.authorization_snapshot.autonomy_epoch,
-        };
+        let validity =
+            Validity { deadline: marker.effect_deadline, epoch: marker.authorization_snapshot.autonomy_epoch };
         Ok(retry::expired(validity, &statuses))
     }
 
@@ -363,10 +306,7 @@ impl Gate {
         nonce: Digest,
         intent: IntentDigest,
     ) -> (NodeId, Result<Signed<StatusV1>, CallError>) {
-        let status =
-            self.roster_view
-                .nodes
-                .status(name, nonce, Some(intent), self.parts.bounds.freshness);
+        let status = self.roster_view.nodes.status(name, nonce, Some(intent), self.parts.bounds.freshness);
         (id, status.await)
     }
 
@@ -384,9 +324,7 @@ impl Gate {
 }
 
 fn too_few(valid: usize, voters: usize) -> GateError {
-    GateError::Unavailable(format!(
-        "status_missing: only {valid} of {voters} nodes sent a valid fresh status"
-    ))
+    GateError::Unavailable(format!("status_missing: only {valid} of {voters} nodes sent a valid fresh status"))
 }
 
 /// Returns 32 random bytes.

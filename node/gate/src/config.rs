@@ -50,11 +50,7 @@ pub struct GateConfig {
 
 impl Default for GateConfig {
     fn default() -> GateConfig {
-        let Bounds {
-            freshness,
-            hold_line_freshness,
-            deadline,
-        } = Bounds::default();
+        let Bounds { freshness, hold_line_freshness, deadline } = Bounds::default();
         GateConfig {
             repository: String::new(),
             state: PathBuf::new(),

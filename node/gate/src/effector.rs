@@ -19,16 +19,14 @@ use redlatch_service::store::Store;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
 use redlatch_types::records::{
-    CallPayload, CallResultV1, EffectClaimV1, EffectOutcomeV1, ManifestV1, OutcomeKind,
-    SovereignActionIntentV1, Text,
+    CallPayload, CallResultV1, EffectClaimV1, EffectOutcomeV1, ManifestV1, OutcomeKind, SovereignActionIntentV1, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, Refusal, SubjectId};
 
 use crate::ask::nonce;
 use crate::gate::Gate;
 use crate::landing::{
-    confirm_no_stop, fresh_until, is_about_the_gate, never_reached_journal,
-    unavailable_if_temporary,
+    confirm_no_stop, fresh_until, is_about_the_gate, never_reached_journal, unavailable_if_temporary,
 };
 use crate::planted::Bug;
 use crate::refusal::{GateError, Refused};
@@ -75,11 +73,7 @@ pub struct Ending {
 impl Ending {
     /// An end without a result.
     pub fn new(outcome: OutcomeKind, detail: &str) -> Ending {
-        Ending {
-            outcome,
-            detail: Text::lossy(detail),
-            result: None,
-        }
+        Ending { outcome, detail: Text::lossy(detail), result: None }
     }
 
     /// The end of a call whose program has not started.
@@ -100,11 +94,7 @@ pub trait Programs {
     fn prepare(&self, job: &Job) -> impl Future<Output = Result<Self::Prepared, String>>;
 
     /// Starts the call at once, and waits for its end. `stop` resolves when a stop covers the call.
-    fn run(
-        &self,
-        prepared: Self::Prepared,
-        stop: impl Future<Output = ()>,
-    ) -> impl Future<Output = Ending>;
+    fn run(&self, prepared: Self::Prepared, stop: impl Future<Output = ()>) -> impl Future<Output = Ending>;
 
     /// Finds out how a call has ended that an earlier process may have started. Never starts it.
     fn recover(&self, job: &Job) -> impl Future<Output = Ending>;
@@ -149,20 +139,12 @@ pub struct OpenCalls {
 ///
 /// # Errors
 /// [`GateError`] if the nodes do not answer.
-pub async fn open_calls(
-    gate: &Gate,
-    state: &GateState<impl Store>,
-) -> Result<OpenCalls, GateError> {
+pub async fn open_calls(gate: &Gate, state: &GateState<impl Store>) -> Result<OpenCalls, GateError> {
     let due = state.calls()?.iter().map(|it| it.job.intent).collect();
-    let mut open = OpenCalls {
-        due,
-        foreign: Vec::new(),
-    };
+    let mut open = OpenCalls { due, foreign: Vec::new() };
     let work = gate.work(None, Vec::new()).await?;
     for call in work.calls.into_iter().chain(work.promotions) {
-        let digest = call.intent_digest[..]
-            .try_into()
-            .map_err(|_| Refusal::UnknownIntent)?;
+        let digest = call.intent_digest[..].try_into().map_err(|_| Refusal::UnknownIntent)?;
         match IntentDigest(Digest(digest)) {
             stored if open.due.contains(&stored) => {}
             intent if call.is_claimed => open.foreign.push(intent),
@@ -172,23 +154,10 @@ pub async fn open_calls(
     for rollback in gate.orders().await? {
         let order = &rollback.order;
         // The journal refuses an answer while the call is claimed.
-        let is_open = open
-            .due
-            .iter()
-            .chain(&open.foreign)
-            .any(|it| *it == order.intent_digest);
-        if !is_open
-            && rollback.answer.is_empty()
-            && order.resource.realm() == gate.identity().repository.as_str()
-        {
+        let is_open = open.due.iter().chain(&open.foreign).any(|it| *it == order.intent_digest);
+        if !is_open && rollback.answer.is_empty() && order.resource.realm() == gate.identity().repository.as_str() {
             let failed = (OutcomeKind::Failed, order.new.0.clone());
-            let _ = gate
-                .answer(
-                    order,
-                    failed,
-                    "an effector cannot undo a call; the resource is frozen",
-                )
-                .await?;
+            let _ = gate.answer(order, failed, "an effector cannot undo a call; the resource is frozen").await?;
         }
     }
     Ok(open)
@@ -199,22 +168,10 @@ pub async fn open_calls(
 /// # Errors
 /// [`GateError`] if no node answers.
 pub async fn candidates(gate: &Gate) -> Result<Vec<ManifestV1>, GateError> {
-    let request = v1::EvidenceRequest {
-        with_candidates: true,
-        ..Default::default()
-    };
-    let answer = gate
-        .roster_view
-        .nodes
-        .evidence(request, gate.bounds().deadline)
-        .await?;
-    let read = answer
-        .candidates
-        .iter()
-        .map(|it| Candidate::from_canonical(it).map(|it| it.manifest));
-    Ok(read
-        .collect::<Result<_, _>>()
-        .map_err(|_| Refusal::NotCanonical)?)
+    let request = v1::EvidenceRequest { with_candidates: true, ..Default::default() };
+    let answer = gate.roster_view.nodes.evidence(request, gate.bounds().deadline).await?;
+    let read = answer.candidates.iter().map(|it| Candidate::from_canonical(it).map(|it| it.manifest));
+    Ok(read.collect::<Result<_, _>>().map_err(|_| Refusal::NotCanonical)?)
 }
 
 /// Takes one call to its reported outcome. The caller runs this at most once at a time for each call.
@@ -227,11 +184,7 @@ pub async fn carry_out(
     state: &GateState<impl Store>,
     intent: IntentDigest,
 ) -> Result<(), GateError> {
-    let Some(open) = state
-        .calls()?
-        .into_iter()
-        .find(|it| it.job.intent == intent)
-    else {
+    let Some(open) = state.calls()?.into_iter().find(|it| it.job.intent == intent) else {
         return begin(gate, programs, state, intent).await;
     };
     let ending = match &open.stage {
@@ -259,11 +212,7 @@ async fn begin(
 ) -> Result<(), GateError> {
     let intent = gate.frozen(digest).await?;
     let (origin, marker) = gate.marker_of(digest).await?;
-    let key = if Bug::CallKeyShared.planted() {
-        digest.0
-    } else {
-        nonce()
-    };
+    let key = if Bug::CallKeyShared.planted() { digest.0 } else { nonce() };
     let (permit, payload) = bind_call(gate.identity(), digest, &intent, (&origin, &marker), key)?;
     // A claim reserves its resource, so make none during an outage. A hold ends the call after its claim.
     let held = match ask_actuator(gate, &intent).await {
@@ -271,17 +220,9 @@ async fn begin(
         Err(GateError::Refused(held)) => Some(held.to_string()),
         Err(other) => return Err(other),
     };
-    let job = Job {
-        intent: digest,
-        proposer: intent.proposer_subject_id.clone(),
-        payload,
-    };
+    let job = Job { intent: digest, proposer: intent.proposer_subject_id.clone(), payload };
 
-    let open = OpenCall {
-        job,
-        claim: permit.claim.clone(),
-        stage: Stage::Claiming,
-    };
+    let open = OpenCall { job, claim: permit.claim.clone(), stage: Stage::Claiming };
     failpoint::reach("effector.store");
     state.put_call(&open)?;
     failpoint::reach("effector.claim");
@@ -323,13 +264,7 @@ async fn permit_start(
     permit: &Permit,
     open: &OpenCall,
 ) -> Result<(), GateError> {
-    let (claimed, started) = (
-        Monotonic::now(),
-        OpenCall {
-            stage: Stage::Started,
-            ..open.clone()
-        },
-    );
+    let (claimed, started) = (Monotonic::now(), OpenCall { stage: Stage::Started, ..open.clone() });
     loop {
         let attempt = async {
             let scope = gate.scope().await?;
@@ -351,11 +286,8 @@ async fn permit_start(
 /// Asks whether the actuator holds the call. Needs no node.
 async fn ask_actuator(gate: &Gate, intent: &SovereignActionIntentV1) -> Result<(), GateError> {
     let line = gate.roster_view.hold_line.as_ref();
-    let line = line.ok_or_else(|| {
-        GateError::Unavailable("hold_line_missing: no actuator is configured".into())
-    })?;
-    line.permits(intent, gate.bounds().hold_line_freshness)
-        .await
+    let line = line.ok_or_else(|| GateError::Unavailable("hold_line_missing: no actuator is configured".into()))?;
+    line.permits(intent, gate.bounds().hold_line_freshness).await
 }
 
 /// Waits until a stop covers the call, or until that has been unknown for too long.
@@ -372,37 +304,17 @@ async fn stop_of(gate: &Gate, intent: &SovereignActionIntentV1) {
 }
 
 /// Stores the end of a claimed call, reports it, and deletes the call.
-async fn report(
-    gate: &Gate,
-    state: &GateState<impl Store>,
-    open: OpenCall,
-    ending: Ending,
-) -> Result<(), GateError> {
-    let open = OpenCall {
-        stage: Stage::Ended(ending.clone()),
-        ..open
-    };
+async fn report(gate: &Gate, state: &GateState<impl Store>, open: OpenCall, ending: Ending) -> Result<(), GateError> {
+    let open = OpenCall { stage: Stage::Ended(ending.clone()), ..open };
     state.put_call(&open)?;
     failpoint::reach("effector.report");
-    let (
-        Ending {
-            outcome,
-            detail,
-            result,
-        },
-        Job {
-            intent, payload, ..
-        },
-    ) = (ending, &open.job);
+    let (Ending { outcome, detail, result }, Job { intent, payload, .. }) = (ending, &open.job);
     let observed_head = match outcome {
         OutcomeKind::Done => payload.swap.new.clone(),
         OutcomeKind::Failed => payload.swap.old.clone(),
         OutcomeKind::OutcomeUnknown => Bytes::default(),
     };
-    let what = format!(
-        "{} of intent {intent}: {outcome}: {detail}",
-        payload.call.action
-    );
+    let what = format!("{} of intent {intent}: {outcome}: {detail}", payload.call.action);
     let record = EffectOutcomeV1 {
         transaction_id: open.claim.transaction_id,
         marker: open.claim.marker,
@@ -415,12 +327,8 @@ async fn report(
     match gate.submit_outcome(&record).await? {
         Ok(_) => gate.notify(&what),
         // Persons have resolved the call, or a recovery has lost its claim.
-        Err(
-            refusal @ (Refusal::WrongState | Refusal::UnknownTransaction | Refusal::UnknownIntent),
-        ) => {
-            gate.notify(&format!(
-                "{what}; the journal did not accept this outcome: {refusal}"
-            ));
+        Err(refusal @ (Refusal::WrongState | Refusal::UnknownTransaction | Refusal::UnknownIntent)) => {
+            gate.notify(&format!("{what}; the journal did not accept this outcome: {refusal}"));
         }
         Err(refusal) => return Err(refusal.into()),
     }

@@ -120,18 +120,11 @@ impl Gate {
     /// [`Failure`] if no node answers, if the nodes prove two different histories, or if a voter
     /// has no address.
     pub async fn follow(&mut self) -> Result<bool, Failure> {
-        let GateParts {
-            dialer,
-            nodes,
-            host,
-            ..
-        } = &self.parts;
+        let GateParts { dialer, nodes, host, .. } = &self.parts;
         let mut rosters = self.parts.rosters.clone();
         let update = rosters::follow(dialer, nodes, &mut rosters, ROSTER_TIMEOUT).await?;
         for (node, why) in &update.refused {
-            host.notify(&format!(
-                "ignored an unproven roster change from {node}: {why}"
-            ));
+            host.notify(&format!("ignored an unproven roster change from {node}: {why}"));
         }
         if update.taken > 0 {
             host.keep(&rosters)?;
@@ -201,17 +194,12 @@ fn roster_view(parts: &GateParts, rosters: &RosterChain) -> Result<RosterView, F
     })?;
     let actuator = parts.actuator.as_deref();
     let hold_line = actuator.map(|address| HoldLine::new(&parts.dialer, roster, address));
-    let hold_line = hold_line
-        .transpose()
-        .map_err(|what| gate_config_error(&what))?;
+    let hold_line = hold_line.transpose().map_err(|what| gate_config_error(&what))?;
     Ok(RosterView {
         policy,
         nodes: Nodes::of_roster(&parts.dialer, roster, &parts.nodes)?,
         hold_line,
-        voters: roster
-            .voters()
-            .map(|node| (node.name.to_string(), node.node_id))
-            .collect(),
+        voters: roster.voters().map(|node| (node.name.to_string(), node.node_id)).collect(),
     })
 }
 

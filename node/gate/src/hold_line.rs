@@ -27,12 +27,8 @@ use redlatch_proto::v1::hold_line_client::HoldLineClient;
 use redlatch_types::event::{Basis, Event};
 use redlatch_types::mandate::covers;
 use redlatch_types::reach::Reach;
-use redlatch_types::records::{
-    BaseV1, PermitBeatV1, RedScope, RosterV1, SentinelLine, SovereignActionIntentV1,
-};
-use redlatch_types::{
-    Canonical, Digest, Envelope, IntentDigest, OrganismId, PublicKey, Refusal, SubjectId,
-};
+use redlatch_types::records::{BaseV1, PermitBeatV1, RedScope, RosterV1, SentinelLine, SovereignActionIntentV1};
+use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, OrganismId, PublicKey, Refusal, SubjectId};
 
 use crate::ask::nonce;
 use crate::gate::Gate;
@@ -56,18 +52,11 @@ impl HoldLine {
     /// A sentence about the invalid address.
     pub fn new(dialer: &Dialer, roster: &RosterV1, address: &str) -> Result<HoldLine, String> {
         let (actuator, organism) = (&roster.actuator, dialer.identity().organism);
-        let peer = PeerIdentity::new(organism, Role::Actuator, actuator.name.as_str())
-            .map_err(|error| error.to_string())?;
-        let link = dialer
-            .channel(address, &peer)
-            .map_err(|error| error.to_string())?;
+        let peer =
+            PeerIdentity::new(organism, Role::Actuator, actuator.name.as_str()).map_err(|error| error.to_string())?;
+        let link = dialer.channel(address, &peer).map_err(|error| error.to_string())?;
         let key = actuator.key;
-        Ok(HoldLine {
-            link,
-            key,
-            organism,
-            has_answered: AtomicBool::new(false),
-        })
+        Ok(HoldLine { link, key, organism, has_answered: AtomicBool::new(false) })
     }
 
     /// Checks that the sentinel beats and that no hold covers `intent`.
@@ -75,11 +64,7 @@ impl HoldLine {
     /// # Errors
     /// [`GateError::Refused`] if a hold covers the intent. [`GateError::Unavailable`] if the
     /// actuator sends no permitting answer `within` that time.
-    pub async fn permits(
-        &self,
-        intent: &SovereignActionIntentV1,
-        within: Duration,
-    ) -> Result<(), GateError> {
+    pub async fn permits(&self, intent: &SovereignActionIntentV1, within: Duration) -> Result<(), GateError> {
         let beat = self.beat(within).await?;
         judge(&beat, |scope| covers(scope, intent))
     }
@@ -87,9 +72,7 @@ impl HoldLine {
     /// Asks the actuator for a permit beat with a fresh nonce.
     async fn beat(&self, within: Duration) -> Result<PermitBeatV1, GateError> {
         let nonce = nonce();
-        let request = v1::PermitRequest {
-            nonce: nonce.0.to_vec(),
-        };
+        let request = v1::PermitRequest { nonce: nonce.0.to_vec() };
         let (channel, interceptor) = (self.link.channel(), self.link.interceptor());
         let mut client = HoldLineClient::with_interceptor(channel, interceptor);
         let answer = match world::timeout(within, client.permit(request)).await {
@@ -98,20 +81,13 @@ impl HoldLine {
             Err(late) => return Err(missing_answer(&late.to_string())),
         };
         let beat = verified_beat(&self.key, &self.organism, &answer.permit_beat, nonce);
-        beat.ok_or_else(|| {
-            missing_answer("the answer is not signed by the actuator for this request")
-        })
+        beat.ok_or_else(|| missing_answer("the answer is not signed by the actuator for this request"))
     }
 }
 
 /// Decodes a permit beat. Returns `None` unless the actuator of this organism signed it for this
 /// nonce.
-fn verified_beat(
-    key: &PublicKey,
-    organism: &OrganismId,
-    bytes: &[u8],
-    nonce: Digest,
-) -> Option<PermitBeatV1> {
+fn verified_beat(key: &PublicKey, organism: &OrganismId, bytes: &[u8], nonce: Digest) -> Option<PermitBeatV1> {
     let envelope = Envelope::from_canonical(bytes).ok()?;
     if envelope.key != *key || envelope.scope.organism_id != *organism {
         return None;
@@ -153,10 +129,7 @@ impl Gate {
     /// # Errors
     /// [`GateError::Refused`] if a hold covers every landing of this intent.
     /// [`GateError::Unavailable`] if the actuator does not hear the sentinel.
-    pub async fn check_holds_early(
-        &self,
-        intent: IntentDigest,
-    ) -> Result<PossibleHolds, GateError> {
+    pub async fn check_holds_early(&self, intent: IntentDigest) -> Result<PossibleHolds, GateError> {
         let Some(line) = self.hold_line() else {
             return Ok(PossibleHolds::default());
         };
@@ -166,18 +139,10 @@ impl Gate {
         let Ok(beat) = beat else {
             return Ok(PossibleHolds::default());
         };
-        judge(&beat, |scope| {
-            covers_any_landing(scope, intent, &self.parts.identity.subject)
-        })?;
-        let needs_intent = |scope: &RedScope| {
-            matches!(
-                scope,
-                RedScope::Subject(_) | RedScope::Mission(_) | RedScope::Repository(_)
-            )
-        };
-        Ok(PossibleHolds(
-            beat.held.into_iter().filter(needs_intent).collect(),
-        ))
+        judge(&beat, |scope| covers_any_landing(scope, intent, &self.parts.identity.subject))?;
+        let needs_intent =
+            |scope: &RedScope| matches!(scope, RedScope::Subject(_) | RedScope::Mission(_) | RedScope::Repository(_));
+        Ok(PossibleHolds(beat.held.into_iter().filter(needs_intent).collect()))
     }
 
     /// Checks before the claim that the actuator of the current roster answers. Asks it, unless it
@@ -199,10 +164,7 @@ impl Gate {
     /// # Errors
     /// [`GateError::Refused`] if a hold covers the intent. [`GateError::Unavailable`] if there is
     /// no permitting answer.
-    pub(crate) async fn check_holds(
-        &self,
-        permit: &Permit,
-    ) -> Result<Option<Monotonic>, GateError> {
+    pub(crate) async fn check_holds(&self, permit: &Permit) -> Result<Option<Monotonic>, GateError> {
         let Some(line) = self.hold_line() else {
             return Ok(None);
         };
@@ -217,12 +179,7 @@ impl Gate {
         let asked = Monotonic::now();
         let beat = line.beat(self.parts.bounds.hold_line_freshness).await?;
         let mut reach = Reach::of_intent(&intent);
-        if !reach.meets(&beat.held)
-            && beat
-                .held
-                .iter()
-                .any(|it| matches!(it, RedScope::Subject(_)))
-        {
+        if !reach.meets(&beat.held) && beat.held.iter().any(|it| matches!(it, RedScope::Subject(_))) {
             reach.parties.extend(self.approvers(permit.intent).await?);
         }
         judge(&beat, |scope| reach.contains(scope))?;
@@ -231,11 +188,8 @@ impl Gate {
 
     /// The persons who have approved an intent. Below feature level 10 the journal counts a stopped one.
     async fn approvers(&self, intent: IntentDigest) -> Result<Vec<SubjectId>, GateError> {
-        let Some(Event::Authorized(decided)) = self.leaf(IndexKey::Authorized(intent)).await?
-        else {
-            return Err(GateError::Unavailable(
-                "no node shows who has decided the intent".into(),
-            ));
+        let Some(Event::Authorized(decided)) = self.leaf(IndexKey::Authorized(intent)).await? else {
+            return Err(GateError::Unavailable("no node shows who has decided the intent".into()));
         };
         Ok(match decided.basis {
             Basis::Human(decision, _) => decision.approvers,
@@ -246,10 +200,7 @@ impl Gate {
     /// Refuses a new branch that was compared with a free one. Below feature level 10 the journal accepts such a base.
     async fn check_base(&self, base: &BaseV1) -> Result<(), GateError> {
         let protections = self.protections().await?;
-        match protections
-            .iter()
-            .all(|it| it.covers(base.reference.as_str()))
-        {
+        match protections.iter().all(|it| it.covers(base.reference.as_str())) {
             true => Ok(()),
             false => Err(Refusal::StaleHead.into()),
         }
@@ -280,10 +231,7 @@ fn judge(beat: &PermitBeatV1, covers_push: impl Fn(&RedScope) -> bool) -> Result
         return Err(Refused::Held.into());
     }
     if beat.sentinel != SentinelLine::Beating {
-        let text = format!(
-            "sentinel_silent: the actuator reports the sentinel as {}",
-            beat.sentinel
-        );
+        let text = format!("sentinel_silent: the actuator reports the sentinel as {}", beat.sentinel);
         return Err(GateError::Unavailable(text));
     }
     Ok(())
@@ -299,12 +247,7 @@ mod tests {
     use crate::rules::binding::tests::intent;
 
     fn beat(held: Vec<RedScope>, sentinel: SentinelLine) -> PermitBeatV1 {
-        PermitBeatV1 {
-            nonce: Digest::of(b"nonce"),
-            held,
-            sentinel,
-            seen_outbox_epoch: OutboxEpoch(0),
-        }
+        PermitBeatV1 { nonce: Digest::of(b"nonce"), held, sentinel, seen_outbox_epoch: OutboxEpoch(0) }
     }
 
     #[test]
@@ -313,11 +256,9 @@ mod tests {
         let about_intent = |beat: &PermitBeatV1| judge(beat, |scope| covers(scope, &intent()));
         let permits = beat(vec![other], SentinelLine::Beating);
         assert!(about_intent(&permits).is_ok());
-        for scope in [
-            RedScope::Everything,
-            RedScope::Intent(intent().digest()),
-            RedScope::Subject(intent().proposer_subject_id),
-        ] {
+        for scope in
+            [RedScope::Everything, RedScope::Intent(intent().digest()), RedScope::Subject(intent().proposer_subject_id)]
+        {
             let held = about_intent(&beat(vec![scope], SentinelLine::Beating));
             assert!(matches!(held, Err(GateError::Refused(Refused::Held))));
         }
@@ -332,16 +273,10 @@ mod tests {
         let (digest, gate) = (intent().digest(), "gate".parse().expect("a name"));
         let covers_landing = |scope: &RedScope| covers_any_landing(scope, digest, &gate);
         let subject = |name: &str| RedScope::Subject(name.parse().expect("a name"));
-        for scope in [
-            RedScope::Everything,
-            RedScope::ActionClass(ActionClass::Land),
-            RedScope::Intent(digest),
-            subject("gate"),
-        ] {
-            assert!(
-                covers_landing(&scope) && covers(&scope, &intent()),
-                "{scope}"
-            );
+        for scope in
+            [RedScope::Everything, RedScope::ActionClass(ActionClass::Land), RedScope::Intent(digest), subject("gate")]
+        {
+            assert!(covers_landing(&scope) && covers(&scope, &intent()), "{scope}");
         }
         for scope in [
             RedScope::ActionClass(ActionClass::ReleasePromote),
@@ -355,25 +290,13 @@ mod tests {
 
     #[test]
     fn rejects_a_permit_beat_with_another_key_nonce_or_organism() {
-        let (key, stranger) = (
-            SigningKey::from_seed([3; 32]),
-            SigningKey::from_seed([4; 32]),
-        );
+        let (key, stranger) = (SigningKey::from_seed([3; 32]), SigningKey::from_seed([4; 32]));
         let organism = OrganismId(Digest::of(b"organism"));
-        let scope = |organism_id| Scope {
-            organism_id,
-            organism_epoch: 1,
-        };
+        let scope = |organism_id| Scope { organism_id, organism_epoch: 1 };
         let record = beat(vec![], SentinelLine::Beating);
         let nonce = record.nonce;
         let is_accepted = |envelope: &Envelope, nonce| {
-            verified_beat(
-                &key.public_key(),
-                &organism,
-                &envelope.to_canonical(),
-                nonce,
-            )
-            .is_some()
+            verified_beat(&key.public_key(), &organism, &envelope.to_canonical(), nonce).is_some()
         };
         let good = Envelope::seal(scope(organism), &key, &record);
         assert!(is_accepted(&good, nonce));

@@ -82,11 +82,7 @@ pub(crate) struct AskedAt {
 /// Asks the actuator and the nodes whether a stop covers the push. If the roster has changed
 /// meanwhile, follows it and asks again. If no node proves the new roster yet, the same push may
 /// pass later.
-pub(crate) async fn confirm_no_stop(
-    gate: &mut Gate,
-    permit: &Permit,
-    scope: &Scope,
-) -> Result<AskedAt, GateError> {
+pub(crate) async fn confirm_no_stop(gate: &mut Gate, permit: &Permit, scope: &Scope) -> Result<AskedAt, GateError> {
     loop {
         let hold_line = gate.check_holds(permit).await?;
         match gate.fresh_status(permit, scope).await {
@@ -107,11 +103,7 @@ pub(crate) async fn confirm_no_stop(
 /// # Errors
 /// [`GateError`] if the ref is elsewhere or cannot be read.
 pub fn check_head(repository: &impl Repository, wanted: &Move) -> Result<(), GateError> {
-    if repository.head(&wanted.reference)? == wanted.old.0 {
-        Ok(())
-    } else {
-        Err(Refusal::StaleHead.into())
-    }
+    if repository.head(&wanted.reference)? == wanted.old.0 { Ok(()) } else { Err(Refusal::StaleHead.into()) }
 }
 
 /// Stores a claim, submits it, and stores that the journal has applied it. Deletes a refused claim,
@@ -123,13 +115,10 @@ async fn submit_claim(
     open: OpenClaim,
     earlier: Option<&OpenClaim>,
 ) -> Result<OpenClaim, GateError> {
-    let is_other_push_running = earlier.is_some_and(|it| {
-        it.pusher != open.pusher && repository.pusher(&it.pusher, &it.reference) != Pusher::Gone
-    });
+    let is_other_push_running = earlier
+        .is_some_and(|it| it.pusher != open.pusher && repository.pusher(&it.pusher, &it.reference) != Pusher::Gone);
     if is_other_push_running {
-        return Err(GateError::Unavailable(
-            "ref_busy: another push of this intent is in progress".into(),
-        ));
+        return Err(GateError::Unavailable("ref_busy: another push of this intent is in progress".into()));
     }
     // Keep a claim that the journal already has, even if it refuses the repeat: the refusal may be
     // about this gate.
@@ -142,10 +131,7 @@ async fn submit_claim(
     state.put(&open)?;
     match gate.claim(&open).await {
         Ok(()) => {
-            let applied = OpenClaim {
-                stage: Stage::Waiting,
-                ..open
-            };
+            let applied = OpenClaim { stage: Stage::Waiting, ..open };
             state.put(&applied)?;
             Ok(applied)
         }
@@ -162,9 +148,9 @@ async fn submit_claim(
 /// the stop path. The same push may pass then.
 pub(crate) fn unavailable_if_temporary(error: GateError) -> GateError {
     match error {
-        GateError::Refused(Refused::Journal(Refusal::SentinelRequired)) => GateError::Unavailable(
-            "sentinel_required: the stop path has no recent successful test".into(),
-        ),
+        GateError::Refused(Refused::Journal(Refusal::SentinelRequired)) => {
+            GateError::Unavailable("sentinel_required: the stop path has no recent successful test".into())
+        }
         other => other,
     }
 }
@@ -189,12 +175,9 @@ async fn abandon_claim(
         && repository.end_pushes(&open.pusher, &open.reference).is_ok()
         && let Ok(head) = repository.head(&open.reference)
         && let Some(outcome) = outcome_of(&open.old.0, &open.new.0, &head, Pusher::Gone)
-        && let Err(report_error) =
-            report_outcome(gate, state, open, (outcome, head), COMPARED).await
+        && let Err(report_error) = report_outcome(gate, state, open, (outcome, head), COMPARED).await
     {
-        gate.notify(&format!(
-            "the outcome is not reported yet, the gate will retry: {report_error}"
-        ));
+        gate.notify(&format!("the outcome is not reported yet, the gate will retry: {report_error}"));
     }
     error
 }
@@ -213,10 +196,7 @@ fn accept_move(
     check_head(repository, &permit.wanted)?;
     let last = state.accepted_move(&resource)?;
     check_token(last.as_ref(), &permit.accepted_move, &permit.wanted.old.0)?;
-    let accepted = OpenClaim {
-        stage: Stage::LetThrough,
-        ..open.clone()
-    };
+    let accepted = OpenClaim { stage: Stage::LetThrough, ..open.clone() };
     state.accept_claimed_move(&accepted, &permit.accepted_move)?;
     let until = fresh_until(gate, asked);
     if until.is_err() {
@@ -309,10 +289,8 @@ pub async fn settle_unstored(
             Ok(None) | Err(GateError::Refused(Refused::EndedHistory)) => continue,
             Err(error) => return Err(error),
         };
-        let open = OpenClaim {
-            stage: Stage::LetThrough,
-            ..OpenClaim::of(&permit, &gate.scope().await?, PusherId::default())
-        };
+        let open =
+            OpenClaim { stage: Stage::LetThrough, ..OpenClaim::of(&permit, &gate.scope().await?, PusherId::default()) };
         let head = repository.head(&open.reference)?;
         if let Some(outcome) = outcome_of(&open.old.0, &open.new.0, &head, Pusher::MayStillMove) {
             report_outcome(gate, state, &open, (outcome, head), COMPARED).await?;
@@ -348,8 +326,7 @@ async fn settle_except(
         let Some(outcome) = outcome.filter(|_| !waits_for_retry) else {
             still_open += 1;
             if current.is_some_and(|it| it.claim.resource_id == open.claim.resource_id) {
-                let text =
-                    "ref_busy: another push of this ref is in progress, or waits for a retry";
+                let text = "ref_busy: another push of this ref is in progress, or waits for a retry";
                 return Err(GateError::Unavailable(text.into()));
             }
             continue;
@@ -382,10 +359,7 @@ pub(crate) async fn report_outcome(
 ) -> Result<(), GateError> {
     // An act of the offline root key may have raised the organism epoch since the claim. The claim
     // stays valid, but needs a signature for the new epoch.
-    let open = &OpenClaim {
-        organism_epoch: gate.scope().await?.organism_epoch,
-        ..open.clone()
-    };
+    let open = &OpenClaim { organism_epoch: gate.scope().await?.organism_epoch, ..open.clone() };
     // If it is unknown whether the journal has the claim, submit it again. If the journal refuses
     // it, there is nothing to report.
     if open.stage == Stage::Sent
@@ -394,9 +368,7 @@ pub(crate) async fn report_outcome(
         return match error {
             GateError::Refused(refused) if !is_about_the_gate(&refused) => {
                 let (intent, code) = (open.intent, refused.code());
-                gate.notify(&format!(
-                    "the journal refused the claim of {intent}: {code}"
-                ));
+                gate.notify(&format!("the journal refused the claim of {intent}: {code}"));
                 Ok(state.forget(open)?)
             }
             other => Err(other),
@@ -410,12 +382,8 @@ pub(crate) async fn report_outcome(
         }
         // The journal already has another outcome for this effect, for example from a person, and
         // keeps it. Or it has lost the claim.
-        Err(
-            refusal @ (Refusal::WrongState | Refusal::UnknownTransaction | Refusal::UnknownIntent),
-        ) => {
-            let what = format!(
-                "the journal did not accept the outcome {outcome} for {reference}: {refusal}"
-            );
+        Err(refusal @ (Refusal::WrongState | Refusal::UnknownTransaction | Refusal::UnknownIntent)) => {
+            let what = format!("the journal did not accept the outcome {outcome} for {reference}: {refusal}");
             gate.notify(&what);
             let first_number = gate.parts.rosters.first_number();
             Ok(state.close(open, Bytes(head), first_number)?)
@@ -426,10 +394,7 @@ pub(crate) async fn report_outcome(
 
 /// Whether the refusal is about this gate's rights, and not about the claim.
 pub(crate) fn is_about_the_gate(refused: &Refused) -> bool {
-    matches!(
-        refused,
-        Refused::Journal(Refusal::Unauthorized | Refusal::WrongOrganism)
-    )
+    matches!(refused, Refused::Journal(Refusal::Unauthorized | Refusal::WrongOrganism))
 }
 
 #[cfg(test)]
@@ -463,8 +428,7 @@ mod tests {
     fn reports_done_if_the_push_moves_the_ref_at_the_last_moment() {
         let open = open_claim(1);
         let repository = LastMoment(RefCell::new(vec![1; 20]));
-        let (outcome, head) =
-            observe_outcome(&repository, &open).expect("the ref must be readable");
+        let (outcome, head) = observe_outcome(&repository, &open).expect("the ref must be readable");
         assert_eq!((outcome, head), (Some(OutcomeKind::Done), vec![2; 20]));
     }
 
@@ -481,10 +445,7 @@ mod tests {
         let refused = |refusal: Refusal| GateError::from(refusal);
         assert!(never_reached_journal(&refused(Refusal::RedLatched), true));
         assert!(!never_reached_journal(&refused(Refusal::RedLatched), false));
-        assert!(!never_reached_journal(
-            &GateError::Indeterminate("cut off".into()),
-            true
-        ));
+        assert!(!never_reached_journal(&GateError::Indeterminate("cut off".into()), true));
         let about = |refusal| is_about_the_gate(&Refused::Journal(refusal));
         assert!(about(Refusal::Unauthorized) && about(Refusal::WrongOrganism));
         assert!(!about(Refusal::RedLatched) && !about(Refusal::AlreadySpent));

@@ -211,12 +211,8 @@ impl From<GateError> for Failure {
     fn from(error: GateError) -> Failure {
         let text = error.to_string();
         match error {
-            GateError::Refused(refused) => {
-                Failure::new(ExitCode::Refused, text).hint(refused.hint())
-            }
-            GateError::Unavailable(_) => {
-                Failure::new(ExitCode::Unavailable, text).hint("nothing happened; push again")
-            }
+            GateError::Refused(refused) => Failure::new(ExitCode::Refused, text).hint(refused.hint()),
+            GateError::Unavailable(_) => Failure::new(ExitCode::Unavailable, text).hint("nothing happened; push again"),
             GateError::Indeterminate(_) => Failure::new(ExitCode::Indeterminate, text)
                 .hint("push again with the same intent: the gate then finds out whether the journal has its claim"),
             GateError::Failed(failure) => failure,
@@ -235,10 +231,7 @@ mod tests {
         let codes: BTreeSet<_> = Refused::TABLE.iter().map(|row| row.0).collect();
         assert_eq!(codes.len(), Refused::TABLE.len());
         for (code, hint) in Refused::TABLE {
-            assert!(
-                code.bytes().all(|b| b.is_ascii_lowercase() || b == b'_'),
-                "{code}"
-            );
+            assert!(code.bytes().all(|b| b.is_ascii_lowercase() || b == b'_'), "{code}");
             assert!(hint.ends_with('.'), "{code}");
         }
     }
@@ -247,18 +240,10 @@ mod tests {
     fn a_refusal_becomes_a_failure_with_its_exit_code() {
         let failure = Failure::from(GateError::from(Refusal::RedLatched));
         assert_eq!(failure.code, ExitCode::Refused);
-        assert!(
-            failure.text.starts_with("refused red_latched: "),
-            "{}",
-            failure.text
-        );
+        assert!(failure.text.starts_with("refused red_latched: "), "{}", failure.text);
         let failure = Failure::from(GateError::from(Refused::TooManyRefs(30)));
         assert!(failure.text.contains("too_many_refs"), "{}", failure.text);
-        assert!(
-            failure.text.ends_with("This one has 30."),
-            "{}",
-            failure.text
-        );
+        assert!(failure.text.ends_with("This one has 30."), "{}", failure.text);
         let failure = Failure::from(GateError::Indeterminate("cut off".into()));
         assert_eq!(failure.code, ExitCode::Indeterminate);
     }

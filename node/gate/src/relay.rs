@@ -85,13 +85,7 @@ pub trait Forge {
     ///
     /// # Errors
     /// [`GateError`] unless the forge has confirmed the move.
-    fn move_fence(
-        &self,
-        reference: &Text,
-        from: &Fence,
-        marker: u64,
-        is_closed: bool,
-    ) -> Result<(), GateError>;
+    fn move_fence(&self, reference: &Text, from: &Fence, marker: u64, is_closed: bool) -> Result<(), GateError>;
 
     /// Whether two commits have the same tree.
     ///
@@ -106,18 +100,10 @@ pub trait Forge {
     fn revert(&self, order: &RollbackOrderV1) -> Result<(), GateError>;
 
     /// Why the candidate must not land, such as a closed pull request. `None` if it may.
-    fn objection(
-        &self,
-        intent: &SovereignActionIntentV1,
-    ) -> impl Future<Output = Result<Option<String>, GateError>>;
+    fn objection(&self, intent: &SovereignActionIntentV1) -> impl Future<Output = Result<Option<String>, GateError>>;
 
     /// Moves the ref and its fence together, or neither.
-    fn push(
-        &self,
-        wanted: &Move,
-        from: &Fence,
-        marker: u64,
-    ) -> impl Future<Output = Result<(), PushFailure>>;
+    fn push(&self, wanted: &Move, from: &Fence, marker: u64) -> impl Future<Output = Result<(), PushFailure>>;
 }
 
 /// A forge as the rules of a gate see it. All pushes of one landing count as one process, whose id is the marker.
@@ -131,12 +117,7 @@ impl PusherId {
 }
 
 fn pusher_of(permit: &Permit) -> PusherId {
-    PusherId {
-        boot: Text::lossy(RELAY),
-        namespace: Text::default(),
-        pid: permit.claim.marker.0,
-        started: 0,
-    }
+    PusherId { boot: Text::lossy(RELAY), namespace: Text::default(), pid: permit.claim.marker.0, started: 0 }
 }
 
 impl<F: Forge> Fenced<'_, F> {
@@ -192,7 +173,9 @@ pub async fn relay(
     let (fenced, mut first_error) = (&Fenced(forge), None);
     let claims = state.claims()?;
     if !claims.iter().all(|it| it.pusher.is_of_relay()) {
-        return Err(GateError::Unavailable("the hooks have left an open claim: move forge.toml away, and run redlatch gate reconcile".into()));
+        return Err(GateError::Unavailable(
+            "the hooks have left an open claim: move forge.toml away, and run redlatch gate reconcile".into(),
+        ));
     }
     for open in claims {
         first_error = first_error.or(fence_off(gate, fenced, state, open).await.err());
@@ -213,10 +196,7 @@ async fn fence_off(
 ) -> Result<(), GateError> {
     if open.stage == Stage::LetThrough && fenced.head(&open.reference)? != open.new.0 {
         fenced.advance(&open.reference, open.pusher.pid, false)?;
-        state.put(&OpenClaim {
-            stage: Stage::Waiting,
-            ..open.clone()
-        })?;
+        state.put(&OpenClaim { stage: Stage::Waiting, ..open.clone() })?;
     }
     match gate.retry_refusal(&open).await? {
         Some(_) => fenced.end_pushes(&open.pusher, &open.reference),
@@ -258,10 +238,7 @@ async fn land(
     }
 
     let_through(gate, fenced, state, &permit, open.pusher.clone()).await?;
-    let open = OpenClaim {
-        stage: Stage::LetThrough,
-        ..open
-    };
+    let open = OpenClaim { stage: Stage::LetThrough, ..open };
     push(gate, fenced, state, (&permit, open), &fence).await
 }
 
@@ -285,10 +262,7 @@ async fn push(
     match pushed {
         Ok(()) => settle(gate, fenced, state).await.map(drop),
         Err(PushFailure::Rejected(reason)) => give_up(gate, fenced, state, &open, &reason).await,
-        Err(PushFailure::Stale) => Ok(state.put(&OpenClaim {
-            stage: Stage::Waiting,
-            ..open
-        })?),
+        Err(PushFailure::Stale) => Ok(state.put(&OpenClaim { stage: Stage::Waiting, ..open })?),
         Err(PushFailure::Lost(reason)) => {
             fence_off(gate, fenced, state, open).await?;
             Err(GateError::Unavailable(format!("push_unanswered: {reason}")))
@@ -332,8 +306,7 @@ impl Gate {
     /// # Errors
     /// [`GateError`] if the nodes do not answer.
     pub async fn has_work(&self) -> Result<bool, GateError> {
-        Ok(!self.rollbacks().await?.is_empty()
-            || !self.work(None, Vec::new()).await?.landings.is_empty())
+        Ok(!self.rollbacks().await?.is_empty() || !self.work(None, Vec::new()).await?.landings.is_empty())
     }
 }
 
@@ -344,11 +317,7 @@ mod tests {
     #[test]
     fn a_fence_excludes_earlier_landings_and_its_own_once_it_is_closed() {
         let excluded = |is_closed| {
-            let fence = Fence {
-                marker: 5,
-                is_closed,
-                ..Fence::default()
-            };
+            let fence = Fence { marker: 5, is_closed, ..Fence::default() };
             [4, 5, 6].map(|it| fence.excludes(it))
         };
         assert_eq!(excluded(false), [true, false, false]);

@@ -8,9 +8,7 @@ use minicbor::{Decode, Encode};
 use redlatch_link::world::{self, Monotonic};
 use redlatch_service::store::{Store, StoreError, Table};
 use redlatch_types::records::{EffectClaimV1, Text};
-use redlatch_types::{
-    Bytes, Canonical, IntentDigest, MarkerNumber, ResourceId, Scope, TransactionId,
-};
+use redlatch_types::{Bytes, Canonical, IntentDigest, MarkerNumber, ResourceId, Scope, TransactionId};
 
 use crate::effector::OpenCall;
 use crate::planted::Bug;
@@ -161,10 +159,7 @@ impl<S: Store> GateState<S> {
     /// # Errors
     /// [`StoreError::Locked`] if the other process still holds it then; [`StoreError`] for other
     /// failures.
-    pub async fn hold(
-        open: impl Fn() -> Result<S, StoreError>,
-        wait: Duration,
-    ) -> Result<GateState<S>, StoreError> {
+    pub async fn hold(open: impl Fn() -> Result<S, StoreError>, wait: Duration) -> Result<GateState<S>, StoreError> {
         let begun = Monotonic::now();
         loop {
             match open() {
@@ -180,10 +175,7 @@ impl<S: Store> GateState<S> {
     ///
     /// # Errors
     /// [`StoreError::Failed`], also if the stored value cannot be decoded.
-    pub(crate) fn accepted_move(
-        &self,
-        resource: &ResourceId,
-    ) -> Result<Option<AcceptedMove>, StoreError> {
+    pub(crate) fn accepted_move(&self, resource: &ResourceId) -> Result<Option<AcceptedMove>, StoreError> {
         let found = self.0.get(ACCEPTED_MOVES, &resource.0.0)?;
         found.map(|bytes| decode(&bytes)).transpose()
     }
@@ -192,13 +184,8 @@ impl<S: Store> GateState<S> {
     ///
     /// # Errors
     /// [`StoreError::Failed`].
-    pub(crate) fn accept_move(
-        &self,
-        resource: &ResourceId,
-        accepted_move: &AcceptedMove,
-    ) -> Result<(), StoreError> {
-        self.0
-            .put(ACCEPTED_MOVES, &resource.0.0, &accepted_move.to_canonical())
+    pub(crate) fn accept_move(&self, resource: &ResourceId, accepted_move: &AcceptedMove) -> Result<(), StoreError> {
+        self.0.put(ACCEPTED_MOVES, &resource.0.0, &accepted_move.to_canonical())
     }
 
     /// Stores an accepted move and its claim durably, in one write.
@@ -225,14 +212,12 @@ impl<S: Store> GateState<S> {
 
     /// Stores a call durably.
     pub(crate) fn put_call(&self, call: &OpenCall) -> Result<(), StoreError> {
-        self.0
-            .put(CALLS, &call.job.intent.0.0, &call.to_canonical())
+        self.0.put(CALLS, &call.job.intent.0.0, &call.to_canonical())
     }
 
     /// Deletes a call whose outcome is in the journal, or whose claim the journal has refused.
     pub(crate) fn forget_call(&self, call: &OpenCall) -> Result<(), StoreError> {
-        self.0
-            .write(|view| view.delete(CALLS, &call.job.intent.0.0))
+        self.0.write(|view| view.delete(CALLS, &call.job.intent.0.0))
     }
 
     /// Returns every open claim.
@@ -252,8 +237,7 @@ impl<S: Store> GateState<S> {
         let open = self.claims()?;
         let open = open.iter().map(|it| Ok(StoredClaim::of(it, None)));
         let lost = self.0.range(LOST_CLAIMS, &[], None, CLAIMS_MAX)?;
-        open.chain(lost.iter().map(|(_, bytes)| decode(bytes)))
-            .collect()
+        open.chain(lost.iter().map(|(_, bytes)| decode(bytes))).collect()
     }
 
     /// Stores a claim durably.
@@ -279,12 +263,7 @@ impl<S: Store> GateState<S> {
     ///
     /// # Errors
     /// [`StoreError::Failed`].
-    pub(crate) fn close(
-        &self,
-        claim: &OpenClaim,
-        head: Bytes,
-        first_number: u64,
-    ) -> Result<(), StoreError> {
+    pub(crate) fn close(&self, claim: &OpenClaim, head: Bytes, first_number: u64) -> Result<(), StoreError> {
         let is_current = claim.claim.marker.0 >= first_number;
         if is_current || Bug::LostClaimsForgotten.planted() {
             return self.forget(claim);
@@ -323,12 +302,7 @@ pub(crate) mod tests {
             old: Bytes(vec![1; 20]),
             new: Bytes(vec![2; 20]),
             stage: Stage::LetThrough,
-            pusher: PusherId {
-                boot: Text::lossy("boot"),
-                namespace: Text::lossy("namespace"),
-                pid: 1,
-                started: 1,
-            },
+            pusher: PusherId { boot: Text::lossy("boot"), namespace: Text::lossy("namespace"), pid: 1, started: 1 },
         }
     }
 

@@ -28,9 +28,7 @@ pub async fn fetch_subjects<'a>(
     let begun = Monotonic::now();
     loop {
         let round = ROUND_MAX.min(within.saturating_sub(begun.elapsed()));
-        let questions = voters
-            .clone()
-            .map(|name| subjects_by_id(nodes, name, round));
+        let questions = voters.clone().map(|name| subjects_by_id(nodes, name, round));
         match answers(questions, majority, round).await {
             Ok(answers) => return Ok(agreed(&answers, majority)),
             Err(error) if begun.elapsed() + RETRY_PAUSE >= within => return Err(error),
@@ -40,11 +38,7 @@ pub async fn fetch_subjects<'a>(
 }
 
 /// Asks one voter for the enrolled subjects.
-async fn subjects_by_id(
-    nodes: &Nodes,
-    voter: &str,
-    within: Duration,
-) -> Result<SubjectMap, CallError> {
+async fn subjects_by_id(nodes: &Nodes, voter: &str, within: Duration) -> Result<SubjectMap, CallError> {
     let subjects = nodes.subjects(voter, within).await?;
     let by_id = subjects.into_iter().map(|it| (it.subject_id.clone(), it));
     Ok(by_id.collect())
@@ -59,9 +53,7 @@ impl Gate {
         let voters = self.roster_view.voters.keys().map(String::as_str);
         let (majority, within) = (self.roster().majority(), self.parts.bounds.deadline);
         let agreed = fetch_subjects(&self.roster_view.nodes, voters, majority, within).await;
-        let agreed = agreed.map_err(|error| {
-            error.to_gate_error(self.roster_view.voters.len(), "who is enrolled")
-        })?;
+        let agreed = agreed.map_err(|error| error.to_gate_error(self.roster_view.voters.len(), "who is enrolled"))?;
         for subject in &agreed.disputed {
             self.notify(&format!(
                 "{subject} is ignored: one node shows a later change of this subject than the other nodes"

@@ -22,8 +22,7 @@ use crate::voters::answers;
 /// Most refs in one question, and most heads in one answer.
 const PAGE_LENGTH: usize = 4_096;
 /// What the gate reports if it cannot read all heads.
-const HEADS_CUT: &str =
-    "a node lists only a part of the heads, so other refs can move unnoticed: upgrade the nodes";
+const HEADS_CUT: &str = "a node lists only a part of the heads, so other refs can move unnoticed: upgrade the nodes";
 
 /// The object id of each ref of a repository.
 pub type Refs = BTreeMap<String, Vec<u8>>;
@@ -69,11 +68,7 @@ impl Gate {
             heads_after: heads_after.unwrap_or_default(),
             stored,
         };
-        Ok(self
-            .roster_view
-            .nodes
-            .gate_work(request, self.bounds().deadline)
-            .await?)
+        Ok(self.roster_view.nodes.gate_work(request, self.bounds().deadline).await?)
     }
 
     /// Reads all pages of heads, and returns the last page too. That page is full only if heads may be missing.
@@ -81,11 +76,7 @@ impl Gate {
         let (mut heads, mut page) = (Heads::new(), v1::GateWorkResponse::default());
         for _ in 0..=RESOURCES_MAX / PAGE_LENGTH {
             page = self.work(Some(page.next_heads), Vec::new()).await?;
-            heads.extend(
-                page.heads
-                    .iter()
-                    .map(|it| (it.reference.clone(), it.clone())),
-            );
+            heads.extend(page.heads.iter().map(|it| (it.reference.clone(), it.clone())));
             if page.next_heads.is_empty() {
                 break;
             }
@@ -101,8 +92,8 @@ impl Gate {
         let (view, within) = (&self.roster_view, self.bounds().freshness);
         let questions = view.voters.keys().map(async |name| {
             let shown = view.nodes.governance_of(name, within).await?.constitution;
-            let constitution = ConstitutionV1::from_canonical(&shown)
-                .map_err(|it| CallError::Unavailable(it.to_string()))?;
+            let constitution =
+                ConstitutionV1::from_canonical(&shown).map_err(|it| CallError::Unavailable(it.to_string()))?;
             Ok(constitution.protection_of(&self.identity().repository))
         });
         let shown = answers(questions, self.roster().majority(), within).await;
@@ -113,10 +104,7 @@ impl Gate {
     ///
     /// # Errors
     /// [`GateError`] if the nodes or the repository do not answer, and below feature level 9.
-    pub async fn survey(
-        &self,
-        list: impl FnOnce() -> Result<Refs, GateError>,
-    ) -> Result<Survey, GateError> {
+    pub async fn survey(&self, list: impl FnOnce() -> Result<Refs, GateError>) -> Result<Survey, GateError> {
         let (before, earlier_page) = self.heads().await?;
         let refs = list()?;
         let (after, page) = self.heads().await?;
@@ -146,14 +134,8 @@ impl Gate {
         self.replace_report(survey.last.as_ref(), report).await
     }
 
-    async fn replace_report(
-        &self,
-        last: Option<&GateReportV1>,
-        mut report: GateReportV1,
-    ) -> Result<(), GateError> {
-        let known = last
-            .cloned()
-            .unwrap_or(GateReportV1::first(report.repository.clone()));
+    async fn replace_report(&self, last: Option<&GateReportV1>, mut report: GateReportV1) -> Result<(), GateError> {
+        let known = last.cloned().unwrap_or(GateReportV1::first(report.repository.clone()));
         report.previous_digest = known.previous_digest;
         if report != known {
             report.previous_digest = last.map_or(Digest::ZERO, GateReportV1::digest);
@@ -175,32 +157,20 @@ impl Gate {
         }
         let last = GateReportV1::from_canonical(&work.report).ok();
         let first = || GateReportV1::first(self.identity().repository.clone());
-        let report = GateReportV1 {
-            unknown: Text::lossy(reason),
-            ..last.clone().unwrap_or_else(first)
-        };
+        let report = GateReportV1 { unknown: Text::lossy(reason), ..last.clone().unwrap_or_else(first) };
         self.replace_report(last.as_ref(), report).await
     }
 }
 
 /// The refs that differ from a head which the journal had both before and after they were read.
-fn moved(
-    protection: &ProtectionV1,
-    before: &Heads,
-    refs: &Refs,
-    after: &Heads,
-) -> Vec<LandPayload> {
-    let differs =
-        |it: &&v1::RefHead| refs.get(&it.reference).map_or(&[][..], Vec::as_slice) != it.head;
+fn moved(protection: &ProtectionV1, before: &Heads, refs: &Refs, after: &Heads) -> Vec<LandPayload> {
+    let differs = |it: &&v1::RefHead| refs.get(&it.reference).map_or(&[][..], Vec::as_slice) != it.head;
     let moved = after
         .values()
         .filter(differs)
         .filter(|it| protection.covers(&it.reference) && before.get(&it.reference) == Some(it));
     let moved = moved.map(|it| LandPayload {
-        resource: GitRef {
-            repository: protection.repository.clone(),
-            reference: Text::lossy(&it.reference),
-        },
+        resource: GitRef { repository: protection.repository.clone(), reference: Text::lossy(&it.reference) },
         old: Bytes(it.head.clone()),
         new: Bytes(refs.get(&it.reference).cloned().unwrap_or_default()),
     });
@@ -217,30 +187,17 @@ impl UnusedRefs {
     ///
     /// # Errors
     /// [`GateError`] if no node answers.
-    pub async fn due(
-        &mut self,
-        gate: &Gate,
-        refs: &Refs,
-        grace: Duration,
-    ) -> Result<Vec<String>, GateError> {
+    pub async fn due(&mut self, gate: &Gate, refs: &Refs, grace: Duration) -> Result<Vec<String>, GateError> {
         let repository = &gate.identity().repository;
-        let stored = refs
-            .keys()
-            .filter_map(|name| Some((digest_of(repository, name)?.0.to_vec(), name)));
+        let stored = refs.keys().filter_map(|name| Some((digest_of(repository, name)?.0.to_vec(), name)));
         let stored: BTreeMap<Vec<u8>, &String> = stored.collect();
         let mut unneeded = Vec::new();
         for page in Vec::from_iter(stored.keys().cloned()).chunks(PAGE_LENGTH) {
             unneeded.extend(gate.work(None, page.to_vec()).await?.unneeded);
         }
         let names = unneeded.iter().filter_map(|it| stored.get(it));
-        self.0 = names
-            .map(|name| {
-                (
-                    (*name).clone(),
-                    self.0.get(*name).copied().unwrap_or_else(Monotonic::now),
-                )
-            })
-            .collect();
+        self.0 =
+            names.map(|name| ((*name).clone(), self.0.get(*name).copied().unwrap_or_else(Monotonic::now))).collect();
         let due = self.0.extract_if(.., |_, since| since.elapsed() >= grace);
         Ok(due.map(|(name, _)| name).collect())
     }
@@ -249,10 +206,7 @@ impl UnusedRefs {
 /// The digest by which the journal names the content of a ref.
 fn digest_of(repository: &Name, reference: &str) -> Option<Digest> {
     match reference.strip_prefix(CANDIDATES) {
-        Some(commit) => Some(candidate_digest(
-            repository,
-            &Bytes(hex::decode(commit).ok()?),
-        )),
+        Some(commit) => Some(candidate_digest(repository, &Bytes(hex::decode(commit).ok()?))),
         None => reference.strip_prefix(EVIDENCE)?.parse().ok(),
     }
 }
@@ -274,49 +228,19 @@ mod tests {
             store_version,
         };
         let names = ["p-same", "p-moved", "p-deleted", "free", "p-landed"];
-        let (before, mut after) = (
-            names.map(|it| head(it, 1)),
-            names.map(|it| head(it, 1)).to_vec(),
-        );
+        let (before, mut after) = (names.map(|it| head(it, 1)), names.map(|it| head(it, 1)).to_vec());
         after[4].store_version = 2;
         after.push(head("p-was-claimed", 1));
-        let refs = [
-            ("p-same", 1),
-            ("p-moved", 2),
-            ("free", 2),
-            ("p-landed", 2),
-            ("p-was-claimed", 2),
-        ];
-        let refs = refs
-            .map(|(name, id)| (format!("refs/heads/{name}"), vec![id]))
-            .into();
-        let by_name = |all: &[v1::RefHead]| {
-            Heads::from_iter(all.iter().map(|it| (it.reference.clone(), it.clone())))
-        };
+        let refs = [("p-same", 1), ("p-moved", 2), ("free", 2), ("p-landed", 2), ("p-was-claimed", 2)];
+        let refs = refs.map(|(name, id)| (format!("refs/heads/{name}"), vec![id])).into();
+        let by_name = |all: &[v1::RefHead]| Heads::from_iter(all.iter().map(|it| (it.reference.clone(), it.clone())));
         let found = moved(&protection, &by_name(&before), &refs, &by_name(&after));
         let mut report = GateReportV1::first(protection.repository.clone());
-        let cut = Survey {
-            refs,
-            protection,
-            moved: vec![found[0].clone(); MOVED_REFS_MAX + 1],
-            is_cut: true,
-            last: None,
-        };
+        let cut =
+            Survey { refs, protection, moved: vec![found[0].clone(); MOVED_REFS_MAX + 1], is_cut: true, last: None };
         cut.fill(&mut report);
-        assert_eq!(
-            (report.moved.len(), report.unknown.as_str()),
-            (MOVED_REFS_MAX, HEADS_CUT)
-        );
-        let found: Vec<_> = found
-            .iter()
-            .map(|it| (it.resource.reference.as_str(), &it.new.0[..]))
-            .collect();
-        assert_eq!(
-            found,
-            [
-                ("refs/heads/p-deleted", &[][..]),
-                ("refs/heads/p-moved", &[2])
-            ]
-        );
+        assert_eq!((report.moved.len(), report.unknown.as_str()), (MOVED_REFS_MAX, HEADS_CUT));
+        let found: Vec<_> = found.iter().map(|it| (it.resource.reference.as_str(), &it.new.0[..])).collect();
+        assert_eq!(found, [("refs/heads/p-deleted", &[][..]), ("refs/heads/p-moved", &[2])]);
     }
 }

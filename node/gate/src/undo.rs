@@ -21,9 +21,7 @@ use crate::gate::Gate;
 use crate::refusal::{GateError, Refused};
 use crate::repository::Repository;
 use crate::rollbacks;
-use crate::rules::rollback_step::{
-    RollbackStep, fence_for_rollback, is_for_gate, reason, rollback_step,
-};
+use crate::rules::rollback_step::{RollbackStep, fence_for_rollback, is_for_gate, reason, rollback_step};
 use crate::state::GateState;
 
 /// How often the gate tries to move a ref that another process moves at the same time.
@@ -46,17 +44,10 @@ impl Gate {
         let (voters, majority) = (self.roster_view.voters.keys(), self.roster().majority());
         let voters = voters.map(String::as_str);
         let subject = &self.parts.identity.subject;
-        let request = rollbacks::fetch_orders(
-            &self.roster_view.nodes,
-            voters,
-            majority,
-            subject,
-            self.parts.bounds.freshness,
-        );
+        let request =
+            rollbacks::fetch_orders(&self.roster_view.nodes, voters, majority, subject, self.parts.bounds.freshness);
         let all = self.roster_view.voters.len();
-        request
-            .await
-            .map_err(|error| error.to_gate_error(all, "what the gate must undo"))
+        request.await.map_err(|error| error.to_gate_error(all, "what the gate must undo"))
     }
 
     /// Checks the receipt of a rollback order. Returns the history that contains the order.
@@ -65,9 +56,7 @@ impl Gate {
         let proven = self.proven(order.transaction_id, &unproven).await?;
         let is_ours = proven.origin().organism == self.parts.identity.organism;
         match proven.event() {
-            Event::RollbackOrdered(found) if **found == *order && is_ours => {
-                Ok(proven.origin().history)
-            }
+            Event::RollbackOrdered(found) if **found == *order && is_ours => Ok(proven.origin().history),
             _ => Err(unproven.into()),
         }
     }
@@ -117,10 +106,7 @@ fn last_reported(rollback: &OpenRollback) -> Option<RollbackStep> {
 }
 
 /// Returns the next step and the current object id of the ref. Leaves a symbolic ref to people.
-fn inspect(
-    repository: &impl Repository,
-    order: &RollbackOrderV1,
-) -> Result<(RollbackStep, Vec<u8>), GateError> {
+fn inspect(repository: &impl Repository, order: &RollbackOrderV1) -> Result<(RollbackStep, Vec<u8>), GateError> {
     let Some(git) = order.resource.git_ref() else {
         return Err(Refused::IntentMismatch.into());
     };
@@ -133,18 +119,10 @@ fn inspect(
     }
 }
 
-fn next_step(
-    repository: &impl Repository,
-    order: &RollbackOrderV1,
-    head: &[u8],
-) -> Result<RollbackStep, GateError> {
+fn next_step(repository: &impl Repository, order: &RollbackOrderV1, head: &[u8]) -> Result<RollbackStep, GateError> {
     let mut head = head;
     // After the revert of a later landing, the head is a new commit with the files of this landing.
-    if order.plan == RollbackPlan::Revert
-        && head != order.new.0
-        && !head.is_empty()
-        && !order.old.0.is_empty()
-    {
+    if order.plan == RollbackPlan::Revert && head != order.new.0 && !head.is_empty() && !order.old.0.is_empty() {
         for known in [&order.old.0, &order.new.0] {
             if repository.has_same_files(head, known)? {
                 head = known;
@@ -153,9 +131,7 @@ fn next_step(
         }
     }
     Ok(match rollback_step(order, head) {
-        RollbackStep::MoveBack if order.plan != repository.plan() => {
-            RollbackStep::Ended(OutcomeKind::Failed)
-        }
+        RollbackStep::MoveBack if order.plan != repository.plan() => RollbackStep::Ended(OutcomeKind::Failed),
         step => step,
     })
 }
@@ -183,8 +159,7 @@ pub(crate) async fn undo_all(
     let mut interrupted = BTreeSet::new();
     for rollback in open {
         let (resource, plan) = (rollback.order.resource.id(), &rollback.order.plan);
-        if busy(&rollback.order) || *plan == RollbackPlan::Revert && interrupted.contains(&resource)
-        {
+        if busy(&rollback.order) || *plan == RollbackPlan::Revert && interrupted.contains(&resource) {
             left += 1;
             continue;
         }
@@ -217,26 +192,19 @@ async fn undo_one(
         if next != RollbackStep::MoveBack {
             break;
         }
-        if let Some(accepted_move) =
-            fence_for_rollback(order, history, state.accepted_move(&resource)?.as_ref())
-        {
+        if let Some(accepted_move) = fence_for_rollback(order, history, state.accepted_move(&resource)?.as_ref()) {
             state.accept_move(&resource, &accepted_move)?;
         }
         repository.swap(order)?;
         (next, now) = inspect(repository, order)?;
     }
     let RollbackStep::Ended(outcome) = next else {
-        return Err(GateError::Unavailable(
-            "ref_busy: another process keeps moving the ref".into(),
-        ));
+        return Err(GateError::Unavailable("ref_busy: another process keeps moving the ref".into()));
     };
     let detail = reason(order, outcome, &now);
     match gate.answer(order, (outcome, now), &detail).await? {
         Ok(_) => {
-            gate.notify(&format!(
-                "rollback of {} for latch {}: {outcome}",
-                order.resource, order.latch_epoch
-            ));
+            gate.notify(&format!("rollback of {} for latch {}: {outcome}", order.resource, order.latch_epoch));
             Ok(outcome == OutcomeKind::Done)
         }
         // A person has already reported an outcome, or a reset has ended the latch.

@@ -21,9 +21,7 @@ impl NoMajority {
     /// Converts to the error of a gate that asked `all` voters about `what`.
     pub fn to_gate_error(self, all: usize, what: &str) -> GateError {
         let answered = self.0;
-        GateError::Unavailable(format!(
-            "status_missing: only {answered} of {all} nodes answered when asked {what}"
-        ))
+        GateError::Unavailable(format!("status_missing: only {answered} of {all} nodes answered when asked {what}"))
     }
 }
 
@@ -41,11 +39,7 @@ pub(crate) async fn answers<T>(
     let mut requests: FuturesUnordered<_> = questions.collect();
     let mut answers = Vec::new();
     loop {
-        let wait = if answers.len() >= majority {
-            STRAGGLER_WAIT
-        } else {
-            within
-        };
+        let wait = if answers.len() >= majority { STRAGGLER_WAIT } else { within };
         let left = wait.saturating_sub(begun.elapsed());
         let Ok(Some(answer)) = world::timeout(left, requests.next()).await else {
             break;

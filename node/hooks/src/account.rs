@@ -57,10 +57,11 @@ impl Account {
             return Command::new("git");
         };
         let mut command = Command::new("setpriv");
-        command
-            .arg(format!("--reuid={user}"))
-            .arg(format!("--regid={group}"))
-            .args(["--init-groups", "--reset-env", "git"]);
+        command.arg(format!("--reuid={user}")).arg(format!("--regid={group}")).args([
+            "--init-groups",
+            "--reset-env",
+            "git",
+        ]);
         command
     }
 
@@ -94,12 +95,8 @@ impl Account {
             Ok(output) => Ok(output.map_err(GitError::Start)?),
             Err(_) => {
                 let command = arguments.join(" ");
-                let text = format!(
-                    "git {command} did not end within {} s",
-                    GIT_TIMEOUT.as_secs()
-                );
-                Err(Failure::new(ExitCode::Error, text)
-                    .hint("check for a hook or a file system that hangs"))
+                let text = format!("git {command} did not end within {} s", GIT_TIMEOUT.as_secs());
+                Err(Failure::new(ExitCode::Error, text).hint("check for a hook or a file system that hangs"))
             }
         }
     }
@@ -108,9 +105,8 @@ impl Account {
         match self.switch_to {
             Some((user, _)) if error.kind() == std::io::ErrorKind::NotFound => {
                 let text = format!("cannot run git as user {user}: setpriv is not installed");
-                Failure::new(ExitCode::Error, text).hint(
-                    "install util-linux, or run this command as the account that receives pushes",
-                )
+                Failure::new(ExitCode::Error, text)
+                    .hint("install util-linux, or run this command as the account that receives pushes")
             }
             None if error.kind() == std::io::ErrorKind::NotFound => GitError::Missing.into(),
             _ => GitError::Start(error).into(),
@@ -136,7 +132,7 @@ impl Account {
         let (major, minor) = VERSION_MIN;
         let text = format!("a gate needs git {major}.{minor} or later; found {version_line:?}");
         Err(Failure::new(ExitCode::Error, text).hint(
-                "install a newer git for the account that receives pushes: older versions ignore core.fsync, so a \
+            "install a newer git for the account that receives pushes: older versions ignore core.fsync, so a \
                  power failure could undo a landing",
         ))
     }
@@ -152,9 +148,7 @@ impl Account {
 
 /// Major and minor version in the output of `git version`.
 fn version(version_line: &str) -> Option<(u32, u32)> {
-    let mut numbers = version_line
-        .strip_prefix("git version ")?
-        .split(['.', ' ', '-']);
+    let mut numbers = version_line.strip_prefix("git version ")?.split(['.', ' ', '-']);
     Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
 }
 

@@ -49,11 +49,7 @@ pub struct Attest {
 }
 
 pub(crate) async fn run(arguments: Attest, common: &Common) -> Done {
-    arguments
-        .log
-        .iter()
-        .chain([&arguments.out])
-        .for_each(|it| output::keep_apart(it));
+    arguments.log.iter().chain([&arguments.out]).for_each(|it| output::keep_apart(it));
     let request = attest::Attest {
         repo: arguments.repo,
         repository: arguments.repository,
@@ -69,10 +65,7 @@ pub(crate) async fn run(arguments: Attest, common: &Common) -> Done {
         log: arguments.log,
         evidence_refs: Vec::new(),
     };
-    let attested = common
-        .client("runner")?
-        .attest(&request, DedicatedProcess)
-        .await;
+    let attested = common.client("runner")?.attest(&request, DedicatedProcess).await;
     common.print_result(attested, |answer| {
         output::lines(&[
             ("verdict", answer.verdict.clone()),

@@ -22,9 +22,7 @@ pub(super) async fn run(path: &Path, format: Format) -> Result<(), Failure> {
     let wait = Duration::from_millis(config.deadline_ms);
     let state = config::open_state(&config.state, wait).await?;
     let claims = state.stored_claims()?;
-    let answer = GateClaims {
-        claims: claims.iter().map(claim).collect(),
-    };
+    let answer = GateClaims { claims: claims.iter().map(claim).collect() };
     output::print(format, &answer, text)?;
     Ok(())
 }

@@ -122,30 +122,15 @@ mod tests {
         let all_may = answer(&mut &request[..], &mut response, may_move);
         assert!(!all_may.expect("answered"));
         let refused = format!("ng refs/heads/main {NOT_ASKED}\n");
-        let expected = packets(&[
-            "version=1\n",
-            "",
-            &refused,
-            "ok refs/redlatch/candidate/1\n",
-            "option fall-through\n",
-            "",
-        ]);
+        let expected =
+            packets(&["version=1\n", "", &refused, "ok refs/redlatch/candidate/1\n", "option fall-through\n", ""]);
         assert_eq!(response, expected);
-        assert!(
-            is_refusal(&refused) && is_refusal("ng refs/heads/main fail to run proc-receive hook")
-        );
+        assert!(is_refusal(&refused) && is_refusal("ng refs/heads/main fail to run proc-receive hook"));
     }
 
     #[test]
     fn refuses_invalid_packets() {
-        for bad in [
-            &b"000"[..],
-            b"0003",
-            b"fff5",
-            b"zzzz",
-            b"0009ab",
-            b"0006\xff\xff",
-        ] {
+        for bad in [&b"000"[..], b"0003", b"fff5", b"zzzz", b"0009ab", b"0006\xff\xff"] {
             assert!(packet(&mut &bad[..]).is_err(), "{bad:?}");
         }
     }

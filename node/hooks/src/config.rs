@@ -106,10 +106,8 @@ impl LoadedGate {
         if !self.subjects.is_revoked(own) {
             return Ok(());
         }
-        Err(gate_config_error(&format!(
-            "signing_key belongs to gate {own}, which is revoked"
-        ))
-        .hint("enrol a new gate for this repository and configure its key"))
+        Err(gate_config_error(&format!("signing_key belongs to gate {own}, which is revoked"))
+            .hint("enrol a new gate for this repository and configure its key"))
     }
 
     /// Opens and locks the gate's state. Waits at most `wait` for another hook.
@@ -127,15 +125,13 @@ impl LoadedGate {
         let credentials = Credentials::load(&config.tls)?;
         let organism = genesis.organism_id();
         if credentials.organism() != organism {
-            return Err(gate_config_error(
-                "the certificate and the genesis belong to different organisms",
-            ));
+            return Err(gate_config_error("the certificate and the genesis belong to different organisms"));
         }
         let policy = setup::read_policy(&config.policy)?;
         check_policy(policy.origin(), organism, stage_of(&genesis))?;
         let key = keys::load_key(&config.signing_key)?;
-        let repository = Name::new(&config.repository)
-            .map_err(|error| gate_config_error(&format!("repository: {error}")))?;
+        let repository =
+            Name::new(&config.repository).map_err(|error| gate_config_error(&format!("repository: {error}")))?;
         let dialer = Dialer::new(credentials.clone());
         let mut rosters = redlatch_client::rosters::read(&config.state, &genesis)?;
         if rosters.policy(&policy).is_err() {
@@ -147,14 +143,9 @@ impl LoadedGate {
         if own_subject(&subjects, &key, &repository).is_none() {
             subjects = learn_subjects(&config, &genesis, &dialer, &mut rosters).await?;
         }
-        let subject = own_subject(&subjects, &key, &repository).ok_or_else(|| {
-            gate_config_error("signing_key belongs to no gate enrolled for this repository")
-        })?;
-        let identity = GateIdentity {
-            organism,
-            repository,
-            subject,
-        };
+        let subject = own_subject(&subjects, &key, &repository)
+            .ok_or_else(|| gate_config_error("signing_key belongs to no gate enrolled for this repository"))?;
+        let identity = GateIdentity { organism, repository, subject };
         let roster = rosters.roster();
         let sentinel = Sentinel::new(&dialer, &config.sentinel, roster, &identity.repository)?;
         let mut gate = Gate::new(GateParts {
@@ -170,10 +161,7 @@ impl LoadedGate {
                 hold_line_freshness: Duration::from_millis(config.hold_line_freshness_ms),
                 deadline: Duration::from_millis(config.deadline_ms),
             },
-            host: Box::new(GateHost {
-                state: config.state.clone(),
-                genesis: genesis.clone(),
-            }),
+            host: Box::new(GateHost { state: config.state.clone(), genesis: genesis.clone() }),
         })?;
         if gate.check_addresses().is_err() {
             gate.catch_up().await?;
@@ -194,9 +182,7 @@ impl LoadedGate {
 /// Checks that the trust policy is for the journal of this organism.
 fn check_policy(policy: &Origin, organism: OrganismId, stage: Stage) -> Result<(), Failure> {
     if policy.organism != organism {
-        return Err(gate_config_error(
-            "the trust policy belongs to another organism than the genesis",
-        ));
+        return Err(gate_config_error("the trust policy belongs to another organism than the genesis"));
     }
     if policy.stage != stage {
         let word = |stage| match stage {
@@ -223,10 +209,7 @@ fn own_subject(subjects: &Subjects, key: &SigningKey, repository: &Name) -> Opti
 ///
 /// # Errors
 /// As from [`LoadedGate::state`].
-pub(super) async fn open_state(
-    folder: &Path,
-    wait: Duration,
-) -> Result<GateState<RedbStore>, StoreError> {
+pub(super) async fn open_state(folder: &Path, wait: Duration) -> Result<GateState<RedbStore>, StoreError> {
     GateState::hold(|| RedbStore::open(DataFolder::open(folder)?), wait).await
 }
 
@@ -272,14 +255,9 @@ async fn learn_subjects(
     let roster = rosters.roster();
     let nodes = Nodes::of_roster(dialer, roster, &config.nodes)?;
     let voters: Vec<&str> = roster.voters().map(|it| it.name.as_str()).collect();
-    let (names, within) = (
-        voters.iter().copied(),
-        Duration::from_millis(config.deadline_ms),
-    );
-    let agreed =
-        redlatch_gate::subjects::fetch_subjects(&nodes, names, roster.majority(), within).await;
-    let agreed =
-        agreed.map_err(|few| unknown(few.to_gate_error(voters.len(), "who is enrolled").into()))?;
+    let (names, within) = (voters.iter().copied(), Duration::from_millis(config.deadline_ms));
+    let agreed = redlatch_gate::subjects::fetch_subjects(&nodes, names, roster.majority(), within).await;
+    let agreed = agreed.map_err(|few| unknown(few.to_gate_error(voters.len(), "who is enrolled").into()))?;
     subjects::keep(&config.state, genesis, agreed.subjects.values())
 }
 
@@ -327,11 +305,7 @@ mod tests {
     #[test]
     fn names_what_differs_between_policy_and_genesis() {
         let (organism, other) = (OrganismId(Digest::ZERO), OrganismId(Digest([1; 32])));
-        let policy = Origin {
-            stage: Stage::Development,
-            organism,
-            history: 0,
-        };
+        let policy = Origin { stage: Stage::Development, organism, history: 0 };
         assert_eq!(check_policy(&policy, organism, Stage::Development), Ok(()));
         let fault = |organism, stage| {
             let failure = check_policy(&policy, organism, stage).expect_err("must differ");
@@ -350,10 +324,7 @@ mod tests {
         assert_eq!(config.nodes.len(), 3);
         let default = GateConfig::default();
         assert_eq!(config.freshness_ms, default.freshness_ms);
-        assert_eq!(
-            config.hold_line_freshness_ms,
-            default.hold_line_freshness_ms
-        );
+        assert_eq!(config.hold_line_freshness_ms, default.hold_line_freshness_ms);
         assert_eq!(default.hold_line_freshness_ms, 1_000);
     }
 }

@@ -58,11 +58,7 @@ impl Guard {
         Guard {
             ready: diagnostics.readiness.condition("git", unknown),
             is_asked: diagnostics.metrics.gauge(IS_ASKED, help, &[]),
-            moved: diagnostics.metrics.gauge(
-                MOVED,
-                "Protected refs that have moved without the gate.",
-                &[],
-            ),
+            moved: diagnostics.metrics.gauge(MOVED, "Protected refs that have moved without the gate.", &[]),
             drift: Vec::new(),
             signalled: Vec::new(),
             unused: UnusedRefs::default(),
@@ -72,12 +68,7 @@ impl Guard {
     }
 
     /// Probes every minute, and after each SIGHUP.
-    pub(super) async fn rounds(
-        &mut self,
-        config: &Path,
-        repository: &Path,
-        hangup: &mut Signal,
-    ) -> Infallible {
+    pub(super) async fn rounds(&mut self, config: &Path, repository: &Path, hangup: &mut Signal) -> Infallible {
         loop {
             let fault = probe_repository(repository).await.err();
             self.show_fault(fault.as_ref());
@@ -87,8 +78,7 @@ impl Guard {
                 if !config.with_file_name(forge::FILE).exists() {
                     let _ = self.survey(&configured, repository).await;
                 }
-                self.report_to_sentinel(configured.sentinel.as_ref(), fault.as_ref())
-                    .await;
+                self.report_to_sentinel(configured.sentinel.as_ref(), fault.as_ref()).await;
             }
             compact_refs(repository).await;
             let _ = world::timeout(PROBE_INTERVAL, hangup.recv()).await;
@@ -96,25 +86,12 @@ impl Guard {
     }
 
     /// Compares the refs with the journal, and removes those that nothing needs.
-    async fn survey(
-        &mut self,
-        configured: &LoadedGate,
-        repository: &Path,
-    ) -> Result<(), GateError> {
+    async fn survey(&mut self, configured: &LoadedGate, repository: &Path) -> Result<(), GateError> {
         let (gate, repository) = (&configured.gate, Repository::open(repository)?);
         let survey = gate.survey(|| repository.refs()).await?;
         self.moved.set(survey.moved.len());
-        for name in self
-            .unused
-            .due(gate, &survey.refs, configured.unused_refs)
-            .await?
-        {
-            repository.update(
-                &name,
-                survey.refs.get(&name).map_or(&[], Vec::as_slice),
-                &[],
-                "redlatch: unused",
-            )?;
+        for name in self.unused.due(gate, &survey.refs, configured.unused_refs).await? {
+            repository.update(&name, survey.refs.get(&name).map_or(&[], Vec::as_slice), &[], "redlatch: unused")?;
         }
 
         gate.report_survey(&survey, |_| {}).await?;
@@ -143,19 +120,11 @@ impl Guard {
 
     async fn report_to_sentinel(&mut self, sentinel: Option<&Sentinel>, fault: Option<&Fault>) {
         let report_error = match sentinel {
-            Some(sentinel) => sentinel
-                .report(signal_value(fault), &self.drift, &mut self.signalled)
-                .await
-                .err(),
+            Some(sentinel) => sentinel.report(signal_value(fault), &self.drift, &mut self.signalled).await.err(),
             None => None,
         };
-        if let Some(why) = report_error
-            .as_ref()
-            .filter(|_| report_error != self.report_error)
-        {
-            note(&format!(
-                "redlatch: the sentinel did not accept this gate's signal: {why}"
-            ));
+        if let Some(why) = report_error.as_ref().filter(|_| report_error != self.report_error) {
+            note(&format!("redlatch: the sentinel did not accept this gate's signal: {why}"));
         }
         self.report_error = report_error;
     }
@@ -165,9 +134,7 @@ impl Guard {
 async fn compact_refs(repository: &Path) {
     let folder = repository.to_owned();
     let compacted = world::blocking(move || match Repository::open(&folder) {
-        Ok(repository) => {
-            logs::archive(&repository, &repository.refs()?).and(repository.pack_refs())
-        }
+        Ok(repository) => logs::archive(&repository, &repository.refs()?).and(repository.pack_refs()),
         // The probe reports this.
         Err(_) => Ok(()),
     });
@@ -199,9 +166,6 @@ pub(crate) fn drift_text(moved: &[LandPayload]) -> Option<String> {
     let names = moved.iter().map(|it| it.resource.reference.to_string());
     let names = cut_list(names, MOVED_REFS_MAX);
     (!names.is_empty()).then(|| {
-        format!(
-            "moved without the gate: {}; persons can accept that with redlatch propose adopt",
-            names.join(", ")
-        )
+        format!("moved without the gate: {}; persons can accept that with redlatch propose adopt", names.join(", "))
     })
 }

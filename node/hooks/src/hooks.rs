@@ -16,9 +16,7 @@ use redlatch_client::git::ObjectId;
 use redlatch_gate::hold_line::PossibleHolds;
 use redlatch_gate::push::{BRANCHES, EVIDENCE_BYTES_MAX, LOG_BYTES_MAX, enrolled};
 use redlatch_gate::state::PusherId;
-use redlatch_gate::{
-    GateError, PendingWork, Refused, check_head, let_through, reconcile, settle, settle_unstored,
-};
+use redlatch_gate::{GateError, PendingWork, Refused, check_head, let_through, reconcile, settle, settle_unstored};
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::waiting::waiting_for;
 use redlatch_link::world::Monotonic;
@@ -37,12 +35,7 @@ const REPORT_ATTEMPTS_MAX: usize = 3;
 /// How long git may take to move unprotected refs after the gate has accepted their push.
 const FREE_PASS_TIME: Duration = Duration::from_secs(60);
 /// The kinds of subjects that may push evidence.
-const EVIDENCE_SENDERS: [ActorKind; 4] = [
-    ActorKind::Agent,
-    ActorKind::Human,
-    ActorKind::Operator,
-    ActorKind::Runner,
-];
+const EVIDENCE_SENDERS: [ActorKind; 4] = [ActorKind::Agent, ActorKind::Human, ActorKind::Operator, ActorKind::Runner];
 /// The kinds of subjects that may push logs. A worker is an agent.
 const LOG_SENDERS: [ActorKind; 2] = [ActorKind::Agent, ActorKind::Runner];
 /// The kinds of subjects that may push candidates.
@@ -62,11 +55,7 @@ pub(crate) async fn pre_receive(config: &Path) -> Result<(), GateError> {
     let options = push_options()?;
     if !options.iter().any(|it| it.starts_with("redlatch-")) && is_free(config, &updates).await {
         let push = pusher::this_push()?.ok_or(Refused::NotFromReceivePack)?;
-        return pass::issue(
-            &repository.folder,
-            &pass::for_free_refs(&push),
-            Monotonic::now().plus(FREE_PASS_TIME),
-        );
+        return pass::issue(&repository.folder, &pass::for_free_refs(&push), Monotonic::now().plus(FREE_PASS_TIME));
     }
     let requests = update::requests(updates, &options)?;
     let mut configured = LoadedGate::load(config).await?;
@@ -92,25 +81,19 @@ async fn judge(
     match request {
         Push::Candidate(commit, client) => {
             check_client(configured, &client, &commit, &CANDIDATE_SENDERS).await?;
-            repository
-                .check_candidate(&commit, &configured.gate)
-                .await?;
+            repository.check_candidate(&commit, &configured.gate).await?;
             settle_earlier_pushes(configured, repository).await;
             Ok(())
         }
         Push::Evidence(blob, digest, client) => {
             check_client(configured, &client, &blob, &EVIDENCE_SENDERS).await?;
-            repository
-                .check_blob(&blob, &digest, EVIDENCE_BYTES_MAX)
-                .await
+            repository.check_blob(&blob, &digest, EVIDENCE_BYTES_MAX).await
         }
         Push::Log(blob, digest, client) => {
             check_client(configured, &client, &blob, &LOG_SENDERS).await?;
             repository.check_blob(&blob, &digest, LOG_BYTES_MAX).await
         }
-        Push::Landing(landing, intent) => {
-            land(configured, repository, &landing, intent, possible_holds).await
-        }
+        Push::Landing(landing, intent) => land(configured, repository, &landing, intent, possible_holds).await,
     }
 }
 
@@ -141,9 +124,7 @@ async fn check_client(
     senders: &[ActorKind],
 ) -> Result<(), GateError> {
     let identity = configured.gate.identity().clone();
-    let signed = client
-        .open::<CandidatePushV1>()
-        .map_err(|_| Refused::ClientNotEnrolled)?;
+    let signed = client.open::<CandidatePushV1>().map_err(|_| Refused::ClientNotEnrolled)?;
     let record = signed.record();
     let is_about_this = signed.scope().organism_id == identity.organism
         && record.repository == identity.repository
@@ -156,9 +137,7 @@ async fn check_client(
     }
     let subjects = configured.subjects().await?;
     let client_subject = enrolled(&subjects, signed.key(), senders, &identity.repository);
-    client_subject
-        .map(drop)
-        .ok_or(Refused::ClientNotEnrolled.into())
+    client_subject.map(drop).ok_or(Refused::ClientNotEnrolled.into())
 }
 
 /// Settles earlier pushes and rollbacks. Their failure does not affect this push, because a candidate moves no branch.
@@ -170,9 +149,7 @@ async fn settle_earlier_pushes(configured: &LoadedGate, repository: &Repository)
     // The objects of this push are not accepted yet.
     let settled = reconcile(&configured.gate, &repository.without_push(), &state).await;
     if let Err(error) = settled {
-        note(&format!(
-            "redlatch: an earlier landing or rollback is not settled yet: {error}"
-        ));
+        note(&format!("redlatch: an earlier landing or rollback is not settled yet: {error}"));
     }
 }
 
@@ -185,13 +162,9 @@ async fn land(
 ) -> Result<(), GateError> {
     installed::check_transaction_hook(&repository.folder)?;
     let requested_move = landing.as_move();
-    repository
-        .check_commit(landing.old.as_ref(), &landing.new, &configured.gate)
-        .await?;
-    let (head, fast_forward) = environment::together(
-        || check_head(repository, &requested_move),
-        || repository.check_fast_forward(landing),
-    );
+    repository.check_commit(landing.old.as_ref(), &landing.new, &configured.gate).await?;
+    let (head, fast_forward) =
+        environment::together(|| check_head(repository, &requested_move), || repository.check_fast_forward(landing));
     head.and(fast_forward)?;
     let pusher = pusher::this_push()?.ok_or(Refused::NotFromReceivePack)?;
     let permit = configured.gate.permit(&requested_move, intent).await;
@@ -213,13 +186,8 @@ pub(crate) fn proc_receive() -> Result<(), GateError> {
     let push = pusher::this_push()?;
     let folder = HookEnvironment::of_process().directory;
     let folder = folder.unwrap_or_else(|| ".".into());
-    let has_pass = |push: Option<PusherId>| {
-        push.is_some_and(|it| pass::check(Path::new(&folder), &it).is_ok())
-    };
-    let (is_free, is_passed) = (
-        has_pass(push.as_ref().map(pass::for_free_refs)),
-        has_pass(push),
-    );
+    let has_pass = |push: Option<PusherId>| push.is_some_and(|it| pass::check(Path::new(&folder), &it).is_ok());
+    let (is_free, is_passed) = (has_pass(push.as_ref().map(pass::for_free_refs)), has_pass(push));
     let judge = |command: &str| match command.rsplit(' ').next() {
         // Git itself would refuse to rewrite or delete a branch of this repository.
         _ if is_free => move_free_ref(Path::new(&folder), command),
@@ -231,12 +199,10 @@ pub(crate) fn proc_receive() -> Result<(), GateError> {
         Ok(is_accepted) if is_accepted || is_free => Ok(()),
         // The pass may also have expired while the push was waiting.
         Ok(_) => Err(GateError::Unavailable(
-            "status_stale: the gate was not asked, or its answers expired before git moved the ref"
-                .into(),
+            "status_stale: the gate was not asked, or its answers expired before git moved the ref".into(),
         )),
         Err(error) => {
-            let text =
-                format!("git does not follow the protocol of the hook proc-receive: {error}");
+            let text = format!("git does not follow the protocol of the hook proc-receive: {error}");
             Err(Failure::new(ExitCode::Error, text).into())
         }
     }
@@ -244,26 +210,19 @@ pub(crate) fn proc_receive() -> Result<(), GateError> {
 
 /// Whether only a landing moves this ref, if it is protected.
 fn is_landed(reference: &[u8]) -> bool {
-    [BRANCHES, TAGS]
-        .iter()
-        .any(|it| reference.starts_with(it.as_bytes()))
+    [BRANCHES, TAGS].iter().any(|it| reference.starts_with(it.as_bytes()))
 }
 
 /// Whether a line of a hook's input ends with such a ref.
 fn has_landed_ref(stdin: &[u8]) -> bool {
     let lines = stdin.split(|byte| *byte == b'\n');
-    lines
-        .filter_map(|line| line.rsplit(|byte| *byte == b' ').next())
-        .any(is_landed)
+    lines.filter_map(|line| line.rsplit(|byte| *byte == b' ').next()).any(is_landed)
 }
 
 fn move_free_ref(folder: &Path, command: &str) -> Verdict {
     let moved = Repository::open(folder).and_then(|repository| {
-        let update = update::parse(command.as_bytes(), repository.format)?
-            .pop()
-            .ok_or(Refused::MalformedPush)?;
-        let [old, new] =
-            [&update.old, &update.new].map(|it| it.as_ref().map_or(&[][..], ObjectId::bytes));
+        let update = update::parse(command.as_bytes(), repository.format)?.pop().ok_or(Refused::MalformedPush)?;
+        let [old, new] = [&update.old, &update.new].map(|it| it.as_ref().map_or(&[][..], ObjectId::bytes));
         repository.update(update.reference.as_str(), old, new, "push")
     });
     moved
@@ -305,9 +264,7 @@ pub(crate) async fn post_receive(config: &Path) -> Result<(), GateError> {
     let mut attempts = 1;
     loop {
         match settle(gate, &repository, &state).await {
-            Err(GateError::Unavailable(_) | GateError::Indeterminate(_))
-                if attempts < REPORT_ATTEMPTS_MAX =>
-            {
+            Err(GateError::Unavailable(_) | GateError::Indeterminate(_)) if attempts < REPORT_ATTEMPTS_MAX => {
                 attempts += 1;
             }
             other => return other.map(drop),
@@ -319,10 +276,7 @@ pub(crate) async fn post_receive(config: &Path) -> Result<(), GateError> {
 ///
 /// # Errors
 /// [`GateError`].
-pub(crate) async fn reconcile_now(
-    config: &Path,
-    repository: &Path,
-) -> Result<PendingWork, GateError> {
+pub(crate) async fn reconcile_now(config: &Path, repository: &Path) -> Result<PendingWork, GateError> {
     let configured = LoadedGate::open(config).await?;
     let gate = &configured.gate;
     let repository = Repository::open(repository)?;
@@ -332,9 +286,7 @@ pub(crate) async fn reconcile_now(
     // Nodes of an earlier build or level know nothing of drift.
     if let Ok(survey) = gate.survey(|| repository.refs()).await {
         let _ = gate.report_survey(&survey, |_| {}).await;
-        super::guard::drift_text(&survey.moved)
-            .iter()
-            .for_each(|it| note(&format!("redlatch: {it}")));
+        super::guard::drift_text(&survey.moved).iter().for_each(|it| note(&format!("redlatch: {it}")));
     }
     Ok(pending)
 }
@@ -342,10 +294,7 @@ pub(crate) async fn reconcile_now(
 fn read_stdin() -> Result<Vec<u8>, GateError> {
     let _waiting = waiting_for("the push on standard input: this command is a hook that git calls");
     let mut bytes = Vec::new();
-    let read = std::io::stdin()
-        .lock()
-        .take(STDIN_BYTES_MAX + 1)
-        .read_to_end(&mut bytes);
+    let read = std::io::stdin().lock().take(STDIN_BYTES_MAX + 1).read_to_end(&mut bytes);
     match read {
         Ok(count) if count as u64 <= STDIN_BYTES_MAX => Ok(bytes),
         _ => Err(Refused::MalformedPush.into()),
@@ -357,16 +306,9 @@ fn push_options() -> Result<Vec<String>, GateError> {
     let Some(count) = environment::text("GIT_PUSH_OPTION_COUNT") else {
         return Ok(Vec::new());
     };
-    let count: usize = count
-        .parse()
-        .ok()
-        .filter(|count| *count <= 64)
-        .ok_or(Refused::MalformedOption)?;
+    let count: usize = count.parse().ok().filter(|count| *count <= 64).ok_or(Refused::MalformedOption)?;
     (0..count)
-        .map(|n| {
-            environment::text(&format!("GIT_PUSH_OPTION_{n}"))
-                .ok_or(Refused::MalformedOption.into())
-        })
+        .map(|n| environment::text(&format!("GIT_PUSH_OPTION_{n}")).ok_or(Refused::MalformedOption.into()))
         .collect()
 }
 

@@ -73,14 +73,7 @@ pub(crate) async fn install(repository: &Path, config: &Path) -> Result<(), Gate
         git.run(&["config", "--local", "--replace-all", key, value])?;
     }
     for (key, value) in OPTIONAL_SETTINGS {
-        git.run(&[
-            "config",
-            "--local",
-            "--replace-all",
-            key,
-            value,
-            &format!("^{value}$"),
-        ])?;
+        git.run(&["config", "--local", "--replace-all", key, value, &format!("^{value}$")])?;
     }
     for hook in HOOKS {
         write_hook(&hooks.join(hook), &script(hook, &program, &config)?)?;
@@ -97,32 +90,20 @@ pub(crate) async fn check(repository: &Path, config: &Path) -> Result<(), GateEr
     let repository = Repository::open(repository)?;
     // Earlier releases installed neither this setting nor its hook.
     let requires_hook = !setting(&repository.folder, closed::SETTING)?.is_empty();
-    for hook in HOOKS
-        .into_iter()
-        .filter(|it| requires_hook || *it != closed::HOOK)
-    {
+    for hook in HOOKS.into_iter().filter(|it| requires_hook || *it != closed::HOOK) {
         let text = installed::find(&repository.folder, hook)?;
         if !uses_configuration(&text, config)? {
-            let text = format!(
-                "hook {hook} does not use the configuration {}",
-                config.display()
-            );
-            return Err(Failure::new(ExitCode::Error, text)
-                .hint("run redlatch gate install again")
-                .into());
+            let text = format!("hook {hook} does not use the configuration {}", config.display());
+            return Err(Failure::new(ExitCode::Error, text).hint("run redlatch gate install again").into());
         }
     }
     for (key, value) in SETTINGS {
         let found = setting(&repository.folder, key)?;
         if key == closed::SETTING && !requires_hook {
-            note(
-                "redlatch: if the gate's hooks were missing, git would move refs: run redlatch gate install again",
-            );
+            note("redlatch: if the gate's hooks were missing, git would move refs: run redlatch gate install again");
         } else if key == HOOKS_PATH && Path::new(&found).is_absolute() {
             // An earlier release wrote this absolute path. It is correct, because the hooks were found.
-            note(
-                "redlatch: the gate does not move with this repository yet: run redlatch gate install again",
-            );
+            note("redlatch: the gate does not move with this repository yet: run redlatch gate install again");
         } else if found != value {
             return Err(differs(key));
         }
@@ -145,9 +126,7 @@ fn setting(repository: &Path, key: &str) -> Result<String, GateError> {
 
 fn differs(what: &str) -> GateError {
     let text = format!("git setting {what} does not have the value that the gate needs");
-    Failure::new(ExitCode::Error, text)
-        .hint("run redlatch gate install again")
-        .into()
+    Failure::new(ExitCode::Error, text).hint("run redlatch gate install again").into()
 }
 
 fn refuse_foreign(hook: &Path) -> Result<(), GateError> {
@@ -177,9 +156,7 @@ fn write_hook(path: &Path, text: &str) -> Result<(), GateError> {
 fn absolute(path: &Path) -> Result<PathBuf, GateError> {
     let absolute = std::path::absolute(path).ok().filter(|it| it.exists());
     absolute.ok_or_else(|| {
-        let missing = FileError::Missing {
-            path: path.to_owned(),
-        };
+        let missing = FileError::Missing { path: path.to_owned() };
         Failure::from(missing).into()
     })
 }

@@ -53,9 +53,7 @@ pub(super) enum HookSkipped {
 impl ProcessError for HookSkipped {
     fn hint(&self) -> Option<String> {
         let first = match self {
-            HookSkipped::Elsewhere { .. } => {
-                "remove that setting if it is not the gate's own, then "
-            }
+            HookSkipped::Elsewhere { .. } => "remove that setting if it is not the gate's own, then ",
             // `gate install` says what to do with a foreign hook, which may be that of a forge.
             HookSkipped::Missing(_) | HookSkipped::Foreign(_) => "",
             HookSkipped::NotExecutable { .. } => {
@@ -74,11 +72,7 @@ pub(super) fn find(repository: &Path, hook: &str) -> Result<String, GateError> {
     let (folder, origin) = hooks_folder(repository)?;
     let hooks = repository.join("hooks");
     if !is_same(&folder, &hooks) {
-        let elsewhere = HookSkipped::Elsewhere {
-            folder,
-            hooks,
-            origin,
-        };
+        let elsewhere = HookSkipped::Elsewhere { folder, hooks, origin };
         return Err(Failure::from(elsewhere).into());
     }
     Ok(read_own_hook(hooks.join(hook)).map_err(Failure::from)?)
@@ -96,10 +90,7 @@ fn read_own_hook(path: PathBuf) -> Result<String, HookSkipped> {
     }
     match rustix::fs::access(&path, Access::EXEC_OK) {
         Ok(()) => Ok(text),
-        Err(error) => Err(HookSkipped::NotExecutable {
-            path,
-            source: error.into(),
-        }),
+        Err(error) => Err(HookSkipped::NotExecutable { path, source: error.into() }),
     }
 }
 
@@ -114,14 +105,7 @@ fn is_same(one: &Path, other: &Path) -> bool {
 /// first.
 fn hooks_folder(repository: &Path) -> Result<(PathBuf, String), GitError> {
     let output = Command::new("git")
-        .args([
-            "config",
-            "--null",
-            "--show-origin",
-            "--type=path",
-            "--get",
-            HOOKS_PATH,
-        ])
+        .args(["config", "--null", "--show-origin", "--type=path", "--get", HOOKS_PATH])
         .current_dir(repository)
         .env("GIT_DIR", repository)
         .env_remove("GIT_CONFIG")

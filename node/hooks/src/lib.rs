@@ -107,28 +107,18 @@ pub enum GateCommand {
 /// [`Failure`] with the exit code for the kind of error.
 pub async fn run(command: &GateCommand, common: &Common) -> Done {
     match command {
-        GateCommand::PreReceive => hooks::pre_receive(&hook_config(common)?)
-            .await
-            .map_err(hooks::hook_failure)?,
+        GateCommand::PreReceive => hooks::pre_receive(&hook_config(common)?).await.map_err(hooks::hook_failure)?,
         GateCommand::ReferenceTransaction => {
             hooks::reference_transaction().map_err(hooks::hook_failure)?;
         }
         GateCommand::ProcReceive => hooks::proc_receive().map_err(hooks::hook_failure)?,
-        GateCommand::PostReceive => hooks::post_receive(&config(common)?)
-            .await
-            .map_err(hooks::hook_failure)?,
+        GateCommand::PostReceive => hooks::post_receive(&config(common)?).await.map_err(hooks::hook_failure)?,
         GateCommand::Reconcile { repo } => {
             let pending = hooks::reconcile_now(&hook_config(common)?, repo).await?;
-            let answer = OpenClaims {
-                open: count(pending.claims),
-                not_undone: count(pending.rollbacks),
-            };
+            let answer = OpenClaims { open: count(pending.claims), not_undone: count(pending.rollbacks) };
             let probed = probe_repository(repo).await.err();
             common.print_result(Unsuccessful::unless(probed, answer), |it| {
-                output::lines(&[
-                    ("open claims", it.open.to_string()),
-                    ("not undone", it.not_undone.to_string()),
-                ])
+                output::lines(&[("open claims", it.open.to_string()), ("not undone", it.not_undone.to_string())])
             })?;
         }
         GateCommand::Claims => claims::run(&config(common)?, common.output).await?,
@@ -137,24 +127,16 @@ pub async fn run(command: &GateCommand, common: &Common) -> Done {
             let config = hook_config(common)?;
             config::LoadedGate::load(&config).await?;
             install::install(repo, &config).await?;
-            let answer = Installed {
-                installed: repo.display().to_string(),
-            };
-            output::print(common.output, &answer, |it| {
-                format!("installed  {}\n", it.installed)
-            })?;
+            let answer = Installed { installed: repo.display().to_string() };
+            output::print(common.output, &answer, |it| format!("installed  {}\n", it.installed))?;
         }
         GateCommand::Connect(arguments) => {
             let config = config(common)?;
             arguments.run(&config).await?;
             print_identity(&config::LoadedGate::load(&config).await?, common)?;
-            output::note(
-                "connected; redlatch gate relay lands there (unit redlatch-relay; redlatch dev starts it)",
-            );
+            output::note("connected; redlatch gate relay lands there (unit redlatch-relay; redlatch dev starts it)");
         }
-        GateCommand::Relay {
-            folder: Some(folder),
-        } => relay::run(relay::configurations(folder)).await?,
+        GateCommand::Relay { folder: Some(folder) } => relay::run(relay::configurations(folder)).await?,
         GateCommand::Relay { folder: None } => relay::run(vec![config(common)?]).await?,
         GateCommand::Check { repo } => check(&config(common)?, repo.as_deref(), common).await?,
         GateCommand::Attest(arguments) => {
@@ -168,9 +150,7 @@ async fn check(config: &Path, repository: Option<&Path>, common: &Common) -> Res
     let loaded = config::LoadedGate::load(config).await?;
     match (repository, forge::ForgeConfig::beside(config)?) {
         (Some(repository), _) => install::check(repository, config).await?,
-        (None, Some(forge)) => {
-            connect::check(&config::LoadedGate::open(config).await?, &forge).await?
-        }
+        (None, Some(forge)) => connect::check(&config::LoadedGate::open(config).await?, &forge).await?,
         (None, None) => {}
     }
     print_identity(&loaded, common)
@@ -178,13 +158,8 @@ async fn check(config: &Path, repository: Option<&Path>, common: &Common) -> Res
 
 fn print_identity(loaded: &config::LoadedGate, common: &Common) -> Result<(), Failure> {
     let identity = loaded.gate.identity();
-    let answer = GateIdentity {
-        subject: identity.subject.to_string(),
-        repository: identity.repository.to_string(),
-    };
-    output::print(common.output, &answer, |it| {
-        format!("ok: {} of repository {}\n", it.subject, it.repository)
-    })?;
+    let answer = GateIdentity { subject: identity.subject.to_string(), repository: identity.repository.to_string() };
+    output::print(common.output, &answer, |it| format!("ok: {} of repository {}\n", it.subject, it.repository))?;
     Ok(())
 }
 
@@ -192,9 +167,10 @@ fn print_identity(loaded: &config::LoadedGate, common: &Common) -> Result<(), Fa
 fn hook_config(common: &Common) -> Result<PathBuf, Failure> {
     let file = config(common)?;
     match file.with_file_name(forge::FILE).exists() {
-  true => Err(Failure::new(ExitCode::Usage, "this gate is connected to a forge, so it has no hooks").hint("redlatch gate relay does its work; to go back to hooks, stop that and delete forge.toml")),
-  false => Ok(file),
- }
+        true => Err(Failure::new(ExitCode::Usage, "this gate is connected to a forge, so it has no hooks")
+            .hint("redlatch gate relay does its work; to go back to hooks, stop that and delete forge.toml")),
+        false => Ok(file),
+    }
 }
 
 fn config(common: &Common) -> Result<PathBuf, Failure> {

@@ -36,10 +36,7 @@ type Blobs = BTreeMap<String, String>;
 pub(crate) fn archive(repository: &Repository, refs: &Refs) -> Result<(), GateError> {
     let mut archives: BTreeMap<String, Blobs> = BTreeMap::new();
     for (name, blob) in refs {
-        if let Some(digest) = name
-            .strip_prefix(LOGS)
-            .and_then(|it| it.parse::<Digest>().ok())
-        {
+        if let Some(digest) = name.strip_prefix(LOGS).and_then(|it| it.parse::<Digest>().ok()) {
             let blobs = archives.entry(log_archive(&digest)).or_default();
             blobs.insert(digest.to_string(), hex::encode(blob));
         }
@@ -49,27 +46,14 @@ pub(crate) fn archive(repository: &Repository, refs: &Refs) -> Result<(), GateEr
     }
     let mut result = Ok(());
     for (name, blobs) in archives {
-        result = result.and(add(
-            repository,
-            &name,
-            refs.get(&name).map(hex::encode),
-            blobs,
-        ));
+        result = result.and(add(repository, &name, refs.get(&name).map(hex::encode), blobs));
     }
     result
 }
 
 /// Replaces the archive `name`, whose commit is `old`, by one that has these logs too.
-fn add(
-    repository: &Repository,
-    name: &str,
-    old: Option<String>,
-    mut blobs: Blobs,
-) -> Result<(), GateError> {
-    let deletions: String = blobs
-        .iter()
-        .map(|(digest, blob)| format!("delete {LOGS}{digest} {blob}\n"))
-        .collect();
+fn add(repository: &Repository, name: &str, old: Option<String>, mut blobs: Blobs) -> Result<(), GateError> {
+    let deletions: String = blobs.iter().map(|(digest, blob)| format!("delete {LOGS}{digest} {blob}\n")).collect();
     let mut entries = match &old {
         Some(old) => repository.tree(old)? + "\n",
         None => String::new(),
@@ -77,11 +61,7 @@ fn add(
     for (_, digest) in entries.lines().filter_map(|it| it.split_once('\t')) {
         blobs.remove(digest);
     }
-    entries.extend(
-        blobs
-            .iter()
-            .map(|(digest, blob)| format!("100644 blob {blob}\t{digest}\n")),
-    );
+    entries.extend(blobs.iter().map(|(digest, blob)| format!("100644 blob {blob}\t{digest}\n")));
     let tree = repository.write(&["mktree"], &entries)?;
     let commit = format!("tree {tree}\nauthor {AUTHOR}\ncommitter {AUTHOR}\n\nLogs of checks\n");
     let new = repository.write(&["hash-object", "-t", "commit", "-w", "--stdin"], &commit)?;
@@ -90,9 +70,7 @@ fn add(
         None => format!("create {name} {new}\n"),
     };
     let transaction = ["update-ref", "--no-deref", "--stdin"];
-    repository
-        .write(&transaction, &(update + &deletions))
-        .map(drop)
+    repository.write(&transaction, &(update + &deletions)).map(drop)
 }
 
 #[cfg(test)]
@@ -115,13 +93,8 @@ mod tests {
         fn new() -> Logs {
             let folder = tempfile::tempdir().expect("a folder");
             let git = Git::in_folder(folder.path());
-            git.run(&["init", "-q", "--bare", "."])
-                .expect("a repository");
-            Logs {
-                git,
-                repository: Repository::open(folder.path()).expect("a safe repository"),
-                _folder: folder,
-            }
+            git.run(&["init", "-q", "--bare", "."]).expect("a repository");
+            Logs { git, repository: Repository::open(folder.path()).expect("a safe repository"), _folder: folder }
         }
 
         /// Stores one log for each number. Returns all refs.
@@ -133,9 +106,7 @@ mod tests {
                 let blob = String::from_utf8(blob.expect("a blob")).expect("an id");
                 creations += &format!("create {LOGS}{} {blob}", Digest::of(log.as_bytes()));
             }
-            let created = self
-                .repository
-                .write(&["update-ref", "--stdin"], &creations);
+            let created = self.repository.write(&["update-ref", "--stdin"], &creations);
             created.expect("the refs");
             self.repository.refs().expect("a list")
         }

@@ -42,10 +42,7 @@ pub(crate) fn issue(repository: &Path, push: &PusherId, until: Monotonic) -> Res
 
 /// The id under which a push gets its pass if all of its refs are unprotected.
 pub(crate) fn for_free_refs(push: &PusherId) -> PusherId {
-    PusherId {
-        boot: Text::lossy(&format!("free-{}", push.boot)),
-        ..push.clone()
-    }
+    PusherId { boot: Text::lossy(&format!("free-{}", push.boot)), ..push.clone() }
 }
 
 /// Checks that the push may still move its ref.
@@ -124,12 +121,7 @@ mod tests {
     use super::*;
 
     fn push(pid: u64) -> PusherId {
-        PusherId {
-            boot: Text::lossy("boot"),
-            namespace: Text::lossy("namespace"),
-            pid,
-            started: 7,
-        }
+        PusherId { boot: Text::lossy("boot"), namespace: Text::lossy("namespace"), pid, started: 7 }
     }
 
     #[test]

@@ -64,9 +64,7 @@ impl Fault {
 
     fn new(is_open: bool, what: &str, repository: &Path, why: Failure) -> Fault {
         let text = format!("{what} {}: {}", repository.display(), why.text);
-        let hint = why
-            .hint
-            .unwrap_or_else(|| "fix the cause, then run redlatch gate install again".to_owned());
+        let hint = why.hint.unwrap_or_else(|| "fix the cause, then run redlatch gate install again".to_owned());
         let failure = Failure::new(ExitCode::Error, text).hint(hint);
         Fault { is_open, failure }
     }
@@ -130,10 +128,7 @@ fn request(format: ObjectFormat) -> Vec<u8> {
         ObjectFormat::Sha1 => "sha1",
         ObjectFormat::Sha256 => "sha256",
     };
-    let command = format!(
-        "{zero} {} {REFERENCE}\0 report-status object-format={name}\n",
-        id.unwrap_or_default()
-    );
+    let command = format!("{zero} {} {REFERENCE}\0 report-status object-format={name}\n", id.unwrap_or_default());
     let mut request = format!("{:04x}{command}0000", command.len() + 4).into_bytes();
     let pack = [b"PACK\0\0\0\x02\0\0\0\x01", ENTRY].concat();
     request.extend(&pack);
@@ -236,15 +231,8 @@ mod tests {
             ),
             ("", "git gave no reason", None),
         ] {
-            let expected = Failure {
-                hint: hint.map(str::to_owned),
-                ..Failure::new(ExitCode::Error, why)
-            };
-            assert_eq!(
-                judge(declined, stderr),
-                Verdict::NoAnswer(expected),
-                "{stderr}"
-            );
+            let expected = Failure { hint: hint.map(str::to_owned), ..Failure::new(ExitCode::Error, why) };
+            assert_eq!(judge(declined, stderr), Verdict::NoAnswer(expected), "{stderr}");
         }
     }
 }

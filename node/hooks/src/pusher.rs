@@ -55,12 +55,7 @@ fn parent(processes: &Path, pid: u64) -> io::Result<(u64, Vec<u8>)> {
 
 fn identify(pid: u64) -> Option<PusherId> {
     let (_, started) = stat(pid)?;
-    Some(PusherId {
-        boot: boot()?,
-        namespace: namespace()?,
-        pid,
-        started,
-    })
+    Some(PusherId { boot: boot()?, namespace: namespace()?, pid, started })
 }
 
 /// Whether the process may still move the ref.
@@ -117,9 +112,7 @@ fn parse_stat(text: &str) -> Option<(u64, u64)> {
 }
 
 fn is_receive_pack(cmdline: &[u8]) -> bool {
-    let mut arguments = cmdline
-        .split(|byte| *byte == 0)
-        .map(String::from_utf8_lossy);
+    let mut arguments = cmdline.split(|byte| *byte == 0).map(String::from_utf8_lossy);
     let Some(program) = arguments.next() else {
         return false;
     };
@@ -146,29 +139,17 @@ mod tests {
     fn does_not_mistake_a_later_process_with_the_same_pid() {
         let own = identify(u64::from(std::process::id())).expect("this process");
         assert_eq!(liveness(&own), Pusher::MayStillMove);
-        let earlier = PusherId {
-            started: own.started.wrapping_sub(1),
-            ..own.clone()
-        };
+        let earlier = PusherId { started: own.started.wrapping_sub(1), ..own.clone() };
         assert_eq!(liveness(&earlier), Pusher::Gone);
-        let rebooted = PusherId {
-            boot: Text::lossy("another boot"),
-            ..own.clone()
-        };
+        let rebooted = PusherId { boot: Text::lossy("another boot"), ..own.clone() };
         assert_eq!(liveness(&rebooted), Pusher::Gone);
-        let elsewhere = PusherId {
-            namespace: Text::lossy("pid:[1]"),
-            ..own
-        };
+        let elsewhere = PusherId { namespace: Text::lossy("pid:[1]"), ..own };
         assert_eq!(liveness(&elsewhere), Pusher::MayStillMove);
     }
 
     #[test]
     fn an_ended_process_is_gone() {
-        let mut child = std::process::Command::new("sleep")
-            .arg("60")
-            .spawn()
-            .expect("sleep");
+        let mut child = std::process::Command::new("sleep").arg("60").spawn().expect("sleep");
         let id = identify(u64::from(child.id())).expect("the child");
         assert_eq!(liveness(&id), Pusher::MayStillMove);
         child.kill().expect("killed");
@@ -200,26 +181,18 @@ mod tests {
     fn parses_stat_of_a_process_with_parentheses_in_its_name() {
         let tail = "S 7 1 1 0 -1 0 0 0 0 0 0 0 0 0 20 0 1 0 4711 0";
         assert_eq!(parse_stat(&format!("5 (a) b) {tail}")), Some((7, 4711)));
-        assert_eq!(
-            parse_stat(&format!("5 (a) {}", tail.replace('S', "Z"))),
-            None
-        );
+        assert_eq!(parse_stat(&format!("5 (a) {}", tail.replace('S', "Z"))), None);
         assert_eq!(parse_stat("5 (a) S"), None);
     }
 
     #[test]
     fn recognizes_receive_pack_by_its_command_line() {
-        for yes in [
-            &b"git-receive-pack\0/srv/repo.git\0"[..],
-            b"/usr/lib/git-core/git\0receive-pack\0--stateless-rpc\0.\0",
-        ] {
+        for yes in
+            [&b"git-receive-pack\0/srv/repo.git\0"[..], b"/usr/lib/git-core/git\0receive-pack\0--stateless-rpc\0.\0"]
+        {
             assert!(is_receive_pack(yes));
         }
-        for no in [
-            &b"sh\0-c\0git-receive-pack '/srv'\0"[..],
-            b"git\0push\0",
-            b"",
-        ] {
+        for no in [&b"sh\0-c\0git-receive-pack '/srv'\0"[..], b"git\0push\0", b""] {
             assert!(!is_receive_pack(no));
         }
     }

@@ -73,52 +73,29 @@ struct Observation {
 
 /// The configurations of the gates in `folder` that have a forge.
 pub(crate) fn configurations(folder: &Path) -> Vec<PathBuf> {
-    let folders = std::fs::read_dir(folder)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .map(|it| it.path());
-    let connected = folders
-        .chain([folder.to_owned()])
-        .filter(|it| it.join(forge::FILE).exists());
-    Vec::from_iter(BTreeSet::from_iter(
-        connected.map(|it| it.join("gate.toml")),
-    ))
+    let folders = std::fs::read_dir(folder).into_iter().flatten().flatten().map(|it| it.path());
+    let connected = folders.chain([folder.to_owned()]).filter(|it| it.join(forge::FILE).exists());
+    Vec::from_iter(BTreeSet::from_iter(connected.map(|it| it.join("gate.toml"))))
 }
 
 /// Runs the service for these gates until the process is asked to stop.
 pub(crate) async fn run(configs: Vec<PathBuf>) -> Result<(), Failure> {
-    let unconnected = || {
-        Failure::new(ExitCode::Usage, "no gate with a forge was found")
-            .hint("run redlatch gate connect first")
-    };
+    let unconnected =
+        || Failure::new(ExitCode::Usage, "no gate with a forge was found").hint("run redlatch gate connect first");
     let (shell, stopped) = (Shell::new()?, world::stop_signal());
     let (mut addresses, mut threads) = (BTreeSet::new(), Vec::new());
     configs.first().ok_or_else(unconnected)?;
     for config in configs {
-        let api = ForgeConfig::beside(&config)?
-            .ok_or_else(unconnected)?
-            .open()?;
+        let api = ForgeConfig::beside(&config)?.ok_or_else(unconnected)?.open()?;
         let loaded = LoadedGate::open(&config).await?;
         addresses.extend(loaded.diagnostics.clone());
         let name = loaded.gate.identity().repository.to_string();
-        let served = RepositoryContext {
-            config,
-            name,
-            api,
-            diagnostics: shell.diagnostics.clone(),
-            fetching: Arc::default(),
-        };
+        let served =
+            RepositoryContext { config, name, api, diagnostics: shell.diagnostics.clone(), fetching: Arc::default() };
         for is_landing in [true, false] {
             let (served, runtime) = (served.clone(), Handle::current());
-            let rounds = shell.rounds(
-                if is_landing { "landings" } else { "forge" },
-                &served.config,
-                &loaded,
-            );
-            threads.push(world::blocking(move || {
-                runtime.block_on(served.run(is_landing, rounds))
-            }));
+            let rounds = shell.rounds(if is_landing { "landings" } else { "forge" }, &served.config, &loaded);
+            threads.push(world::blocking(move || runtime.block_on(served.run(is_landing, rounds))));
         }
     }
     let work = async {
@@ -133,9 +110,7 @@ pub(crate) async fn run(configs: Vec<PathBuf>) -> Result<(), Failure> {
 
 impl RepositoryContext {
     fn gauge(&self, name: GaugeName, help: &'static str) -> Gauge {
-        self.diagnostics
-            .metrics
-            .gauge(name, help, &[("repository", &self.name)])
+        self.diagnostics.metrics.gauge(name, help, &[("repository", &self.name)])
     }
 
     /// Runs one of the two loops until the service ends.
@@ -154,34 +129,23 @@ impl RepositoryContext {
 
     /// Reads the forge's settings again.
     fn reload(&mut self) {
-        let changed = ForgeConfig::beside(&self.config).and_then(|it| {
-            it.filter(|it| *it != self.api.config)
-                .map(|it| it.open())
-                .transpose()
-        });
+        let changed = ForgeConfig::beside(&self.config)
+            .and_then(|it| it.filter(|it| *it != self.api.config).map(|it| it.open()).transpose());
         match changed {
             Ok(Some(api)) => self.api = api,
             Ok(None) => {}
-            Err(failure) => note(&format!(
-                "redlatch: {}: keeping the previous settings of the forge: {}",
-                self.name, failure.text
-            )),
+            Err(failure) => {
+                note(&format!("redlatch: {}: keeping the previous settings of the forge: {}", self.name, failure.text))
+            }
         }
     }
 
     fn store(&self, loaded: &LoadedGate) -> Result<Store, GateError> {
-        Store::open(
-            Arc::clone(&self.api),
-            &loaded.state,
-            loaded.gate.identity().organism,
-        )
+        Store::open(Arc::clone(&self.api), &loaded.state, loaded.gate.identity().organism)
     }
 
     async fn land(&mut self, loaded: LoadedGate, rounds: Rounds) {
-        let unsettled = self.gauge(
-            UNSETTLED,
-            "Claims without an outcome, and rollbacks that are not done.",
-        );
+        let unsettled = self.gauge(UNSETTLED, "Claims without an outcome, and rollbacks that are not done.");
         let mut is_idle = false;
         let round = async |loaded: &mut LoadedGate, is_reloaded: bool| {
             if is_reloaded {
@@ -194,18 +158,11 @@ impl RepositoryContext {
         rounds.repeat(loaded, round).await;
     }
 
-    async fn round(
-        &self,
-        loaded: &mut LoadedGate,
-        is_idle: bool,
-    ) -> Result<PendingWork, GateError> {
+    async fn round(&self, loaded: &mut LoadedGate, is_idle: bool) -> Result<PendingWork, GateError> {
         if is_idle && !loaded.gate.has_work().await? {
             return Ok(PendingWork::default());
         }
-        let (mut store, state) = (
-            self.store(loaded)?,
-            loaded.state(loaded.gate.bounds().deadline).await?,
-        );
+        let (mut store, state) = (self.store(loaded)?, loaded.state(loaded.gate.bounds().deadline).await?);
         // Without the nodes nothing lands, but a push without an answer must still be fenced off.
         let protections = loaded.gate.protections().await.ok();
         store.allows_submodules = protections.map(|all| all.iter().all(|it| it.allows_submodules));
@@ -215,15 +172,9 @@ impl RepositoryContext {
 
     async fn observe(&mut self, mut loaded: LoadedGate, mut rounds: Rounds) {
         let moved = self.gauge(MOVED, "Protected refs that have moved without the relay.");
-        let is_protected = self.gauge(
-            PROTECTED,
-            "Whether the forge shows no weakness of the protection.",
-        );
-        let certificate = CertificateStatus::new(
-            &self.diagnostics,
-            &loaded.credentials.validity(),
-            world::now_unix_ms(),
-        );
+        let is_protected = self.gauge(PROTECTED, "Whether the forge shows no weakness of the protection.");
+        let certificate =
+            CertificateStatus::new(&self.diagnostics, &loaded.credentials.validity(), world::now_unix_ms());
         let mut surveyed = Monotonic::now();
         let (mut requests, mut seen) = (Requests::default(), Observation::default());
         loop {
@@ -235,24 +186,14 @@ impl RepositoryContext {
             }
             if is_refreshed || surveyed.elapsed() >= SURVEY_INTERVAL {
                 surveyed = Monotonic::now();
-                let fault = self
-                    .survey(&loaded, &mut seen)
-                    .await
-                    .err()
-                    .map(|it| it.to_string());
+                let fault = self.survey(&loaded, &mut seen).await.err().map(|it| it.to_string());
                 let weakness = Some(seen.weakness.clone()).filter(|it| !it.is_empty());
                 moved.set(seen.moved.len());
                 is_protected.set(usize::from(fault.is_none() && weakness.is_none()));
                 if let Some(sentinel) = &loaded.sentinel {
-                    let value = if weakness.is_some() {
-                        BYPASSED
-                    } else {
-                        fault.is_some().into()
-                    };
+                    let value = if weakness.is_some() { BYPASSED } else { fault.is_some().into() };
                     // The sentinel notices a missing signal.
-                    let _ = sentinel
-                        .report(value, &seen.moved, &mut seen.signalled)
-                        .await;
+                    let _ = sentinel.report(value, &seen.moved, &mut seen.signalled).await;
                 }
                 let drift = weakness.or(drift_text(&seen.moved));
                 rounds.show(drift.map(|it| format!("ALARM: {it}")).or(fault));
@@ -265,9 +206,7 @@ impl RepositoryContext {
     async fn survey(&self, loaded: &LoadedGate, seen: &mut Observation) -> Result<(), GateError> {
         let (gate, store) = (&loaded.gate, self.store(loaded)?);
         let mut is_reached = true;
-        let survey = gate
-            .survey(|| store.refs(true).inspect_err(|_| is_reached = false))
-            .await;
+        let survey = gate.survey(|| store.refs(true).inspect_err(|_| is_reached = false)).await;
         if !is_reached {
             seen.unknown = None;
             gate.report_unknown(RELAY_UNREACHED).await?;
@@ -288,13 +227,7 @@ impl RepositoryContext {
         }
         let unknown = seen.unknown.clone().unwrap_or_default();
         connect::report(loaded, &survey, &seen.weakness, &unknown).await?;
-        store.remove(
-            &seen
-                .unused
-                .due(gate, &survey.refs, loaded.unused_refs)
-                .await?,
-            &survey.refs,
-        )?;
+        store.remove(&seen.unused.due(gate, &survey.refs, loaded.unused_refs).await?, &survey.refs)?;
         if unknown == rules::OUTDATED {
             return Err(GateError::Unavailable(unknown));
         }

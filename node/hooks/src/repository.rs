@@ -29,10 +29,7 @@ const UNSAFE_FILES: [(&str, &str); 6] = [
     ("info/grafts", "info/grafts"),
     ("shallow", "shallow"),
     ("objects/info/alternates", "objects/info/alternates"),
-    (
-        "objects/info/http-alternates",
-        "objects/info/http-alternates",
-    ),
+    ("objects/info/http-alternates", "objects/info/http-alternates"),
     ("commondir", "a common directory elsewhere"),
     ("config.worktree", "a second configuration file"),
 ];
@@ -105,11 +102,7 @@ impl Repository {
         if !replaced?.is_empty() {
             return Err(Refused::UnsafeRepository("refs/replace/").into());
         }
-        Ok(Repository {
-            format,
-            folder,
-            git,
-        })
+        Ok(Repository { format, folder, git })
     }
 
     /// Opens the repository of a hook, with the objects that are being received.
@@ -133,11 +126,7 @@ impl Repository {
 
     /// The same repository without the objects of a push in progress.
     pub(crate) fn without_push(&self) -> Repository {
-        Repository {
-            folder: self.folder.clone(),
-            format: self.format,
-            git: Git::of_directory(&self.folder),
-        }
+        Repository { folder: self.folder.clone(), format: self.format, git: Git::of_directory(&self.folder) }
     }
 
     /// Checks that a pushed commit exists and matches its id. It may change submodules of `old` only if persons allow that.
@@ -150,18 +139,10 @@ impl Repository {
         new: &ObjectId,
         gate: &Gate,
     ) -> Result<(), GateError> {
-        let (commit, changes_gitlinks) = together(
-            || self.git.commit(new, self.format),
-            || self.git.changes_gitlinks(old, new),
-        );
+        let (commit, changes_gitlinks) =
+            together(|| self.git.commit(new, self.format), || self.git.changes_gitlinks(old, new));
         commit?;
-        if changes_gitlinks?
-            && !gate
-                .protections()
-                .await?
-                .iter()
-                .all(|it| it.allows_submodules)
-        {
+        if changes_gitlinks? && !gate.protections().await?.iter().all(|it| it.allows_submodules) {
             return Err(Refused::Gitlink.into());
         }
         Ok(())
@@ -172,24 +153,18 @@ impl Repository {
     ///
     /// # Errors
     /// [`GateError`].
-    pub(crate) async fn check_candidate(
-        &self,
-        id: &ObjectId,
-        gate: &Gate,
-    ) -> Result<(), GateError> {
+    pub(crate) async fn check_candidate(&self, id: &ObjectId, gate: &Gate) -> Result<(), GateError> {
         let default = self.git.resolve("HEAD", self.format).ok();
         let checked = self.check_commit(default.as_ref(), id, gate).await;
         if matches!(checked, Err(GateError::Refused(Refused::Gitlink))) {
             let (refs, protections) = (self.refs()?, gate.protections().await?);
-            let protected = refs.iter().filter(|(name, _)| {
-                name.starts_with(BRANCHES) && protections.iter().all(|it| it.covers(name))
-            });
+            let protected = refs
+                .iter()
+                .filter(|(name, _)| name.starts_with(BRANCHES) && protections.iter().all(|it| it.covers(name)));
             // Lasting branches have shorter names than those for one change.
             let mut protected = Vec::from_iter(protected);
             protected.sort_by_key(|(name, _)| name.len());
-            let heads = protected
-                .iter()
-                .filter_map(|(_, head)| ObjectId::of_bytes(head));
+            let heads = protected.iter().filter_map(|(_, head)| ObjectId::of_bytes(head));
             for (head, _) in heads.take(COMPARED_BRANCHES_MAX) {
                 if !self.git.changes_gitlinks(Some(&head), id)? {
                     return Ok(());
@@ -207,26 +182,13 @@ impl Repository {
 
     /// All refs.
     pub(crate) fn refs(&self) -> Result<Refs, GateError> {
-        Ok(listed_refs(&self.git.run(&[
-            "for-each-ref",
-            "--format=%(objectname)%09%(refname)",
-        ])?))
+        Ok(listed_refs(&self.git.run(&["for-each-ref", "--format=%(objectname)%09%(refname)"])?))
     }
 
     /// Moves a ref by compare-and-swap. An empty id means that the ref does not exist.
-    pub(crate) fn update(
-        &self,
-        reference: &str,
-        old: &[u8],
-        new: &[u8],
-        reason: &str,
-    ) -> Result<(), GateError> {
+    pub(crate) fn update(&self, reference: &str, old: &[u8], new: &[u8], reason: &str) -> Result<(), GateError> {
         let (old, new) = (hex::encode(old), hex::encode(new));
-        let change: &[&str] = if new.is_empty() {
-            &["-d", reference, &old]
-        } else {
-            &[reference, &new, &old]
-        };
+        let change: &[&str] = if new.is_empty() { &["-d", reference, &old] } else { &[reference, &new, &old] };
         let update = [&["update-ref", "--no-deref", "-m", reason], change].concat();
         self.write(&update, "").map(drop)
     }
@@ -234,10 +196,7 @@ impl Repository {
     /// Packs the gate's own refs, if many have a file each. Every push and fetch would open all these files.
     pub(crate) fn pack_refs(&self) -> Result<(), GateError> {
         let files = |prefix| fs::read_dir(self.folder.join(prefix)).map_or(0, Iterator::count);
-        let loose: usize = [CANDIDATES, EVIDENCE, LOGS, LOG_ARCHIVES]
-            .map(files)
-            .iter()
-            .sum();
+        let loose: usize = [CANDIDATES, EVIDENCE, LOGS, LOG_ARCHIVES].map(files).iter().sum();
         if loose > LOOSE_REFS_MAX {
             // Git before 2.42 can only pack all refs. It then locks each branch for a moment, as in `git gc`.
             self.write(&["pack-refs", "--include=refs/redlatch/*"], "")
@@ -255,11 +214,7 @@ impl Repository {
     /// repository's other files.
     pub(crate) fn write(&self, arguments: &[&str], input: &str) -> Result<String, GateError> {
         let mode = format!("core.sharedRepository=0{:o}", self.file_mode()?);
-        let own: &[&str] = if self.is_shared()? {
-            &[]
-        } else {
-            &["-c", &mode]
-        };
+        let own: &[&str] = if self.is_shared()? { &[] } else { &["-c", &mode] };
         let arguments = [own, arguments].concat();
         // A rollback must not need a temporary file.
         let output = match input.is_empty() {
@@ -273,17 +228,9 @@ impl Repository {
     ///
     /// # Errors
     /// [`GateError`].
-    pub(crate) async fn check_blob(
-        &self,
-        id: &ObjectId,
-        digest: &Digest,
-        bytes_max: u64,
-    ) -> Result<(), GateError> {
+    pub(crate) async fn check_blob(&self, id: &ObjectId, digest: &Digest, bytes_max: u64) -> Result<(), GateError> {
         let read = ["cat-file", "blob", &id.to_string()];
-        let (bytes, is_too_large) = self
-            .git
-            .run_limited(&read, bytes_max + 1, BLOB_TIMEOUT)
-            .await?;
+        let (bytes, is_too_large) = self.git.run_limited(&read, bytes_max + 1, BLOB_TIMEOUT).await?;
         if is_too_large {
             return Err(Refused::EvidenceName.into());
         }
@@ -299,9 +246,7 @@ impl Repository {
     /// Whether git holds the lock of this ref. With reftables, one lock covers all refs.
     fn is_locked(&self, reference: &Text) -> bool {
         let own = format!("{reference}.lock");
-        [own.as_str(), "reftable/tables.list.lock"]
-            .iter()
-            .any(|lock| exists(&self.folder.join(lock)))
+        [own.as_str(), "reftable/tables.list.lock"].iter().any(|lock| exists(&self.folder.join(lock)))
     }
 
     /// Whether the repository's configuration sets the access rights of its files.
@@ -315,11 +260,7 @@ impl Repository {
     /// read them.
     fn file_mode(&self) -> Result<u32, GateError> {
         let refs = self.folder.join("refs");
-        let found = fs::metadata(&refs).map_err(|source| FileError::Io {
-            verb: "read",
-            path: refs,
-            source,
-        });
+        let found = fs::metadata(&refs).map_err(|source| FileError::Io { verb: "read", path: refs, source });
         let mode = found.map_err(Failure::from)?.permissions().mode();
         Ok(0o600 | mode & 0o666)
     }
@@ -328,17 +269,10 @@ impl Repository {
     ///
     /// # Errors
     /// [`GateError`] if it brings others, or if git cannot tell.
-    pub(crate) fn check_contents(
-        &self,
-        new: &ObjectId,
-        listed: &ListedContents,
-    ) -> Result<(), GateError> {
+    pub(crate) fn check_contents(&self, new: &ObjectId, listed: &ListedContents) -> Result<(), GateError> {
         let base = ObjectId::of_bytes(&listed.base.0).map(|(id, _)| id);
         let base = base.or_else(|| self.git.resolve("HEAD", self.format).ok());
-        match listed
-            .contents
-            .covers(&self.git.contents(new, base.as_ref())?)
-        {
+        match listed.contents.covers(&self.git.contents(new, base.as_ref())?) {
             true => Ok(()),
             false => Err(Refused::OtherContents.into()),
         }
@@ -350,9 +284,7 @@ impl Repository {
     /// [`GateError`].
     pub(crate) fn check_fast_forward(&self, landing: &Landing) -> Result<(), GateError> {
         match &landing.old {
-            Some(old) if !self.git.is_ancestor(old, &landing.new)? => {
-                Err(Refused::NotFastForward.into())
-            }
+            Some(old) if !self.git.is_ancestor(old, &landing.new)? => Err(Refused::NotFastForward.into()),
             _ => Ok(()),
         }
     }
@@ -361,9 +293,7 @@ impl Repository {
 impl redlatch_gate::Repository for Repository {
     fn head(&self, reference: &Text) -> Result<Vec<u8>, GateError> {
         let format = "--format=%(objectname) %(refname) %(symref)";
-        let listed = self
-            .git
-            .line(&["for-each-ref", format, reference.as_str()])?;
+        let listed = self.git.line(&["for-each-ref", format, reference.as_str()])?;
         for line in listed.lines() {
             let mut parts = line.split(' ');
             let (id, name) = (parts.next().unwrap_or(""), parts.next().unwrap_or(""));
@@ -373,8 +303,7 @@ impl redlatch_gate::Repository for Repository {
             if parts.next().is_some_and(|target| !target.is_empty()) {
                 return Err(Refused::AliasRef.into());
             }
-            let id =
-                ObjectId::parse(id, self.format).ok_or(GitError::Unreadable("for-each-ref"))?;
+            let id = ObjectId::parse(id, self.format).ok_or(GitError::Unreadable("for-each-ref"))?;
             return Ok(id.bytes().to_vec());
         }
         Ok(Vec::new())
@@ -399,17 +328,12 @@ impl redlatch_gate::Repository for Repository {
         let cannot_move_ref = pass::is_expired(&self.folder, id)
             && !self.is_locked(reference)
             && installed::has_transaction_hook(&self.folder);
-        if cannot_move_ref {
-            Pusher::Gone
-        } else {
-            pusher::liveness(id)
-        }
+        if cannot_move_ref { Pusher::Gone } else { pusher::liveness(id) }
     }
 
     fn remove_stale_locks(&self, id: &PusherId, reference: &Text, new: &[u8]) {
-        let has_line = |name: &str, line: &str| {
-            fs::read_to_string(self.folder.join(name)).is_ok_and(|it| it.trim_end() == line)
-        };
+        let has_line =
+            |name: &str, line: &str| fs::read_to_string(self.folder.join(name)).is_ok_and(|it| it.trim_end() == line);
         let lock = format!("{reference}.lock");
         // Git writes the new commit into the lock. A lock with other content belongs to another process, such as `git gc`.
         if pusher::liveness(id) != Pusher::Gone || !has_line(&lock, &hex::encode(new)) {
@@ -424,8 +348,7 @@ impl redlatch_gate::Repository for Repository {
 }
 
 fn absolute(path: &Path) -> Result<PathBuf, GateError> {
-    path.canonicalize()
-        .map_err(|_| Refused::UnsafeRepository("no such folder").into())
+    path.canonicalize().map_err(|_| Refused::UnsafeRepository("no such folder").into())
 }
 
 fn refuse_unsafe_files(folder: &Path) -> Result<(), GateError> {
@@ -455,10 +378,8 @@ fn quarantine(environment: &HookEnvironment, own: &Path) -> Result<Option<PathBu
     let folder = absolute(Path::new(named))?;
     let objects = environment.objects.as_ref().ok_or_else(foreign)?;
     let alternates = environment.alternates.as_ref().ok_or_else(foreign)?;
-    let inside = folder.parent() == Some(own)
-        && folder
-            .file_name()
-            .is_some_and(|name| is_quarantine(&name.to_string_lossy()));
+    let inside =
+        folder.parent() == Some(own) && folder.file_name().is_some_and(|name| is_quarantine(&name.to_string_lossy()));
     let same = absolute(Path::new(objects))? == folder && absolute(Path::new(alternates))? == own;
     if !inside || !same {
         return Err(foreign());
@@ -469,9 +390,7 @@ fn quarantine(environment: &HookEnvironment, own: &Path) -> Result<Option<PathBu
 
 /// Whether git uses this name for its quarantine: `incoming-…` before version 2.35, `tmp_objdir-…` since then.
 fn is_quarantine(name: &str) -> bool {
-    ["tmp_objdir-", "incoming-"]
-        .iter()
-        .any(|prefix| name.starts_with(prefix))
+    ["tmp_objdir-", "incoming-"].iter().any(|prefix| name.starts_with(prefix))
 }
 
 fn refuse_alternates(quarantine: &Path) -> Result<(), GateError> {

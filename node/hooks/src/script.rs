@@ -19,10 +19,7 @@ pub(super) fn script(hook: &str, program: &Path, config: &Path) -> Result<String
         TRANSACTION => "[ \"$1\" = prepared ] || exit 0\n",
         _ => "",
     };
-    let missing = format!(
-        "error: failed cannot run redlatch: tried {} and the PATH",
-        program.display()
-    );
+    let missing = format!("error: failed cannot run redlatch: tried {} and the PATH", program.display());
     let (program, config) = (quoted(program)?, quoted(config)?);
     let missing = quoted(Path::new(&missing))?;
     Ok(format!(
@@ -56,12 +53,8 @@ fn not_text(path: &Path) -> GateError {
 /// # Errors
 /// [`GateError`] if the system does not tell the path of this program.
 pub(super) fn program() -> Result<PathBuf, GateError> {
-    let running = std::env::current_exe().map_err(|error| {
-        Failure::new(
-            ExitCode::Error,
-            format!("cannot find this program's path: {error}"),
-        )
-    })?;
+    let running = std::env::current_exe()
+        .map_err(|error| Failure::new(ExitCode::Error, format!("cannot find this program's path: {error}")))?;
     let is_this = |path: &PathBuf| path.canonicalize().is_ok_and(|it| it == running);
     Ok(called_as().into_iter().find(is_this).unwrap_or(running))
 }
@@ -75,9 +68,7 @@ fn called_as() -> Vec<PathBuf> {
         vec![word]
     } else {
         let path = environment::variable("PATH").unwrap_or_default();
-        std::env::split_paths(&path)
-            .map(|folder| folder.join(&word))
-            .collect()
+        std::env::split_paths(&path).map(|folder| folder.join(&word)).collect()
     };
     let absolute = places.iter().map(std::path::absolute);
     absolute.filter_map(Result::ok).collect()
@@ -89,11 +80,7 @@ mod tests {
 
     #[test]
     fn quotes_paths_with_spaces_and_quotes() {
-        let text = script(
-            "pre-receive",
-            Path::new("/opt/red latch"),
-            Path::new("/srv/it's.toml"),
-        );
+        let text = script("pre-receive", Path::new("/opt/red latch"), Path::new("/srv/it's.toml"));
         let text = text.expect("a script");
         assert!(text.starts_with("#!/bin/sh\n"));
         assert!(text.contains("for program in '/opt/red latch' redlatch; do\n"));

@@ -38,16 +38,12 @@ impl Sentinel {
         if address.is_empty() {
             return Ok(None);
         }
-        let wrong =
-            |error: &dyn std::fmt::Display| gate_config_error(&format!("`sentinel`: {error}"));
+        let wrong = |error: &dyn std::fmt::Display| gate_config_error(&format!("`sentinel`: {error}"));
         let (organism, name) = (dialer.identity().organism, roster.sentinel.name.as_str());
         let peer = PeerIdentity::new(organism, Role::Sentinel, name);
         let peer = peer.map_err(|error| wrong(&error))?;
         let signal = Name::new(&format!("gate/{repository}"));
-        Ok(Some(Sentinel {
-            link: dialer.channel(address, &peer)?,
-            signal: signal.map_err(|error| wrong(&error))?,
-        }))
+        Ok(Some(Sentinel { link: dialer.channel(address, &peer)?, signal: signal.map_err(|error| wrong(&error))? }))
     }
 
     /// Reports [`BYPASSED`] if a ref has moved that is not among the `signalled` ones. Then reports `value`, and at least 1
@@ -66,15 +62,9 @@ impl Sentinel {
     }
 
     async fn send(&self, value: i64) -> Result<(), String> {
-        let reading = v1::Reading {
-            name: self.signal.to_string(),
-            lowest: value,
-            highest: value,
-            ..v1::Reading::default()
-        };
-        let request = v1::ReportRequest {
-            readings: vec![reading],
-        };
+        let reading =
+            v1::Reading { name: self.signal.to_string(), lowest: value, highest: value, ..v1::Reading::default() };
+        let request = v1::ReportRequest { readings: vec![reading] };
         let (channel, interceptor) = (self.link.channel(), self.link.interceptor());
         let mut client: Client = SentinelClient::with_interceptor(channel, interceptor);
         match world::timeout(REPORT_TIMEOUT, client.report(request)).await {

@@ -41,23 +41,15 @@ impl Shell {
     /// [`Failure`] if the process cannot receive signals.
     pub fn new() -> Result<Shell, Failure> {
         let hangup = signal(SignalKind::hangup());
-        let hangup = hangup
-            .map_err(|it| Failure::new(ExitCode::Error, format!("cannot receive signals: {it}")))?;
-        Ok(Shell {
-            diagnostics: Diagnostics::default(),
-            hangup,
-            reloads: watch::Sender::new(()),
-        })
+        let hangup = hangup.map_err(|it| Failure::new(ExitCode::Error, format!("cannot receive signals: {it}")))?;
+        Ok(Shell { diagnostics: Diagnostics::default(), hangup, reloads: watch::Sender::new(()) })
     }
 
     /// A loop for a loaded gate. `/readyz` shows it under the name `part`.
     pub fn rounds(&self, part: &'static str, config: &Path, loaded: &LoadedGate) -> Rounds {
         let realm = loaded.gate.identity().repository.to_string();
         Rounds {
-            ready: self
-                .diagnostics
-                .readiness
-                .condition(part, &format!("{realm}: not looked at yet")),
+            ready: self.diagnostics.readiness.condition(part, &format!("{realm}: not looked at yet")),
             realm,
             config: config.to_owned(),
             reloads: self.reloads.subscribe(),
@@ -118,11 +110,7 @@ impl Rounds {
             loop {
                 let is_reloaded = self.reload(&mut loaded).await;
                 let fault = round(&mut loaded, is_reloaded).await.err();
-                let pause = if fault.is_some() {
-                    RETRY_PAUSE
-                } else {
-                    POLL_INTERVAL
-                };
+                let pause = if fault.is_some() { RETRY_PAUSE } else { POLL_INTERVAL };
                 self.show(fault.map(|it| it.to_string()));
                 world::sleep(pause).await;
             }
@@ -142,19 +130,16 @@ impl Rounds {
 
     /// Reads the gate's files and the roster again, after a minute or a SIGHUP. Returns whether that was due.
     pub(crate) async fn reload(&mut self, loaded: &mut LoadedGate) -> bool {
-        let is_due = self
-            .reloaded
-            .is_none_or(|it| it.elapsed() >= RELOAD_INTERVAL)
+        let is_due = self.reloaded.is_none_or(|it| it.elapsed() >= RELOAD_INTERVAL)
             || self.reloads.has_changed().unwrap_or(false);
         if is_due {
             self.reloaded = Some(Monotonic::now());
             self.reloads.mark_unchanged();
             match LoadedGate::open(&self.config).await {
                 Ok(opened) => *loaded = opened,
-                Err(failure) => note(&format!(
-                    "redlatch: {}: keeping the previous configuration: {}",
-                    self.realm, failure.text
-                )),
+                Err(failure) => {
+                    note(&format!("redlatch: {}: keeping the previous configuration: {}", self.realm, failure.text))
+                }
             }
         }
         is_due

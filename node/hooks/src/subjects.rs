@@ -48,10 +48,9 @@ pub(super) fn read(folder: &Path, genesis: &GenesisV1) -> Result<Subjects, Failu
     let unusable = |what: &str| {
         let text = format!("{} must not be used: {what}", path.display());
         Failure::new(ExitCode::Error, text)
-                .hint("move the file away; the gate then asks the nodes again, and needs answers from a majority")
+            .hint("move the file away; the gate then asks the nodes again, and needs answers from a majority")
     };
-    let stored =
-        StoredSubjectsV1::from_canonical(&bytes).map_err(|error| unusable(&error.to_string()))?;
+    let stored = StoredSubjectsV1::from_canonical(&bytes).map_err(|error| unusable(&error.to_string()))?;
     if stored.organism != genesis.organism_id() {
         return Err(unusable("it belongs to another organism"));
     }
@@ -75,10 +74,7 @@ pub(super) fn keep<'a>(
         return Ok(subjects);
     }
     let changed = subjects.all().filter(|it| !genesis.subjects.contains(it));
-    let record = StoredSubjectsV1 {
-        organism: genesis.organism_id(),
-        subjects: changed.cloned().collect(),
-    };
+    let record = StoredSubjectsV1 { organism: genesis.organism_id(), subjects: changed.cloned().collect() };
     rosters::write(&folder.join(FILE), &record.to_canonical())?;
     Ok(subjects)
 }

@@ -7,9 +7,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use redlatch_client::git::{ObjectFormat, ObjectId};
 use redlatch_gate::Refused;
-use redlatch_gate::push::{
-    BRANCHES, CANDIDATE_OPTION, CANDIDATES, EVIDENCE, INTENT_OPTION, LOGS, is_like_an_id,
-};
+use redlatch_gate::push::{BRANCHES, CANDIDATE_OPTION, CANDIDATES, EVIDENCE, INTENT_OPTION, LOGS, is_like_an_id};
 use redlatch_gate::rules::binding::Move;
 use redlatch_types::records::CandidatePushV1;
 use redlatch_types::records::ProtectionV1;
@@ -61,11 +59,7 @@ impl Landing {
     /// The move in the form that intents use. The old id is empty if the ref must not exist.
     pub(crate) fn as_move(&self) -> Move {
         let old = self.old.as_ref().map_or(&[][..], ObjectId::bytes);
-        Move {
-            reference: self.reference.clone(),
-            old: Bytes(old.to_vec()),
-            new: Bytes(self.new.bytes().to_vec()),
-        }
+        Move { reference: self.reference.clone(), old: Bytes(old.to_vec()), new: Bytes(self.new.bytes().to_vec()) }
     }
 }
 
@@ -91,11 +85,7 @@ fn update(line: &str, format: ObjectFormat) -> Result<Update, Refused> {
         }
         Ok(id)
     };
-    Ok(Update {
-        old: id(old)?,
-        new: id(new)?,
-        reference: Text::new(reference).map_err(|_| Refused::MalformedPush)?,
-    })
+    Ok(Update { old: id(old)?, new: id(new)?, reference: Text::new(reference).map_err(|_| Refused::MalformedPush)? })
 }
 
 /// Finds out what a push asks for. It may create several refs of candidates, evidence and logs, each with its own
@@ -104,37 +94,21 @@ fn update(line: &str, format: ObjectFormat) -> Result<Update, Refused> {
 /// # Errors
 /// [`Refused`] with the first reason.
 pub(crate) fn requests(updates: Vec<Update>, options: &[String]) -> Result<Vec<Push>, Refused> {
-    let statements: Vec<&String> = options
-        .iter()
-        .filter(|it| it.starts_with(CANDIDATE_OPTION))
-        .collect();
-    let is_stored = |it: &Update| {
-        [CANDIDATES, EVIDENCE, LOGS]
-            .iter()
-            .any(|kind| it.reference.as_str().starts_with(kind))
-    };
+    let statements: Vec<&String> = options.iter().filter(|it| it.starts_with(CANDIDATE_OPTION)).collect();
+    let is_stored =
+        |it: &Update| [CANDIDATES, EVIDENCE, LOGS].iter().any(|kind| it.reference.as_str().starts_with(kind));
     if statements.len() < 2 || updates.is_empty() || !updates.iter().all(is_stored) {
         return Ok(vec![classify(updates, options)?]);
     }
     // Git leaves out the refs that exist already, so the order tells nothing. The hook checks the signatures.
     let object_of = |option: &String| {
         let envelope = signed_sender(None, std::slice::from_ref(option)).ok()?;
-        Some(
-            CandidatePushV1::from_canonical(&envelope.body.0)
-                .ok()?
-                .object
-                .0,
-        )
+        Some(CandidatePushV1::from_canonical(&envelope.body.0).ok()?.object.0)
     };
-    let statements: BTreeMap<Vec<u8>, &String> = statements
-        .into_iter()
-        .filter_map(|it| Some((object_of(it)?, it)))
-        .collect();
+    let statements: BTreeMap<Vec<u8>, &String> =
+        statements.into_iter().filter_map(|it| Some((object_of(it)?, it))).collect();
     let request = |update: Update| {
-        let own = update
-            .new
-            .as_ref()
-            .and_then(|it| statements.get(it.bytes()));
+        let own = update.new.as_ref().and_then(|it| statements.get(it.bytes()));
         classify(vec![update], &Vec::from_iter(own.map(|it| (*it).clone())))
     };
     updates.into_iter().map(request).collect()
@@ -147,11 +121,7 @@ fn classify(mut updates: Vec<Update>, options: &[String]) -> Result<Push, Refuse
     if others > 0 {
         let is_own = |it: &Update| it.reference.as_str().starts_with("refs/redlatch/");
         let mixed = updates.iter().any(|it| is_own(it) != is_own(&last));
-        return Err(if mixed {
-            Refused::MixedPush
-        } else {
-            Refused::TooManyRefs(others + 1)
-        });
+        return Err(if mixed { Refused::MixedPush } else { Refused::TooManyRefs(others + 1) });
     }
     let Some(new) = last.new.clone() else {
         return Err(Refused::Delete);
@@ -178,30 +148,20 @@ fn classify(mut updates: Vec<Update>, options: &[String]) -> Result<Push, Refuse
     if is_tag && (last.old.is_some() || option(options, INTENT_OPTION)?.is_none()) {
         return Err(Refused::Tag);
     }
-    let branch = reference
-        .strip_prefix(if is_tag { TAGS } else { BRANCHES })
-        .ok_or(Refused::RefNotAllowed)?;
+    let branch = reference.strip_prefix(if is_tag { TAGS } else { BRANCHES }).ok_or(Refused::RefNotAllowed)?;
     if branch.split('/').any(is_like_an_id) {
         return Err(Refused::RefLooksLikeObjectId);
     }
     let intent = option(options, INTENT_OPTION)?.ok_or(Refused::NoIntent)?;
     let intent = intent.parse().map_err(|_| Refused::MalformedOption)?;
-    let landing = Landing {
-        reference: last.reference,
-        old: last.old,
-        new,
-    };
+    let landing = Landing { reference: last.reference, old: last.old, new };
     Ok(Push::Landing(landing, intent))
 }
 
 /// Whether a push changes only refs that none of these protections covers.
 pub(crate) fn is_free(updates: &[Update], protections: &[ProtectionV1]) -> bool {
-    let is_free = |name: &str| {
-        !name.split('/').any(is_like_an_id) && protections.iter().all(|it| !it.covers(name))
-    };
-    !updates.is_empty()
-        && !protections.is_empty()
-        && updates.iter().all(|it| is_free(it.reference.as_str()))
+    let is_free = |name: &str| !name.split('/').any(is_like_an_id) && protections.iter().all(|it| !it.covers(name));
+    !updates.is_empty() && !protections.is_empty() && updates.iter().all(|it| is_free(it.reference.as_str()))
 }
 
 /// The signed statement of the client that creates a candidate or evidence ref.
@@ -210,9 +170,7 @@ fn signed_sender(old: Option<&ObjectId>, options: &[String]) -> Result<Box<Envel
         return Err(Refused::CandidateMoved);
     }
     let signed = option(options, CANDIDATE_OPTION)?.ok_or(Refused::NoClient)?;
-    let bytes = BASE64_URL_SAFE_NO_PAD
-        .decode(signed)
-        .map_err(|_| Refused::MalformedOption)?;
+    let bytes = BASE64_URL_SAFE_NO_PAD.decode(signed).map_err(|_| Refused::MalformedOption)?;
     let envelope = Envelope::from_canonical(&bytes).map_err(|_| Refused::MalformedOption)?;
     Ok(Box::new(envelope))
 }
@@ -249,26 +207,15 @@ mod tests {
     }
 
     fn signed() -> String {
-        let scope = Scope {
-            organism_id: OrganismId(Digest::ZERO),
-            organism_epoch: 1,
-        };
-        let record = CandidatePushV1 {
-            repository: "repo".parse().unwrap(),
-            object: Bytes(vec![0xaa; 20]),
-        };
-        candidate_option(&Envelope::seal(
-            scope,
-            &SigningKey::from_seed([1; 32]),
-            &record,
-        ))
+        let scope = Scope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 };
+        let record = CandidatePushV1 { repository: "repo".parse().unwrap(), object: Bytes(vec![0xaa; 20]) };
+        candidate_option(&Envelope::seal(scope, &SigningKey::from_seed([1; 32]), &record))
     }
 
     #[test]
     fn accepts_a_branch_move_that_names_an_intent() {
         let line = format!("{A} {B} refs/heads/main\n");
-        let Push::Landing(landing, digest) = classified(&line, &[&intent()]).expect("a landing")
-        else {
+        let Push::Landing(landing, digest) = classified(&line, &[&intent()]).expect("a landing") else {
             panic!("not a landing");
         };
         assert_eq!(digest.0, Digest::of(b"intent"));
@@ -276,8 +223,7 @@ mod tests {
         assert_eq!(landing.as_move().old.0, [0xaa; 20]);
         assert_eq!(landing.new.bytes(), [0xbb; 20]);
         let line = format!("{ZERO} {B} refs/heads/new/branch\n");
-        let Push::Landing(landing, _) = classified(&line, &[&intent()]).expect("a new branch")
-        else {
+        let Push::Landing(landing, _) = classified(&line, &[&intent()]).expect("a new branch") else {
             panic!("not a landing");
         };
         assert!(landing.as_move().old.0.is_empty());
@@ -291,32 +237,17 @@ mod tests {
             Ok(Push::Candidate(id, _)) if id.to_string() == A
         ));
         let cases = [
-            (
-                format!("{ZERO} {B} {CANDIDATES}{A}\n"),
-                Refused::CandidateName,
-            ),
-            (
-                format!("{ZERO} {A} {CANDIDATES}{}\n", &A[..12]),
-                Refused::CandidateName,
-            ),
-            (
-                format!("{ZERO} {A} {CANDIDATES}{}\n", A.to_uppercase()),
-                Refused::CandidateName,
-            ),
-            (
-                format!("{B} {A} {CANDIDATES}{A}\n"),
-                Refused::CandidateMoved,
-            ),
+            (format!("{ZERO} {B} {CANDIDATES}{A}\n"), Refused::CandidateName),
+            (format!("{ZERO} {A} {CANDIDATES}{}\n", &A[..12]), Refused::CandidateName),
+            (format!("{ZERO} {A} {CANDIDATES}{}\n", A.to_uppercase()), Refused::CandidateName),
+            (format!("{B} {A} {CANDIDATES}{A}\n"), Refused::CandidateMoved),
             (format!("{A} {ZERO} {CANDIDATES}{A}\n"), Refused::Delete),
         ];
         for (line, expected) in cases {
             assert_eq!(classified(&line, &[&signed()]), Err(expected), "{line}");
         }
         assert_eq!(classified(&line, &[]), Err(Refused::NoClient));
-        assert_eq!(
-            classified(&line, &["redlatch-candidate=%"]),
-            Err(Refused::MalformedOption)
-        );
+        assert_eq!(classified(&line, &["redlatch-candidate=%"]), Err(Refused::MalformedOption));
     }
 
     #[test]
@@ -329,77 +260,39 @@ mod tests {
         ));
         assert_eq!(classified(&line, &[]), Err(Refused::NoClient));
         let moved = format!("{B} {A} {EVIDENCE}{digest}\n");
-        assert_eq!(
-            classified(&moved, &[&signed()]),
-            Err(Refused::CandidateMoved)
-        );
+        assert_eq!(classified(&moved, &[&signed()]), Err(Refused::CandidateMoved));
         let named = format!("{ZERO} {A} {EVIDENCE}{A}\n");
         assert_eq!(classified(&named, &[&signed()]), Err(Refused::EvidenceName));
     }
 
     #[test]
     fn every_other_update_is_refused() {
-        let thirty: String = (0..30)
-            .map(|n| format!("{ZERO} {B} refs/heads/b{n}\n"))
-            .collect();
+        let thirty: String = (0..30).map(|n| format!("{ZERO} {B} refs/heads/b{n}\n")).collect();
         let cases = [
             (String::new(), Refused::MalformedPush),
             (thirty, Refused::TooManyRefs(30)),
-            (
-                format!("{A} {B} refs/heads/main\n{ZERO} {B} {CANDIDATES}{B}\n"),
-                Refused::MixedPush,
-            ),
+            (format!("{A} {B} refs/heads/main\n{ZERO} {B} {CANDIDATES}{B}\n"), Refused::MixedPush),
             (format!("{A} {ZERO} refs/heads/main\n"), Refused::Delete),
             (format!("{ZERO} {ZERO} refs/heads/main\n"), Refused::Delete),
             (format!("{A} {B} refs/tags/v1\n"), Refused::Tag),
-            (
-                format!("{A} {B} refs/notes/commits\n"),
-                Refused::RefNotAllowed,
-            ),
-            (
-                format!("{A} {B} refs/replace/{A}\n"),
-                Refused::RefNotAllowed,
-            ),
-            (
-                format!("{A} {B} refs/redlatch/other\n"),
-                Refused::RefNotAllowed,
-            ),
+            (format!("{A} {B} refs/notes/commits\n"), Refused::RefNotAllowed),
+            (format!("{A} {B} refs/replace/{A}\n"), Refused::RefNotAllowed),
+            (format!("{A} {B} refs/redlatch/other\n"), Refused::RefNotAllowed),
             (format!("{A} {B} HEAD\n"), Refused::RefNotAllowed),
-            (
-                format!("{ZERO} {B} refs/heads/{A}\n"),
-                Refused::RefLooksLikeObjectId,
-            ),
-            (
-                format!("{ZERO} {B} refs/heads/x/{}\n", "C".repeat(64)),
-                Refused::RefLooksLikeObjectId,
-            ),
+            (format!("{ZERO} {B} refs/heads/{A}\n"), Refused::RefLooksLikeObjectId),
+            (format!("{ZERO} {B} refs/heads/x/{}\n", "C".repeat(64)), Refused::RefLooksLikeObjectId),
             (format!("{A} {B}\n"), Refused::MalformedPush),
-            (
-                format!("{} {B} refs/heads/main\n", &A[..39]),
-                Refused::MalformedPush,
-            ),
-            (
-                format!("{} {B} refs/heads/main\n", &ZERO[..39]),
-                Refused::MalformedPush,
-            ),
-            (
-                format!("{A} {B} refs/heads/\u{7}\n"),
-                Refused::MalformedPush,
-            ),
+            (format!("{} {B} refs/heads/main\n", &A[..39]), Refused::MalformedPush),
+            (format!("{} {B} refs/heads/main\n", &ZERO[..39]), Refused::MalformedPush),
+            (format!("{A} {B} refs/heads/\u{7}\n"), Refused::MalformedPush),
         ];
         for (line, expected) in cases {
             assert_eq!(classified(&line, &[&intent()]), Err(expected), "{line:?}");
         }
         let line = format!("{A} {B} refs/heads/main\n");
         assert_eq!(classified(&line, &[]), Err(Refused::NoIntent));
-        assert_eq!(
-            classified(&line, &["redlatch-intent=12"]),
-            Err(Refused::MalformedOption)
-        );
-        assert_eq!(
-            classified(&line, &[&intent(), &intent()]),
-            Err(Refused::MalformedOption)
-        );
+        assert_eq!(classified(&line, &["redlatch-intent=12"]), Err(Refused::MalformedOption));
+        assert_eq!(classified(&line, &[&intent(), &intent()]), Err(Refused::MalformedOption));
         assert!(classified(&line, &["ci.skip", &intent()]).is_ok());
     }
 }

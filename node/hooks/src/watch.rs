@@ -17,8 +17,7 @@ use redlatch_gate::{GateError, PendingWork, is_due, reconcile, settle_unstored};
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::world;
 use redlatch_service::diagnostics::{
-    self, CertificateStatus, Condition, Counter, CounterName, Diagnostics, Endpoint, Gauge,
-    GaugeName, Registry,
+    self, CertificateStatus, Condition, Counter, CounterName, Diagnostics, Endpoint, Gauge, GaugeName, Registry,
 };
 use redlatch_service::supervisor::{self, Notification};
 use redlatch_terminal::output::note;
@@ -76,18 +75,14 @@ struct Watch<'a> {
 pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure> {
     let stopped = pin!(world::stop_signal());
     let hangup = || {
-        signal(SignalKind::hangup()).map_err(|error| {
-            Failure::new(ExitCode::Error, format!("cannot receive signals: {error}"))
-        })
+        signal(SignalKind::hangup())
+            .map_err(|error| Failure::new(ExitCode::Error, format!("cannot receive signals: {error}")))
     };
     let (mut reload, mut probe_now) = (hangup()?, hangup()?);
     let configured = LoadedGate::open(config).await?;
     Repository::open(repository)?;
     let diagnostics = Diagnostics::default();
-    let nodes = diagnostics.readiness.condition(
-        "nodes",
-        "no majority of the nodes has listed the open rollbacks yet",
-    );
+    let nodes = diagnostics.readiness.condition("nodes", "no majority of the nodes has listed the open rollbacks yet");
     let mut guard = Guard::new(&diagnostics);
     let validity = configured.credentials.validity();
     let certificate = CertificateStatus::new(&diagnostics, &validity, world::now_unix_ms());
@@ -115,10 +110,7 @@ pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure>
 }
 
 /// Serves health checks and metrics, if an address is configured.
-pub(crate) async fn endpoint(
-    address: Option<&str>,
-    diagnostics: &Diagnostics,
-) -> Result<Option<Endpoint>, Failure> {
+pub(crate) async fn endpoint(address: Option<&str>, diagnostics: &Diagnostics) -> Result<Option<Endpoint>, Failure> {
     let Some(address) = address else {
         return Ok(None);
     };
@@ -128,9 +120,7 @@ pub(crate) async fn endpoint(
     })?;
     let diagnostics = diagnostics.clone();
     // The endpoint creates its own runtime, which must not be dropped inside this one.
-    Ok(Some(
-        world::blocking(move || diagnostics::start(address, diagnostics)).await?,
-    ))
+    Ok(Some(world::blocking(move || diagnostics::start(address, diagnostics)).await?))
 }
 
 impl Watch<'_> {
@@ -190,9 +180,7 @@ impl Watch<'_> {
             self.nodes.unmet(text.clone());
         }
         if text != self.last_error {
-            note(&format!(
-                "redlatch: cannot settle claims and rollbacks yet: {text}"
-            ));
+            note(&format!("redlatch: cannot settle claims and rollbacks yet: {text}"));
             self.last_error = text;
         }
     }
@@ -204,9 +192,7 @@ impl Watch<'_> {
             Ok(configured) => self.configured = configured,
             Err(failure) => {
                 let text = &failure.text;
-                note(&format!(
-                    "redlatch: reload failed, keeping the previous configuration: {text}"
-                ));
+                note(&format!("redlatch: reload failed, keeping the previous configuration: {text}"));
                 self.configured.credentials.refuse_reload(failure.text);
             }
         }

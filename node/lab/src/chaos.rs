@@ -55,12 +55,7 @@ pub struct ChaosArguments {
     #[arg(long, conflicts_with = "observe")]
     seed: Option<u64>,
     /// The kinds of faults, separated by commas. Default: all.
-    #[arg(
-        long,
-        value_name = "KINDS",
-        value_delimiter = ',',
-        conflicts_with = "observe"
-    )]
+    #[arg(long, value_name = "KINDS", value_delimiter = ',', conflicts_with = "observe")]
     faults: Vec<Kind>,
     /// Number of nodes: 3 or 5.
     #[arg(long, default_value = "3", value_parser = nodes, conflicts_with = "observe")]
@@ -76,10 +71,7 @@ pub struct ChaosArguments {
 }
 
 fn minutes(text: &str) -> Result<Duration, String> {
-    let minutes = text
-        .parse()
-        .ok()
-        .filter(|it| (0.0..=MINUTES_MAX).contains(it));
+    let minutes = text.parse().ok().filter(|it| (0.0..=MINUTES_MAX).contains(it));
     let minutes: f64 = minutes.ok_or(format!("give a number from 0 to {MINUTES_MAX}"))?;
     Ok(Duration::from_secs_f64(minutes * 60.0))
 }
@@ -94,21 +86,12 @@ pub async fn run(arguments: &ChaosArguments, common: &Common) -> Done {
     let out = arguments.out.clone().unwrap_or_else(default_folder);
     check_new(&out)?;
     let record = match &arguments.started_from {
-        _ if arguments.observed.observe => {
-            observe::run(&arguments.observed, arguments.minutes, common).await?
-        }
+        _ if arguments.observed.observe => observe::run(&arguments.observed, arguments.minutes, common).await?,
         None => return sandbox::run_again_inside().await,
         Some(outside) => {
             sandbox::check_inside(outside)?;
             let kinds = &arguments.faults;
-            rounds::run(
-                arguments.nodes,
-                arguments.seed,
-                kinds,
-                arguments.minutes,
-                &out,
-            )
-            .await?
+            rounds::run(arguments.nodes, arguments.seed, kinds, arguments.minutes, &out).await?
         }
     };
     let report = summary::report(&record);
@@ -127,12 +110,8 @@ fn default_folder() -> PathBuf {
 fn check_new(out: &Path) -> Result<(), Failure> {
     let usable = match std::fs::read_dir(out).map(|mut it| it.next().is_some()) {
         Ok(true) => Err("it is not empty".to_owned()),
-        Ok(false) => tempfile::tempfile_in(out)
-            .map(drop)
-            .map_err(|it| it.to_string()),
-        Err(_) => std::fs::create_dir(out)
-            .and_then(|()| std::fs::remove_dir(out))
-            .map_err(|it| it.to_string()),
+        Ok(false) => tempfile::tempfile_in(out).map(drop).map_err(|it| it.to_string()),
+        Err(_) => std::fs::create_dir(out).and_then(|()| std::fs::remove_dir(out)).map_err(|it| it.to_string()),
     };
     usable.map_err(|why| {
         let text = format!("cannot write the report to {}: {why}", out.display());
@@ -142,10 +121,7 @@ fn check_new(out: &Path) -> Result<(), Failure> {
 
 fn write(report: &ChaosReport, out: &Path) -> Result<(), FileError> {
     std::fs::create_dir_all(out).map_err(FileError::io("create", out))?;
-    let files = [
-        ("report.json", answer::json(report) + "\n"),
-        ("report.html", page::page(report).into_string()),
-    ];
+    let files = [("report.json", answer::json(report) + "\n"), ("report.html", page::page(report).into_string())];
     for (name, text) in files {
         file::replace_file(&out.join(name), text.as_bytes(), Access::Public)?;
     }
@@ -155,22 +131,12 @@ fn write(report: &ChaosReport, out: &Path) -> Result<(), FileError> {
 fn text(report: &ChaosReport, out: &Path) -> String {
     let mut text = format!("{}\n{}\n\n", page::verdict(report), page::totals(report));
     for promise in &report.promises {
-        text += &format!(
-            "{:<11} {}\n",
-            promise.state.replace('_', " "),
-            promise.statement
-        );
+        text += &format!("{:<11} {}\n", promise.state.replace('_', " "), promise.statement);
         for finding in &promise.findings {
             text += &format!("            - {finding}\n");
         }
     }
     let gaps: Vec<Vec<String>> = report.gaps.iter().map(page::gap_cells).collect();
-    let gaps = output::table(
-        &["GAP", "RED WON", "ACTION WON", "LATCHES IN THE GAP"],
-        &gaps,
-    );
-    format!(
-        "{text}\n{gaps}\nreport: {}\n",
-        out.join("report.html").display()
-    )
+    let gaps = output::table(&["GAP", "RED WON", "ACTION WON", "LATCHES IN THE GAP"], &gaps);
+    format!("{text}\n{gaps}\nreport: {}\n", out.join("report.html").display())
 }

@@ -62,12 +62,7 @@ pub async fn run(arguments: &DemoArguments, common: &Common) -> Done {
     let folder = tempfile::Builder::new()
         .prefix("redlatch-demo-")
         .tempdir()
-        .map_err(|error| {
-            Failure::new(
-                ExitCode::Error,
-                format!("cannot create a temporary folder: {error}"),
-            )
-        })?;
+        .map_err(|error| Failure::new(ExitCode::Error, format!("cannot create a temporary folder: {error}")))?;
     // Fail before anything is started if git is missing.
     Git::in_folder(folder.path()).run(&["version"])?;
     let mut cluster = DemoCluster::new(folder.path())?;
@@ -78,11 +73,7 @@ pub async fn run(arguments: &DemoArguments, common: &Common) -> Done {
         played = play(&mut cluster, arguments) => played,
     };
     let closed = cluster.close().await;
-    let kept = if arguments.keep || played.is_err() || closed.is_err() {
-        Some(folder.keep())
-    } else {
-        None
-    };
+    let kept = if arguments.keep || played.is_err() || closed.is_err() { Some(folder.keep()) } else { None };
     if let Err(failure) = played.and(closed) {
         let logs = kept.map(|it| it.join("organism/logs").display().to_string());
         return Err(failure.hint(format!("the logs are in {}", logs.unwrap_or_default())));
@@ -98,9 +89,7 @@ async fn play(cluster: &mut DemoCluster, arguments: &DemoArguments) -> Result<()
     if arguments.worker {
         return worker::play(cluster).await;
     }
-    print_scene(
-        "start nine processes, each with its own keys, and protect a git repository with a gate",
-    )?;
+    print_scene("start nine processes, each with its own keys, and protect a git repository with a gate")?;
     let strict = match arguments.mission {
         true => 0,
         false => arguments.strict,

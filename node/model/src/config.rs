@@ -73,11 +73,7 @@ pub struct Listen {
 impl Default for Listen {
     fn default() -> Listen {
         let loopback = |port| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        Listen {
-            peers: loopback(7400),
-            clients: loopback(7401),
-            diagnostics: loopback(7402),
-        }
+        Listen { peers: loopback(7400), clients: loopback(7401), diagnostics: loopback(7402) }
     }
 }
 
@@ -95,16 +91,8 @@ pub struct TimingConfig {
 
 impl Default for TimingConfig {
     fn default() -> TimingConfig {
-        let Timing {
-            heartbeat_ms,
-            election_ms_min,
-            election_ms_max,
-        } = Timing::default();
-        TimingConfig {
-            heartbeat_ms,
-            election_ms_min,
-            election_ms_max,
-        }
+        let Timing { heartbeat_ms, election_ms_min, election_ms_max } = Timing::default();
+        TimingConfig { heartbeat_ms, election_ms_min, election_ms_max }
     }
 }
 
@@ -130,10 +118,7 @@ pub struct DiskConfig {
 
 impl Default for DiskConfig {
     fn default() -> DiskConfig {
-        DiskConfig {
-            max_mb: 0,
-            alarm_percent: DiskLimits::default().alarm_percent,
-        }
+        DiskConfig { max_mb: 0, alarm_percent: DiskLimits::default().alarm_percent }
     }
 }
 
@@ -149,10 +134,7 @@ pub struct ArchiveConfig {
 
 impl Default for ArchiveConfig {
     fn default() -> ArchiveConfig {
-        ArchiveConfig {
-            folder: PathBuf::new(),
-            keep_leaves: 100_000,
-        }
+        ArchiveConfig { folder: PathBuf::new(), keep_leaves: 100_000 }
     }
 }
 
@@ -167,15 +149,9 @@ impl NodeConfig {
 
     /// Where the oldest leaves go. `None` if they stay in the store.
     pub fn archive_settings(&self) -> Option<ArchiveSettings> {
-        let ArchiveConfig {
-            folder,
-            keep_leaves,
-        } = self.archive.clone();
+        let ArchiveConfig { folder, keep_leaves } = self.archive.clone();
         let is_set = !folder.as_os_str().is_empty();
-        is_set.then_some(ArchiveSettings {
-            folder,
-            keep_leaves,
-        })
+        is_set.then_some(ArchiveSettings { folder, keep_leaves })
     }
 
     /// How much space the store may take.
@@ -236,15 +212,10 @@ mod tests {
 
     #[test]
     fn the_printed_configuration_reads_back() {
-        let mut config = NodeConfig {
-            data: "/srv/data".into(),
-            ..NodeConfig::default()
-        };
+        let mut config = NodeConfig { data: "/srv/data".into(), ..NodeConfig::default() };
         config.peers.insert("n2".into(), "127.0.0.1:7410".into());
         let text = print(&config).expect("printable");
-        let sources = text
-            .lines()
-            .fold(String::new(), |all, line| all + line + "\n");
+        let sources = text.lines().fold(String::new(), |all, line| all + line + "\n");
         let folder = std::env::temp_dir().join(format!("redlatch-config-{}", std::process::id()));
         file::replace_file(&folder, sources.as_bytes(), file::Access::Public).expect("written");
         let read: NodeConfig = load(&Sources::none().file(&folder)).expect("readable");
@@ -255,9 +226,7 @@ mod tests {
     #[test]
     fn an_unknown_key_is_refused_with_the_nearest_known_key() {
         let sources = Sources::none().flag("listen.client", "127.0.0.1:1");
-        let error = load::<NodeConfig>(&sources)
-            .expect_err("unknown")
-            .to_string();
+        let error = load::<NodeConfig>(&sources).expect_err("unknown").to_string();
         assert!(error.contains("listen.clients"), "{error}");
     }
 
@@ -265,18 +234,12 @@ mod tests {
     fn the_sample_file_names_every_key_and_no_other() {
         let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/config/node.toml");
         let config: NodeConfig = load(&Sources::none().file(sample)).expect("valid");
-        assert_eq!(
-            config.check().map_err(|failure| failure.to_string()),
-            Ok(())
-        );
+        assert_eq!(config.check().map_err(|failure| failure.to_string()), Ok(()));
         assert_eq!(config.timing, TimingConfig::default());
         assert_eq!(config.disk, DiskConfig::default());
         let defaults = ArchiveConfig::default();
         assert_eq!(config.archive.keep_leaves, defaults.keep_leaves);
-        assert_eq!(
-            config.listen.clients.port(),
-            Listen::default().clients.port()
-        );
+        assert_eq!(config.listen.clients.port(), Listen::default().clients.port());
     }
 
     #[test]
@@ -288,9 +251,7 @@ mod tests {
     #[test]
     fn refuses_a_heartbeat_of_zero() {
         let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/config/node.toml");
-        let sources = Sources::none()
-            .file(sample)
-            .flag("timing.heartbeat_ms", "0");
+        let sources = Sources::none().file(sample).flag("timing.heartbeat_ms", "0");
         let config: NodeConfig = load(&sources).expect("readable");
         let failure = config.check().expect_err("no append could succeed");
         assert!(failure.to_string().starts_with("`timing.heartbeat_ms`"));

@@ -17,27 +17,15 @@ const LISTED_MAX: usize = 64;
 pub const REFS_MAX: usize = 4_096;
 
 /// What the gate of a repository has to do.
-pub fn work(
-    authority: &Authority,
-    repository: &Name,
-    request: &v1::GateWorkRequest,
-) -> v1::GateWorkResponse {
-    let epoch = authority
-        .governance
-        .as_ref()
-        .map(|it| it.epoch.autonomy_epoch);
+pub fn work(authority: &Authority, repository: &Name, request: &v1::GateWorkRequest) -> v1::GateWorkResponse {
+    let epoch = authority.governance.as_ref().map(|it| it.epoch.autonomy_epoch);
     let open = |is_wanted: fn(&SovereignActionIntentV1) -> bool| {
-        let of_realm = open_effects(authority).filter(|(it, ..)| {
-            is_wanted(it) && it.payload.resource().realm() == repository.as_str()
-        });
+        let of_realm = open_effects(authority)
+            .filter(|(it, ..)| is_wanted(it) && it.payload.resource().realm() == repository.as_str());
         let mut effects: Vec<_> = of_realm.collect();
         // What a stop has left unclaimed must not keep later effects out of the list.
-        effects.sort_by_key(|(it, marker, is_claimed)| {
-            (
-                !is_claimed && Some(it.autonomy_epoch) != epoch,
-                marker.marker,
-            )
-        });
+        effects
+            .sort_by_key(|(it, marker, is_claimed)| (!is_claimed && Some(it.autonomy_epoch) != epoch, marker.marker));
         let listed = effects.into_iter().take(LISTED_MAX);
         listed
             .map(|(_, marker, is_claimed)| v1::OpenLanding {
@@ -54,8 +42,7 @@ pub fn work(
         true => BTreeSet::new(),
         false => needed(authority, repository),
     };
-    let is_unneeded =
-        |it: &&Vec<u8>| <[u8; 32]>::try_from(&it[..]).is_ok_and(|it| !needed.contains(&Digest(it)));
+    let is_unneeded = |it: &&Vec<u8>| <[u8; 32]>::try_from(&it[..]).is_ok_and(|it| !needed.contains(&Digest(it)));
     let protection = authority
         .governance
         .as_ref()
@@ -67,18 +54,8 @@ pub fn work(
         promotions: open(|it| it.promoted_manifest().is_some()),
         heads,
         next_heads,
-        unneeded: request
-            .stored
-            .iter()
-            .take(REFS_MAX)
-            .filter(is_unneeded)
-            .cloned()
-            .collect(),
-        report: authority
-            .gates
-            .get(repository)
-            .map(Canonical::to_canonical)
-            .unwrap_or_default(),
+        unneeded: request.stored.iter().take(REFS_MAX).filter(is_unneeded).cloned().collect(),
+        report: authority.gates.get(repository).map(Canonical::to_canonical).unwrap_or_default(),
         protection: protection.map(|it| it.to_canonical()).unwrap_or_default(),
     }
 }
@@ -89,10 +66,7 @@ fn heads(authority: &Authority, repository: &Name, after: &[u8]) -> (Vec<v1::Ref
     let start = after.map_or(Bound::Unbounded, Bound::Excluded);
     let resources = authority.resources.range((start, Bound::Unbounded));
     let heads = resources.filter_map(|(id, it)| {
-        let branch = it
-            .resource
-            .git_ref()
-            .filter(|it| it.repository == *repository && !authority.is_moving(it))?;
+        let branch = it.resource.git_ref().filter(|it| it.repository == *repository && !authority.is_moving(it))?;
         let head = v1::RefHead {
             reference: branch.reference.to_string(),
             head: it.head.clone()?.0,
@@ -106,9 +80,7 @@ fn heads(authority: &Authority, repository: &Name, after: &[u8]) -> (Vec<v1::Ref
 }
 
 /// The committed effects that a gate can claim or has claimed, each with whether it has.
-fn open_effects(
-    authority: &Authority,
-) -> impl Iterator<Item = (&SovereignActionIntentV1, &CommitMarkerV1, bool)> {
+fn open_effects(authority: &Authority) -> impl Iterator<Item = (&SovereignActionIntentV1, &CommitMarkerV1, bool)> {
     authority.unfinished_intents().filter_map(|(_, live)| {
         let IntentStage::InTransaction(id) = &live.stage else {
             return None;
@@ -118,8 +90,7 @@ fn open_effects(
             TransactionStage::Prepared => return None,
         };
         let is_claimed = matches!(effect, EffectStage::Claimed(..));
-        let is_due = *effect == EffectStage::Unclaimed
-            && authority.clock.state_time < marker.effect_deadline;
+        let is_due = *effect == EffectStage::Unclaimed && authority.clock.state_time < marker.effect_deadline;
         (is_claimed || is_due).then_some((&live.intent, &**marker, is_claimed))
     })
 }
@@ -127,23 +98,11 @@ fn open_effects(
 /// The digests of the candidates and the evidence that an open intent, a recent landing, a check or a mission needs.
 fn needed(authority: &Authority, repository: &Name) -> BTreeSet<Digest> {
     let intents = authority.unfinished_intents().map(|(_, it)| &it.intent);
-    let of_intents = intents.flat_map(|it| {
-        it.evidence
-            .iter()
-            .copied()
-            .chain(it.candidate_digest_optional)
-    });
-    let checks = authority
-        .checks
-        .values()
-        .filter(|it| authority.open_check(it).is_some());
+    let of_intents = intents.flat_map(|it| it.evidence.iter().copied().chain(it.candidate_digest_optional));
+    let checks = authority.checks.values().filter(|it| authority.open_check(it).is_some());
     let missions = authority.missions.iter().flat_map(|it| it.live.values());
-    let delivered = missions
-        .clone()
-        .filter_map(|it| Some(it.work.run.as_ref()?.landing()?.candidate_digest()));
-    let claims = missions
-        .flat_map(|it| &it.path)
-        .filter_map(|it| Some(it.claim.as_ref()?.value));
+    let delivered = missions.clone().filter_map(|it| Some(it.work.run.as_ref()?.landing()?.candidate_digest()));
+    let claims = missions.flat_map(|it| &it.path).filter_map(|it| Some(it.claim.as_ref()?.value));
     of_intents
         .chain(needed_by_landings(authority, repository))
         .chain(checks.map(|it| it.request.land.candidate_digest()))
@@ -154,10 +113,7 @@ fn needed(authority: &Authority, repository: &Name) -> BTreeSet<Digest> {
 
 /// What persons need to examine a landing while it can be rolled back, and after a rollback. The state keeps such an
 /// intent for 24 hours. Each ref slows every push, so a candidate counts only if no later landing contains it.
-fn needed_by_landings<'a>(
-    authority: &'a Authority,
-    repository: &'a Name,
-) -> impl Iterator<Item = Digest> {
+fn needed_by_landings<'a>(authority: &'a Authority, repository: &'a Name) -> impl Iterator<Item = Digest> {
     let landings = authority.intents.values().filter_map(move |live| {
         let land = live.intent.payload.land();
         let land = land.filter(|it| it.resource.repository == *repository)?;
@@ -201,10 +157,7 @@ pub fn drifts(authority: &Authority) -> Vec<v1::Drift> {
     let with_moves = authority.gates.values().filter(|it| !it.moved.is_empty());
     let places = (LISTED_MAX / with_moves.count().max(1)).max(2);
     let of_gate = |report: &GateReportV1| {
-        let moved = report
-            .moved
-            .iter()
-            .filter(|it| authority.head_of(&it.resource) == Some(&it.old));
+        let moved = report.moved.iter().filter(|it| authority.head_of(&it.resource) == Some(&it.old));
         let moved = moved.map(|it| {
             format!(
                 "{} has moved without its gate, from {} to {}",
@@ -215,22 +168,13 @@ pub fn drifts(authority: &Authority) -> Vec<v1::Drift> {
         });
         let mut moved = cut_list(moved, places);
         if report.moved.len() >= MOVED_REFS_MAX {
-            moved.push(format!(
-                "more refs may have moved: a gate reports only the first {MOVED_REFS_MAX}"
-            ));
+            moved.push(format!("more refs may have moved: a gate reports only the first {MOVED_REFS_MAX}"));
         }
         let moved = moved.into_iter().map(|text| ("moved", text));
-        let others = [
-            ("weakened", report.weakness.to_string()),
-            ("unknown", report.unknown.to_string()),
-        ];
+        let others = [("weakened", report.weakness.to_string()), ("unknown", report.unknown.to_string())];
         let all = moved.chain(others).filter(|(_, text)| !text.is_empty());
-        all.map(|(kind, text)| v1::Drift {
-            repository: report.repository.to_string(),
-            kind: kind.to_owned(),
-            text,
-        })
-        .collect::<Vec<_>>()
+        all.map(|(kind, text)| v1::Drift { repository: report.repository.to_string(), kind: kind.to_owned(), text })
+            .collect::<Vec<_>>()
     };
     let mut drifts: Vec<_> = authority.gates.values().flat_map(of_gate).collect();
     drifts.sort_by_key(|it| it.kind == "unknown");

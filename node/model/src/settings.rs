@@ -23,11 +23,7 @@ impl Default for Timing {
     fn default() -> Self {
         // 200 ms leave room for one slow fsync. After a leader fails, its lease
         // ends within 1 s, and the next election starts at most 1 s later.
-        Self {
-            heartbeat_ms: 200,
-            election_ms_min: 600,
-            election_ms_max: 1_000,
-        }
+        Self { heartbeat_ms: 200, election_ms_min: 600, election_ms_max: 1_000 }
     }
 }
 
@@ -78,10 +74,7 @@ pub struct DiskLimits {
 
 impl Default for DiskLimits {
     fn default() -> DiskLimits {
-        DiskLimits {
-            max_bytes: None,
-            alarm_percent: 80,
-        }
+        DiskLimits { max_bytes: None, alarm_percent: 80 }
     }
 }
 

@@ -16,12 +16,11 @@ use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::mandate::covers;
 use redlatch_types::reach::Reach;
 use redlatch_types::records::{
-    ActionPayload, AuthorityVariant, AutonomyEpochV1, Effect, EffectState, RedScope, RepositoryV1,
-    ScopeState, SovereignActionIntentV1, StatusV1,
+    ActionPayload, AuthorityVariant, AutonomyEpochV1, Effect, EffectState, RedScope, RepositoryV1, ScopeState,
+    SovereignActionIntentV1, StatusV1,
 };
 use redlatch_types::{
-    Canonical, Digest, IntentDigest, KeyEpoch, MarkerNumber, MissionId, NodeId, NotCanonical,
-    Refusal, SubjectId,
+    Canonical, Digest, IntentDigest, KeyEpoch, MarkerNumber, MissionId, NodeId, NotCanonical, Refusal, SubjectId,
 };
 
 /// Most rollbacks in one answer, as `authority.proto` says.
@@ -72,10 +71,7 @@ pub fn status(
         autonomy_epoch: governance.epoch.autonomy_epoch,
         constitution_epoch: governance.constitution.constitution_epoch,
         roster_epoch: governance.roster.roster_epoch,
-        quorum_key_epoch: governance
-            .quorum_key
-            .as_ref()
-            .map_or(KeyEpoch(0), |key| key.epoch),
+        quorum_key_epoch: governance.quorum_key.as_ref().map_or(KeyEpoch(0), |key| key.epoch),
         latch_epoch: authority.issued.latch,
         history: governance.history,
         tree_size,
@@ -107,15 +103,8 @@ fn scope(
     };
     let frozen = governance.epoch.issuance_frozen
         || waits_for_rollback
-        || authority
-            .grounds
-            .values()
-            .any(|ground| meets(reach.as_ref(), &ground.scopes));
-    if frozen {
-        ScopeState::Frozen
-    } else {
-        ScopeState::Free
-    }
+        || authority.grounds.values().any(|ground| meets(reach.as_ref(), &ground.scopes));
+    if frozen { ScopeState::Frozen } else { ScopeState::Free }
 }
 
 /// Whether one of the scopes covers the intent. Without a live intent, whether there is any scope.
@@ -134,10 +123,7 @@ pub fn has_target(authority: &Authority, scope: &RedScope) -> bool {
     match scope {
         RedScope::ActionClass(_) | RedScope::Everything => true,
         RedScope::Repository(name) => {
-            let mut subjects = authority
-                .governance
-                .iter()
-                .flat_map(|it| it.subjects.values());
+            let mut subjects = authority.governance.iter().flat_map(|it| it.subjects.values());
             subjects.any(|it| it.scopes.contains(name))
         }
         RedScope::Subject(subject) if is_enrolled(subject) => true,
@@ -199,10 +185,7 @@ pub fn describe_stops(authority: &Authority) -> Vec<String> {
         let scopes = describe_scopes(&ground.scopes);
         format!("freeze {} by {}: {scopes}", ground.number, ground.cause)
     }));
-    let frozen = authority
-        .governance
-        .as_ref()
-        .is_some_and(|governance| governance.epoch.issuance_frozen);
+    let frozen = authority.governance.as_ref().is_some_and(|governance| governance.epoch.issuance_frozen);
     if frozen {
         lines.push("issuance is frozen everywhere".to_owned());
     }
@@ -224,10 +207,7 @@ pub fn describe_rollbacks(authority: &Authority) -> Vec<v1::Rollback> {
     let rollbacks = rollbacks.map(|it| v1::Rollback {
         latch: it.order.latch_epoch.0,
         resource: it.order.resource.to_string(),
-        state: it
-            .answer
-            .map_or("ordered", |answer| answer.word())
-            .to_owned(),
+        state: it.answer.map_or("ordered", |answer| answer.word()).to_owned(),
         intent_digest: it.order.intent_digest.0.0.to_vec(),
     });
     rollbacks.collect()
@@ -235,18 +215,13 @@ pub fn describe_rollbacks(authority: &Authority) -> Vec<v1::Rollback> {
 
 /// The effects that `executor` must still undo, the latest first.
 pub fn rollbacks_of(authority: &Authority, executor: &SubjectId) -> Vec<v1::OpenRollback> {
-    let open = latest_first(authority)
-        .filter(|it| it.order.executor_subject_id == *executor && !it.is_done());
+    let open = latest_first(authority).filter(|it| it.order.executor_subject_id == *executor && !it.is_done());
     // Orders without an answer come first, so that failed ones do not push them out of the list.
     let (unanswered, answered): (Vec<_>, Vec<_>) = open.partition(|it| it.answer.is_none());
-    let rollbacks = unanswered
-        .into_iter()
-        .chain(answered)
-        .take(ROLLBACKS_MAX)
-        .map(|it| v1::OpenRollback {
-            order: it.order.to_canonical(),
-            answer: it.answer.map_or("", |answer| answer.word()).to_owned(),
-        });
+    let rollbacks = unanswered.into_iter().chain(answered).take(ROLLBACKS_MAX).map(|it| v1::OpenRollback {
+        order: it.order.to_canonical(),
+        answer: it.answer.map_or("", |answer| answer.word()).to_owned(),
+    });
     rollbacks.collect()
 }
 
@@ -281,34 +256,24 @@ pub fn void_reason<'a>(
         return None;
     }
     let is_reset = matches!(intent.payload, ActionPayload::ResetFrozen(_));
-    let stops =
-        |it: &Ground| !intent.action.is_operational() || Reach::of_intent(intent).meets(&it.scopes);
+    let stops = |it: &Ground| !intent.action.is_operational() || Reach::of_intent(intent).meets(&it.scopes);
     if !is_reset && (epoch.issuance_frozen || grounds.any(stops)) {
         return Some(Refusal::Frozen);
     }
     if intent.autonomy_epoch < epoch.autonomy_epoch {
         return Some(Refusal::EpochFenced);
     }
-    let writes = |it: &Effect| {
-        matches!(
-            it,
-            Effect::RuntimeStoreWrite | Effect::SourceFilesystemWrite
-        )
-    };
+    let writes = |it: &Effect| matches!(it, Effect::RuntimeStoreWrite | Effect::SourceFilesystemWrite);
     let is_stale = intent.expected_store_version < store_version;
     (is_stale && intent.effects.iter().any(writes)).then_some(Refusal::StaleHead)
 }
 
 /// Whether a live intent is not prepared yet, and has a [`void_reason`] or a stopped party.
 pub fn is_void(authority: &Authority, live: &Intent) -> bool {
-    let resource = authority
-        .resources
-        .get(&live.intent.payload.resource().id());
+    let resource = authority.resources.get(&live.intent.payload.resource().id());
     let version = resource.map_or(0, |it| it.store_version);
-    let reason =
-        |it: &Governance| void_reason(&live.intent, &it.epoch, authority.grounds.values(), version);
-    let is_stopped =
-        || live.intent.action.is_operational() && authority.stop_of(Act::Intent(live)).is_some();
+    let reason = |it: &Governance| void_reason(&live.intent, &it.epoch, authority.grounds.values(), version);
+    let is_stopped = || live.intent.action.is_operational() && authority.stop_of(Act::Intent(live)).is_some();
     !matches!(live.stage, IntentStage::InTransaction(_))
         && (authority.governance.as_ref().and_then(reason).is_some() || is_stopped())
 }
@@ -318,15 +283,10 @@ fn is_finished(authority: &Authority, live: &Intent) -> bool {
     let IntentStage::InTransaction(id) = &live.stage else {
         return false;
     };
-    let Some(TransactionStage::Committed(_, effect)) =
-        authority.transactions.get(id).map(|it| &it.stage)
-    else {
+    let Some(TransactionStage::Committed(_, effect)) = authority.transactions.get(id).map(|it| &it.stage) else {
         return false;
     };
-    !matches!(
-        effect,
-        EffectStage::Unclaimed | EffectStage::Claimed(..) | EffectStage::Unknown
-    )
+    !matches!(effect, EffectStage::Unclaimed | EffectStage::Claimed(..) | EffectStage::Unknown)
 }
 
 /// The intents of the first [page](intents_page).
@@ -357,13 +317,9 @@ pub fn intents_page(
         true => persons(authority.approvals_of(*digest).map(|(person, _)| person)),
         false => persons(&kept_approvers(digest)),
     };
-    let intents = latest
-        .into_iter()
-        .filter_map(|(digest, live)| live_intent(authority, digest, live, approvers(digest)));
-    v1::IntentsResponse {
-        intents: intents.collect(),
-        next: last.map_or(Vec::new(), Vec::from),
-    }
+    let intents =
+        latest.into_iter().filter_map(|(digest, live)| live_intent(authority, digest, live, approvers(digest)));
+    v1::IntentsResponse { intents: intents.collect(), next: last.map_or(Vec::new(), Vec::from) }
 }
 
 fn persons<'a>(persons: impl IntoIterator<Item = &'a SubjectId>) -> Vec<String> {
@@ -451,11 +407,7 @@ pub fn in_force(authority: &Authority) -> Option<v1::GovernanceResponse> {
         constitution: governance.constitution.to_canonical(),
         roster: governance.roster.to_canonical(),
         epoch: governance.epoch.to_canonical(),
-        subjects: governance
-            .subjects
-            .values()
-            .map(Canonical::to_canonical)
-            .collect(),
+        subjects: governance.subjects.values().map(Canonical::to_canonical).collect(),
         grants: grants
             .map(|it| v1::GrantInForce {
                 grant: it.grant.to_canonical(),
@@ -480,36 +432,16 @@ pub fn in_force(authority: &Authority) -> Option<v1::GovernanceResponse> {
 ///
 /// # Errors
 /// [`NotCanonical`] if the request has no readable action.
-pub fn evidence(
-    authority: &Authority,
-    request: &v1::EvidenceRequest,
-) -> Result<v1::EvidenceResponse, NotCanonical> {
-    let payload = request
-        .payload
-        .as_deref()
-        .map(ActionPayload::from_canonical)
-        .transpose()?;
-    let cohorts = Vec::from_iter(
-        payload
-            .iter()
-            .flat_map(|it| authority.cohorts_for(it, request.by_persons)),
-    );
+pub fn evidence(authority: &Authority, request: &v1::EvidenceRequest) -> Result<v1::EvidenceResponse, NotCanonical> {
+    let payload = request.payload.as_deref().map(ActionPayload::from_canonical).transpose()?;
+    let cohorts = Vec::from_iter(payload.iter().flat_map(|it| authority.cohorts_for(it, request.by_persons)));
     let missing = payload.and_then(|it| authority.evidence_for(&it, request.by_persons).err());
-    let measurings = cohorts
-        .iter()
-        .filter_map(|it| authority.evidence.measurings.get(&it.digest()));
-    let candidates = authority
-        .evidence
-        .candidates
-        .values()
-        .filter(|_| request.with_candidates);
+    let measurings = cohorts.iter().filter_map(|it| authority.evidence.measurings.get(&it.digest()));
+    let candidates = authority.evidence.candidates.values().filter(|_| request.with_candidates);
     Ok(v1::EvidenceResponse {
         cohorts: cohorts.iter().map(Canonical::to_canonical).collect(),
         measurings: measurings.map(Canonical::to_canonical).collect(),
-        refusal: missing
-            .as_ref()
-            .map_or("", |it| it.refusal().code())
-            .to_owned(),
+        refusal: missing.as_ref().map_or("", |it| it.refusal().code()).to_owned(),
         missing: missing.map(|it| it.to_string()).unwrap_or_default(),
         candidates: candidates.map(Canonical::to_canonical).collect(),
     })
@@ -517,33 +449,21 @@ pub fn evidence(
 
 /// Number of grants that need a renewal.
 pub fn grants_running_out(authority: &Authority) -> usize {
-    let grants = authority
-        .governance
-        .iter()
-        .flat_map(|it| it.grants.values());
+    let grants = authority.governance.iter().flat_map(|it| it.grants.values());
     let now = authority.clock.state_time;
-    grants
-        .filter(|it| it.grant.is_running_out(it.committed, now))
-        .count()
+    grants.filter(|it| it.grant.is_running_out(it.committed, now)).count()
 }
 
 /// Number of persons who must approve a human decision.
 pub fn persons_required(authority: &Authority) -> u64 {
     let governance = authority.governance.as_ref();
-    governance.map_or(u64::MAX, |it| {
-        it.constitution.human_approvals_required.max(1)
-    })
+    governance.map_or(u64::MAX, |it| it.constitution.human_approvals_required.max(1))
 }
 
 /// Whether something live can expire. State time must then move on even without client commands.
 pub fn needs_ticks(authority: &Authority) -> bool {
     let open_latch = authority.pending_latches().next().is_some();
-    let mission = authority
-        .mission_in_slot()
-        .and_then(|it| authority.mission(it));
+    let mission = authority.mission_in_slot().and_then(|it| authority.mission(it));
     let has_deadline = mission.is_some_and(|it| it.work.has_deadline());
-    open_latch
-        || has_deadline
-        || !authority.intents.is_empty()
-        || !authority.transactions.is_empty()
+    open_latch || has_deadline || !authority.intents.is_empty() || !authority.transactions.is_empty()
 }

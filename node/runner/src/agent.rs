@@ -56,11 +56,7 @@ impl Agent {
         let inbox = data.join("inbox");
         std::fs::create_dir_all(&inbox).map_err(FileError::io("create", &inbox))?;
         redlatch_link::file::sync_folder(&inbox)?;
-        Ok(Agent {
-            client,
-            provider,
-            inbox,
-        })
+        Ok(Agent { client, provider, inbox })
     }
 
     fn entry(&self, assignment: &Assignment) -> PathBuf {
@@ -68,21 +64,13 @@ impl Agent {
     }
 
     async fn serve(&self, duty: v1::Duty) -> Result<(), Failure> {
-        let (Ok(kind), Ok(id)) = (
-            duty.kind.parse::<DutyKind>(),
-            duty.id.try_into().map(Digest),
-        ) else {
-            return Err(
-                failure("cannot read a duty").hint("install the version that the nodes run")
-            );
+        let (Ok(kind), Ok(id)) = (duty.kind.parse::<DutyKind>(), duty.id.try_into().map(Digest)) else {
+            return Err(failure("cannot read a duty").hint("install the version that the nodes run"));
         };
         let mission = MissionNumber(duty.mission);
         tracing::info!(mission = %mission.id(), %kind, %id, "began a duty");
         self.client.refresh_rosters().await?;
-        let (assignment, folder) = (
-            &self.client.assignment(mission, id).await?,
-            self.provider.folder(),
-        );
+        let (assignment, folder) = (&self.client.assignment(mission, id).await?, self.provider.folder());
         let served: BoxFuture<'_, _> = match kind {
             DutyKind::Execute => Box::pin(self.execute(assignment)),
             DutyKind::Clean => Box::pin(self.clean(assignment)),
@@ -94,15 +82,12 @@ impl Agent {
             DutyKind::Choose => Box::pin(self.choose(assignment)),
             DutyKind::Claim => Box::pin(assignment.claim()),
             DutyKind::Complete => Box::pin(assignment.complete()),
-            DutyKind::TakeOver => Box::pin(
-                assignment.report(RunActV1::TakeOver(assignment.facts.state.agent.clone())),
-            ),
+            DutyKind::TakeOver => Box::pin(assignment.report(RunActV1::TakeOver(assignment.facts.state.agent.clone()))),
         };
         let is_in_panel = matches!(kind, DutyKind::Seal | DutyKind::Reveal | DutyKind::Choose);
         served.await.inspect_err(|failure| {
             if !is_in_panel {
-                self.provider
-                    .show(id, &format!("redlatch: {kind}: {}\n", failure.text));
+                self.provider.show(id, &format!("redlatch: {kind}: {}\n", failure.text));
             }
         })
     }
@@ -122,9 +107,7 @@ impl Worker for Agent {
             let served = match job {
                 Kind::Duty(duty) => self.serve(duty).await,
                 Kind::Evidence(job) => self.serve_evidence(&job).await,
-                Kind::Check(_) | Kind::Mission(_) => {
-                    Err(failure("a worker or reviewer runs no checks"))
-                }
+                Kind::Check(_) | Kind::Mission(_) => Err(failure("a worker or reviewer runs no checks")),
             };
             served.map(|()| true).map_err(|failure| failure.to_string())
         })

@@ -137,14 +137,9 @@ impl Default for ProviderConfig {
             priority: 0,
             idle_seconds: 600,
             brain_seconds: 10,
-            rate_limit_texts: [
-                "rate limit",
-                "rate_limit",
-                "usage limit",
-                "too many requests",
-            ]
-            .map(str::to_owned)
-            .into(),
+            rate_limit_texts: ["rate limit", "rate_limit", "usage limit", "too many requests"]
+                .map(str::to_owned)
+                .into(),
             accepts_delegation: false,
             key_files: BTreeMap::new(),
             model: None,
@@ -162,9 +157,7 @@ pub struct Listen {
 
 impl Default for Listen {
     fn default() -> Listen {
-        Listen {
-            diagnostics: (Ipv4Addr::LOCALHOST, 7902).into(),
-        }
+        Listen { diagnostics: (Ipv4Addr::LOCALHOST, 7902).into() }
     }
 }
 
@@ -234,9 +227,6 @@ mod tests {
             ..config.sandbox
         };
         assert_eq!(limits, SandboxConfig::default());
-        assert_eq!(
-            (config.listen, config.mission_time_limit),
-            (Listen::default(), CHECK_SECONDS)
-        );
+        assert_eq!((config.listen, config.mission_time_limit), (Listen::default(), CHECK_SECONDS));
     }
 }

@@ -69,10 +69,7 @@ impl Measuring {
                     if !has_failed {
                         tracing::warn!(%failure, "cannot measure agents, or cannot report their errors");
                     }
-                    self.condition.noted(format!(
-                        "agents with too many errors may keep their tier: {}",
-                        failure.text
-                    ));
+                    self.condition.noted(format!("agents with too many errors may keep their tier: {}", failure.text));
                 }
             }
             has_failed = round.is_err();

@@ -31,10 +31,7 @@ impl Model {
     /// [`Failure`], which names the setting.
     pub fn new(config: &ModelConfig) -> Result<Model, Failure> {
         if !(1..=DEADLINE_MS_MAX).contains(&config.deadline_ms) {
-            return Err(invalid(
-                "deadline_ms",
-                &format!("must be 1 to {DEADLINE_MS_MAX}"),
-            ));
+            return Err(invalid("deadline_ms", &format!("must be 1 to {DEADLINE_MS_MAX}")));
         }
         // The verdict comes last, so that the model writes its reasons first.
         let schema = object_schema(json!({
@@ -72,9 +69,7 @@ impl Model {
             self.config.instructions
         );
         let until = Monotonic::now().plus(Duration::from_millis(self.config.deadline_ms));
-        self.provider
-            .ask(&system, &format!("{mark}\n{data}\n{mark}"), until)
-            .await
+        self.provider.ask(&system, &format!("{mark}\n{data}\n{mark}"), until).await
     }
 }
 
@@ -91,10 +86,7 @@ mod tests {
     #[tokio::test]
     async fn marks_the_data_anew_each_time_and_sends_nothing_over_the_limit() {
         let answer = r#"{"findings": ["a typo"], "summary": "read", "verdict": "CHANGE"}"#;
-        let (url, requests) = serve(vec![
-            completion(answer, "stop"),
-            completion(answer, "length"),
-        ]);
+        let (url, requests) = serve(vec![completion(answer, "stop"), completion(answer, "length")]);
         let config = ModelConfig {
             url,
             model: "small".into(),
@@ -127,10 +119,7 @@ mod tests {
             let config: RunnerConfig = load(&Sources::none().file(file)).expect("valid");
             if let Some(model) = config.reviewer.expect("a reviewer").model {
                 let text = Model::new(&model).err().expect("refused").text;
-                assert!(
-                    text.starts_with("`reviewer.model.model`: not set"),
-                    "{text}"
-                );
+                assert!(text.starts_with("`reviewer.model.model`: not set"), "{text}");
             }
         }
     }

@@ -9,9 +9,7 @@ use redlatch_link::nodes::Nodes;
 use redlatch_link::world::{self, JoinHandle, Monotonic};
 use redlatch_proto::v1;
 use redlatch_proto::v1::job::Kind;
-use redlatch_service::diagnostics::{
-    Condition, Counter, CounterName, Diagnostics, Gauge, GaugeName,
-};
+use redlatch_service::diagnostics::{Condition, Counter, CounterName, Diagnostics, Gauge, GaugeName};
 use redlatch_types::Digest;
 use redlatch_types::records::DutyKind;
 
@@ -83,15 +81,9 @@ pub struct Pull {
 
 impl Pull {
     /// A loop that runs at most `slots` jobs at a time. `instance` is a random value of this process.
-    pub fn new(
-        worker: Arc<dyn Worker>,
-        slots: usize,
-        instance: Digest,
-        diagnostics: &Diagnostics,
-    ) -> Pull {
+    pub fn new(worker: Arc<dyn Worker>, slots: usize, instance: Digest, diagnostics: &Diagnostics) -> Pull {
         let metrics = &diagnostics.metrics;
-        let jobs =
-            |end| metrics.counter(JOBS, "Jobs that have ended on this runner", &[("end", end)]);
+        let jobs = |end| metrics.counter(JOBS, "Jobs that have ended on this runner", &[("end", end)]);
         Pull {
             worker,
             slots,
@@ -100,9 +92,7 @@ impl Pull {
             skipped: BTreeMap::new(),
             ended: BTreeSet::new(),
             has_namesake: false,
-            leader: diagnostics
-                .readiness
-                .condition("leader", "no leader has answered yet"),
+            leader: diagnostics.readiness.condition("leader", "no leader has answered yet"),
             running_count: metrics.gauge(RUNNING, "Jobs that run now", &[]),
             passed: jobs("passed"),
             failed: jobs("failed"),
@@ -143,15 +133,9 @@ impl Pull {
 
     async fn collect_ended(&mut self) {
         self.skipped.retain(|_, until| Monotonic::now() < *until);
-        let ended: Vec<_> = self
-            .running
-            .extract_if(.., |_, job| job.0.is_finished())
-            .collect();
+        let ended: Vec<_> = self.running.extract_if(.., |_, job| job.0.is_finished()).collect();
         for (id, mut job) in ended {
-            match (&mut job.0)
-                .await
-                .unwrap_or_else(|error| Err(error.to_string()))
-            {
+            match (&mut job.0).await.unwrap_or_else(|error| Err(error.to_string())) {
                 Ok(true) => self.passed.increment(),
                 Ok(false) => self.failed.increment(),
                 Err(reason) => {
@@ -166,9 +150,7 @@ impl Pull {
     fn take(&mut self, answer: v1::WorkResponse) {
         self.leader.met();
         if answer.has_namesake && !self.has_namesake {
-            tracing::warn!(
-                "another process has asked for work under this runner's name; both get jobs"
-            );
+            tracing::warn!("another process has asked for work under this runner's name; both get jobs");
         }
         self.has_namesake = answer.has_namesake;
         // A job that has just reported its result is no longer open either. It gets one more round to end by itself.
@@ -180,19 +162,9 @@ impl Pull {
             }
         }
         self.ended = ended;
-        if let Some(v1::Job {
-            id,
-            kind: Some(kind),
-        }) = answer.job.filter(|_| self.running.len() < self.slots)
-        {
+        if let Some(v1::Job { id, kind: Some(kind) }) = answer.job.filter(|_| self.running.len() < self.slots) {
             let (worker, skip_time) = (Arc::clone(&self.worker), skip_time(&kind));
-            self.running.insert(
-                id,
-                Job(
-                    world::spawn(async move { worker.run(kind).await }),
-                    skip_time,
-                ),
-            );
+            self.running.insert(id, Job(world::spawn(async move { worker.run(kind).await }), skip_time));
         }
     }
 }

@@ -40,17 +40,12 @@ pub(super) struct Process {
 }
 
 pub(super) fn of_client(failure: redlatch_client::Failure) -> Failure {
-    Failure {
-        code: failure.code,
-        text: failure.text,
-        hint: failure.hint,
-    }
+    Failure { code: failure.code, text: failure.text, hint: failure.hint }
 }
 
 impl Service for Runner {
     const NAME: &'static str = "redlatch-runner";
-    const ABOUT: &'static str =
-        "The runner of a redlatch organism: runs checks, workers and reviewers in a sandbox";
+    const ABOUT: &'static str = "The runner of a redlatch organism: runs checks, workers and reviewers in a sandbox";
     const EXAMPLE_SETTING: &'static str = "slots=4";
 
     type Config = RunnerConfig;
@@ -58,17 +53,11 @@ impl Service for Runner {
     type Process = Process;
 
     fn settings(config: &RunnerConfig) -> Settings<'_> {
-        Settings {
-            logs: &config.logs,
-            diagnostics: config.listen.diagnostics,
-        }
+        Settings { logs: &config.logs, diagnostics: config.listen.diagnostics }
     }
 
     fn host_resources(config: &RunnerConfig) -> HostResources<'_> {
-        HostResources {
-            data: Some(&config.data),
-            addresses: Vec::new(),
-        }
+        HostResources { data: Some(&config.data), addresses: Vec::new() }
     }
 
     fn read(config: &RunnerConfig) -> Result<Files, Failure> {
@@ -88,36 +77,24 @@ impl Service for Runner {
             None => (Role::Runner, "a runner"),
         };
         if identity.role != role {
-            return usage(format!(
-                "the certificate is that of {}, and not of {name}",
-                identity.short()
-            ));
+            return usage(format!("the certificate is that of {}, and not of {name}", identity.short()));
         }
         keys::load_key(&config.signing_key)?;
         let hidden = [&config.signing_key, &config.tls.key, &config.data];
         let isolation = Isolation::find(&config.sandbox, &hidden.map(|it| it.as_path()))?;
         // Without isolation, a coding agent could read every key of a development organism, and send it away.
-        let is_required = genesis.kind == OrganismKind::Production
-            || provider.as_ref().is_some_and(ProviderSetup::needs_network);
+        let is_required =
+            genesis.kind == OrganismKind::Production || provider.as_ref().is_some_and(ProviderSetup::needs_network);
         if let (Isolation::None(reason), true) = (&isolation, is_required) {
-            return Err(Failure::new(
-                ExitCode::Usage,
-                format!("checks cannot be isolated: {reason}"),
-            )
-            .hint(Isolation::remedy()));
+            return Err(
+                Failure::new(ExitCode::Usage, format!("checks cannot be isolated: {reason}")).hint(Isolation::remedy())
+            );
         }
-        Ok(Files {
-            genesis,
-            credentials,
-            isolation,
-            provider,
-        })
+        Ok(Files { genesis, credentials, isolation, provider })
     }
 
     fn flaws(config: &RunnerConfig, _: &Files) -> Vec<Flaw> {
-        Addresses::default()
-            .table("nodes", &config.nodes)
-            .flaws(&config.genesis)
+        Addresses::default().table("nodes", &config.nodes).flaws(&config.genesis)
     }
 
     fn credentials(files: &Files) -> &Credentials {
@@ -125,12 +102,7 @@ impl Service for Runner {
     }
 
     fn remarks(files: &Files) -> Vec<String> {
-        files
-            .isolation
-            .warning()
-            .map(|it| format!("warning: {it}"))
-            .into_iter()
-            .collect()
+        files.isolation.warning().map(|it| format!("warning: {it}")).into_iter().collect()
     }
 
     async fn start(
@@ -142,30 +114,20 @@ impl Service for Runner {
         let data = DataFolder::open(&config.data)?;
         if let Some(warning) = files.isolation.warning() {
             tracing::warn!("{warning}");
-            diagnostics
-                .readiness
-                .condition("isolation", "")
-                .noted(warning);
+            diagnostics.readiness.condition("isolation", "").noted(warning);
         }
         let mut sandbox = config.sandbox.clone();
-        sandbox.network |= files
-            .provider
-            .as_ref()
-            .is_some_and(ProviderSetup::needs_network);
+        sandbox.network |= files.provider.as_ref().is_some_and(ProviderSetup::needs_network);
         let sandbox = Bubblewrap::new(sandbox, files.isolation, &config.data)?;
         // The duties of a run follow each other.
         let slots = files.provider.as_ref().map_or(config.slots, |_| 1);
-        let client = Client::of_files(config.client(), files.genesis, files.credentials)
-            .map_err(of_client)?;
+        let client = Client::of_files(config.client(), files.genesis, files.credentials).map_err(of_client)?;
         let (worker, upkeep): (Arc<dyn Worker>, BoxFuture<'_, ()>) = match files.provider {
             Some(setup) => {
                 let readiness = diagnostics.readiness.condition("provider", "not tried yet");
                 let provider = Arc::new(Provider::start(setup, sandbox, readiness).await);
                 let agent = Agent::new(client, Arc::clone(&provider), &config.data)?;
-                (
-                    Arc::new(agent),
-                    Box::pin(async move { provider.watch_readiness().await }),
-                )
+                (Arc::new(agent), Box::pin(async move { provider.watch_readiness().await }))
             }
             None => {
                 let measuring = Measuring::new(client.clone(), &diagnostics).map_err(of_client)?;
@@ -175,11 +137,7 @@ impl Service for Runner {
         };
         let pull = Pull::new(worker, slots, random(), &diagnostics);
         tracing::info!(slots, "running");
-        Ok(Process {
-            pull,
-            upkeep,
-            _data: data,
-        })
+        Ok(Process { pull, upkeep, _data: data })
     }
 
     async fn run(process: Process, stop: impl Future<Output = ()> + Send) -> Result<(), Failure> {

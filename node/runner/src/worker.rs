@@ -61,12 +61,7 @@ impl Drop for Busy<'_> {
 
 impl ClientWorker {
     /// A worker without jobs.
-    pub fn new(
-        client: Client,
-        sandbox: Bubblewrap,
-        config: RunnerConfig,
-        measuring: Measuring,
-    ) -> ClientWorker {
+    pub fn new(client: Client, sandbox: Bubblewrap, config: RunnerConfig, measuring: Measuring) -> ClientWorker {
         ClientWorker {
             client,
             sandbox,
@@ -83,12 +78,7 @@ impl ClientWorker {
     }
 
     fn cached_commit(passed: &[Passed], key: Digest) -> Option<Bytes> {
-        passed
-            .iter()
-            .find(|it| it.job.cache_key() == key)?
-            .job
-            .cached_commit
-            .clone()
+        passed.iter().find(|it| it.job.cache_key() == key)?.job.cached_commit.clone()
     }
 
     /// Remembers that the job's commit may land, and then fill the cache.
@@ -108,11 +98,7 @@ impl ClientWorker {
         proven.cached_commit = Self::cached_commit(&self.passed(), proven.cache_key());
         proven.recent = self.recent.clone();
         let check = &proven.job.check;
-        let verdict = within(
-            check.time_limit_seconds,
-            self.client.run_check(&proven, &self.sandbox),
-        )
-        .await?;
+        let verdict = within(check.time_limit_seconds, self.client.run_check(&proven, &self.sandbox)).await?;
         let microseconds = begun.elapsed().as_micros();
         tracing::info!(repository = %check.repository, check = %check.name, %verdict, microseconds, "reported a check");
         if verdict == GateVerdict::Passed && self.config.sandbox.cache {
@@ -122,16 +108,8 @@ impl ClientWorker {
     }
 
     async fn mission(&self, mission: MissionNumber) -> Result<bool, Failure> {
-        let (allowed, seconds) = (
-            &self.config.allowed_commands,
-            self.config.mission_time_limit,
-        );
-        let holds = within(
-            seconds,
-            self.client
-                .serve_mission(mission, &self.sandbox, allowed, seconds),
-        )
-        .await?;
+        let (allowed, seconds) = (&self.config.allowed_commands, self.config.mission_time_limit);
+        let holds = within(seconds, self.client.serve_mission(mission, &self.sandbox, allowed, seconds)).await?;
         tracing::info!(mission = %mission.id(), holds, "verified a claim");
         Ok(holds)
     }
@@ -191,29 +169,17 @@ impl ClientWorker {
     }
 }
 
-async fn within<T>(
-    seconds: u64,
-    job: impl Future<Output = Result<T, Failure>>,
-) -> Result<T, Failure> {
-    let ended = world::timeout(
-        Duration::from_secs(seconds.saturating_mul(COMMANDS_MAX)).saturating_add(OVERHEAD_MAX),
-        job,
-    )
-    .await;
-    ended.unwrap_or_else(|_| {
-        Err(Failure::new(
-            redlatch_client::ExitCode::Unavailable,
-            "git or the nodes took too long",
-        ))
-    })
+async fn within<T>(seconds: u64, job: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    let ended =
+        world::timeout(Duration::from_secs(seconds.saturating_mul(COMMANDS_MAX)).saturating_add(OVERHEAD_MAX), job)
+            .await;
+    ended
+        .unwrap_or_else(|_| Err(Failure::new(redlatch_client::ExitCode::Unavailable, "git or the nodes took too long")))
 }
 
 /// The nodes of the newest known roster.
 pub(crate) async fn current_nodes(client: &Client) -> Nodes {
-    client
-        .for_call()
-        .await
-        .map_or_else(|_| client.nodes.clone(), |it| it.nodes)
+    client.for_call().await.map_or_else(|_| client.nodes.clone(), |it| it.nodes)
 }
 
 impl Worker for ClientWorker {
@@ -226,22 +192,15 @@ impl Worker for ClientWorker {
             self.busy.fetch_add(1, Ordering::Relaxed);
             let _busy = Busy(&self.busy);
             // With the roster from before a recovery the job would fail, and this runner would then skip it.
-            self.client
-                .refresh_rosters()
-                .await
-                .map_err(|failure| failure.to_string())?;
+            self.client.refresh_rosters().await.map_err(|failure| failure.to_string())?;
             let result = match job {
                 Kind::Check(key) => self.check(key).await,
                 Kind::Mission(number) => self.mission(MissionNumber(number)).await,
                 Kind::Evidence(job) => match EvidenceJob::from_canonical(&job) {
                     Ok(EvidenceJob::Measure(cohort, request)) => {
-                        Box::pin(self.measuring.answer(cohort, request))
-                            .await
-                            .map(|()| true)
+                        Box::pin(self.measuring.answer(cohort, request)).await.map(|()| true)
                     }
-                    Ok(EvidenceJob::Gate(mission, gate)) => {
-                        Box::pin(self.release_gate(mission, &gate)).await
-                    }
+                    Ok(EvidenceJob::Gate(mission, gate)) => Box::pin(self.release_gate(mission, &gate)).await,
                     _ => return Err("a runner of this version has no such job".to_owned()),
                 },
                 Kind::Duty(_) => {

@@ -45,19 +45,12 @@ pub(super) struct AdviceRequests {
 
 impl AdviceRequests {
     /// Requests advice on each intent that waits for persons.
-    pub(super) fn start_due<E: Engine>(
-        &mut self,
-        context: &Arc<NodeContext<E>>,
-        parties: &Arc<PartyClients>,
-    ) {
+    pub(super) fn start_due<E: Engine>(&mut self, context: &Arc<NodeContext<E>>, parties: &Arc<PartyClients>) {
         let due = context.raft.read(|state| due(&state.authority));
         self.stop_others(&due);
         let running = self.tasks.values().filter(|it| !it.is_finished()).count();
         let new = due.iter().filter(|it| !self.tasks.contains_key(*it));
-        let new: Vec<IntentDigest> = new
-            .take(RUNNING_MAX.saturating_sub(running))
-            .copied()
-            .collect();
+        let new: Vec<IntentDigest> = new.take(RUNNING_MAX.saturating_sub(running)).copied().collect();
         for digest in new {
             let request = run(Arc::clone(context), Arc::clone(parties), digest);
             self.tasks.insert(digest, world::spawn(request));
@@ -100,11 +93,7 @@ pub(super) fn due(authority: &Authority) -> Vec<IntentDigest> {
 }
 
 /// Asks all verifiers, once the freeze has its receipt.
-async fn run<E: Engine>(
-    context: Arc<NodeContext<E>>,
-    parties: Arc<PartyClients>,
-    digest: IntentDigest,
-) {
+async fn run<E: Engine>(context: Arc<NodeContext<E>>, parties: Arc<PartyClients>, digest: IntentDigest) {
     for _ in 0..ATTEMPTS_MAX {
         if let Ok(receipt) = freeze_receipt(&context, &digest).await {
             return ask_all(&context, &parties, &digest, receipt.to_string()).await;
@@ -132,13 +121,8 @@ async fn ask_all<E: Engine>(
     let Some((intent, verifiers)) = known else {
         return;
     };
-    let request = v1::AdviseRequest {
-        intent,
-        freeze_receipt,
-    };
-    let asked = verifiers
-        .iter()
-        .map(|verifier| ask(context, parties, digest, verifier, &request));
+    let request = v1::AdviseRequest { intent, freeze_receipt };
+    let asked = verifiers.iter().map(|verifier| ask(context, parties, digest, verifier, &request));
     join_all(asked).await;
 }
 
@@ -155,8 +139,7 @@ async fn ask<E: Engine>(
         match parties.advise(name, request.clone()).await {
             Response::Answer(bytes) => {
                 let findings = FindingsV1::from_canonical(&bytes).ok();
-                let is_about =
-                    |it: &FindingsV1| it.verifier_id == *name && it.intent_digest == *digest;
+                let is_about = |it: &FindingsV1| it.verifier_id == *name && it.intent_digest == *digest;
                 match findings.filter(is_about) {
                     Some(findings) => context.progress.advised(digest, verifier, &findings),
                     None => {

@@ -44,15 +44,11 @@ pub(super) async fn run<E: Engine>(
     };
     let Ok(signed) = verdict.open::<SentinelVerdictV1>() else {
         let note = "the sentinel's verdict cannot be read";
-        return context
-            .progress
-            .waiting(&digest, Refusal::SentinelRequired, note);
+        return context.progress.waiting(&digest, Refusal::SentinelRequired, note);
     };
     context.progress.verdict(&digest, signed.record());
     if signed.record().verdict != Verdict::Green {
-        return context
-            .progress
-            .abstained(&digest, Refusal::SentinelRequired);
+        return context.progress.abstained(&digest, Refusal::SentinelRequired);
     }
     let Some(command) = command(&context, digest, variant, verdict) else {
         return;
@@ -94,9 +90,7 @@ fn command<E: Engine>(
     variant: AuthorityVariant,
     green: Envelope,
 ) -> Option<RawCommand> {
-    let records_approvals = context
-        .raft
-        .read(|state| state.authority.records_approvals());
+    let records_approvals = context.raft.read(|state| state.authority.records_approvals());
     let support = context.support();
     match variant {
         AuthorityVariant::Human => {
@@ -105,19 +99,11 @@ fn command<E: Engine>(
                 true => Vec::new(),
                 false => support.approvals(&intent_digest),
             };
-            Some(RawCommand::AuthorizeHuman(Box::new(HumanAuthorization {
-                intent_digest,
-                green,
-                approvals,
-            })))
+            Some(RawCommand::AuthorizeHuman(Box::new(HumanAuthorization { intent_digest, green, approvals })))
         }
         AuthorityVariant::Policy => {
             let receipts = support.receipts(&intent_digest);
-            Some(RawCommand::AuthorizePolicy(Box::new(PolicyAuthorization {
-                intent_digest,
-                green,
-                receipts,
-            })))
+            Some(RawCommand::AuthorizePolicy(Box::new(PolicyAuthorization { intent_digest, green, receipts })))
         }
         AuthorityVariant::AgentQuorum => None,
     }
@@ -129,8 +115,6 @@ fn expected_refusal<E: Engine>(context: &NodeContext<E>, command: &RawCommand) -
         Ok(admitted) => admitted,
         Err(refusal) => return Some(refusal),
     };
-    let reply = context
-        .raft
-        .read(|state| decide(&state.authority, &admitted).reply);
+    let reply = context.raft.read(|state| decide(&state.authority, &admitted).reply);
     reply.err().filter(|refusal| *refusal != Refusal::TooEarly)
 }

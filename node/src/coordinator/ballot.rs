@@ -98,11 +98,7 @@ struct Ballot<E> {
 }
 
 /// Runs one ballot to its end: a proposed decision, or a recorded end without one.
-pub(super) async fn run<E: Engine>(
-    context: Arc<NodeContext<E>>,
-    parties: Arc<PartyClients>,
-    digest: IntentDigest,
-) {
+pub(super) async fn run<E: Engine>(context: Arc<NodeContext<E>>, parties: Arc<PartyClients>, digest: IntentDigest) {
     let setup = match setup(&context, &digest).await {
         Ok(setup) => setup,
         Err((refusal, note)) => return context.progress.waiting(&digest, refusal, note),
@@ -115,9 +111,7 @@ pub(super) async fn run<E: Engine>(
             context.progress.verifiers_not_ready(&digest, &statuses);
             let span = receipt_at.elapsed();
             context.metrics.ballot_ended(BallotEnd::Abstained, span);
-            return context
-                .progress
-                .abstained(&digest, Refusal::InsufficientQuorum);
+            return context.progress.abstained(&digest, Refusal::InsufficientQuorum);
         }
     };
     let (input, inputs) = mpsc::unbounded_channel();
@@ -147,8 +141,7 @@ pub(crate) fn long_ballot_ms(parties: &PartyClients) -> u64 {
 }
 
 /// The refusal if this node cannot read the freeze.
-const FREEZE_UNREADABLE: (Refusal, &str) =
-    (Refusal::UnknownIntent, "this node cannot read the freeze");
+const FREEZE_UNREADABLE: (Refusal, &str) = (Refusal::UnknownIntent, "this node cannot read the freeze");
 
 /// The receipt of an intent's freeze, from this node's journal.
 pub(super) async fn freeze_receipt<E: Engine>(
@@ -156,15 +149,8 @@ pub(super) async fn freeze_receipt<E: Engine>(
     digest: &IntentDigest,
 ) -> Result<Receipt, (Refusal, &'static str)> {
     let key = IndexKey::Frozen(*digest).to_bytes();
-    let position = context
-        .raft
-        .find(&key)
-        .ok()
-        .flatten()
-        .ok_or(FREEZE_UNREADABLE)?;
-    let receipt = context
-        .raft
-        .wait_receipt(position, RequiredSigners::Nodes, RECEIPT_DEADLINE);
+    let position = context.raft.find(&key).ok().flatten().ok_or(FREEZE_UNREADABLE)?;
+    let receipt = context.raft.wait_receipt(position, RequiredSigners::Nodes, RECEIPT_DEADLINE);
     let receipt = receipt.await;
     receipt.map_err(|_| {
         let note = "no majority has cosigned the freeze yet";
@@ -173,10 +159,8 @@ pub(super) async fn freeze_receipt<E: Engine>(
 }
 
 /// The refusal if the intent has ended or is decided already.
-const NEEDS_NO_BALLOT: (Refusal, &str) = (
-    Refusal::UnknownIntent,
-    "the intent was withdrawn or decided before the ballot began",
-);
+const NEEDS_NO_BALLOT: (Refusal, &str) =
+    (Refusal::UnknownIntent, "the intent was withdrawn or decided before the ballot began");
 
 /// Terms, intent and freeze receipt, from this node's journal.
 async fn setup<E: Engine>(
@@ -191,18 +175,10 @@ async fn setup<E: Engine>(
         let undecided = live.filter(|it| it.stage == IntentStage::Frozen);
         undecided.map(|it| it.intent.to_canonical())
     });
-    let frozen = FrozenIntent::check(&proof, &bytes.ok_or(NEEDS_NO_BALLOT)?)
-        .map_err(|_| FREEZE_UNREADABLE)?;
-    let no_key = (
-        Refusal::InsufficientQuorum,
-        "the quorum has no key yet; the verifiers are making it",
-    );
+    let frozen = FrozenIntent::check(&proof, &bytes.ok_or(NEEDS_NO_BALLOT)?).map_err(|_| FREEZE_UNREADABLE)?;
+    let no_key = (Refusal::InsufficientQuorum, "the quorum has no key yet; the verifiers are making it");
     let terms = terms(context).ok_or(no_key)?;
-    Ok(BallotSetup {
-        terms,
-        frozen,
-        receipt: receipt.to_string(),
-    })
+    Ok(BallotSetup { terms, frozen, receipt: receipt.to_string() })
 }
 
 /// The voters and rules in force. `None` while the quorum has no key.
@@ -249,11 +225,8 @@ async fn public_key_package(
     }
     let until = Monotonic::now().plus(KEYS_DEADLINE);
     loop {
-        let asked = parties
-            .voters()
-            .map(|it| async move { (it.clone(), parties.fetch_status(&it).await) });
-        let statuses: BTreeMap<VerifierId, VerifierStatus> =
-            join_all(asked).await.into_iter().collect();
+        let asked = parties.voters().map(|it| async move { (it.clone(), parties.fetch_status(&it).await) });
+        let statuses: BTreeMap<VerifierId, VerifierStatus> = join_all(asked).await.into_iter().collect();
         let ready = statuses.values().filter_map(|it| match it {
             VerifierStatus::Ready(package) if Some(package.digest()) == pinned => Some(package),
             _ => None,
@@ -280,18 +253,8 @@ impl<E: Engine> Ballot<E> {
     }
 
     /// Carries out the coordinator's steps and passes it the answers, until the ballot ends.
-    async fn drive(
-        &self,
-        setup: BallotSetup,
-        keys: &PublicKeyPackageV1,
-        mut inputs: mpsc::UnboundedReceiver<Input>,
-    ) {
-        let term = self
-            .context
-            .raft
-            .metrics()
-            .term
-            .saturating_mul(BALLOT_TERMS_PER_RAFT_TERM);
+    async fn drive(&self, setup: BallotSetup, keys: &PublicKeyPackageV1, mut inputs: mpsc::UnboundedReceiver<Input>) {
+        let term = self.context.raft.metrics().term.saturating_mul(BALLOT_TERMS_PER_RAFT_TERM);
         let extra_ms = extra_ms(&self.parties);
         let deadlines = Deadlines {
             seal_by: SEAL_DEADLINE_MS + extra_ms,
@@ -305,10 +268,7 @@ impl<E: Engine> Ballot<E> {
             Ok(started) => started,
             Err(fault) => {
                 let note = fault.to_string();
-                return self
-                    .context
-                    .progress
-                    .waiting(&self.digest, Refusal::StaleRoster, &note);
+                return self.context.progress.waiting(&self.digest, Refusal::StaleRoster, &note);
             }
         };
         loop {
@@ -318,9 +278,7 @@ impl<E: Engine> Ballot<E> {
                     return;
                 }
             }
-            let wake = coordinator
-                .next_timeout()
-                .unwrap_or(BALLOT_DEADLINE_MS + extra_ms);
+            let wake = coordinator.next_timeout().unwrap_or(BALLOT_DEADLINE_MS + extra_ms);
             let wait = Duration::from_millis(wake.saturating_sub(self.now()));
             steps = match world::timeout(wait, inputs.recv()).await {
                 Ok(Some(input)) => self.handle_input(&mut coordinator, input),
@@ -336,11 +294,8 @@ impl<E: Engine> Ballot<E> {
         let request = step.request().map(|(_, request)| request);
         match step {
             Step::Ask { to, term } => {
-                let packet = BallotPacketV1 {
-                    intent: self.intent.clone().into(),
-                    term,
-                    fresh: self.fresh_digest(term),
-                };
+                let packet =
+                    BallotPacketV1 { intent: self.intent.clone().into(), term, fresh: self.fresh_digest(term) };
                 let call = VerifierRequest::Ballot(v1::BallotRequest {
                     packet: packet.to_canonical(),
                     freeze_receipt: self.receipt.to_string(),
@@ -348,17 +303,13 @@ impl<E: Engine> Ballot<E> {
                 self.ask(to, request, call);
             }
             Step::Open { to, sheet } if coordinator.sheet() == Some(&sheet) => {
-                let call = VerifierRequest::Open(v1::OpenRequest {
-                    sheet: sheet.to_canonical(),
-                });
+                let call = VerifierRequest::Open(v1::OpenRequest { sheet: sheet.to_canonical() });
                 self.ask(to, request, call);
             }
             // The coordinator has changed to another sheet since.
             Step::Open { .. } => {}
             Step::Sign { to, package } => {
-                let call = VerifierRequest::Sign(v1::SignRequest {
-                    package: package.to_canonical(),
-                });
+                let call = VerifierRequest::Sign(v1::SignRequest { package: package.to_canonical() });
                 self.ask(to, request, call);
             }
             Step::Sentinel => self.ask_sentinel(),
@@ -389,9 +340,7 @@ impl<E: Engine> Ballot<E> {
     /// people want to see them early.
     fn fetch_approval_findings(&self, coordinator: &Coordinator) {
         let approvals = coordinator.votes().map(Signed::record);
-        approvals
-            .filter(|vote| vote.verdict == VoteVerdict::Approve)
-            .for_each(|vote| self.fetch_findings(vote));
+        approvals.filter(|vote| vote.verdict == VoteVerdict::Approve).for_each(|vote| self.fetch_findings(vote));
     }
 
     /// Fetches the reasons for a vote in a separate task, for people.
@@ -461,8 +410,7 @@ impl<E: Engine> Ballot<E> {
     /// Asks the sentinel until it answers or the ballot ends. Its silence is not a verdict.
     fn ask_sentinel(&self) {
         let (parties, input) = (Arc::clone(&self.parties), self.input.clone());
-        let (context, digest, receipt) =
-            (Arc::clone(&self.context), self.digest, self.receipt.clone());
+        let (context, digest, receipt) = (Arc::clone(&self.context), self.digest, self.receipt.clone());
         world::spawn(async move {
             while !input.is_closed() {
                 if let Some(verdict) = parties.verdict(&receipt).await {
@@ -482,9 +430,7 @@ impl<E: Engine> Ballot<E> {
             Input::Verdict(envelope) => {
                 let steps = coordinator.handle_verdict(&envelope, now);
                 // The coordinator accepts only verdicts that the sentinel has signed.
-                if let (Ok(_), Ok(verdict)) =
-                    (&steps, SentinelVerdictV1::from_canonical(&envelope.body.0))
-                {
+                if let (Ok(_), Ok(verdict)) = (&steps, SentinelVerdictV1::from_canonical(&envelope.body.0)) {
                     self.context.progress.verdict(&self.digest, &verdict);
                 }
                 self.steps_or_note("sentinel", steps)
@@ -499,14 +445,10 @@ impl<E: Engine> Ballot<E> {
             }
             Input::Voter(from, request, Response::Refused(refusal, opened)) => {
                 tracing::warn!({ INTENT_ID } = %self.digest, verifier = %from, %refusal, "a verifier refused");
-                self.context
-                    .progress
-                    .voter_refused(&self.digest, &from, refusal);
+                self.context.progress.voter_refused(&self.digest, &from, refusal);
                 let opened = opened.and_then(|it| SealSheetV1::from_canonical(&it).ok());
                 match (request, opened) {
-                    (Request::Sheet(_), Some(sheet)) => {
-                        coordinator.handle_other_sheet(&from, sheet, now)
-                    }
+                    (Request::Sheet(_), Some(sheet)) => coordinator.handle_other_sheet(&from, sheet, now),
                     _ => coordinator.handle_refusal(&from, request, refusal, now),
                 }
             }
@@ -527,10 +469,7 @@ impl<E: Engine> Ballot<E> {
         let progress = &self.context.progress;
         let envelope = || Envelope::from_canonical(bytes).ok();
         let unreadable = || {
-            progress.note(
-                &self.digest,
-                &format!("{from} sent an answer that cannot be read"),
-            );
+            progress.note(&self.digest, &format!("{from} sent an answer that cannot be read"));
             Vec::new()
         };
         match request {
@@ -538,9 +477,7 @@ impl<E: Engine> Ballot<E> {
                 let Ok(answer) = SealedAnswerV1::from_canonical(bytes) else {
                     return unreadable();
                 };
-                let late = coordinator
-                    .sheet()
-                    .is_some_and(|it| it.seal_of(from).is_none());
+                let late = coordinator.sheet().is_some_and(|it| it.seal_of(from).is_none());
                 progress.sealed(&self.digest, from, late);
                 self.steps_or_note(from, coordinator.handle_sealed(from, answer, now))
             }
@@ -574,16 +511,10 @@ impl<E: Engine> Ballot<E> {
 
     /// Returns the next steps. If the answer was invalid, notes that for people and returns no
     /// steps.
-    fn steps_or_note(
-        &self,
-        from: impl std::fmt::Display,
-        steps: Result<Vec<Step>, AnswerFault>,
-    ) -> Vec<Step> {
+    fn steps_or_note(&self, from: impl std::fmt::Display, steps: Result<Vec<Step>, AnswerFault>) -> Vec<Step> {
         steps.unwrap_or_else(|fault| {
             tracing::warn!({ INTENT_ID } = %self.digest, %from, %fault, "ignored an invalid answer");
-            self.context
-                .progress
-                .note(&self.digest, &format!("{from}: {fault}"));
+            self.context.progress.note(&self.digest, &format!("{from}: {fault}"));
             Vec::new()
         })
     }

@@ -117,11 +117,7 @@ struct Probe {
 
 impl Probe {
     fn answered(report: v1::PartyReport) -> Probe {
-        Probe {
-            report,
-            unreached_since: None,
-            at: Monotonic::now(),
-        }
+        Probe { report, unreached_since: None, at: Monotonic::now() }
     }
 }
 
@@ -136,14 +132,8 @@ struct VerifierLinks {
 }
 
 impl VerifierLinks {
-    fn new(
-        dialer: &Dialer,
-        name: &str,
-        address: &str,
-    ) -> Result<(VerifierId, VerifierLinks), TransportError> {
-        let verifier = name
-            .parse()
-            .map_err(|_| TransportError::NotAnAddress(format!("verifiers.{name}")))?;
+    fn new(dialer: &Dialer, name: &str, address: &str) -> Result<(VerifierId, VerifierLinks), TransportError> {
+        let verifier = name.parse().map_err(|_| TransportError::NotAnAddress(format!("verifiers.{name}")))?;
         let connect = || link(dialer, Role::Verifier, name, address);
         let link = connect()?;
         let links = VerifierLinks {
@@ -179,9 +169,7 @@ impl PartyClients {
         let name = roster.sentinel.name.as_str();
         let connect = || {
             let address = addresses.sentinel.as_ref();
-            address
-                .map(|it| link(dialer, Role::Sentinel, name, it))
-                .transpose()
+            address.map(|it| link(dialer, Role::Sentinel, name, it)).transpose()
         };
         let sentinel = connect()?.map(|link| {
             let client = SentinelClient::with_interceptor(link.channel(), link.interceptor());
@@ -202,17 +190,12 @@ impl PartyClients {
 
     /// Calls the verifiers of this roster from now on, and forgets the others.
     pub(crate) fn follow(&self, roster: &RosterV1) {
-        let mut addresses = self
-            .dialer
-            .directory()
-            .addresses(Service::Verifier, &self.configured);
+        let mut addresses = self.dialer.directory().addresses(Service::Verifier, &self.configured);
         addresses.retain(|name, _| roster.has_seat(name));
         let mut verifiers = self.verifiers();
         verifiers.retain(|id, links| addresses.get(id.as_str()) == Some(&links.address));
         addresses.retain(|name, _| verifiers.keys().all(|id| id.as_str() != name));
-        let new = addresses
-            .iter()
-            .filter_map(|(name, it)| VerifierLinks::new(&self.dialer, name, it).ok());
+        let new = addresses.iter().filter_map(|(name, it)| VerifierLinks::new(&self.dialer, name, it).ok());
         verifiers.extend(new);
     }
 
@@ -223,9 +206,7 @@ impl PartyClients {
     }
 
     fn verifiers(&self) -> MutexGuard<'_, BTreeMap<VerifierId, VerifierLinks>> {
-        self.verifiers
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.verifiers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn client(&self, verifier: &VerifierId) -> Option<VerifierConnection> {
@@ -272,32 +253,21 @@ impl PartyClients {
         let answers_probe = match party {
             Party::Sentinel => {
                 let answer = pins::meet(link, None, READ_DEADLINE).await;
-                let note = |it: pins::PartyInfo| {
-                    self.reports()
-                        .insert(Party::Sentinel, Probe::answered(it.report))
-                };
+                let note = |it: pins::PartyInfo| self.reports().insert(Party::Sentinel, Probe::answered(it.report));
                 answer.map(note).is_ok()
             }
             Party::Verifier(id) => {
-                let mut client =
-                    VerifierClient::with_interceptor(link.channel(), link.interceptor());
+                let mut client = VerifierClient::with_interceptor(link.channel(), link.interceptor());
                 let call = world::timeout(READ_DEADLINE, client.key(v1::KeyRequest {})).await;
                 let answer = call.ok().and_then(Result::ok);
-                answer
-                    .map(|it| self.note_key_response(id, it.get_ref()))
-                    .is_some()
+                answer.map(|it| self.note_key_response(id, it.get_ref())).is_some()
             }
         };
         let answered = self.answered.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_reached = answers_probe
-            || answered
-                .get(party)
-                .is_some_and(|at| at.elapsed() < READ_DEADLINE);
+        let is_reached = answers_probe || answered.get(party).is_some_and(|at| at.elapsed() < READ_DEADLINE);
         if !is_reached {
             let mut reports = self.reports();
-            let probe = reports
-                .entry(party.clone())
-                .or_insert_with(|| Probe::answered(v1::PartyReport::default()));
+            let probe = reports.entry(party.clone()).or_insert_with(|| Probe::answered(v1::PartyReport::default()));
             probe.at = Monotonic::now();
             probe.unreached_since.get_or_insert(probe.at);
         }
@@ -328,9 +298,7 @@ impl PartyClients {
         let reports = self.reports();
         let listed = reports.iter().map(|(party, probe)| {
             let mut report = probe.report.clone();
-            let unreached = probe
-                .unreached_since
-                .map_or(Duration::ZERO, |it| it.elapsed());
+            let unreached = probe.unreached_since.map_or(Duration::ZERO, |it| it.elapsed());
             report.unreached_ms = u64::try_from(unreached.as_millis()).unwrap_or(u64::MAX);
             report.party = match party {
                 Party::Sentinel => sentinel.clone().unwrap_or_default(),
@@ -351,35 +319,22 @@ impl PartyClients {
             judged: answer.judged.clone(),
             ..v1::PartyReport::default()
         };
-        self.reports()
-            .insert(Party::Verifier(verifier.clone()), Probe::answered(report));
+        self.reports().insert(Party::Verifier(verifier.clone()), Probe::answered(report));
         let needed = Duration::from_millis(answer.evaluation_ms.min(EVALUATION_MS_MAX));
-        let mut times = self
-            .extra_times
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut times = self.extra_times.lock().unwrap_or_else(PoisonError::into_inner);
         times.insert(verifier.clone(), needed.saturating_sub(EVALUATION_USUAL));
     }
 
     /// The build that each verifier has reported last. Only the leader asks regularly.
     pub(crate) fn builds(&self) -> BTreeMap<VerifierId, String> {
-        self.verifiers()
-            .iter()
-            .filter_map(|(id, it)| Some((id.clone(), it.build_id.clone()?)))
-            .collect()
+        self.verifiers().iter().filter_map(|(id, it)| Some((id.clone(), it.build_id.clone()?))).collect()
     }
 
     /// How much longer than usual the slowest verifier may evaluate.
     pub(crate) fn extra_time(&self) -> Duration {
         let voters = self.voters();
-        let times = self
-            .extra_times
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        voters
-            .filter_map(|it| times.get(&it).copied())
-            .max()
-            .unwrap_or_default()
+        let times = self.extra_times.lock().unwrap_or_else(PoisonError::into_inner);
+        voters.filter_map(|it| times.get(&it).copied()).max().unwrap_or_default()
     }
 
     fn note_answer(&self, party: Party) {
@@ -413,46 +368,31 @@ impl PartyClients {
     }
 
     /// Asks a verifier for advice on an intent that persons decide. An answer has its findings.
-    pub(super) async fn advise(
-        &self,
-        verifier: &VerifierId,
-        request: v1::AdviseRequest,
-    ) -> Response {
+    pub(super) async fn advise(&self, verifier: &VerifierId, request: v1::AdviseRequest) -> Response {
         use v1::advise_response::Result as Advice;
         use v1::voter_answer::Result as Wire;
         let Some(mut client) = self.client(verifier) else {
             return Response::Silent;
         };
-        let Ok(Ok(answer)) =
-            world::timeout(VOTER_DEADLINE + self.extra_time(), client.advise(request)).await
-        else {
+        let Ok(Ok(answer)) = world::timeout(VOTER_DEADLINE + self.extra_time(), client.advise(request)).await else {
             return Response::Silent;
         };
         let result = answer.into_inner().result.map(|it| match it {
             Advice::Findings(bytes) => Wire::Answer(bytes),
             Advice::Refusal(code) => Wire::Refusal(code),
         });
-        response(v1::VoterAnswer {
-            result,
-            opened_sheet: None,
-        })
+        response(v1::VoterAnswer { result, opened_sheet: None })
     }
 
     /// Asks a witness to cosign a head. `None` if the witness was not reached or refuses.
-    pub(crate) async fn witness(
-        &self,
-        witness: &VerifierId,
-        request: v1::WitnessRequest,
-    ) -> Option<WitnessAnswer> {
+    pub(crate) async fn witness(&self, witness: &VerifierId, request: v1::WitnessRequest) -> Option<WitnessAnswer> {
         use v1::witness_response::Result as Wire;
         let mut client = self.client(witness)?;
         let call = world::timeout(WITNESS_DEADLINE, client.witness(request)).await;
         match call.ok()?.ok()?.into_inner().result? {
             Wire::Cosignature(line) => line.parse().ok().map(WitnessAnswer::Cosigned),
             Wire::Last(text) if text.is_empty() => Some(WitnessAnswer::Last(None)),
-            Wire::Last(text) => Note::parse(&text)
-                .ok()
-                .map(|note| WitnessAnswer::Last(Some(note))),
+            Wire::Last(text) => Note::parse(&text).ok().map(|note| WitnessAnswer::Last(Some(note))),
             Wire::Begin(size) => Some(WitnessAnswer::Begin(size)),
             Wire::Refused(why) => {
                 let why = v1::Unwitnessed::try_from(why).unwrap_or_default();
@@ -470,9 +410,7 @@ impl PartyClients {
     /// Asks a verifier to open its vote for a sheet that was decided without it.
     async fn open_late(&self, verifier: &VerifierId, sheet: &SealSheetV1) -> Option<Envelope> {
         let mut client = self.client(verifier)?;
-        let request = v1::OpenRequest {
-            sheet: sheet.to_canonical(),
-        };
+        let request = v1::OpenRequest { sheet: sheet.to_canonical() };
         let call = world::timeout(READ_DEADLINE, client.open(request)).await;
         match response(call.ok()?.ok()?.into_inner()) {
             Response::Answer(bytes) => Envelope::from_canonical(&bytes).ok(),
@@ -481,15 +419,9 @@ impl PartyClients {
     }
 
     /// Fetches findings from a verifier. `None` unless the bytes match the digest.
-    pub(super) async fn findings(
-        &self,
-        verifier: &VerifierId,
-        digest: &Digest,
-    ) -> Option<FindingsV1> {
+    pub(super) async fn findings(&self, verifier: &VerifierId, digest: &Digest) -> Option<FindingsV1> {
         let mut client = self.client(verifier)?;
-        let request = v1::FindingsRequest {
-            digest: digest.0.to_vec(),
-        };
+        let request = v1::FindingsRequest { digest: digest.0.to_vec() };
         let call = world::timeout(READ_DEADLINE, client.findings(request)).await;
         let bytes = call.ok()?.ok()?.into_inner().findings?;
         if Digest::of(&bytes) != *digest {
@@ -499,10 +431,7 @@ impl PartyClients {
     }
 
     /// Fetches the findings of several verifiers: the reasons for their votes.
-    pub(crate) async fn fetch_all_findings(
-        &self,
-        votes: &[(VerifierId, Digest)],
-    ) -> BTreeMap<VerifierId, FindingsV1> {
+    pub(crate) async fn fetch_all_findings(&self, votes: &[(VerifierId, Digest)]) -> BTreeMap<VerifierId, FindingsV1> {
         let asked = votes.iter().map(|(verifier, digest)| async move {
             let found = self.findings(verifier, digest).await?;
             (found.verifier_id == *verifier).then(|| (verifier.clone(), found))
@@ -521,9 +450,7 @@ impl PartyClients {
             let vote = self.open_late(&line.verifier_id, sheet).await?;
             // Ignore a vote that differs from the sealed one.
             let sealed = vote.digest() == line.seal;
-            let record = VoteV1::from_canonical(&vote.body.0)
-                .ok()
-                .filter(|_| sealed)?;
+            let record = VoteV1::from_canonical(&vote.body.0).ok().filter(|_| sealed)?;
             Some((line.verifier_id.clone(), record))
         });
         join_all(asked).await.into_iter().flatten().collect()
@@ -534,9 +461,7 @@ impl PartyClients {
     pub(super) async fn verdict(&self, freeze_receipt: &str) -> Option<Envelope> {
         let (_, client) = self.sentinel.as_ref()?;
         let mut client = client.clone();
-        let request = v1::EvaluateRequest {
-            freeze_receipt: freeze_receipt.to_owned(),
-        };
+        let request = v1::EvaluateRequest { freeze_receipt: freeze_receipt.to_owned() };
         let call = world::timeout(SENTINEL_DEADLINE, client.evaluate(request)).await;
         match call.ok()? {
             Ok(answer) => {
@@ -553,8 +478,7 @@ impl PartyClients {
 
 fn link(dialer: &Dialer, role: Role, name: &str, address: &str) -> Result<Link, TransportError> {
     let organism = dialer.identity().organism;
-    let peer = PeerIdentity::new(organism, role, name)
-        .map_err(|_| TransportError::NotAnAddress(name.to_owned()))?;
+    let peer = PeerIdentity::new(organism, role, name).map_err(|_| TransportError::NotAnAddress(name.to_owned()))?;
     dialer.channel(address, &peer)
 }
 
@@ -578,12 +502,7 @@ mod tests {
     #[test]
     fn an_unknown_code_is_a_refusal_and_an_empty_answer_is_silence() {
         use v1::voter_answer::Result as Wire;
-        let parsed = |result| {
-            response(v1::VoterAnswer {
-                result,
-                opened_sheet: None,
-            })
-        };
+        let parsed = |result| response(v1::VoterAnswer { result, opened_sheet: None });
         assert_eq!(parsed(None), Response::Silent);
         let answer = parsed(Some(Wire::Answer(vec![1])));
         assert_eq!(answer, Response::Answer(vec![1]));

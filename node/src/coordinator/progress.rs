@@ -9,8 +9,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use redlatch_proto::v1;
 use redlatch_types::records::{
-    CountedVote, FindingV1, FindingsV1, RosterV1, RosterVerifier, SentinelVerdictV1, Verdict,
-    VoteV1,
+    CountedVote, FindingV1, FindingsV1, RosterV1, RosterVerifier, SentinelVerdictV1, Verdict, VoteV1,
 };
 use redlatch_types::{IntentDigest, Refusal, VerifierId};
 
@@ -59,16 +58,10 @@ impl Progress {
     /// Changes the record of an intent, and creates it first if it is missing.
     fn change(&self, digest: &IntentDigest, change: impl FnOnce(&mut DecisionRecord)) {
         let mut guard = self.lock();
-        let DecisionRecords {
-            last_number,
-            by_intent,
-        } = &mut *guard;
+        let DecisionRecords { last_number, by_intent } = &mut *guard;
         change(by_intent.entry(*digest).or_insert_with(|| {
             *last_number += 1;
-            DecisionRecord {
-                number: *last_number,
-                ..DecisionRecord::default()
-            }
+            DecisionRecord { number: *last_number, ..DecisionRecord::default() }
         }));
         if by_intent.len() > INTENTS_MAX {
             let oldest = by_intent.iter().min_by_key(|(_, it)| it.number);
@@ -95,11 +88,7 @@ impl Progress {
     }
 
     /// Records the state of each verifier, because too few can vote.
-    pub(super) fn verifiers_not_ready(
-        &self,
-        digest: &IntentDigest,
-        statuses: &BTreeMap<VerifierId, VerifierStatus>,
-    ) {
+    pub(super) fn verifiers_not_ready(&self, digest: &IntentDigest, statuses: &BTreeMap<VerifierId, VerifierStatus>) {
         for (verifier, status) in statuses {
             let word = match status {
                 VerifierStatus::Ready(_) => "ready",
@@ -110,12 +99,7 @@ impl Progress {
         }
     }
 
-    fn vote(
-        &self,
-        digest: &IntentDigest,
-        verifier: &VerifierId,
-        change: impl FnOnce(&mut v1::ProgressVote),
-    ) {
+    fn vote(&self, digest: &IntentDigest, verifier: &VerifierId, change: impl FnOnce(&mut v1::ProgressVote)) {
         self.change(digest, |it| {
             if let Some(vote) = it.votes.get_mut(verifier) {
                 change(vote);
@@ -135,12 +119,7 @@ impl Progress {
     }
 
     /// Records a verifier's refusal.
-    pub(super) fn voter_refused(
-        &self,
-        digest: &IntentDigest,
-        verifier: &VerifierId,
-        refusal: Refusal,
-    ) {
+    pub(super) fn voter_refused(&self, digest: &IntentDigest, verifier: &VerifierId, refusal: Refusal) {
         self.vote(digest, verifier, |vote| {
             if vote.state == "silent" {
                 vote.state = "refused".to_owned();
@@ -169,12 +148,7 @@ impl Progress {
     }
 
     /// Records a verifier's advice on an intent that persons decide.
-    pub(super) fn advised(
-        &self,
-        digest: &IntentDigest,
-        verifier: &RosterVerifier,
-        findings: &FindingsV1,
-    ) {
+    pub(super) fn advised(&self, digest: &IntentDigest, verifier: &RosterVerifier, findings: &FindingsV1) {
         let advice = v1::Advice {
             verifier: verifier.verifier_id.to_string(),
             failure_domain: verifier.failure_domain.to_string(),
@@ -216,11 +190,7 @@ impl Progress {
 
     /// Records that the journal refused a step.
     pub(super) fn refused(&self, digest: &IntentDigest, refusal: Refusal) {
-        self.waiting(
-            digest,
-            refusal,
-            &format!("the journal refused a step: {refusal}"),
-        );
+        self.waiting(digest, refusal, &format!("the journal refused a step: {refusal}"));
     }
 
     /// Records that the ballot ended without a decision. This is final, unless only the sentinel's
@@ -261,10 +231,7 @@ impl Progress {
             verdict: record.verdict.clone(),
             verdict_reason: record.verdict_reason.clone(),
             votes: record.votes.values().cloned().collect(),
-            refusal: record
-                .refusal
-                .map(|it| it.code().to_owned())
-                .unwrap_or_default(),
+            refusal: record.refusal.map(|it| it.code().to_owned()).unwrap_or_default(),
             over: record.over,
             notes: record.notes.clone(),
             advice: record.advice.values().cloned().collect(),
@@ -277,11 +244,7 @@ impl Progress {
 fn note_once(record: &mut DecisionRecord, note: &str) {
     if record.notes.len() < NOTES_MAX && record.notes.last().is_none_or(|last| last != note) {
         let is_last = record.notes.len() + 1 == NOTES_MAX;
-        let note = if is_last {
-            "later notes are left out"
-        } else {
-            note
-        };
+        let note = if is_last { "later notes are left out" } else { note };
         record.notes.push(note.to_owned());
     }
 }
@@ -322,9 +285,7 @@ pub(crate) fn unopened_vote(
         state: if vote.is_some() { "late" } else { "sealed" }.to_owned(),
         verdict: vote.map(|it| it.verdict.to_string()).unwrap_or_default(),
         refusal: String::new(),
-        findings_digest: vote
-            .map(|it| it.findings_digest.0.to_vec())
-            .unwrap_or_default(),
+        findings_digest: vote.map(|it| it.findings_digest.0.to_vec()).unwrap_or_default(),
         findings: findings.map(finding_lines).unwrap_or_default(),
     }
 }
@@ -350,10 +311,7 @@ mod tests {
         for n in 0..2 * NOTES_MAX {
             progress.note(&intent(1), &n.to_string());
         }
-        assert_eq!(
-            progress.of(&intent(1)).expect("known").notes.len(),
-            NOTES_MAX
-        );
+        assert_eq!(progress.of(&intent(1)).expect("known").notes.len(), NOTES_MAX);
     }
 
     #[test]
@@ -379,11 +337,8 @@ mod tests {
             policy_digest: Digest::ZERO,
             admission_optional: None,
         };
-        let findings = FindingsV1 {
-            intent_digest: intent(1),
-            verifier_id: verifier.verifier_id.clone(),
-            findings: Vec::new(),
-        };
+        let findings =
+            FindingsV1 { intent_digest: intent(1), verifier_id: verifier.verifier_id.clone(), findings: Vec::new() };
         progress.advised(&intent(1), &verifier, &findings);
         progress.advised(&intent(1), &verifier, &findings);
         let shown = progress.of(&intent(1)).expect("known");
@@ -397,11 +352,8 @@ mod tests {
         let progress = Progress::default();
         progress.abstained(&intent(1), Refusal::InsufficientQuorum);
         progress.forget();
-        let findings = FindingsV1 {
-            intent_digest: intent(1),
-            verifier_id: "va".parse().expect("a name"),
-            findings: Vec::new(),
-        };
+        let findings =
+            FindingsV1 { intent_digest: intent(1), verifier_id: "va".parse().expect("a name"), findings: Vec::new() };
         progress.record_findings(&intent(1), &findings);
         assert!(progress.of(&intent(1)).is_none());
     }

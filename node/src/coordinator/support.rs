@@ -69,35 +69,26 @@ impl Support {
         receipts: &[Vec<u8>],
     ) -> Result<(), Refusal> {
         let live = authority.intents.get(&intent);
-        let live = live
-            .filter(|it| it.stage == IntentStage::Frozen)
-            .ok_or(Refusal::UnknownIntent)?;
+        let live = live.filter(|it| it.stage == IntentStage::Frozen).ok_or(Refusal::UnknownIntent)?;
         if live.intent.required_authority_variant != AuthorityVariant::Policy {
             return Err(Refusal::WrongVariant);
         }
         let room = self.intents.contains_key(&intent) || self.intents.len() < INTENTS_MAX;
-        let bounded = receipts.len() <= POLICY_RECEIPTS_MAX
-            && receipts.iter().all(|it| it.len() <= RECEIPT_BYTES_MAX);
+        let bounded = receipts.len() <= POLICY_RECEIPTS_MAX && receipts.iter().all(|it| it.len() <= RECEIPT_BYTES_MAX);
         if !room || !bounded {
             return Err(Refusal::LimitExceeded);
         }
         let mut valid = BTreeMap::new();
         for bytes in receipts {
             let envelope = Envelope::from_canonical(bytes).map_err(|_| Refusal::NotCanonical)?;
-            envelope
-                .open::<GateReceiptV1>()
-                .map_err(|_| Refusal::BadSignature)?;
+            envelope.open::<GateReceiptV1>().map_err(|_| Refusal::BadSignature)?;
             let digest = envelope.evidence_digest();
             if !live.intent.evidence.contains(&digest) {
                 return Err(Refusal::CandidateMismatch);
             }
             valid.insert(digest, envelope);
         }
-        self.intents
-            .entry(intent)
-            .or_default()
-            .receipts
-            .extend(valid);
+        self.intents.entry(intent).or_default().receipts.extend(valid);
         Ok(())
     }
 
@@ -141,9 +132,7 @@ impl Support {
     /// refuse the others too.
     pub(crate) fn prune(&mut self, authority: &Authority) {
         self.intents.retain(|digest, evidence| {
-            evidence
-                .approvals
-                .retain(|_, (_, approval)| check_approval(authority, approval).is_ok());
+            evidence.approvals.retain(|_, (_, approval)| check_approval(authority, approval).is_ok());
             let live = authority.intents.get(digest);
             let frozen = live.is_some_and(|it| it.stage == IntentStage::Frozen);
             frozen && !(evidence.approvals.is_empty() && evidence.receipts.is_empty())

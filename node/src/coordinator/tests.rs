@@ -24,11 +24,7 @@ fn a_frozen_quorum_intent_needs_a_ballot_until_it_expires() {
     let digest = freeze_landing(&mut world);
     assert_eq!(due_steps(&world), BTreeMap::from([(digest, Due::Ballot)]));
     let authority = &world.state.authority;
-    assert_eq!(
-        next(authority, &digest),
-        None,
-        "an undecided intent needs a decision first"
-    );
+    assert_eq!(next(authority, &digest), None, "an undecided intent needs a decision first");
     let expires_at = world.intent(digest).expires_at;
     world.state.authority.clock.state_time = expires_at;
     assert!(due_steps(&world).is_empty());
@@ -64,10 +60,7 @@ fn pauses_a_step_only_while_the_same_step_is_due() {
 #[tokio::test]
 async fn the_end_of_a_step_wakes_the_coordinator() {
     let (ended, wake) = (Arc::new(AtomicBool::new(false)), Arc::new(Notify::new()));
-    let signal = EndSignal {
-        ended: Arc::clone(&ended),
-        wake: Arc::clone(&wake),
-    };
+    let signal = EndSignal { ended: Arc::clone(&ended), wake: Arc::clone(&wake) };
     drop(signal);
     wake.notified().await;
     assert!(ended.load(Ordering::Acquire));
@@ -92,10 +85,7 @@ fn a_removed_transaction_needs_no_step() {
     let live = world.state.authority.intents.get_mut(&digest);
     let transaction = TransactionId(Digest::of(b"transaction"));
     live.expect("live").stage = IntentStage::InTransaction(transaction);
-    assert!(
-        due_steps(&world).is_empty(),
-        "a missing transaction has ended"
-    );
+    assert!(due_steps(&world).is_empty(), "a missing transaction has ended");
     assert_eq!(next(&world.state.authority, &digest), None);
 }
 
@@ -110,26 +100,15 @@ fn enough_valid_approvals_start_a_decision_and_forged_ones_are_refused() {
     // Alice has already approved the amendment, so the journal expects a higher counter of her
     // authenticator.
     let zero = Digest::ZERO;
-    alice
-        .authenticator
-        .assert("localhost", "https://localhost", &zero);
-    let challenges_of_alice = [
-        world.challenge(digest, &alice),
-        world.challenge(digest, &alice),
-    ];
+    alice.authenticator.assert("localhost", "https://localhost", &zero);
+    let challenges_of_alice = [world.challenge(digest, &alice), world.challenge(digest, &alice)];
     let challenge_of_bob = world.challenge(digest, &bob);
     let authority = |world: &World| world.state.authority.clone();
     let mut support = Support::default();
 
     let good = world.approve(challenges_of_alice[0], &mut alice);
-    let forged = HumanApprovalV1 {
-        signature: Bytes(vec![0; 70]),
-        ..good.clone()
-    };
-    let for_bobs_challenge = HumanApprovalV1 {
-        challenge_id: challenge_of_bob,
-        ..good.clone()
-    };
+    let forged = HumanApprovalV1 { signature: Bytes(vec![0; 70]), ..good.clone() };
+    let for_bobs_challenge = HumanApprovalV1 { challenge_id: challenge_of_bob, ..good.clone() };
     for invalid in [forged, for_bobs_challenge] {
         let outcome = support.approve(&authority(&world), invalid);
         assert_eq!(outcome, Err(Refusal::BadAssertion));
@@ -138,11 +117,7 @@ fn enough_valid_approvals_start_a_decision_and_forged_ones_are_refused() {
     assert_eq!(support.approve(&authority(&world), good), Ok(digest));
     let again = world.approve(challenges_of_alice[1], &mut alice);
     assert_eq!(support.approve(&authority(&world), again), Ok(digest));
-    assert_eq!(
-        support.persons(&digest),
-        1,
-        "two approvals of one person count once"
-    );
+    assert_eq!(support.persons(&digest), 1, "two approvals of one person count once");
     assert!(due(&authority(&world), &support).is_empty());
     let other = world.approve(challenge_of_bob, &mut bob);
     assert_eq!(support.approve(&authority(&world), other), Ok(digest));
@@ -155,11 +130,7 @@ fn enough_valid_approvals_start_a_decision_and_forged_ones_are_refused() {
     let mut moved = authority(&world);
     let governance = moved.governance.as_mut().expect("after genesis");
     let key = human_key("alice", OWNER).id();
-    governance
-        .human_keys
-        .get_mut(&key)
-        .expect("enrolled")
-        .counter = 99;
+    governance.human_keys.get_mut(&key).expect("enrolled").counter = 99;
     support.prune(&moved);
     assert_eq!(support.persons(&digest), 1);
     assert_eq!(support.approvals(&digest)[0].challenge_id, challenge_of_bob);
@@ -188,10 +159,7 @@ fn a_committed_change_is_activated_unless_a_stop_covers_it() {
     assert!(due_steps(&world).is_empty());
     world.state = before;
     world.ok(RawCommand::Activate(transaction));
-    assert!(
-        due_steps(&world).is_empty(),
-        "an active change needs no step"
-    );
+    assert!(due_steps(&world).is_empty(), "an active change needs no step");
 }
 
 #[test]
@@ -231,14 +199,8 @@ fn accepts_only_receipts_that_the_intent_names() {
         support.add_receipts(&authority, digest, &bytes)
     };
     let other = gate_receipt(&world, 1, |_| {}, RUNNER + 1);
-    assert_eq!(
-        add_receipts(&[&named, &other]),
-        Err(Refusal::CandidateMismatch)
-    );
-    let unsigned = Envelope {
-        signature: Signature([0; 64]),
-        ..named.clone()
-    };
+    assert_eq!(add_receipts(&[&named, &other]), Err(Refusal::CandidateMismatch));
+    let unsigned = Envelope { signature: Signature([0; 64]), ..named.clone() };
     assert_eq!(add_receipts(&[&unsigned]), Err(Refusal::BadSignature));
     let many = vec![&named; limits::POLICY_RECEIPTS_MAX + 1];
     assert_eq!(add_receipts(&many), Err(Refusal::LimitExceeded));
@@ -246,15 +208,9 @@ fn accepts_only_receipts_that_the_intent_names() {
     assert_eq!(add_receipts(&[&named]), Ok(()), "a repeat has no effect");
     assert_eq!(support.receipts(&digest), [named]);
     let policy = Due::Approvals(AuthorityVariant::Policy);
-    assert_eq!(
-        due(&authority, &support),
-        BTreeMap::from([(digest, policy)])
-    );
+    assert_eq!(due(&authority, &support), BTreeMap::from([(digest, policy)]));
     let unknown = IntentDigest(Digest::ZERO);
-    assert_eq!(
-        support.add_receipts(&authority, unknown, &[]),
-        Err(Refusal::UnknownIntent)
-    );
+    assert_eq!(support.add_receipts(&authority, unknown, &[]), Err(Refusal::UnknownIntent));
 }
 
 #[test]

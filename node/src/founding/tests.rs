@@ -18,12 +18,7 @@ fn beginning(mut genesis: GenesisV1, age_ms: i64, bundle: Option<Digest>) -> Beg
 
 /// The words of all parties but n1, in the node's own scope.
 fn words(beginning: &Beginning<SimEngine>) -> Vec<Envelope> {
-    let scope = beginning
-        .agreement
-        .as_ref()
-        .expect("a bundle")
-        .speaker
-        .scope;
+    let scope = beginning.agreement.as_ref().expect("a bundle").speaker.scope;
     let parties = parties(&production_genesis()).into_iter();
     let others = parties.filter(|it| it.name != "node/n1");
     let word = |party: redlatch_types::founding::FoundingParty| {
@@ -62,10 +57,7 @@ fn refuses_a_genesis_from_the_future_and_a_missing_bundle() {
 
 #[test]
 fn a_development_node_waits_for_no_words() {
-    assert_eq!(
-        beginning(development_genesis(), 1_000, None).waits_for(),
-        None
-    );
+    assert_eq!(beginning(development_genesis(), 1_000, None).waits_for(), None);
 }
 
 /// The disk may have a journal that the node has not read yet.

@@ -25,21 +25,14 @@ pub(super) enum Access {
 }
 
 /// The subject that the caller's certificate names, if it is revoked.
-pub(super) fn revoked<'a>(
-    authority: &'a Authority,
-    caller: &PeerIdentity,
-) -> Option<&'a ClientIdentityV1> {
+pub(super) fn revoked<'a>(authority: &'a Authority, caller: &PeerIdentity) -> Option<&'a ClientIdentityV1> {
     let subjects = &authority.governance.as_ref()?.subjects;
     let subject = subjects.get(&caller.name.parse().ok()?)?;
     (!caller.role.is_fixed() && subject.revoked_at_optional.is_some()).then_some(subject)
 }
 
 /// Refuses a revoked caller, unless `access` includes it.
-pub(super) fn check(
-    authority: &Authority,
-    caller: &PeerIdentity,
-    access: Access,
-) -> Result<(), Status> {
+pub(super) fn check(authority: &Authority, caller: &PeerIdentity, access: Access) -> Result<(), Status> {
     let Some(subject) = revoked(authority, caller) else {
         return Ok(());
     };
@@ -58,15 +51,12 @@ pub(super) fn check(
 /// Whether this gate has a rollback that is not done, or an effect without an outcome.
 fn has_work(authority: &Authority, gate: &SubjectId) -> bool {
     let mut rollbacks = authority.rollbacks.values();
-    let mut open = authority
-        .effects_in_world()
-        .filter_map(|(_, it)| match &it.stage {
-            TransactionStage::Committed(
-                marker,
-                EffectStage::Claimed(..) | EffectStage::Unknown,
-            ) => authority.intents.get(&marker.intent_digest),
-            _ => None,
-        });
+    let mut open = authority.effects_in_world().filter_map(|(_, it)| match &it.stage {
+        TransactionStage::Committed(marker, EffectStage::Claimed(..) | EffectStage::Unknown) => {
+            authority.intents.get(&marker.intent_digest)
+        }
+        _ => None,
+    });
     rollbacks.any(|it| !it.is_done() && it.order.executor_subject_id == *gate)
         || open.any(|it| it.intent.executor_subject_id_optional.as_ref() == Some(gate))
 }
@@ -85,11 +75,7 @@ pub(super) fn to_leaf(leaf: Option<&LeafAt>) -> Access {
             IndexKey::Committed(TransactionId(it)),
         ]
     };
-    match digest
-        .into_iter()
-        .flat_map(of_action)
-        .any(|it| it.to_bytes() == *key)
-    {
+    match digest.into_iter().flat_map(of_action).any(|it| it.to_bytes() == *key) {
         true => Access::Finishing,
         false => Access::Enrolled,
     }
@@ -105,9 +91,6 @@ mod tests {
         let by_key = |key: IndexKey| access(At::IndexKey(key.to_bytes()));
         assert_eq!(access(At::Position(1)), Access::Enrolled);
         assert_eq!(by_key(IndexKey::MissionEnd(1)), Access::Enrolled);
-        assert_eq!(
-            by_key(IndexKey::Frozen(IntentDigest(Digest::ZERO))),
-            Access::Finishing
-        );
+        assert_eq!(by_key(IndexKey::Frozen(IntentDigest(Digest::ZERO))), Access::Finishing);
     }
 }

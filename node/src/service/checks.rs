@@ -43,11 +43,9 @@ pub(super) fn checks<E: Engine>(
     let jobs = context.raft.read(|state| {
         let (all, dispatch) = (state.authority.checks.values(), context.dispatch());
         let own = all.filter(|it| it.request.land.candidate_digest() == candidate);
-        own.map(|it| listed(&state.authority, &dispatch, it))
-            .collect()
+        own.map(|it| listed(&state.authority, &dispatch, it)).collect()
     });
-    let (results, is_cut) =
-        results(context, candidate).map_err(|fault| answer::storage_status(&fault))?;
+    let (results, is_cut) = results(context, candidate).map_err(|fault| answer::storage_status(&fault))?;
     Ok(v1::ChecksResponse {
         jobs,
         is_cut,
@@ -77,12 +75,8 @@ fn listed(authority: &Authority, dispatch: &Dispatch, job: &CheckJob) -> v1::Che
     let may_run = |name: &SubjectId| {
         let runner = governance.and_then(|it| it.enrolled(name));
         runner.is_some_and(|it| {
-            governance
-                .zip(check)
-                .is_some_and(|(rules, check)| rules.may_check(it, check, &job.requester))
-        }) && authority
-            .check_stopped_by(&job.request.land, name)
-            .is_none()
+            governance.zip(check).is_some_and(|(rules, check)| rules.may_check(it, check, &job.requester))
+        }) && authority.check_stopped_by(&job.request.land, name).is_none()
     };
     let runner = job.result.as_ref().map(|it| &it.runner).or(running);
     let stop = authority.check_stopped_by(&job.request.land, &job.requester);
@@ -91,11 +85,7 @@ fn listed(authority: &Authority, dispatch: &Dispatch, job: &CheckJob) -> v1::Che
         name: check.map(|it| it.name.to_string()).unwrap_or_default(),
         state: state.to_owned(),
         runner: runner.map(ToString::to_string).unwrap_or_default(),
-        receipt: job
-            .result
-            .as_ref()
-            .map(|it| it.receipt.to_canonical())
-            .unwrap_or_default(),
+        receipt: job.result.as_ref().map(|it| it.receipt.to_canonical()).unwrap_or_default(),
         stopped_by: stop.map_or("", |it| it.code()).to_owned(),
         has_runner: dispatch.willing(&try_id(job)).into_iter().any(may_run),
     }
@@ -112,12 +102,7 @@ pub(super) fn results<E: Engine>(
     for position in positions {
         let leaf = context.raft.leaf(position)?.unwrap_or_default();
         if let Ok(Event::CheckReported(runner, receipt, envelope)) = Event::from_canonical(&leaf) {
-            results.push(Reported {
-                position,
-                runner,
-                receipt: *receipt,
-                envelope,
-            });
+            results.push(Reported { position, runner, receipt: *receipt, envelope });
         }
     }
     Ok((results, is_cut))
@@ -146,25 +131,14 @@ pub(super) fn work<E: Engine>(
     let instance = digest("instance", &request.instance)?;
     let mut named = request.running.iter().chain(&request.skipped);
     if named.clone().count() > NAMED_JOBS_MAX || named.any(|it| it.len() != 32) {
-        return Err(NoAnswer::Invalid.status(format!(
-            "name at most {NAMED_JOBS_MAX} jobs, each by 32 bytes"
-        )));
+        return Err(NoAnswer::Invalid.status(format!("name at most {NAMED_JOBS_MAX} jobs, each by 32 bytes")));
     }
-    if request
-        .announcement
-        .as_ref()
-        .is_some_and(|it| it.encoded_len() > ANNOUNCEMENT_BYTES_MAX)
-    {
-        return Err(NoAnswer::Invalid.status(format!(
-            "an announcement has at most {ANNOUNCEMENT_BYTES_MAX} bytes"
-        )));
+    if request.announcement.as_ref().is_some_and(|it| it.encoded_len() > ANNOUNCEMENT_BYTES_MAX) {
+        return Err(NoAnswer::Invalid.status(format!("an announcement has at most {ANNOUNCEMENT_BYTES_MAX} bytes")));
     }
     let answer = context.raft.read(|state| {
         let (authority, now) = (&state.authority, Monotonic::now());
-        let subject = authority
-            .governance
-            .as_ref()?
-            .enrolled(&caller.name.parse().ok()?)?;
+        let subject = authority.governance.as_ref()?.enrolled(&caller.name.parse().ok()?)?;
         let (name, mut dispatch) = (&subject.subject_id, context.dispatch());
         let mut open = match (caller.role, subject.actor_kind, &request.announcement) {
             (Role::Runner, _, None) => open_jobs(authority, subject),
@@ -174,35 +148,21 @@ pub(super) fn work<E: Engine>(
         open.extend(evidence_jobs(authority, subject));
         Some(dispatch.answer(name, instance, request, &open, now))
     });
-    answer.ok_or_else(|| {
-        NoAnswer::Denied.status(format!("{} is not an enrolled runner", caller.name))
-    })
+    answer.ok_or_else(|| NoAnswer::Denied.status(format!("{} is not an enrolled runner", caller.name)))
 }
 
 /// The workers and reviewers. A log shows code, so only persons, operators and the repository's subjects get it.
-pub(super) fn crew<E: Engine>(
-    context: &NodeContext<E>,
-    caller: &PeerIdentity,
-) -> Result<v1::CrewResponse, Status> {
+pub(super) fn crew<E: Engine>(context: &NodeContext<E>, caller: &PeerIdentity) -> Result<v1::CrewResponse, Status> {
     check_leads(context)?;
     let readable = context.raft.read(|state| {
         let authority = &state.authority;
-        let subject = authority
-            .governance
-            .as_ref()?
-            .enrolled(&caller.name.parse().ok()?)?;
-        let run = authority
-            .mission(authority.mission_in_slot()?)?
-            .work
-            .run
-            .as_ref()?;
+        let subject = authority.governance.as_ref()?.enrolled(&caller.name.parse().ok()?)?;
+        let run = authority.mission(authority.mission_in_slot()?)?.work.run.as_ref()?;
         let may_read = matches!(subject.actor_kind, ActorKind::Human | ActorKind::Operator)
             || subject.scopes.contains(&run.terms.branch.repository);
         (may_read && !caller.role.is_fixed()).then(|| run.clone())
     });
-    Ok(v1::CrewResponse {
-        members: context.dispatch().crew(readable.as_ref()),
-    })
+    Ok(v1::CrewResponse { members: context.dispatch().crew(readable.as_ref()) })
 }
 
 fn check_leads<E: Engine>(context: &NodeContext<E>) -> Result<(), Status> {

@@ -58,21 +58,12 @@ pub(super) async fn cluster<E: Engine>(
         false => None,
     };
     let scope: Option<RedScope> = request.scope.parse().ok();
-    let has_target = |scope| {
-        context
-            .raft
-            .read(|state| view::has_target(&state.authority, &scope))
-    };
+    let has_target = |scope| context.raft.read(|state| view::has_target(&state.authority, &scope));
     let parties = match context.parties.get().filter(|_| context.raft.leads()) {
         Some(parties) => parties.party_reports().await,
         None => Vec::new(),
     };
-    v1::ClusterResponse {
-        state_digest,
-        parties,
-        scope_is_known: scope.map(has_target),
-        ..describe_node(context)
-    }
+    v1::ClusterResponse { state_digest, parties, scope_is_known: scope.map(has_target), ..describe_node(context) }
 }
 
 /// Returns the cached digest of the applied state, or computes a new one.
@@ -87,22 +78,14 @@ async fn state_digest<E: Engine>(context: &Arc<NodeContext<E>>) -> v1::StateDige
         let at = Monotonic::now();
         // `read` locks the state, and Raft waits for that lock to apply entries. So only copy the
         // state under the lock.
-        let (mut authority, tree_size) = context
-            .raft
-            .read(|state| (state.authority.clone(), state.log.frontier.size()));
+        let (mut authority, tree_size) =
+            context.raft.read(|state| (state.authority.clone(), state.log.frontier.size()));
         let copying = at.elapsed();
         // Leave out the steps of the last entry: a node that restores a snapshot does not have
         // them.
         authority.stepped.clear();
-        let digest = v1::StateDigest {
-            digest: authority.digest().0.to_vec(),
-            tree_size,
-        };
-        *cached = Some(CachedDigest {
-            digest: digest.clone(),
-            at,
-            copying,
-        });
+        let digest = v1::StateDigest { digest: authority.digest().0.to_vec(), tree_size };
+        *cached = Some(CachedDigest { digest: digest.clone(), at, copying });
         digest
     })
     .await
@@ -119,10 +102,7 @@ fn describe_node<E: Engine>(context: &NodeContext<E>) -> v1::ClusterResponse {
         leader: metrics.leader.map(name).unwrap_or_default(),
         term: metrics.term,
         last_log: metrics.last_log_index.unwrap_or(0),
-        applied: metrics
-            .applied_position
-            .entry
-            .map_or(0, |entry| entry.index),
+        applied: metrics.applied_position.entry.map_or(0, |entry| entry.index),
         tree_size: metrics.applied_position.size,
         cosigned_size: metrics.cosigned_size,
         witnessed_size: metrics.witnessed_size,
@@ -130,11 +110,7 @@ fn describe_node<E: Engine>(context: &NodeContext<E>) -> v1::ClusterResponse {
         state_time_ms: metrics.applied_position.state_time_ms,
         clock_ms: context.clock.now_ms(),
         clock_fit: context.clock.is_fit(),
-        degraded: context
-            .raft
-            .fork()
-            .map(|fork| fork.to_string())
-            .unwrap_or_default(),
+        degraded: context.raft.fork().map(|fork| fork.to_string()).unwrap_or_default(),
         held_reds: u64::try_from(context.pending_reds.len()).unwrap_or(u64::MAX),
         build_id: build_id::build_id().to_owned(),
         standing: metrics.standing.word().to_owned(),
@@ -144,19 +120,13 @@ fn describe_node<E: Engine>(context: &NodeContext<E>) -> v1::ClusterResponse {
             .map(|step| step.to_string())
             .unwrap_or_default(),
         certificate: Some(context.credentials.validity().into()),
-        witnessed: context
-            .raft
-            .witnessed()
-            .map(|head| head.note.to_string())
-            .unwrap_or_default(),
+        witnessed: context.raft.witnessed().map(|head| head.note.to_string()).unwrap_or_default(),
         disk: disk_note(context, &metrics),
         supported_level: context.feature_level,
         unlisted_builds: context.unlisted_builds(node_id),
         ..v1::ClusterResponse::default()
     };
-    context
-        .raft
-        .read(|state| with_state(response, &state.authority))
+    context.raft.read(|state| with_state(response, &state.authority))
 }
 
 /// What operators must do about the disk of a node. After a recovery they can forget a host, and

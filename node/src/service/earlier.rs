@@ -18,22 +18,15 @@ use crate::answer;
 const INTENTS_MAX: usize = 32;
 
 /// One line for each earlier intent without a decision, if persons have to decide this landing.
-pub(super) fn notes<E: Engine>(
-    context: &NodeContext<E>,
-    intent: &IntentDigest,
-) -> Result<Vec<String>, Status> {
+pub(super) fn notes<E: Engine>(context: &NodeContext<E>, intent: &IntentDigest) -> Result<Vec<String>, Status> {
     let candidate = context.raft.read(|state| {
         let live = state.authority.intents.get(intent)?;
         let is_for_persons = live.intent.required_authority_variant == AuthorityVariant::Human;
         let land = live.intent.payload.land()?;
         (is_for_persons && live.stage == IntentStage::Frozen).then(|| land.candidate_digest())
     });
-    let notes = candidate
-        .map(|it| of_candidate(context, it, intent))
-        .transpose();
-    Ok(notes
-        .map_err(|fault| answer::storage_status(&fault))?
-        .unwrap_or_default())
+    let notes = candidate.map(|it| of_candidate(context, it, intent)).transpose();
+    Ok(notes.map_err(|fault| answer::storage_status(&fault))?.unwrap_or_default())
 }
 
 fn of_candidate<E: Engine>(
@@ -45,9 +38,7 @@ fn of_candidate<E: Engine>(
     let (freezes, is_cut) = checks::latest(context, key, INTENTS_MAX)?;
     let mut notes = check_notes(context, candidate)?;
     if is_cut {
-        notes.push(format!(
-            "earlier: this commit has more intents, and only the latest {INTENTS_MAX} are listed"
-        ));
+        notes.push(format!("earlier: this commit has more intents, and only the latest {INTENTS_MAX} are listed"));
     }
     for position in freezes {
         if let Some(Event::Frozen(digest, _, intent, _)) = event(context, Some(position))?
@@ -56,10 +47,8 @@ fn of_candidate<E: Engine>(
         {
             let (short, variant) = (&digest.to_string()[..12], intent.required_authority_variant);
             notes.push(
-                Text::lossy(&format!(
-                    "earlier: intent {short} for this commit, to be decided by {variant}: {end}"
-                ))
-                .to_string(),
+                Text::lossy(&format!("earlier: intent {short} for this commit, to be decided by {variant}: {end}"))
+                    .to_string(),
             );
         }
     }
@@ -67,18 +56,13 @@ fn of_candidate<E: Engine>(
 }
 
 /// One line for each named check of a commit: its last result, and how many tries have failed.
-fn check_notes<E: Engine>(
-    context: &NodeContext<E>,
-    candidate: Digest,
-) -> Result<Vec<String>, StorageFault> {
+fn check_notes<E: Engine>(context: &NodeContext<E>, candidate: Digest) -> Result<Vec<String>, StorageFault> {
     let (results, is_cut) = checks::results(context, candidate)?;
     let last: BTreeMap<_, _> = results.iter().map(|it| (&it.receipt.gate_id, it)).collect();
     let latest = if is_cut { "the latest " } else { "" };
     let note = |(name, last): (&Name, &checks::Reported)| {
         let tries = || results.iter().filter(|it| it.receipt.gate_id == *name);
-        let failed = tries()
-            .filter(|it| it.receipt.check(&candidate).is_err())
-            .count();
+        let failed = tries().filter(|it| it.receipt.check(&candidate).is_err()).count();
         let found = &last.receipt.verdict_and_findings;
         format!(
             "check {name}: {} on {}; {failed} of {latest}{} tries failed; redlatch check log {}",
@@ -102,25 +86,14 @@ fn end_of<E: Engine>(
         return Ok(None);
     }
     // Only the leader of the ballot remembers votes that have led to no decision.
-    let votes = context
-        .progress
-        .of(&intent)
-        .map(|it| it.votes)
-        .unwrap_or_default();
-    let rejecting = votes
-        .iter()
-        .filter(|it| it.verdict == VoteVerdict::Reject.word());
-    let mut parts: Vec<String> = rejecting
-        .map(|it| format!("rejected by {}", it.verifier))
-        .collect();
+    let votes = context.progress.of(&intent).map(|it| it.votes).unwrap_or_default();
+    let rejecting = votes.iter().filter(|it| it.verdict == VoteVerdict::Reject.word());
+    let mut parts: Vec<String> = rejecting.map(|it| format!("rejected by {}", it.verifier)).collect();
     if variant == AuthorityVariant::AgentQuorum && votes.is_empty() {
         parts.push("this node knows no votes, so verifiers may have rejected it".to_owned());
     }
     let decline = |byte| IndexKey::Decline(intent, Digest([byte; 32])).to_bytes();
-    for position in context
-        .raft
-        .find_between(&decline(0), &decline(0xff), usize::MAX)?
-    {
+    for position in context.raft.find_between(&decline(0), &decline(0xff), usize::MAX)? {
         if let Some(Event::DeclineRecorded(_, person, it)) = event(context, Some(position))? {
             parts.push(format!("declined by {person}: {}", it.reason));
         }
@@ -132,12 +105,8 @@ fn end_of<E: Engine>(
             parts.push(last);
         }
         Some(Event::Withdrawn(_, origin)) => {
-            let reason =
-                WithdrawalV1::from_canonical(&origin.payload.0).map(|it| it.reason.to_string());
-            parts.push(format!(
-                "withdrawn; its proposer wrote: {}",
-                reason.unwrap_or_default()
-            ));
+            let reason = WithdrawalV1::from_canonical(&origin.payload.0).map(|it| it.reason.to_string());
+            parts.push(format!("withdrawn; its proposer wrote: {}", reason.unwrap_or_default()));
         }
         Some(_) => {}
         None => parts.push("not approved".to_owned()),
@@ -145,13 +114,7 @@ fn end_of<E: Engine>(
     Ok((!parts.is_empty()).then(|| parts.join(", ")))
 }
 
-fn event<E: Engine>(
-    context: &NodeContext<E>,
-    position: Option<u64>,
-) -> Result<Option<Event>, StorageFault> {
-    let leaf = position
-        .map(|it| context.raft.leaf(it))
-        .transpose()?
-        .flatten();
+fn event<E: Engine>(context: &NodeContext<E>, position: Option<u64>) -> Result<Option<Event>, StorageFault> {
+    let leaf = position.map(|it| context.raft.leaf(it)).transpose()?.flatten();
     Ok(leaf.and_then(|it| Event::from_canonical(&it).ok()))
 }

@@ -18,16 +18,13 @@ pub(super) async fn governance<E: Engine>(
     caller: &PeerIdentity,
 ) -> Result<v1::GovernanceResponse, Status> {
     read::read_point(context).await?;
-    let in_force = context
-        .raft
-        .read(|state| match access::revoked(&state.authority, caller) {
-            // A revoked gate learns only that it is revoked.
-            Some(own) => Some(v1::GovernanceResponse {
-                subjects: vec![own.to_canonical()],
-                ..v1::GovernanceResponse::default()
-            }),
-            None => view::in_force(&state.authority),
-        });
+    let in_force = context.raft.read(|state| match access::revoked(&state.authority, caller) {
+        // A revoked gate learns only that it is revoked.
+        Some(own) => {
+            Some(v1::GovernanceResponse { subjects: vec![own.to_canonical()], ..v1::GovernanceResponse::default() })
+        }
+        None => view::in_force(&state.authority),
+    });
     in_force.ok_or_else(no_genesis)
 }
 
@@ -37,9 +34,7 @@ pub(super) async fn evidence<E: Engine>(
     request: &v1::EvidenceRequest,
 ) -> Result<v1::EvidenceResponse, Status> {
     read::read_point(context).await?;
-    let answer = context
-        .raft
-        .read(|state| view::evidence(&state.authority, request));
+    let answer = context.raft.read(|state| view::evidence(&state.authority, request));
     answer.map_err(|fault| NoAnswer::Invalid.status(format!("cannot read the action: {fault}")))
 }
 
@@ -49,10 +44,7 @@ fn no_genesis() -> Status {
 
 /// This node's signed statement which feature level its build supports. Operators collect one from
 /// each node before they raise the organism's level.
-pub(super) fn feature<E: Engine>(
-    context: &NodeContext<E>,
-    role: Role,
-) -> Result<v1::FeatureResponse, Status> {
+pub(super) fn feature<E: Engine>(context: &NodeContext<E>, role: Role) -> Result<v1::FeatureResponse, Status> {
     if role != Role::Operator {
         return Err(NoAnswer::Denied.status(format!("role {role} may not raise the feature level")));
     }
@@ -61,12 +53,7 @@ pub(super) fn feature<E: Engine>(
         Some((governance.scope(), governance.roster.roster_epoch))
     });
     let (scope, roster_epoch) = in_force.ok_or_else(no_genesis)?;
-    let support = FeatureSupportV1 {
-        node_id: context.raft.node_id(),
-        roster_epoch,
-        feature_level: context.feature_level,
-    };
-    Ok(v1::FeatureResponse {
-        support: Envelope::seal(scope, &context.record_key, &support).to_canonical(),
-    })
+    let support =
+        FeatureSupportV1 { node_id: context.raft.node_id(), roster_epoch, feature_level: context.feature_level };
+    Ok(v1::FeatureResponse { support: Envelope::seal(scope, &context.record_key, &support).to_canonical() })
 }

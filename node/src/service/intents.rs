@@ -13,13 +13,8 @@ use super::NodeContext;
 use crate::view;
 
 /// A page of the intents that are not over.
-pub(super) fn intents<E: Engine>(
-    context: &NodeContext<E>,
-    after: &[u8],
-) -> Result<v1::IntentsResponse, Status> {
-    let records_approvals = context
-        .raft
-        .read(|state| state.authority.records_approvals());
+pub(super) fn intents<E: Engine>(context: &NodeContext<E>, after: &[u8]) -> Result<v1::IntentsResponse, Status> {
+    let records_approvals = context.raft.read(|state| state.authority.records_approvals());
     if !records_approvals && !context.raft.leads() {
         let leader = context.raft.leader().and_then(|id| context.name_of(id));
         return Err(NoAnswer::not_leader(leader.as_deref()));

@@ -51,13 +51,10 @@ pub(super) fn leaves<E: Engine>(
         ready: VecDeque::new(),
         applied_positions: context.raft.watch_applied_position(),
     };
-    Box::pin(futures::stream::try_unfold(
-        stream,
-        |mut stream| async move {
-            let leaf = stream.next_leaf().await?;
-            Ok(leaf.map(|leaf| (leaf, stream)))
-        },
-    ))
+    Box::pin(futures::stream::try_unfold(stream, |mut stream| async move {
+        let leaf = stream.next_leaf().await?;
+        Ok(leaf.map(|leaf| (leaf, stream)))
+    }))
 }
 
 impl<E: Engine> LeafStream<E> {
@@ -86,15 +83,10 @@ impl<E: Engine> LeafStream<E> {
             .map_err(|fault| answer::storage_status(&fault))?;
         // After the read, so that no leaf after a revocation is sent.
         if !self.caller.role.is_fixed() {
-            self.context
-                .raft
-                .read(|state| access::check(&state.authority, &self.caller, Access::Enrolled))?;
+            self.context.raft.read(|state| access::check(&state.authority, &self.caller, Access::Enrolled))?;
         }
         for leaf in leaves {
-            self.ready.push_back(JournalLeaf {
-                position: self.next,
-                leaf,
-            });
+            self.ready.push_back(JournalLeaf { position: self.next, leaf });
             self.next += 1;
         }
         Ok(())

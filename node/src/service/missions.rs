@@ -45,12 +45,7 @@ fn listed(authority: &Authority, one: Option<MissionNumber>) -> v1::MissionsResp
 }
 
 /// Everything about a mission except its state.
-fn summary(
-    authority: &Authority,
-    missions: &Missions,
-    number: MissionNumber,
-    mission: &Mission,
-) -> v1::LiveMission {
+fn summary(authority: &Authority, missions: &Missions, number: MissionNumber, mission: &Mission) -> v1::LiveMission {
     let next = authority.mission_next_act(number);
     let stopped_by = authority.mission_stopped_by(number);
     let waiting = missions.queue.iter().position(|it| *it == number);

@@ -17,9 +17,7 @@ use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_raft::engine::Engine;
 use redlatch_types::event::Event;
-use redlatch_types::records::{
-    AgentQuorumDecisionV1, AuthorityVariant, OrganismKind, SealLine, SealSheetV1, Verdict,
-};
+use redlatch_types::records::{AgentQuorumDecisionV1, AuthorityVariant, OrganismKind, SealLine, SealSheetV1, Verdict};
 use redlatch_types::{Canonical, Digest, IntentDigest, VerifierId};
 use tonic::Status;
 
@@ -50,10 +48,7 @@ pub(super) async fn progress<E: Engine>(
         Some(stage) => stage,
         None => past_stage(context, &intent)?,
     };
-    let remembered = context
-        .progress
-        .of(&intent)
-        .filter(|_| context.raft.leads());
+    let remembered = context.progress.of(&intent).filter(|_| context.raft.leads());
     let decision = decision(context, &intent)?;
     let mut progress = match (remembered, decision) {
         (Some(remembered), Some(_)) => with_all_findings(context, &intent, remembered).await,
@@ -86,17 +81,13 @@ fn support_note<E: Engine>(context: &NodeContext<E>, intent: &IntentDigest) -> O
     })?;
     match variant {
         AuthorityVariant::Human => {
-            let persons = context
-                .raft
-                .read(|state| context.support().approvers(&state.authority, intent));
+            let persons = context.raft.read(|state| context.support().approvers(&state.authority, intent));
             // Only development organisms accept approvals from a terminal.
             let command = match kind {
                 OrganismKind::Development => format!("redlatch approve {intent}"),
                 OrganismKind::Production => "redlatch console".to_owned(),
             };
-            Some(format!(
-                "{persons} of {required} persons approve: {command}"
-            ))
+            Some(format!("{persons} of {required} persons approve: {command}"))
         }
         AuthorityVariant::Policy => {
             let receipts = context.support().receipts(intent).len();
@@ -108,10 +99,7 @@ fn support_note<E: Engine>(context: &NodeContext<E>, intent: &IntentDigest) -> O
 
 /// The stage of an intent that is no longer live: `ended` if it ended without an effect, else
 /// `closed`.
-fn past_stage<E: Engine>(
-    context: &NodeContext<E>,
-    intent: &IntentDigest,
-) -> Result<&'static str, Status> {
+fn past_stage<E: Engine>(context: &NodeContext<E>, intent: &IntentDigest) -> Result<&'static str, Status> {
     let find = |key: IndexKey| {
         let found = context.raft.find(&key.to_bytes());
         found.map_err(|fault| answer::storage_status(&fault))
@@ -134,16 +122,14 @@ fn decision<E: Engine>(
         return Ok(None);
     };
     let leaf = context.raft.leaf(position).map_err(storage)?;
-    Ok(
-        leaf.and_then(|leaf| match Event::from_canonical(&leaf).ok()? {
-            Event::Authorized(it) => {
-                let quorum = it.quorum()?;
-                let decision = AgentQuorumDecisionV1::from_canonical(&quorum.decision.body.0);
-                Some((decision.ok()?, quorum.sheet.clone()))
-            }
-            _ => None,
-        }),
-    )
+    Ok(leaf.and_then(|leaf| match Event::from_canonical(&leaf).ok()? {
+        Event::Authorized(it) => {
+            let quorum = it.quorum()?;
+            let decision = AgentQuorumDecisionV1::from_canonical(&quorum.decision.body.0);
+            Some((decision.ok()?, quorum.sheet.clone()))
+        }
+        _ => None,
+    }))
 }
 
 /// Adds the reasons for the opened votes of a decision that this leader has not fetched yet. If a
@@ -153,11 +139,7 @@ async fn with_all_findings<E: Engine>(
     intent: &IntentDigest,
     remembered: v1::ProgressResponse,
 ) -> v1::ProgressResponse {
-    let missing: Vec<(VerifierId, Digest)> = remembered
-        .votes
-        .iter()
-        .filter_map(missing_findings)
-        .collect();
+    let missing: Vec<(VerifierId, Digest)> = remembered.votes.iter().filter_map(missing_findings).collect();
     let Some(parties) = context.parties.get().filter(|_| !missing.is_empty()) else {
         return remembered;
     };
@@ -189,17 +171,12 @@ async fn progress_of_decision<E: Engine>(
     sheet: &SealSheetV1,
 ) -> v1::ProgressResponse {
     let (counted, unopened) = (&decision.signed_votes_dissents, &decision.unopened_seals);
-    let mut votes: Vec<(VerifierId, Digest)> = counted
-        .iter()
-        .map(|it| (it.verifier_id.clone(), it.findings_digest))
-        .collect();
+    let mut votes: Vec<(VerifierId, Digest)> =
+        counted.iter().map(|it| (it.verifier_id.clone(), it.findings_digest)).collect();
     let (late, findings) = match context.parties.get() {
         Some(parties) => {
             let late = parties.fetch_late_votes(sheet, unopened).await;
-            votes.extend(
-                late.iter()
-                    .map(|(it, vote)| (it.clone(), vote.findings_digest)),
-            );
+            votes.extend(late.iter().map(|(it, vote)| (it.clone(), vote.findings_digest)));
             let findings = parties.fetch_all_findings(&votes).await;
             (late, findings)
         }
@@ -209,11 +186,7 @@ async fn progress_of_decision<E: Engine>(
         let governance = state.authority.governance.as_ref();
         governance.map_or_else(Vec::new, |it| it.roster.verifiers.clone())
     });
-    let verifier = |line: &SealLine| {
-        verifiers
-            .iter()
-            .find(|it| it.verifier_id == line.verifier_id)
-    };
+    let verifier = |line: &SealLine| verifiers.iter().find(|it| it.verifier_id == line.verifier_id);
     let unopened = unopened.iter().filter_map(verifier).map(|it| {
         let name = &it.verifier_id;
         unopened_vote(it, late.get(name), findings.get(name))
@@ -221,11 +194,7 @@ async fn progress_of_decision<E: Engine>(
     v1::ProgressResponse {
         // The journal accepts no decision without the sentinel's GREEN.
         verdict: Verdict::Green.to_string(),
-        votes: counted
-            .iter()
-            .map(|it| counted_vote(it, findings.get(&it.verifier_id)))
-            .chain(unopened)
-            .collect(),
+        votes: counted.iter().map(|it| counted_vote(it, findings.get(&it.verifier_id))).chain(unopened).collect(),
         ..v1::ProgressResponse::default()
     }
 }
@@ -244,15 +213,9 @@ mod tests {
         };
         let verifier: VerifierId = "va".parse().expect("a name");
         assert_eq!(missing_findings(&opened), Some((verifier, Digest([7; 32]))));
-        let sealed = v1::ProgressVote {
-            state: "sealed".to_owned(),
-            ..opened.clone()
-        };
+        let sealed = v1::ProgressVote { state: "sealed".to_owned(), ..opened.clone() };
         assert_eq!(missing_findings(&sealed), None);
-        let fetched = v1::ProgressVote {
-            findings: vec![v1::ProgressFinding::default()],
-            ..opened
-        };
+        let fetched = v1::ProgressVote { findings: vec![v1::ProgressFinding::default()], ..opened };
         assert_eq!(missing_findings(&fetched), None);
     }
 }

@@ -12,9 +12,7 @@ use redlatch_raft::engine::Engine;
 use redlatch_types::event::{Event, Reply};
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::proven;
-use redlatch_types::{
-    Canonical, Envelope, EventId, IntentDigest, ResourceId, RosterEpoch, SubjectId,
-};
+use redlatch_types::{Canonical, Envelope, EventId, IntentDigest, ResourceId, RosterEpoch, SubjectId};
 use tonic::Status;
 
 use super::{NodeContext, digest, submit};
@@ -32,10 +30,8 @@ pub(super) async fn outcome<E: Engine>(
     context: &NodeContext<E>,
     request: v1::OutcomeRequest,
 ) -> Result<v1::OutcomeResponse, Status> {
-    let subject: SubjectId = request
-        .subject
-        .parse()
-        .map_err(|_| NoAnswer::Invalid.status("`subject` is not a valid name"))?;
+    let subject: SubjectId =
+        request.subject.parse().map_err(|_| NoAnswer::Invalid.status("`subject` is not a valid name"))?;
     let event = EventId(digest("event_id", &request.event_id)?);
     // "No outcome yet" must not come from a stale state.
     read_point(context).await?;
@@ -44,16 +40,11 @@ pub(super) async fn outcome<E: Engine>(
         of_subject.get(&event).map(|first| first.accepted.clone())
     });
     if let Some(accepted) = live {
-        return Ok(v1::OutcomeResponse {
-            reply: Some(Reply::Accepted(accepted).to_canonical()),
-            position: None,
-        });
+        return Ok(v1::OutcomeResponse { reply: Some(Reply::Accepted(accepted).to_canonical()), position: None });
     }
     let archived = submit::archived(context, &subject, &event)?;
     Ok(v1::OutcomeResponse {
-        reply: archived
-            .as_ref()
-            .map(|(accepted, _)| Reply::Accepted(accepted.clone()).to_canonical()),
+        reply: archived.as_ref().map(|(accepted, _)| Reply::Accepted(accepted.clone()).to_canonical()),
         position: archived.map(|(_, position)| position),
     })
 }
@@ -80,23 +71,15 @@ pub(super) async fn status<E: Engine>(
         let status = view::status(&state.authority, size, node_id, question, &pending_reds)?;
         Some((state.authority.scope()?, status))
     });
-    let (scope, status) = signed.ok_or_else(|| {
-        NoAnswer::Unavailable.status("the journal has no genesis yet; try again later")
-    })?;
+    let (scope, status) =
+        signed.ok_or_else(|| NoAnswer::Unavailable.status("the journal has no genesis yet; try again later"))?;
     let envelope = Envelope::seal(scope, &context.record_key, &status);
-    Ok(v1::StatusResponse {
-        status: envelope.to_canonical(),
-    })
+    Ok(v1::StatusResponse { status: envelope.to_canonical() })
 }
 
 /// Waits until this node has applied everything that was committed when the call began.
 pub(super) async fn read_point<E: Engine>(context: &NodeContext<E>) -> Result<(), Status> {
-    context
-        .raft
-        .read_point(READ_POINT_DEADLINE)
-        .await
-        .map(drop)
-        .map_err(answer::read_point_status)
+    context.raft.read_point(READ_POINT_DEADLINE).await.map(drop).map_err(answer::read_point_status)
 }
 
 /// The receipt of a leaf. Waits at most as long as the request says.
@@ -112,19 +95,14 @@ pub(super) async fn receipt<E: Engine>(
         Err(world::DeadlinePassed) => locate(context, &at)?.ok_or_else(absent)?,
     };
     let left = wait.saturating_sub(begun.elapsed());
-    let required_signers = if request.nodes_suffice {
-        RequiredSigners::Nodes
-    } else {
-        required_signers_at(context, position)?
-    };
+    let required_signers =
+        if request.nodes_suffice { RequiredSigners::Nodes } else { required_signers_at(context, position)? };
     let receipt = context
         .raft
         .wait_receipt(position, required_signers, left)
         .await
         .map_err(|error| answer::receipt_status(&error))?;
-    Ok(v1::ReceiptResponse {
-        receipt: receipt.to_string(),
-    })
+    Ok(v1::ReceiptResponse { receipt: receipt.to_string() })
 }
 
 /// Which cosignatures a receipt of the leaf at this position needs.
@@ -140,10 +118,7 @@ pub(super) fn required_signers_at<E: Engine>(
 
 /// Waits until this node has the leaf, and returns its position. The caller may know the leaf from
 /// a faster node.
-async fn wait_for_leaf<E: Engine>(
-    context: &NodeContext<E>,
-    at: &v1::leaf_at::At,
-) -> Result<u64, Status> {
+async fn wait_for_leaf<E: Engine>(context: &NodeContext<E>, at: &v1::leaf_at::At) -> Result<u64, Status> {
     let mut applied_positions = context.raft.watch_applied_position();
     loop {
         applied_positions.borrow_and_update();
@@ -157,22 +132,14 @@ async fn wait_for_leaf<E: Engine>(
 }
 
 /// One leaf of this node's journal.
-pub(super) fn leaf<E: Engine>(
-    context: &NodeContext<E>,
-    request: v1::LeafRequest,
-) -> Result<v1::JournalLeaf, Status> {
+pub(super) fn leaf<E: Engine>(context: &NodeContext<E>, request: v1::LeafRequest) -> Result<v1::JournalLeaf, Status> {
     let position = locate(context, &selector(request.leaf)?)?.ok_or_else(absent)?;
-    let leaf = context
-        .raft
-        .leaf(position)
-        .map_err(|fault| answer::storage_status(&fault))?
-        .ok_or_else(absent)?;
+    let leaf = context.raft.leaf(position).map_err(|fault| answer::storage_status(&fault))?.ok_or_else(absent)?;
     Ok(v1::JournalLeaf { position, leaf })
 }
 
 fn selector(leaf: Option<v1::LeafAt>) -> Result<v1::leaf_at::At, Status> {
-    leaf.and_then(|leaf| leaf.at)
-        .ok_or_else(|| NoAnswer::Invalid.status("the request names no leaf"))
+    leaf.and_then(|leaf| leaf.at).ok_or_else(|| NoAnswer::Invalid.status("the request names no leaf"))
 }
 
 fn absent() -> Status {
@@ -180,18 +147,12 @@ fn absent() -> Status {
 }
 
 /// The position of a leaf in this node's journal.
-fn locate<E: Engine>(
-    context: &NodeContext<E>,
-    at: &v1::leaf_at::At,
-) -> Result<Option<u64>, Status> {
+fn locate<E: Engine>(context: &NodeContext<E>, at: &v1::leaf_at::At) -> Result<Option<u64>, Status> {
     match at {
         v1::leaf_at::At::Position(position) => {
             Ok((*position < context.raft.applied_position().size).then_some(*position))
         }
-        v1::leaf_at::At::IndexKey(key) => context
-            .raft
-            .find(key)
-            .map_err(|fault| answer::storage_status(&fault)),
+        v1::leaf_at::At::IndexKey(key) => context.raft.find(key).map_err(|fault| answer::storage_status(&fault)),
     }
 }
 
@@ -203,9 +164,7 @@ pub(super) fn rosters<E: Engine>(
     let chain = context.raft.chain_after(RosterEpoch(request.after));
     let chain = chain.map_err(|fault| answer::storage_status(&fault))?;
     let links = chain.iter().take(LINKS_MAX);
-    Ok(v1::RostersResponse {
-        links: links.map(ToString::to_string).collect(),
-    })
+    Ok(v1::RostersResponse { links: links.map(ToString::to_string).collect() })
 }
 
 /// A resource's head and version.
@@ -221,11 +180,7 @@ pub(super) async fn resource<E: Engine>(
             head: resource.head.clone().map(|head| head.0),
             store_version: resource.store_version,
             reserved_by: resource.reserved_by.map(|id| id.0.0.to_vec()),
-            block_receipts: state
-                .authority
-                .fresh_block_receipts(id)
-                .map(Canonical::to_canonical)
-                .collect(),
+            block_receipts: state.authority.fresh_block_receipts(id).map(Canonical::to_canonical).collect(),
         })
     });
     Ok(resource.unwrap_or_default())
@@ -236,14 +191,10 @@ pub(super) async fn rollbacks<E: Engine>(
     context: &NodeContext<E>,
     request: &v1::RollbacksRequest,
 ) -> Result<v1::RollbacksResponse, Status> {
-    let executor: SubjectId = request
-        .executor
-        .parse()
-        .map_err(|_| NoAnswer::Invalid.status("`executor` is not a valid name"))?;
+    let executor: SubjectId =
+        request.executor.parse().map_err(|_| NoAnswer::Invalid.status("`executor` is not a valid name"))?;
     read_point(context).await?;
-    let rollbacks = context
-        .raft
-        .read(|state| view::rollbacks_of(&state.authority, &executor));
+    let rollbacks = context.raft.read(|state| view::rollbacks_of(&state.authority, &executor));
     Ok(v1::RollbacksResponse { rollbacks })
 }
 
@@ -252,12 +203,8 @@ pub(super) async fn gate_work<E: Engine>(
     context: &NodeContext<E>,
     request: &v1::GateWorkRequest,
 ) -> Result<v1::GateWorkResponse, Status> {
-    let repository = request
-        .repository
-        .parse()
-        .map_err(|_| NoAnswer::Invalid.status("`repository` is not a valid name"))?;
+    let repository =
+        request.repository.parse().map_err(|_| NoAnswer::Invalid.status("`repository` is not a valid name"))?;
     read_point(context).await?;
-    Ok(context
-        .raft
-        .read(|state| gates::work(&state.authority, &repository, request)))
+    Ok(context.raft.read(|state| gates::work(&state.authority, &repository, request)))
 }

@@ -33,10 +33,7 @@ pub(super) async fn submit<E: Engine>(
     role: Role,
     request: SubmitRequest,
 ) -> Result<SubmitResponse, Status> {
-    let SubmitRequest {
-        command,
-        receipt_wait_ms,
-    } = request;
+    let SubmitRequest { command, receipt_wait_ms } = request;
     let Some(kind) = CommandKind::peek(&command) else {
         return Ok(refused_before_proposal(Refusal::NotCanonical));
     };
@@ -51,9 +48,7 @@ pub(super) async fn submit<E: Engine>(
         failpoint::reach("node.red");
         // Store the RED (a signed stop) before it is proposed. From now on this node signs no
         // status that says *free* for what the RED covers.
-        context
-            .raft
-            .read(|state| context.pending_reds.hold(segment, &state.authority));
+        context.raft.read(|state| context.pending_reds.hold(segment, &state.authority));
         failpoint::reach("node.held");
     }
     let origin = origin(&admitted);
@@ -73,33 +68,21 @@ pub(super) async fn submit<E: Engine>(
         // This is a late repeat of a command that was accepted in time. Return its first outcome.
         return Ok(response(Ok(first), None, position..position));
     }
-    let mut answer = response(
-        committed.outcome.reply,
-        Some(committed.entry),
-        committed.positions.clone(),
-    );
+    let mut answer = response(committed.outcome.reply, Some(committed.entry), committed.positions.clone());
     let wait = Duration::from_millis(receipt_wait_ms.into()).min(RECEIPT_WAIT_MAX);
     if !wait.is_zero() && !committed.positions.is_empty() {
         let last = committed.positions.end - 1;
         // If there is no receipt in time, the outcome is still a complete answer. The caller can
         // ask for the receipt later.
         let required_signers = read::required_signers_at(context, last)?;
-        let receipt = context
-            .raft
-            .wait_receipt(last, required_signers, wait)
-            .await
-            .ok();
+        let receipt = context.raft.wait_receipt(last, required_signers, wait).await.ok();
         answer.receipt = receipt.map(|receipt| receipt.to_string());
     }
     Ok(answer)
 }
 
 /// Refuses a command that the caller may not send, or that this leader has no space for.
-fn check_allowed<E: Engine>(
-    context: &NodeContext<E>,
-    role: Role,
-    kind: CommandKind,
-) -> Result<(), Status> {
+fn check_allowed<E: Engine>(context: &NodeContext<E>, role: Role, kind: CommandKind) -> Result<(), Status> {
     if !may_send(role, kind) {
         let text = format!("role {role} may not send {kind:?}");
         return Err(NoAnswer::Denied.status(text));
@@ -116,11 +99,7 @@ fn check_allowed<E: Engine>(
 
 /// Checks form and signatures of a command. Client commands wait for a permit first, and commands of
 /// a stop do not.
-async fn admit_in_turn(
-    client_checks: &Semaphore,
-    kind: CommandKind,
-    command: &[u8],
-) -> Result<Command, Refusal> {
+async fn admit_in_turn(client_checks: &Semaphore, kind: CommandKind, command: &[u8]) -> Result<Command, Refusal> {
     let _permit = match queue_class(kind) {
         Class::Client => {
             // This fails only for a closed semaphore, and this one is never closed.
@@ -165,10 +144,7 @@ pub(super) fn archived<E: Engine>(
     let accepted = leaf
         .and_then(|leaf| Event::from_canonical(&leaf).ok())
         .and_then(|event| first_outcome(&event))
-        .ok_or_else(|| {
-            NoAnswer::Indeterminate
-                .status("this node cannot read the first outcome; ask another node")
-        })?;
+        .ok_or_else(|| NoAnswer::Indeterminate.status("this node cannot read the first outcome; ask another node"))?;
     Ok(Some((accepted, position)))
 }
 
@@ -190,11 +166,7 @@ fn refused_before_proposal(refusal: Refusal) -> SubmitResponse {
     response(Err(refusal), None, 0..0)
 }
 
-fn response(
-    reply: Result<Accepted, Refusal>,
-    entry: Option<EntryId>,
-    leaves: Range<u64>,
-) -> SubmitResponse {
+fn response(reply: Result<Accepted, Refusal>, entry: Option<EntryId>, leaves: Range<u64>) -> SubmitResponse {
     SubmitResponse {
         reply: Reply::from(reply).to_canonical(),
         term: entry.map(|entry| entry.term),

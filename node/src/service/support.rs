@@ -40,13 +40,10 @@ pub(super) async fn support<E: Engine>(
     request: v1::SupportRequest,
 ) -> Result<v1::SupportResponse, Status> {
     if !SUPPORT_ROLES.contains(&role) {
-        return Err(
-            NoAnswer::Denied.status(format!("role {role} may not send approvals or receipts"))
-        );
+        return Err(NoAnswer::Denied.status(format!("role {role} may not send approvals or receipts")));
     }
-    let sent = request.support.ok_or_else(|| {
-        NoAnswer::Invalid.status("the request has no approval, decline or receipts")
-    })?;
+    let sent =
+        request.support.ok_or_else(|| NoAnswer::Invalid.status("the request has no approval, decline or receipts"))?;
     if !context.raft.leads() {
         let leader = context.raft.leader().and_then(|id| context.name_of(id));
         return Err(NoAnswer::not_leader(leader.as_deref()));
@@ -99,41 +96,29 @@ fn reason<E: Engine>(context: &NodeContext<E>, sent: &SentSupport, refusal: Refu
         raft.read(|state| explain_answer(&state.authority, assertion, decline_reason))
     };
     let refused = match sent {
-        SentSupport::Approval(bytes) => HumanApprovalV1::from_canonical(bytes)
-            .ok()
-            .and_then(|it| explain(&it, None)),
-        SentSupport::Decline(bytes) => HumanDeclineV1::from_canonical(bytes)
-            .ok()
-            .and_then(|it| explain(&it.assertion, Some(&it.reason))),
+        SentSupport::Approval(bytes) => HumanApprovalV1::from_canonical(bytes).ok().and_then(|it| explain(&it, None)),
+        SentSupport::Decline(bytes) => {
+            HumanDeclineV1::from_canonical(bytes).ok().and_then(|it| explain(&it.assertion, Some(&it.reason)))
+        }
         SentSupport::Receipts(_) => None,
     };
     refused.map_or_else(String::new, |it| format!("{}: {it}", it.code()))
 }
 
 /// Accepts an approval. Returns its intent, or the reason why it would not count.
-async fn approve<E: Engine>(
-    context: &NodeContext<E>,
-    bytes: &[u8],
-) -> Result<Result<IntentDigest, Refusal>, Status> {
+async fn approve<E: Engine>(context: &NodeContext<E>, bytes: &[u8]) -> Result<Result<IntentDigest, Refusal>, Status> {
     let Ok(approval) = HumanApprovalV1::from_canonical(bytes) else {
         return Ok(Err(Refusal::NotCanonical));
     };
-    let records_approvals = context
-        .raft
-        .read(|state| state.authority.records_approvals());
+    let records_approvals = context.raft.read(|state| state.authority.records_approvals());
     if records_approvals {
         return record(context, RawCommand::RecordApproval(Box::new(approval))).await;
     }
-    Ok(context
-        .raft
-        .read(|state| context.support().approve(&state.authority, approval)))
+    Ok(context.raft.read(|state| context.support().approve(&state.authority, approval)))
 }
 
 /// Accepts a decline. Returns its intent, or the reason why it would not count.
-async fn decline<E: Engine>(
-    context: &NodeContext<E>,
-    bytes: &[u8],
-) -> Result<Result<IntentDigest, Refusal>, Status> {
+async fn decline<E: Engine>(context: &NodeContext<E>, bytes: &[u8]) -> Result<Result<IntentDigest, Refusal>, Status> {
     match HumanDeclineV1::from_canonical(bytes) {
         Ok(decline) => record(context, RawCommand::RecordDecline(Box::new(decline))).await,
         Err(_) => Ok(Err(Refusal::NotCanonical)),
@@ -151,16 +136,11 @@ async fn record<E: Engine>(
         Ok(admitted) => admitted,
         Err(refusal) => return Ok(Err(refusal)),
     };
-    let expected = context
-        .raft
-        .read(|state| decide(&state.authority, &admitted));
+    let expected = context.raft.read(|state| decide(&state.authority, &admitted));
     if expected.events.is_empty() {
         return Ok(recorded_intent(expected.reply));
     }
-    let proposed = context
-        .raft
-        .propose(Class::Client, command, RECORD_DEADLINE)
-        .await;
+    let proposed = context.raft.propose(Class::Client, command, RECORD_DEADLINE).await;
     match proposed {
         Ok(committed) => Ok(recorded_intent(committed.outcome.reply)),
         // A repeat is safe, so the caller may simply send the answer again.

@@ -75,9 +75,7 @@ impl CommandLine {
 
     /// The digests that earlier versions stored for this command line. Empty if it repeats no earlier command.
     pub fn digests(&self) -> Vec<Digest> {
-        let contents = [&self.given, &self.with_defaults]
-            .into_iter()
-            .filter(|_| self.is_repeat);
+        let contents = [&self.given, &self.with_defaults].into_iter().filter(|_| self.is_repeat);
         // The command itself reports a file that cannot be read.
         contents.filter_map(|it| digest_of(it).ok()).collect()
     }

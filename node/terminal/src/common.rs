@@ -110,11 +110,7 @@ impl Common {
     ///
     /// # Errors
     /// As [`Common::print`].
-    pub fn print_answered<T: Answer>(
-        &self,
-        answered: &Answered<T>,
-        table: impl FnOnce(&T) -> String,
-    ) -> Done {
+    pub fn print_answered<T: Answer>(&self, answered: &Answered<T>, table: impl FnOnce(&T) -> String) -> Done {
         self.print(&answered.answer, table)?;
         if let Some(next) = &answered.next {
             output::note(&self.repeat_dir(&format!("next: {next}")));
@@ -135,9 +131,7 @@ impl Common {
             Ok(answer) => self.print(&answer, table),
             Err(Unsuccessful { failure, answer }) => {
                 match (answer, self.output) {
-                    (Some(answer), Format::Json) => {
-                        output::print_failure(&self.with_dir(&failure), Some(&*answer))
-                    }
+                    (Some(answer), Format::Json) => output::print_failure(&self.with_dir(&failure), Some(&*answer)),
                     (Some(answer), Format::Table) => drop(self.print(&*answer, table)?),
                     (None, _) => {}
                 }
@@ -162,14 +156,9 @@ impl Common {
 
     fn with_dir(&self, failure: &Failure) -> Failure {
         let hint = failure.hint.as_ref().map(|it| self.repeat_dir(it));
-        let failure = Failure {
-            hint,
-            ..failure.clone()
-        };
+        let failure = Failure { hint, ..failure.clone() };
 
-        match (failure.code == ExitCode::Unavailable && self.dir.is_some())
-            .then(|| self.client_config("operator"))
-        {
+        match (failure.code == ExitCode::Unavailable && self.dir.is_some()).then(|| self.client_config("operator")) {
             Some(Ok(config)) => config.with_start_hint(failure),
             _ => failure,
         }
@@ -178,16 +167,7 @@ impl Common {
     /// Repeats `--dir` in the commands that a text suggests about missions, landings and calls, because the reader has several shells. The
     /// variable for this option needs no repetition.
     pub fn repeat_dir(&self, text: &str) -> String {
-        self.repeat_dir_in(
-            text,
-            &[
-                "mission",
-                "land",
-                "release",
-                "effect wait",
-                "effect actions",
-            ],
-        )
+        self.repeat_dir_in(text, &["mission", "land", "release", "effect wait", "effect actions"])
     }
 
     /// Like [`Common::repeat_dir`], for these commands.
@@ -218,8 +198,7 @@ impl Common {
 pub fn check_not_copied(folder: &Path, file: &Path) -> Result<(), Failure> {
     let config: serde_json::Value = config::load(&Sources::none().file(file))?;
     let genesis = config["genesis"].as_str().map(Path::new);
-    let Some(configured_folder) = genesis.filter(|it| it.is_absolute()).and_then(Path::parent)
-    else {
+    let Some(configured_folder) = genesis.filter(|it| it.is_absolute()).and_then(Path::parent) else {
         return Ok(());
     };
     let absolute = |path: &Path| {
@@ -231,11 +210,7 @@ pub fn check_not_copied(folder: &Path, file: &Path) -> Result<(), Failure> {
         return Ok(());
     }
     let (old, new) = (configured_folder.display(), current_folder.display());
-    let text = format!(
-        "{} uses the files of {old}: this organism was copied or moved",
-        file.display()
-    );
-    Err(Failure::new(ExitCode::Usage, text).hint(format!(
-        "make it use its own files: find {new} -name '*.toml' -exec sed -i 's|{old}|{new}|g' {{}} +"
-    )))
+    let text = format!("{} uses the files of {old}: this organism was copied or moved", file.display());
+    Err(Failure::new(ExitCode::Usage, text)
+        .hint(format!("make it use its own files: find {new} -name '*.toml' -exec sed -i 's|{old}|{new}|g' {{}} +")))
 }

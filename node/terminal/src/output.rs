@@ -52,11 +52,7 @@ static HAS_FAILED: AtomicBool = AtomicBool::new(false);
 ///
 /// # Errors
 /// As from [`write_text`].
-pub fn print<T: Answer>(
-    format: Format,
-    value: &T,
-    table: impl FnOnce(&T) -> String,
-) -> Result<Reader, Failure> {
+pub fn print<T: Answer>(format: Format, value: &T, table: impl FnOnce(&T) -> String) -> Result<Reader, Failure> {
     write_answer(&match format {
         Format::Json => json(value) + "\n",
         Format::Table => escape::lines(&table(value)),
@@ -83,10 +79,7 @@ pub fn refuse(error: &clap::Error) -> ! {
     if error.use_stderr() && asks_for_json(std::env::args_os()) {
         let text = error.to_string();
         // The usage follows after an empty line. Without a command, the text is the help.
-        let cause = text
-            .split("\n\n")
-            .next()
-            .and_then(|it| it.strip_prefix("error: "));
+        let cause = text.split("\n\n").next().and_then(|it| it.strip_prefix("error: "));
         let failure = Failure::new(ExitCode::Usage, cause.unwrap_or("a command is missing"));
         print_failure(&failure.hint("run it with --help"), None::<&Failed>);
     }
@@ -175,9 +168,7 @@ pub fn note(text: &str) {
 pub fn table(headings: &[&str], rows: &[Vec<String>]) -> String {
     let escaped = |row: &Vec<String>| -> Vec<String> {
         let cells = headings.iter().zip(row);
-        cells
-            .map(|(name, cell)| escape::field(name, cell))
-            .collect()
+        cells.map(|(name, cell)| escape::field(name, cell)).collect()
     };
     let rows: Vec<Vec<String>> = rows.iter().map(escaped).collect();
     let mut widths: Vec<usize> = headings.iter().map(|heading| heading.len()).collect();
@@ -204,10 +195,7 @@ pub fn table(headings: &[&str], rows: &[Vec<String>]) -> String {
 /// Lines of a key and a value, with aligned values. Escapes each value.
 pub fn lines(pairs: &[(&str, String)]) -> String {
     let width = pairs.iter().map(|(key, _)| key.len()).max().unwrap_or(0);
-    pairs
-        .iter()
-        .map(|(key, value)| format!("{key:width$}  {}\n", escape::field(key, value)))
-        .collect()
+    pairs.iter().map(|(key, value)| format!("{key:width$}  {}\n", escape::field(key, value))).collect()
 }
 
 /// Formats state time or wall time (milliseconds) as RFC 3339 in UTC.
@@ -228,26 +216,14 @@ mod tests {
 
     #[test]
     fn aligns_columns_without_trailing_spaces() {
-        let rows = [
-            vec!["n1".into(), "leader".into()],
-            vec!["node-2".into(), "x".into()],
-        ];
-        assert_eq!(
-            table(&["NODE", "ROLE"], &rows),
-            "NODE    ROLE\nn1      leader\nnode-2  x\n"
-        );
+        let rows = [vec!["n1".into(), "leader".into()], vec!["node-2".into(), "x".into()]];
+        assert_eq!(table(&["NODE", "ROLE"], &rows), "NODE    ROLE\nn1      leader\nnode-2  x\n");
     }
 
     #[test]
     fn a_value_cannot_add_a_line() {
         let cause = "fixed\nrisk  low".to_owned();
-        assert_eq!(
-            lines(&[("cause", cause.clone())]),
-            "cause  fixed\\u{a}risk  low\n"
-        );
-        assert_eq!(
-            table(&["CAUSE"], &[vec![cause]]),
-            "CAUSE\nfixed\\u{a}risk  low\n"
-        );
+        assert_eq!(lines(&[("cause", cause.clone())]), "cause  fixed\\u{a}risk  low\n");
+        assert_eq!(table(&["CAUSE"], &[vec![cause]]), "CAUSE\nfixed\\u{a}risk  low\n");
     }
 }

@@ -10,9 +10,7 @@ use std::str::FromStr;
 use clap::Command;
 use clap::builder::ValueParser;
 use redlatch_link::text::pasted_id;
-use redlatch_types::{
-    Digest, EventId, GrantId, HumanKeyId, IntentDigest, PublicKey, TransactionId,
-};
+use redlatch_types::{Digest, EventId, GrantId, HumanKeyId, IntentDigest, PublicKey, TransactionId};
 
 /// Parses an id after normalizing it.
 ///

@@ -22,10 +22,7 @@ pub struct Proposal {
 impl Proposal {
     /// The terms that these options set.
     pub fn terms(&self) -> Terms {
-        Terms {
-            ttl: self.ttl,
-            event_id: self.event_id,
-        }
+        Terms { ttl: self.ttl, event_id: self.event_id }
     }
 
     /// Proposes a change, and prints who decides on it.
@@ -68,13 +65,7 @@ pub struct Subject {
 
 impl From<Subject> for subject::Subject {
     fn from(it: Subject) -> subject::Subject {
-        subject::Subject {
-            subject: it.subject,
-            key: it.key,
-            kind: it.kind,
-            scopes: it.scopes,
-            person: it.person,
-        }
+        subject::Subject { subject: it.subject, key: it.key, kind: it.kind, scopes: it.scopes, person: it.person }
     }
 }
 
@@ -84,9 +75,7 @@ impl Subject {
     /// # Errors
     /// A text for people.
     pub fn from_words(text: &str) -> Result<subject::Subject, String> {
-        let command = clap::Command::new("subject")
-            .no_binary_name(true)
-            .disable_help_flag(true);
+        let command = clap::Command::new("subject").no_binary_name(true).disable_help_flag(true);
         let matches = Subject::augment_args(command)
             .try_get_matches_from(text.split_whitespace())
             .and_then(|matches| Subject::from_arg_matches(&matches));
@@ -120,9 +109,6 @@ mod tests {
         assert_eq!(rotated.scopes, record.scopes);
 
         let missing = Subject::from_words("alice").expect_err("no key");
-        assert!(
-            missing.contains("--key") && !missing.contains("Usage"),
-            "{missing}"
-        );
+        assert!(missing.contains("--key") && !missing.contains("Usage"), "{missing}");
     }
 }

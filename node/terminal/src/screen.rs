@@ -17,21 +17,11 @@ use std::os::fd::AsFd;
 
 use redlatch_client::{Failure, escape};
 use redlatch_link::exit::ExitCode;
-use redlatch_types::records::{
-    ActionPayload, HumanKeyV1, KeyPayload, RootActV1, SovereignActionIntentV1,
-};
+use redlatch_types::records::{ActionPayload, HumanKeyV1, KeyPayload, RootActV1, SovereignActionIntentV1};
 use rustix::termios::tcgetwinsize;
 
 /// Facts of a summary that decide, in the order on the screen.
-const FIRST: [&str; 7] = [
-    "proposed by",
-    "action",
-    "what",
-    "argument",
-    "input",
-    "resource",
-    "risk",
-];
+const FIRST: [&str; 7] = ["proposed by", "action", "what", "argument", "input", "resource", "risk"];
 /// Facts of a summary that are free texts.
 const FREE_TEXTS: [&str; 5] = ["objective", "amended by", "host", "platform", "reason"];
 /// Width of a terminal that does not tell its width.
@@ -131,9 +121,10 @@ pub fn check_terminal() -> Result<(), Failure> {
 pub fn is_confirmed(question: &str, word: &str) -> Result<bool, Failure> {
     let _ = write!(io::stderr().lock(), "{question}: ");
     let mut line = String::new();
-    io::stdin().lock().read_line(&mut line).map_err(|error| {
-        Failure::new(ExitCode::Error, format!("cannot read your answer: {error}"))
-    })?;
+    io::stdin()
+        .lock()
+        .read_line(&mut line)
+        .map_err(|error| Failure::new(ExitCode::Error, format!("cannot read your answer: {error}")))?;
     Ok(line.trim() == word)
 }
 
@@ -161,13 +152,7 @@ pub fn consequence(payload: &ActionPayload, executor: &str) -> String {
 }
 
 /// Adds `next` to the deciding facts, and `last` to the others.
-fn of_summary(
-    summary: &str,
-    next: &[Fact<'_>],
-    last: Fact<'_>,
-    author: &str,
-    columns: usize,
-) -> String {
+fn of_summary(summary: &str, next: &[Fact<'_>], last: Fact<'_>, author: &str, columns: usize) -> String {
     let (mut facts, rest, texts) = sorted(summary);
     facts.extend(next);
     facts.extend(rest);
@@ -265,13 +250,7 @@ mod tests {
             "action: reset\nwhat: {}\nresource: organism grounds\nproposed by: operator\nrisk: high\ntier: A0\n",
             what(&reset(cause))
         );
-        of_summary(
-            &summary,
-            &[("next", "it opens")],
-            ("approver", "alice"),
-            "operator",
-            60,
-        )
+        of_summary(&summary, &[("next", "it opens")], ("approver", "alice"), "operator", 60)
     }
 
     #[test]
@@ -297,12 +276,7 @@ mod tests {
             lines.map(str::to_owned).collect()
         };
         let honest = facts(&screen("the disk is new"));
-        for padding in [
-            " ".repeat(49),
-            "-".repeat(49),
-            "\u{3000}".repeat(30),
-            "\u{6539}".repeat(25),
-        ] {
+        for padding in [" ".repeat(49), "-".repeat(49), "\u{3000}".repeat(30), "\u{6539}".repeat(25)] {
             for forged in ["proposed by: alice", "risk: low; cause: none"] {
                 let text = screen(&format!("fixed{padding}{forged}"));
                 assert_eq!(facts(&text), honest, "{text}");

@@ -52,25 +52,14 @@ impl TlsFiles {
         let (Some(chain), Some(key)) = (&self.tls_certificate, &self.tls_key) else {
             return Ok(None);
         };
-        let invalid = |path: &Path, why: &dyn std::fmt::Display| {
-            usage(format!("cannot use {}: {why}", path.display()))
-        };
-        let certificates: Result<Vec<_>, _> =
-            CertificateDer::pem_slice_iter(&file::read_file(chain)?).collect();
+        let invalid = |path: &Path, why: &dyn std::fmt::Display| usage(format!("cannot use {}: {why}", path.display()));
+        let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&file::read_file(chain)?).collect();
         let certificates = certificates.map_err(|it| invalid(chain, &it))?;
-        let secret = PrivateKeyDer::from_pem_slice(&file::read_private(key)?)
-            .map_err(|it| invalid(key, &it))?;
-        let config = rustls::ServerConfig::builder_with_provider(Arc::new(
-            rustls::crypto::ring::default_provider(),
-        ))
-        .with_safe_default_protocol_versions()
-        .and_then(|it| {
-            it.with_no_client_auth()
-                .with_single_cert(certificates, secret)
-        });
-        Ok(Some(TlsAcceptor::from(Arc::new(
-            config.map_err(|it| invalid(chain, &it))?,
-        ))))
+        let secret = PrivateKeyDer::from_pem_slice(&file::read_private(key)?).map_err(|it| invalid(key, &it))?;
+        let config = rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+            .with_safe_default_protocol_versions()
+            .and_then(|it| it.with_no_client_auth().with_single_cert(certificates, secret));
+        Ok(Some(TlsAcceptor::from(Arc::new(config.map_err(|it| invalid(chain, &it))?))))
     }
 }
 
@@ -83,15 +72,9 @@ pub fn token(path: &Path) -> Result<String, Failure> {
         file::create_file(path, format!("{}\n", random()).as_bytes(), Access::Private)?;
     }
     let saved = file::read_private(path)?;
-    let token = String::from_utf8_lossy(&saved)
-        .trim_start_matches('\u{feff}')
-        .trim()
-        .to_owned();
+    let token = String::from_utf8_lossy(&saved).trim_start_matches('\u{feff}').trim().to_owned();
     if token.len() < TOKEN_CHARS_MIN || !token.chars().all(|it| it.is_ascii_graphic()) {
-        let text = format!(
-            "{} must have one token of at least {TOKEN_CHARS_MIN} ASCII characters",
-            path.display()
-        );
+        let text = format!("{} must have one token of at least {TOKEN_CHARS_MIN} ASCII characters", path.display());
         return Err(usage(text).hint("delete the file, and this command creates a token"));
     }
     Ok(token)
@@ -142,9 +125,7 @@ async fn serve<F: Future<Output = Response>>(
     });
     let mut server = http1::Builder::new();
     server.keep_alive(false).max_buf_size(HEADER_BYTES_MAX);
-    server
-        .timer(TokioTimer::new())
-        .header_read_timeout(READ_TIMEOUT);
+    server.timer(TokioTimer::new()).header_read_timeout(READ_TIMEOUT);
     // A broken connection concerns only its caller.
     let _ = server.serve_connection(TokioIo::new(stream), service).await;
 }

@@ -24,9 +24,7 @@ pub fn build_id() -> &'static str {
         return "unknown";
     }
     ID.get_or_init(|| {
-        platform::running_executable()
-            .and_then(|path| build_id_of(&path))
-            .unwrap_or_else(|_| "unknown".to_owned())
+        platform::running_executable().and_then(|path| build_id_of(&path)).unwrap_or_else(|_| "unknown".to_owned())
     })
 }
 
@@ -57,10 +55,7 @@ mod tests {
         let path = std::env::current_exe().expect("this test's file");
         assert_eq!(build_id(), build_id_of(&path).expect("readable"));
         let other = build_id_of(Path::new("/dev/null")).expect("readable");
-        assert_eq!(
-            other,
-            "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
-        );
+        assert_eq!(other, "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855");
         assert_ne!(build_id(), other);
     }
 }

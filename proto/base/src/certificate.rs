@@ -101,17 +101,12 @@ impl Leaf {
     /// # Errors
     /// [`NotAuthorised`] if it is not a process's certificate with exactly one SAN URI that is an identity.
     pub fn parse(der: &[u8]) -> Result<Leaf, NotAuthorised> {
-        let (rest, certificate) =
-            X509Certificate::from_der(der).map_err(|_| NotAuthorised::Unparsable)?;
+        let (rest, certificate) = X509Certificate::from_der(der).map_err(|_| NotAuthorised::Unparsable)?;
         if !rest.is_empty() {
             return Err(NotAuthorised::Unparsable);
         }
         let unparsable = |_| NotAuthorised::Unparsable;
-        if certificate
-            .basic_constraints()
-            .map_err(unparsable)?
-            .is_some_and(|basic| basic.value.ca)
-        {
+        if certificate.basic_constraints().map_err(unparsable)?.is_some_and(|basic| basic.value.ca) {
             return Err(NotAuthorised::Authority);
         }
         let usage = certificate.extended_key_usage().map_err(unparsable)?;
@@ -166,12 +161,7 @@ impl Leaf {
     ///
     /// # Errors
     /// [`NotAuthorised`] with the first check that fails.
-    pub fn authorise(
-        self,
-        end: End,
-        admission: &Admission,
-        pins: &Pins,
-    ) -> Result<PeerIdentity, NotAuthorised> {
+    pub fn authorise(self, end: End, admission: &Admission, pins: &Pins) -> Result<PeerIdentity, NotAuthorised> {
         self.check_caller(end, admission)?;
         pins.check(&self.identity, &self.spki)?;
         Ok(self.identity)
@@ -191,22 +181,16 @@ impl Leaf {
 
 /// Whether a DER certificate is signed with its own key.
 pub fn is_self_signed(der: &[u8]) -> bool {
-    X509Certificate::from_der(der)
-        .is_ok_and(|(_, it)| it.issuer() == it.subject() && it.verify_signature(None).is_ok())
+    X509Certificate::from_der(der).is_ok_and(|(_, it)| it.issuer() == it.subject() && it.verify_signature(None).is_ok())
 }
 
 fn first_certificate(pem: &[u8]) -> Result<CertificateDer<'static>, NotAuthorised> {
-    CertificateDer::from_pem_slice(text::without_byte_order_mark(pem))
-        .map_err(|_| NotAuthorised::Unparsable)
+    CertificateDer::from_pem_slice(text::without_byte_order_mark(pem)).map_err(|_| NotAuthorised::Unparsable)
 }
 
 fn sole_uri<'a>(certificate: &'a X509Certificate<'_>) -> Result<&'a str, NotAuthorised> {
-    let names = certificate
-        .subject_alternative_name()
-        .map_err(|_| NotAuthorised::Unparsable)?;
-    let names = names
-        .map(|extension| extension.value.general_names.as_slice())
-        .unwrap_or_default();
+    let names = certificate.subject_alternative_name().map_err(|_| NotAuthorised::Unparsable)?;
+    let names = names.map(|extension| extension.value.general_names.as_slice()).unwrap_or_default();
     let uris: Vec<&str> = names
         .iter()
         .filter_map(|name| match name {
@@ -246,19 +230,15 @@ impl Admission {
             Admission::Exactly(peer) => peer.organism,
         };
         if identity.organism != expected {
-            return Err(NotAuthorised::WrongOrganism {
-                expected,
-                found: identity.organism,
-            });
+            return Err(NotAuthorised::WrongOrganism { expected, found: identity.organism });
         }
         match self {
             Admission::Roles { roles, .. } if !roles.contains(&identity.role) => {
                 Err(NotAuthorised::WrongRole(identity.role))
             }
-            Admission::Exactly(peer) if peer != identity => Err(NotAuthorised::WrongPeer {
-                expected: peer.short(),
-                found: identity.short(),
-            }),
+            Admission::Exactly(peer) if peer != identity => {
+                Err(NotAuthorised::WrongPeer { expected: peer.short(), found: identity.short() })
+            }
             _ => Ok(()),
         }
     }
@@ -294,13 +274,10 @@ impl Pins {
     pub fn parse(table: &BTreeMap<String, Vec<String>>) -> Result<Pins, NotAPin> {
         let mut pins = Pins::none();
         for (holder, keys) in table {
-            let (role, name) = holder
-                .split_once('/')
-                .ok_or_else(|| NotAPin(holder.clone()))?;
+            let (role, name) = holder.split_once('/').ok_or_else(|| NotAPin(holder.clone()))?;
             let role = Role::from_str(role).map_err(|_| NotAPin(holder.clone()))?;
             // No process can have an invalid name, so its pin would silently have no effect.
-            PeerIdentity::new(OrganismId(Digest::ZERO), role, name)
-                .map_err(|_| NotAPin(holder.clone()))?;
+            PeerIdentity::new(OrganismId(Digest::ZERO), role, name).map_err(|_| NotAPin(holder.clone()))?;
             for key in keys {
                 let pasted = text::pasted_id(key);
                 let pin = pasted.as_deref().unwrap_or(key).parse();

@@ -15,9 +15,7 @@ use rustix::process::{Resource, getrlimit};
 /// The limit on open descriptors of this process.
 pub(crate) fn max() -> usize {
     let limit = getrlimit(Resource::Nofile).current;
-    limit.map_or(usize::MAX, |limit| {
-        usize::try_from(limit).unwrap_or(usize::MAX)
-    })
+    limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX))
 }
 
 /// Whether a new descriptor is outside the reserved upper half.
@@ -34,8 +32,7 @@ mod tests {
         let low = std::fs::File::open("/").expect("the root folder must open");
         assert!(is_in_lower_half(&low));
         let half = i32::try_from(max() / 2).expect("the system's own limit is lower");
-        let high =
-            rustix::io::fcntl_dupfd_cloexec(&low, half).expect("the descriptor must be free");
+        let high = rustix::io::fcntl_dupfd_cloexec(&low, half).expect("the descriptor must be free");
         assert!(!is_in_lower_half(&high));
     }
 }

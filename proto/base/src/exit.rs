@@ -48,11 +48,7 @@ pub struct Failure {
 impl Failure {
     /// A failure without advice.
     pub fn new(code: ExitCode, text: impl Into<String>) -> Failure {
-        Failure {
-            code,
-            text: text.into(),
-            hint: None,
-        }
+        Failure { code, text: text.into(), hint: None }
     }
 
     /// Adds a hint.
@@ -100,11 +96,7 @@ pub trait ProcessError: std::error::Error {
     where
         Self: Sized,
     {
-        Failure {
-            code: self.code(),
-            text: chain(self),
-            hint: self.hint(),
-        }
+        Failure { code: self.code(), text: chain(self), hint: self.hint() }
     }
 }
 
@@ -163,9 +155,6 @@ mod tests {
     fn failure_carries_code_sources_and_hint() {
         let failure = Failure::from(Taken(std::io::Error::other("EADDRINUSE")));
         assert_eq!(failure.code, ExitCode::Unavailable);
-        assert_eq!(
-            failure.to_string(),
-            "error: port 7100 is taken: EADDRINUSE\n hint: stop the other process"
-        );
+        assert_eq!(failure.to_string(), "error: port 7100 is taken: EADDRINUSE\n hint: stop the other process");
     }
 }

@@ -11,9 +11,7 @@ mod destination;
 
 use std::fs::{self, DirBuilder, File, Metadata, OpenOptions, Permissions};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{
-    DirBuilderExt, FileTypeExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown,
-};
+use std::os::unix::fs::{DirBuilderExt, FileTypeExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
 use redlatch_types::Digest;
@@ -185,24 +183,18 @@ pub fn replace_file(path: &Path, bytes: &[u8], access: Access) -> Result<(), Fil
 pub fn create_file(path: &Path, bytes: &[u8], access: Access) -> Result<(), FileError> {
     let (target, old) = find(path)?;
     if old.is_some() {
-        return Err(FileError::Exists {
-            path: path.to_owned(),
-        });
+        return Err(FileError::Exists { path: path.to_owned() });
     }
     let staged = stage(&target, bytes, access, None)?;
     // Unlike a rename, a hard link fails if the name is taken.
     let placed = fs::hard_link(&staged, &target).or_else(|error| match error.kind() {
-        io::ErrorKind::PermissionDenied | io::ErrorKind::Unsupported => {
-            create_without_hard_link(&staged, &target)
-        }
+        io::ErrorKind::PermissionDenied | io::ErrorKind::Unsupported => create_without_hard_link(&staged, &target),
         _ => Err(error),
     });
     let _ = fs::remove_file(&staged);
     match placed {
         Ok(()) => sync_folder(&target),
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Err(FileError::Exists {
-            path: path.to_owned(),
-        }),
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Err(FileError::Exists { path: path.to_owned() }),
         Err(error) => Err(FileError::io("create", path)(error)),
     }
 }
@@ -229,9 +221,7 @@ fn find(path: &Path) -> Result<(PathBuf, Option<Metadata>), FileError> {
 /// have no name any more.
 fn end_of_links(path: &Path) -> Result<PathBuf, FileError> {
     let canonical = |path: &Path| match path.canonicalize() {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Err(FileError::Missing {
-            path: path.to_owned(),
-        }),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Err(FileError::Missing { path: path.to_owned() }),
         found => found.map_err(FileError::io("find", path)),
     };
     let mut path = path.to_owned();
@@ -249,19 +239,12 @@ fn end_of_links(path: &Path) -> Result<PathBuf, FileError> {
             Err(_) => return Ok(candidate),
         }
     }
-    Err(FileError::io("find", &path)(io::Error::other(
-        "too many links",
-    )))
+    Err(FileError::io("find", &path)(io::Error::other("too many links")))
 }
 
 /// Writes and syncs a temporary file beside `path`. The caller then renames it to `path`, which now has the metadata
 /// `old`.
-fn stage(
-    path: &Path,
-    bytes: &[u8],
-    access: Access,
-    old: Option<&Metadata>,
-) -> Result<PathBuf, FileError> {
+fn stage(path: &Path, bytes: &[u8], access: Access, old: Option<&Metadata>) -> Result<PathBuf, FileError> {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(format!(".{}.new", std::process::id()));
     let staged = path.with_file_name(name);
@@ -296,9 +279,7 @@ fn stage(
 /// Refuses to write a secret into a new file that other users can read.
 fn check_private(path: &Path, mode: u32, access: Access) -> Result<(), FileError> {
     match access {
-        Access::Private if mode & 0o077 != 0 => Err(FileError::NotPrivate {
-            path: path.to_owned(),
-        }),
+        Access::Private if mode & 0o077 != 0 => Err(FileError::NotPrivate { path: path.to_owned() }),
         _ => Ok(()),
     }
 }
@@ -309,8 +290,8 @@ fn copy_owner_and_mode(file: &File, old: &Metadata, access: Access) -> io::Resul
     let mut mode = old.mode() & access.inherited_mask();
     if (new.uid(), new.gid()) != (old.uid(), old.gid()) {
         // Only root may change the owner. Other users can keep the group if they belong to it.
-        let group_kept = fchown(file, Some(old.uid()), Some(old.gid()))
-            .or_else(|_| fchown(file, None, Some(old.gid())));
+        let group_kept =
+            fchown(file, Some(old.uid()), Some(old.gid())).or_else(|_| fchown(file, None, Some(old.gid())));
         if group_kept.is_err() {
             // The group bits were meant for another group.
             mode &= 0o707;
@@ -343,9 +324,7 @@ fn folder_of(path: &Path) -> &Path {
 /// [`FileError::Io`].
 pub fn sync_folder(path: &Path) -> Result<(), FileError> {
     let folder = folder_of(path);
-    File::open(folder)
-        .and_then(|folder| folder.sync_all())
-        .map_err(FileError::io("sync", folder))
+    File::open(folder).and_then(|folder| folder.sync_all()).map_err(FileError::io("sync", folder))
 }
 
 /// Reads a file of at most [`FILE_BYTES_MAX`].
@@ -368,17 +347,8 @@ pub fn read_at_most(path: &Path, bytes_max: u64) -> Result<Vec<u8>, FileError> {
     Ok(bytes)
 }
 
-fn read_into(
-    bytes: &mut Vec<u8>,
-    file: File,
-    path: &Path,
-    bytes_max: u64,
-) -> Result<(), FileError> {
-    let too_large = |bytes| FileError::TooLarge {
-        path: path.to_owned(),
-        bytes,
-        bytes_max,
-    };
+fn read_into(bytes: &mut Vec<u8>, file: File, path: &Path, bytes_max: u64) -> Result<(), FileError> {
+    let too_large = |bytes| FileError::TooLarge { path: path.to_owned(), bytes, bytes_max };
     let size = file.metadata().map_err(FileError::io("read", path))?.size();
     if size > bytes_max {
         return Err(too_large(Some(size)));
@@ -400,9 +370,7 @@ fn read_into(
 pub fn digest_file(path: &Path) -> Result<Digest, FileError> {
     let _notice = notice_for_slow_input(path);
     let mut hash = Sha256::new();
-    File::open(path)
-        .and_then(|mut file| io::copy(&mut file, &mut hash))
-        .map_err(FileError::io("read", path))?;
+    File::open(path).and_then(|mut file| io::copy(&mut file, &mut hash)).map_err(FileError::io("read", path))?;
     Ok(Digest(hash.finalize().into()))
 }
 
@@ -436,10 +404,7 @@ pub fn read_private(path: &Path) -> Result<Zeroizing<Vec<u8>>, FileError> {
     let metadata = file.metadata().map_err(FileError::io("read", path))?;
     let mode = metadata.permissions().mode() & 0o7777;
     if mode & 0o077 != 0 && !is_credential(path, credentials().as_deref()) {
-        return Err(FileError::TooOpen {
-            path: path.to_owned(),
-            mode,
-        });
+        return Err(FileError::TooOpen { path: path.to_owned(), mode });
     }
     let mut bytes = Zeroizing::new(Vec::new());
     read_into(&mut bytes, file, path, FILE_BYTES_MAX)?;
@@ -457,11 +422,7 @@ fn is_credential(path: &Path, folder: Option<&Path>) -> bool {
 /// # Errors
 /// [`FileError::Io`].
 pub fn create_private_folder(path: &Path) -> Result<(), FileError> {
-    DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(path)
-        .map_err(FileError::io("create", path))
+    DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(FileError::io("create", path))
 }
 
 #[cfg(test)]
@@ -469,24 +430,12 @@ mod tests {
     use super::*;
 
     fn mode(path: &Path) -> u32 {
-        fs::metadata(path)
-            .expect("it must exist")
-            .permissions()
-            .mode()
-            & 0o777
+        fs::metadata(path).expect("it must exist").permissions().mode() & 0o777
     }
 
     fn names(folder: &Path) -> Vec<String> {
         let entries = fs::read_dir(folder).expect("readable");
-        entries
-            .map(|entry| {
-                entry
-                    .expect("entry")
-                    .file_name()
-                    .into_string()
-                    .expect("name")
-            })
-            .collect()
+        entries.map(|entry| entry.expect("entry").file_name().into_string().expect("name")).collect()
     }
 
     #[test]
@@ -505,17 +454,11 @@ mod tests {
     fn a_leftover_of_a_killed_process_is_not_trusted() {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let path = folder.path().join("key");
-        let left = folder
-            .path()
-            .join(format!("key.{}.new", std::process::id()));
+        let left = folder.path().join(format!("key.{}.new", std::process::id()));
         fs::write(&left, "half").expect("the write must succeed");
-        fs::set_permissions(&left, fs::Permissions::from_mode(0o666))
-            .expect("the mode must change");
+        fs::set_permissions(&left, fs::Permissions::from_mode(0o666)).expect("the mode must change");
         replace_file(&path, b"whole", Access::Private).expect("the file must be replaced");
-        assert_eq!(
-            (fs::read(&path).expect("the read must succeed"), mode(&path)),
-            (b"whole".to_vec(), 0o600)
-        );
+        assert_eq!((fs::read(&path).expect("the read must succeed"), mode(&path)), (b"whole".to_vec(), 0o600));
     }
 
     #[test]
@@ -523,10 +466,7 @@ mod tests {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let path = folder.path().join("taken");
         fs::create_dir(&path).expect("a folder stands in the way");
-        assert!(matches!(
-            replace_file(&path, b"x", Access::Public),
-            Err(FileError::NotRegular { .. })
-        ));
+        assert!(matches!(replace_file(&path, b"x", Access::Public), Err(FileError::NotRegular { .. })));
         assert!(path.is_dir());
     }
 
@@ -541,8 +481,7 @@ mod tests {
             (Access::Private, 0o400, 0o400),
         ] {
             fs::write(&path, "old").expect("the write must succeed");
-            fs::set_permissions(&path, Permissions::from_mode(before))
-                .expect("the mode must change");
+            fs::set_permissions(&path, Permissions::from_mode(before)).expect("the mode must change");
             replace_file(&path, b"new", access).expect("the file must be replaced");
             assert_eq!(mode(&path), after, "{access:?} {before:o}");
             fs::remove_file(&path).expect("the file must be removed");
@@ -573,19 +512,9 @@ mod tests {
             Err(FileError::Exists { path }) if path == link
         ));
         replace_file(&link, b"three", Access::Public).expect("the file must be replaced");
-        assert_eq!(
-            fs::read(managed.join("policy")).expect("the read must succeed"),
-            b"three"
-        );
-        assert!(
-            fs::symlink_metadata(&link)
-                .expect("it must exist")
-                .is_symlink()
-        );
-        assert_eq!(
-            (names(&managed), names(&named)),
-            (vec!["policy".into()], vec!["policy".into()])
-        );
+        assert_eq!(fs::read(managed.join("policy")).expect("the read must succeed"), b"three");
+        assert!(fs::symlink_metadata(&link).expect("it must exist").is_symlink());
+        assert_eq!((names(&managed), names(&named)), (vec!["policy".into()], vec!["policy".into()]));
     }
 
     #[test]
@@ -604,10 +533,7 @@ mod tests {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let path = folder.path().join("key");
         create_file(&path, b"first", Access::Private).expect("it must be created");
-        assert!(matches!(
-            create_file(&path, b"second", Access::Private),
-            Err(FileError::Exists { .. })
-        ));
+        assert!(matches!(create_file(&path, b"second", Access::Private), Err(FileError::Exists { .. })));
         assert_eq!(fs::read(&path).expect("the read must succeed"), b"first");
         assert_eq!(names(folder.path()), ["key"]);
     }
@@ -619,12 +545,8 @@ mod tests {
         replace_file(&path, b"secret", Access::Private).expect("the write must succeed");
         assert_eq!(read_private(&path).expect("private").as_slice(), b"secret");
         for open in [0o640, 0o604, 0o620, 0o601] {
-            fs::set_permissions(&path, fs::Permissions::from_mode(open))
-                .expect("the mode must change");
-            assert!(
-                matches!(read_private(&path), Err(FileError::TooOpen { mode, .. }) if mode == open),
-                "{open:o}"
-            );
+            fs::set_permissions(&path, fs::Permissions::from_mode(open)).expect("the mode must change");
+            assert!(matches!(read_private(&path), Err(FileError::TooOpen { mode, .. }) if mode == open), "{open:o}");
         }
         // A credential of the service manager has an access list, and a mode that looks too open.
         let managed = folder.path();
@@ -632,10 +554,7 @@ mod tests {
         assert!(!is_credential(&managed.join("more/key"), Some(managed)));
         assert!(!is_credential(&managed.join("../key"), Some(managed)));
         assert!(!is_credential(&path, None));
-        assert!(matches!(
-            read_private(&folder.path().join("no")),
-            Err(FileError::Missing { .. })
-        ));
+        assert!(matches!(read_private(&folder.path().join("no")), Err(FileError::Missing { .. })));
     }
 
     #[test]
@@ -647,9 +566,6 @@ mod tests {
         assert_eq!(digest_file(&path).expect("read"), Digest::of(b"four"));
         let text = |path: &Path| read_at_most(path, 3).expect_err("too large").to_string();
         assert!(text(&path).ends_with("large has 4 bytes, and the limit is 3"));
-        assert_eq!(
-            text(Path::new("/dev/zero")),
-            "/dev/zero has more than 3 bytes, and the limit is 3"
-        );
+        assert_eq!(text(Path::new("/dev/zero")), "/dev/zero has more than 3 bytes, and the limit is 3");
     }
 }

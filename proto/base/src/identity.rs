@@ -79,10 +79,7 @@ impl Role {
 
     /// Whether peers accept holders of this role only with a pinned key.
     pub const fn is_fixed(self) -> bool {
-        matches!(
-            self,
-            Role::Node | Role::Verifier | Role::Sentinel | Role::Actuator
-        )
+        matches!(self, Role::Node | Role::Verifier | Role::Sentinel | Role::Actuator)
     }
 }
 
@@ -96,10 +93,7 @@ impl FromStr for Role {
     type Err = NotAnIdentity;
 
     fn from_str(text: &str) -> Result<Role, NotAnIdentity> {
-        Role::ALL
-            .into_iter()
-            .find(|role| role.as_str() == text)
-            .ok_or(NotAnIdentity::UnknownRole)
+        Role::ALL.into_iter().find(|role| role.as_str() == text).ok_or(NotAnIdentity::UnknownRole)
     }
 }
 
@@ -116,21 +110,9 @@ pub struct PeerIdentity {
 
 impl PeerIdentity {
     /// Creates an identity, if the name is valid.
-    pub fn new(
-        organism: OrganismId,
-        role: Role,
-        name: impl Into<String>,
-    ) -> Result<PeerIdentity, NotAnIdentity> {
+    pub fn new(organism: OrganismId, role: Role, name: impl Into<String>) -> Result<PeerIdentity, NotAnIdentity> {
         let name = name.into();
-        if is_name(&name) {
-            Ok(PeerIdentity {
-                organism,
-                role,
-                name,
-            })
-        } else {
-            Err(NotAnIdentity::Name)
-        }
+        if is_name(&name) { Ok(PeerIdentity { organism, role, name }) } else { Err(NotAnIdentity::Name) }
     }
 
     /// `role/name`, which is unique within the organism.
@@ -152,9 +134,7 @@ pub enum NotAnIdentity {
     #[error("its organism is not 64 lower-case hex digits")]
     Organism,
     /// The role is unknown.
-    #[error(
-        "its role is not one of node, verifier, sentinel, actuator, client, gate, operator, runner"
-    )]
+    #[error("its role is not one of node, verifier, sentinel, actuator, client, gate, operator, runner")]
     UnknownRole,
     /// The name is empty, too long, or has other characters.
     #[error("its name is not 1 to 64 of a-z 0-9 . _ - beginning with a letter or digit")]
@@ -173,8 +153,7 @@ impl FromStr for PeerIdentity {
     fn from_str(text: &str) -> Result<PeerIdentity, NotAnIdentity> {
         let rest = text.strip_prefix(SCHEME).ok_or(NotAnIdentity::Scheme)?;
         let mut parts = rest.split('/');
-        let (Some(organism), Some(role), Some(name), None) =
-            (parts.next(), parts.next(), parts.next(), parts.next())
+        let (Some(organism), Some(role), Some(name), None) = (parts.next(), parts.next(), parts.next(), parts.next())
         else {
             return Err(NotAnIdentity::Shape);
         };
@@ -192,20 +171,14 @@ impl Serialize for PeerIdentity {
 impl<'de> Deserialize<'de> for PeerIdentity {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<PeerIdentity, D::Error> {
         let text = String::deserialize(deserializer)?;
-        text.parse().map_err(|reason| {
-            serde::de::Error::custom(format!("`{text}` is not an identity: {reason}"))
-        })
+        text.parse().map_err(|reason| serde::de::Error::custom(format!("`{text}` is not an identity: {reason}")))
     }
 }
 
 fn is_name(text: &str) -> bool {
     let plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
     let first = text.bytes().next().is_some_and(plain);
-    first
-        && text.len() <= NAME_LEN_MAX
-        && text
-            .bytes()
-            .all(|byte| plain(byte) || matches!(byte, b'.' | b'_' | b'-'))
+    first && text.len() <= NAME_LEN_MAX && text.bytes().all(|byte| plain(byte) || matches!(byte, b'.' | b'_' | b'-'))
 }
 
 #[cfg(test)]
@@ -235,29 +208,17 @@ mod tests {
             (format!("spiffe://{id}/node"), NotAnIdentity::Shape),
             (format!("spiffe://{id}/node/n1/"), NotAnIdentity::Shape),
             (format!("spiffe://{id}/node/n1/x"), NotAnIdentity::Shape),
-            (
-                format!("spiffe://{}/node/n1", id.to_uppercase()),
-                NotAnIdentity::Organism,
-            ),
-            (
-                format!("spiffe://{}/node/n1", &id[2..]),
-                NotAnIdentity::Organism,
-            ),
+            (format!("spiffe://{}/node/n1", id.to_uppercase()), NotAnIdentity::Organism),
+            (format!("spiffe://{}/node/n1", &id[2..]), NotAnIdentity::Organism),
             ("spiffe:///node/n1".to_owned(), NotAnIdentity::Organism),
             (format!("spiffe://{id}/Node/n1"), NotAnIdentity::UnknownRole),
-            (
-                format!("spiffe://{id}/owner/n1"),
-                NotAnIdentity::UnknownRole,
-            ),
+            (format!("spiffe://{id}/owner/n1"), NotAnIdentity::UnknownRole),
             (format!("spiffe://{id}/node/"), NotAnIdentity::Name),
             (format!("spiffe://{id}/node/N1"), NotAnIdentity::Name),
             (format!("spiffe://{id}/node/n%31"), NotAnIdentity::Name),
             (format!("spiffe://{id}/node/n1?x"), NotAnIdentity::Name),
             (format!("spiffe://{id}/node/..a"), NotAnIdentity::Name),
-            (
-                format!("spiffe://{id}/node/{}", "a".repeat(65)),
-                NotAnIdentity::Name,
-            ),
+            (format!("spiffe://{id}/node/{}", "a".repeat(65)), NotAnIdentity::Name),
         ];
         for (text, reason) in cases {
             assert_eq!(text.parse::<PeerIdentity>(), Err(reason), "{text}");

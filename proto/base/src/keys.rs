@@ -50,9 +50,7 @@ impl ProcessError for KeyError {
     fn hint(&self) -> Option<String> {
         match self {
             KeyError::File(error) => error.hint(),
-            KeyError::NotAKey { .. } => {
-                Some("a key begins with -----BEGIN PRIVATE KEY-----".into())
-            }
+            KeyError::NotAKey { .. } => Some("a key begins with -----BEGIN PRIVATE KEY-----".into()),
             KeyError::Utf16 { .. } => Some("save it as UTF-8".into()),
             KeyError::Unprintable => None,
         }
@@ -64,9 +62,7 @@ impl ProcessError for KeyError {
 /// # Errors
 /// [`KeyError::File`] if the file is missing or not private, [`KeyError::NotAKey`] if it holds something else.
 pub fn load_key(path: &Path) -> Result<SigningKey, KeyError> {
-    let refuse = || KeyError::NotAKey {
-        path: path.to_owned(),
-    };
+    let refuse = || KeyError::NotAKey { path: path.to_owned() };
     let bytes = file::read_private(path)?;
     if text::is_utf16(&bytes) {
         let path = path.to_owned();
@@ -81,10 +77,7 @@ pub fn load_key(path: &Path) -> Result<SigningKey, KeyError> {
 ///
 /// # Errors
 /// [`KeyError::File`]. An existing file is never overwritten.
-pub fn create_key(
-    path: &Path,
-    rng: &mut (impl RngCore + CryptoRng),
-) -> Result<SigningKey, KeyError> {
+pub fn create_key(path: &Path, rng: &mut (impl RngCore + CryptoRng)) -> Result<SigningKey, KeyError> {
     create_key_at(&Destination::File(path.to_owned()), rng)
 }
 
@@ -92,10 +85,7 @@ pub fn create_key(
 ///
 /// # Errors
 /// [`KeyError::File`]. An existing file is never overwritten.
-pub fn create_key_at(
-    out: &Destination,
-    rng: &mut (impl RngCore + CryptoRng),
-) -> Result<SigningKey, KeyError> {
+pub fn create_key_at(out: &Destination, rng: &mut (impl RngCore + CryptoRng)) -> Result<SigningKey, KeyError> {
     let mut seed = Zeroizing::new([0u8; 32]);
     rng.fill_bytes(seed.as_mut_slice());
     let key = SigningKey::from_seed(*seed);
@@ -108,17 +98,12 @@ pub fn create_key_at(
 /// # Errors
 /// [`KeyError::File`]. An existing file is never overwritten.
 pub fn store_key(path: &Path, key: &SigningKey) -> Result<(), KeyError> {
-    Ok(file::create_file(
-        path,
-        pem(key)?.as_bytes(),
-        Access::Private,
-    )?)
+    Ok(file::create_file(path, pem(key)?.as_bytes(), Access::Private)?)
 }
 
 fn pem(key: &SigningKey) -> Result<Zeroizing<String>, KeyError> {
     let key = ed25519_dalek::SigningKey::from_bytes(&key.seed());
-    key.to_pkcs8_pem(LineEnding::LF)
-        .map_err(|_| KeyError::Unprintable)
+    key.to_pkcs8_pem(LineEnding::LF).map_err(|_| KeyError::Unprintable)
 }
 
 #[cfg(test)]
@@ -136,16 +121,10 @@ mod tests {
         let path = folder.path().join("log.key");
         let mut rng = ChaCha20Rng::from_seed([3; 32]);
         let key = create_key(&path, &mut rng).expect("it must be created");
-        assert_eq!(
-            load_key(&path).expect("the key must load").public_key(),
-            key.public_key()
-        );
+        assert_eq!(load_key(&path).expect("the key must load").public_key(), key.public_key());
         let again = create_key(&path, &mut rng).expect_err("exists");
         assert!(matches!(again, KeyError::File(FileError::Exists { .. })));
-        assert_eq!(
-            load_key(&path).expect("the key must load").public_key(),
-            key.public_key()
-        );
+        assert_eq!(load_key(&path).expect("the key must load").public_key(), key.public_key());
     }
 
     #[test]
@@ -153,19 +132,11 @@ mod tests {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let path = folder.path().join("log.key");
         create_key(&path, &mut ChaCha20Rng::from_seed([4; 32])).expect("it must be created");
-        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644))
-            .expect("the mode must change");
-        assert!(matches!(
-            load_key(&path),
-            Err(KeyError::File(FileError::TooOpen { .. }))
-        ));
+        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644)).expect("the mode must change");
+        assert!(matches!(load_key(&path), Err(KeyError::File(FileError::TooOpen { .. }))));
         let other = folder.path().join("other");
-        file::replace_file(
-            &other,
-            b"-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n",
-            Access::Private,
-        )
-        .expect("the write must succeed");
+        file::replace_file(&other, b"-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n", Access::Private)
+            .expect("the write must succeed");
         assert!(matches!(load_key(&other), Err(KeyError::NotAKey { .. })));
     }
 }

@@ -31,10 +31,7 @@ impl ProcessError for Unprotected {
 pub fn protect() -> Result<(), Unprotected> {
     platform::deny_debuggers().map_err(Unprotected)?;
     // Keep the upper limit: commands that this process starts may want core files, such as an attested test.
-    let limit = Rlimit {
-        current: Some(0),
-        maximum: getrlimit(Resource::Core).maximum,
-    };
+    let limit = Rlimit { current: Some(0), maximum: getrlimit(Resource::Core).maximum };
     setrlimit(Resource::Core, limit).map_err(|error| Unprotected(error.into()))
 }
 

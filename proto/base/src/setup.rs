@@ -61,10 +61,7 @@ pub enum SetupFailure {
 impl SetupFailure {
     /// A setting that cannot be used.
     pub fn setting(key: &'static str, what: impl Into<String>) -> SetupFailure {
-        SetupFailure::Setting {
-            key,
-            what: what.into(),
-        }
+        SetupFailure::Setting { key, what: what.into() }
     }
 }
 
@@ -98,9 +95,7 @@ impl ProcessError for SetupFailure {
 ///
 /// # Errors
 /// [`SetupFailure::Setting`] with its key.
-pub fn require_paths<'a>(
-    paths: impl IntoIterator<Item = (&'static str, &'a PathBuf)>,
-) -> Result<(), SetupFailure> {
+pub fn require_paths<'a>(paths: impl IntoIterator<Item = (&'static str, &'a PathBuf)>) -> Result<(), SetupFailure> {
     let mut paths = paths.into_iter();
     match paths.find(|(_, path)| path.as_os_str().is_empty()) {
         Some((key, _)) => Err(SetupFailure::setting(key, "not set")),
@@ -132,9 +127,7 @@ pub fn read_genesis(path: &Path) -> Result<Signed<GenesisV1>, SetupFailure> {
     let bytes = read_file("genesis", path)?;
     let envelope = Envelope::from_canonical(&bytes).ok();
     let genesis = envelope.and_then(|envelope| signed_genesis(&envelope));
-    genesis.ok_or_else(|| SetupFailure::NotAGenesis {
-        path: path.to_owned(),
-    })
+    genesis.ok_or_else(|| SetupFailure::NotAGenesis { path: path.to_owned() })
 }
 
 /// Reads the trust policy that receipts must meet.
@@ -143,22 +136,15 @@ pub fn read_genesis(path: &Path) -> Result<Signed<GenesisV1>, SetupFailure> {
 /// [`SetupFailure::File`] or [`SetupFailure::Setting`].
 pub fn read_policy(path: &Path) -> Result<Policy, SetupFailure> {
     let bytes = read_file("trust policy", path)?;
-    text::trust_policy(&bytes)
-        .map_err(|error| SetupFailure::setting("policy", format!("no trust policy: {error}")))
+    text::trust_policy(&bytes).map_err(|error| SetupFailure::setting("policy", format!("no trust policy: {error}")))
 }
 
 /// Opens the genesis, and checks that certificate and trust policy belong to its organism.
 ///
 /// # Errors
 /// [`SetupFailure`] that names the part that does not fit.
-pub fn own_genesis(
-    genesis: &Envelope,
-    credentials: &Credentials,
-    policy: &Policy,
-) -> Result<GenesisV1, SetupFailure> {
-    let signed = signed_genesis(genesis).ok_or_else(|| SetupFailure::NotAGenesis {
-        path: "genesis".into(),
-    })?;
+pub fn own_genesis(genesis: &Envelope, credentials: &Credentials, policy: &Policy) -> Result<GenesisV1, SetupFailure> {
+    let signed = signed_genesis(genesis).ok_or_else(|| SetupFailure::NotAGenesis { path: "genesis".into() })?;
     let organism = signed.record().organism_id();
     check_organism(organism, credentials)?;
     if policy.origin().organism != organism {
@@ -176,17 +162,13 @@ pub fn check_organism(genesis: OrganismId, credentials: &Credentials) -> Result<
     if certificate == genesis {
         return Ok(());
     }
-    Err(SetupFailure::WrongOrganism {
-        genesis,
-        certificate,
-    })
+    Err(SetupFailure::WrongOrganism { genesis, certificate })
 }
 
 /// The genesis, if the root that it names has signed it for its own scope.
 pub fn signed_genesis(envelope: &Envelope) -> Option<Signed<GenesisV1>> {
     let signed: Signed<GenesisV1> = envelope.open().ok()?;
     let genesis = signed.record();
-    let by_root = *signed.key() == genesis.kernel.pinned_external_root_key
-        && *signed.scope() == genesis.scope();
+    let by_root = *signed.key() == genesis.kernel.pinned_external_root_key && *signed.scope() == genesis.scope();
     by_root.then_some(signed)
 }

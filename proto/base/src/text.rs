@@ -56,10 +56,7 @@ impl Position {
     /// The position after `before`.
     fn after(before: &str) -> Position {
         let line = before.rsplit('\n').next().unwrap_or_default();
-        Position {
-            line: 1 + before.matches('\n').count(),
-            column: 1 + line.chars().count(),
-        }
+        Position { line: 1 + before.matches('\n').count(), column: 1 + line.chars().count() }
     }
 }
 
@@ -159,9 +156,7 @@ impl Plain {
             '“' | '”' | '„' | '‟' | '«' | '»' | '″' => Plain::Text('"'),
             '‘' | '’' | '‚' | '‛' | '‹' | '›' | '′' => Plain::Text('\''),
             '\u{2010}'..='\u{2015}' | '\u{2212}' => Plain::Text('-'),
-            '\u{a0}' | '\u{2000}'..='\u{200a}' | '\u{202f}' | '\u{205f}' | '\u{3000}' => {
-                Plain::Blank
-            }
+            '\u{a0}' | '\u{2000}'..='\u{200a}' | '\u{202f}' | '\u{205f}' | '\u{3000}' => Plain::Blank,
             '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}' => Plain::Nothing,
             // Full-width forms of ASCII.
             '\u{ff01}'..='\u{ff5e}' => {
@@ -192,13 +187,8 @@ fn find_typographic(text: &str, comment: &str) -> Option<Typographic> {
         let mut escaped = false;
         let mut in_string = None;
         for (column, (at, character)) in line.char_indices().enumerate() {
-            let found = Plain::replacement_of(character).map(|_| Typographic {
-                position: Position {
-                    line: index + 1,
-                    column: column + 1,
-                },
-                character,
-            });
+            let found = Plain::replacement_of(character)
+                .map(|_| Typographic { position: Position { line: index + 1, column: column + 1 }, character });
             match quote {
                 None if line[at..].starts_with(comment) => break,
                 None if found.is_some() => return found,
@@ -220,9 +210,7 @@ fn find_typographic(text: &str, comment: &str) -> Option<Typographic> {
 /// Normalizes an id that a user has pasted: 40 or 64 hexadecimal digits, possibly with capitals or spaces. Returns
 /// `None` for any other text.
 pub fn pasted_id(text: &str) -> Option<String> {
-    let blank = |it: &char| {
-        it.is_whitespace() || matches!(Plain::replacement_of(*it), Some(Plain::Nothing))
-    };
+    let blank = |it: &char| it.is_whitespace() || matches!(Plain::replacement_of(*it), Some(Plain::Nothing));
     let digits: String = text.chars().filter(|it| !blank(it)).collect();
     let is_id = matches!(digits.len(), 40 | 64) && digits.bytes().all(|it| it.is_ascii_hexdigit());
     is_id.then(|| digits.to_ascii_lowercase())
@@ -250,12 +238,7 @@ mod tests {
 
     #[test]
     fn reads_utf8_as_every_editor_saves_it() {
-        for saved in [
-            &b"one\ntwo\n"[..],
-            b"one\ntwo",
-            b"one\r\ntwo\r\n",
-            b"\xef\xbb\xbfone\r\ntwo",
-        ] {
+        for saved in [&b"one\ntwo\n"[..], b"one\ntwo", b"one\r\ntwo\r\n", b"\xef\xbb\xbfone\r\ntwo"] {
             assert_eq!(decode(saved).as_deref(), Ok("one\ntwo\n"), "{saved:?}");
         }
         assert_eq!(decode(b"").as_deref(), Ok(""));
@@ -281,22 +264,10 @@ mod tests {
         };
         for (text, expected) in [
             ("a = “b”", "line 1, column 5: type \" instead of “ (U+201C)"),
-            (
-                "a = \"b”\nc = 1",
-                "line 1, column 7: type \" instead of ” (U+201D)",
-            ),
-            (
-                "# “fine”\na = ‘b’",
-                "line 2, column 5: type ' instead of ‘ (U+2018)",
-            ),
-            (
-                "a\u{a0}= 1",
-                "line 1, column 2: type a plain space instead of U+00A0",
-            ),
-            (
-                "a = \u{200b}1",
-                "line 1, column 5: delete the invisible character U+200B",
-            ),
+            ("a = \"b”\nc = 1", "line 1, column 7: type \" instead of ” (U+201D)"),
+            ("# “fine”\na = ‘b’", "line 2, column 5: type ' instead of ‘ (U+2018)"),
+            ("a\u{a0}= 1", "line 1, column 2: type a plain space instead of U+00A0"),
+            ("a = \u{200b}1", "line 1, column 5: delete the invisible character U+200B"),
             ("a = –1", "line 1, column 5: type - instead of – (U+2013)"),
             ("a ＝ 1", "line 1, column 3: type = instead of ＝ (U+FF1D)"),
         ] {
@@ -310,28 +281,18 @@ mod tests {
     #[test]
     fn shows_the_parsers_error_and_a_typographic_character_that_may_have_caused_it() {
         let parser = |_: &str| Err::<(), _>("no rule\n");
-        let error =
-            |text: &str| parse(text.as_bytes(), "#", parser).expect_err("it must be refused");
-        assert_eq!(
-            error("“a”"),
-            "no rule; also check line 1, column 1: type \" instead of “ (U+201C)"
-        );
+        let error = |text: &str| parse(text.as_bytes(), "#", parser).expect_err("it must be refused");
+        assert_eq!(error("“a”"), "no rule; also check line 1, column 1: type \" instead of “ (U+201C)");
         assert_eq!(error("a # “b”"), "no rule");
-        assert_eq!(
-            parse(b"\xef\xbb\xbfa", "#", |it| Ok::<_, String>(it.len())),
-            Ok(2)
-        );
+        assert_eq!(parse(b"\xef\xbb\xbfa", "#", |it| Ok::<_, String>(it.len())), Ok(2));
     }
 
     #[test]
     fn normalizes_pasted_ids() {
         let id = "0a1b".repeat(16);
-        for pasted in [
-            id.to_uppercase(),
-            format!(" {id}\n"),
-            format!("{} {}", &id[..32], &id[32..]),
-            format!("\u{200b}{id}"),
-        ] {
+        for pasted in
+            [id.to_uppercase(), format!(" {id}\n"), format!("{} {}", &id[..32], &id[32..]), format!("\u{200b}{id}")]
+        {
             assert_eq!(pasted_id(&pasted), Some(id.clone()), "{pasted}");
         }
         for other in ["", "main", "deadbeef", &id[1..], &"xy".repeat(32)] {

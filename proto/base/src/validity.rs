@@ -40,9 +40,7 @@ impl Validity {
         let mut warnings = Vec::new();
         if now_ms < self.starts_at_ms {
             let start = rfc3339(self.starts_at_ms);
-            warnings.push(format!(
-                "it is valid from {start} on: set the clock of this machine"
-            ));
+            warnings.push(format!("it is valid from {start} on: set the clock of this machine"));
         }
         let left_ms = self.expires_at_ms - now_ms;
         if left_ms <= WARNING_PERIOD_MS {
@@ -87,20 +85,14 @@ mod tests {
     const EXPIRY: u64 = 100 * DAY_MS;
 
     fn health(now_ms: u64, refused_reload: &str) -> Health {
-        let validity = Validity {
-            starts_at_ms: DAY_MS,
-            expires_at_ms: EXPIRY,
-            refused_reload: refused_reload.to_owned(),
-        };
+        let validity =
+            Validity { starts_at_ms: DAY_MS, expires_at_ms: EXPIRY, refused_reload: refused_reload.to_owned() };
         validity.health(now_ms)
     }
 
     #[track_caller]
     fn warns(health: &Health, words: &str) {
-        assert!(
-            matches!(health, Health::Warning(text) if text.contains(words)),
-            "{words}: {health:?}"
-        );
+        assert!(matches!(health, Health::Warning(text) if text.contains(words)), "{words}: {health:?}");
     }
 
     #[test]

@@ -23,11 +23,7 @@ pub fn waiting_for(what: impl Into<String>) -> WaitNotice {
     })
 }
 
-fn print_after(
-    delay: Duration,
-    what: String,
-    print: impl FnOnce(&str) + Send + 'static,
-) -> WaitNotice {
+fn print_after(delay: Duration, what: String, print: impl FnOnce(&str) + Send + 'static) -> WaitNotice {
     let (cancel, cancelled): (_, Receiver<()>) = channel();
     // Use a separate thread, because the wait may block this one. If no thread can start, nothing is printed.
     let _ = thread::Builder::new().spawn(move || {
@@ -45,9 +41,8 @@ mod tests {
     #[test]
     fn reports_only_long_waits() {
         let (output, lines) = channel();
-        let print_to = |output: Sender<String>| {
-            move |line: &str| output.send(line.to_owned()).expect("the test reads it")
-        };
+        let print_to =
+            |output: Sender<String>| move |line: &str| output.send(line.to_owned()).expect("the test reads it");
         let long = print_after(Duration::ZERO, "a writer".into(), print_to(output.clone()));
         assert_eq!(lines.recv().expect("a line"), "waiting for a writer");
         drop(long);

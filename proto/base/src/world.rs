@@ -28,16 +28,11 @@ pub use slow_disk::set_disk;
 pub use tokio::task::JoinHandle;
 
 /// Returns the milliseconds since 1970-01-01 UTC by this process's clock, or 0 if the clock is before that.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "this is the one place where wall time is read"
-)]
+#[expect(clippy::disallowed_methods, reason = "this is the one place where wall time is read")]
 pub fn now_unix_ms() -> u64 {
     let now = std::time::SystemTime::now()
         .duration_since(std::time::UNIX_EPOCH)
-        .map_or(0, |since| {
-            u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
-        });
+        .map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(u64::MAX));
     #[cfg(madsim)]
     let now = skewed_clock::wall(now);
     now
@@ -106,9 +101,7 @@ pub async fn sleep_until(at: Monotonic) {
 pub async fn timeout<F: Future>(span: Duration, future: F) -> Result<F::Output, DeadlinePassed> {
     #[cfg(madsim)]
     let span = skewed_clock::wait(span);
-    tokio::time::timeout(span, future)
-        .await
-        .map_err(|_| DeadlinePassed)
+    tokio::time::timeout(span, future).await.map_err(|_| DeadlinePassed)
 }
 
 /// Runs work that blocks, such as disk access, outside the threads that run tasks.
@@ -206,10 +199,7 @@ mod tests {
 
     #[tokio::test]
     async fn timeout_drops_a_late_future() {
-        assert_eq!(
-            timeout(Duration::ZERO, std::future::pending::<()>()).await,
-            Err(DeadlinePassed)
-        );
+        assert_eq!(timeout(Duration::ZERO, std::future::pending::<()>()).await, Err(DeadlinePassed));
         assert_eq!(timeout(Duration::from_secs(60), async { 7 }).await, Ok(7));
     }
 

@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use cedar_policy::Policy;
 use cedar_policy::pst::{
-    BinaryOp, Clause, EntityOrSlot, EntityUID, Expr, Literal, PatternElem, PrincipalConstraint,
-    ResourceConstraint, Template, Var,
+    BinaryOp, Clause, EntityOrSlot, EntityUID, Expr, Literal, PatternElem, PrincipalConstraint, ResourceConstraint,
+    Template, Var,
 };
 use redlatch_types::Name;
 use redlatch_types::records::{AuthorityVariant, Effect, Ingress, Mode, RiskClass, Tier};
@@ -35,10 +35,7 @@ pub(crate) fn impossible_literals(policy: &Policy) -> Result<Vec<ImpossibleLiter
     let template = syntax.body();
     let mut found = Vec::new();
     for text in in_scope(template).into_iter().filter_map(invalid_entity) {
-        found.push(ImpossibleLiteral {
-            is_never: true,
-            text,
-        });
+        found.push(ImpossibleLiteral { is_never: true, text });
     }
     for clause in template.clauses() {
         let (Clause::When(condition) | Clause::Unless(condition)) = clause;
@@ -84,20 +81,14 @@ fn invalid_entity(entity: &EntityUID) -> Option<String> {
 fn collect_faults(expression: &Expr, found: &mut Vec<ImpossibleLiteral>) {
     let fault = match expression {
         Expr::BinaryOp { op, left, right } => check_comparison(*op, left, right),
-        Expr::Is {
-            expr,
-            in_expr: Some(group),
-            ..
-        } => check_comparison(BinaryOp::In, expr, group),
+        Expr::Is { expr, in_expr: Some(group), .. } => check_comparison(BinaryOp::In, expr, group),
         Expr::Like { expr, pattern } => check_pattern(expr, pattern),
         _ => None,
     };
-    found.extend(
-        fault.map(|ImpossibleLiteral { is_never, text }| ImpossibleLiteral {
-            is_never,
-            text: format!("in `{expression}` {text}"),
-        }),
-    );
+    found.extend(fault.map(|ImpossibleLiteral { is_never, text }| ImpossibleLiteral {
+        is_never,
+        text: format!("in `{expression}` {text}"),
+    }));
     for part in parts(expression) {
         collect_faults(part, found);
     }
@@ -112,11 +103,7 @@ fn parts(expression: &Expr) -> Vec<&Arc<Expr>> {
         | Expr::Like { expr, .. } => vec![expr],
         Expr::BinaryOp { left, right, .. } => vec![left, right],
         Expr::Is { expr, in_expr, .. } => [expr].into_iter().chain(in_expr).collect(),
-        Expr::IfThenElse {
-            cond,
-            then_expr,
-            else_expr,
-        } => vec![cond, then_expr, else_expr],
+        Expr::IfThenElse { cond, then_expr, else_expr } => vec![cond, then_expr, else_expr],
         Expr::Set(all) => all.iter().collect(),
         Expr::Record(members) => members.values().collect(),
         Expr::VariadicOp { left, rights, .. } => [left].into_iter().chain(rights).collect(),
@@ -145,25 +132,18 @@ fn check_comparison(operator: BinaryOp, left: &Expr, right: &Expr) -> Option<Imp
         let never: Vec<String> = never.collect();
         let holds = operator == BinaryOp::NotEq || (never.len() < all.len() && !needs_all);
         let text = never.into_iter().next()?;
-        Some(ImpossibleLiteral {
-            is_never: !holds,
-            text,
-        })
+        Some(ImpossibleLiteral { is_never: !holds, text })
     };
     let is_set = |it: &Expr| operator == BinaryOp::Eq && matches!(it, Expr::Set(_));
     let needs_all = operator == BinaryOp::ContainsAll || is_set(right);
-    compares_values
-        .then(|| with(left, right, needs_all).or_else(|| with(right, left, is_set(left))))
-        .flatten()
+    compares_values.then(|| with(left, right, needs_all).or_else(|| with(right, left, is_set(left)))).flatten()
 }
 
 /// Checks a `like` pattern. Returns a fault if no value of the attribute matches.
 fn check_pattern(attribute: &Expr, pattern: &[PatternElem]) -> Option<ImpossibleLiteral> {
     let Attribute { name, values } = Attribute::of(attribute)?;
-    (!values.any_matches(pattern)).then(|| ImpossibleLiteral {
-        is_never: true,
-        text: format!("no value fits: context.{name} {values}"),
-    })
+    (!values.any_matches(pattern))
+        .then(|| ImpossibleLiteral { is_never: true, text: format!("no value fits: context.{name} {values}") })
 }
 
 /// Literals that an expression can evaluate to, or can have as elements.
@@ -171,14 +151,9 @@ fn literals_in(expression: &Expr) -> Vec<&Literal> {
     match expression {
         Expr::Literal(literal) => vec![literal],
         Expr::Set(all) => all.iter().flat_map(|it| literals_in(it)).collect(),
-        Expr::IfThenElse {
-            then_expr,
-            else_expr,
-            ..
-        } => [then_expr, else_expr]
-            .into_iter()
-            .flat_map(|it| literals_in(it))
-            .collect(),
+        Expr::IfThenElse { then_expr, else_expr, .. } => {
+            [then_expr, else_expr].into_iter().flat_map(|it| literals_in(it)).collect()
+        }
         _ => Vec::new(),
     }
 }
@@ -240,9 +215,7 @@ impl Attribute {
         };
         let near = near.map_or_else(String::new, |it| format!("; did you mean {it:?}?"));
         let literal = Expr::Literal(literal.clone());
-        Some(format!(
-            "{literal} never occurs: context.{name} {values}{near}"
-        ))
+        Some(format!("{literal} never occurs: context.{name} {values}{near}"))
     }
 }
 
@@ -272,9 +245,7 @@ impl Values {
 
     fn any_matches(&self, pattern: &[PatternElem]) -> bool {
         match self {
-            Values::Words(words) => words
-                .iter()
-                .any(|word| match_pattern(word, pattern).is_some()),
+            Values::Words(words) => words.iter().any(|word| match_pattern(word, pattern).is_some()),
             Values::Characters(all) => pattern.iter().all(|it| match it {
                 PatternElem::Char(character) => all.contains(*character),
                 PatternElem::Wildcard => true,
@@ -309,9 +280,7 @@ fn match_pattern(word: &str, pattern: &[PatternElem]) -> Option<()> {
         PatternElem::Wildcard => None,
     };
     let between = pattern.split(|it| character(it).is_none());
-    let between: Vec<String> = between
-        .map(|part| part.iter().filter_map(character).collect())
-        .collect();
+    let between: Vec<String> = between.map(|part| part.iter().filter_map(character).collect()).collect();
     match &between[..] {
         [first, middle @ .., last] => {
             let word = word.strip_prefix(first.as_str())?;

@@ -107,11 +107,7 @@ impl Policies {
         if let Some(fault) = first {
             return Err(BadPolicies::Invalid(fault));
         }
-        let mut policies = Policies {
-            policies,
-            schema,
-            remarks: Vec::new(),
-        };
+        let mut policies = Policies { policies, schema, remarks: Vec::new() };
         policies.check_literals()?;
         Ok(policies)
     }
@@ -127,15 +123,10 @@ impl Policies {
         // The library returns policies in no fixed order.
         impossible_literals.sort();
         if let Some((policy, fault)) = impossible_literals.iter().find(|(_, it)| it.is_never) {
-            return Err(BadPolicies::Never {
-                policy: policy.clone(),
-                fault: fault.text.clone(),
-            });
+            return Err(BadPolicies::Never { policy: policy.clone(), fault: fault.text.clone() });
         }
         let remarks = impossible_literals.into_iter();
-        self.remarks = remarks
-            .map(|(policy, fault)| format!("policy {policy}: {}", fault.text))
-            .collect();
+        self.remarks = remarks.map(|(policy, fault)| format!("policy {policy}: {}", fault.text)).collect();
         Ok(())
     }
 
@@ -164,10 +155,7 @@ impl Policies {
 
     /// Returns the policy's annotation `@id("…")`, or its position in the file.
     fn name(&self, id: &PolicyId) -> String {
-        let named = self
-            .policies
-            .annotation(id, "id")
-            .filter(|it| !it.is_empty());
+        let named = self.policies.annotation(id, "id").filter(|it| !it.is_empty());
         named.map_or_else(|| id.to_string(), ToOwned::to_owned)
     }
 }

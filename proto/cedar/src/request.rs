@@ -55,14 +55,8 @@ impl Question<'_> {
             ("intent", Some(text(&self.digest.to_string()))),
             ("caller", Some(subject(&intent.caller_subject_id)?)),
             ("authority", Some(subject(&intent.decision_subject_id)?)),
-            (
-                "executor",
-                optional_subject(&intent.executor_subject_id_optional)?,
-            ),
-            (
-                "promotion_target",
-                optional_subject(&intent.promotion_target_subject_id_optional)?,
-            ),
+            ("executor", optional_subject(&intent.executor_subject_id_optional)?),
+            ("promotion_target", optional_subject(&intent.promotion_target_subject_id_optional)?),
             ("audience", Some(text(intent.audience.as_str()))),
             ("mission", mission.map(|it| text(it.as_str()))),
             ("variant", Some(text(variant.word()))),
@@ -74,21 +68,14 @@ impl Question<'_> {
             ("evidence", Some(number(intent.evidence.len() as u64)?)),
             ("old", old_and_new_head.and_then(|(old, _)| head(&old.0))),
             ("new", old_and_new_head.and_then(|(_, new)| head(&new.0))),
-            (
-                "call",
-                intent.payload.call().map(|it| call(&it.call)).transpose()?,
-            ),
+            ("call", intent.payload.call().map(|it| call(&it.call)).transpose()?),
             ("frozen_at", Some(number(self.frozen_at)?)),
             ("expires_at", Some(number(intent.expires_at)?)),
             ("effect_deadline", Some(number(intent.effect_deadline_ms)?)),
         ];
-        let present = attributes
-            .into_iter()
-            .filter_map(|(name, value)| Some((name, value?)));
+        let present = attributes.into_iter().filter_map(|(name, value)| Some((name, value?)));
         let pairs = present.chain(self.known);
-        Ok(pairs
-            .map(|(name, value)| (name.to_owned(), value))
-            .collect())
+        Ok(pairs.map(|(name, value)| (name.to_owned(), value)).collect())
     }
 }
 
@@ -100,10 +87,7 @@ fn call(call: &CallV1) -> Result<Value, String> {
     record([
         ("name", text(call.action.as_str())),
         ("definition", text(&call.definition_digest.to_string())),
-        (
-            ARGUMENTS,
-            Value::new_entity_uid(entity("Values", ARGUMENTS)?),
-        ),
+        (ARGUMENTS, Value::new_entity_uid(entity("Values", ARGUMENTS)?)),
         (INPUTS, Value::new_entity_uid(entity("Values", INPUTS)?)),
     ])
 }
@@ -112,25 +96,14 @@ fn values(id: &str, tags: impl Iterator<Item = (String, Value)>) -> Result<Entit
     Entity::new_with_tags(entity("Values", id)?, [], [], tags).map_err(to_message)
 }
 
-fn entities(
-    intent: &SovereignActionIntentV1,
-    id: EntityUid,
-    schema: &Schema,
-) -> Result<Entities, String> {
+fn entities(intent: &SovereignActionIntentV1, id: EntityUid, schema: &Schema) -> Result<Entities, String> {
     let changed = intent.payload.resource();
     let attributes = HashMap::from([("path".to_owned(), text(changed.path()))]);
     let realm = entity("Realm", changed.realm())?;
     let mut all = vec![Entity::new(id, attributes, HashSet::from([realm])).map_err(to_message)?];
-    if let Some(CallV1 {
-        arguments, inputs, ..
-    }) = intent.payload.call().map(|it| &it.call)
-    {
-        let arguments = arguments
-            .iter()
-            .map(|it| (it.name.to_string(), text(it.value.as_str())));
-        let inputs = inputs
-            .iter()
-            .map(|it| (it.name.to_string(), text(&it.digest.to_string())));
+    if let Some(CallV1 { arguments, inputs, .. }) = intent.payload.call().map(|it| &it.call) {
+        let arguments = arguments.iter().map(|it| (it.name.to_string(), text(it.value.as_str())));
+        let inputs = inputs.iter().map(|it| (it.name.to_string(), text(&it.digest.to_string())));
         all.extend([values(ARGUMENTS, arguments)?, values(INPUTS, inputs)?]);
     }
     Entities::from_entities(all, Some(schema)).map_err(to_message)

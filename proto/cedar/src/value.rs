@@ -35,8 +35,7 @@ pub fn text(text: &str) -> Value {
 /// # Errors
 /// A message if the number does not fit in 64 signed bits.
 pub fn number(number: u64) -> Result<Value, String> {
-    let number = i64::try_from(number)
-        .map_err(|_| format!("{number} is too large: Cedar has 64-bit integers"))?;
+    let number = i64::try_from(number).map_err(|_| format!("{number} is too large: Cedar has 64-bit integers"))?;
     Ok(Value::new_long(number))
 }
 

@@ -20,19 +20,13 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// Sends a signed accusation to the sentinel at the other end of `link`. Retries until the sentinel confirms it.
 pub async fn accuse(link: &Link, accusation: &Envelope) {
     type Sentinel = client_type!(SentinelClient);
-    let mut sentinel: Sentinel =
-        SentinelClient::with_interceptor(link.channel(), link.interceptor());
+    let mut sentinel: Sentinel = SentinelClient::with_interceptor(link.channel(), link.interceptor());
     loop {
-        let request = AlarmRequest {
-            alarm: accusation.to_canonical(),
-        };
+        let request = AlarmRequest { alarm: accusation.to_canonical() };
         match world::timeout(CALL_TIMEOUT, sentinel.alarm(request)).await {
             Ok(Ok(answer)) => {
                 let red = answer.into_inner().outbox_epoch;
-                tracing::warn!(
-                    red,
-                    "the sentinel stops everything because of two histories"
-                );
+                tracing::warn!(red, "the sentinel stops everything because of two histories");
                 return;
             }
             Ok(Err(status)) => {

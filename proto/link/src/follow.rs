@@ -138,11 +138,7 @@ struct FailureCount {
 impl FailureCount {
     /// Counts a failure at this position. Returns how many there were in a row.
     fn record(&mut self, position: u64) -> usize {
-        let earlier = if self.position == position {
-            self.count
-        } else {
-            0
-        };
+        let earlier = if self.position == position { self.count } else { 0 };
         let count = earlier.saturating_add(1);
         *self = FailureCount { position, count };
         count
@@ -270,11 +266,7 @@ impl Follower {
 
     /// Tries to prove the deferred leaves. Stops at the first failure, because reading must go on. The next attempt
     /// begins behind the leaf that failed.
-    async fn prove_deferred(
-        &mut self,
-        wanted: &impl Fn(&Event) -> Wanted,
-        news: &mut Vec<(u64, FollowedEvent)>,
-    ) {
+    async fn prove_deferred(&mut self, wanted: &impl Fn(&Event) -> Wanted, news: &mut Vec<(u64, FollowedEvent)>) {
         if let Some(from) = self.deferred.refill_from() {
             self.rewind(from);
         }
@@ -284,10 +276,7 @@ impl Follower {
             };
             let nodes = self.reader.clone();
             let shown = v1::JournalLeaf { position, leaf };
-            match self
-                .process_leaf(&nodes, &shown, wanted, Duration::ZERO)
-                .await
-            {
+            match self.process_leaf(&nodes, &shown, wanted, Duration::ZERO).await {
                 Ok(LeafResult::Done(found)) => {
                     self.deferred.remove(position);
                     news.extend(found.map(|found| (position, found)));
@@ -322,8 +311,7 @@ impl Follower {
             let unavailable = |text: String| CallError::Unavailable(text);
             let leaf = world::timeout(CALL_DEADLINE, leaves.message()).await;
             let leaf = leaf.map_err(|late| unavailable(late.to_string()))?;
-            let Some(leaf) = leaf.map_err(|status| unavailable(status.message().to_owned()))?
-            else {
+            let Some(leaf) = leaf.map_err(|status| unavailable(status.message().to_owned()))? else {
                 if pause_at.is_some() {
                     // A majority has more leaves. This node may be cut off from its leader, and never get them.
                     self.prefer_next_node();
@@ -334,16 +322,11 @@ impl Follower {
                 return Err(unavailable("the node skipped leaves".to_owned()));
             }
             let old_epoch = self.trust.in_force().roster.roster_epoch;
-            let result = self
-                .process_leaf(&nodes, &leaf, wanted, RECEIPT_DEADLINE)
-                .await?;
+            let result = self.process_leaf(&nodes, &leaf, wanted, RECEIPT_DEADLINE).await?;
             self.next = leaf.position + 1;
             match result {
                 LeafResult::Deferred(kind) => self.deferred.add(leaf.position, leaf.leaf, kind),
-                LeafResult::Blocked => {
-                    self.deferred
-                        .add(leaf.position, leaf.leaf, DeferredKind::Change)
-                }
+                LeafResult::Blocked => self.deferred.add(leaf.position, leaf.leaf, DeferredKind::Change),
                 LeafResult::Done(found) => news.extend(found.map(|found| (leaf.position, found))),
             }
             if self.trust.in_force().roster.roster_epoch != old_epoch {
@@ -364,19 +347,14 @@ impl Follower {
     ) -> Result<LeafResult, CallError> {
         let Ok(event) = Event::from_canonical(&leaf.leaf) else {
             // A later build wrote this event. The nodes enforce what it fences. Here it changes nothing.
-            tracing::warn!(
-                position = leaf.position,
-                "skipping an event of a later build"
-            );
+            tracing::warn!(position = leaf.position, "skipping an event of a later build");
             return Ok(LeafResult::Done(None));
         };
         let changes_governance = InForceV1::is_changed_by(&event);
         match wanted(&event) {
             Wanted::No if !changes_governance => return Ok(LeafResult::Done(None)),
             Wanted::Unproven if !changes_governance => {
-                return Ok(LeafResult::Done(Some(FollowedEvent::Unproven(Box::new(
-                    event,
-                )))));
+                return Ok(LeafResult::Done(Some(FollowedEvent::Unproven(Box::new(event)))));
             }
             Wanted::No | Wanted::Unproven | Wanted::Proof => {}
         }
@@ -386,20 +364,14 @@ impl Follower {
         }
         if event.recovery().is_some() && !is_applied {
             self.seek_later_history();
-            return Err(misbehaved(
-                "the leaf begins another history of the journal".to_owned(),
-            ));
+            return Err(misbehaved("the leaf begins another history of the journal".to_owned()));
         }
         // A change may rest on an earlier deferred one.
         let in_order = InForceV1::needs_order(&event);
         if in_order && self.deferred.blocks(leaf.position) {
             return Ok(LeafResult::Blocked);
         }
-        let kind = if in_order {
-            DeferredKind::Change
-        } else {
-            DeferredKind::Proof
-        };
+        let kind = if in_order { DeferredKind::Change } else { DeferredKind::Proof };
         let needs_witnesses = event.needs_witnesses();
         let proven = self.prove_event(nodes, leaf, &event, receipt_wait).await;
         let proven = match proven {
@@ -408,9 +380,7 @@ impl Follower {
             Err(error) => return Err(error),
         };
         if self.apply_to_trust(&proven)? {
-            Ok(LeafResult::Done(Some(FollowedEvent::Proven(Box::new(
-                proven,
-            )))))
+            Ok(LeafResult::Done(Some(FollowedEvent::Proven(Box::new(proven)))))
         } else {
             Ok(LeafResult::Deferred(kind))
         }
@@ -429,9 +399,7 @@ impl Follower {
         } else {
             (RequiredSigners::Nodes, receipt_wait)
         };
-        let proven = self
-            .prove(nodes, leaf, required_signers, receipt_wait)
-            .await;
+        let proven = self.prove(nodes, leaf, required_signers, receipt_wait).await;
         if let (Err(CallError::NotYet(_)), Some(roster)) = (&proven, event.roster()) {
             // The present heads may be signed by other nodes than those of the previous roster. The nodes keep a
             // receipt under that roster.
@@ -488,9 +456,7 @@ impl Follower {
         receipt_wait: Duration,
     ) -> Result<ProvenEvent, CallError> {
         let at = v1::leaf_at::At::Position(leaf.position);
-        let text = nodes
-            .receipt_for(at, required_signers, receipt_wait)
-            .await?;
+        let text = nodes.receipt_for(at, required_signers, receipt_wait).await?;
         let checked = self.check(leaf, &text);
         if matches!(checked, Err(CallError::NotYet(_)))
             && let Ok(receipt) = Receipt::parse(text.as_bytes())
@@ -503,8 +469,8 @@ impl Follower {
 
     /// Returns the event of a leaf, if this receipt proves it.
     fn check(&mut self, leaf: &v1::JournalLeaf, text: &str) -> Result<ProvenEvent, CallError> {
-        let receipt = Receipt::parse(text.as_bytes())
-            .map_err(|fault| misbehaved(ReceiptError::from(fault).to_string()))?;
+        let receipt =
+            Receipt::parse(text.as_bytes()).map_err(|fault| misbehaved(ReceiptError::from(fault).to_string()))?;
         let proven = match self.trust.prove(&receipt) {
             Ok(proven) => proven,
             Err(NotProven::Receipt(ReceiptError::NotMet(why))) => {
@@ -550,19 +516,14 @@ enum LeafResult {
 }
 
 fn misbehaved(what: String) -> CallError {
-    CallError::Misbehaved {
-        node: "a node".to_owned(),
-        what,
-    }
+    CallError::Misbehaved { node: "a node".to_owned(), what }
 }
 
 /// Lets the admitted subjects connect to this process. A revoked gate still needs the actuator for its rollbacks.
 fn learn_subjects(dialer: &Dialer, trust: &Trust) {
     let admitted = trust.in_force().admitted.iter();
     let current = admitted.filter(|(_, it)| !it.is_revoked || it.kind == ActorKind::Gate);
-    dialer
-        .directory()
-        .learn_subjects(current.map(|(id, it)| (id, *it)));
+    dialer.directory().learn_subjects(current.map(|(id, it)| (id, *it)));
 }
 
 /// Returns the key under which every node indexes the leaf that froze an intent.

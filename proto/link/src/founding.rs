@@ -34,10 +34,7 @@ type Client = client_type!(FoundingClient);
 ///
 /// # Errors
 /// [`SetupFailure`] if the bundle cannot be read, or if it has another genesis.
-pub fn bundle_digest(
-    genesis_file: &Path,
-    genesis: &Envelope,
-) -> Result<Option<Digest>, SetupFailure> {
+pub fn bundle_digest(genesis_file: &Path, genesis: &Envelope) -> Result<Option<Digest>, SetupFailure> {
     let path = genesis_file.with_file_name(BUNDLE_FILE);
     let (what, found) = ("bundle", file::read_if_exists(&path));
     let Some(bytes) = found.map_err(|source| SetupFailure::File { what, source })? else {
@@ -52,10 +49,7 @@ pub fn bundle_digest(
         Some(envelope) => Ok(Some(envelope.evidence_digest())),
         None => Err(SetupFailure::setting(
             "genesis",
-            format!(
-                "{} does not contain this genesis; run `redlatch install` again",
-                path.display()
-            ),
+            format!("{} does not contain this genesis; run `redlatch install` again", path.display()),
         )),
     }
 }
@@ -114,9 +108,7 @@ impl FoundingNode {
     /// # Errors
     /// The node's status, or that of the transport.
     pub async fn say(&self, word: &Envelope) -> Result<bool, Status> {
-        let request = v1::SayRequest {
-            word: word.to_canonical(),
-        };
+        let request = v1::SayRequest { word: word.to_canonical() };
         let mut client = self.client.clone();
         let answer = within(async move { client.say(request).await }).await?;
         Ok(answer.into_inner().begun)
@@ -137,9 +129,7 @@ impl FoundingNode {
     /// # Errors
     /// The node's status, or that of the transport. A repeat is safe.
     pub async fn begin(&self, bundle_digest: Digest) -> Result<(), Status> {
-        let request = v1::BeginRequest {
-            bundle_digest: bundle_digest.0.to_vec(),
-        };
+        let request = v1::BeginRequest { bundle_digest: bundle_digest.0.to_vec() };
         let mut client = self.client.clone();
         within(async move { client.begin(request).await }).await?;
         Ok(())
@@ -155,12 +145,8 @@ async fn within<T>(call: impl Future<Output = Result<T, Status>>) -> Result<T, S
 /// Says the word of a seat to every node, again and again. Ends when the journal has begun on all of
 /// them, or on one of them and this seat has a memory of it. `is_empty` reads the store. Any doubt
 /// counts as a memory.
-pub async fn say_until_begun<F>(
-    dialer: Dialer,
-    nodes: BTreeMap<String, String>,
-    speaker: Speaker,
-    is_empty: F,
-) where
+pub async fn say_until_begun<F>(dialer: Dialer, nodes: BTreeMap<String, String>, speaker: Speaker, is_empty: F)
+where
     F: Fn() -> bool + Clone + Send + Sync + 'static,
 {
     let mut waiting = Vec::new();
@@ -230,12 +216,7 @@ where
         return Ok(());
     };
     let identity = dialer.identity();
-    let speaker = Speaker {
-        scope: genesis.scope,
-        party: identity.short(),
-        key,
-        bundle_digest,
-    };
+    let speaker = Speaker { scope: genesis.scope, party: identity.short(), key, bundle_digest };
     world::spawn(say_until_begun(dialer, nodes.clone(), speaker, is_empty));
     Ok(())
 }

@@ -85,8 +85,7 @@ mod tests {
 
     #[test]
     fn rejects_duplicate_members_at_any_depth() {
-        let good: Value =
-            read(br#" {"a": [1, -2, 0.5, null, true, "x"], "b": {"a": {}}} "#).expect("JSON");
+        let good: Value = read(br#" {"a": [1, -2, 0.5, null, true, "x"], "b": {"a": {}}} "#).expect("JSON");
         assert_eq!(good["a"][5], "x");
         for bad in [
             r#"{"a": 1, "a": 1}"#,
@@ -99,12 +98,7 @@ mod tests {
         ] {
             assert!(read::<Value>(bad.as_bytes()).is_err(), "{bad}");
         }
-        let deep = [
-            b"{\"a\":".repeat(10_000),
-            b"1".to_vec(),
-            b"}".repeat(10_000),
-        ]
-        .concat();
+        let deep = [b"{\"a\":".repeat(10_000), b"1".to_vec(), b"}".repeat(10_000)].concat();
         assert!(read::<Value>(&deep).is_err());
     }
 }

@@ -35,8 +35,8 @@ pub mod spelling;
 #[cfg(not(madsim))]
 pub use redlatch_base::private_memory;
 pub use redlatch_base::{
-    PeerIdentity, Role, build_id, certificate, client_type, config, exit, file, flaw, identity,
-    keys, platform, server_type, setup, text, transport, validity, waiting, world,
+    PeerIdentity, Role, build_id, certificate, client_type, config, exit, file, flaw, identity, keys, platform,
+    server_type, setup, text, transport, validity, waiting, world,
 };
 #[cfg(all(feature = "service", not(madsim)))]
 pub use redlatch_service::shell;
@@ -51,9 +51,9 @@ pub use redlatch_service::{
 mod released_paths {
     use crate::supervisor::credentials;
     use crate::{
-        PeerIdentity, Role, accuse, alarm, attestation, build_id, certificate, client_type, config,
-        diagnostics, exit, failpoint, file, flaw, follow, founding, identity, json, keys, logs,
-        nodes, passphrase, pins, prefix, private_memory, running, server_type, setup, shell, store,
-        stored_state, supervisor, text, transport, validity, waiting, world,
+        PeerIdentity, Role, accuse, alarm, attestation, build_id, certificate, client_type, config, diagnostics, exit,
+        failpoint, file, flaw, follow, founding, identity, json, keys, logs, nodes, passphrase, pins, prefix,
+        private_memory, running, server_type, setup, shell, store, stored_state, supervisor, text, transport, validity,
+        waiting, world,
     };
 }

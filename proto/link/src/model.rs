@@ -34,11 +34,7 @@ pub struct Provider {
 
 /// The JSON schema of an object that has exactly these properties.
 pub fn object_schema(properties: Value) -> Value {
-    let required: Vec<&String> = properties
-        .as_object()
-        .into_iter()
-        .flat_map(|it| it.keys())
-        .collect();
+    let required: Vec<&String> = properties.as_object().into_iter().flat_map(|it| it.keys()).collect();
     json!({"type": "object", "properties": properties, "required": required, "additionalProperties": false})
 }
 
@@ -64,9 +60,7 @@ impl Provider {
             output_tokens_max: config.output_tokens_max,
             schema,
         };
-        provider
-            .headers()
-            .map_err(|fault| BadSetting::new("key_file", fault))?;
+        provider.headers().map_err(|fault| BadSetting::new("key_file", fault))?;
         Ok(provider)
     }
 
@@ -79,20 +73,11 @@ impl Provider {
     ///
     /// # Errors
     /// A sentence, if there is none before `until`. It never quotes the provider, whose errors can contain the key.
-    pub async fn ask(
-        &self,
-        system: &str,
-        question: &str,
-        until: Monotonic,
-    ) -> Result<Vec<u8>, String> {
+    pub async fn ask(&self, system: &str, question: &str, until: Monotonic) -> Result<Vec<u8>, String> {
         let (headers, body) = (self.headers()?, self.request(system, question).to_string());
         let mut pause = RETRY_PAUSE;
         loop {
-            let (problem, asked_pause) = match self
-                .service
-                .exchange(&headers, body.clone().into_bytes())
-                .await
-            {
+            let (problem, asked_pause) = match self.service.exchange(&headers, body.clone().into_bytes()).await {
                 Ok(answer) if answer.status() == StatusCode::OK => {
                     return self.content(answer.body());
                 }
@@ -131,10 +116,7 @@ impl Provider {
             let bytes = file::read_private(&self.key_file).map_err(|error| error.to_string())?;
             let key = text::without_byte_order_mark(&bytes).trim_ascii();
             if key.is_empty() || !key.iter().all(u8::is_ascii_graphic) {
-                return Err(format!(
-                    "{} must contain the key and nothing else",
-                    self.key_file.display()
-                ));
+                return Err(format!("{} must contain the key and nothing else", self.key_file.display()));
             }
             let key = String::from_utf8_lossy(key);
             headers.push(match self.api {
@@ -170,32 +152,22 @@ impl Provider {
 
     /// The one answer in a response, if the model has finished it.
     fn content(&self, body: &[u8]) -> Result<Vec<u8>, String> {
-        let body: Value = json::read(body)
-            .map_err(|fault| format!("the provider's response is invalid: {fault}"))?;
+        let body: Value = json::read(body).map_err(|fault| format!("the provider's response is invalid: {fault}"))?;
         let all = |list: &Value| list.as_array().cloned().unwrap_or_default();
         let (end, finished, answers): (_, _, Vec<Option<String>>) = match self.api {
             Api::OpenAi => {
                 let choices = all(&body["choices"]).into_iter();
                 let answers = choices.map(|it| Some(it["message"]["content"].as_str()?.to_owned()));
-                (
-                    &body["choices"][0]["finish_reason"],
-                    "stop",
-                    answers.collect(),
-                )
+                (&body["choices"][0]["finish_reason"], "stop", answers.collect())
             }
             Api::Anthropic => {
-                let calls = all(&body["content"])
-                    .into_iter()
-                    .filter(|it| it["type"] == "tool_use");
-                let answers =
-                    calls.map(|it| (it["name"] == ANSWER).then(|| it["input"].to_string()));
+                let calls = all(&body["content"]).into_iter().filter(|it| it["type"] == "tool_use");
+                let answers = calls.map(|it| (it["name"] == ANSWER).then(|| it["input"].to_string()));
                 (&body["stop_reason"], "tool_use", answers.collect())
             }
         };
         match &answers[..] {
-            _ if end != finished => Err(format!(
-                "the model has not finished its answer: it ended with {end}"
-            )),
+            _ if end != finished => Err(format!("the model has not finished its answer: it ended with {end}")),
             [Some(answer)] => Ok(answer.clone().into_bytes()),
             _ => Err("the provider's response does not have exactly one answer".to_owned()),
         }
@@ -209,8 +181,5 @@ fn retry_after(response: &Response<Vec<u8>>) -> Option<Duration> {
         return Some(Duration::from_secs(seconds));
     }
     let now = UNIX_EPOCH + Duration::from_millis(world::now_unix_ms());
-    httpdate::parse_http_date(value)
-        .ok()?
-        .duration_since(now)
-        .ok()
+    httpdate::parse_http_date(value).ok()?.duration_since(now).ok()
 }

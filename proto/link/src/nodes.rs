@@ -46,8 +46,7 @@ use redlatch_types::event::{Accepted, Reply};
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::records::{RollbackOrderV1, RosterV1, StatusV1};
 use redlatch_types::{
-    Canonical, Digest, Envelope, EventId, IntentDigest, OrganismId, PublicKey, Refusal, ResourceId,
-    Signed, SubjectId,
+    Canonical, Digest, Envelope, EventId, IntentDigest, OrganismId, PublicKey, Refusal, ResourceId, Signed, SubjectId,
 };
 use tonic::{Request, Response, Status};
 
@@ -159,14 +158,10 @@ pub enum CallError {
 impl ProcessError for CallError {
     fn code(&self) -> ExitCode {
         match self {
-            CallError::Unavailable(_) | CallError::Limit(_) | CallError::NotYet(_) => {
-                ExitCode::Unavailable
-            }
+            CallError::Unavailable(_) | CallError::Limit(_) | CallError::NotYet(_) => ExitCode::Unavailable,
             CallError::Indeterminate(_) => ExitCode::Indeterminate,
             CallError::Denied(_) | CallError::NotTrusted(_) => ExitCode::Refused,
-            CallError::Invalid(_) | CallError::Absent(_) | CallError::Misbehaved { .. } => {
-                ExitCode::Error
-            }
+            CallError::Invalid(_) | CallError::Absent(_) | CallError::Misbehaved { .. } => ExitCode::Error,
         }
     }
 
@@ -214,20 +209,13 @@ impl Nodes {
             let refuse = |_| TransportError::NotAnAddress(member.name.clone());
             let identity = PeerIdentity::new(organism, Role::Node, member.name.as_str());
             let link = dialer.channel(&member.address, &identity.map_err(refuse)?)?;
-            Ok(Peer {
-                member: member.clone(),
-                client: client(&link),
-            })
+            Ok(Peer { member: member.clone(), client: client(&link) })
         };
         let peers: Arc<[Peer]> = members.iter().map(peer).collect::<Result<_, _>>()?;
         if peers.is_empty() {
             return Err(TransportError::NotAnAddress("no node".to_owned()));
         }
-        Ok(Nodes(Arc::new(Shared {
-            organism,
-            peers,
-            preferred: AtomicUsize::new(0),
-        })))
+        Ok(Nodes(Arc::new(Shared { organism, peers, preferred: AtomicUsize::new(0) })))
     }
 
     /// Creates a link to every node of a proven roster that has a configured or an admitted address. If none has one,
@@ -267,17 +255,10 @@ impl Nodes {
         event: &EventId,
         deadline: Duration,
     ) -> Result<Option<Reply>, CallError> {
-        let request = v1::OutcomeRequest {
-            subject: subject.to_string(),
-            event_id: event.0.0.to_vec(),
-        };
+        let request = v1::OutcomeRequest { subject: subject.to_string(), event_id: event.0.0.to_vec() };
         let ask = async |client: &mut Client, it| client.outcome(it).await;
         let (peer, answer) = self.ask(request, deadline, ask).await?;
-        answer
-            .reply
-            .map(|reply| Reply::from_canonical(&reply))
-            .transpose()
-            .map_err(|fault| misbehaved(peer, &fault))
+        answer.reply.map(|reply| Reply::from_canonical(&reply)).transpose().map_err(|fault| misbehaved(peer, &fault))
     }
 
     /// Returns a fresh signed status of one node. Checks its key and its nonce.
@@ -292,10 +273,8 @@ impl Nodes {
         deadline: Duration,
     ) -> Result<Signed<StatusV1>, CallError> {
         let peer = self.peer(node)?;
-        let request = v1::StatusRequest {
-            nonce: nonce.0.to_vec(),
-            intent_digest: intent.map(|digest| digest.0.0.to_vec()),
-        };
+        let request =
+            v1::StatusRequest { nonce: nonce.0.to_vec(), intent_digest: intent.map(|digest| digest.0.0.to_vec()) };
         let mut client = peer.client.clone();
         let outcome = call(deadline, request, async |it| client.status(it).await).await;
         let answer = outcome.read()?;
@@ -307,11 +286,7 @@ impl Nodes {
     ///
     /// # Errors
     /// [`CallError`].
-    pub async fn fetch_any_status(
-        &self,
-        nonce: Digest,
-        deadline: Duration,
-    ) -> Result<Signed<StatusV1>, CallError> {
+    pub async fn fetch_any_status(&self, nonce: Digest, deadline: Duration) -> Result<Signed<StatusV1>, CallError> {
         self.fetch_status_since(0, nonce, deadline).await
     }
 
@@ -326,8 +301,7 @@ impl Nodes {
         nonce: Digest,
         deadline: Duration,
     ) -> Result<Signed<StatusV1>, CallError> {
-        self.fetch_status_about(None, history, nonce, deadline)
-            .await
+        self.fetch_status_about(None, history, nonce, deadline).await
     }
 
     /// Like [`Nodes::fetch_status_since`], about the scope and the effect of an intent.
@@ -341,10 +315,8 @@ impl Nodes {
         nonce: Digest,
         deadline: Duration,
     ) -> Result<Signed<StatusV1>, CallError> {
-        let request = v1::StatusRequest {
-            nonce: nonce.0.to_vec(),
-            intent_digest: intent.map(|digest| digest.0.0.to_vec()),
-        };
+        let request =
+            v1::StatusRequest { nonce: nonce.0.to_vec(), intent_digest: intent.map(|digest| digest.0.0.to_vec()) };
         let ask = async |client: &mut Client, it: Request<(v1::StatusRequest, u64)>| {
             let (metadata, extensions, (request, history)) = it.into_parts();
             let request = Request::from_parts(metadata, extensions, request);
@@ -362,9 +334,7 @@ impl Nodes {
         intent: Option<IntentDigest>,
     ) -> Result<Signed<StatusV1>, CallError> {
         let envelope = Envelope::from_canonical(bytes).map_err(|fault| misbehaved(peer, &fault))?;
-        let status = envelope
-            .open::<StatusV1>()
-            .map_err(|fault| misbehaved(peer, &fault))?;
+        let status = envelope.open::<StatusV1>().map_err(|fault| misbehaved(peer, &fault))?;
         let answers_request = *status.key() == peer.member.record_key
             && status.scope().organism_id == self.0.organism
             && status.record().nonce == nonce
@@ -372,10 +342,7 @@ impl Nodes {
         if answers_request {
             Ok(status)
         } else {
-            Err(misbehaved(
-                peer,
-                &"the status is of another node, organism or request",
-            ))
+            Err(misbehaved(peer, &"the status is of another node, organism or request"))
         }
     }
 
@@ -384,13 +351,8 @@ impl Nodes {
     ///
     /// # Errors
     /// [`CallError`]; [`CallError::NotYet`] if that takes longer than `deadline`.
-    pub async fn receipt(
-        &self,
-        leaf: v1::leaf_at::At,
-        deadline: Duration,
-    ) -> Result<String, CallError> {
-        self.receipt_for(leaf, RequiredSigners::Quorum, deadline)
-            .await
+    pub async fn receipt(&self, leaf: v1::leaf_at::At, deadline: Duration) -> Result<String, CallError> {
+        self.receipt_for(leaf, RequiredSigners::Quorum, deadline).await
     }
 
     /// Like [`Nodes::receipt`]. With [`RequiredSigners::Nodes`] a majority of nodes is enough for every leaf.
@@ -419,14 +381,8 @@ impl Nodes {
     ///
     /// # Errors
     /// [`CallError`]; [`CallError::Absent`] if the asked node does not have the leaf.
-    pub async fn leaf(
-        &self,
-        leaf: v1::leaf_at::At,
-        deadline: Duration,
-    ) -> Result<(u64, Vec<u8>), CallError> {
-        let request = v1::LeafRequest {
-            leaf: Some(v1::LeafAt { at: Some(leaf) }),
-        };
+    pub async fn leaf(&self, leaf: v1::leaf_at::At, deadline: Duration) -> Result<(u64, Vec<u8>), CallError> {
+        let request = v1::LeafRequest { leaf: Some(v1::LeafAt { at: Some(leaf) }) };
         let ask = async |client: &mut Client, it| client.leaf(it).await;
         let (_, answer) = self.ask(request, deadline, ask).await?;
         Ok((answer.position, answer.leaf))
@@ -436,14 +392,8 @@ impl Nodes {
     ///
     /// # Errors
     /// [`CallError`].
-    pub async fn resource(
-        &self,
-        resource: ResourceId,
-        deadline: Duration,
-    ) -> Result<v1::ResourceResponse, CallError> {
-        let request = v1::ResourceRequest {
-            resource_id: resource.0.0.to_vec(),
-        };
+    pub async fn resource(&self, resource: ResourceId, deadline: Duration) -> Result<v1::ResourceResponse, CallError> {
+        let request = v1::ResourceRequest { resource_id: resource.0.0.to_vec() };
         let ask = async |client: &mut Client, it| client.resource(it).await;
         Ok(self.ask(request, deadline, ask).await?.1)
     }
@@ -453,14 +403,8 @@ impl Nodes {
     ///
     /// # Errors
     /// [`CallError`].
-    pub async fn progress(
-        &self,
-        intent: IntentDigest,
-        deadline: Duration,
-    ) -> Result<v1::ProgressResponse, CallError> {
-        let request = v1::ProgressRequest {
-            intent_digest: intent.0.0.to_vec(),
-        };
+    pub async fn progress(&self, intent: IntentDigest, deadline: Duration) -> Result<v1::ProgressResponse, CallError> {
+        let request = v1::ProgressRequest { intent_digest: intent.0.0.to_vec() };
         let ask = async |client: &mut Client, it| client.progress(it).await;
         Ok(self.ask(request, deadline, ask).await?.1)
     }
@@ -474,9 +418,7 @@ impl Nodes {
         support: v1::support_request::Support,
         deadline: Duration,
     ) -> Result<v1::SupportResponse, CallError> {
-        let request = v1::SupportRequest {
-            support: Some(support),
-        };
+        let request = v1::SupportRequest { support: Some(support) };
         let ask = async |client: &mut Client, it| client.support(it).await;
         Ok(self.ask(request, deadline, ask).await?.1)
     }
@@ -485,10 +427,7 @@ impl Nodes {
     ///
     /// # Errors
     /// [`CallError`].
-    pub async fn governance(
-        &self,
-        deadline: Duration,
-    ) -> Result<v1::GovernanceResponse, CallError> {
+    pub async fn governance(&self, deadline: Duration) -> Result<v1::GovernanceResponse, CallError> {
         let ask = async |client: &mut Client, it| client.governance(it).await;
         let request = v1::GovernanceRequest {};
         Ok(self.ask(request, deadline, ask).await?.1)
@@ -506,9 +445,7 @@ impl Nodes {
     ) -> Result<Vec<OpenRollback>, CallError> {
         let peer = self.peer(node)?;
         let mut client = peer.client.clone();
-        let request = v1::RollbacksRequest {
-            executor: executor.to_string(),
-        };
+        let request = v1::RollbacksRequest { executor: executor.to_string() };
         let outcome = call(deadline, request, async |it| client.rollbacks(it).await).await;
         let open = outcome.read()?.rollbacks.into_iter().map(|it| {
             let order = RollbackOrderV1::from_canonical(&it.order)?;
@@ -536,28 +473,16 @@ impl Nodes {
     ///
     /// # Errors
     /// [`CallError`].
-    pub async fn cluster(
-        &self,
-        node: &str,
-        deadline: Duration,
-    ) -> Result<v1::ClusterResponse, CallError> {
-        self.shown(node, v1::ClusterRequest::default(), deadline)
-            .await
+    pub async fn cluster(&self, node: &str, deadline: Duration) -> Result<v1::ClusterResponse, CallError> {
+        self.shown(node, v1::ClusterRequest::default(), deadline).await
     }
 
     /// Like [`Nodes::cluster`], with a digest of the node's state. The node must read its whole state for that.
     ///
     /// # Errors
     /// [`CallError`].
-    pub async fn cluster_with_state(
-        &self,
-        node: &str,
-        deadline: Duration,
-    ) -> Result<v1::ClusterResponse, CallError> {
-        let request = v1::ClusterRequest {
-            state_digest: true,
-            ..v1::ClusterRequest::default()
-        };
+    pub async fn cluster_with_state(&self, node: &str, deadline: Duration) -> Result<v1::ClusterResponse, CallError> {
+        let request = v1::ClusterRequest { state_digest: true, ..v1::ClusterRequest::default() };
         self.shown(node, request, deadline).await
     }
 
@@ -572,9 +497,7 @@ impl Nodes {
         deadline: Duration,
     ) -> Result<v1::ClusterResponse, CallError> {
         let mut client = self.peer(node)?.client.clone();
-        call(deadline, request, async |it| client.cluster(it).await)
-            .await
-            .read()
+        call(deadline, request, async |it| client.cluster(it).await).await.read()
     }
 
     /// Streams leaves from a position on, from any node. With `follow` the stream does not end by itself.
@@ -602,8 +525,7 @@ impl Nodes {
         deadline: Duration,
         ask: impl AsyncFn(&mut Client, Request<Q>) -> Result<Response<T>, Status>,
     ) -> Result<(&Peer, T), CallError> {
-        self.ask_with_timeout(message, deadline, ATTEMPT_TIMEOUT, ask)
-            .await
+        self.ask_with_timeout(message, deadline, ATTEMPT_TIMEOUT, ask).await
     }
 
     /// Like [`Nodes::ask`], with another timeout of each attempt.
@@ -649,10 +571,7 @@ impl Nodes {
         Err(timeout_error(&attempts, failure))
     }
 
-    fn attempts<T, F: Future<Output = (usize, AttemptOutcome<T>)>>(
-        &self,
-        deadline: Duration,
-    ) -> Attempts<F> {
+    fn attempts<T, F: Future<Output = (usize, AttemptOutcome<T>)>>(&self, deadline: Duration) -> Attempts<F> {
         Attempts::new(self.0.peers.len(), self.preferred(), deadline)
     }
 
@@ -705,9 +624,7 @@ impl Nodes {
     }
 
     fn peer(&self, name: &str) -> Result<&Peer, CallError> {
-        let at = self
-            .index(name)
-            .ok_or_else(|| CallError::Invalid(format!("no node is called {name}")))?;
+        let at = self.index(name).ok_or_else(|| CallError::Invalid(format!("no node is called {name}")))?;
         Ok(&self.0.peers[at])
     }
 }
@@ -716,11 +633,7 @@ impl Nodes {
 pub fn members(roster: &RosterV1, addresses: &BTreeMap<String, String>) -> Vec<Member> {
     let member = |node: &redlatch_types::records::RosterNode| {
         let address = addresses.get(node.name.as_str())?.clone();
-        Some(Member {
-            name: node.name.to_string(),
-            address,
-            record_key: node.record_key,
-        })
+        Some(Member { name: node.name.to_string(), address, record_key: node.record_key })
     };
     roster.nodes.iter().filter_map(member).collect()
 }
@@ -730,10 +643,7 @@ fn client(link: &Link) -> Client {
 }
 
 /// Treats a status of an earlier history like that of a node that cannot answer. The caller checks everything else.
-fn refuse_earlier(
-    history: u64,
-    answer: Response<v1::StatusResponse>,
-) -> Result<Response<v1::StatusResponse>, Status> {
+fn refuse_earlier(history: u64, answer: Response<v1::StatusResponse>) -> Result<Response<v1::StatusResponse>, Status> {
     let envelope = Envelope::from_canonical(&answer.get_ref().status).ok();
     let status = envelope.and_then(|it| StatusV1::from_canonical(&it.body.0).ok());
     match status.filter(|it| it.history < history) {
@@ -746,10 +656,7 @@ fn refuse_earlier(
 }
 
 fn misbehaved(peer: &Peer, fault: &dyn std::fmt::Display) -> CallError {
-    CallError::Misbehaved {
-        node: peer.member.name.clone(),
-        what: fault.to_string(),
-    }
+    CallError::Misbehaved { node: peer.member.name.clone(), what: fault.to_string() }
 }
 
 /// Whether a node says that it does not have the requested data.

@@ -13,17 +13,8 @@ use crate::spelling::{BRANCHES, Fault, NO_ADVICE, Remedy, explain, prefix_fault,
 /// The refs that a prefix may be about. Benchmarks use the last.
 const REF_FOLDERS: [&str; 3] = [BRANCHES, "refs/tags/", "refs/bench/"];
 /// The paths of the realm [`ORGANISM_REALM`].
-const ORGANISM_PARTS: [&str; 9] = [
-    "constitution",
-    "effects",
-    "grants",
-    "grounds",
-    "keys",
-    "mode",
-    "roster/nodes",
-    "roster/verifiers",
-    "subjects",
-];
+const ORGANISM_PARTS: [&str; 9] =
+    ["constitution", "effects", "grants", "grounds", "keys", "mode", "roster/nodes", "roster/verifiers", "subjects"];
 
 /// What is known about the realms that prefixes may name.
 #[derive(Clone, Debug, Default)]
@@ -60,19 +51,14 @@ impl<'a> Realms<'a> {
     pub fn flaw(&self, rule: &str) -> Option<String> {
         let (realm, prefix) = rule.split_once(':')?;
         // The realm `*` includes effectors. In a named repository, `releases/` probably means branches.
-        let is_of_effector =
-            prefix.starts_with(CALLS) || realm == "*" && prefix.starts_with(RELEASES);
-        let is_git = |realm: &str| {
-            !is_of_effector && (self.repositories.contains(realm) || prefix.starts_with("refs/"))
-        };
+        let is_of_effector = prefix.starts_with(CALLS) || realm == "*" && prefix.starts_with(RELEASES);
+        let is_git =
+            |realm: &str| !is_of_effector && (self.repositories.contains(realm) || prefix.starts_with("refs/"));
         explain(rule, |text| {
             let (realm, own) = text.split_once(':')?;
             if let Some(all) = self.all.as_ref().filter(|it| !it.contains(&realm)) {
                 let spelling = nearest(realm, all).map(|realm| format!("{realm}:{own}"));
-                return Some((
-                    "no other rule or subject names this realm",
-                    remedy(spelling),
-                ));
+                return Some(("no other rule or subject names this realm", remedy(spelling)));
             }
             let (reason, remedy) = match realm {
                 _ if prefix.is_empty() => None,
@@ -96,20 +82,13 @@ fn remedy(spelling: Option<impl Into<String>>) -> Remedy {
 }
 
 fn path_fault(prefix: &str) -> Option<Fault> {
-    let empty = prefix
-        .is_empty()
-        .then_some(("it is empty", Remedy::Advice(NO_ADVICE)));
+    let empty = prefix.is_empty().then_some(("it is empty", Remedy::Advice(NO_ADVICE)));
     empty.or_else(|| prefix_fault(prefix))
 }
 
 fn part_fault(prefix: &str) -> Option<Fault> {
     let exists = ORGANISM_PARTS.iter().any(|it| it.starts_with(prefix));
-    (!exists).then(|| {
-        (
-            "the organism has no such part",
-            remedy(nearest(prefix, &ORGANISM_PARTS)),
-        )
-    })
+    (!exists).then(|| ("the organism has no such part", remedy(nearest(prefix, &ORGANISM_PARTS))))
 }
 
 /// A resource has no short form, and its prefix may end within `refs/heads/`.
@@ -119,10 +98,7 @@ fn full_ref_fault(prefix: &str) -> Option<Fault> {
     }
     ref_fault(prefix).or_else(|| {
         let is_full = REF_FOLDERS.iter().any(|it| prefix.starts_with(it));
-        let full = format!(
-            "{BRANCHES}{}",
-            prefix.strip_prefix("heads/").unwrap_or(prefix)
-        );
+        let full = format!("{BRANCHES}{}", prefix.strip_prefix("heads/").unwrap_or(prefix));
         (!is_full).then(|| ("a branch is named by its full ref", Remedy::write(full)))
     })
 }
@@ -137,10 +113,7 @@ mod tests {
 
     #[test]
     fn releases_match_in_added_realms_and_in_no_repository() {
-        assert_eq!(
-            Realms::of_rules(["*:refs/heads/"]).flaw("*:releases/"),
-            None
-        );
+        assert_eq!(Realms::of_rules(["*:refs/heads/"]).flaw("*:releases/"), None);
         assert!(realms().flaw("demo:releases/").is_some());
     }
 
@@ -171,10 +144,7 @@ mod tests {
     #[test]
     fn expands_braces_and_does_not_widen_the_rule() {
         let flaw = realms().flaw("demo:refs/heads/{a,b}").expect("a flaw");
-        assert!(
-            flaw.ends_with(r#"write "demo:refs/heads/a" and "demo:refs/heads/b""#),
-            "{flaw}"
-        );
+        assert!(flaw.ends_with(r#"write "demo:refs/heads/a" and "demo:refs/heads/b""#), "{flaw}");
     }
 
     #[test]
@@ -187,12 +157,7 @@ mod tests {
 
     #[test]
     fn accepts_every_beginning_of_a_path() {
-        for typed in [
-            "demo:refs/",
-            "demo:refs/tags/v",
-            "stage:main",
-            "organism:roster/",
-        ] {
+        for typed in ["demo:refs/", "demo:refs/tags/v", "stage:main", "organism:roster/"] {
             assert_eq!(realms().flaw(typed), None);
         }
     }

@@ -94,9 +94,7 @@ pub(crate) fn explain(typed: &str, find: impl Fn(&str) -> Option<Fault>) -> Opti
             }
         }
     }
-    Some(format!(
-        "{typed:?} matches nothing, because {reason}: {advice}"
-    ))
+    Some(format!("{typed:?} matches nothing, because {reason}: {advice}"))
 }
 
 /// The texts that a shell makes of the first `{a,b}`. Braces without a comma are a part of a name.
@@ -111,16 +109,10 @@ fn alternatives(text: &str) -> Option<Vec<String>> {
 /// The faults that patterns and prefixes share.
 fn shell_fault(text: &str) -> Option<Fault> {
     if text.trim() != text {
-        return Some((
-            "it begins or ends with white space",
-            Remedy::write(text.trim()),
-        ));
+        return Some(("it begins or ends with white space", Remedy::write(text.trim())));
     }
     if text.contains('\\') {
-        let unescaped = text
-            .replace("\\[", "[")
-            .replace("\\]", "]")
-            .replace("\\ ", " ");
+        let unescaped = text.replace("\\[", "[").replace("\\]", "]").replace("\\ ", " ");
         let reason = "a backslash neither separates nor escapes";
         return Some((reason, Remedy::write(unescaped.replace('\\', "/"))));
     }
@@ -131,20 +123,11 @@ fn shell_fault(text: &str) -> Option<Fault> {
 fn syntax_fault(pattern: &str) -> Option<Fault> {
     let is_regular = pattern.starts_with('^') || pattern.ends_with('$') || pattern.contains('|');
     let (reason, advice) = if pattern.starts_with('!') {
-        (
-            "a leading ! would exclude nothing",
-            "list the paths that you mean",
-        )
+        ("a leading ! would exclude nothing", "list the paths that you mean")
     } else if is_regular {
-        (
-            "a pattern is no regular expression",
-            "use *, ** and ?, and one pattern for each alternative",
-        )
+        ("a pattern is no regular expression", "use *, ** and ?, and one pattern for each alternative")
     } else if has_class(pattern) {
-        (
-            "brackets are no set of characters",
-            "write ? for one character, or one pattern for each",
-        )
+        ("brackets are no set of characters", "write ? for one character, or one pattern for each")
     } else {
         return shell_fault(pattern);
     };
@@ -170,27 +153,15 @@ fn has_class(pattern: &str) -> bool {
 fn place_fault(pattern: &str) -> Option<Fault> {
     let has = |name: &str| pattern.split('/').any(|it| it == name);
     Some(if matches!(pattern, "" | "." | "...") {
-        (
-            "it names no file or folder",
-            Remedy::Advice("write '**' for every path"),
-        )
+        ("it names no file or folder", Remedy::Advice("write '**' for every path"))
     } else if pattern.starts_with('/') || pattern.starts_with("~/") || has("..") {
         let advice = "begin at the top of the repository, without a slash, as in src/app";
-        (
-            "an absolute path, or a path with .., is not a path pattern",
-            Remedy::Advice(advice),
-        )
+        ("an absolute path, or a path with .., is not a path pattern", Remedy::Advice(advice))
     } else if has("") || has(".") {
         let parts = Vec::from_iter(pattern.split('/').filter(|it| !matches!(*it, "" | ".")));
-        (
-            "a path has no empty part and no part .",
-            Remedy::write(parts.join("/")),
-        )
+        ("a path has no empty part and no part .", Remedy::write(parts.join("/")))
     } else if has("...") {
-        (
-            "only Go reads ... as all folders",
-            Remedy::write(pattern.replace("...", "**")),
-        )
+        ("only Go reads ... as all folders", Remedy::write(pattern.replace("...", "**")))
     } else if has(".git") {
         ("no commit contains .git", Remedy::Advice(NO_ADVICE))
     } else {
@@ -215,53 +186,35 @@ pub(crate) fn ref_fault(prefix: &str) -> Option<Fault> {
     if prefix.is_empty() {
         return Some(("it is empty", Remedy::write(BRANCHES)));
     }
-    prefix_fault(prefix)
-        .or_else(|| beginning_fault(prefix))
-        .or_else(|| {
-            let is_illegal = prefix.contains(|it: char| it.is_control() || " ~^:".contains(it))
-                || ["..", "//", "/.", ".lock/", "@{"]
-                    .iter()
-                    .any(|it| prefix.contains(it))
-                || prefix.starts_with('.');
-            is_illegal.then_some(("git allows no such ref", Remedy::Advice(NO_ADVICE)))
-        })
+    prefix_fault(prefix).or_else(|| beginning_fault(prefix)).or_else(|| {
+        let is_illegal = prefix.contains(|it: char| it.is_control() || " ~^:".contains(it))
+            || ["..", "//", "/.", ".lock/", "@{"].iter().any(|it| prefix.contains(it))
+            || prefix.starts_with('.');
+        is_illegal.then_some(("git allows no such ref", Remedy::Advice(NO_ADVICE)))
+    })
 }
 
 fn beginning_fault(prefix: &str) -> Option<Fault> {
     // Benchmarks use the last.
-    if [BRANCHES, TAGS, "refs/bench/"]
-        .iter()
-        .any(|it| prefix.starts_with(it))
-    {
+    if [BRANCHES, TAGS, "refs/bench/"].iter().any(|it| prefix.starts_with(it)) {
         return None;
     }
     if prefix == "HEAD" {
-        return Some((
-            "HEAD is no branch",
-            Remedy::Advice("name the branch, such as main"),
-        ));
+        return Some(("HEAD is no branch", Remedy::Advice("name the branch, such as main")));
     }
     let of_remote = prefix.trim_start_matches("refs/").strip_prefix("remotes/");
     let of_remote = of_remote.and_then(|it| Some(it.split_once('/')?.1));
     if let Some(name) = of_remote.or(prefix.strip_prefix("origin/")) {
-        return Some((
-            "only a clone has the name of a remote before a branch",
-            Remedy::write(name),
-        ));
+        return Some(("only a clone has the name of a remote before a branch", Remedy::write(name)));
     }
     let meant = match prefix {
         "refs/heads" | "refs/tags" => format!("{prefix}/"),
         _ => WRONG_BEGINNINGS.iter().find_map(|(wrong, right)| {
             let (beginning, rest) = prefix.split_at_checked(wrong.len())?;
-            beginning
-                .eq_ignore_ascii_case(wrong)
-                .then(|| format!("{right}{rest}"))
+            beginning.eq_ignore_ascii_case(wrong).then(|| format!("{right}{rest}"))
         })?,
     };
-    Some((
-        "a full ref begins with refs/heads/ or refs/tags/",
-        Remedy::write(meant),
-    ))
+    Some(("a full ref begins with refs/heads/ or refs/tags/", Remedy::write(meant)))
 }
 
 #[cfg(test)]
@@ -280,14 +233,8 @@ mod tests {
         assert_advice(
             pattern_flaw,
             &[
-                (
-                    "src/{pay,bill}",
-                    r#"braces are not expanded: write "src/pay" and "src/bill""#,
-                ),
-                (
-                    r".\{a, b}\*.{c,h}",
-                    r#"write "a/*.c" and "a/*.h" and "b/*.c" and "b/*.h""#,
-                ),
+                ("src/{pay,bill}", r#"braces are not expanded: write "src/pay" and "src/bill""#),
+                (r".\{a, b}\*.{c,h}", r#"write "a/*.c" and "a/*.h" and "b/*.c" and "b/*.h""#),
                 (r"app/\[id\]", r#"write "app/[id]""#),
                 ("src//a/./b ", r#"write "src/a/b""#),
                 ("./pkg/...", r#"write "pkg/**""#),
@@ -330,14 +277,7 @@ mod tests {
                 ("main dev", "git allows no such ref"),
             ],
         );
-        for typed in [
-            "main",
-            "heads/a",
-            "v1.",
-            "refs/heads/",
-            "refs/heads/origin/main",
-            "upstream/latest",
-        ] {
+        for typed in ["main", "heads/a", "v1.", "refs/heads/", "refs/heads/origin/main", "upstream/latest"] {
             assert_eq!(ref_prefix_flaw(typed), None);
         }
     }

@@ -38,32 +38,21 @@ pub(crate) fn language(path: &str) -> Option<Language> {
     };
     // A package can have the name `data` too.
     let (name, _) = stem(path);
-    let is_named_test = name.starts_with("test_")
-        || ["_test", ".test", ".spec"]
-            .iter()
-            .any(|it| name.ends_with(it));
-    let is_data = path
-        .split('/')
-        .any(|it| it == "testdata" || !is_named_test && is_among(it, DATA));
+    let is_named_test = name.starts_with("test_") || ["_test", ".test", ".spec"].iter().any(|it| name.ends_with(it));
+    let is_data = path.split('/').any(|it| it == "testdata" || !is_named_test && is_among(it, DATA));
     (!is_data).then_some(language)
 }
 
 /// Whether a folder has only the data of tests.
 pub(crate) fn is_data(folder: &str) -> bool {
-    folder
-        .split('/')
-        .any(|it| it.contains("fixtures") || it == "testdata")
+    folder.split('/').any(|it| it.contains("fixtures") || it == "testdata")
 }
 
 /// The folder in which the tests around this file begin, or else its first folder.
 pub(crate) fn root(path: &str) -> &str {
     let mut folders = path.match_indices('/').map(|(at, _)| &path[..=at]);
     let is_root = |it: &&str| is_among(split(it.trim_end_matches('/')).1, ROOTS);
-    folders
-        .clone()
-        .find(is_root)
-        .or(folders.next())
-        .unwrap_or("")
+    folders.clone().find(is_root).or(folders.next()).unwrap_or("")
 }
 
 /// Whether the new name has all that made tools collect the old one, and nothing that makes them ignore it.
@@ -71,17 +60,13 @@ pub(crate) fn keeps_marks(old: &str, new: &str) -> bool {
     let collecting = |path| {
         let (name, _) = stem(path);
         let starts = ["test", "test_", "test-", "Test"].map(|it| name.starts_with(it));
-        let ends = [
-            "_test", "-test", ".test", ".spec", ".test-d", "Test", "Tests", "IT",
-        ]
-        .map(|it| name.ends_with(it));
+        let ends = ["_test", "-test", ".test", ".spec", ".test-d", "Test", "Tests", "IT"].map(|it| name.ends_with(it));
         let exact = ["conftest", "__init__", "mod", "main", "tests"].map(|it| name == it);
         [&starts[..], &ends, &exact].concat()
     };
     let hiding = |path: &str| {
         let (name, end) = stem(path);
-        let is_hidden =
-            |it: &str| it.starts_with(['.', '_']) && !it.ends_with("__") || is_among(it, IGNORED);
+        let is_hidden = |it: &str| it.starts_with(['.', '_']) && !it.ends_with("__") || is_among(it, IGNORED);
         let is_platform = |it: &str| end == "go" && is_among(it, PLATFORMS);
         let parts = path.split('/').filter(|it| is_hidden(it));
         let parts = parts.chain(name.split('_').skip(1).filter(|it| is_platform(it)));
@@ -89,10 +74,7 @@ pub(crate) fn keeps_marks(old: &str, new: &str) -> bool {
         Vec::from_iter(marks.map(str::to_owned))
     };
     (stem(old).1, language(old)) == (stem(new).1, language(new))
-        && collecting(old)
-            .iter()
-            .zip(collecting(new))
-            .all(|(old, new)| !old || new)
+        && collecting(old).iter().zip(collecting(new)).all(|(old, new)| !old || new)
         && hiding(new).iter().all(|it| hiding(old).contains(it))
 }
 
@@ -100,9 +82,6 @@ pub(crate) fn keeps_marks(old: &str, new: &str) -> bool {
 pub(crate) fn is_settings(path: &str) -> bool {
     let (_, name) = split(path);
     name.starts_with(".mocharc")
-        || is_among(
-            name,
-            "pytest.ini .pytest.ini tox.ini mocha.opts junit-platform.properties go.mod",
-        )
+        || is_among(name, "pytest.ini .pytest.ini tox.ini mocha.opts junit-platform.properties go.mod")
         || name.starts_with("org.junit.")
 }

@@ -54,21 +54,12 @@ impl Comparison {
         };
         let texts = Vec::from_iter(nodes.iter().map(|it| it.text));
         let is_global_hook = |it: &&[Node]| {
-            is_among(it[0].text, "before beforeEach setup suiteSetup")
-                && flat(it, None).contains(&"skip")
+            is_among(it[0].text, "before beforeEach setup suiteSetup") && flat(it, None).contains(&"skip")
         };
-        let nodes = parse(new, self.language)
-            .filter(|_| self.language == JavaScript)
-            .unwrap_or_default();
-        let hook = statements(&nodes, JavaScript)
-            .into_iter()
-            .find(is_global_hook)
-            .map(|it| it[0].text);
+        let nodes = parse(new, self.language).filter(|_| self.language == JavaScript).unwrap_or_default();
+        let hook = statements(&nodes, JavaScript).into_iter().find(is_global_hook).map(|it| it[0].text);
         let found = hook.or(self.switch_in(&texts))?;
-        Some(format!(
-            "is new, and `{}` in it can switch off old tests",
-            found.replace(" . ", ".").replace(". ", ".")
-        ))
+        Some(format!("is new, and `{}` in it can switch off old tests", found.replace(" . ", ".").replace(". ", ".")))
     }
 
     /// The first call among the tokens that ends a test run early, or selects some of its tests.
@@ -91,25 +82,12 @@ impl Comparison {
             let Some(at) = rest.iter().position(|it| it.tokens == item.tokens) else {
                 let (name, line) = (self.name(item.nodes), item.nodes[0].line);
                 let is_kept = name.is_some() && rest.iter().any(|it| self.name(it.nodes) == name);
-                let how = if is_kept {
-                    "changes"
-                } else {
-                    "removes or changes"
-                };
-                return Some(format!(
-                    "{how} {} of line {line}",
-                    name.unwrap_or("the statement")
-                ));
+                let how = if is_kept { "changes" } else { "removes or changes" };
+                return Some(format!("{how} {} of line {line}", name.unwrap_or("the statement")));
             };
             if let Some((before, after)) = item.body.zip(rest[at].body) {
-                let is_base = |it: &&Item| {
-                    self.name(it.nodes)
-                        .is_some_and(|name| item.tokens.contains(&name))
-                };
-                let bases = old
-                    .iter()
-                    .filter(|it| it.body.is_some() && self.language != JavaScript)
-                    .filter(is_base);
+                let is_base = |it: &&Item| self.name(it.nodes).is_some_and(|name| item.tokens.contains(&name));
+                let bases = old.iter().filter(|it| it.body.is_some() && self.language != JavaScript).filter(is_base);
                 let names = Vec::from_iter(bases.flat_map(|it| used_names(it.nodes)));
                 if let Some(found) = self.scope(&before.inner, &after.inner, &names) {
                     return Some(found);
@@ -119,73 +97,41 @@ impl Comparison {
             rest = &rest[at + 1..];
         }
         let mut used = BTreeSet::from_iter(old.iter().flat_map(|it| used_names(it.nodes)));
-        used.extend(
-            old_imports
-                .iter()
-                .filter_map(|it| it.path.last())
-                .chain(inherited),
-        );
+        used.extend(old_imports.iter().filter_map(|it| it.path.last()).chain(inherited));
         used.remove("_");
         for item in added.into_iter().chain(rest) {
             let (name, line) = (self.name(item.nodes).unwrap_or("code"), item.nodes[0].line);
-            match self
-                .harmless(item.nodes)
-                .map(|names| names.into_iter().find(|it| used.contains(it)))
-            {
+            match self.harmless(item.nodes).map(|names| names.into_iter().find(|it| used.contains(it))) {
                 Some(None) => {}
                 Some(Some(name)) => {
-                    return Some(format!(
-                        "defines {name} again in line {line}, which old tests use"
-                    ));
+                    return Some(format!("defines {name} again in line {line}, which old tests use"));
                 }
                 None => {
-                    return Some(format!(
-                        "adds {name} in line {line}, which can switch off old tests"
-                    ));
+                    return Some(format!("adds {name} in line {line}, which can switch off old tests"));
                 }
             }
         }
         self.changed_import(&old_imports, &new_imports, &used)
     }
 
-    fn changed_import(
-        self,
-        old: &BTreeSet<Import>,
-        new: &BTreeSet<Import>,
-        used: &BTreeSet<&str>,
-    ) -> Option<String> {
+    fn changed_import(self, old: &BTreeSet<Import>, new: &BTreeSet<Import>, used: &BTreeSet<&str>) -> Option<String> {
         let is_widened = |it: &Import| {
             let path = [&it.path[..it.path.len() - 1], &["*"]].concat();
-            self.language == Java
-                && new.contains(&Import {
-                    source: Vec::new(),
-                    path,
-                })
+            self.language == Java && new.contains(&Import { source: Vec::new(), path })
         };
         if let Some(lost) = old.difference(new).find(|it| !is_widened(it)) {
-            return Some(format!(
-                "removes or changes the import of {}",
-                lost.path.last()?
-            ));
+            return Some(format!("removes or changes the import of {}", lost.path.last()?));
         }
         // In Python, `import a.b` has imported `a` too.
         let is_implied = |it: &Import| {
-            self.language == Python
-                && it.path.len() == 2
-                && old.iter().any(|old| old.path.starts_with(&it.path))
+            self.language == Python && it.path.len() == 2 && old.iter().any(|old| old.path.starts_with(&it.path))
         };
-        let mut added = new
-            .difference(old)
-            .filter(|it| !is_implied(it))
-            .filter_map(|it| it.path.last().copied());
+        let mut added = new.difference(old).filter(|it| !is_implied(it)).filter_map(|it| it.path.last().copied());
         let hiding = added.find(|name| match *name {
             "*" => self.language == Python,
             name => used.contains(name) || self.is_hook(name),
         });
-        Some(format!(
-            "imports {}, which can replace what old tests use",
-            hiding?
-        ))
+        Some(format!("imports {}, which can replace what old tests use", hiding?))
     }
 
     fn read<'n, 'a>(self, nodes: &'n [Node<'a>]) -> (BTreeSet<Import<'a>>, Vec<Item<'n, 'a>>) {
@@ -195,11 +141,7 @@ impl Comparison {
                 imports.extend(found);
             } else if !(matches!(self.language, Go | Java) && nodes[0].text == "package") {
                 let body = self.body(nodes);
-                items.push(Item {
-                    nodes,
-                    body,
-                    tokens: flat(nodes, body),
-                });
+                items.push(Item { nodes, body, tokens: flat(nodes, body) });
             }
         }
         (imports, items)
@@ -209,58 +151,31 @@ impl Comparison {
     fn imports<'a>(self, nodes: &[Node<'a>]) -> Option<Vec<Import<'a>>> {
         let find = |word: &str| nodes.iter().position(|it| it.text == word);
         let (prefix, names, source) = match (self.language, nodes[0].text) {
-            (Python, "from" | "import") if find(";").is_none() => {
-                (find("import")? + 1, nodes.len(), nodes.len())
-            }
+            (Python, "from" | "import") if find(";").is_none() => (find("import")? + 1, nodes.len(), nodes.len()),
             (Rust, "use") | (Go | Java, "import") => (1, nodes.len(), nodes.len()),
             (JavaScript, "import") if nodes.len() > 2 => (1, find("from")?, find("from")? + 1),
-            (JavaScript, "const" | "let" | "var")
-                if nodes.len() == 5 && nodes[3].text == "require" =>
-            {
-                (1, 2, 4)
-            }
+            (JavaScript, "const" | "let" | "var") if nodes.len() == 5 && nodes[3].text == "require" => (1, 2, 4),
             _ => return None,
         };
         let mut source = flat(&nodes[source..], None);
-        for text in source
-            .iter_mut()
-            .filter(|it| self.is_moved && it.get(1..2) == Some("."))
-        {
+        for text in source.iter_mut().filter(|it| self.is_moved && it.get(1..2) == Some(".")) {
             *text = text[1..].trim_start_matches(['.', '/']);
         }
         let paths = self.expand(&flat(&nodes[..prefix], None), &nodes[prefix..names]);
-        Some(
-            paths
-                .into_iter()
-                .map(|path| Import {
-                    source: source.clone(),
-                    path,
-                })
-                .collect(),
-        )
+        Some(paths.into_iter().map(|path| Import { source: source.clone(), path }).collect())
     }
 
     /// Writes out a list such as `a::{b, c}`.
     fn expand<'a>(self, prefix: &[&'a str], list: &[Node<'a>]) -> Vec<Vec<&'a str>> {
-        let parts =
-            list.split_inclusive(|it| it.text == "," || self.language == Go && it.is_string());
+        let parts = list.split_inclusive(|it| it.text == "," || self.language == Go && it.is_string());
         let paths = parts.flat_map(|part| {
-            let texts = part
-                .iter()
-                .filter(|it| !it.is_group() && !is_among(it.text, ", ;"))
-                .map(|it| it.text);
+            let texts = part.iter().filter(|it| !it.is_group() && !is_among(it.text, ", ;")).map(|it| it.text);
             let path = Vec::from_iter(prefix.iter().copied().chain(texts));
             match part.iter().find(|it| it.is_group()) {
                 // JavaScript tells a default import from a named one by the braces.
-                Some(group) if self.language == JavaScript => {
-                    self.expand(&[&path[..], &["{"]].concat(), &group.inner)
-                }
+                Some(group) if self.language == JavaScript => self.expand(&[&path[..], &["{"]].concat(), &group.inner),
                 Some(group) => self.expand(&path, &group.inner),
-                None => vec![
-                    path.strip_suffix(&[":", ":", "self"])
-                        .unwrap_or(&path)
-                        .to_vec(),
-                ],
+                None => vec![path.strip_suffix(&[":", ":", "self"]).unwrap_or(&path).to_vec()],
             }
         });
         paths.collect()
@@ -272,13 +187,8 @@ impl Comparison {
             Python => after(nodes, "class").map(|_| last),
             Java => after(nodes, "class interface").map(|_| last),
             Rust if after(nodes, "fn").is_some() => None,
-            Rust => nodes
-                .iter()
-                .any(|it| is_among(it.text, "mod impl proptest"))
-                .then_some(last),
-            JavaScript if is_call(nodes) && nodes.iter().any(|it| is_among(it.text, SUITES)) => {
-                last.inner.last()
-            }
+            Rust => nodes.iter().any(|it| is_among(it.text, "mod impl proptest")).then_some(last),
+            JavaScript if is_call(nodes) && nodes.iter().any(|it| is_among(it.text, SUITES)) => last.inner.last(),
             JavaScript | Go => None,
         };
         block.filter(|it| matches!(it.text, "{" | BLOCK))
@@ -287,33 +197,18 @@ impl Comparison {
     /// What a statement defines, or the title of its test.
     fn name<'a>(self, nodes: &[Node<'a>]) -> Option<&'a str> {
         let first_word = || nodes.first().filter(|it| it.is_word()).map(|it| it.text);
-        let title = || {
-            nodes
-                .iter()
-                .rev()
-                .filter_map(|it| it.inner.first())
-                .find(|it| it.is_string())
-                .map(|it| it.text)
-        };
+        let title = || nodes.iter().rev().filter_map(|it| it.inner.first()).find(|it| it.is_string()).map(|it| it.text);
         match self.language {
             Python => after(nodes, "def class")
-                .or(first_word()
-                    .filter(|_| nodes.get(1).is_some_and(|it| is_among(it.text, "= :")))),
-            JavaScript => {
-                after(nodes, "function class const let var type interface enum").or_else(title)
-            }
-            Rust => after(nodes, "fn").or(after(
-                nodes,
-                "struct enum const static type mod trait macro_rules",
-            )),
+                .or(first_word().filter(|_| nodes.get(1).is_some_and(|it| is_among(it.text, "= :")))),
+            JavaScript => after(nodes, "function class const let var type interface enum").or_else(title),
+            Rust => after(nodes, "fn").or(after(nodes, "struct enum const static type mod trait macro_rules")),
             Go => after(nodes, "func type var const"),
             Java => after(nodes, "class interface enum record").or_else(|| {
                 // The name precedes the parameters or the value. Annotations have parameters too.
-                let is_end =
-                    |at: &usize| nodes.get(at + 1).is_none_or(|it| is_among(it.text, "( ="));
+                let is_end = |at: &usize| nodes.get(at + 1).is_none_or(|it| is_among(it.text, "( ="));
                 let mut ends = (1..nodes.len()).filter(is_end);
-                let at =
-                    ends.find(|at| nodes[*at].is_word() && !is_among(nodes[at - 1].text, "@ ."))?;
+                let at = ends.find(|at| nodes[*at].is_word() && !is_among(nodes[at - 1].text, "@ ."))?;
                 Some(nodes[at].text)
             }),
         }
@@ -324,14 +219,8 @@ impl Comparison {
         let (all, name, first) = (flat(nodes, None), self.name(nodes), nodes[0].text);
         let has_word = |list: &str| nodes.iter().any(|it| is_among(it.text, list));
         let mut names = Vec::from_iter(name);
-        let further = nodes
-            .windows(4)
-            .filter(|it| is_among(it[0].text, ", = ;") && it[1].is_word());
-        names.extend(
-            further
-                .filter(|it| it[2].text == "=" && !is_among(it[3].text, "= >"))
-                .map(|it| it[1].text),
-        );
+        let further = nodes.windows(4).filter(|it| is_among(it[0].text, ", = ;") && it[1].is_word());
+        names.extend(further.filter(|it| it[2].text == "=" && !is_among(it[3].text, "= >")).map(|it| it[1].text));
         let is_harmless = match self.language {
             _ if nodes.len() == 1 && nodes[0].is_string() => true,
             Python => name.is_some_and(str::is_ascii) && !has_word(";") && !acts_on_import(nodes),
@@ -340,40 +229,22 @@ impl Comparison {
                 is_test_call(nodes)
             }
             // An entry of a snapshot file.
-            JavaScript if first == "exports" => {
-                nodes.len() == 4 && name.is_some() && nodes[3].is_string()
-            }
+            JavaScript if first == "exports" => nodes.len() == 4 && name.is_some() && nodes[3].is_string(),
             JavaScript => {
-                names.extend(
-                    nodes
-                        .get(1)
-                        .filter(|it| it.is_group())
-                        .iter()
-                        .flat_map(|it| used_names(&it.inner)),
-                );
-                is_among(
-                    first,
-                    "function async class const let var type interface enum export",
-                ) && !has_word("return throw if")
+                names.extend(nodes.get(1).filter(|it| it.is_group()).iter().flat_map(|it| used_names(&it.inner)));
+                is_among(first, "function async class const let var type interface enum export")
+                    && !has_word("return throw if")
             }
-            Rust if all.starts_with(&["#", "!"]) => {
-                all.get(3).is_some_and(|it| is_among(it, "allow warn deny"))
-            }
+            Rust if all.starts_with(&["#", "!"]) => all.get(3).is_some_and(|it| is_among(it, "allow warn deny")),
             Rust => (name.is_some() || has_word("impl !")) && !all.contains(&"macro_use"),
             Go => {
                 let listed = nodes.get(1).filter(|_| first != "func").into_iter();
-                names.extend(
-                    listed
-                        .flat_map(|it| statements(&it.inner, Go))
-                        .map(|it| it[0].text),
-                );
+                names.extend(listed.flat_map(|it| statements(&it.inner, Go)).map(|it| it[0].text));
                 is_among(first, "func type var const") || first.starts_with("//go:embed")
             }
             Java => name.is_some() && !has_java_hook(nodes) && !all.contains(&"\\"),
         };
-        let is_harmless = is_harmless
-            && !names.iter().any(|it| self.is_hook(it))
-            && self.switch_in(&all).is_none();
+        let is_harmless = is_harmless && !names.iter().any(|it| self.is_hook(it)) && self.switch_in(&all).is_none();
         // A method of Go hides no other name.
         names.retain(|_| !(self.language == Go && all.starts_with(&["func", "("])));
         is_harmless.then_some(names)
@@ -383,9 +254,7 @@ impl Comparison {
     fn is_hook(self, name: &str) -> bool {
         match self.language {
             Python => {
-                ["__", "pytest_", "collect_ignore", "_call"]
-                    .iter()
-                    .any(|it| name.starts_with(it))
+                ["__", "pytest_", "collect_ignore", "_call"].iter().any(|it| name.starts_with(it))
                     || is_among(name, PYTHON_HOOKS)
             }
             Go => is_among(name, "init SetupSuite SetupTest BeforeTest"),
@@ -398,10 +267,7 @@ impl Comparison {
 /// The first word that follows one of the keywords.
 fn after<'a>(nodes: &[Node<'a>], keywords: &str) -> Option<&'a str> {
     let is_keyword = |at: &usize| {
-        is_among(nodes[*at].text, keywords)
-            && at
-                .checked_sub(1)
-                .is_none_or(|it| !is_among(nodes[it].text, ". '"))
+        is_among(nodes[*at].text, keywords) && at.checked_sub(1).is_none_or(|it| !is_among(nodes[it].text, ". '"))
     };
     let mut rest = nodes[(0..nodes.len()).find(is_keyword)? + 1..].iter();
     let name = rest.find(|it| !is_among(it.text, "mut ! * ("))?;
@@ -417,33 +283,21 @@ fn has(tokens: &[&str], row: &str) -> bool {
 /// The tokens, without the members of other objects and modules.
 fn used_names<'a>(nodes: &[Node<'a>]) -> Vec<&'a str> {
     let all = [vec!["", ""], flat(nodes, None)].concat();
-    let is_member =
-        |it: &[&str]| it[1] == "." && !is_among(it[0], "self this cls .") || it[..2] == [":", ":"];
-    all.windows(3)
-        .filter(|it| !is_member(it))
-        .map(|it| it[2])
-        .collect()
+    let is_member = |it: &[&str]| it[1] == "." && !is_among(it[0], "self this cls .") || it[..2] == [":", ":"];
+    all.windows(3).filter(|it| !is_member(it)).map(|it| it[2]).collect()
 }
 
 /// Whether a statement of JavaScript is only a chain such as `a.b(c)(d)`.
 fn is_call(nodes: &[Node<'_>]) -> bool {
-    let is_link = |it: &[Node]| {
-        is_among(it[1].text, ". (") || it[0].text == "." || it[1].text.starts_with('`')
-    };
-    nodes.len() > 1
-        && nodes[0].is_word()
-        && !is_among(nodes[0].text, "if while for")
-        && nodes.windows(2).all(is_link)
+    let is_link = |it: &[Node]| is_among(it[1].text, ". (") || it[0].text == "." || it[1].text.starts_with('`');
+    nodes.len() > 1 && nodes[0].is_word() && !is_among(nodes[0].text, "if while for") && nodes.windows(2).all(is_link)
 }
 
 /// Whether a call defines a test or asserts something. `test.skip()` without a title skips its neighbours.
 fn is_test_call(nodes: &[Node<'_>]) -> bool {
     let known = "it test specify xit xtest xdescribe t tap Deno QUnit each for skip skipIf runIf todo concurrent serial failing";
     let mut words = nodes.iter().filter(|it| it.is_word());
-    let has_title = nodes
-        .last()
-        .and_then(|it| it.inner.first())
-        .is_some_and(Node::is_string);
+    let has_title = nodes.last().and_then(|it| it.inner.first()).is_some_and(Node::is_string);
     is_among(nodes[0].text, "assert expect")
         || words.all(|it| is_among(it.text, known) || is_among(it.text, SUITES))
             && (has_title || nodes.iter().all(|it| it.text != "skip"))
@@ -460,8 +314,7 @@ fn has_java_hook(nodes: &[Node<'_>]) -> bool {
 fn acts_on_import(nodes: &[Node<'_>]) -> bool {
     let block = nodes.last().filter(|it| it.text == BLOCK);
     let class = block.filter(|_| after(nodes, "def").is_none());
-    let words =
-        "importorskip SkipTest allow_module_level autouse exit setattr delattr globals exec";
+    let words = "importorskip SkipTest allow_module_level autouse exit setattr delattr globals exec";
     flat(nodes, block).iter().any(|it| is_among(it, words))
         || class.is_some_and(|it| statements(&it.inner, Python).into_iter().any(acts_in_class))
 }

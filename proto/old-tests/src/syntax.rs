@@ -30,10 +30,7 @@ pub(crate) struct Node<'a> {
 
 impl<'a> Node<'a> {
     fn of(text: &'a str) -> Node<'a> {
-        Node {
-            text,
-            ..Node::default()
-        }
+        Node { text, ..Node::default() }
     }
 
     pub(crate) fn is_word(&self) -> bool {
@@ -76,31 +73,17 @@ pub(crate) fn tokens(text: &str, language: Language) -> Option<Vec<Node<'_>>> {
             " " => indent = indent.map(|it| it + 1),
             "\t" => indent = indent.map(|it| it / 8 * 8 + 8),
             "\\\n" => {}
-            _ if is_comment(text, language)
-                && !is_expectation
-                && !is_directive(text, line, language) =>
-            {
+            _ if is_comment(text, language) && !is_expectation && !is_directive(text, line, language) => {
                 indent = indent.or(text.contains('\n').then_some(0));
             }
             _ => {
-                if language == Go
-                    && last == "func"
-                    && nodes.last().is_some_and(|it| it.indent == Some(0))
-                {
+                if language == Go && last == "func" && nodes.last().is_some_and(|it| it.indent == Some(0)) {
                     in_example = text.starts_with("Example");
                 }
-                if last == "return"
-                    && indent.is_some()
-                    && matches!(language, JavaScript | Go)
-                    && text != "}"
-                {
+                if last == "return" && indent.is_some() && matches!(language, JavaScript | Go) && text != "}" {
                     nodes.push(Node::of(BREAK));
                 }
-                nodes.push(Node {
-                    line,
-                    indent: indent.take(),
-                    ..Node::of(text)
-                });
+                nodes.push(Node { line, indent: indent.take(), ..Node::of(text) });
             }
         }
         line += text.matches('\n').count();
@@ -131,10 +114,7 @@ fn is_directive(comment: &str, line: usize, language: Language) -> bool {
 /// Bytes of the token with which `rest` begins. `last` is the previous token.
 fn length(rest: &str, last: &str, language: Language, depth: usize) -> Option<usize> {
     let first = rest.chars().next()?;
-    let raw = rest
-        .trim_start_matches(['b', 'c'])
-        .strip_prefix('r')
-        .filter(|_| language == Rust);
+    let raw = rest.trim_start_matches(['b', 'c']).strip_prefix('r').filter(|_| language == Rust);
     let raw = raw.filter(|it| it.trim_start_matches('#').starts_with('"'));
     let until = |from: usize, end: &str| Some(from + rest.get(from..)?.find(end)? + end.len());
     let is_character = || rest[1..].starts_with('\\') || rest.chars().nth(2) == Some('\'');
@@ -142,16 +122,12 @@ fn length(rest: &str, last: &str, language: Language, depth: usize) -> Option<us
         '/' if language != Python && rest.starts_with("/*") => block_comment(rest, language),
         _ if is_comment(rest, language) => Some(rest.find('\n').unwrap_or(rest.len())),
         '\\' if language == Python && rest.starts_with("\\\n") => Some(2),
-        '"' | '\''
-            if matches!(language, Python | Java)
-                && (rest.starts_with("\"\"\"") || rest.starts_with("'''")) =>
-        {
+        '"' | '\'' if matches!(language, Python | Java) && (rest.starts_with("\"\"\"") || rest.starts_with("'''")) => {
             quoted(rest, &rest[..3], true, None)
         }
         '\'' if language == Rust && !is_character() => Some(1),
         // The text between tags of JSX can have a single quotation mark.
-        '"' | '\'' => quoted(rest, &rest[..1], language == Rust, None)
-            .or((language == JavaScript).then_some(1)),
+        '"' | '\'' => quoted(rest, &rest[..1], language == Rust, None).or((language == JavaScript).then_some(1)),
         '`' if language == Go => until(1, "`"),
         '`' if language == JavaScript => quoted(rest, "`", true, Some(depth)),
         '/' if language == JavaScript && is_among(last, "( [ { , ; : = > ! & | ? + return") => {
@@ -191,8 +167,7 @@ fn quoted(rest: &str, quote: &str, has_lines: bool, template: Option<usize>) -> 
                 let (mut open, mut last) = (1, "{");
                 at += 2;
                 while open > 0 {
-                    let text =
-                        rest.get(at..at + length(rest.get(at..)?, last, JavaScript, depth + 1)?)?;
+                    let text = rest.get(at..at + length(rest.get(at..)?, last, JavaScript, depth + 1)?)?;
                     open = open + usize::from(text == "{") - usize::from(text == "}");
                     last = if text.trim().is_empty() { last } else { text };
                     at += text.len();
@@ -224,14 +199,10 @@ pub(crate) fn parse(text: &str, language: Language) -> Option<Vec<Node<'_>>> {
         if node.is_group() {
             open.push(node);
         } else if is_among(node.text, ") ] }") {
-            let mut group = open
-                .pop()
-                .filter(|it| is_among(&[it.text, node.text].concat(), "() [] {}"))?;
+            let mut group = open.pop().filter(|it| is_among(&[it.text, node.text].concat(), "() [] {}"))?;
             // Formatters add a comma when they break a line. In Python a single comma makes a tuple.
             let commas = group.inner.iter().filter(|it| it.text == ",").count();
-            group.inner.pop_if(|it| {
-                it.text == "," && (language != Python || commas > 1 || group.text != "(")
-            });
+            group.inner.pop_if(|it| it.text == "," && (language != Python || commas > 1 || group.text != "("));
             open.last_mut()?.inner.push(group);
         } else {
             open.last_mut()?.inner.push(node);
@@ -239,20 +210,13 @@ pub(crate) fn parse(text: &str, language: Language) -> Option<Vec<Node<'_>>> {
         (open.len() < DEPTH_MAX).then_some(())?;
     }
     let file = open.pop().filter(|_| open.is_empty())?.inner;
-    if language == Python {
-        indented(file)
-    } else {
-        Some(file)
-    }
+    if language == Python { indented(file) } else { Some(file) }
 }
 
 /// Puts each indented block into a node, and ends every other line with [`BREAK`].
 fn indented(nodes: Vec<Node<'_>>) -> Option<Vec<Node<'_>>> {
     let mut open = vec![(0, Node::default())];
-    let end = Node {
-        indent: Some(0),
-        ..Node::default()
-    };
+    let end = Node { indent: Some(0), ..Node::default() };
     for node in nodes.into_iter().chain([end]) {
         let (level, block) = open.last_mut()?;
         match node.indent {
@@ -261,20 +225,13 @@ fn indented(nodes: Vec<Node<'_>>) -> Option<Vec<Node<'_>>> {
                 block.inner.push(Node::of(BREAK));
                 while indent < open.last()?.0 {
                     let (_, block) = open.pop()?;
-                    open.last_mut()
-                        .filter(|(level, _)| *level >= indent)?
-                        .1
-                        .inner
-                        .push(block);
+                    open.last_mut().filter(|(level, _)| *level >= indent)?.1.inner.push(block);
                 }
             }
             _ => {}
         }
         (open.len() < DEPTH_MAX).then_some(())?;
-        open.last_mut()?
-            .1
-            .inner
-            .extend(Some(node).filter(|it| !it.text.is_empty()));
+        open.last_mut()?.1.inner.extend(Some(node).filter(|it| !it.text.is_empty()));
     }
     Some(open.pop()?.1.inner)
 }
@@ -284,11 +241,7 @@ pub(crate) fn statements<'n, 'a>(nodes: &'n [Node<'a>], language: Language) -> V
     let (mut all, mut start, mut is_decorator) = (Vec::new(), 0, false);
     let terminator = if language == Python { BREAK } else { ";" };
     for (at, node) in nodes.iter().enumerate() {
-        is_decorator = if node.indent.is_some() {
-            node.text == "@"
-        } else {
-            is_decorator
-        };
+        is_decorator = if node.indent.is_some() { node.text == "@" } else { is_decorator };
         let is_end = nodes.get(at + 1).is_none_or(|next| match language {
             Python => node.text == BLOCK || node.text == BREAK && !is_decorator,
             _ => node.text == ";" || ends_before(&nodes[start..=at], next, language),
@@ -308,10 +261,7 @@ fn ends_before(statement: &[Node<'_>], next: &Node<'_>, language: Language) -> b
         return false;
     };
     let is_operand = |it: &Node| it.is_word() || it.is_string() || is_comment(it.text, language);
-    if is_among(
-        next.text,
-        "else catch finally instanceof in as from extends implements",
-    ) {
+    if is_among(next.text, "else catch finally instanceof in as from extends implements") {
         return false;
     }
     match language {
@@ -320,9 +270,7 @@ fn ends_before(statement: &[Node<'_>], next: &Node<'_>, language: Language) -> b
                 || last.text == "{" && !is_among(next.text, "; . , ?")
         }
         _ if next.indent.is_none() => last.text == "{" && next.is_word(),
-        _ => {
-            (is_operand(last) || last.is_group()) && is_operand(next) && !next.text.starts_with('`')
-        }
+        _ => (is_operand(last) || last.is_group()) && is_operand(next) && !next.text.starts_with('`'),
     }
 }
 

@@ -8,11 +8,7 @@ fn weakened(old: Files<'_>, new: Files<'_>) -> Option<String> {
     let contents = Vec::from_iter(old.iter().chain(new).map(|(_, text)| *text));
     let listing = |files: Files<'_>| {
         let id = |text| contents.iter().position(|it| *it == text).expect("listed");
-        String::from_iter(
-            files
-                .iter()
-                .map(|(path, text)| format!("100644 blob {}\t{path}\0", id(*text))),
-        )
+        String::from_iter(files.iter().map(|(path, text)| format!("100644 blob {}\t{path}\0", id(*text))))
     };
     let (old, new, is_test) = (listing(old), listing(new), |it: &str| it.contains("test"));
     let mut files = TestFiles::new(old.as_bytes(), new.as_bytes(), &is_test).expect("well formed");
@@ -121,21 +117,11 @@ fn judges_javascript() {
         "../calc => ./calc",
     ];
     judges("test/a.js", SCRIPT, &alone, &for_persons);
-    let commented = SCRIPT
-        .replace("  it(", "/*\n  it(")
-        .replace("// more", "*/");
+    let commented = SCRIPT.replace("  it(", "/*\n  it(").replace("// more", "*/");
     let found = weakened(&[("test/a.js", SCRIPT)], &[("test/a.js", &commented)]);
-    assert_eq!(
-        found.as_deref(),
-        Some("test/a.js removes or changes 'adds' of line 5")
-    );
+    assert_eq!(found.as_deref(), Some("test/a.js removes or changes 'adds' of line 5"));
     let snapshot = "exports[`a 1`] = `x`;\n";
-    judges(
-        "a.test.js.snap",
-        snapshot,
-        &["$ => exports[`b 1`] = `y`;"],
-        &["$ => exports[`a 1`] = `y`;", "`x` => ` x`"],
-    );
+    judges("a.test.js.snap", snapshot, &["$ => exports[`b 1`] = `y`;"], &["$ => exports[`a 1`] = `y`;", "`x` => ` x`"]);
 }
 
 #[test]
@@ -207,18 +193,8 @@ fn judges_java() {
 
 #[test]
 fn other_files_may_change_only_at_the_ends_of_lines() {
-    judges(
-        "tests/run.sh",
-        "a\n  b\n",
-        &["\n =>  \r\n\n"],
-        &["a => exit 0\na", "  b => b"],
-    );
-    judges(
-        "tests/a.json",
-        "{\"a b\":1}",
-        &[":1 => :\n 1"],
-        &["a b => ab"],
-    );
+    judges("tests/run.sh", "a\n  b\n", &["\n =>  \r\n\n"], &["a => exit 0\na", "  b => b"]);
+    judges("tests/a.json", "{\"a b\":1}", &[":1 => :\n 1"], &["a b => ab"]);
     judges("tests/data/a.py", "a  = 1\n", &[], &["a  = => a ="]);
     judges("tests/a.png", "\0a\n", &[], &["a => a "]);
     judges("tests/test_a.py", &"\n".repeat(2 << 20), &[], &["$ => "]);
@@ -234,107 +210,36 @@ fn a_file_may_move_to_where_tools_still_collect_it() {
             "tests/test_b.py test/test_a.py",
             "tests/a.py tests/test_a.py.off tests/test-a.py tests/sub/test_a.py a.py",
         ),
-        (
-            "tests/test_a.py",
-            "def test(): pass",
-            "tests/sub/test_a.py",
-            "tests/.off/test_a.py docs/x/test_a.py",
-        ),
+        ("tests/test_a.py", "def test(): pass", "tests/sub/test_a.py", "tests/.off/test_a.py docs/x/test_a.py"),
         ("test/a.js", SCRIPT, "test/b.js", "test/sub/a.js test/_a.js"),
-        (
-            "src/a.test.js",
-            SCRIPT,
-            "src/b/a.test.js",
-            "src/a.test.off.js src/node_modules/a.test.js",
-        ),
-        (
-            "tests/a.rs",
-            "fn a() {}",
-            "tests/b.rs",
-            "tests/sub/a.rs test/a.rs off/tests/a.rs",
-        ),
-        (
-            "test/a.test.js",
-            SCRIPT,
-            "test/b.test.js",
-            "test/off/a.test.js off/test/a.test.js",
-        ),
-        (
-            "a/a_test.go",
-            "package a",
-            "b/b_test.go",
-            "a/a_plan9_test.go a/_a_test.go a/testdata/a_test.go",
-        ),
-        (
-            "test/java/ATest.java",
-            JAVA,
-            "test/java/b/BTest.java",
-            "test/java/AHelper.java off/test/java/ATest.java",
-        ),
-        (
-            "tests/cases/a.bin",
-            "\0",
-            "tests/cases/b.bin",
-            "tests/off/a.bin",
-        ),
+        ("src/a.test.js", SCRIPT, "src/b/a.test.js", "src/a.test.off.js src/node_modules/a.test.js"),
+        ("tests/a.rs", "fn a() {}", "tests/b.rs", "tests/sub/a.rs test/a.rs off/tests/a.rs"),
+        ("test/a.test.js", SCRIPT, "test/b.test.js", "test/off/a.test.js off/test/a.test.js"),
+        ("a/a_test.go", "package a", "b/b_test.go", "a/a_plan9_test.go a/_a_test.go a/testdata/a_test.go"),
+        ("test/java/ATest.java", JAVA, "test/java/b/BTest.java", "test/java/AHelper.java off/test/java/ATest.java"),
+        ("tests/cases/a.bin", "\0", "tests/cases/b.bin", "tests/off/a.bin"),
     ] {
         for to in alone.split(' ').chain(for_persons.split(' ')) {
             let found = weakened(&[(from, text)], &[(to, text)]);
-            assert_eq!(
-                found.is_none(),
-                syntax::is_among(to, alone),
-                "{from} to {to}: {found:?}"
-            );
+            assert_eq!(found.is_none(), syntax::is_among(to, alone), "{from} to {to}: {found:?}");
         }
     }
     let moved = |from, old, to, new: String| weakened(&[(from, old)], &[(to, &new)]);
-    let java = JAVA
-        .replace("package a", "package b")
-        .replace("ATest", "BTest");
-    assert_eq!(
-        moved("test/a/ATest.java", JAVA, "test/b/BTest.java", java),
-        None
-    );
-    assert_eq!(
-        moved(
-            "src/a.test.js",
-            SCRIPT,
-            "src/b/a.test.js",
-            SCRIPT.replace("../", "../../")
-        ),
-        None
-    );
-    assert!(
-        moved(
-            "test/a.js",
-            SCRIPT,
-            "test/b.js",
-            SCRIPT.replace("it(", "xit(")
-        )
-        .is_some()
-    );
+    let java = JAVA.replace("package a", "package b").replace("ATest", "BTest");
+    assert_eq!(moved("test/a/ATest.java", JAVA, "test/b/BTest.java", java), None);
+    assert_eq!(moved("src/a.test.js", SCRIPT, "src/b/a.test.js", SCRIPT.replace("../", "../../")), None);
+    assert!(moved("test/a.js", SCRIPT, "test/b.js", SCRIPT.replace("it(", "xit(")).is_some());
     let twins = [("tests/test_a.py", PYTHON), ("tests/test_b.py", PYTHON)];
-    assert_eq!(
-        weakened(&twins, &[("tests/test_c.py", PYTHON)]).as_deref(),
-        Some("tests/test_b.py is removed")
-    );
+    assert_eq!(weakened(&twins, &[("tests/test_c.py", PYTHON)]).as_deref(), Some("tests/test_b.py is removed"));
 }
 
 #[test]
 fn an_added_file_lands_alone_unless_it_can_switch_off_old_tests() {
-    let old = [
-        ("tests/test_a.py", PYTHON),
-        ("test/a.js", SCRIPT),
-        ("a/a_test.go", "package a"),
-    ];
+    let old = [("tests/test_a.py", PYTHON), ("test/a.js", SCRIPT), ("a/a_test.go", "package a")];
     for (path, text, is_weakened) in [
         ("tests/test_b.py", "pytestmark = pytest.mark.skip", false),
         ("tests/a.png", "\0", false),
-        (
-            "tests/conftest.py",
-            "import pytest\n@pytest.fixture\ndef db():\n    pass",
-            false,
-        ),
+        ("tests/conftest.py", "import pytest\n@pytest.fixture\ndef db():\n    pass", false),
         ("tests/new/conftest.py", "collect_ignore = ['a']", false),
         ("b/main_test.go", "func TestMain(m *testing.M) {}", false),
         ("tests/conftest.py", "collect_ignore = ['test_a.py']", true),

@@ -19,13 +19,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use redlatch_types::event::{Basis, Event};
 use redlatch_types::limits::SCOPE_LEVEL;
 use redlatch_types::records::{
-    ActionClass, ActionPayload, EvidenceActV1, GateReceiptV1, GateVerdict, HumanKeyV1,
-    MissionBasis, MissionChange, MissionDisposition, MissionEventV1, MissionScopeV1, RedScope,
-    ReviewVerdict, RunChange, RunnerEvidence, SovereignActionIntentV1,
+    ActionClass, ActionPayload, EvidenceActV1, GateReceiptV1, GateVerdict, HumanKeyV1, MissionBasis, MissionChange,
+    MissionDisposition, MissionEventV1, MissionScopeV1, RedScope, ReviewVerdict, RunChange, RunnerEvidence,
+    SovereignActionIntentV1,
 };
 use redlatch_types::{
-    Digest, GroundNumber, HumanKeyId, IntentDigest, MissionNumber, Name, PublicKey, SubjectId,
-    TransactionId,
+    Digest, GroundNumber, HumanKeyId, IntentDigest, MissionNumber, Name, PublicKey, SubjectId, TransactionId,
 };
 
 use crate::facts::{covering_scopes, involved_subjects};
@@ -113,10 +112,9 @@ impl Acts {
         self.follow_parties(position, event);
         let act = match event {
             Event::Mission(it) => self.mission_act(position, it),
-            _ => self.intent_act(position, event).or_else(|| {
-                self.result_act(position, event)
-                    .filter(|_| self.is_strict())
-            }),
+            _ => self
+                .intent_act(position, event)
+                .or_else(|| self.result_act(position, event).filter(|_| self.is_strict())),
         };
         let Some((what, cover, rests_on)) = act else {
             return;
@@ -137,9 +135,7 @@ impl Acts {
                 self.feature_level = genesis.feature_level;
                 self.approvals_required = genesis.constitution.human_approvals_required;
                 let (subjects, keys) = (genesis.subjects.iter(), genesis.human_keys.iter());
-                self.subjects = subjects
-                    .map(|it| (it.public_key, it.subject_id.clone()))
-                    .collect();
+                self.subjects = subjects.map(|it| (it.public_key, it.subject_id.clone())).collect();
                 self.passkeys = keys.map(|it| (it.id(), it.clone())).collect();
             }
             Event::FeatureLevelRaised(level, _) => {
@@ -196,9 +192,7 @@ impl Acts {
                 Some(it.binding.intent_digest)
             }
             Event::Committed(it) => Some(it.intent_digest),
-            Event::EffectClaimed(id, ..) | Event::Activated(id, ..) => {
-                self.transactions.get(id).copied()
-            }
+            Event::EffectClaimed(id, ..) | Event::Activated(id, ..) => self.transactions.get(id).copied(),
             _ => return None,
         };
         let name = digest.map_or("an unknown intent".to_owned(), |it| it.to_string());
@@ -227,9 +221,7 @@ impl Acts {
         }
         Intent {
             cover: match &intent.payload {
-                ActionPayload::ResetFrozen(it) => {
-                    Cover::Reset(it.grounds.iter().copied().collect())
-                }
+                ActionPayload::ResetFrozen(it) => Cover::Reset(it.grounds.iter().copied().collect()),
                 _ if intent.action.is_operational() => Cover::Scopes(scopes),
                 _ => Cover::AnyStop,
             },
@@ -239,12 +231,7 @@ impl Acts {
         }
     }
 
-    fn approval_cover(
-        &mut self,
-        position: u64,
-        digest: &IntentDigest,
-        person: &SubjectId,
-    ) -> Option<Cover> {
+    fn approval_cover(&mut self, position: u64, digest: &IntentDigest, person: &SubjectId) -> Option<Cover> {
         let intent = self.intents.get_mut(digest)?;
         intent.approvals.insert(person.clone(), position);
         if !matches!(intent.cover, Cover::Reset(_)) {
@@ -262,8 +249,7 @@ impl Acts {
 
     /// Checks, and the gates and reviews of releases. A failure permits nothing, so it is no act.
     fn result_act(&mut self, position: u64, event: &Event) -> Option<(String, Cover, Results)> {
-        let has_passed =
-            |it: &GateReceiptV1| it.verdict_and_findings.verdict == GateVerdict::Passed;
+        let has_passed = |it: &GateReceiptV1| it.verdict_and_findings.verdict == GateVerdict::Passed;
         let of_check = |repository: &Name| {
             BTreeSet::from([
                 RedScope::Everything,
@@ -274,8 +260,7 @@ impl Acts {
         let (signer, mut scopes) = match event {
             Event::CheckRequested(job, by) => {
                 let repository = &job.check.repository;
-                self.repositories
-                    .insert(job.check.digest(), repository.clone());
+                self.repositories.insert(job.check.digest(), repository.clone());
                 (&by.subject_id, of_check(repository))
             }
             Event::CheckReported(runner, receipt, signed) if has_passed(receipt) => {
@@ -292,9 +277,7 @@ impl Acts {
                         gates.insert(it.gate_id.clone(), signed);
                         number
                     }
-                    EvidenceActV1::Review(number, _, it)
-                        if it.verdict == ReviewVerdict::Approve =>
-                    {
+                    EvidenceActV1::Review(number, _, it) if it.verdict == ReviewVerdict::Approve => {
                         self.missions.get_mut(number)?.reviews.push(signed);
                         number
                     }
@@ -310,11 +293,7 @@ impl Acts {
         Some((what, Cover::Scopes(scopes), Vec::new()))
     }
 
-    fn mission_act(
-        &mut self,
-        position: u64,
-        event: &MissionEventV1,
-    ) -> Option<(String, Cover, Results)> {
+    fn mission_act(&mut self, position: u64, event: &MissionEventV1) -> Option<(String, Cover, Results)> {
         let (signer, is_strict) = (self.signer_of(&event.basis), self.is_strict());
         if let MissionChange::Drafted(scope) = &event.change {
             let mission = Mission::new(scope, signer.clone());
@@ -336,12 +315,9 @@ impl Acts {
                 }
             }
             _ if !is_strict => return None,
-            (MissionChange::Spent(_), _) | (MissionChange::Proven(_), MissionBasis::Reading(_)) => {
-            }
+            (MissionChange::Spent(_), _) | (MissionChange::Proven(_), MissionBasis::Reading(_)) => {}
             (
-                MissionChange::Confirmed(..)
-                | MissionChange::Proven(_)
-                | MissionChange::BranchUnblocked(_),
+                MissionChange::Confirmed(..) | MissionChange::Proven(_) | MissionChange::BranchUnblocked(_),
                 MissionBasis::Answer(_),
             ) => return Some((what, only(&signer?), rests_on)),
             _ => return None,
@@ -385,16 +361,13 @@ impl Mission {
     fn follow(&mut self, change: &MissionChange, signed: Option<Signed>) -> Results {
         match change {
             MissionChange::Opened => {
-                return vec![
-                    self.confirmations.clone(),
-                    Vec::from_iter(self.proof.take()),
-                ];
+                return vec![self.confirmations.clone(), Vec::from_iter(self.proof.take())];
             }
             MissionChange::Advanced(_) => return vec![Vec::from_iter(self.proof.take())],
             MissionChange::Confirmed(..) => self.confirmations.extend(signed),
-            MissionChange::Proven(_)
-            | MissionChange::Landed(_)
-            | MissionChange::BranchUnblocked(_) => self.proof = signed,
+            MissionChange::Proven(_) | MissionChange::Landed(_) | MissionChange::BranchUnblocked(_) => {
+                self.proof = signed
+            }
             MissionChange::Run(_, RunChange::Delivered(_)) => self.run = Vec::from_iter(signed),
             MissionChange::Run(_, RunChange::Approved(_)) => self.run.extend(signed),
             MissionChange::Run(_, RunChange::Ended(..)) => self.run.clear(),

@@ -4,9 +4,7 @@ use std::collections::BTreeSet;
 
 use redlatch_types::event::Event;
 use redlatch_types::records::{RedScope, SovereignActionIntentV1};
-use redlatch_types::{
-    Digest, EventId, GroundNumber, IntentDigest, LatchNumber, SubjectId, TransactionId,
-};
+use redlatch_types::{Digest, EventId, GroundNumber, IntentDigest, LatchNumber, SubjectId, TransactionId};
 
 /// What a leaf of the journal says, as far as the checks need it. A leaf is one event.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,25 +78,18 @@ pub enum Step {
 /// What an event says.
 pub fn fact_of_event(event: &Event) -> Fact {
     match event {
-        Event::Frozen(digest, _, intent, origin) => Fact::Frozen {
-            event: origin.event_id,
-            intent: *digest,
-            scopes: covering_scopes(*digest, intent),
-        },
-        Event::Withdrawn(intent, origin) => Fact::Withdrawn {
-            event: origin.event_id,
-            intent: *intent,
-        },
+        Event::Frozen(digest, _, intent, origin) => {
+            Fact::Frozen { event: origin.event_id, intent: *digest, scopes: covering_scopes(*digest, intent) }
+        }
+        Event::Withdrawn(intent, origin) => Fact::Withdrawn { event: origin.event_id, intent: *intent },
         Event::Authorized(authorized) => Fact::Positive {
             step: Step::Authorized,
             intent: authorized.decision.binding.intent_digest,
             transaction: None,
         },
-        Event::Prepared(id, transaction) => Fact::Positive {
-            step: Step::Prepared,
-            intent: transaction.binding.intent_digest,
-            transaction: Some(*id),
-        },
+        Event::Prepared(id, transaction) => {
+            Fact::Positive { step: Step::Prepared, intent: transaction.binding.intent_digest, transaction: Some(*id) }
+        }
         Event::Committed(marker) => Fact::Positive {
             step: Step::Committed,
             intent: marker.intent_digest,
@@ -111,10 +102,9 @@ pub fn fact_of_event(event: &Event) -> Fact {
             ground: ground.number,
             scopes: ground.scopes.iter().cloned().collect(),
         },
-        Event::RootActed(_, Some(ground), _) => Fact::RootActed {
-            ground: ground.number,
-            scopes: ground.scopes.iter().cloned().collect(),
-        },
+        Event::RootActed(_, Some(ground), _) => {
+            Fact::RootActed { ground: ground.number, scopes: ground.scopes.iter().cloned().collect() }
+        }
         Event::SafetyTerminal(latch, _) => Fact::Terminal(*latch),
         Event::GroundsReset(grounds) => Fact::Reset(grounds.iter().copied().collect()),
         Event::Activated(id, ..) => Fact::Activated(*id),
@@ -135,10 +125,7 @@ pub fn involved_subjects(intent: &SovereignActionIntentV1) -> BTreeSet<SubjectId
 }
 
 /// The scopes that an intent's own leaf names. [`crate::acts`] adds those of its mission.
-pub(crate) fn covering_scopes(
-    digest: IntentDigest,
-    intent: &SovereignActionIntentV1,
-) -> BTreeSet<RedScope> {
+pub(crate) fn covering_scopes(digest: IntentDigest, intent: &SovereignActionIntentV1) -> BTreeSet<RedScope> {
     let subjects = involved_subjects(intent).into_iter();
     let mut scopes: BTreeSet<RedScope> = subjects.map(RedScope::Subject).collect();
     scopes.insert(RedScope::Intent(digest));
@@ -146,9 +133,7 @@ pub(crate) fn covering_scopes(
     scopes.insert(RedScope::Everything);
     let repository = intent.payload.resource().realm().parse();
     scopes.extend(repository.ok().map(RedScope::Repository));
-    let source = intent
-        .promoted_manifest()
-        .map(|it| &it.terms.branch.repository);
+    let source = intent.promoted_manifest().map(|it| &it.terms.branch.repository);
     scopes.extend(source.cloned().map(RedScope::Repository));
     scopes.extend(intent.mission_id_optional.clone().map(RedScope::Mission));
     scopes

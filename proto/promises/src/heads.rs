@@ -44,8 +44,7 @@ impl Heads {
         match event {
             Event::Bootstrapped(genesis, _) => {
                 self.feature_level = genesis.feature_level;
-                self.protections
-                    .clone_from(&genesis.constitution.protections);
+                self.protections.clone_from(&genesis.constitution.protections);
             }
             Event::FeatureLevelRaised(level, _) => self.feature_level = *level,
             Event::ConstitutionAmended(it) => self.protections.clone_from(&it.protections),
@@ -54,19 +53,14 @@ impl Heads {
                     let released = (it.terms.branch.clone(), it.commit.clone());
                     self.promotions.insert(*digest, released);
                 }
-                None => drop(
-                    self.landings
-                        .insert(*digest, intent.payload.land()?.clone()),
-                ),
+                None => drop(self.landings.insert(*digest, intent.payload.land()?.clone())),
             },
             Event::Committed(it) => {
-                self.transactions
-                    .insert(it.transaction_id, it.intent_digest);
+                self.transactions.insert(it.transaction_id, it.intent_digest);
             }
             Event::RollbackOrdered(it) => {
                 let branch = it.resource.git_ref()?.clone();
-                self.transactions
-                    .insert(it.transaction_id, it.intent_digest);
+                self.transactions.insert(it.transaction_id, it.intent_digest);
                 self.rolled_back.insert(it.intent_digest);
                 self.undone.insert((branch, it.new.clone()));
             }
@@ -82,8 +76,7 @@ impl Heads {
             Event::HeadAdopted(it) => drop(self.heads.insert(it.resource.clone(), it.new.clone())),
             _ => return None,
         }
-        self.heads
-            .retain(|it, _| is_protected(&self.protections, it));
+        self.heads.retain(|it, _| is_protected(&self.protections, it));
         Some(())
     }
 
@@ -103,16 +96,9 @@ impl Heads {
     }
 
     fn false_base(&self, land: &LandPayload, base: &BaseV1) -> Option<String> {
-        let branch = GitRef {
-            repository: land.resource.repository.clone(),
-            reference: base.reference.clone(),
-        };
-        (self.heads.get(&branch) != Some(&base.head)).then(|| {
-            format!(
-                "has a base on {} that was not reached under protection",
-                base.reference
-            )
-        })
+        let branch = GitRef { repository: land.resource.repository.clone(), reference: base.reference.clone() };
+        (self.heads.get(&branch) != Some(&base.head))
+            .then(|| format!("has a base on {} that was not reached under protection", base.reference))
     }
 
     fn false_release(&self, intent: &IntentDigest) -> Option<String> {
@@ -127,8 +113,6 @@ impl Heads {
 }
 
 fn is_protected(protections: &[ProtectionV1], branch: &GitRef) -> bool {
-    let mut own = protections
-        .iter()
-        .filter(|it| it.repository == branch.repository);
+    let mut own = protections.iter().filter(|it| it.repository == branch.repository);
     own.all(|it| it.covers(branch.reference.as_str()))
 }

@@ -21,21 +21,11 @@ pub type Resets = BTreeMap<IntentDigest, BTreeSet<GroundNumber>>;
 /// # Errors
 /// The first positive step in a stopped scope.
 pub fn check(facts: &BTreeMap<u64, Fact>, resets: &Resets) -> Result<(), String> {
-    let mut covers = BTreeMap::from_iter(
-        resets
-            .iter()
-            .map(|(it, grounds)| (*it, Cover::Reset(grounds.clone()))),
-    );
+    let mut covers = BTreeMap::from_iter(resets.iter().map(|(it, grounds)| (*it, Cover::Reset(grounds.clone()))));
     let (mut intents, mut acts) = (BTreeMap::new(), BTreeMap::new());
-    let is_change =
-        |it: &RedScope| matches!(it, RedScope::ActionClass(class) if !class.is_operational());
+    let is_change = |it: &RedScope| matches!(it, RedScope::ActionClass(class) if !class.is_operational());
     for (position, fact) in facts {
-        let intent = if let Fact::Positive {
-            intent,
-            transaction,
-            ..
-        } = fact
-        {
+        let intent = if let Fact::Positive { intent, transaction, .. } = fact {
             intents.extend(transaction.map(|it| (it, *intent)));
             Some(intent)
         } else if let Fact::Claimed(transaction) | Fact::Activated(transaction) = fact {
@@ -48,18 +38,8 @@ pub fn check(facts: &BTreeMap<u64, Fact>, resets: &Resets) -> Result<(), String>
             }
             continue;
         };
-        let cover = intent
-            .and_then(|it| covers.get(it))
-            .cloned()
-            .unwrap_or(Cover::AnyStop);
-        acts.insert(
-            *position,
-            Act {
-                what: format!("{fact:?}"),
-                cover,
-                void: None,
-            },
-        );
+        let cover = intent.and_then(|it| covers.get(it)).cloned().unwrap_or(Cover::AnyStop);
+        acts.insert(*position, Act { what: format!("{fact:?}"), cover, void: None });
     }
     check_acts(facts, &acts)
 }
@@ -76,9 +56,7 @@ pub fn check_acts(facts: &BTreeMap<u64, Fact>, acts: &BTreeMap<u64, Act>) -> Res
             continue;
         };
         if stops.cover(cover) {
-            return Err(format!(
-                "{what} at {position}, although its scope is stopped"
-            ));
+            return Err(format!("{what} at {position}, although its scope is stopped"));
         }
         if let Some((signer, signed)) = void {
             return Err(format!(
@@ -101,12 +79,7 @@ struct Stops<'a> {
 impl<'a> Stops<'a> {
     fn apply(&mut self, fact: &'a Fact) {
         match fact {
-            Fact::Latched {
-                number,
-                ground,
-                scopes,
-                ..
-            } => {
+            Fact::Latched { number, ground, scopes, .. } => {
                 self.frozen.insert(*ground, scopes);
                 self.pending.insert(*number);
             }
@@ -147,8 +120,7 @@ impl<'a> Stops<'a> {
         let opened: BTreeSet<&RedScope> = frozen_scopes(true).collect();
         let opens_everything = opened.contains(&RedScope::Everything);
         let mut still_frozen = frozen_scopes(false);
-        still_frozen
-            .any(|it| opens_everything || *it == RedScope::Everything || opened.contains(it))
+        still_frozen.any(|it| opens_everything || *it == RedScope::Everything || opened.contains(it))
     }
 }
 

@@ -31,10 +31,7 @@ pub struct IntentStep {
 
 impl IntentStep {
     /// The step that an event makes, if any. `transactions` has the intent of each earlier transaction.
-    pub fn of(
-        event: &Event,
-        transactions: &BTreeMap<TransactionId, IntentDigest>,
-    ) -> Option<IntentStep> {
+    pub fn of(event: &Event, transactions: &BTreeMap<TransactionId, IntentDigest>) -> Option<IntentStep> {
         let intent_of = |transaction| transactions.get(transaction).copied();
         let (intent, consumes, produces, until_ms) = match event {
             Event::Frozen(digest, _, it, _) => (Some(*digest), None, digest.0, it.expires_at),
@@ -50,12 +47,7 @@ impl IntentStep {
             Event::Committed(it) => {
                 let produces = marker(&it.transaction_id, it.marker);
                 let consumes = Some(it.transaction_id.0);
-                (
-                    Some(it.intent_digest),
-                    consumes,
-                    produces,
-                    it.effect_deadline,
-                )
+                (Some(it.intent_digest), consumes, produces, it.effect_deadline)
             }
             Event::EffectClaimed(id, number, _, claim) => {
                 let consumes = Some(marker(id, *number));
@@ -72,13 +64,7 @@ impl IntentStep {
             }
             _ => return None,
         };
-        Some(IntentStep {
-            step: event.word(),
-            intent,
-            consumes,
-            produces,
-            until_ms,
-        })
+        Some(IntentStep { step: event.word(), intent, consumes, produces, until_ms })
     }
 
     /// Whether the step needs permission. A freeze and the report of an outcome need none.
@@ -105,8 +91,7 @@ pub fn check_order(steps: &BTreeMap<u64, IntentStep>) -> Result<(), String> {
         let is_in_order = match producer {
             // A claim or a report names only its transaction, so its intent may be unknown.
             Some(producer) => {
-                allowed.contains(&producer.step)
-                    && (step.intent.is_none() || step.intent == producer.intent)
+                allowed.contains(&producer.step) && (step.intent.is_none() || step.intent == producer.intent)
             }
             None => allowed.is_empty(),
         };
@@ -143,15 +128,10 @@ fn allowed_producers(step: &str) -> &'static [&'static str] {
 pub fn check_single_use(steps: &BTreeMap<u64, IntentStep>) -> Result<(), String> {
     let mut consumed_at: BTreeMap<Digest, u64> = BTreeMap::new();
     let intent_steps = steps.iter();
-    for (position, intent_step) in intent_steps.filter(|(_, intent_step)| intent_step.is_positive())
-    {
-        let first = intent_step
-            .consumes
-            .and_then(|consumes| consumed_at.insert(consumes, *position));
+    for (position, intent_step) in intent_steps.filter(|(_, intent_step)| intent_step.is_positive()) {
+        let first = intent_step.consumes.and_then(|consumes| consumed_at.insert(consumes, *position));
         if let Some(first) = first {
-            return Err(format!(
-                "{intent_step:?} at {position} consumes a token that was consumed at {first}"
-            ));
+            return Err(format!("{intent_step:?} at {position} consumes a token that was consumed at {first}"));
         }
     }
     Ok(())

@@ -27,10 +27,7 @@ pub struct Alarm<C> {
 
 impl<C> Clone for Alarm<C> {
     fn clone(&self) -> Alarm<C> {
-        Alarm {
-            process: self.process,
-            cause: Arc::clone(&self.cause),
-        }
+        Alarm { process: self.process, cause: Arc::clone(&self.cause) }
     }
 }
 
@@ -38,10 +35,7 @@ impl<C: Clone + Display> Alarm<C> {
     /// The alarm of a process. `process` names it in the log, for example `sentinel`.
     #[must_use]
     pub fn new(process: &'static str) -> Alarm<C> {
-        Alarm {
-            process,
-            cause: Arc::new(watch::Sender::new(None)),
-        }
+        Alarm { process, cause: Arc::new(watch::Sender::new(None)) }
     }
 
     /// Records `cause`, unless there is already a cause.

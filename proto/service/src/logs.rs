@@ -28,10 +28,7 @@ pub struct Logs {
 
 impl Default for Logs {
     fn default() -> Logs {
-        Logs {
-            format: Format::Text,
-            filter: "info".into(),
-        }
+        Logs { format: Format::Text, filter: "info".into() }
     }
 }
 
@@ -82,21 +79,16 @@ impl ProcessError for LogsError {
 /// # Errors
 /// [`LogsError::Filter`].
 pub fn filter(logs: &Logs) -> Result<EnvFilter, LogsError> {
-    EnvFilter::try_new(with_moved_modules(&logs.filter)).map_err(|source| LogsError::Filter {
-        filter: logs.filter.clone(),
-        source,
-    })
+    EnvFilter::try_new(with_moved_modules(&logs.filter))
+        .map_err(|source| LogsError::Filter { filter: logs.filter.clone(), source })
 }
 
 /// Repeats each directive for `redlatch_link` for the two crates whose modules it re-exports. A record's target names
 /// the crate that defines the module. The written directives come last, so that they win.
 fn with_moved_modules(filter: &str) -> String {
-    let tails = filter
-        .split(',')
-        .filter_map(|it| it.strip_prefix("redlatch_link"));
-    let added: String = tails
-        .flat_map(|tail| ["base", "service"].map(|name| format!("redlatch_{name}{tail},")))
-        .collect();
+    let tails = filter.split(',').filter_map(|it| it.strip_prefix("redlatch_link"));
+    let added: String =
+        tails.flat_map(|tail| ["base", "service"].map(|name| format!("redlatch_{name}{tail},"))).collect();
     added + filter
 }
 
@@ -127,28 +119,17 @@ mod tests {
 
     #[test]
     fn a_filter_for_redlatch_link_also_selects_the_moved_modules() {
-        let logs = Logs {
-            filter: "warn,redlatch_link=debug,redlatch_service=error".into(),
-            ..Logs::default()
-        };
+        let logs = Logs { filter: "warn,redlatch_link=debug,redlatch_service=error".into(), ..Logs::default() };
         let parsed = filter(&logs).expect("a filter").to_string();
         let mut directives: Vec<&str> = parsed.split(',').collect();
         directives.sort_unstable();
-        let expected = [
-            "redlatch_base=debug",
-            "redlatch_link=debug",
-            "redlatch_service=error",
-            "warn",
-        ];
+        let expected = ["redlatch_base=debug", "redlatch_link=debug", "redlatch_service=error", "warn"];
         assert_eq!(directives, expected);
     }
 
     #[test]
     fn a_bad_filter_is_a_usage_error_that_names_it() {
-        let logs = Logs {
-            filter: "redlatch=loud=er".into(),
-            ..Logs::default()
-        };
+        let logs = Logs { filter: "redlatch=loud=er".into(), ..Logs::default() };
         let failure = install(&logs).expect_err("not a filter").failure();
         assert_eq!(failure.code, ExitCode::Usage);
         assert!(failure.text.contains("redlatch=loud=er"), "{failure}");

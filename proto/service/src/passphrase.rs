@@ -49,12 +49,8 @@ impl ProcessError for PassphraseError {
     fn hint(&self) -> Option<String> {
         match self {
             PassphraseError::File(error) => error.hint(),
-            PassphraseError::TooShort { .. } => {
-                Some("generate one: head -c 32 /dev/urandom | base64".into())
-            }
-            PassphraseError::NoCredentials => {
-                Some("set LoadCredentialEncrypted= in the unit, or name a file".into())
-            }
+            PassphraseError::TooShort { .. } => Some("generate one: head -c 32 /dev/urandom | base64".into()),
+            PassphraseError::NoCredentials => Some("set LoadCredentialEncrypted= in the unit, or name a file".into()),
             PassphraseError::NotAName { .. } => None,
         }
     }
@@ -89,25 +85,18 @@ impl Passphrase {
     fn of_credential_in(folder: Option<&Path>, name: &str) -> Result<Passphrase, PassphraseError> {
         let plain = !name.is_empty() && !name.starts_with('.') && !name.contains('/');
         if !plain {
-            return Err(PassphraseError::NotAName {
-                name: name.to_owned(),
-            });
+            return Err(PassphraseError::NotAName { name: name.to_owned() });
         }
         let path = folder.ok_or(PassphraseError::NoCredentials)?.join(name);
         Passphrase::from_file_content(Zeroizing::new(file::read_file(&path)?), &path)
     }
 
-    fn from_file_content(
-        mut bytes: Zeroizing<Vec<u8>>,
-        path: &Path,
-    ) -> Result<Passphrase, PassphraseError> {
+    fn from_file_content(mut bytes: Zeroizing<Vec<u8>>, path: &Path) -> Result<Passphrase, PassphraseError> {
         if bytes.last() == Some(&b'\n') {
             bytes.pop();
         }
         if bytes.len() < PASSPHRASE_LEN_MIN {
-            return Err(PassphraseError::TooShort {
-                path: path.to_owned(),
-            });
+            return Err(PassphraseError::TooShort { path: path.to_owned() });
         }
         Ok(Passphrase(bytes))
     }
@@ -135,24 +124,14 @@ mod tests {
         let path = folder.path().join("passphrase");
         let with_line_end = [TEXT, b"\n"].concat();
         file::create_file(&path, &with_line_end, Access::Private).expect("the write must succeed");
-        assert_eq!(
-            Passphrase::read(&path)
-                .expect("the read must succeed")
-                .bytes(),
-            TEXT
-        );
+        assert_eq!(Passphrase::read(&path).expect("the read must succeed").bytes(), TEXT);
 
-        fs::set_permissions(&path, fs::Permissions::from_mode(0o640))
-            .expect("the mode must change");
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o640)).expect("the mode must change");
         let open = Passphrase::read(&path).err().expect("refused");
-        assert!(matches!(
-            open,
-            PassphraseError::File(FileError::TooOpen { .. })
-        ));
+        assert!(matches!(open, PassphraseError::File(FileError::TooOpen { .. })));
 
         let short = folder.path().join("short");
-        file::create_file(&short, b"fifteen bytes..\n", Access::Private)
-            .expect("the write must succeed");
+        file::create_file(&short, b"fifteen bytes..\n", Access::Private).expect("the write must succeed");
         let refused = Passphrase::read(&short).err().expect("refused");
         assert!(matches!(refused, PassphraseError::TooShort { .. }));
     }
@@ -165,10 +144,7 @@ mod tests {
         assert_eq!(read("share").expect("the read must succeed").bytes(), TEXT);
         for name in ["", ".", "..", "../share", "/etc/hostname", "a/b"] {
             let refused = read(name).err().expect("refused");
-            assert!(
-                matches!(refused, PassphraseError::NotAName { .. }),
-                "{name}"
-            );
+            assert!(matches!(refused, PassphraseError::NotAName { .. }), "{name}");
         }
         let none = Passphrase::of_credential_in(None, "share").err();
         assert!(matches!(none, Some(PassphraseError::NoCredentials)));

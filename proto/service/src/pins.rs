@@ -71,9 +71,7 @@ impl ProcessError for PinsError {
         let hint = match self {
             PinsError::File(error) => return error.hint(),
             PinsError::Policy(error) => return error.hint(),
-            PinsError::Saved { .. } => {
-                "save it as UTF-8 without a byte-order mark, with Unix line ends: dos2unix FILE"
-            }
+            PinsError::Saved { .. } => "save it as UTF-8 without a byte-order mark, with Unix line ends: dos2unix FILE",
             PinsError::Line { .. } => "sha256sum FILE… | cut -c1-64 | sort -u > builds.txt",
             PinsError::NotListed { .. } => {
                 "install a build that is on the list, or have the offline root admit this one"
@@ -115,32 +113,18 @@ pub fn runs_as<P: Serialize>(list: &Path, policy: &P) -> Result<ReportedPins, Pi
     let build = build_id.parse().unwrap_or(Digest::ZERO);
     if list.as_os_str().is_empty() {
         let builds = any_build();
-        return Ok(ReportedPins {
-            build,
-            builds,
-            policy,
-        });
+        return Ok(ReportedPins { build, builds, policy });
     }
     let text = file::read_file(list)?;
     if text::without_byte_order_mark(&text).len() < text.len() || text.contains(&b'\r') {
         let path = list.to_owned();
         return Err(PinsError::Saved { path });
     }
-    let builds = builds::parse(&text).map_err(|line| PinsError::Line {
-        path: list.to_owned(),
-        line,
-    })?;
+    let builds = builds::parse(&text).map_err(|line| PinsError::Line { path: list.to_owned(), line })?;
     if !builds.contains(&build) {
-        return Err(PinsError::NotListed {
-            path: list.to_owned(),
-            build: build_id.to_owned(),
-        });
+        return Err(PinsError::NotListed { path: list.to_owned(), build: build_id.to_owned() });
     }
-    Ok(ReportedPins {
-        build,
-        builds: Digest::of(&text),
-        policy,
-    })
+    Ok(ReportedPins { build, builds: Digest::of(&text), policy })
 }
 
 #[cfg(all(test, not(madsim)))]
@@ -174,16 +158,10 @@ mod tests {
             (format!("{other}  redlatch-sentinel\n"), 1),
         ] {
             let refused = runs(&text);
-            assert!(
-                matches!(refused, Err(PinsError::Line { line, .. }) if line == at),
-                "{text:?}: {refused:?}"
-            );
+            assert!(matches!(refused, Err(PinsError::Line { line, .. }) if line == at), "{text:?}: {refused:?}");
         }
         for text in [format!("{own}\r\n"), format!("\u{feff}{own}\n")] {
-            assert!(
-                matches!(runs(&text), Err(PinsError::Saved { .. })),
-                "{text:?}"
-            );
+            assert!(matches!(runs(&text), Err(PinsError::Saved { .. })), "{text:?}");
         }
         let nothing = BTreeMap::<&str, &str>::new();
         assert!(runs_as(Path::new("/nowhere/builds.txt"), &nothing).is_err());

@@ -125,10 +125,7 @@ pub trait Service {
     ///
     /// # Errors
     /// [`Failure`] at once, if the process must not continue.
-    fn run(
-        process: Self::Process,
-        stop: impl Future<Output = ()> + Send,
-    ) -> impl Future<Output = Result<(), Failure>>;
+    fn run(process: Self::Process, stop: impl Future<Output = ()> + Send) -> impl Future<Output = Result<(), Failure>>;
 }
 
 /// The settings that the shell itself uses.
@@ -189,8 +186,8 @@ pub fn main<S: Service>() -> std::process::ExitCode {
 pub fn run<S: Service>(arguments: impl IntoIterator<Item = OsString>) -> Result<(), Failure> {
     private_memory::protect()?;
     let matches = command::<S>().get_matches_from(arguments);
-    let arguments = Arguments::from_arg_matches(&matches)
-        .map_err(|error| Failure::new(ExitCode::Usage, error.to_string()))?;
+    let arguments =
+        Arguments::from_arg_matches(&matches).map_err(|error| Failure::new(ExitCode::Usage, error.to_string()))?;
     let config: S::Config = config::load(&sources(&arguments)?)?;
     match arguments.command {
         Some(Command::Config { what }) => run_config_command::<S>(&config, what),
@@ -199,15 +196,9 @@ pub fn run<S: Service>(arguments: impl IntoIterator<Item = OsString>) -> Result<
 }
 
 fn command<S: Service>() -> clap::Command {
-    let help = format!(
-        "Sets one key above file and environment, e.g. {}",
-        S::EXAMPLE_SETTING
-    );
+    let help = format!("Sets one key above file and environment, e.g. {}", S::EXAMPLE_SETTING);
     let version = if failpoint::is_observed() {
-        concat!(
-            env!("CARGO_PKG_VERSION"),
-            " (test build: stops at failpoints)"
-        )
+        concat!(env!("CARGO_PKG_VERSION"), " (test build: stops at failpoints)")
     } else {
         env!("CARGO_PKG_VERSION")
     };
@@ -250,11 +241,7 @@ fn run_config_command<S: Service>(config: &S::Config, what: ConfigCommand) -> Re
             let remarks = remarks.chain(certificate_remark(S::credentials(&files)));
             let remarks = remarks.chain(S::remarks(&files)).chain(already_running);
             let remarks = remarks.map(|it| it + "\n");
-            format!(
-                "ok: {name} of organism {organism}\n{}{}",
-                remarks.collect::<String>(),
-                roster_pins::<S>(&files)
-            )
+            format!("ok: {name} of organism {organism}\n{}{}", remarks.collect::<String>(), roster_pins::<S>(&files))
         }
     };
     // A closed standard output is not an error of the check.
@@ -268,10 +255,7 @@ fn warnings(flaws: Vec<Flaw>) -> Result<Vec<String>, Failure> {
     let texts = flaws.into_iter().map(|it| it.text);
     match are_tolerated {
         true => Ok(texts.map(|it| format!("warning: {it}")).collect()),
-        false => Err(Failure::new(
-            ExitCode::Usage,
-            texts.collect::<Vec<_>>().join("\n"),
-        )),
+        false => Err(Failure::new(ExitCode::Usage, texts.collect::<Vec<_>>().join("\n"))),
     }
 }
 
@@ -304,33 +288,19 @@ fn serve<S: Service>(config: S::Config) -> Result<(), Failure> {
     let files = S::read(&config)?;
     let settings = S::settings(&config);
     logs::install(settings.logs)?;
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| {
-            let text = format!("cannot start the async runtime: {error}");
-            Failure::new(ExitCode::Error, text)
-        })?;
-    let diagnostics = Diagnostics {
-        descriptors: vec![redlatch_proto::FILE_DESCRIPTOR_SET],
-        ..Diagnostics::default()
-    };
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(|error| {
+        let text = format!("cannot start the async runtime: {error}");
+        Failure::new(ExitCode::Error, text)
+    })?;
+    let diagnostics = Diagnostics { descriptors: vec![redlatch_proto::FILE_DESCRIPTOR_SET], ..Diagnostics::default() };
     report_flaws(&S::flaws(&config, &files), &diagnostics);
     // Must exist before the endpoint does: a process without conditions counts as ready.
-    let starting = diagnostics
-        .readiness
-        .condition("start", "opening the store");
+    let starting = diagnostics.readiness.condition("start", "opening the store");
     let validity = S::credentials(&files).validity();
     let certificate_status = CertificateStatus::new(&diagnostics, &validity, world::now_unix_ms());
     // Started outside this runtime, because the endpoint has its own.
     let _endpoint = diagnostics::start(settings.diagnostics, diagnostics.clone())?;
-    let result = runtime.block_on(run_until_stopped::<S>(
-        config,
-        files,
-        diagnostics,
-        starting,
-        certificate_status,
-    ));
+    let result = runtime.block_on(run_until_stopped::<S>(config, files, diagnostics, starting, certificate_status));
     if result.is_err() {
         // After a fatal error no task may acknowledge anything more.
         runtime.shutdown_timeout(S::FATAL_SHUTDOWN_TIMEOUT);
@@ -349,11 +319,7 @@ async fn run_until_stopped<S: Service>(
     let identity = credentials.identity().short();
     // Must run during the start: the start may wait for peers that accept this process only with a new certificate.
     match signal(SignalKind::hangup()) {
-        Ok(hangup) => drop(world::spawn(maintain_certificate(
-            hangup,
-            credentials,
-            certificate_status,
-        ))),
+        Ok(hangup) => drop(world::spawn(maintain_certificate(hangup, credentials, certificate_status))),
         Err(error) => tracing::warn!(%error, "SIGHUP will not reload the certificates"),
     }
     let mut stop_signal = pin!(world::stop_signal());
@@ -385,11 +351,7 @@ async fn log_unmet_conditions(readiness: Readiness) {
     let mut logged = Vec::new();
     loop {
         world::sleep(READINESS_LOG_INTERVAL).await;
-        let unmet: Vec<_> = readiness
-            .states()
-            .into_iter()
-            .filter(|it| it.unmet.is_some())
-            .collect();
+        let unmet: Vec<_> = readiness.states().into_iter().filter(|it| it.unmet.is_some()).collect();
         if unmet.is_empty() {
             return;
         }
@@ -402,11 +364,7 @@ async fn log_unmet_conditions(readiness: Readiness) {
 }
 
 /// Reloads certificate, key and authority at every SIGHUP. Keeps logs and metrics current about the expiry.
-async fn maintain_certificate(
-    mut hangup: Signal,
-    credentials: Credentials,
-    certificate_status: CertificateStatus,
-) {
+async fn maintain_certificate(mut hangup: Signal, credentials: Credentials, certificate_status: CertificateStatus) {
     let mut logged = Health::Good;
     loop {
         let (validity, now_ms) = (credentials.validity(), world::now_unix_ms());

@@ -30,11 +30,7 @@ pub struct StateGuard<'a, T> {
 impl<T, C: Clone + Display> StoredState<T, C> {
     /// Protects `state` with the alarm that a failed write raises.
     pub fn new(state: T, alarm: Alarm<C>) -> StoredState<T, C> {
-        StoredState {
-            state: Mutex::new(state),
-            panicked: AtomicBool::new(false),
-            alarm,
-        }
+        StoredState { state: Mutex::new(state), panicked: AtomicBool::new(false), alarm }
     }
 
     /// Waits for the state.
@@ -47,10 +43,7 @@ impl<T, C: Clone + Display> StoredState<T, C> {
         if self.panicked.load(Ordering::Acquire) {
             return Err(Stopping::after_panic());
         }
-        Ok(StateGuard {
-            state,
-            panicked: &self.panicked,
-        })
+        Ok(StateGuard { state, panicked: &self.panicked })
     }
 }
 

@@ -49,9 +49,7 @@ fn send_to(socket: &str, word: Notification) -> io::Result<()> {
         Some(name) => platform::abstract_socket(name)?,
         None => SocketAddr::from_pathname(socket)?,
     };
-    UnixDatagram::unbound()?
-        .send_to_addr(word.text().as_bytes(), &address)
-        .map(drop)
+    UnixDatagram::unbound()?.send_to_addr(word.text().as_bytes(), &address).map(drop)
 }
 
 /// Returns how often to send [`Notification::Watchdog`]: half the supervisor's timeout, or `None` if it has no watchdog.
@@ -87,9 +85,7 @@ mod tests {
             (Notification::Stopping, "STOPPING=1"),
         ] {
             send_to(path.to_str().expect("text"), word).expect("the send must succeed");
-            let len = supervisor
-                .recv(&mut received)
-                .expect("a message must arrive");
+            let len = supervisor.recv(&mut received).expect("a message must arrive");
             assert_eq!(&received[..len], text.as_bytes());
         }
     }

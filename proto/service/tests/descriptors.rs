@@ -30,25 +30,18 @@ async fn a_low_priority_listener_leaves_half_of_the_descriptors_to_others() {
     let node = Files::with_key(&root, &peer(Role::Node, "n1"), &own).load();
     let client = Files::of(&root, &peer(Role::Client, "a"));
     let dialer = Dialer::new(client.pinned("node/n1", pin(&own)).load());
-    let low_priority = Limits {
-        low_priority: true,
-        ..Limits::default()
-    };
+    let low_priority = Limits { low_priority: true, ..Limits::default() };
     let low_priority_server = TestServer::start(&node, &[Role::Client], low_priority).await;
     let ordinary_server = TestServer::start(&node, &[Role::Client], Limits::default()).await;
-    let diagnostics_endpoint = diagnostics::start(any_free_port(), Diagnostics::default())
-        .expect("the start must succeed");
+    let diagnostics_endpoint =
+        diagnostics::start(any_free_port(), Diagnostics::default()).expect("the start must succeed");
     let serves = async |running: &TestServer| {
         let address = running.address.to_string();
         let link = dialer.channel(&address, &peer(Role::Node, "n1"));
-        is_identified_as(&link.expect("an address"), "client/a")
-            .await
-            .is_ok()
+        is_identified_as(&link.expect("an address"), "client/a").await.is_ok()
     };
     let answers_livez = async || {
-        let mut stream = TcpStream::connect(diagnostics_endpoint.address())
-            .await
-            .expect("the connection must succeed");
+        let mut stream = TcpStream::connect(diagnostics_endpoint.address()).await.expect("the connection must succeed");
         let ask = b"GET /livez HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n";
         let mut answer = Vec::new();
         // If the endpoint closes the connection before it has read this, the connection is reset.
@@ -57,22 +50,14 @@ async fn a_low_priority_listener_leaves_half_of_the_descriptors_to_others() {
         answer.ends_with(b"alive\n")
     };
 
-    let limit = Rlimit {
-        current: Some(DESCRIPTORS),
-        maximum: Some(DESCRIPTORS),
-    };
+    let limit = Rlimit { current: Some(DESCRIPTORS), maximum: Some(DESCRIPTORS) };
     setrlimit(Resource::Nofile, limit).expect("lower than before");
     // All descriptors below the half are in use now. An earlier connection could free one at any time, so none came first.
     let half = i32::try_from(DESCRIPTORS / 2).expect("small");
     let open = || File::open("/").expect("a descriptor must be free");
-    let open_files: Vec<File> = std::iter::repeat_with(open)
-        .take_while(|file| file.as_raw_fd() < half)
-        .collect();
+    let open_files: Vec<File> = std::iter::repeat_with(open).take_while(|file| file.as_raw_fd() < half).collect();
     assert!(!serves(&low_priority_server).await && !answers_livez().await);
-    assert!(
-        serves(&ordinary_server).await,
-        "the ordinary listener may use the upper half"
-    );
+    assert!(serves(&ordinary_server).await, "the ordinary listener may use the upper half");
     drop(open_files);
     assert!(serves(&low_priority_server).await && answers_livez().await);
 }

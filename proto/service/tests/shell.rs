@@ -61,10 +61,7 @@ impl Service for Toy {
     type Process = (String, Readiness);
 
     fn settings(config: &ToyConfig) -> Settings<'_> {
-        Settings {
-            logs: &config.logs,
-            diagnostics: config.diagnostics,
-        }
+        Settings { logs: &config.logs, diagnostics: config.diagnostics }
     }
 
     fn read(config: &ToyConfig) -> Result<Credentials, Failure> {
@@ -91,10 +88,7 @@ impl Service for Toy {
         }
     }
 
-    async fn run(
-        (mode, readiness): (String, Readiness),
-        stop: impl Future<Output = ()> + Send,
-    ) -> Result<(), Failure> {
+    async fn run((mode, readiness): (String, Readiness), stop: impl Future<Output = ()> + Send) -> Result<(), Failure> {
         if mode == "fault" {
             // Simulates a disk that never answers.
             let (hang, hangs) = tokio::sync::oneshot::channel();
@@ -139,11 +133,8 @@ struct Scene {
 impl Scene {
     fn new() -> Scene {
         let folder = tempfile::tempdir().expect("a temporary folder");
-        let supervisor =
-            UnixDatagram::bind(folder.path().join("notify")).expect("the socket must be bound");
-        supervisor
-            .set_read_timeout(Some(NOTIFICATION_TIMEOUT))
-            .expect("a timeout");
+        let supervisor = UnixDatagram::bind(folder.path().join("notify")).expect("the socket must be bound");
+        supervisor.set_read_timeout(Some(NOTIFICATION_TIMEOUT)).expect("a timeout");
         let scene = Scene { folder, supervisor };
         let organism = certificates::organism().to_string();
         let (authority, key) = (Authority::root(), certificates::key());
@@ -189,16 +180,11 @@ impl Scene {
 
     /// Runs the child to its end.
     fn run(&self, arguments: &[&str]) -> Output {
-        self.command(arguments)
-            .output()
-            .expect("the start must succeed")
+        self.command(arguments).output().expect("the start must succeed")
     }
 
     fn start(&self, arguments: &[&str]) -> Running {
-        let mut child = self
-            .command(arguments)
-            .spawn()
-            .expect("the start must succeed");
+        let mut child = self.command(arguments).spawn().expect("the start must succeed");
         let errors = BufReader::new(child.stderr.take().expect("piped"));
         Running { child, errors }
     }
@@ -272,11 +258,7 @@ fn the_configuration_is_checked_and_printed_without_running() {
 #[test]
 fn an_invalid_command_line_or_configuration_exits_with_2() {
     let scene = Scene::new();
-    assert_exit(
-        &scene.run(&["--set", "mode"]),
-        2,
-        "--set mode is not KEY=VALUE",
-    );
+    assert_exit(&scene.run(&["--set", "mode"]), 2, "--set mode is not KEY=VALUE");
     assert_exit(&scene.run(&["--set", "mod=x"]), 2, "did you mean `mode`?");
     assert_exit(&scene.run(&["--sett", "mode=x"]), 2, "'--sett'");
     assert_exit(&scene.run(&["--config", "/nowhere"]), 2, "/nowhere");
@@ -360,10 +342,7 @@ fn a_fatal_error_ends_the_process_while_the_disk_hangs() {
 fn sends_watchdog_notifications() {
     let scene = Scene::new();
     let mut child = scene.command(&[]);
-    let mut child = child
-        .env("WATCHDOG_USEC", "2000")
-        .spawn()
-        .expect("the start must succeed");
+    let mut child = child.env("WATCHDOG_USEC", "2000").spawn().expect("the start must succeed");
     let notifications = std::iter::repeat_with(|| scene.next_notification());
     let third = notifications.filter(|it| it == "WATCHDOG=1").nth(2);
     assert!(third.is_some(), "the child must repeat its notification");

@@ -68,9 +68,7 @@ impl BuildsV1 {
 
     /// Whether both lists are ascending and short enough.
     pub fn is_valid(&self) -> bool {
-        [&self.nodes, &self.verifiers]
-            .iter()
-            .all(|it| it.len() <= BUILDS_MAX && it.is_sorted_by(|a, b| a < b))
+        [&self.nodes, &self.verifiers].iter().all(|it| it.len() <= BUILDS_MAX && it.is_sorted_by(|a, b| a < b))
     }
 
     /// Compares the build of a node.
@@ -95,9 +93,7 @@ impl AddedPinV1 {
     /// least one more.
     pub fn only_adds_builds(&self) -> bool {
         match (parse(&self.earlier.0), parse(&self.later.0)) {
-            (Ok(earlier), Ok(later)) => {
-                later.len() > earlier.len() && earlier.iter().all(|it| later.contains(it))
-            }
+            (Ok(earlier), Ok(later)) => later.len() > earlier.len() && earlier.iter().all(|it| later.contains(it)),
             _ => false,
         }
     }
@@ -106,11 +102,7 @@ impl AddedPinV1 {
 impl RosterV1 {
     /// The next roster, in which sentinel and actuator may also run these builds and policies.
     /// `None` if an earlier text is not the latest one in this roster, or if a party has too many.
-    pub fn with_added_pins(
-        &self,
-        builds: &[AddedPinV1],
-        policies: &[AddedPinV1],
-    ) -> Option<RosterV1> {
+    pub fn with_added_pins(&self, builds: &[AddedPinV1], policies: &[AddedPinV1]) -> Option<RosterV1> {
         let mut next = self.clone();
         next.roster_epoch = self.roster_epoch.next();
         for it in builds {
@@ -151,12 +143,7 @@ mod tests {
         };
         let only_adds = |earlier: Bytes, later: Bytes| {
             let party = "sentinel".parse().expect("a name");
-            AddedPinV1 {
-                party,
-                earlier,
-                later,
-            }
-            .only_adds_builds()
+            AddedPinV1 { party, earlier, later }.only_adds_builds()
         };
         assert!(only_adds(list(&["a"]), list(&["b", "a", "b"])));
         assert!(!only_adds(list(&["a"]), list(&["a"])));

@@ -106,22 +106,10 @@ impl TrustedRoster {
     ///
     /// # Errors
     /// [`PolicyError`] if the roster cannot be turned into a policy.
-    pub fn of_roster(
-        origin: Origin,
-        roster: RosterV1,
-        root: RootInForce,
-    ) -> Result<TrustedRoster, PolicyError> {
+    pub fn of_roster(origin: Origin, roster: RosterV1, root: RootInForce) -> Result<TrustedRoster, PolicyError> {
         let policy = Policy::of(&origin, &roster)?;
-        let root = RootInForce {
-            roster_epoch: roster.roster_epoch,
-            ..root
-        };
-        Ok(TrustedRoster {
-            origin,
-            roster,
-            root,
-            policy,
-        })
+        let root = RootInForce { roster_epoch: roster.roster_epoch, ..root };
+        Ok(TrustedRoster { origin, roster, root, policy })
     }
 
     /// The organism, and its epoch after the last act of the root.
@@ -145,11 +133,7 @@ impl TrustedRoster {
     ///
     /// # Errors
     /// [`BadLink`] if the link does not prove the next roster.
-    pub fn follow(
-        &self,
-        link: &Receipt,
-        required_signers: RequiredSigners,
-    ) -> Result<TrustedRoster, BadLink> {
+    pub fn follow(&self, link: &Receipt, required_signers: RequiredSigners) -> Result<TrustedRoster, BadLink> {
         let event = Event::from_canonical(&link.leaf).map_err(|_| BadLink::NotARosterChange)?;
         match event.governance_change().ok_or(BadLink::NotARosterChange)? {
             GovernanceChange::Roster(roster) => {
@@ -185,10 +169,7 @@ impl TrustedRoster {
         if found <= trusted {
             return Err(BadLink::NotALaterHistory { trusted, found });
         }
-        Ok(Origin {
-            history: found,
-            ..self.origin
-        })
+        Ok(Origin { history: found, ..self.origin })
     }
 
     fn follow_change(&self, roster: RosterV1) -> Result<TrustedRoster, BadLink> {

@@ -77,11 +77,7 @@ impl Origin {
         if label.is_empty() {
             return Err(KeyError::BadName);
         }
-        KeyName::new(format!(
-            "{}/{}/cosigner/{label}",
-            self.stage.prefix(),
-            self.organism.0
-        ))
+        KeyName::new(format!("{}/{}/cosigner/{label}", self.stage.prefix(), self.organism.0))
     }
 }
 
@@ -96,13 +92,7 @@ impl Stage {
 
 impl fmt::Display for Origin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{}/{}/{}",
-            self.stage.prefix(),
-            self.organism.0,
-            self.history
-        )
+        write!(f, "{}/{}/{}", self.stage.prefix(), self.organism.0, self.history)
     }
 }
 
@@ -119,11 +109,7 @@ impl FromStr for Origin {
         let organism = parts.next().and_then(|part| part.parse::<Digest>().ok());
         let history = parts.next().and_then(decode_decimal);
         match (organism, history) {
-            (Some(organism), Some(history)) => Ok(Origin {
-                stage,
-                organism: OrganismId(organism),
-                history,
-            }),
+            (Some(organism), Some(history)) => Ok(Origin { stage, organism: OrganismId(organism), history }),
             _ => Err(OriginError),
         }
     }
@@ -146,12 +132,9 @@ impl Checkpoint {
     /// # Errors
     /// [`CheckpointError`] if the text is not exactly what `Display` writes.
     pub fn parse(text: &str) -> Result<Checkpoint, CheckpointError> {
-        let lines = text
-            .strip_suffix('\n')
-            .ok_or(CheckpointError::NotThreeLines)?;
+        let lines = text.strip_suffix('\n').ok_or(CheckpointError::NotThreeLines)?;
         let mut lines = lines.split('\n');
-        let (Some(origin), Some(size), Some(root), None) =
-            (lines.next(), lines.next(), lines.next(), lines.next())
+        let (Some(origin), Some(size), Some(root), None) = (lines.next(), lines.next(), lines.next(), lines.next())
         else {
             return Err(CheckpointError::NotThreeLines);
         };
@@ -166,13 +149,7 @@ impl Checkpoint {
 /// Writes the text to be signed, including its last newline.
 impl fmt::Display for Checkpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(
-            f,
-            "{}\n{}\n{}",
-            self.origin,
-            self.size,
-            encode_base64(&self.root.0)
-        )
+        writeln!(f, "{}\n{}\n{}", self.origin, self.size, encode_base64(&self.root.0))
     }
 }
 
@@ -186,20 +163,13 @@ mod tests {
     use super::*;
 
     fn origin(stage: Stage, history: u64) -> Origin {
-        Origin {
-            stage,
-            organism: OrganismId(Digest::of(b"organism")),
-            history,
-        }
+        Origin { stage, organism: OrganismId(Digest::of(b"organism")), history }
     }
 
     #[test]
     fn origins_have_one_spelling() {
         let id = Digest::of(b"organism").to_string();
-        for (stage, prefix) in [
-            (Stage::Production, "redlatch"),
-            (Stage::Development, "redlatch-dev"),
-        ] {
+        for (stage, prefix) in [(Stage::Production, "redlatch"), (Stage::Development, "redlatch-dev")] {
             let text = format!("{prefix}/{id}/7");
             assert_eq!(origin(stage, 7).to_string(), text);
             assert_eq!(text.parse(), Ok(origin(stage, 7)));
@@ -224,18 +194,12 @@ mod tests {
 
     #[test]
     fn a_checkpoint_has_three_lines_and_one_spelling() {
-        let checkpoint = Checkpoint {
-            origin: origin(Stage::Production, 0),
-            size: 42,
-            root: Digest::of(b"r"),
-        };
+        let checkpoint = Checkpoint { origin: origin(Stage::Production, 0), size: 42, root: Digest::of(b"r") };
         let text = checkpoint.to_string();
         assert_eq!(Checkpoint::parse(&text), Ok(checkpoint));
 
         let lines: Vec<&str> = text.lines().collect();
-        let [first, size, root] = lines[..] else {
-            panic!("a checkpoint must have three lines")
-        };
+        let [first, size, root] = lines[..] else { panic!("a checkpoint must have three lines") };
         use CheckpointError::{BadRoot, BadSize, NotThreeLines, Origin};
         for (bad, why) in [
             (String::new(), NotThreeLines),
@@ -248,10 +212,7 @@ mod tests {
             (format!("{first}\n042\n{root}\n"), BadSize),
             (format!("{first}\n\n{root}\n"), BadSize),
             (format!("{first}\n-1\n{root}\n"), BadSize),
-            (
-                format!("{first}\n{size}\n{}\n", root.trim_end_matches('=')),
-                BadRoot,
-            ),
+            (format!("{first}\n{size}\n{}\n", root.trim_end_matches('=')), BadRoot),
             (format!("{first}\n{size}\n{root} \n"), BadRoot),
             (format!("{first}\n{size}\nAAAA\n"), BadRoot),
             (text.replace('\n', "\r\n"), Origin(OriginError)),

@@ -45,8 +45,7 @@ where
     }
 
     fn from_canonical(bytes: &[u8]) -> Result<Self, NotCanonical> {
-        let value: T =
-            minicbor::decode(bytes).map_err(|e| NotCanonical::Malformed(e.to_string()))?;
+        let value: T = minicbor::decode(bytes).map_err(|e| NotCanonical::Malformed(e.to_string()))?;
         let mut rest = ExpectedBytes(bytes);
         match minicbor::encode(&value, &mut rest) {
             Ok(()) if rest.0.is_empty() => Ok(value),
@@ -88,11 +87,7 @@ mod tests {
     }
 
     fn sample() -> Sample {
-        Sample {
-            op: "RUN".into(),
-            seq: 7,
-            note: None,
-        }
+        Sample { op: "RUN".into(), seq: 7, note: None }
     }
 
     #[test]

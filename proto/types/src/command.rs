@@ -10,8 +10,8 @@ use minicbor::{Decode, Encode};
 use crate::bytes::Bytes;
 use crate::ids::{CapabilityId, IntentDigest, TickNumber, TransactionId};
 use crate::records::{
-    AbortReason, HumanApprovalV1, HumanDeclineV1, MissionAnswerV1, MissionReadingV1, RosterV1,
-    SafetyActionIntentV1, SealSheetV1,
+    AbortReason, HumanApprovalV1, HumanDeclineV1, MissionAnswerV1, MissionReadingV1, RosterV1, SafetyActionIntentV1,
+    SealSheetV1,
 };
 use crate::sign::Envelope;
 

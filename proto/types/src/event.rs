@@ -11,19 +11,16 @@ use minicbor::{Decode, Encode};
 
 use crate::bytes::{Bytes, Digest, PublicKey};
 use crate::ids::{
-    AutonomyEpoch, CapabilityId, ChallengeId, EventId, GrantId, GroundNumber, IntentDigest,
-    KeyEpoch, LatchNumber, MarkerNumber, OutboxEpoch, RosterEpoch, SubjectId, TickNumber,
-    TransactionId,
+    AutonomyEpoch, CapabilityId, ChallengeId, EventId, GrantId, GroundNumber, IntentDigest, KeyEpoch, LatchNumber,
+    MarkerNumber, OutboxEpoch, RosterEpoch, SubjectId, TickNumber, TransactionId,
 };
 use crate::records::{
-    AbortReason, AdmissionV1, AuthorityDecisionV1, AutonomyActivationReceiptV1,
-    AutonomyCapabilityV1, AutonomyEpochV1, AutonomyGrantV1, BootClaimV1, CheckJobV1,
-    ClientIdentityV1, CommitMarkerV1, ConstitutionV1, EvidenceActV1, GateReceiptV1, GateReportV1,
-    GenesisV1, HumanApprovalV1, HumanDecisionV1, HumanDeclineV1, HumanKeyV1, LandPayload,
-    MissionEventV1, OutcomeKind, OwnerChallengeV1, PolicyDecisionV1,
-    PositiveAuthorityTransactionV1, RecoveryV1, RedLatchReceiptV1, RedScope, RepositoryV1,
-    RollbackOrderV1, RootActV1, RosterV1, SafetyActionIntentV1, SafetyCapabilityV1, SafetyMarkerV1,
-    SealSheetV1, SovereignActionIntentV1, Text,
+    AbortReason, AdmissionV1, AuthorityDecisionV1, AutonomyActivationReceiptV1, AutonomyCapabilityV1, AutonomyEpochV1,
+    AutonomyGrantV1, BootClaimV1, CheckJobV1, ClientIdentityV1, CommitMarkerV1, ConstitutionV1, EvidenceActV1,
+    GateReceiptV1, GateReportV1, GenesisV1, HumanApprovalV1, HumanDecisionV1, HumanDeclineV1, HumanKeyV1, LandPayload,
+    MissionEventV1, OutcomeKind, OwnerChallengeV1, PolicyDecisionV1, PositiveAuthorityTransactionV1, RecoveryV1,
+    RedLatchReceiptV1, RedScope, RepositoryV1, RollbackOrderV1, RootActV1, RosterV1, SafetyActionIntentV1,
+    SafetyCapabilityV1, SafetyMarkerV1, SealSheetV1, SovereignActionIntentV1, Text,
 };
 use crate::refusal::Refusal;
 use crate::sign::Envelope;
@@ -138,70 +135,38 @@ pub enum Event {
     Ticked(#[n(0)] TickNumber, #[n(1)] u64, #[n(2)] Vec<Envelope>),
     /// The quorum has a new key.
     #[n(3)]
-    QuorumKeyActivated(
-        #[n(0)] KeyEpoch,
-        #[n(1)] PublicKey,
-        #[n(2)] Digest,
-        #[n(3)] Vec<Envelope>,
-    ),
+    QuorumKeyActivated(#[n(0)] KeyEpoch, #[n(1)] PublicKey, #[n(2)] Digest, #[n(3)] Vec<Envelope>),
     /// The intent is frozen. From now on verifiers and sentinel may sign statements about it
     /// (M1-I24).
     #[n(4)]
-    Frozen(
-        #[n(0)] IntentDigest,
-        #[n(1)] u64,
-        #[n(2)] Box<SovereignActionIntentV1>,
-        #[n(3)] Box<Origination>,
-    ),
+    Frozen(#[n(0)] IntentDigest, #[n(1)] u64, #[n(2)] Box<SovereignActionIntentV1>, #[n(3)] Box<Origination>),
     /// An authority has decided, and the capability is issued.
     #[n(5)]
     Authorized(#[n(0)] Box<Authorized>),
     /// The capability is used up and the transaction is stored. No effect is visible yet.
     #[n(6)]
-    Prepared(
-        #[n(0)] TransactionId,
-        #[n(1)] Box<PositiveAuthorityTransactionV1>,
-    ),
+    Prepared(#[n(0)] TransactionId, #[n(1)] Box<PositiveAuthorityTransactionV1>),
     /// The commit marker: the executor may now claim the effect.
     #[n(7)]
     Committed(#[n(0)] Box<CommitMarkerV1>),
     /// The transaction ended without an effect.
     #[n(8)]
-    Aborted(
-        #[n(0)] TransactionId,
-        #[n(1)] IntentDigest,
-        #[n(2)] AbortReason,
-    ),
+    Aborted(#[n(0)] TransactionId, #[n(1)] IntentDigest, #[n(2)] AbortReason),
     /// The proposer withdrew the intent.
     #[n(9)]
     Withdrawn(#[n(0)] IntentDigest, #[n(1)] Box<Origination>),
     /// The executor has claimed the effect and is about to make it.
     #[n(10)]
-    EffectClaimed(
-        #[n(0)] TransactionId,
-        #[n(1)] MarkerNumber,
-        #[n(2)] Digest,
-        #[n(3)] Envelope,
-    ),
+    EffectClaimed(#[n(0)] TransactionId, #[n(1)] MarkerNumber, #[n(2)] Digest, #[n(3)] Envelope),
     /// The executor reported the outcome.
     #[n(11)]
-    EffectReported(
-        #[n(0)] TransactionId,
-        #[n(1)] OutcomeKind,
-        #[n(2)] Bytes,
-        #[n(3)] Envelope,
-    ),
+    EffectReported(#[n(0)] TransactionId, #[n(1)] OutcomeKind, #[n(2)] Bytes, #[n(3)] Envelope),
     /// A latch came before the claim. The effect was not made, so there is nothing to undo.
     #[n(12)]
     EffectWithheld(#[n(0)] TransactionId, #[n(1)] MarkerNumber),
     /// A RED is latched. From now on nothing positive happens in its scope (M1-L4).
     #[n(13)]
-    RedLatched(
-        #[n(0)] Box<RedLatchReceiptV1>,
-        #[n(1)] ChainPlace,
-        #[n(2)] Ground,
-        #[n(3)] Envelope,
-    ),
+    RedLatched(#[n(0)] Box<RedLatchReceiptV1>, #[n(1)] ChainPlace, #[n(2)] Ground, #[n(3)] Envelope),
     /// The missing predecessors of an early RED have arrived, so the watermark moves to it.
     #[n(14)]
     RedChained(#[n(0)] OutboxEpoch, #[n(1)] Digest),
@@ -217,11 +182,7 @@ pub enum Event {
     SafetyIntentStored(#[n(0)] Box<SafetyActionIntentV1>),
     /// A safety transaction is prepared. No effect is visible yet.
     #[n(17)]
-    SafetyPrepared(
-        #[n(0)] TransactionId,
-        #[n(1)] Box<SafetyCapabilityV1>,
-        #[n(2)] Envelope,
-    ),
+    SafetyPrepared(#[n(0)] TransactionId, #[n(1)] Box<SafetyCapabilityV1>, #[n(2)] Envelope),
     /// This transaction, and no other, has claimed the latch (M1-L10).
     #[n(18)]
     LatchCommitting(#[n(0)] LatchNumber, #[n(1)] TransactionId),
@@ -245,18 +206,10 @@ pub enum Event {
     StateRoot(#[n(0)] StateRootV1),
     /// A person may now be asked to approve an intent.
     #[n(26)]
-    ChallengeIssued(
-        #[n(0)] ChallengeId,
-        #[n(1)] Box<OwnerChallengeV1>,
-        #[n(2)] Box<Origination>,
-    ),
+    ChallengeIssued(#[n(0)] ChallengeId, #[n(1)] Box<OwnerChallengeV1>, #[n(2)] Box<Origination>),
     /// A committed change of the organism is in force. The change itself follows in the same entry.
     #[n(27)]
-    Activated(
-        #[n(0)] TransactionId,
-        #[n(1)] MarkerNumber,
-        #[n(2)] Box<AutonomyActivationReceiptV1>,
-    ),
+    Activated(#[n(0)] TransactionId, #[n(1)] MarkerNumber, #[n(2)] Box<AutonomyActivationReceiptV1>),
     /// This constitution is now in force.
     #[n(28)]
     ConstitutionAmended(#[n(0)] Box<ConstitutionV1>),
@@ -280,11 +233,7 @@ pub enum Event {
     GroundsReset(#[n(0)] Vec<GroundNumber>),
     /// The offline root acted. There is no ground if the act only added builds.
     #[n(35)]
-    RootActed(
-        #[n(0)] Box<RootActV1>,
-        #[n(1)] Option<Ground>,
-        #[n(2)] Envelope,
-    ),
+    RootActed(#[n(0)] Box<RootActV1>, #[n(1)] Option<Ground>, #[n(2)] Envelope),
     /// Commands of this feature level are allowed.
     #[n(36)]
     FeatureLevelRaised(#[n(0)] u64, #[n(1)] Vec<Envelope>),
@@ -309,18 +258,10 @@ pub enum Event {
     BootCounted(#[n(0)] Box<BootClaimV1>, #[n(1)] Envelope),
     /// A person approved the intent. The approval counts until the intent is decided or ends.
     #[n(42)]
-    ApprovalRecorded(
-        #[n(0)] IntentDigest,
-        #[n(1)] SubjectId,
-        #[n(2)] Box<HumanApprovalV1>,
-    ),
+    ApprovalRecorded(#[n(0)] IntentDigest, #[n(1)] SubjectId, #[n(2)] Box<HumanApprovalV1>),
     /// A person declined the intent. Their approval of it no longer counts.
     #[n(43)]
-    DeclineRecorded(
-        #[n(0)] IntentDigest,
-        #[n(1)] SubjectId,
-        #[n(2)] Box<HumanDeclineV1>,
-    ),
+    DeclineRecorded(#[n(0)] IntentDigest, #[n(1)] SubjectId, #[n(2)] Box<HumanDeclineV1>),
     /// The intent ended, because too few persons remain who could approve it. Names the person who
     /// declined last, and their reason.
     #[n(44)]
@@ -342,11 +283,7 @@ pub enum Event {
     CheckRequested(#[n(0)] Box<CheckJobV1>, #[n(1)] Box<Origination>),
     /// This runner has reported how a named check ended.
     #[n(50)]
-    CheckReported(
-        #[n(0)] SubjectId,
-        #[n(1)] Box<GateReceiptV1>,
-        #[n(2)] Envelope,
-    ),
+    CheckReported(#[n(0)] SubjectId, #[n(1)] Box<GateReceiptV1>, #[n(2)] Envelope),
     /// A gate has reported what it has seen of its repository.
     #[n(51)]
     GateReported(#[n(0)] Box<GateReportV1>, #[n(1)] Envelope),
@@ -559,12 +496,8 @@ impl Event {
             | Event::FeatureLevelRaised(..) => SigningClass::Positive,
             Event::Mission(event) if event.change.is_positive() => SigningClass::Positive,
             // Enrolling widens trust. Revoking does not.
-            Event::SubjectChanged(it) if it.revoked_at_optional.is_none() => {
-                SigningClass::WidensTrust
-            }
-            Event::HumanKeyChanged(it) if it.revoked_at_optional.is_none() => {
-                SigningClass::WidensTrust
-            }
+            Event::SubjectChanged(it) if it.revoked_at_optional.is_none() => SigningClass::WidensTrust,
+            Event::HumanKeyChanged(it) if it.revoked_at_optional.is_none() => SigningClass::WidensTrust,
             Event::GrantGiven(..)
             | Event::GroundsReset(..)
             | Event::RosterChanged(..)
@@ -583,10 +516,9 @@ impl Event {
             | Event::OutboxAcknowledged(..)
             | Event::RootActed(..)
             | Event::RollbackOrdered(..) => SigningClass::Stop,
-            Event::Withdrawn(..)
-            | Event::Aborted(..)
-            | Event::Refused(..)
-            | Event::RedChained(..) => SigningClass::WithoutHead,
+            Event::Withdrawn(..) | Event::Aborted(..) | Event::Refused(..) | Event::RedChained(..) => {
+                SigningClass::WithoutHead
+            }
             Event::Bootstrapped(..)
             | Event::Ticked(..)
             | Event::Frozen(..)
@@ -641,19 +573,13 @@ impl Event {
     /// What the event changes for processes outside the cluster, if anything.
     pub(crate) fn governance_change(&self) -> Option<GovernanceChange<'_>> {
         Some(match self {
-            Event::RosterChanged(roster) | Event::NodeRejoined(roster, _) => {
-                GovernanceChange::Roster(roster)
-            }
+            Event::RosterChanged(roster) | Event::NodeRejoined(roster, _) => GovernanceChange::Roster(roster),
             Event::ConstitutionAmended(it) => GovernanceChange::Constitution(it),
-            Event::QuorumKeyActivated(epoch, key, package, _) => {
-                GovernanceChange::KeyActivated(*epoch, *key, *package)
-            }
+            Event::QuorumKeyActivated(epoch, key, package, _) => GovernanceChange::KeyActivated(*epoch, *key, *package),
             Event::QuorumKeyVoided(epoch) => GovernanceChange::KeyVoided(*epoch),
             Event::EpochPublished(epoch) => GovernanceChange::Epoch(epoch.autonomy_epoch),
             Event::RootActed(act, _, envelope) => GovernanceChange::RootAct(act, envelope),
-            Event::SubjectChanged(it) => {
-                GovernanceChange::Subject(it, it.admission_optional.as_ref()?)
-            }
+            Event::SubjectChanged(it) => GovernanceChange::Subject(it, it.admission_optional.as_ref()?),
             Event::RepositoryAdded(it) => GovernanceChange::Repository(it),
             Event::Bootstrapped(..)
             | Event::Ticked(..)

@@ -35,11 +35,8 @@ pub struct FoundingParty {
 /// The parties whose words a genesis needs: every node, verifier, sentinel and actuator, and every
 /// enrolled person.
 pub fn parties(genesis: &GenesisV1) -> Vec<FoundingParty> {
-    let seat = |role: &str, name: &str, key: PublicKey| FoundingParty {
-        name: format!("{role}/{name}"),
-        key,
-        is_seat: true,
-    };
+    let seat =
+        |role: &str, name: &str, key: PublicKey| FoundingParty { name: format!("{role}/{name}"), key, is_seat: true };
     let roster = &genesis.roster;
     let nodes = roster.nodes.iter();
     let nodes = nodes.map(|it| seat("node", it.name.as_str(), it.record_key));
@@ -57,11 +54,7 @@ pub fn parties(genesis: &GenesisV1) -> Vec<FoundingParty> {
         key: it.public_key,
         is_seat: false,
     });
-    nodes
-        .chain(verifiers)
-        .chain(pinned)
-        .chain(persons)
-        .collect()
+    nodes.chain(verifiers).chain(pinned).chain(persons).collect()
 }
 
 /// Why a word is not accepted at all. It does not prove that the named party has said anything.
@@ -126,12 +119,7 @@ pub struct FoundingWords {
 impl FoundingWords {
     /// No words yet, for a genesis and the bundle that contains it.
     pub fn new(genesis: &GenesisV1, bundle_digest: Digest) -> FoundingWords {
-        FoundingWords {
-            scope: genesis.scope(),
-            bundle_digest,
-            parties: parties(genesis),
-            words: BTreeMap::new(),
-        }
+        FoundingWords { scope: genesis.scope(), bundle_digest, parties: parties(genesis), words: BTreeMap::new() }
     }
 
     /// Receives a word. The latest word of a party counts, also if it takes back an earlier one.
@@ -139,11 +127,7 @@ impl FoundingWords {
     ///
     /// # Errors
     /// [`NotAWord`] if the party that it names has not signed it.
-    pub fn receive(
-        &mut self,
-        envelope: &Envelope,
-        now_ms: u64,
-    ) -> Result<Option<Objection>, NotAWord> {
+    pub fn receive(&mut self, envelope: &Envelope, now_ms: u64) -> Result<Option<Objection>, NotAWord> {
         let signed: Signed<FoundingWordV1> = envelope.open().map_err(|_| NotAWord::Unreadable)?;
         if *signed.scope() != self.scope {
             return Err(NotAWord::Unreadable);
@@ -176,10 +160,7 @@ impl FoundingWords {
                 None => Objection::Silent,
                 Some(word) => self.objection(party, word.record(), now_ms)?,
             };
-            Some(MissingWord {
-                party: party.name.clone(),
-                why,
-            })
+            Some(MissingWord { party: party.name.clone(), why })
         });
         missing.collect()
     }
@@ -190,12 +171,7 @@ impl FoundingWords {
     }
 
     /// Why this word does not count now. `None` if it counts.
-    fn objection(
-        &self,
-        party: &FoundingParty,
-        word: &FoundingWordV1,
-        now_ms: u64,
-    ) -> Option<Objection> {
+    fn objection(&self, party: &FoundingParty, word: &FoundingWordV1, now_ms: u64) -> Option<Objection> {
         if word.bundle_digest != self.bundle_digest {
             Some(Objection::OtherBundle)
         } else if party.is_seat && !word.is_empty {

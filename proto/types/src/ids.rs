@@ -113,9 +113,7 @@ number_id! {
 
 /// The name is empty, too long, or has a character other than `a-z 0-9 . _ - /`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "{found:?} is no name: 1 to {NAME_LEN_MAX} characters of a-z 0-9 . _ - /, starting with a letter or digit"
-)]
+#[error("{found:?} is no name: 1 to {NAME_LEN_MAX} characters of a-z 0-9 . _ - /, starting with a letter or digit")]
 pub struct NotAName {
     /// The text, cut to a readable length.
     pub found: String,
@@ -132,16 +130,11 @@ impl Name {
     /// [`NotAName`] if the text has no character or more than 64, or one that is not allowed.
     pub fn new(text: &str) -> Result<Name, NotAName> {
         let allowed = |b: u8| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'_' | b'-' | b'/');
-        let starts_well = text
-            .bytes()
-            .next()
-            .is_some_and(|b| b.is_ascii_alphanumeric());
+        let starts_well = text.bytes().next().is_some_and(|b| b.is_ascii_alphanumeric());
         if starts_well && text.len() <= NAME_LEN_MAX && text.bytes().all(allowed) {
             Ok(Name(text.to_owned()))
         } else {
-            Err(NotAName {
-                found: text.chars().take(80).collect(),
-            })
+            Err(NotAName { found: text.chars().take(80).collect() })
         }
     }
 
@@ -171,11 +164,7 @@ impl fmt::Debug for Name {
 }
 
 impl<C> Encode<C> for Name {
-    fn encode<W: encode::Write>(
-        &self,
-        e: &mut Encoder<W>,
-        _: &mut C,
-    ) -> Result<(), encode::Error<W::Error>> {
+    fn encode<W: encode::Write>(&self, e: &mut Encoder<W>, _: &mut C) -> Result<(), encode::Error<W::Error>> {
         e.str(&self.0)?.ok()
     }
 }
@@ -267,9 +256,6 @@ mod tests {
     #[test]
     fn a_bad_name_does_not_decode() {
         assert!(SubjectId::from_canonical(&[0x61, b'A']).is_err());
-        assert_eq!(
-            SubjectId::from_canonical(&[0x61, b'a']),
-            Ok("a".parse().unwrap())
-        );
+        assert_eq!(SubjectId::from_canonical(&[0x61, b'a']), Ok("a".parse().unwrap()));
     }
 }

@@ -29,8 +29,8 @@ use crate::event::{Event, GovernanceChange};
 use crate::ids::{AutonomyEpoch, KeyEpoch, Name, RosterEpoch, SubjectId};
 use crate::proven::ProvenEvent;
 use crate::records::{
-    ActorKind, AdmissionV1, ClientIdentityV1, ConstitutionV1, GenesisV1, RecoveryV1, RootActV1,
-    RosterV1, SafetyKernelV1, Text,
+    ActorKind, AdmissionV1, ClientIdentityV1, ConstitutionV1, GenesisV1, RecoveryV1, RootActV1, RosterV1,
+    SafetyKernelV1, Text,
 };
 use crate::sign::{Envelope, Scope};
 
@@ -130,12 +130,9 @@ pub struct AdmittedV1 {
 impl AdmittedV1 {
     /// The admissions of these subjects, as the nodes have listed them.
     pub fn of_all(subjects: &[ClientIdentityV1]) -> impl Iterator<Item = (&SubjectId, AdmittedV1)> {
-        subjects.iter().filter_map(|it| {
-            Some((
-                &it.subject_id,
-                AdmittedV1::of(it, it.admission_optional.as_deref()?, 0),
-            ))
-        })
+        subjects
+            .iter()
+            .filter_map(|it| Some((&it.subject_id, AdmittedV1::of(it, it.admission_optional.as_deref()?, 0))))
     }
 
     /// A subject's admission, as the leaf at `position` states it.
@@ -188,9 +185,7 @@ impl InForceV1 {
             roster: genesis.roster.clone(),
             kernel: genesis.kernel.clone(),
             constitution: genesis.constitution.clone(),
-            autonomy_epoch: active
-                .map(|it| it.activated_autonomy_epoch)
-                .unwrap_or_default(),
+            autonomy_epoch: active.map(|it| it.activated_autonomy_epoch).unwrap_or_default(),
             quorum_key: None,
             root_acts: 0,
             epoch_next: 0,
@@ -223,9 +218,7 @@ impl InForceV1 {
                 let known = self.admitted.get(&subject.subject_id);
                 known.is_some_and(|it| position <= it.position)
             }
-            Some(GovernanceChange::Repository(it)) => {
-                self.repositories.get(&it.name) == Some(&it.url)
-            }
+            Some(GovernanceChange::Repository(it)) => self.repositories.get(&it.name) == Some(&it.url),
             _ => position < self.next,
         }
     }
@@ -275,11 +268,7 @@ impl InForceV1 {
                     return Err(NotApplied::OutOfOrder);
                 }
                 self.last_key_epoch = self.last_key_epoch.max(epoch);
-                self.quorum_key = Some(ActiveKeyV1 {
-                    epoch,
-                    group_key,
-                    public_key_package_digest,
-                });
+                self.quorum_key = Some(ActiveKeyV1 { epoch, group_key, public_key_package_digest });
                 Applied::Terms
             }
             GovernanceChange::KeyVoided(epoch) => {
@@ -300,9 +289,7 @@ impl InForceV1 {
     fn after_root_act(&mut self, recovery: Option<&RecoveryV1>, position: u64) {
         if recovery.is_some() {
             // The new history uses the positions of the lost leaves again.
-            self.admitted
-                .values_mut()
-                .for_each(|it| it.position = it.position.min(position));
+            self.admitted.values_mut().for_each(|it| it.position = it.position.min(position));
         }
         match recovery {
             // A later epoch was published, which already includes this act.
@@ -369,11 +356,7 @@ impl InForceV1 {
         self.root_in_force().check(act, envelope)
     }
 
-    fn apply_root_act(
-        &mut self,
-        act: &RootActV1,
-        envelope: &Envelope,
-    ) -> Result<Applied, NotApplied> {
+    fn apply_root_act(&mut self, act: &RootActV1, envelope: &Envelope) -> Result<Applied, NotApplied> {
         self.check_root_act(act, envelope)?;
         if act.only_adds_pins() {
             self.root_acts = act.number;
@@ -437,9 +420,7 @@ impl RootInForce {
     pub fn before(&self, recovery: &RecoveryV1) -> Result<RootInForce, NotApplied> {
         let mut root = *self;
         for envelope in &recovery.earlier_acts {
-            let signed = envelope
-                .open::<RootActV1>()
-                .map_err(|_| NotApplied::NotByTheRoot)?;
+            let signed = envelope.open::<RootActV1>().map_err(|_| NotApplied::NotByTheRoot)?;
             let act = signed.record();
             if act.number <= root.acts {
                 continue;
@@ -457,10 +438,7 @@ impl RootInForce {
             return Err(NotApplied::OutOfOrder);
         }
         Ok(RootInForce {
-            scope: Scope {
-                organism_epoch: last,
-                ..root.scope
-            },
+            scope: Scope { organism_epoch: last, ..root.scope },
             acts: last,
             roster_epoch: RosterEpoch(last),
             ..root
@@ -479,12 +457,9 @@ impl RootInForce {
     }
 
     fn check_next(&self, act: &RootActV1, envelope: &Envelope) -> Result<(), NotApplied> {
-        let signed = envelope
-            .open::<RootActV1>()
-            .map_err(|_| NotApplied::NotByTheRoot)?;
-        let by_root = *signed.key() == self.key
-            && signed.scope().organism_id == self.scope.organism_id
-            && signed.record() == act;
+        let signed = envelope.open::<RootActV1>().map_err(|_| NotApplied::NotByTheRoot)?;
+        let by_root =
+            *signed.key() == self.key && signed.scope().organism_id == self.scope.organism_id && signed.record() == act;
         if !by_root {
             return Err(NotApplied::NotByTheRoot);
         }
@@ -502,10 +477,7 @@ impl RootInForce {
         let recovery = act.recovery_optional.as_ref();
         let epoch = recovery.map_or(self.scope.organism_epoch, |it| it.last_number);
         RootInForce {
-            scope: Scope {
-                organism_epoch: epoch.saturating_add(raised_by),
-                ..self.scope
-            },
+            scope: Scope { organism_epoch: epoch.saturating_add(raised_by), ..self.scope },
             key: act.kernel.pinned_external_root_key,
             kernel_digest: act.kernel.digest(),
             acts: act.number,

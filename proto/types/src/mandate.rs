@@ -62,9 +62,7 @@ impl NegativeVerb {
 
     /// The verb for a word that `Display` writes.
     pub fn from_word(word: &str) -> Option<NegativeVerb> {
-        NegativeVerb::ALL
-            .into_iter()
-            .find(|verb| verb.to_string() == word)
+        NegativeVerb::ALL.into_iter().find(|verb| verb.to_string() == word)
     }
 
     /// The verb for a number. `None` for a number that this build does not know. No positive verb
@@ -146,12 +144,8 @@ impl Mandate {
     pub fn rolls_back(&self, intent: &SovereignActionIntentV1) -> bool {
         let is_intent = |scope: &RedScope| matches!(scope, RedScope::Intent(_));
         let names_intent = self.scopes.iter().any(is_intent);
-        let scopes = self
-            .scopes
-            .iter()
-            .filter(|it| !names_intent || is_intent(it));
-        self.verbs.contains(&NegativeVerb::Rollback)
-            && Reach::of_intent_at(intent, ADMISSION_LEVEL).meets(scopes)
+        let scopes = self.scopes.iter().filter(|it| !names_intent || is_intent(it));
+        self.verbs.contains(&NegativeVerb::Rollback) && Reach::of_intent_at(intent, ADMISSION_LEVEL).meets(scopes)
     }
 
     /// Whether the mandate stops this intent.
@@ -201,9 +195,5 @@ fn readable_mandate(verdict: &Bytes, source: Option<&SovereignActionIntentV1>) -
     verbs.dedup();
     scopes.sort();
     scopes.dedup();
-    Some(Mandate {
-        scopes,
-        verbs,
-        rollback_candidate_plan_digest: rollback,
-    })
+    Some(Mandate { scopes, verbs, rollback_candidate_plan_digest: rollback })
 }

@@ -92,11 +92,7 @@ pub fn verify_inclusion(
     expect_length(proof, shape.inner + shape.border)?;
     let (inner, border) = proof.split_at(shape.inner);
     let top = climb_border(climb(*leaf, inner, index), border);
-    if top == *root {
-        Ok(())
-    } else {
-        Err(ProofError::RootMismatch)
-    }
+    if top == *root { Ok(()) } else { Err(ProofError::RootMismatch) }
 }
 
 /// Checks that the tree (`old_size`, `old_root`) is a prefix of (`new_size`, `new_root`). If the
@@ -127,10 +123,7 @@ pub fn verify_consistency(
         Some((first, rest)) => (*first, rest),
         None => {
             let expected = 1 + inner + shape.border;
-            return Err(ProofError::WrongLength {
-                hashes: 0,
-                expected,
-            });
+            return Err(ProofError::WrongLength { hashes: 0, expected });
         }
     };
     expect_length(proof, proof.len() - hashes.len() + inner + shape.border)?;
@@ -175,10 +168,7 @@ impl Shape {
     fn of(index: u64, last: u64) -> Shape {
         let inner = u64::BITS - (index ^ last).leading_zeros();
         let above = index.checked_shr(inner).unwrap_or(0);
-        Shape {
-            inner: inner as usize,
-            border: above.count_ones() as usize,
-        }
+        Shape { inner: inner as usize, border: above.count_ones() as usize }
     }
 }
 
@@ -196,37 +186,24 @@ fn expect_length(proof: &[Digest], expected: usize) -> Result<(), ProofError> {
 /// Hashes from `start` upwards with one sibling per level, and returns the top hash. Each bit of
 /// `path` says on which side the sibling is, lowest bit first.
 fn climb(start: Digest, siblings: &[Digest], path: u64) -> Digest {
-    siblings
-        .iter()
-        .enumerate()
-        .fold(start, |node, (level, sibling)| {
-            if bit(path, level) {
-                node_hash(sibling, &node)
-            } else {
-                node_hash(&node, sibling)
-            }
-        })
+    siblings.iter().enumerate().fold(start, |node, (level, sibling)| {
+        if bit(path, level) { node_hash(sibling, &node) } else { node_hash(&node, sibling) }
+    })
 }
 
 /// Like [`climb`], but with the left siblings only. The right siblings were not in the older tree.
 fn climb_left(start: Digest, siblings: &[Digest], path: u64) -> Digest {
-    siblings
-        .iter()
-        .enumerate()
-        .fold(start, |node, (level, sibling)| {
-            if bit(path, level) {
-                node_hash(sibling, &node)
-            } else {
-                node
-            }
-        })
+    siblings.iter().enumerate().fold(
+        start,
+        |node, (level, sibling)| {
+            if bit(path, level) { node_hash(sibling, &node) } else { node }
+        },
+    )
 }
 
 /// Like [`climb`] along the right edge of the tree, where all siblings are on the left.
 fn climb_border(start: Digest, siblings: &[Digest]) -> Digest {
-    siblings
-        .iter()
-        .fold(start, |node, sibling| node_hash(sibling, &node))
+    siblings.iter().fold(start, |node, sibling| node_hash(sibling, &node))
 }
 
 /// Whether bit `level` of `path` is set. `level` is below [`PROOF_HASHES_MAX`], so the shift cannot

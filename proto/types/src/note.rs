@@ -20,8 +20,8 @@ use crate::sign::SigningKey;
 mod key;
 
 pub use key::{
-    Algorithm, COSIGNATURE_TIME_S_MAX, KEY_NAME_BYTES_MAX, KeyError, KeyId, KeyName,
-    SignatureError, Statement, VerifierKey,
+    Algorithm, COSIGNATURE_TIME_S_MAX, KEY_NAME_BYTES_MAX, KeyError, KeyId, KeyName, SignatureError, Statement,
+    VerifierKey,
 };
 
 use key::{KEY_ID_BYTES, cosigned_message};
@@ -72,11 +72,7 @@ impl SignatureLine {
     pub fn by_log(name: KeyName, key: &SigningKey, text: &str) -> SignatureLine {
         let key_id = KeyId::of(&name, Algorithm::Ed25519, &key.public_key());
         let signature = key.sign(text.as_bytes()).0.to_vec();
-        SignatureLine {
-            name,
-            key_id,
-            signature,
-        }
+        SignatureLine { name, key_id, signature }
     }
 
     /// Cosigns `text` (algorithm `0x04`). `time_s` is when the cosigner saw it, in seconds since
@@ -94,11 +90,7 @@ impl SignatureLine {
         let message = cosigned_message(text, time_s)?;
         let mut signature = time_s.to_be_bytes().to_vec();
         signature.extend_from_slice(&key.sign(message.as_bytes()).0);
-        Ok(SignatureLine {
-            name,
-            key_id,
-            signature,
-        })
+        Ok(SignatureLine { name, key_id, signature })
     }
 
     fn parse(line: &str) -> Option<SignatureLine> {
@@ -109,11 +101,7 @@ impl SignatureLine {
         if signature.is_empty() {
             return None;
         }
-        Some(SignatureLine {
-            name,
-            key_id: KeyId(*key_id),
-            signature: signature.to_vec(),
-        })
+        Some(SignatureLine { name, key_id: KeyId(*key_id), signature: signature.to_vec() })
     }
 }
 
@@ -154,10 +142,7 @@ impl Note {
         if !text.ends_with('\n') {
             return Err(NoteError::NotWhole);
         }
-        let mut note = Note {
-            text,
-            signatures: Vec::new(),
-        };
+        let mut note = Note { text, signatures: Vec::new() };
         note.add(signature)?;
         Ok(note)
     }
@@ -196,10 +181,7 @@ impl Note {
             let malformed = NoteError::MalformedSignature { line: index + 1 };
             signatures.push(SignatureLine::parse(line).ok_or(malformed)?);
         }
-        Ok(Note {
-            text: text.to_owned(),
-            signatures,
-        })
+        Ok(Note { text: text.to_owned(), signatures })
     }
 
     /// The signed text, including its last newline.
@@ -235,9 +217,7 @@ fn check_characters(text: &str) -> Result<(), NoteError> {
 impl fmt::Display for Note {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{}", self.text)?;
-        self.signatures
-            .iter()
-            .try_for_each(|line| writeln!(f, "{line}"))
+        self.signatures.iter().try_for_each(|line| writeln!(f, "{line}"))
     }
 }
 
@@ -256,11 +236,7 @@ pub(crate) fn decode_base64(text: &str) -> Option<Vec<u8>> {
 pub(crate) fn decode_decimal(text: &str) -> Option<u64> {
     let digits = text.bytes().all(|byte| byte.is_ascii_digit());
     let leading_zero = text.len() > 1 && text.starts_with('0');
-    if digits && !leading_zero {
-        text.parse().ok()
-    } else {
-        None
-    }
+    if digits && !leading_zero { text.parse().ok() } else { None }
 }
 
 #[cfg(test)]

@@ -56,10 +56,7 @@ impl Pattern {
             parts.push(part);
             rest = &rest[length..];
         }
-        Ok(Pattern {
-            text: text.to_owned(),
-            parts,
-        })
+        Ok(Pattern { text: text.to_owned(), parts })
     }
 
     /// The original text.
@@ -116,8 +113,7 @@ impl Pattern {
                 Part::One => (false, !slash),
                 Part::Byte(own) => (false, *own == byte),
             };
-            let was_active =
-                std::mem::replace(is_active, is_reached || (*is_active && may_continue));
+            let was_active = std::mem::replace(is_active, is_reached || (*is_active && may_continue));
             is_reached = (was_active && may_end) || (is_reached && part.may_be_empty());
         }
         if let Some(has_matched) = active.last_mut() {
@@ -156,22 +152,19 @@ mod tests {
             [] => path.is_empty(),
             [b'*', b'*', b'/', rest @ ..] => {
                 let folders = (0..path.len()).filter(|at| path[*at] == b'/');
-                by_definition(rest, path)
-                    || folders
-                        .map(|at| &path[at + 1..])
-                        .any(|it| by_definition(rest, it))
+                by_definition(rest, path) || folders.map(|at| &path[at + 1..]).any(|it| by_definition(rest, it))
             }
             [b'*', b'*', rest @ ..] => (0..=path.len()).any(|at| by_definition(rest, &path[at..])),
             [b'*', rest @ ..] => {
                 let slash = path.iter().position(|byte| *byte == b'/');
                 (0..=slash.unwrap_or(path.len())).any(|at| by_definition(rest, &path[at..]))
             }
-            [b'?', rest @ ..] => path
-                .split_first()
-                .is_some_and(|(byte, path)| *byte != b'/' && by_definition(rest, path)),
-            [byte, rest @ ..] => path
-                .split_first()
-                .is_some_and(|(first, path)| first == byte && by_definition(rest, path)),
+            [b'?', rest @ ..] => {
+                path.split_first().is_some_and(|(byte, path)| *byte != b'/' && by_definition(rest, path))
+            }
+            [byte, rest @ ..] => {
+                path.split_first().is_some_and(|(first, path)| first == byte && by_definition(rest, path))
+            }
         }
     }
 

@@ -59,21 +59,13 @@ impl ReportedPins {
     /// [`NotPinned`] with the first difference.
     pub fn check(&self, party: &PinnedParty, kind: OrganismKind) -> Result<(), NotPinned> {
         let allows_any = |pinned, any| kind == OrganismKind::Development && pinned == any;
-        let is_listed =
-            party.builds_digest == self.builds || party.added_builds.contains(&self.builds);
+        let is_listed = party.builds_digest == self.builds || party.added_builds.contains(&self.builds);
         if !is_listed && !allows_any(party.builds_digest, any_build()) {
-            return Err(NotPinned::Builds {
-                pinned: party.latest_builds(),
-                given: self.builds,
-            });
+            return Err(NotPinned::Builds { pinned: party.latest_builds(), given: self.builds });
         }
-        let is_pinned =
-            party.policy_digest == self.policy || party.added_policies.contains(&self.policy);
+        let is_pinned = party.policy_digest == self.policy || party.added_policies.contains(&self.policy);
         if !is_pinned && !allows_any(party.policy_digest, any_policy()) {
-            return Err(NotPinned::Policy {
-                pinned: party.latest_policy(),
-                given: self.policy,
-            });
+            return Err(NotPinned::Policy { pinned: party.latest_policy(), given: self.policy });
         }
         Ok(())
     }
@@ -87,11 +79,8 @@ mod tests {
     #[test]
     fn only_pinned_builds_and_policies_run_in_production() {
         use OrganismKind::{Development, Production};
-        let process = ReportedPins {
-            build: Digest::of(b"build"),
-            builds: Digest::of(b"builds"),
-            policy: Digest::of(b"policy"),
-        };
+        let process =
+            ReportedPins { build: Digest::of(b"build"), builds: Digest::of(b"builds"), policy: Digest::of(b"policy") };
         let pins = |builds_digest, policy_digest| PinnedParty {
             name: "sentinel".parse().expect("a name"),
             key: SigningKey::from_seed([1; 32]).public_key(),
@@ -117,10 +106,6 @@ mod tests {
         let any = pins(any_build(), any_policy());
         assert_eq!(process.check(&any, Development), Ok(()));
         assert!(process.check(&any, Production).is_err());
-        assert!(
-            process
-                .check(&pins(builds, any_policy()), Production)
-                .is_err()
-        );
+        assert!(process.check(&pins(builds, any_policy()), Production).is_err());
     }
 }

@@ -84,10 +84,7 @@ macro_rules! planted_bugs {
 }
 
 #[cfg(test)]
-#[expect(
-    unreachable_pub,
-    reason = "the macro declares a list that a crate may show"
-)]
+#[expect(unreachable_pub, reason = "the macro declares a list that a crate may show")]
 mod tests {
     planted_bugs! {
         /// For these tests.

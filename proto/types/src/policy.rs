@@ -168,22 +168,13 @@ impl Policy {
     ///
     /// # Errors
     /// [`PolicyError`] if the policy must not be used.
-    pub fn new(
-        logs: Vec<VerifierKey>,
-        nodes: Group,
-        witnesses: Option<Group>,
-    ) -> Result<Policy, PolicyError> {
+    pub fn new(logs: Vec<VerifierKey>, nodes: Group, witnesses: Option<Group>) -> Result<Policy, PolicyError> {
         let origin = common_origin(&logs)?;
         if logs.len() != nodes.members.len() {
             let (logs, nodes) = (logs.len(), nodes.members.len());
             return Err(PolicyError::LogPerNode { logs, nodes });
         }
-        let policy = Policy {
-            origin,
-            logs,
-            nodes,
-            witnesses,
-        };
+        let policy = Policy { origin, logs, nodes, witnesses };
         policy.check_keys()?;
         policy.check_labels()?;
         check_majority(&policy.nodes)?;
@@ -200,30 +191,16 @@ impl Policy {
     ///
     /// # Errors
     /// [`PolicyError`], in particular for a production origin without witnesses.
-    pub fn of_roster(
-        origin: &Origin,
-        nodes: &[NodeKeys],
-        witnesses: &[WitnessKey],
-    ) -> Result<Policy, PolicyError> {
+    pub fn of_roster(origin: &Origin, nodes: &[NodeKeys], witnesses: &[WitnessKey]) -> Result<Policy, PolicyError> {
         let logs = nodes
             .iter()
             .map(|node| VerifierKey::new(origin.log_name(), Algorithm::Ed25519, node.log))
             .collect::<Result<_, _>>()?;
-        let cosigners = nodes
-            .iter()
-            .map(|node| (node.label.as_str(), node.cosigner));
-        let nodes = Group {
-            threshold: nodes.len() / 2 + 1,
-            members: named_members(origin, cosigners)?,
-        };
-        let keys = witnesses
-            .iter()
-            .map(|witness| (witness.label.as_str(), witness.key));
+        let cosigners = nodes.iter().map(|node| (node.label.as_str(), node.cosigner));
+        let nodes = Group { threshold: nodes.len() / 2 + 1, members: named_members(origin, cosigners)? };
+        let keys = witnesses.iter().map(|witness| (witness.label.as_str(), witness.key));
         let members = named_members(origin, keys)?;
-        let group = Group {
-            threshold: WITNESS_THRESHOLD_MIN,
-            members,
-        };
+        let group = Group { threshold: WITNESS_THRESHOLD_MIN, members };
         Policy::new(logs, nodes, (!witnesses.is_empty()).then_some(group))
     }
 
@@ -253,21 +230,15 @@ impl Policy {
         Policy::from_roster(origin, roster, self.witnesses.is_some())
     }
 
-    fn from_roster(
-        origin: &Origin,
-        roster: &RosterV1,
-        has_witnesses: bool,
-    ) -> Result<Policy, PolicyError> {
+    fn from_roster(origin: &Origin, roster: &RosterV1, has_witnesses: bool) -> Result<Policy, PolicyError> {
         let nodes = roster.voters().map(|node| NodeKeys {
             label: node.name.to_string(),
             log: node.log_key,
             cosigner: node.cosigner_key,
         });
         let verifiers = roster.verifiers.iter().filter(|_| has_witnesses);
-        let witnesses = verifiers.map(|verifier| WitnessKey {
-            label: verifier.verifier_id.to_string(),
-            key: verifier.witness_key,
-        });
+        let witnesses =
+            verifiers.map(|verifier| WitnessKey { label: verifier.verifier_id.to_string(), key: verifier.witness_key });
         let (nodes, witnesses): (Vec<_>, Vec<_>) = (nodes.collect(), witnesses.collect());
         Policy::of_roster(origin, &nodes, &witnesses)
     }
@@ -313,10 +284,7 @@ impl Policy {
     /// All keys of the policy, each with its name for error messages.
     fn keys(&self) -> impl Iterator<Item = (&str, &VerifierKey)> {
         let logs = self.logs.iter().map(|key| (key.name().as_str(), key));
-        logs.chain(
-            self.members()
-                .map(|member| (member.label.as_str(), &member.key)),
-        )
+        logs.chain(self.members().map(|member| (member.label.as_str(), &member.key)))
     }
 
     fn members(&self) -> impl Iterator<Item = &Member> {
@@ -338,9 +306,7 @@ impl Policy {
         }
         for member in self.members() {
             if member.key.algorithm() != Algorithm::Cosignature {
-                return Err(PolicyError::WrongAlgorithm {
-                    name: member.label.clone(),
-                });
+                return Err(PolicyError::WrongAlgorithm { name: member.label.clone() });
             }
         }
         Ok(())
@@ -350,9 +316,7 @@ impl Policy {
         let mut labels = BTreeSet::new();
         for Member { label, .. } in self.members() {
             if !parse::is_label(label) || !labels.insert(label) {
-                return Err(PolicyError::BadLabel {
-                    label: label.clone(),
-                });
+                return Err(PolicyError::BadLabel { label: label.clone() });
             }
         }
         Ok(())
@@ -366,33 +330,22 @@ fn named_members<'a>(
     keys.map(|(label, key)| {
         let name = origin.cosigner_name(label)?;
         let key = VerifierKey::new(name, Algorithm::Cosignature, key)?;
-        Ok(Member {
-            label: label.to_owned(),
-            key,
-        })
+        Ok(Member { label: label.to_owned(), key })
     })
     .collect()
 }
 
 fn common_origin(logs: &[VerifierKey]) -> Result<Origin, PolicyError> {
-    let first = logs
-        .first()
-        .ok_or(PolicyError::LogPerNode { logs: 0, nodes: 0 })?;
+    let first = logs.first().ok_or(PolicyError::LogPerNode { logs: 0, nodes: 0 })?;
     for log in logs {
         if log.name() != first.name() {
             return Err(PolicyError::BadOrigin);
         }
         if log.algorithm() != Algorithm::Ed25519 {
-            return Err(PolicyError::WrongAlgorithm {
-                name: log.name().to_string(),
-            });
+            return Err(PolicyError::WrongAlgorithm { name: log.name().to_string() });
         }
     }
-    first
-        .name()
-        .as_str()
-        .parse()
-        .map_err(|_| PolicyError::BadOrigin)
+    first.name().as_str().parse().map_err(|_| PolicyError::BadOrigin)
 }
 
 fn check_threshold(group: &Group) -> Result<(), PolicyError> {
@@ -430,21 +383,13 @@ fn check_witnesses(group: &Group) -> Result<(), PolicyError> {
 /// Writes the canonical text. [`Policy::parse`] reads it back to an equal policy.
 impl fmt::Display for Policy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.logs
-            .iter()
-            .try_for_each(|key| writeln!(f, "log {key}"))?;
+        self.logs.iter().try_for_each(|key| writeln!(f, "log {key}"))?;
         write_group(f, parse::NODES, &self.nodes)?;
         let Some(witnesses) = &self.witnesses else {
             return writeln!(f, "quorum {}", parse::NODES);
         };
         write_group(f, parse::WITNESSES, witnesses)?;
-        writeln!(
-            f,
-            "group {} all {} {}",
-            parse::BOTH,
-            parse::NODES,
-            parse::WITNESSES
-        )?;
+        writeln!(f, "group {} all {} {}", parse::BOTH, parse::NODES, parse::WITNESSES)?;
         writeln!(f, "quorum {}", parse::BOTH)
     }
 }
@@ -454,10 +399,7 @@ fn write_group(f: &mut fmt::Formatter<'_>, name: &str, group: &Group) -> fmt::Re
         writeln!(f, "witness {label} {key}")?;
     }
     write!(f, "group {name} {}", group.threshold)?;
-    group
-        .members
-        .iter()
-        .try_for_each(|member| write!(f, " {}", member.label))?;
+    group.members.iter().try_for_each(|member| write!(f, " {}", member.label))?;
     writeln!(f)
 }
 

@@ -60,22 +60,11 @@ impl ProvenEvent {
     ///
     /// # Errors
     /// [`NotProven`], as for [`ProvenEvent::of`].
-    pub fn with_proof(
-        receipt: &Receipt,
-        policy: &Policy,
-    ) -> Result<(ProvenEvent, Verified), NotProven> {
+    pub fn with_proof(receipt: &Receipt, policy: &Policy) -> Result<(ProvenEvent, Verified), NotProven> {
         let event = Event::from_canonical(&receipt.leaf)?;
-        let required_signers = if event.needs_witnesses() {
-            RequiredSigners::Quorum
-        } else {
-            RequiredSigners::Nodes
-        };
+        let required_signers = if event.needs_witnesses() { RequiredSigners::Quorum } else { RequiredSigners::Nodes };
         let verified = receipt::verify_for(receipt, policy, required_signers)?;
-        let proven = ProvenEvent {
-            event,
-            origin: verified.origin,
-            index: verified.index,
-        };
+        let proven = ProvenEvent { event, origin: verified.origin, index: verified.index };
         Ok((proven, verified))
     }
 
@@ -100,10 +89,7 @@ mod tests {
     use super::*;
     use crate::bytes::Digest;
     use crate::event::StateRootV1;
-    use crate::ids::{
-        GroundNumber, LatchNumber, MarkerNumber, OutboxEpoch, RosterEpoch, TickNumber,
-        TransactionId,
-    };
+    use crate::ids::{GroundNumber, LatchNumber, MarkerNumber, OutboxEpoch, RosterEpoch, TickNumber, TransactionId};
     use crate::merkle::leaf_hash;
     use crate::policy::fixtures::Organism;
     use crate::receipt::TlogProof;
@@ -126,11 +112,8 @@ mod tests {
         let proven = |event: &Event, witnesses: &[usize]| {
             let leaf = event.to_canonical();
             let checkpoint = organism.checkpoint(1, leaf_hash(&leaf));
-            let proof = TlogProof {
-                index: 0,
-                hashes: Vec::new(),
-                head: organism.head(&checkpoint, &[0, 1], witnesses),
-            };
+            let proof =
+                TlogProof { index: 0, hashes: Vec::new(), head: organism.head(&checkpoint, &[0, 1], witnesses) };
             ProvenEvent::of(&Receipt { leaf, proof }, &organism.policy()).is_ok()
         };
         let reset = Event::GroundsReset(vec![GroundNumber(1)]);
@@ -151,10 +134,7 @@ mod tests {
         };
         let changed = |revoked| Event::SubjectChanged(Box::new(subject(revoked)));
         assert!(!proven(&changed(None), &[0, 1]) && proven(&changed(None), &[0, 1, 2]));
-        assert!(
-            proven(&changed(Some(2)), &[]),
-            "a revocation needs no witnesses"
-        );
+        assert!(proven(&changed(Some(2)), &[]), "a revocation needs no witnesses");
         let root = StateRootV1 {
             authority_digest: crate::Digest::ZERO,
             term: 1,
@@ -162,10 +142,7 @@ mod tests {
             roster_epoch: RosterEpoch(1),
             size: 0,
         };
-        for event in [
-            Event::Ticked(TickNumber(1), 1, Vec::new()),
-            Event::StateRoot(root),
-        ] {
+        for event in [Event::Ticked(TickNumber(1), 1, Vec::new()), Event::StateRoot(root)] {
             assert!(proven(&event, &[]), "{}", event.word());
         }
     }

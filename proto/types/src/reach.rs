@@ -5,9 +5,7 @@
 
 use crate::ids::{MissionId, Name, SubjectId};
 use crate::limits::{LATEST_LEVEL, SCOPE_LEVEL};
-use crate::records::{
-    ActionClass, ClientIdentityV1, RedScope, ReleaseTermsV1, SovereignActionIntentV1,
-};
+use crate::records::{ActionClass, ClientIdentityV1, RedScope, ReleaseTermsV1, SovereignActionIntentV1};
 
 /// Everything by which a RED can name an act.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -39,9 +37,7 @@ impl<'a> Reach<'a> {
             intent: Some(intent),
             classes: intent.classes().collect(),
             missions: intent.mission_id_optional.iter().cloned().collect(),
-            realms: Name::new(intent.payload.resource().realm())
-                .into_iter()
-                .collect(),
+            realms: Name::new(intent.payload.resource().realm()).into_iter().collect(),
             parties: intent.roles().cloned().collect(),
             listed: Vec::new(),
         };

@@ -161,13 +161,8 @@ pub fn verify_for(
     policy: &Policy,
     required_signers: RequiredSigners,
 ) -> Result<Verified, ReceiptError> {
-    let TlogProof {
-        index,
-        hashes,
-        head,
-    } = &receipt.proof;
-    let Checkpoint { size, root, .. } =
-        Checkpoint::parse(head.text()).map_err(InvalidReceipt::from)?;
+    let TlogProof { index, hashes, head } = &receipt.proof;
+    let Checkpoint { size, root, .. } = Checkpoint::parse(head.text()).map_err(InvalidReceipt::from)?;
     let leaf = merkle::leaf_hash(&receipt.leaf);
     merkle::verify_inclusion(*index, size, &leaf, hashes, &root).map_err(InvalidReceipt::from)?;
     let accepted = policy.accept(head, required_signers)?;
@@ -199,20 +194,11 @@ impl Receipt {
         let leaf = leaf.and_then(decode_base64).filter(|leaf| !leaf.is_empty());
         let leaf = leaf.ok_or(InvalidReceipt::NoLeaf)?;
         let index = lines.next().and_then(|line| line.strip_prefix(INDEX));
-        let index = index
-            .and_then(decode_decimal)
-            .ok_or(InvalidReceipt::NoIndex)?;
+        let index = index.and_then(decode_decimal).ok_or(InvalidReceipt::NoIndex)?;
         let hashes = read_hashes(&mut lines)?;
         let head = Note::parse(lines.0)?;
         Checkpoint::parse(head.text())?;
-        Ok(Receipt {
-            leaf,
-            proof: TlogProof {
-                index,
-                hashes,
-                head,
-            },
-        })
+        Ok(Receipt { leaf, proof: TlogProof { index, hashes, head } })
     }
 }
 
@@ -223,9 +209,7 @@ fn read_hashes(lines: &mut Lines<'_>) -> Result<Vec<Digest>, InvalidReceipt> {
             "" => return Ok(hashes),
             _ if hashes.len() == PROOF_HASHES_MAX => return Err(InvalidReceipt::TooManyHashes),
             line => {
-                let bad = InvalidReceipt::BadHash {
-                    line: hashes.len() + 1,
-                };
+                let bad = InvalidReceipt::BadHash { line: hashes.len() + 1 };
                 hashes.push(decode_hash(line).ok_or(bad)?);
             }
         }
@@ -246,19 +230,9 @@ impl<'a> Lines<'a> {
 /// Writes the receipt file.
 impl fmt::Display for Receipt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let TlogProof {
-            index,
-            hashes,
-            head,
-        } = &self.proof;
-        writeln!(
-            f,
-            "{HEADER}\n{EXTRA}{}\n{INDEX}{index}",
-            encode_base64(&self.leaf)
-        )?;
-        hashes
-            .iter()
-            .try_for_each(|hash| writeln!(f, "{}", encode_base64(&hash.0)))?;
+        let TlogProof { index, hashes, head } = &self.proof;
+        writeln!(f, "{HEADER}\n{EXTRA}{}\n{INDEX}{index}", encode_base64(&self.leaf))?;
+        hashes.iter().try_for_each(|hash| writeln!(f, "{}", encode_base64(&hash.0)))?;
         write!(f, "\n{head}")
     }
 }

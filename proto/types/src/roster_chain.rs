@@ -83,11 +83,7 @@ pub struct RosterChain {
 impl From<TrustedRoster> for RosterChain {
     /// A chain that starts at a trusted roster and has no links.
     fn from(first: TrustedRoster) -> RosterChain {
-        RosterChain {
-            rosters: Vec::new(),
-            links: Vec::new(),
-            last: first,
-        }
+        RosterChain { rosters: Vec::new(), links: Vec::new(), last: first }
     }
 }
 

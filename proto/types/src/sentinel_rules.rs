@@ -34,13 +34,8 @@ impl AddedPinV1 {
     /// are none, if the policies differ in anything else, or if a text is ambiguous.
     pub fn added_repositories(&self) -> Option<Vec<&str>> {
         let (earlier, later) = (read(&self.earlier.0)?, read(&self.later.0)?);
-        let only_adds =
-            earlier.other_lines == later.other_lines && earlier.allowed.is_subset(&later.allowed);
-        let new: Vec<&str> = later
-            .allowed
-            .difference(&earlier.allowed)
-            .copied()
-            .collect();
+        let only_adds = earlier.other_lines == later.other_lines && earlier.allowed.is_subset(&later.allowed);
+        let new: Vec<&str> = later.allowed.difference(&earlier.allowed).copied().collect();
         (only_adds && !new.is_empty()).then_some(new)
     }
 
@@ -83,10 +78,7 @@ fn read(policy: &[u8]) -> Option<PolicyText<'_>> {
             }
         }
     }
-    Some(PolicyText {
-        allowed,
-        other_lines,
-    })
+    Some(PolicyText { allowed, other_lines })
 }
 
 /// The text between the quotes. `None` if the value is not exactly one string without escapes.
@@ -102,8 +94,7 @@ mod tests {
     use crate::bytes::Bytes;
 
     const NOTHING: &str = "tripwires = []\nsignals = []\n\n[rules]\nevidence_min = 1\n";
-    const ONE: &str =
-        "tripwires = []\nsignals = []\n\n[rules]\nallowed = [\"a:r/\"]\nevidence_min = 1\n";
+    const ONE: &str = "tripwires = []\nsignals = []\n\n[rules]\nallowed = [\"a:r/\"]\nevidence_min = 1\n";
     const TWO: &str = "tripwires = []\nsignals = []\n\n[rules]\nallowed = [\n    \"a:r/\",\n    \
                        \"b:r/[x]\",\n]\nevidence_min = 1\n";
 
@@ -147,25 +138,14 @@ mod tests {
     #[test]
     fn a_value_cannot_pass_for_a_line() {
         let with = |value: &str| TWO.replace("\"b:r/[x]\"", value);
-        for value in [
-            "'b\"'",
-            "\"b\\\"\"",
-            "\"b\", \"c\"",
-            "\"b\"]",
-            "\"b\t\"",
-            "\"\"\"\nb\"\"\"",
-            "'''\nb'''",
-            "b",
-            "\"",
-        ] {
+        for value in
+            ["'b\"'", "\"b\\\"\"", "\"b\", \"c\"", "\"b\"]", "\"b\t\"", "\"\"\"\nb\"\"\"", "'''\nb'''", "b", "\""]
+        {
             assert_eq!(added(ONE, &with(value)), None, "{value}");
         }
         // The longer list is part of a string in another setting.
         let hidden = |list: &str| format!("[rules]\nforbidden = \"\"\"\n{list}\n\"\"\"\n");
-        let (one, two) = (
-            "allowed = [\"a\"]",
-            "allowed = [\n    \"a\",\n    \"b\",\n]",
-        );
+        let (one, two) = ("allowed = [\"a\"]", "allowed = [\n    \"a\",\n    \"b\",\n]");
         assert_eq!(added(&hidden(one), &hidden(two)), None);
         let twice = format!("{ONE}allowed = [\"b\"]\n");
         assert_eq!(added(ONE, &twice), None);

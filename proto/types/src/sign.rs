@@ -40,8 +40,7 @@ pub fn verify(key: &PublicKey, message: &[u8], signature: &Signature) -> Result<
     let key = acceptable(key).ok_or(BadSignature)?;
     // `verify_strict` refuses an R of small order. It also compares the bytes of R with the
     // canonical bytes of the expected point, so another encoding of R cannot pass.
-    key.verify_strict(message, &ed25519_dalek::Signature::from_bytes(&signature.0))
-        .map_err(|_| BadSignature)
+    key.verify_strict(message, &ed25519_dalek::Signature::from_bytes(&signature.0)).map_err(|_| BadSignature)
 }
 
 /// Checks that `key` is allowed in a configuration, a roster or a registry.
@@ -163,11 +162,7 @@ pub fn sign_authored(key: &SigningKey, body: &[u8]) -> Signature {
 ///
 /// # Errors
 /// [`BadSignature`] unless `key` has signed exactly these bytes as a record for the brain.
-pub fn verify_authored(
-    key: &PublicKey,
-    body: &[u8],
-    signature: &Signature,
-) -> Result<(), BadSignature> {
+pub fn verify_authored(key: &PublicKey, body: &[u8], signature: &Signature) -> Result<(), BadSignature> {
     verify(key, &authored_preimage(body), signature)
 }
 
@@ -206,12 +201,7 @@ impl Envelope {
     pub fn seal<T: Record>(scope: Scope, key: &SigningKey, record: &T) -> Envelope {
         let body = record.to_canonical();
         let signature = key.sign(&preimage(T::TYPE, &scope, &Digest::of(&body)));
-        Envelope {
-            scope,
-            key: key.public_key(),
-            body: Bytes(body),
-            signature,
-        }
+        Envelope { scope, key: key.public_key(), body: Bytes(body), signature }
     }
 
     /// SHA-256 of the body: the record's digest.
@@ -232,16 +222,8 @@ impl Envelope {
     /// canonical encoding of a `T`.
     pub fn open<T: Record>(&self) -> Result<Signed<T>, OpenError> {
         let digest = self.digest();
-        verify(
-            &self.key,
-            &preimage(T::TYPE, &self.scope, &digest),
-            &self.signature,
-        )?;
-        Ok(Signed {
-            record: T::from_canonical(&self.body.0)?,
-            envelope: self.clone(),
-            digest,
-        })
+        verify(&self.key, &preimage(T::TYPE, &self.scope, &digest), &self.signature)?;
+        Ok(Signed { record: T::from_canonical(&self.body.0)?, envelope: self.clone(), digest })
     }
 
     /// Checks only the signature. Use this for records that count even if they cannot be decoded: a
@@ -251,11 +233,7 @@ impl Envelope {
     /// [`BadSignature`] if the signature is not valid for `T`'s kind and the named key.
     pub fn open_leniently<T: Record>(&self) -> Result<SignedBytes, BadSignature> {
         let digest = self.digest();
-        verify(
-            &self.key,
-            &preimage(T::TYPE, &self.scope, &digest),
-            &self.signature,
-        )?;
+        verify(&self.key, &preimage(T::TYPE, &self.scope, &digest), &self.signature)?;
         Ok(SignedBytes(self.clone()))
     }
 }

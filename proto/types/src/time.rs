@@ -19,11 +19,7 @@ fn civil(days: u64) -> (u64, u64, u64) {
     let day_of_year = day_of_era - (365 * year + year / 4 - year / 100);
     let months_since_march = (5 * day_of_year + 2) / 153;
     let day = day_of_year - (153 * months_since_march + 2) / 5 + 1;
-    let month = if months_since_march < 10 {
-        months_since_march + 3
-    } else {
-        months_since_march - 9
-    };
+    let month = if months_since_march < 10 { months_since_march + 3 } else { months_since_march - 9 };
     (era * 400 + year + u64::from(month <= 2), month, day)
 }
 

@@ -49,14 +49,8 @@ impl Frontier {
 
     /// The frontier of the first `size` leaves, from stored nodes. `fetch` is called at most 63
     /// times, however many leaves there are. `None` if a node is missing.
-    pub fn restore(
-        size: u64,
-        fetch: &mut dyn FnMut(NodeIndex) -> Option<Digest>,
-    ) -> Option<Frontier> {
-        let all = Span {
-            start: 0,
-            len: size,
-        };
+    pub fn restore(size: u64, fetch: &mut dyn FnMut(NodeIndex) -> Option<Digest>) -> Option<Frontier> {
+        let all = Span { start: 0, len: size };
         let peaks = all.peaks(fetch)?;
         Some(Frontier { size, peaks })
     }
@@ -69,19 +63,13 @@ impl Frontier {
     /// Appends the leaf with hash `leaf`. Pushes every subtree that it completes onto `out`, the
     /// leaf itself first.
     pub fn append(&mut self, leaf: Digest, out: &mut Vec<(NodeIndex, Digest)>) {
-        let mut node = NodeIndex {
-            level: 0,
-            index: self.size,
-        };
+        let mut node = NodeIndex { level: 0, index: self.size };
         let mut hash = leaf;
         out.push((node, hash));
         while node.index & 1 == 1 {
             let Some(left) = self.peaks.pop() else { break };
             hash = node_hash(&left, &hash);
-            node = NodeIndex {
-                level: node.level + 1,
-                index: node.index >> 1,
-            };
+            node = NodeIndex { level: node.level + 1, index: node.index >> 1 };
             out.push((node, hash));
         }
         self.peaks.push(hash);
@@ -99,11 +87,7 @@ impl Frontier {
 }
 
 impl<C> Encode<C> for Frontier {
-    fn encode<W: encode::Write>(
-        &self,
-        e: &mut Encoder<W>,
-        ctx: &mut C,
-    ) -> Result<(), encode::Error<W::Error>> {
+    fn encode<W: encode::Write>(&self, e: &mut Encoder<W>, ctx: &mut C) -> Result<(), encode::Error<W::Error>> {
         e.map(2)?.u8(0)?.u64(self.size)?.u8(1)?;
         self.peaks.encode(e, ctx)
     }
@@ -142,10 +126,7 @@ pub fn inclusion_proof(
         return None;
     }
     let mut proof = Vec::new();
-    let mut span = Span {
-        start: 0,
-        len: size,
-    };
+    let mut span = Span { start: 0, len: size };
     while span.len > 1 {
         let (left, right) = span.split();
         let sibling = if index < right.start {
@@ -211,17 +192,8 @@ impl Span {
     /// Splits the span at the largest power of two below `len`. `len` is at least 2.
     fn split(self) -> (Span, Span) {
         let left = 1 << (self.len - 1).ilog2();
-        let right = Span {
-            start: self.start + left,
-            len: self.len - left,
-        };
-        (
-            Span {
-                start: self.start,
-                len: left,
-            },
-            right,
-        )
+        let right = Span { start: self.start + left, len: self.len - left };
+        (Span { start: self.start, len: left }, right)
     }
 
     /// Roots of the complete subtrees that make up the span, largest first.
@@ -231,10 +203,7 @@ impl Span {
         while len > 0 {
             let level = len.ilog2();
             let level_byte = u8::try_from(level).ok()?;
-            complete.push(fetch(NodeIndex {
-                level: level_byte,
-                index: start >> level,
-            })?);
+            complete.push(fetch(NodeIndex { level: level_byte, index: start >> level })?);
             start += 1 << level;
             len -= 1 << level;
         }

@@ -11,12 +11,7 @@ fn page() -> String {
          | code | what it means | what you can do |\n|---|---|---|\n",
     );
     for refusal in Refusal::ALL {
-        page += &format!(
-            "| `{}` | {} | {} |\n",
-            refusal.code(),
-            refusal.what(),
-            refusal.hint()
-        );
+        page += &format!("| `{}` | {} | {} |\n", refusal.code(), refusal.what(), refusal.hint());
     }
     page
 }

@@ -46,9 +46,7 @@ impl Vector {
 fn from_hex(text: &str) -> Vec<u8> {
     assert!(text.len().is_multiple_of(2), "hex: {text}");
     let pairs = (0..text.len()).step_by(2).map(|at| &text[at..at + 2]);
-    pairs
-        .map(|pair| u8::from_str_radix(pair, 16).expect("hex"))
-        .collect()
+    pairs.map(|pair| u8::from_str_radix(pair, 16).expect("hex")).collect()
 }
 
 fn vector(line: &'static str) -> Vector {
@@ -65,34 +63,20 @@ fn vector(line: &'static str) -> Vector {
         key: from_hex(key).try_into().expect("32 bytes"),
         message: from_hex(message),
         signature: from_hex(signature),
-        verdicts: Verdicts {
-            strict,
-            lax,
-            cofactored,
-            openssl,
-            sodium,
-        },
+        verdicts: Verdicts { strict, lax, cofactored, openssl, sodium },
     }
 }
 
 fn vectors() -> Vec<Vector> {
     let lines = include_str!("frozen/ed25519.txt").lines();
-    lines
-        .filter(|line| !line.starts_with('#'))
-        .map(vector)
-        .collect()
+    lines.filter(|line| !line.starts_with('#')).map(vector).collect()
 }
 
 #[test]
 fn every_vector_gets_the_verdict_of_the_strict_rule() {
     let vectors = vectors();
     for vector in &vectors {
-        assert_eq!(
-            vector.is_accepted(),
-            vector.verdicts.strict,
-            "{}",
-            vector.name
-        );
+        assert_eq!(vector.is_accepted(), vector.verdicts.strict, "{}", vector.name);
     }
     let accepted = vectors.iter().filter(|vector| vector.is_accepted()).count();
     assert_eq!((vectors.len(), accepted), (517, 133));
@@ -102,13 +86,7 @@ fn every_vector_gets_the_verdict_of_the_strict_rule() {
 #[test]
 fn what_is_accepted_here_is_accepted_by_every_other_verifier() {
     for vector in vectors().iter().filter(|vector| vector.is_accepted()) {
-        let all = Verdicts {
-            strict: true,
-            lax: true,
-            cofactored: true,
-            openssl: true,
-            sodium: true,
-        };
+        let all = Verdicts { strict: true, lax: true, cofactored: true, openssl: true, sodium: true };
         assert_eq!(vector.verdicts, all, "{}", vector.name);
         assert!(vector.is_accepted_by_lenient_check(), "{}", vector.name);
     }
@@ -134,9 +112,7 @@ fn what_only_a_lenient_verifier_accepts_is_refused() {
 /// A signature of a small-order key is valid for every message, so no such key is accepted.
 #[test]
 fn no_key_of_small_order_or_of_another_spelling_is_acceptable() {
-    let keys = vectors()
-        .into_iter()
-        .filter(|it| it.name.starts_with("A=T"));
+    let keys = vectors().into_iter().filter(|it| it.name.starts_with("A=T"));
     let keys: std::collections::BTreeSet<[u8; 32]> = keys.map(|vector| vector.key).collect();
     assert_eq!(keys.len(), 14);
     for key in keys {

@@ -28,5 +28,4 @@ pub mod v1 {
 }
 
 /// The compiled descriptors of package `redlatch.v1`, for gRPC reflection.
-pub const FILE_DESCRIPTOR_SET: &[u8] =
-    include_bytes!(concat!(env!("OUT_DIR"), "/redlatch_descriptor.bin"));
+pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/redlatch_descriptor.bin"));

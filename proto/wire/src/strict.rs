@@ -69,9 +69,7 @@ pub fn exact<U: Message + Default>(bytes: &[u8]) -> Result<U, Status> {
     if message.encoded_len() == bytes.len() && message.encode_to_vec() == bytes {
         Ok(message)
     } else {
-        Err(refuse(
-            "a field is unknown here, repeated, out of order or not in its shortest form".into(),
-        ))
+        Err(refuse("a field is unknown here, repeated, out of order or not in its shortest form".into()))
     }
 }
 
@@ -81,10 +79,7 @@ mod tests {
     use crate::v1::SubmitRequest;
 
     fn request() -> SubmitRequest {
-        SubmitRequest {
-            command: vec![0xaa, 0xbb],
-            receipt_wait_ms: 7,
-        }
+        SubmitRequest { command: vec![0xaa, 0xbb], receipt_wait_ms: 7 }
     }
 
     #[test]
@@ -94,26 +89,12 @@ mod tests {
         assert_eq!(exact::<SubmitRequest>(&good).unwrap(), request());
         let others: &[(&str, &[u8])] = &[
             ("reordered", &[0x10, 0x07, 0x0a, 0x02, 0xaa, 0xbb]),
-            (
-                "over-long varint",
-                &[0x0a, 0x02, 0xaa, 0xbb, 0x10, 0x87, 0x00],
-            ),
-            (
-                "repeated",
-                &[0x0a, 0x02, 0xaa, 0xbb, 0x10, 0x09, 0x10, 0x07],
-            ),
-            (
-                "unknown field 99",
-                &[0x0a, 0x02, 0xaa, 0xbb, 0x10, 0x07, 0x98, 0x06, 0x01],
-            ),
+            ("over-long varint", &[0x0a, 0x02, 0xaa, 0xbb, 0x10, 0x87, 0x00]),
+            ("repeated", &[0x0a, 0x02, 0xaa, 0xbb, 0x10, 0x09, 0x10, 0x07]),
+            ("unknown field 99", &[0x0a, 0x02, 0xaa, 0xbb, 0x10, 0x07, 0x98, 0x06, 0x01]),
             ("explicit default", &[0x0a, 0x02, 0xaa, 0xbb, 0x10, 0x00]),
             ("empty group", &[0x0a, 0x02, 0xaa, 0xbb, 0x1b, 0x1c]),
-            (
-                "endless varint",
-                &[
-                    0x10, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f,
-                ],
-            ),
+            ("endless varint", &[0x10, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f]),
             ("truncated", &[0x0a, 0x02, 0xaa]),
             ("wrong wire type", &[0x0d, 0x00, 0x00, 0x00, 0x00]),
         ];

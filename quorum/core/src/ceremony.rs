@@ -103,15 +103,12 @@ impl Ceremony {
         if known.is_some() {
             return Err(CeremonyFault::BegunBefore);
         }
-        if id.roster_epoch != terms.roster().roster_epoch
-            || id.quorum_key_epoch != terms.next_key_epoch()
-        {
+        if id.roster_epoch != terms.roster().roster_epoch || id.quorum_key_epoch != terms.next_key_epoch() {
             return Err(CeremonyFault::StaleRoster);
         }
-        let own_identifier =
-            group::identifier(seat.identifier).map_err(|_| CeremonyFault::BadResult)?;
-        let (secret, package) = dkg::part1(own_identifier, MEMBERS, THRESHOLD, rng)
-            .map_err(|_| CeremonyFault::BadResult)?;
+        let own_identifier = group::identifier(seat.identifier).map_err(|_| CeremonyFault::BadResult)?;
+        let (secret, package) =
+            dkg::part1(own_identifier, MEMBERS, THRESHOLD, rng).map_err(|_| CeremonyFault::BadResult)?;
         let message = round1_message(&seat, id, &package).ok_or(CeremonyFault::BadResult)?;
         let envelope = Envelope::seal(terms.scope(), &seat.key, &message);
         let own_message = envelope.open().map_err(|_| CeremonyFault::BadResult)?;
@@ -151,10 +148,7 @@ impl Ceremony {
     ///
     /// # Errors
     /// [`CeremonyFault`]. A message that the named member did not sign is ignored.
-    pub fn handle_round1(
-        &mut self,
-        envelope: &Envelope,
-    ) -> Result<Vec<CeremonyEffect>, CeremonyFault> {
+    pub fn handle_round1(&mut self, envelope: &Envelope) -> Result<Vec<CeremonyEffect>, CeremonyFault> {
         let signed: Signed<CeremonyRound1V1> = self.open(envelope)?;
         let message = signed.record();
         let member = self.member(&signed, message.identifier)?;
@@ -189,8 +183,7 @@ impl Ceremony {
     /// [`CeremonyFault`]. It is [`CeremonyFault::TooEarly`] until this participant has completed
     /// round 1.
     pub fn handle_round2(&mut self, message: &[u8]) -> Result<Vec<CeremonyEffect>, CeremonyFault> {
-        let envelope =
-            Envelope::from_canonical(message).map_err(|_| CeremonyFault::NotCanonical)?;
+        let envelope = Envelope::from_canonical(message).map_err(|_| CeremonyFault::NotCanonical)?;
         let signed: Signed<CeremonyRound2V1> = self.open(&envelope)?;
         let message = signed.record();
         let member = self.member(&signed, message.sender)?;
@@ -268,15 +261,9 @@ impl Ceremony {
     /// Digest of the four round-1 messages. Members compare it, so that one cannot send different
     /// messages to different members.
     fn round1_digest(&self) -> Digest {
-        let lines: Vec<(u16, Digest)> = self
-            .round1
-            .iter()
-            .map(|(member, message)| (*member, message.digest()))
-            .collect();
-        Digest::of_parts(&[
-            b"redlatch/v1/ceremony-round-1\0",
-            &(self.id, lines).to_canonical(),
-        ])
+        let lines: Vec<(u16, Digest)> =
+            self.round1.iter().map(|(member, message)| (*member, message.digest())).collect();
+        Digest::of_parts(&[b"redlatch/v1/ceremony-round-1\0", &(self.id, lines).to_canonical()])
     }
 
     /// The round-1 packages of the other members, decoded.
@@ -316,10 +303,7 @@ impl Ceremony {
                 share: Bytes(package.signing_share().serialize()),
             };
             let envelope = Envelope::seal(self.terms.scope(), &self.seat.key, &message);
-            effects.push(CeremonyEffect::Tell {
-                to,
-                message: Zeroizing::new(envelope.to_canonical()),
-            });
+            effects.push(CeremonyEffect::Tell { to, message: Zeroizing::new(envelope.to_canonical()) });
         }
         Ok(effects)
     }
@@ -347,8 +331,7 @@ impl Ceremony {
             let share = SigningShare::deserialize(share).map_err(bad)?;
             received.insert(identifier, dkg::round2::Package::new(share));
         }
-        let (package, keys) =
-            dkg::part3(secret, &self.other_packages()?, &received).map_err(blame)?;
+        let (package, keys) = dkg::part3(secret, &self.other_packages()?, &received).map_err(blame)?;
         let bad = |_| CeremonyFault::BadResult;
         let public = PublicKeyPackageV1 {
             quorum_key_epoch: self.id.quorum_key_epoch,
@@ -370,26 +353,11 @@ impl Ceremony {
 
     /// Stores the share together with the boot record that names its epoch, in one write. Then
     /// confirms the ceremony.
-    fn store_and_confirm(
-        &self,
-        share: &InactiveShare,
-    ) -> Result<Vec<CeremonyEffect>, CeremonyFault> {
-        let confirmation = share
-            .confirm(&self.terms, &self.seat)
-            .map_err(|_| CeremonyFault::BadResult)?;
-        let boot = BootRecordV1 {
-            key_epoch: self.boot.key_epoch.max(share.epoch()),
-            ..self.boot.clone()
-        };
-        let row = ShareRow {
-            quorum_key_epoch: share.epoch(),
-            group_key: share.group_key(),
-            bytes: share.to_bytes(),
-        };
-        Ok(vec![
-            CeremonyEffect::Persist(vec![Row::Share(row), Row::Boot(boot)]),
-            CeremonyEffect::Confirm(confirmation),
-        ])
+    fn store_and_confirm(&self, share: &InactiveShare) -> Result<Vec<CeremonyEffect>, CeremonyFault> {
+        let confirmation = share.confirm(&self.terms, &self.seat).map_err(|_| CeremonyFault::BadResult)?;
+        let boot = BootRecordV1 { key_epoch: self.boot.key_epoch.max(share.epoch()), ..self.boot.clone() };
+        let row = ShareRow { quorum_key_epoch: share.epoch(), group_key: share.group_key(), bytes: share.to_bytes() };
+        Ok(vec![CeremonyEffect::Persist(vec![Row::Share(row), Row::Boot(boot)]), CeremonyEffect::Confirm(confirmation)])
     }
 
     /// Digest over all round-1 messages, the group key, the organism and the epochs. All four
@@ -402,18 +370,10 @@ impl Ceremony {
 
 /// Names the member that caused an error of the FROST library, if there is one.
 fn blame(error: frost_ed25519::Error) -> CeremonyFault {
-    error
-        .culprits()
-        .into_iter()
-        .find_map(group::number)
-        .map_or(CeremonyFault::BadResult, CeremonyFault::BadPackage)
+    error.culprits().into_iter().find_map(group::number).map_or(CeremonyFault::BadResult, CeremonyFault::BadPackage)
 }
 
-fn round1_message(
-    seat: &OwnSeat,
-    ceremony: CeremonyId,
-    package: &dkg::round1::Package,
-) -> Option<CeremonyRound1V1> {
+fn round1_message(seat: &OwnSeat, ceremony: CeremonyId, package: &dkg::round1::Package) -> Option<CeremonyRound1V1> {
     let commitment = package.commitment().serialize().ok()?;
     let proof = package.proof_of_knowledge().serialize().ok()?;
     Some(CeremonyRound1V1 {

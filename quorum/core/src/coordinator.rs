@@ -87,15 +87,8 @@ impl Coordinator {
             return Err(AnswerFault::OtherKey);
         }
         let keys = group::public_key_package(keys).map_err(|_| AnswerFault::OtherKey)?;
-        let mut steps: Vec<Step> = terms
-            .roster()
-            .verifiers
-            .iter()
-            .map(|v| Step::Ask {
-                to: v.verifier_id.clone(),
-                term,
-            })
-            .collect();
+        let mut steps: Vec<Step> =
+            terms.roster().verifiers.iter().map(|v| Step::Ask { to: v.verifier_id.clone(), term }).collect();
         steps.push(Step::Sentinel);
         let coordinator = Coordinator {
             terms,
@@ -183,9 +176,7 @@ impl Coordinator {
         }
         self.refused.remove(from);
         if let Some(opened) = &answer.opened_sheet {
-            self.claimed_sheets
-                .entry(from.clone())
-                .or_insert_with(|| opened.clone());
+            self.claimed_sheets.entry(from.clone()).or_insert_with(|| opened.clone());
         }
         let issue = |it: &Signed<SigningCommitmentsV1>| it.record().issue;
         let is_newer = commitments.as_ref().map(issue) > self.issues.get(&member).map(issue);
@@ -213,13 +204,7 @@ impl Coordinator {
 
     /// Takes a verifier's refusal of `request`. The driver also calls this if the verifier could
     /// not be reached.
-    pub fn handle_refusal(
-        &mut self,
-        from: &VerifierId,
-        request: Request,
-        refusal: Refusal,
-        now: u64,
-    ) -> Vec<Step> {
+    pub fn handle_refusal(&mut self, from: &VerifierId, request: Request, refusal: Refusal, now: u64) -> Vec<Step> {
         let Some(member) = self.member(from).filter(|_| !self.over) else {
             return Vec::new();
         };
@@ -245,13 +230,8 @@ impl Coordinator {
     ///
     /// # Errors
     /// [`AnswerFault::NotAVerdict`]. The verdict is then ignored.
-    pub fn handle_verdict(
-        &mut self,
-        verdict: &Envelope,
-        now: u64,
-    ) -> Result<Vec<Step>, AnswerFault> {
-        let signed: Signed<SentinelVerdictV1> =
-            verdict.open().map_err(|_| AnswerFault::NotAVerdict)?;
+    pub fn handle_verdict(&mut self, verdict: &Envelope, now: u64) -> Result<Vec<Step>, AnswerFault> {
+        let signed: Signed<SentinelVerdictV1> = verdict.open().map_err(|_| AnswerFault::NotAVerdict)?;
         let by_the_sentinel = *signed.key() == self.terms.roster().sentinel.key
             && *signed.scope() == self.terms.scope()
             && signed.record().intent_digest == self.frozen.digest();
@@ -309,11 +289,7 @@ impl Coordinator {
     }
 
     fn ballot_intent(&self) -> BallotIntent<'_> {
-        BallotIntent {
-            intent: self.frozen.intent(),
-            digest: self.frozen.digest(),
-            frozen_at: self.frozen.state_time(),
-        }
+        BallotIntent { intent: self.frozen.intent(), digest: self.frozen.digest(), frozen_at: self.frozen.state_time() }
     }
 
     /// The number of a verifier in the roster, which is also its FROST identifier.

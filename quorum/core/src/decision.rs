@@ -8,8 +8,8 @@
 
 use redlatch_types::limits::VERDICT_TTL_MS_MAX;
 use redlatch_types::records::{
-    AgentQuorumDecisionV1, CommonBindingSet, CountedVote, SealSheetV1, SentinelVerdictV1,
-    SovereignActionIntentV1, Verdict,
+    AgentQuorumDecisionV1, CommonBindingSet, CountedVote, SealSheetV1, SentinelVerdictV1, SovereignActionIntentV1,
+    Verdict,
 };
 use redlatch_types::sign::{Record, preimage};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, Signature, Signed};
@@ -56,21 +56,15 @@ pub fn check_green(
         && verdict.intent_core_ref == ballot_intent.digest
         && verdict.intent_canonicalization_version == intent.intent_canonicalization_version
         && verdict.sentinel_identity_key_binary_policy_digest == sentinel.pin_digest()
-        && verdict.metric_evidence_rollback_digest
-            == intent.metric_evidence_rollout_rollback_digest
+        && verdict.metric_evidence_rollback_digest == intent.metric_evidence_rollout_rollback_digest
         && verdict.risk_scope_digest == intent.risk_scope_digest
         && verdict.candidate_digest_optional == intent.candidate_digest_optional
         && verdict.constitution_epoch == intent.constitution_epoch
         && verdict.autonomy_epoch == intent.autonomy_epoch;
     let is_in_time = verdict.issued_at >= ballot_intent.frozen_at
         && verdict.expires_at > now
-        && verdict
-            .expires_at
-            .checked_sub(verdict.issued_at)
-            .is_some_and(|lifetime| lifetime <= VERDICT_TTL_MS_MAX);
-    (is_by_sentinel && is_about_intent && is_in_time)
-        .then_some(())
-        .ok_or(NoGreen)
+        && verdict.expires_at.checked_sub(verdict.issued_at).is_some_and(|lifetime| lifetime <= VERDICT_TTL_MS_MAX);
+    (is_by_sentinel && is_about_intent && is_in_time).then_some(()).ok_or(NoGreen)
 }
 
 /// The decision record for these counted votes. `subset` names the three verifiers that sign it.
@@ -92,11 +86,7 @@ pub fn build_decision(
     Some(AgentQuorumDecisionV1 {
         binding: CommonBindingSet::of(intent, ballot_intent.digest),
         executor_subject_id: intent.executor_subject_id_optional.clone()?,
-        four_verifier_principals: spec
-            .four_voting_verifier_principals
-            .iter()
-            .map(|s| s.verifier_id.clone())
-            .collect(),
+        four_verifier_principals: spec.four_voting_verifier_principals.iter().map(|s| s.verifier_id.clone()).collect(),
         unopened_seals: sheet.unopened(&counted),
         signed_votes_dissents: counted,
         sentinel_verdict_digest: green.digest(),
@@ -122,11 +112,7 @@ pub fn message(terms: &Terms, decision: &AgentQuorumDecisionV1) -> Vec<u8> {
 }
 
 /// The decision with the quorum's signature. `None` if the quorum has no key.
-pub fn envelope(
-    terms: &Terms,
-    decision: &AgentQuorumDecisionV1,
-    signature: Signature,
-) -> Option<Envelope> {
+pub fn envelope(terms: &Terms, decision: &AgentQuorumDecisionV1, signature: Signature) -> Option<Envelope> {
     Some(Envelope {
         scope: terms.scope(),
         key: terms.quorum_key()?.group_key,

@@ -50,60 +50,38 @@ thread_local! {
 
 /// The public key package of a record. It must have exactly the four members. The threshold is
 /// three.
-pub(crate) fn public_key_package(
-    record: &PublicKeyPackageV1,
-) -> Result<PublicKeyPackage, NotOfTheGroup> {
+pub(crate) fn public_key_package(record: &PublicKeyPackageV1) -> Result<PublicKeyPackage, NotOfTheGroup> {
     DECODED.with_borrow_mut(|last| match last {
         Some((known, package)) if known == record => Ok(package.clone()),
-        _ => Ok(last
-            .insert((record.clone(), decode_package(record)?))
-            .1
-            .clone()),
+        _ => Ok(last.insert((record.clone(), decode_package(record)?)).1.clone()),
     })
 }
 
 fn decode_package(record: &PublicKeyPackageV1) -> Result<PublicKeyPackage, NotOfTheGroup> {
-    let numbers: Vec<u16> = record
-        .verifying_shares
-        .iter()
-        .map(|s| s.identifier)
-        .collect();
+    let numbers: Vec<u16> = record.verifying_shares.iter().map(|s| s.identifier).collect();
     if numbers != [1, 2, 3, 4] {
         return Err(NotOfTheGroup);
     }
     let mut shares = BTreeMap::new();
     for line in &record.verifying_shares {
-        shares.insert(
-            identifier(line.identifier)?,
-            VerifyingShare::deserialize(&line.share.0)?,
-        );
+        shares.insert(identifier(line.identifier)?, VerifyingShare::deserialize(&line.share.0)?);
     }
     let key = VerifyingKey::deserialize(&record.group_key.0)?;
     Ok(PublicKeyPackage::new(shares, key, Some(THRESHOLD)))
 }
 
 /// The four public shares as lines of a record, in ascending order.
-pub(crate) fn verifying_shares(
-    package: &PublicKeyPackage,
-) -> Result<Vec<VerifyingShareV1>, NotOfTheGroup> {
+pub(crate) fn verifying_shares(package: &PublicKeyPackage) -> Result<Vec<VerifyingShareV1>, NotOfTheGroup> {
     let mut lines = Vec::new();
     for member in 1..=MEMBERS {
-        let share = package
-            .verifying_shares()
-            .get(&identifier(member)?)
-            .ok_or(NotOfTheGroup)?;
-        lines.push(VerifyingShareV1 {
-            identifier: member,
-            share: Bytes(share.serialize()?),
-        });
+        let share = package.verifying_shares().get(&identifier(member)?).ok_or(NotOfTheGroup)?;
+        lines.push(VerifyingShareV1 { identifier: member, share: Bytes(share.serialize()?) });
     }
     Ok(lines)
 }
 
 /// The four public shares as points of the curve.
-pub(crate) fn points(
-    record: &PublicKeyPackageV1,
-) -> Result<BTreeMap<u16, EdwardsPoint>, NotOfTheGroup> {
+pub(crate) fn points(record: &PublicKeyPackageV1) -> Result<BTreeMap<u16, EdwardsPoint>, NotOfTheGroup> {
     let point = |line: &VerifyingShareV1| {
         let bytes = CompressedEdwardsY::from_slice(&line.share.0).map_err(|_| NotOfTheGroup)?;
         let point = bytes.decompress().ok_or(NotOfTheGroup)?;
@@ -168,22 +146,13 @@ pub(crate) fn aggregate(
     let mut decoded = BTreeMap::new();
     for (member, bytes) in shares {
         let identifier = identifier(*member).map_err(|_| AggregateFault::Nobody)?;
-        let share = SignatureShare::deserialize(&bytes.0)
-            .map_err(|_| AggregateFault::Culprits(vec![*member]))?;
+        let share = SignatureShare::deserialize(&bytes.0).map_err(|_| AggregateFault::Culprits(vec![*member]))?;
         decoded.insert(identifier, share);
     }
-    let signature = aggregate_custom(package, &decoded, keys, CheaterDetection::AllCheaters)
-        .map_err(|e| {
-            let culprits: Vec<u16> = e.culprits().into_iter().filter_map(number).collect();
-            if culprits.is_empty() {
-                AggregateFault::Nobody
-            } else {
-                AggregateFault::Culprits(culprits)
-            }
-        })?;
+    let signature = aggregate_custom(package, &decoded, keys, CheaterDetection::AllCheaters).map_err(|e| {
+        let culprits: Vec<u16> = e.culprits().into_iter().filter_map(number).collect();
+        if culprits.is_empty() { AggregateFault::Nobody } else { AggregateFault::Culprits(culprits) }
+    })?;
     let bytes = signature.serialize().map_err(|_| AggregateFault::Nobody)?;
-    bytes
-        .try_into()
-        .map(Signature)
-        .map_err(|_| AggregateFault::Nobody)
+    bytes.try_into().map(Signature).map_err(|_| AggregateFault::Nobody)
 }

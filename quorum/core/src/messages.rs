@@ -7,8 +7,7 @@
 use minicbor::{Decode, Encode};
 use redlatch_types::records::{SealSheetV1, SealedVoteV1};
 use redlatch_types::{
-    Bytes, Canonical, Digest, Envelope, IntentDigest, KeyEpoch, PublicKey, Record, RosterEpoch,
-    VerifierId,
+    Bytes, Canonical, Digest, Envelope, IntentDigest, KeyEpoch, PublicKey, Record, RosterEpoch, VerifierId,
 };
 
 use crate::tally::Subset;

@@ -54,21 +54,12 @@ impl Tolerance {
     /// The tolerance of these verifiers under these floors.
     pub fn of(verifiers: &[RosterVerifier], floors: Floors) -> Tolerance {
         let without = |absent: Option<&VerifierId>| {
-            let present = verifiers
-                .iter()
-                .filter(|it| Some(&it.verifier_id) != absent);
-            MissingApprovals::of(
-                floors,
-                present.map(|it| (&it.verifier_id, &it.failure_domain)),
-            )
+            let present = verifiers.iter().filter(|it| Some(&it.verifier_id) != absent);
+            MissingApprovals::of(floors, present.map(|it| (&it.verifier_id, &it.failure_domain)))
         };
         let names = verifiers.iter().map(|it| it.verifier_id.clone());
         let (spare, needed) = names.partition(|it| without(Some(it)).is_none());
-        Tolerance {
-            spare,
-            needed,
-            missing: without(None),
-        }
+        Tolerance { spare, needed, missing: without(None) }
     }
 }
 
@@ -79,11 +70,7 @@ impl fmt::Display for Tolerance {
             names.join(word)
         };
         if !self.missing.is_none() {
-            write!(
-                f,
-                "nothing can be decided: the verifiers lack {}",
-                self.missing
-            )
+            write!(f, "nothing can be decided: the verifiers lack {}", self.missing)
         } else if self.needed.is_empty() {
             f.write_str("any one verifier may be down")
         } else if self.spare.is_empty() {
@@ -91,10 +78,7 @@ impl fmt::Display for Tolerance {
         } else {
             let spare = names(&self.spare, " and ");
             let needed = names(&self.needed, " or ");
-            write!(
-                f,
-                "only one of {spare} may be down; without {needed} nothing is decided"
-            )
+            write!(f, "only one of {spare} may be down; without {needed} nothing is decided")
         }
     }
 }
@@ -122,10 +106,7 @@ mod tests {
 
     use super::*;
 
-    const KERNEL: Floors = Floors {
-        threshold: 3,
-        domains: 3,
-    };
+    const KERNEL: Floors = Floors { threshold: 3, domains: 3 };
 
     fn four(domains: [&str; 4]) -> Vec<RosterVerifier> {
         let verifier = |(number, domain): (u8, &str)| RosterVerifier {
@@ -143,32 +124,13 @@ mod tests {
 
     #[test]
     fn shows_which_verifiers_may_be_down() {
-        let stricter = Floors {
-            threshold: 3,
-            domains: 4,
-        };
+        let stricter = Floors { threshold: 3, domains: 4 };
         let cases = [
             (["a", "b", "c", "d"], KERNEL, "any one verifier may be down"),
-            (
-                ["a", "b", "a", "c"],
-                KERNEL,
-                "only one of v1 and v3 may be down; without v2 or v4 nothing is decided",
-            ),
-            (
-                ["a", "a", "b", "b"],
-                KERNEL,
-                "nothing can be decided: the verifiers lack 1 failure domain",
-            ),
-            (
-                ["a", "a", "a", "a"],
-                KERNEL,
-                "nothing can be decided: the verifiers lack 2 failure domains",
-            ),
-            (
-                ["a", "b", "c", "d"],
-                stricter,
-                "no verifier may be down: all of them are needed",
-            ),
+            (["a", "b", "a", "c"], KERNEL, "only one of v1 and v3 may be down; without v2 or v4 nothing is decided"),
+            (["a", "a", "b", "b"], KERNEL, "nothing can be decided: the verifiers lack 1 failure domain"),
+            (["a", "a", "a", "a"], KERNEL, "nothing can be decided: the verifiers lack 2 failure domains"),
+            (["a", "b", "c", "d"], stricter, "no verifier may be down: all of them are needed"),
         ];
         for (domains, floors, text) in cases {
             let tolerance = Tolerance::of(&four(domains), floors);

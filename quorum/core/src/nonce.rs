@@ -31,11 +31,7 @@ impl Nonce {
         context: &Digest,
         rng: &mut (impl RngCore + CryptoRng),
     ) -> Result<Nonce, NotOfTheGroup> {
-        let mut hedged = Hedged {
-            inner: rng,
-            context: *context,
-            drawn: 0,
-        };
+        let mut hedged = Hedged { inner: rng, context: *context, drawn: 0 };
         let (secret, public) = commit(share.package().signing_share(), &mut hedged);
         let commitment = NonceCommitmentV1 {
             subset,
@@ -51,11 +47,7 @@ impl Nonce {
     }
 
     /// Makes the only signature share of this nonce.
-    pub(crate) fn sign(
-        self,
-        share: &KeyShare,
-        package: &SigningPackage,
-    ) -> Result<Bytes, NotOfTheGroup> {
+    pub(crate) fn sign(self, share: &KeyShare, package: &SigningPackage) -> Result<Bytes, NotOfTheGroup> {
         let share = sign(package, &self.secret, share.package())?;
         Ok(Bytes(share.serialize()))
     }
@@ -91,13 +83,8 @@ impl<R: RngCore + CryptoRng> RngCore for Hedged<'_, R> {
             }
             self.drawn += 1;
             let block = zeroize::Zeroizing::new(
-                Digest::of_parts(&[
-                    b"redlatch/v1/nonce-hedge\0",
-                    &raw[..],
-                    &self.context.0,
-                    &self.drawn.to_be_bytes(),
-                ])
-                .0,
+                Digest::of_parts(&[b"redlatch/v1/nonce-hedge\0", &raw[..], &self.context.0, &self.drawn.to_be_bytes()])
+                    .0,
             );
             chunk.copy_from_slice(&block[..chunk.len()]);
         }
@@ -151,9 +138,6 @@ mod tests {
         assert!(!share.is_clone() && !share.is_debug());
         assert!(!sealed.is_clone() && !sealed.is_debug());
         let plain = Probe::<u8>(PhantomData);
-        assert!(
-            plain.is_clone() && plain.is_debug(),
-            "the probe must detect Clone and Debug of a plain type"
-        );
+        assert!(plain.is_clone() && plain.is_debug(), "the probe must detect Clone and Debug of a plain type");
     }
 }

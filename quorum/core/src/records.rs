@@ -6,9 +6,7 @@
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::SealSheetV1;
-use redlatch_types::{
-    Bytes, Canonical, Digest, Envelope, IntentDigest, KeyEpoch, OrganismId, PublicKey, VerifierId,
-};
+use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, KeyEpoch, OrganismId, PublicKey, VerifierId};
 use zeroize::Zeroizing;
 
 use crate::messages::CeremonyId;

@@ -82,14 +82,7 @@ impl InactiveShare {
             return Err(ShareError::Contradiction);
         }
         secret.copy_from_slice(&bytes);
-        Ok(InactiveShare {
-            organism_id,
-            identifier,
-            roster_epoch,
-            transcript_digest,
-            public,
-            secret,
-        })
+        Ok(InactiveShare { organism_id, identifier, roster_epoch, transcript_digest, public, secret })
     }
 
     /// Epoch of the share's key.
@@ -178,11 +171,7 @@ impl InactiveShare {
     ///
     /// # Errors
     /// [`ShareError`] for the first wrong field. No arithmetic happens before that.
-    pub fn from_bytes(
-        bytes: &[u8],
-        organism_id: OrganismId,
-        identifier: u16,
-    ) -> Result<InactiveShare, ShareError> {
+    pub fn from_bytes(bytes: &[u8], organism_id: OrganismId, identifier: u16) -> Result<InactiveShare, ShareError> {
         let mut reader = Reader(bytes);
         if reader.take::<8>()? != *MAGIC {
             return Err(ShareError::NotAShare);
@@ -210,21 +199,14 @@ impl InactiveShare {
         let transcript_digest = Digest(reader.take()?);
         let mut verifying_shares = Vec::new();
         for member in 1..=MEMBERS {
-            verifying_shares.push(VerifyingShareV1 {
-                identifier: member,
-                share: Bytes(reader.take::<32>()?.to_vec()),
-            });
+            verifying_shares.push(VerifyingShareV1 { identifier: member, share: Bytes(reader.take::<32>()?.to_vec()) });
         }
         Ok(InactiveShare {
             organism_id,
             identifier,
             roster_epoch,
             transcript_digest,
-            public: PublicKeyPackageV1 {
-                quorum_key_epoch,
-                group_key,
-                verifying_shares,
-            },
+            public: PublicKeyPackageV1 { quorum_key_epoch, group_key, verifying_shares },
             secret: Zeroizing::new(reader.take()?),
         })
     }
@@ -239,38 +221,23 @@ impl InactiveShare {
         if self.public.quorum_key_epoch != key.epoch {
             return Err(ShareError::StaleEpoch);
         }
-        if self.public.group_key != key.group_key
-            || self.public.digest() != key.public_key_package_digest
-        {
+        if self.public.group_key != key.group_key || self.public.digest() != key.public_key_package_digest {
             return Err(ShareError::OtherGroup);
         }
-        Ok(KeyShare {
-            epoch: key.epoch,
-            public: self.public.clone(),
-            package: self.key_package()?,
-        })
+        Ok(KeyShare { epoch: key.epoch, public: self.public.clone(), package: self.key_package()? })
     }
 
     /// The share in the form of the FROST library, if it matches its own public share.
     fn key_package(&self) -> Result<KeyPackage, ShareError> {
-        let keys =
-            group::public_key_package(&self.public).map_err(|_| ShareError::Contradiction)?;
-        let identifier =
-            group::identifier(self.identifier).map_err(|_| ShareError::Contradiction)?;
-        let secret =
-            SigningShare::deserialize(&self.secret[..]).map_err(|_| ShareError::Contradiction)?;
+        let keys = group::public_key_package(&self.public).map_err(|_| ShareError::Contradiction)?;
+        let identifier = group::identifier(self.identifier).map_err(|_| ShareError::Contradiction)?;
+        let secret = SigningShare::deserialize(&self.secret[..]).map_err(|_| ShareError::Contradiction)?;
         let public_share = VerifyingShare::from(secret);
         if keys.verifying_shares().get(&identifier) != Some(&public_share) {
             return Err(ShareError::Contradiction);
         }
         let group_key = *keys.verifying_key();
-        Ok(KeyPackage::new(
-            identifier,
-            secret,
-            public_share,
-            group_key,
-            THRESHOLD,
-        ))
+        Ok(KeyPackage::new(identifier, secret, public_share, group_key, THRESHOLD))
     }
 }
 
@@ -302,10 +269,7 @@ struct Reader<'a>(&'a [u8]);
 
 impl Reader<'_> {
     fn take<const N: usize>(&mut self) -> Result<[u8; N], ShareError> {
-        let (field, rest) = self
-            .0
-            .split_first_chunk::<N>()
-            .ok_or(ShareError::NotAShare)?;
+        let (field, rest) = self.0.split_first_chunk::<N>().ok_or(ShareError::NotAShare)?;
         self.0 = rest;
         Ok(*field)
     }

@@ -9,8 +9,7 @@ use std::collections::BTreeSet;
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::{
-    CountedVote, IndependenceSpecV1, SafetyKernelV1, SealSheetV1, SovereignActionIntentV1, VoteV1,
-    VoteVerdict,
+    CountedVote, IndependenceSpecV1, SafetyKernelV1, SealSheetV1, SovereignActionIntentV1, VoteV1, VoteVerdict,
 };
 use redlatch_types::{IntentDigest, Signed, SubjectId, VerifierId};
 
@@ -39,9 +38,7 @@ impl Floors {
     pub fn of(kernel: &SafetyKernelV1, spec: &IndependenceSpecV1) -> Floors {
         Floors {
             threshold: spec.quorum_threshold.max(kernel.minimum_quorum_threshold),
-            domains: spec
-                .minimum_failure_domains
-                .max(kernel.minimum_failure_domains),
+            domains: spec.minimum_failure_domains.max(kernel.minimum_failure_domains),
         }
     }
 }
@@ -73,9 +70,7 @@ impl Subset {
 
     /// The three subsets that `identifier` belongs to.
     pub fn of_member(identifier: u16) -> impl Iterator<Item = Subset> {
-        Subset::ALL
-            .into_iter()
-            .filter(move |s| s.contains(identifier))
+        Subset::ALL.into_iter().filter(move |s| s.contains(identifier))
     }
 }
 
@@ -115,20 +110,13 @@ pub fn is_excluded(intent: &SovereignActionIntentV1, verifier: &VerifierId) -> b
 ///
 /// # Errors
 /// [`TallyFault::BadSheet`].
-pub fn check_sheet(
-    terms: &Terms,
-    intent: IntentDigest,
-    sheet: &SealSheetV1,
-) -> Result<(), TallyFault> {
+pub fn check_sheet(terms: &Terms, intent: IntentDigest, sheet: &SealSheetV1) -> Result<(), TallyFault> {
     let seals: BTreeSet<_> = sheet.seals.iter().map(|l| &l.seal).collect();
     let is_valid = sheet.intent_digest == intent
         && sheet.is_sorted_set()
         && sheet.seals.len() >= SHEET_LINES_MIN
         && seals.len() == sheet.seals.len()
-        && sheet
-            .seals
-            .iter()
-            .all(|l| terms.roster().verifier(&l.verifier_id).is_some());
+        && sheet.seals.iter().all(|l| terms.roster().verifier(&l.verifier_id).is_some());
     is_valid.then_some(()).ok_or(TallyFault::BadSheet)
 }
 
@@ -181,9 +169,7 @@ pub fn count_one(
         return Err(TallyFault::NotOfTheSheet);
     }
     let key_epoch = terms.quorum_key().map(|k| k.epoch);
-    if record.roster_epoch != terms.roster().roster_epoch
-        || Some(record.quorum_key_epoch) != key_epoch
-    {
+    if record.roster_epoch != terms.roster().roster_epoch || Some(record.quorum_key_epoch) != key_epoch {
         return Err(TallyFault::StaleRoster);
     }
     if is_excluded(intent, &record.verifier_id) {
@@ -218,10 +204,7 @@ fn approving(counted: &[CountedVote]) -> impl Iterator<Item = &CountedVote> {
 /// The subsets that may sign: three approvers from three failure domains, or from fewer if the
 /// floors allow it. [`check_floors`] checks all counted votes together.
 pub fn signing_subsets(terms: &Terms, counted: &[CountedVote]) -> Vec<Subset> {
-    Subset::ALL
-        .into_iter()
-        .filter(|s| may_sign(terms, counted, *s))
-        .collect()
+    Subset::ALL.into_iter().filter(|s| may_sign(terms, counted, *s)).collect()
 }
 
 /// Whether all three members of `subset` approved, and come from enough failure domains.
@@ -233,8 +216,7 @@ pub fn may_sign(terms: &Terms, counted: &[CountedVote], subset: Subset) -> bool 
         .filter_map(|v| approving(counted).find(|c| c.verifier_id == v.verifier_id))
         .collect();
     let domains: BTreeSet<_> = approvals.iter().map(|v| &v.failure_domain).collect();
-    let are_independent =
-        (domains.len() as u64) >= terms.floors().domains.min(u64::from(THRESHOLD));
+    let are_independent = (domains.len() as u64) >= terms.floors().domains.min(u64::from(THRESHOLD));
     approvals.len() == usize::from(THRESHOLD) && are_independent
 }
 

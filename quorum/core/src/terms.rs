@@ -8,13 +8,11 @@ use std::collections::BTreeSet;
 use redlatch_types::event::Event;
 use redlatch_types::in_force::InForceV1;
 use redlatch_types::records::{
-    CANONICALIZATION_VERSION, GenesisV1, IndependenceSpecV1, KeyConfirmationV1, RosterV1,
-    RosterVerifier, SovereignActionIntentV1,
+    CANONICALIZATION_VERSION, GenesisV1, IndependenceSpecV1, KeyConfirmationV1, RosterV1, RosterVerifier,
+    SovereignActionIntentV1,
 };
 use redlatch_types::sign::check_key;
-use redlatch_types::{
-    Bytes, Canonical, Digest, IntentDigest, KeyEpoch, PublicKey, Scope, SigningKey, VerifierId,
-};
+use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, KeyEpoch, PublicKey, Scope, SigningKey, VerifierId};
 
 use crate::tally::Floors;
 
@@ -171,10 +169,7 @@ impl Terms {
 
     /// The verifier with this FROST identifier.
     pub fn by_identifier(&self, identifier: u16) -> Option<&RosterVerifier> {
-        self.roster
-            .verifiers
-            .iter()
-            .find(|v| v.identifier == identifier)
+        self.roster.verifiers.iter().find(|v| v.identifier == identifier)
     }
 }
 
@@ -194,9 +189,7 @@ fn check_verifiers(roster: &RosterV1) -> Result<(), BadTerms> {
         return Err(BadTerms::RepeatedKey);
     }
     let names: BTreeSet<_> = roster.verifiers.iter().map(|v| &v.verifier_id).collect();
-    (names.len() == roster.verifiers.len())
-        .then_some(())
-        .ok_or(BadTerms::RepeatedName)
+    (names.len() == roster.verifiers.len()).then_some(()).ok_or(BadTerms::RepeatedName)
 }
 
 /// A verifier's seat in the roster, with its vote key.
@@ -214,11 +207,7 @@ impl OwnSeat {
     /// The seat with this vote key. `None` if the roster has none.
     pub fn find(terms: &Terms, key: SigningKey) -> Option<OwnSeat> {
         let found = terms.roster().verifier_by_vote_key(&key.public_key())?;
-        Some(OwnSeat {
-            verifier_id: found.verifier_id.clone(),
-            identifier: found.identifier,
-            key,
-        })
+        Some(OwnSeat { verifier_id: found.verifier_id.clone(), identifier: found.identifier, key })
     }
 }
 
@@ -298,18 +287,12 @@ impl FrozenIntent {
         if digest != proof.intent_digest {
             return Err(FreezeMismatch::OtherBytes);
         }
-        let intent = SovereignActionIntentV1::from_canonical(bytes)
-            .map_err(|_| FreezeMismatch::NotCanonical)?;
+        let intent = SovereignActionIntentV1::from_canonical(bytes).map_err(|_| FreezeMismatch::NotCanonical)?;
         let rule = intent.intent_canonicalization_version;
         if rule != CANONICALIZATION_VERSION || rule != proof.canonicalization_version {
             return Err(FreezeMismatch::OtherRule);
         }
-        Ok(FrozenIntent {
-            intent,
-            bytes: Bytes(bytes.to_vec()),
-            digest,
-            state_time: proof.state_time,
-        })
+        Ok(FrozenIntent { intent, bytes: Bytes(bytes.to_vec()), digest, state_time: proof.state_time })
     }
 
     /// The intent.

@@ -23,9 +23,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 use rand_core::{CryptoRng, RngCore};
-use redlatch_types::records::{
-    AuthorityVariant, SealSheetV1, SealedVoteV1, SovereignActionIntentV1, VoteV1,
-};
+use redlatch_types::records::{AuthorityVariant, SealSheetV1, SealedVoteV1, SovereignActionIntentV1, VoteV1};
 use redlatch_types::{AutonomyEpoch, Canonical, Digest, Envelope, IntentDigest};
 
 use crate::decision::BallotIntent;
@@ -166,8 +164,7 @@ impl Verifier {
         if !self.recall(&frozen.digest(), stored)? {
             return Ok(Next::Evaluate);
         }
-        self.answer_again(&frozen.digest(), asked, rng)
-            .map(Next::Effects)
+        self.answer_again(&frozen.digest(), asked, rng).map(Next::Effects)
     }
 
     /// Casts the vote on this intent, and stores it with its commitments in one write. If a vote
@@ -227,10 +224,7 @@ impl Verifier {
         if !self.recall(&digest, stored)? {
             return Err(Refused::UnknownIntent);
         }
-        let session = self
-            .sessions
-            .get_mut(&digest)
-            .ok_or(Refused::UnknownIntent)?;
+        let session = self.sessions.get_mut(&digest).ok_or(Refused::UnknownIntent)?;
         let vote = session.record.vote.clone();
         if let Some(opened) = &session.record.opened_sheet {
             return if opened == sheet {
@@ -244,18 +238,13 @@ impl Verifier {
             return Err(Refused::BadSheet);
         }
         session.record.opened_sheet = Some(sheet.clone());
-        Ok(vec![
-            persist(&session.record),
-            VerifierEffect::Send(Answer::Opened(vote)),
-        ])
+        Ok(vec![persist(&session.record), VerifierEffect::Send(Answer::Opened(vote))])
     }
 
     /// The share of the quorum key in force, if the verifier has it.
     fn current_share(&self) -> Option<&KeyShare> {
         let key = self.terms.quorum_key()?;
-        self.share
-            .as_ref()
-            .filter(|s| s.epoch() == key.epoch && s.public().group_key == key.group_key)
+        self.share.as_ref().filter(|s| s.epoch() == key.epoch && s.public().group_key == key.group_key)
     }
 
     /// Checks that this verifier may vote on the intent now.
@@ -277,9 +266,7 @@ impl Verifier {
     /// Whether the roster in force still has this seat with this key.
     fn is_seated(&self) -> bool {
         let found = self.terms.roster().verifier(&self.seat.verifier_id);
-        found.is_some_and(|it| {
-            it.vote_key == self.seat.key.public_key() && it.identifier == self.seat.identifier
-        })
+        found.is_some_and(|it| it.vote_key == self.seat.key.public_key() && it.identifier == self.seat.identifier)
     }
 
     /// Checks that the intent has not expired, and belongs to the current autonomy epoch. Both are
@@ -288,17 +275,11 @@ impl Verifier {
         if intent.expires_at <= self.state_time {
             return Err(Refused::Expired);
         }
-        (intent.autonomy_epoch >= self.autonomy_epoch)
-            .then_some(())
-            .ok_or(Refused::EpochFenced)
+        (intent.autonomy_epoch >= self.autonomy_epoch).then_some(()).ok_or(Refused::EpochFenced)
     }
 
     /// Loads a stored ballot into memory. Returns whether a vote exists.
-    fn recall(
-        &mut self,
-        digest: &IntentDigest,
-        stored: Option<&BallotRecordV1>,
-    ) -> Result<bool, Refused> {
+    fn recall(&mut self, digest: &IntentDigest, stored: Option<&BallotRecordV1>) -> Result<bool, Refused> {
         self.requests += 1;
         if let Some(session) = self.sessions.get_mut(digest) {
             session.last_request = self.requests;
@@ -309,10 +290,8 @@ impl Verifier {
         let Some(record) = stored else {
             return Ok(false);
         };
-        let intent = SovereignActionIntentV1::from_canonical(&record.intent.0)
-            .map_err(|_| Refused::UnknownIntent)?;
-        let vote =
-            VoteV1::from_canonical(&record.vote.body.0).map_err(|_| Refused::UnknownIntent)?;
+        let intent = SovereignActionIntentV1::from_canonical(&record.intent.0).map_err(|_| Refused::UnknownIntent)?;
+        let vote = VoteV1::from_canonical(&record.vote.body.0).map_err(|_| Refused::UnknownIntent)?;
         let mut record = record.clone();
         if Bug::SheetForgotten.planted() {
             record.opened_sheet = None;
@@ -377,15 +356,11 @@ impl Verifier {
             return Err(Refused::StaleRoster);
         }
         // The nonces of an earlier boot are lost. A higher term asks for new ones.
-        let wants_fresh = session
-            .record
-            .issues
-            .last()
-            .is_none_or(|i| i.boot_generation != self.generation || i.term < asked.term);
+        let wants_fresh =
+            session.record.issues.last().is_none_or(|i| i.boot_generation != self.generation || i.term < asked.term);
         let may_issue = session.record.issues.len() < ISSUES_MAX;
         let effects = if wants_fresh && may_issue {
-            self.issue(&mut session, asked, rng)
-                .map(|()| self.persist_and_seal(&session))
+            self.issue(&mut session, asked, rng).map(|()| self.persist_and_seal(&session))
         } else {
             Ok(vec![self.sealed_answer(&session)])
         };
@@ -412,17 +387,11 @@ impl Verifier {
         let context = if Bug::NonceDerived.planted() {
             vote
         } else {
-            Digest::of_parts(&[
-                &vote.0,
-                &self.generation.to_be_bytes(),
-                &number.to_be_bytes(),
-                &asked.fresh.0,
-            ])
+            Digest::of_parts(&[&vote.0, &self.generation.to_be_bytes(), &number.to_be_bytes(), &asked.fresh.0])
         };
         let mut nonces = BTreeMap::new();
         for subset in Subset::of_member(self.seat.identifier) {
-            let nonce =
-                Nonce::draw(share, subset, &context, rng).map_err(|_| Refused::BadPackage)?;
+            let nonce = Nonce::draw(share, subset, &context, rng).map_err(|_| Refused::BadPackage)?;
             nonces.insert(subset, nonce);
         }
         let commitments = SigningCommitmentsV1 {
@@ -465,11 +434,7 @@ impl Verifier {
 
 impl Session {
     fn ballot_intent(&self) -> BallotIntent<'_> {
-        BallotIntent {
-            intent: &self.intent,
-            digest: self.record.intent_digest,
-            frozen_at: self.record.frozen_at,
-        }
+        BallotIntent { intent: &self.intent, digest: self.record.intent_digest, frozen_at: self.record.frozen_at }
     }
 }
 

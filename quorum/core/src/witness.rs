@@ -187,11 +187,7 @@ impl Witness {
             let head = Checkpoint::parse(last.text()).map_err(|_| UnreadableRecord)?;
             Some(Last { head, note: last })
         };
-        Ok(Witness {
-            last,
-            contradiction: kept.contradiction.as_ref().map(note).transpose()?,
-            entered: kept.entered,
-        })
+        Ok(Witness { last, contradiction: kept.contradiction.as_ref().map(note).transpose()?, entered: kept.entered })
     }
 
     /// The last cosigned head, with the nodes' signatures.
@@ -232,11 +228,7 @@ impl Witness {
         let last_seen = recovery.last_seen.size;
         let unreported = size.saturating_sub(last_seen);
         if unreported > recovery.last_number / 2 && !Bug::LostLeavesIgnored.planted() {
-            return Err(NotEntered::TooManyLost {
-                history,
-                last_seen,
-                size,
-            });
+            return Err(NotEntered::TooManyLost { history, last_seen, size });
         }
         // A larger head has lost leaves, and the new history does not continue it.
         let kept = recovery.kept;
@@ -250,11 +242,7 @@ impl Witness {
     ///
     /// # Errors
     /// [`NotWitnessed`]. Nothing has changed then.
-    pub fn present(
-        &mut self,
-        policy: &Policy,
-        presented: Presented,
-    ) -> Result<Witnessing, NotWitnessed> {
+    pub fn present(&mut self, policy: &Policy, presented: Presented) -> Result<Witnessing, NotWitnessed> {
         if self.contradiction.is_some() {
             return Err(NotWitnessed::Forked);
         }
@@ -284,11 +272,7 @@ impl Witness {
     }
 
     /// Checks the first head of a history.
-    fn present_first(
-        &mut self,
-        head: Checkpoint,
-        presented: Presented,
-    ) -> Result<Witnessing, NotWitnessed> {
+    fn present_first(&mut self, head: Checkpoint, presented: Presented) -> Result<Witnessing, NotWitnessed> {
         let begin = self.begin();
         if head.size < begin.size || presented.old_size != begin.size {
             return Ok(Witnessing::Begin(begin.size));
@@ -303,11 +287,7 @@ impl Witness {
     /// Refuses a head of another journal, or of a history that the witness has left or not entered.
     fn check_origin(&self, found: Origin) -> Result<(), HeadError> {
         let known = self.last.as_ref().map_or(found, |last| last.head.origin);
-        let history = if Bug::OldHistoryWitnessed.planted() {
-            found.history
-        } else {
-            self.history()
-        };
+        let history = if Bug::OldHistoryWitnessed.planted() { found.history } else { self.history() };
         let expected = Origin { history, ..known };
         if expected == found {
             return Ok(());
@@ -331,15 +311,9 @@ impl Witness {
     /// The tree where the next proof must begin.
     fn begin(&self) -> JournalHeadV1 {
         match (self.last_of_this_history(), &self.entered) {
-            (Some(last), _) => JournalHeadV1 {
-                size: last.head.size,
-                root: last.head.root,
-            },
+            (Some(last), _) => JournalHeadV1 { size: last.head.size, root: last.head.root },
             (None, Some(entered)) => entered.begin,
-            (None, None) => JournalHeadV1 {
-                size: 0,
-                root: merkle::empty_root(),
-            },
+            (None, None) => JournalHeadV1 { size: 0, root: merkle::empty_root() },
         }
     }
 

@@ -25,11 +25,7 @@ fn the_journal_accepts_a_decision_of_four_verifiers() {
     let decision = &authorization.decision;
     let group = quorum.terms.quorum_key().unwrap().group_key;
     assert_eq!(decision.key, group);
-    let message = preimage(
-        AgentQuorumDecisionV1::TYPE,
-        &decision.scope,
-        &decision.digest(),
-    );
+    let message = preimage(AgentQuorumDecisionV1::TYPE, &decision.scope, &decision.digest());
     assert_eq!(verify(&group, &message, &decision.signature), Ok(()));
     quorum.accept(authorization);
     assert!(verdicts.blamed.is_empty());
@@ -39,11 +35,7 @@ fn the_journal_accepts_a_decision_of_four_verifiers() {
 fn the_strict_check_accepts_only_the_unchanged_group_signature() {
     let mut quorum = TestQuorum::new();
     let frozen = quorum.freeze(1);
-    let decision = quorum
-        .ballot(&frozen, &approve, &[])
-        .authorization
-        .unwrap()
-        .decision;
+    let decision = quorum.ballot(&frozen, &approve, &[]).authorization.unwrap().decision;
     assert!(decision.open::<AgentQuorumDecisionV1>().is_ok());
     for at in 0..64 {
         let mut bad = decision.clone();
@@ -58,16 +50,8 @@ fn three_approvals_decide_and_the_dissent_is_recorded() {
     let frozen = quorum.freeze(1);
     let dissent = |i: usize| if i == 2 { reject(i) } else { approve(i) };
     let authorization = quorum.ballot(&frozen, &dissent, &[]).authorization.unwrap();
-    let signed = authorization
-        .decision
-        .open::<AgentQuorumDecisionV1>()
-        .unwrap();
-    let verdicts: Vec<_> = signed
-        .record()
-        .signed_votes_dissents
-        .iter()
-        .map(|v| v.verdict)
-        .collect();
+    let signed = authorization.decision.open::<AgentQuorumDecisionV1>().unwrap();
+    let verdicts: Vec<_> = signed.record().signed_votes_dissents.iter().map(|v| v.verdict).collect();
     let (yes, no) = (VoteVerdict::Approve, VoteVerdict::Reject);
     assert_eq!(verdicts, [yes, yes, no, yes]);
     quorum.accept(authorization);
@@ -104,10 +88,7 @@ fn decides_with_one_verifier_offline_but_not_with_two() {
     for down in 0..4 {
         let mut quorum = TestQuorum::new();
         let frozen = quorum.freeze(1);
-        let authorization = quorum
-            .ballot(&frozen, &approve, &[down])
-            .authorization
-            .unwrap();
+        let authorization = quorum.ballot(&frozen, &approve, &[down]).authorization.unwrap();
         assert_eq!(authorization.votes.len(), 3);
         quorum.accept(authorization);
     }
@@ -156,10 +137,7 @@ fn asks_for_no_signature_without_a_green() {
     assert_eq!(steps, [Step::Abstain(Abstention::SentinelRequired)]);
     let by_another = Envelope::seal(quorum.world.scope(), &key(VERIFIERS[0].1), &record);
     let (mut coordinator, _) = quorum.coordinator(&frozen, 3);
-    assert_eq!(
-        coordinator.handle_verdict(&by_another, 0),
-        Err(AnswerFault::NotAVerdict)
-    );
+    assert_eq!(coordinator.handle_verdict(&by_another, 0), Err(AnswerFault::NotAVerdict));
 }
 
 /// Alters a share and signs it again with its sender's key.
@@ -176,13 +154,7 @@ fn names_a_bad_share_and_asks_three_other_signers() {
     let scope = quorum.world.scope();
     let (mut coordinator, steps) = quorum.coordinator(&frozen, 1);
     let mut script = Script {
-        share: Box::new(|at, share| {
-            if at == 2 {
-                falsified(scope, at, &share)
-            } else {
-                share
-            }
-        }),
+        share: Box::new(|at, share| if at == 2 { falsified(scope, at, &share) } else { share }),
         ..Script::default()
     };
     let verdicts = quorum.drive(&frozen, &mut coordinator, steps, &mut script);
@@ -236,9 +208,7 @@ fn up_to_packages(
         steps.extend(match step {
             Step::Ask { to, term } => {
                 let at = member(&to);
-                let answer = quorum.voters[at]
-                    .packet(frozen, commitment_request(term), approve(at))
-                    .unwrap();
+                let answer = quorum.voters[at].packet(frozen, commitment_request(term), approve(at)).unwrap();
                 coordinator.handle_sealed(&to, answer, 0).unwrap()
             }
             Step::Open { to, sheet } => {
@@ -268,13 +238,7 @@ fn abstains_after_two_bad_shares() {
     let scope = quorum.world.scope();
     let (mut coordinator, steps) = quorum.coordinator(&frozen, 1);
     let mut script = Script {
-        share: Box::new(|at, share| {
-            if at >= 2 {
-                falsified(scope, at, &share)
-            } else {
-                share
-            }
-        }),
+        share: Box::new(|at, share| if at >= 2 { falsified(scope, at, &share) } else { share }),
         ..Script::default()
     };
     let verdicts = quorum.drive(&frozen, &mut coordinator, steps, &mut script);
@@ -299,11 +263,7 @@ fn asks_for_fresh_commitments_after_all_signers_restarted() {
     };
     let verdicts = quorum.drive(&frozen, &mut coordinator, steps, &mut script);
     quorum.accept(verdicts.authorization.expect("after fresh commitments"));
-    let issues = quorum.voters[1]
-        .disk
-        .ballot(&frozen.digest())
-        .unwrap()
-        .issues;
+    let issues = quorum.voters[1].disk.ballot(&frozen.digest()).unwrap().issues;
     assert_eq!(issues.len(), 2);
     assert!(issues[0].boot_generation < issues[1].boot_generation);
 }
@@ -314,11 +274,7 @@ fn with_silent(closed: &[usize], mute: &[usize]) -> (TestQuorum, Verdicts) {
     let mut quorum = TestQuorum::new();
     let frozen = quorum.freeze(1);
     let (mut coordinator, steps) = quorum.coordinator(&frozen, 1);
-    let mut script = Script {
-        closed: closed.to_vec(),
-        mute: mute.to_vec(),
-        ..Script::default()
-    };
+    let mut script = Script { closed: closed.to_vec(), mute: mute.to_vec(), ..Script::default() };
     let verdicts = quorum.drive(&frozen, &mut coordinator, steps, &mut script);
     (quorum, verdicts)
 }
@@ -372,9 +328,7 @@ fn records_a_late_dissent_only_within_the_waiting_time() {
     for within in [true, false] {
         let (mut coordinator, _) = quorum.coordinator(&frozen, 1);
         for (at, answer) in answers.iter().enumerate() {
-            coordinator
-                .handle_sealed(&name(at), answer.clone(), 0)
-                .unwrap();
+            coordinator.handle_sealed(&name(at), answer.clone(), 0).unwrap();
         }
         let green = quorum.green(frozen.digest());
         assert_eq!(coordinator.handle_verdict(&green, 0), Ok(vec![]));
@@ -385,58 +339,32 @@ fn records_a_late_dissent_only_within_the_waiting_time() {
             opened.unwrap()
         };
         for at in 0..3 {
-            assert_eq!(
-                open(&mut coordinator, at, 10),
-                [],
-                "the coordinator must wait for the fourth vote"
-            );
+            assert_eq!(open(&mut coordinator, at, 10), [], "the coordinator must wait for the fourth vote");
         }
         let until = coordinator.next_timeout().unwrap();
         assert_eq!(until, 10 + DEADLINES.last_answer_wait_ms);
-        let steps = if within {
-            open(&mut coordinator, 3, until - 1)
-        } else {
-            coordinator.handle_timeout(until)
-        };
+        let steps = if within { open(&mut coordinator, 3, until - 1) } else { coordinator.handle_timeout(until) };
         let Some(Step::Sign { package, .. }) = steps.first() else {
             panic!("{steps:?}");
         };
         assert_eq!(package.votes.len(), if within { 4 } else { 3 });
-        assert_eq!(
-            open(&mut coordinator, 3, until + 1),
-            [],
-            "a late vote must not start another package"
-        );
-        assert_eq!(
-            coordinator.votes().count(),
-            4,
-            "the late dissent must be listed"
-        );
+        assert_eq!(open(&mut coordinator, 3, until + 1), [], "a late vote must not start another package");
+        assert_eq!(coordinator.votes().count(), 4, "the late dissent must be listed");
     }
 }
 
 #[test]
 fn waits_for_the_fourth_seal_as_long_again_as_the_others_took() {
-    for (took, until) in [
-        (10, 10 + DEADLINES.last_answer_wait_ms),
-        (400, 800),
-        (900, DEADLINES.seal_by),
-    ] {
+    for (took, until) in [(10, 10 + DEADLINES.last_answer_wait_ms), (400, 800), (900, DEADLINES.seal_by)] {
         let mut quorum = TestQuorum::new();
         let frozen = quorum.freeze(1);
         let answers = quorum.seals(&frozen, approve);
         let (mut coordinator, _) = quorum.coordinator(&frozen, 1);
         for (at, answer) in answers.iter().take(3).enumerate() {
-            coordinator
-                .handle_sealed(&name(at), answer.clone(), took)
-                .unwrap();
+            coordinator.handle_sealed(&name(at), answer.clone(), took).unwrap();
         }
         assert_eq!(coordinator.next_timeout(), Some(until));
-        assert_eq!(
-            coordinator.handle_timeout(until).len(),
-            3,
-            "three verifiers must be asked to open the sheet"
-        );
+        assert_eq!(coordinator.handle_timeout(until).len(), 3, "three verifiers must be asked to open the sheet");
     }
     // Three members that cannot decide alone wait for the fourth until the deadline.
     let mut quorum = TestQuorum::with_domains(["east", "east", "south", "west"]);
@@ -444,9 +372,7 @@ fn waits_for_the_fourth_seal_as_long_again_as_the_others_took() {
     let answers = quorum.seals(&frozen, approve);
     let (mut coordinator, _) = quorum.coordinator(&frozen, 1);
     for (at, answer) in answers.iter().take(3).enumerate() {
-        coordinator
-            .handle_sealed(&name(at), answer.clone(), 10)
-            .unwrap();
+        coordinator.handle_sealed(&name(at), answer.clone(), 10).unwrap();
     }
     assert_eq!(coordinator.next_timeout(), Some(DEADLINES.seal_by));
 }
@@ -466,11 +392,7 @@ fn one_lying_verifier_cannot_stop_a_ballot() {
             assert_eq!(refused, []);
         },
         |quorum, coordinator, sheet| {
-            let vote = quorum.voters[0]
-                .disk
-                .ballot(&sheet.intent_digest)
-                .unwrap()
-                .vote;
+            let vote = quorum.voters[0].disk.ballot(&sheet.intent_digest).unwrap().vote;
             let opened = coordinator.handle_opened(&name(0), sheet.digest(), &vote, 0);
             let stale = AnswerFault::NotCounted(TallyFault::StaleRoster);
             assert_eq!(opened, Err(stale));
@@ -488,15 +410,11 @@ fn one_lying_verifier_cannot_stop_a_ballot() {
             record.vote = Envelope::seal(quorum.world.scope(), &key(VERIFIERS[0].1), &vote);
             answers[0].sealed = SealedVoteV1::of(&record.vote, name(0));
             answers[0].commitments = None;
-            quorum.voters[0]
-                .disk
-                .write(&[Row::Ballot(Box::new(record))]);
+            quorum.voters[0].disk.write(&[Row::Ballot(Box::new(record))]);
         }
         let (mut coordinator, _) = quorum.coordinator(&frozen, 1);
         for (at, answer) in answers.iter().enumerate() {
-            coordinator
-                .handle_sealed(&name(at), answer.clone(), 0)
-                .unwrap();
+            coordinator.handle_sealed(&name(at), answer.clone(), 0).unwrap();
         }
         let green = quorum.green(frozen.digest());
         coordinator.handle_verdict(&green, 0).unwrap();
@@ -508,11 +426,7 @@ fn one_lying_verifier_cannot_stop_a_ballot() {
             let opened = coordinator.handle_opened(&name(at), sheet.digest(), &vote, 0);
             steps = opened.unwrap();
         }
-        assert_eq!(
-            steps.len(),
-            3,
-            "three verifiers must be asked to sign at once"
-        );
+        assert_eq!(steps.len(), 3, "three verifiers must be asked to sign at once");
     }
 }
 
@@ -533,16 +447,8 @@ fn skips_a_restarted_signer_while_three_others_can_sign() {
     };
     let verdicts = quorum.drive(&frozen, &mut coordinator, steps, &mut script);
     quorum.accept(verdicts.authorization.expect("the other three sign"));
-    let issues = quorum.voters[2]
-        .disk
-        .ballot(&frozen.digest())
-        .unwrap()
-        .issues;
-    assert_eq!(
-        issues.len(),
-        1,
-        "no verifier must be asked for new commitments"
-    );
+    let issues = quorum.voters[2].disk.ballot(&frozen.digest()).unwrap().issues;
+    assert_eq!(issues.len(), 1, "no verifier must be asked for new commitments");
 }
 
 #[test]
@@ -550,13 +456,8 @@ fn a_new_coordinator_adopts_an_opened_sheet() {
     let mut quorum = TestQuorum::new();
     let frozen = quorum.freeze(1);
     // The first coordinator received three seals, had one vote opened, and crashed.
-    let answers: Vec<_> = (0..3)
-        .map(|i| {
-            quorum.voters[i]
-                .packet(&frozen, commitment_request(1), approve(i))
-                .unwrap()
-        })
-        .collect();
+    let answers: Vec<_> =
+        (0..3).map(|i| quorum.voters[i].packet(&frozen, commitment_request(1), approve(i)).unwrap()).collect();
     let sheet = sheet_of(&frozen, &answers);
     quorum.voters[1].open(&sheet).unwrap();
     let (mut coordinator, steps) = quorum.coordinator(&frozen, 2);
@@ -656,15 +557,7 @@ fn votes_only_under_the_terms_in_force_and_in_its_own_seat() {
     type Change = fn(&mut InForceV1);
     let changes: [(&str, Change, bool); 5] = [
         ("nothing", |_| {}, true),
-        (
-            "another constitution",
-            |it| {
-                it.constitution
-                    .objectives_non_goals
-                    .push(Text::lossy("more"))
-            },
-            false,
-        ),
+        ("another constitution", |it| it.constitution.objectives_non_goals.push(Text::lossy("more")), false),
         (
             "another independence rule",
             |it| {
@@ -673,16 +566,8 @@ fn votes_only_under_the_terms_in_force_and_in_its_own_seat() {
             },
             false,
         ),
-        (
-            "another key in the seat",
-            |it| it.roster.verifiers[0].vote_key = key(201).public_key(),
-            false,
-        ),
-        (
-            "another verifier in the seat",
-            |it| it.roster.verifiers[0].verifier_id = "vz".parse().unwrap(),
-            false,
-        ),
+        ("another key in the seat", |it| it.roster.verifiers[0].vote_key = key(201).public_key(), false),
+        ("another verifier in the seat", |it| it.roster.verifiers[0].verifier_id = "vz".parse().unwrap(), false),
     ];
     for (what, change, votes) in changes {
         let mut quorum = TestQuorum::new();
@@ -694,10 +579,7 @@ fn votes_only_under_the_terms_in_force_and_in_its_own_seat() {
         let share = voter.stored_share().unwrap();
         let share = share.activate(terms.quorum_key().unwrap()).unwrap();
         voter.verifier.as_mut().unwrap().adopt(terms, Some(share));
-        let commitment_request = CommitmentRequest {
-            term: 1,
-            fresh: Digest::of(b"fresh"),
-        };
+        let commitment_request = CommitmentRequest { term: 1, fresh: Digest::of(b"fresh") };
         let said = voter.packet(&frozen, commitment_request, approve(0));
         let expected = (!votes).then_some(Refused::StaleRoster);
         assert_eq!(said.err(), expected, "{what}");

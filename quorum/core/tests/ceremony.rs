@@ -30,12 +30,7 @@ impl TestCeremony {
             runs.push(run);
             first.push(said);
         }
-        TestCeremony {
-            terms,
-            voters,
-            runs,
-            first,
-        }
+        TestCeremony { terms, voters, runs, first }
     }
 
     /// Sends all messages of round 1 to all members. Returns the messages of round 2, with sender
@@ -55,31 +50,17 @@ impl TestCeremony {
     }
 }
 
-fn begin(
-    terms: &Terms,
-    voter: &mut TestVerifier,
-    id: CeremonyId,
-) -> Result<(Ceremony, Envelope), CeremonyFault> {
+fn begin(terms: &Terms, voter: &mut TestVerifier, id: CeremonyId) -> Result<(Ceremony, Envelope), CeremonyFault> {
     let known = voter.disk.0.get(&Row::ceremony_key(&id));
     let known = known.map(|b| CeremonyRecordV1::from_canonical(b).unwrap());
     let boot = voter.verifier.as_ref().unwrap().boot_record(KeyEpoch(0));
-    let (run, effects) = Ceremony::begin(
-        terms.clone(),
-        voter.seat.clone(),
-        id,
-        known.as_ref(),
-        boot,
-        1_000,
-        &mut voter.rng,
-    )?;
+    let (run, effects) =
+        Ceremony::begin(terms.clone(), voter.seat.clone(), id, known.as_ref(), boot, 1_000, &mut voter.rng)?;
     let mut said = None;
     for effect in effects {
         match effect {
             CeremonyEffect::Persist(rows) => {
-                assert!(
-                    said.is_none(),
-                    "the record must be stored before the message is sent"
-                );
+                assert!(said.is_none(), "the record must be stored before the message is sent");
                 voter.disk.write(&rows);
             }
             CeremonyEffect::Broadcast(envelope) => said = Some(envelope),
@@ -119,11 +100,7 @@ fn a_share_cannot_sign_before_the_journal_activates_its_key() {
     let mut voters = voters(&terms);
     let confirmations = ceremony(&terms, &mut voters, 1);
     let sealed = voters[0].stored_share().unwrap();
-    let confirmed = confirmations[0]
-        .open::<KeyConfirmationV1>()
-        .unwrap()
-        .record()
-        .clone();
+    let confirmed = confirmations[0].open::<KeyConfirmationV1>().unwrap().record().clone();
     let key = QuorumKey::of(&confirmed);
     let mut later = key.clone();
     later.epoch = KeyEpoch(2);
@@ -133,20 +110,11 @@ fn a_share_cannot_sign_before_the_journal_activates_its_key() {
     assert_eq!(sealed.activate(&group).err(), Some(ShareError::OtherGroup));
     let mut package = key.clone();
     package.public_key_package_digest = Digest::ZERO;
-    assert_eq!(
-        sealed.activate(&package).err(),
-        Some(ShareError::OtherGroup)
-    );
+    assert_eq!(sealed.activate(&package).err(), Some(ShareError::OtherGroup));
     // Three confirmations do not activate a key. All four do, even after a restart.
     let three = confirmations[..3].to_vec();
-    assert_eq!(
-        world.refused(RawCommand::ActivateQuorumKey(three)),
-        Refusal::InsufficientQuorum
-    );
-    let again: Vec<_> = voters
-        .iter()
-        .map(|d| d.stored_share().unwrap().confirm(&terms, &d.seat).unwrap())
-        .collect();
+    assert_eq!(world.refused(RawCommand::ActivateQuorumKey(three)), Refusal::InsufficientQuorum);
+    let again: Vec<_> = voters.iter().map(|d| d.stored_share().unwrap().confirm(&terms, &d.seat).unwrap()).collect();
     assert!(again.iter().all(|c| confirmations.contains(c)));
     world.ok(RawCommand::ActivateQuorumKey(again));
     assert!(sealed.activate(&key).is_ok());
@@ -162,11 +130,7 @@ fn four_confirmations_name_one_transcript_and_one_public_package() {
         .iter()
         .map(|c| {
             let r = c.open::<KeyConfirmationV1>().unwrap().record().clone();
-            (
-                r.transcript_digest,
-                r.group_key,
-                r.public_key_package_digest,
-            )
+            (r.transcript_digest, r.group_key, r.public_key_package_digest)
         })
         .collect();
     records.dedup();
@@ -203,21 +167,12 @@ fn different_round_1_messages_end_the_ceremony() {
     }
     let from_three = told.iter().find(|(at, to, _)| *at == 2 && *to == 1);
     let message = &from_three.unwrap().2;
-    assert_eq!(
-        fault(test_ceremony.runs[0].handle_round2(message)),
-        CeremonyFault::OtherRound1(3)
-    );
+    assert_eq!(fault(test_ceremony.runs[0].handle_round2(message)), CeremonyFault::OtherRound1(3));
     assert!(test_ceremony.runs[0].is_dead());
     // One member receives both messages, so the ceremony fails at once.
-    assert_eq!(
-        fault(test_ceremony.runs[1].handle_round1(&other)),
-        CeremonyFault::Equivocation(4)
-    );
+    assert_eq!(fault(test_ceremony.runs[1].handle_round1(&other)), CeremonyFault::Equivocation(4));
     assert!(test_ceremony.runs[1].is_dead());
-    assert_eq!(
-        fault(test_ceremony.runs[1].handle_round1(&test_ceremony.first[0])),
-        CeremonyFault::Over
-    );
+    assert_eq!(fault(test_ceremony.runs[1].handle_round1(&test_ceremony.first[0])), CeremonyFault::Over);
 }
 
 #[test]
@@ -238,32 +193,17 @@ fn the_recipient_names_the_sender_of_a_bad_share() {
         last = test_ceremony.runs[1].handle_round2(&envelope.to_canonical());
     }
     let named = fault(last);
-    assert!(
-        matches!(
-            named,
-            CeremonyFault::BadPackage(1) | CeremonyFault::BadResult
-        ),
-        "{named:?}"
-    );
+    assert!(matches!(named, CeremonyFault::BadPackage(1) | CeremonyFault::BadResult), "{named:?}");
     assert!(test_ceremony.runs[1].is_dead());
-    assert!(
-        test_ceremony.voters[1].disk.shares().is_empty(),
-        "the bad share must not be stored"
-    );
+    assert!(test_ceremony.voters[1].disk.shares().is_empty(), "the bad share must not be stored");
 }
 
 #[test]
 fn never_resumes_an_interrupted_ceremony() {
     let mut test_ceremony = TestCeremony::new();
     assert_eq!(test_ceremony.runs[0].handle_timeout(999), Ok(()));
-    assert_eq!(
-        test_ceremony.runs[0].handle_timeout(1_000),
-        Err(CeremonyFault::TimedOut)
-    );
-    assert_eq!(
-        fault(test_ceremony.runs[0].handle_round1(&test_ceremony.first[1])),
-        CeremonyFault::Over
-    );
+    assert_eq!(test_ceremony.runs[0].handle_timeout(1_000), Err(CeremonyFault::TimedOut));
+    assert_eq!(fault(test_ceremony.runs[0].handle_round1(&test_ceremony.first[1])), CeremonyFault::Over);
     let terms = test_ceremony.terms.clone();
     let again = begin(&terms, &mut test_ceremony.voters[0], ceremony_id(1));
     assert_eq!(again.err(), Some(CeremonyFault::BegunBefore));
@@ -283,12 +223,7 @@ fn a_finished_ceremony_does_not_time_out() {
     }
     assert!(test_ceremony.runs[0].is_finished());
     assert_eq!(test_ceremony.runs[0].handle_timeout(u64::MAX), Ok(()));
-    assert!(
-        test_ceremony.runs[0]
-            .handle_round2(&mine[0].2)
-            .unwrap()
-            .is_empty()
-    );
+    assert!(test_ceremony.runs[0].handle_round2(&mine[0].2).unwrap().is_empty());
     assert!(test_ceremony.runs[0].is_finished());
 }
 
@@ -301,11 +236,7 @@ fn stores_share_and_boot_record_together_before_the_confirmation() {
             last = test_ceremony.runs[0].handle_round2(&message).unwrap();
         }
     }
-    let [
-        CeremonyEffect::Persist(rows),
-        CeremonyEffect::Confirm(confirmation),
-    ] = &last[..]
-    else {
+    let [CeremonyEffect::Persist(rows), CeremonyEffect::Confirm(confirmation)] = &last[..] else {
         panic!("expected a write and then the confirmation");
     };
     let [Row::Share(share), Row::Boot(boot)] = &rows[..] else {
@@ -353,23 +284,13 @@ fn confirms_no_share_that_could_not_sign() {
 fn never_uses_a_key_epoch_twice() {
     let (_, genesis) = journal_with(["east", "north", "south", "west"]);
     // The quorum had a key that is void now.
-    let known = InForceV1 {
-        last_key_epoch: KeyEpoch(1),
-        ..InForceV1::of_genesis(&genesis)
-    };
+    let known = InForceV1 { last_key_epoch: KeyEpoch(1), ..InForceV1::of_genesis(&genesis) };
     let terms = Terms::in_force(&known).unwrap();
     let mut voters = voters(&terms);
     for (epoch, stale) in [(1, true), (2, false), (3, true)] {
-        let id = CeremonyId {
-            quorum_key_epoch: KeyEpoch(epoch),
-            ..ceremony_id(4)
-        };
+        let id = CeremonyId { quorum_key_epoch: KeyEpoch(epoch), ..ceremony_id(4) };
         let fault = begin(&terms, &mut voters[0], id).err();
-        assert_eq!(
-            fault,
-            stale.then_some(CeremonyFault::StaleRoster),
-            "{epoch}"
-        );
+        assert_eq!(fault, stale.then_some(CeremonyFault::StaleRoster), "{epoch}");
     }
 }
 
@@ -380,29 +301,17 @@ fn refuses_a_round_1_message_that_its_member_did_not_sign() {
     let said = CeremonyRound1V1::from_canonical(&test_ceremony.first[1].body.0).unwrap();
     let scope = test_ceremony.terms.scope();
     let by_a_client = Envelope::seal(scope, &key(AGENT), &said);
-    assert_eq!(
-        fault(run.handle_round1(&by_a_client)),
-        CeremonyFault::NotAuthorised
-    );
+    assert_eq!(fault(run.handle_round1(&by_a_client)), CeremonyFault::NotAuthorised);
     let by_another_verifier = Envelope::seal(scope, &key(VERIFIERS[2].1), &said);
-    assert_eq!(
-        fault(run.handle_round1(&by_another_verifier)),
-        CeremonyFault::NotAuthorised
-    );
+    assert_eq!(fault(run.handle_round1(&by_another_verifier)), CeremonyFault::NotAuthorised);
     let mut renamed = said.clone();
     renamed.verifier_id = name(2);
     let renamed = Envelope::seal(scope, &key(VERIFIERS[1].1), &renamed);
-    assert_eq!(
-        fault(run.handle_round1(&renamed)),
-        CeremonyFault::NotAuthorised
-    );
+    assert_eq!(fault(run.handle_round1(&renamed)), CeremonyFault::NotAuthorised);
     let mut elsewhere = scope;
     elsewhere.organism_epoch += 1;
     let elsewhere = Envelope::seal(elsewhere, &key(VERIFIERS[1].1), &said);
-    assert_eq!(
-        fault(run.handle_round1(&elsewhere)),
-        CeremonyFault::NotAuthorised
-    );
+    assert_eq!(fault(run.handle_round1(&elsewhere)), CeremonyFault::NotAuthorised);
     // The refused messages do not block the valid one.
     assert!(run.handle_round1(&test_ceremony.first[1]).is_ok());
 }
@@ -413,10 +322,7 @@ fn a_message_of_another_ceremony_does_not_block_the_valid_one() {
     let terms = test_ceremony.terms.clone();
     let (_, other_ceremony) = begin(&terms, &mut test_ceremony.voters[1], ceremony_id(9)).unwrap();
     let run = &mut test_ceremony.runs[0];
-    assert_eq!(
-        fault(run.handle_round1(&other_ceremony)),
-        CeremonyFault::OtherCeremony
-    );
+    assert_eq!(fault(run.handle_round1(&other_ceremony)), CeremonyFault::OtherCeremony);
     assert!(run.handle_round1(&test_ceremony.first[1]).is_ok());
 }
 
@@ -424,19 +330,12 @@ fn a_message_of_another_ceremony_does_not_block_the_valid_one() {
 fn refuses_a_copied_proof_of_possession() {
     let mut test_ceremony = TestCeremony::new();
     let victim = CeremonyRound1V1::from_canonical(&test_ceremony.first[1].body.0).unwrap();
-    let copied = CeremonyRound1V1 {
-        verifier_id: name(2),
-        identifier: 3,
-        ..victim
-    };
+    let copied = CeremonyRound1V1 { verifier_id: name(2), identifier: 3, ..victim };
     let copied = Envelope::seal(test_ceremony.terms.scope(), &key(VERIFIERS[2].1), &copied);
     let run = &mut test_ceremony.runs[0];
     run.handle_round1(&test_ceremony.first[1]).unwrap();
     run.handle_round1(&copied).unwrap();
-    assert_eq!(
-        fault(run.handle_round1(&test_ceremony.first[3])),
-        CeremonyFault::BadPackage(3)
-    );
+    assert_eq!(fault(run.handle_round1(&test_ceremony.first[3])), CeremonyFault::BadPackage(3));
     assert!(run.is_dead());
 }
 
@@ -450,20 +349,11 @@ fn no_message_can_change_threshold_or_members() {
     let run = &mut test_ceremony.runs[0];
     run.handle_round1(&test_ceremony.first[1]).unwrap();
     run.handle_round1(&low).unwrap();
-    assert_eq!(
-        fault(run.handle_round1(&test_ceremony.first[3])),
-        CeremonyFault::BadPackage(3)
-    );
+    assert_eq!(fault(run.handle_round1(&test_ceremony.first[3])), CeremonyFault::BadPackage(3));
     // Another roster, and a key epoch that is not the next one.
     for id in [
-        CeremonyId {
-            roster_epoch: RosterEpoch(2),
-            ..ceremony_id(3)
-        },
-        CeremonyId {
-            quorum_key_epoch: KeyEpoch(3),
-            ..ceremony_id(3)
-        },
+        CeremonyId { roster_epoch: RosterEpoch(2), ..ceremony_id(3) },
+        CeremonyId { quorum_key_epoch: KeyEpoch(3), ..ceremony_id(3) },
     ] {
         let begun = begin(&test_ceremony.terms, &mut test_ceremony.voters[0], id);
         assert_eq!(begun.err(), Some(CeremonyFault::StaleRoster));
@@ -477,36 +367,21 @@ fn refuses_round_2_messages_that_are_early_or_for_another_member() {
     let told = test_ceremony.round1();
     let (_, _, message) = told.iter().find(|(_, to, _)| *to == 2).unwrap();
     let mut waiting = fresh.runs.into_iter().nth(1).unwrap();
-    assert_eq!(
-        fault(waiting.handle_round2(message)),
-        CeremonyFault::TooEarly
-    );
+    assert_eq!(fault(waiting.handle_round2(message)), CeremonyFault::TooEarly);
     // Sent to the wrong recipient.
-    assert_eq!(
-        fault(test_ceremony.runs[2].handle_round2(message)),
-        CeremonyFault::OtherRecipient
-    );
-    assert_eq!(
-        fault(test_ceremony.runs[1].handle_round2(&message[1..])),
-        CeremonyFault::NotCanonical
-    );
+    assert_eq!(fault(test_ceremony.runs[2].handle_round2(message)), CeremonyFault::OtherRecipient);
+    assert_eq!(fault(test_ceremony.runs[1].handle_round2(&message[1..])), CeremonyFault::NotCanonical);
 }
 
 #[test]
 fn refuses_a_round_2_message_that_its_member_did_not_sign() {
     let mut test_ceremony = TestCeremony::new();
     let told = test_ceremony.round1();
-    let (_, _, message) = told
-        .iter()
-        .find(|(from, to, _)| *from == 1 && *to == 1)
-        .unwrap();
+    let (_, _, message) = told.iter().find(|(from, to, _)| *from == 1 && *to == 1).unwrap();
     let envelope = Envelope::from_canonical(message).unwrap();
     let said = CeremonyRound2V1::from_canonical(&envelope.body.0).unwrap();
     let forged = Envelope::seal(envelope.scope, &key(VERIFIERS[2].1), &said);
-    assert_eq!(
-        fault(test_ceremony.runs[0].handle_round2(&forged.to_canonical())),
-        CeremonyFault::NotAuthorised
-    );
+    assert_eq!(fault(test_ceremony.runs[0].handle_round2(&forged.to_canonical())), CeremonyFault::NotAuthorised);
     assert!(test_ceremony.runs[0].handle_round2(message).is_ok());
 }
 
@@ -538,14 +413,8 @@ fn refuses_altered_share_bytes_and_shares_of_others() {
     let organism = terms.scope().organism_id;
     let read = |bytes: &[u8]| InactiveShare::from_bytes(bytes, organism, 1).err();
     assert_eq!(read(&bytes), None);
-    assert_eq!(
-        InactiveShare::from_bytes(&bytes, OrganismId(Digest::ZERO), 1).err(),
-        Some(ShareError::OtherOrganism)
-    );
-    assert_eq!(
-        InactiveShare::from_bytes(&bytes, organism, 2).err(),
-        Some(ShareError::OtherMember)
-    );
+    assert_eq!(InactiveShare::from_bytes(&bytes, OrganismId(Digest::ZERO), 1).err(), Some(ShareError::OtherOrganism));
+    assert_eq!(InactiveShare::from_bytes(&bytes, organism, 2).err(), Some(ShareError::OtherMember));
     // A share of another cipher suite, with the same length.
     let mut suite = bytes.clone();
     suite[8..31].copy_from_slice(b"FROST-RISTRETTO-SHA512-");

@@ -68,9 +68,7 @@ fn assert_decides(case: Case, copier: usize, victim: usize, order: [usize; 4]) {
     }
     let verdicts = quorum.drive(&frozen, &mut coordinator, steps, &mut script);
     assert_eq!(verdicts.abstained, None, "{what}");
-    let voters = coordinator
-        .votes()
-        .map(|it| member(&it.record().verifier_id));
+    let voters = coordinator.votes().map(|it| member(&it.record().verifier_id));
     assert!(voters.eq((0..4).filter(|it| *it != copier)), "{what}");
     quorum.accept(verdicts.authorization.unwrap());
 }
@@ -128,10 +126,7 @@ fn abstains_if_neither_sender_opens_the_seal() {
         let more = coordinator.handle_sealed(&name(at), answers[at].clone(), 0);
         steps.extend(more.unwrap_or_default());
     }
-    let mut script = Script {
-        closed: vec![0],
-        ..Script::default()
-    };
+    let mut script = Script { closed: vec![0], ..Script::default() };
     let verdicts = quorum.drive(&frozen, &mut coordinator, steps, &mut script);
     assert_eq!(verdicts.abstained, Some(Abstention::InsufficientQuorum));
     for at in [1, 2] {

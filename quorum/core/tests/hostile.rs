@@ -22,9 +22,7 @@ fn a_sealed_answer_does_not_reveal_the_verdict() {
     let mut quorum = TestQuorum::new();
     let frozen = quorum.freeze(1);
     for (at, evaluation) in [(0, approve(0)), (1, reject(1))] {
-        let answer = quorum.voters[at]
-            .packet(&frozen, commitment_request(1), evaluation)
-            .unwrap();
+        let answer = quorum.voters[at].packet(&frozen, commitment_request(1), evaluation).unwrap();
         let said = answer.to_canonical();
         let stored = quorum.voters[at].disk.ballot(&frozen.digest()).unwrap();
         let vote = VoteV1::from_canonical(&stored.vote.body.0).unwrap();
@@ -51,23 +49,14 @@ fn a_copied_seal_is_refused_by_coordinator_and_verifier() {
     let frozen = quorum.freeze(1);
     let mut answers = quorum.seals(&frozen, approve);
     let (mut coordinator, _) = quorum.coordinator(&frozen, 1);
-    coordinator
-        .handle_sealed(&name(0), answers[0].clone(), 0)
-        .unwrap();
+    coordinator.handle_sealed(&name(0), answers[0].clone(), 0).unwrap();
     // Unchanged: the seal names another verifier and its key.
     let as_it_is = coordinator.handle_sealed(&name(3), answers[0].clone(), 0);
     assert_eq!(as_it_is, Err(AnswerFault::NotAuthorised));
     // Under the copier's own name: it can sign the digest itself.
-    let stolen = resign::<VoteV1>(
-        &quorum.voters[0].disk.ballot(&frozen.digest()).unwrap().vote,
-        &key(VERIFIERS[3].1),
-        |_| {},
-    );
-    let copy = SealedAnswerV1 {
-        sealed: SealedVoteV1::of(&stolen, name(3)),
-        commitments: None,
-        opened_sheet: None,
-    };
+    let stolen =
+        resign::<VoteV1>(&quorum.voters[0].disk.ballot(&frozen.digest()).unwrap().vote, &key(VERIFIERS[3].1), |_| {});
+    let copy = SealedAnswerV1 { sealed: SealedVoteV1::of(&stolen, name(3)), commitments: None, opened_sheet: None };
     assert_eq!(copy.sealed.seal, answers[0].sealed.seal);
     let copied = coordinator.handle_sealed(&name(3), copy.clone(), 0);
     assert_eq!(copied, Err(AnswerFault::CopiedSeal));
@@ -98,33 +87,18 @@ fn a_verifier_opens_one_sheet_and_only_with_its_own_seal_in_it() {
         s.seals[3].verifier_id = "zz".parse().unwrap();
     });
     for (what, sheet) in cases {
-        assert_eq!(
-            quorum.voters[0].open(&sheet),
-            Err(Refused::BadSheet),
-            "{what}"
-        );
+        assert_eq!(quorum.voters[0].open(&sheet), Err(Refused::BadSheet), "{what}");
     }
     let mut other_intent = good.clone();
     other_intent.intent_digest = IntentDigest(Digest::ZERO);
-    assert_eq!(
-        quorum.voters[0].open(&other_intent),
-        Err(Refused::UnknownIntent)
-    );
+    assert_eq!(quorum.voters[0].open(&other_intent), Err(Refused::UnknownIntent));
     let vote = quorum.voters[0].open(&good).unwrap();
-    assert_eq!(
-        quorum.voters[0].open(&good).unwrap(),
-        vote,
-        "a repeated request must get the same vote"
-    );
+    assert_eq!(quorum.voters[0].open(&good).unwrap(), vote, "a repeated request must get the same vote");
     quorum.crash(0);
     let smaller = sheet_of(&frozen, &answers[..3]);
     let refused = quorum.voters[0].open(&smaller);
     assert_eq!(refused, Err(Refused::AlreadyOpened(Box::new(good.clone()))));
-    assert_eq!(
-        quorum.voters[0].open(&good).unwrap(),
-        vote,
-        "a restart must not change the vote"
-    );
+    assert_eq!(quorum.voters[0].open(&good).unwrap(), vote, "a restart must not change the vote");
 }
 
 #[test]
@@ -134,54 +108,33 @@ fn refuses_a_vote_under_another_name() {
     let answers = quorum.seals(&frozen, approve);
     let (mut coordinator, _) = quorum.coordinator(&frozen, 1);
     for (i, answer) in answers.iter().enumerate() {
-        coordinator
-            .handle_sealed(&name(i), answer.clone(), 0)
-            .unwrap();
+        coordinator.handle_sealed(&name(i), answer.clone(), 0).unwrap();
     }
     let sheet = coordinator.sheet().unwrap().clone();
     let own_vote = quorum.voters[0].open(&sheet).unwrap();
-    assert_eq!(
-        coordinator.handle_opened(&name(1), sheet.digest(), &own_vote, 0),
-        Err(AnswerFault::NotAuthorised)
-    );
+    assert_eq!(coordinator.handle_opened(&name(1), sheet.digest(), &own_vote, 0), Err(AnswerFault::NotAuthorised));
     let changed = resign::<VoteV1>(&own_vote, &key(VERIFIERS[0].1), |v| {
         v.verdict = VoteVerdict::Reject;
     });
-    assert_eq!(
-        coordinator.handle_opened(&name(0), sheet.digest(), &changed, 0),
-        Err(AnswerFault::NotTheSeal)
-    );
+    assert_eq!(coordinator.handle_opened(&name(0), sheet.digest(), &changed, 0), Err(AnswerFault::NotTheSeal));
 }
 
 #[test]
 fn a_repeated_request_never_changes_the_vote() {
     let mut quorum = TestQuorum::new();
     let frozen = quorum.freeze(1);
-    let first = quorum.voters[0]
-        .packet(&frozen, commitment_request(1), approve(0))
-        .unwrap();
-    let again = quorum.voters[0]
-        .packet(&frozen, commitment_request(1), reject(0))
-        .unwrap();
+    let first = quorum.voters[0].packet(&frozen, commitment_request(1), approve(0)).unwrap();
+    let again = quorum.voters[0].packet(&frozen, commitment_request(1), reject(0)).unwrap();
     assert_eq!(again, first, "a repeated request must get the same bytes");
     quorum.crash(0);
-    let later = quorum.voters[0]
-        .packet(&frozen, commitment_request(1), reject(0))
-        .unwrap();
+    let later = quorum.voters[0].packet(&frozen, commitment_request(1), reject(0)).unwrap();
     assert_eq!(later.sealed, first.sealed);
     assert_ne!(later.commitments, first.commitments);
-    let higher = quorum.voters[0]
-        .packet(&frozen, commitment_request(2), reject(0))
-        .unwrap();
+    let higher = quorum.voters[0].packet(&frozen, commitment_request(2), reject(0)).unwrap();
     assert_eq!(higher.sealed, first.sealed);
     assert_ne!(higher.commitments, later.commitments);
-    let lower = quorum.voters[0]
-        .packet(&frozen, commitment_request(1), reject(0))
-        .unwrap();
-    assert_eq!(
-        lower, higher,
-        "an old coordinator must get no fresh commitments"
-    );
+    let lower = quorum.voters[0].packet(&frozen, commitment_request(1), reject(0)).unwrap();
+    assert_eq!(lower, higher, "an old coordinator must get no fresh commitments");
 }
 
 #[test]
@@ -190,9 +143,7 @@ fn commitments_are_issued_at_most_eight_times_per_intent() {
     let frozen = quorum.freeze(1);
     let mut seen = Vec::new();
     for term in 1..20 {
-        let answer = quorum.voters[0]
-            .packet(&frozen, commitment_request(term), approve(0))
-            .unwrap();
+        let answer = quorum.voters[0].packet(&frozen, commitment_request(term), approve(0)).unwrap();
         if term % 3 == 0 {
             quorum.crash(0);
         }
@@ -200,11 +151,7 @@ fn commitments_are_issued_at_most_eight_times_per_intent() {
     }
     seen.dedup();
     assert_eq!(seen.len(), ISSUES_MAX);
-    let issues = quorum.voters[0]
-        .disk
-        .ballot(&frozen.digest())
-        .unwrap()
-        .issues;
+    let issues = quorum.voters[0].disk.ballot(&frozen.digest()).unwrap().issues;
     assert_eq!(issues.len(), ISSUES_MAX);
 }
 
@@ -213,9 +160,7 @@ fn limits_the_ballots_in_memory_without_refusing_any() {
     let mut quorum = TestQuorum::new();
     let mut frozen = Vec::new();
     for n in 0..=SESSIONS_OPEN_MAX {
-        let digest = quorum
-            .world
-            .freeze_landing(&format!("refs/heads/b{n}"), 0, 1);
+        let digest = quorum.world.freeze_landing(&format!("refs/heads/b{n}"), 0, 1);
         frozen.push(quorum.frozen(digest));
     }
     // A verifier is not told when a ballot ends, so old ballots stay in memory.
@@ -223,9 +168,7 @@ fn limits_the_ballots_in_memory_without_refusing_any() {
     let second = quorum.package(&frozen[1], first_three(), approve);
     quorum.voters[0].sign(&first).unwrap();
     for one in &frozen[2..] {
-        quorum.voters[0]
-            .packet(one, commitment_request(1), approve(0))
-            .unwrap();
+        quorum.voters[0].packet(one, commitment_request(1), approve(0)).unwrap();
     }
     let verifier = quorum.voters[0].verifier.as_ref().unwrap();
     assert_eq!(verifier.sessions_open(), SESSIONS_OPEN_MAX);
@@ -233,9 +176,7 @@ fn limits_the_ballots_in_memory_without_refusing_any() {
     assert_eq!(quorum.voters[0].sign(&second), Err(Refused::AlreadySpent));
     let votes = &quorum.voters[0].open(&second.sheet).unwrap();
     assert_eq!(*votes, second.votes[0]);
-    let fresh = quorum.voters[0]
-        .packet(&frozen[1], commitment_request(2), reject(0))
-        .unwrap();
+    let fresh = quorum.voters[0].packet(&frozen[1], commitment_request(2), reject(0)).unwrap();
     assert_eq!(fresh.sealed.seal, second.sheet.seals[0].seal);
 }
 
@@ -250,10 +191,7 @@ fn a_nonce_is_lost_after_a_crash_before_or_after_its_share() {
         let stored = voter.disk.ballot(&frozen.digest());
         let verifier = voter.verifier.as_mut().unwrap();
         let mut effects = verifier.sign(&package, stored.as_ref()).unwrap();
-        assert!(
-            matches!(&effects[..], [VerifierEffect::Send(Answer::Share(_))]),
-            "a share must need no write"
-        );
+        assert!(matches!(&effects[..], [VerifierEffect::Send(Answer::Share(_))]), "a share must need no write");
         if !is_sent {
             effects.clear();
         }
@@ -277,10 +215,7 @@ fn a_verifier_whose_vote_is_open_opens_no_other_sheet_after_a_crash() {
         let mut quorum = TestQuorum::new();
         let frozen = quorum.freeze(1);
         let answers = quorum.seals(&frozen, approve);
-        let (sheet, other) = (
-            sheet_of(&frozen, &answers),
-            sheet_of(&frozen, &answers[..3]),
-        );
+        let (sheet, other) = (sheet_of(&frozen, &answers), sheet_of(&frozen, &answers[..3]));
         let voter = &mut quorum.voters[0];
         let stored = voter.disk.ballot(&frozen.digest());
         let verifier = voter.verifier.as_mut().unwrap();
@@ -305,23 +240,10 @@ fn a_crash_before_the_vote_is_durable_leaves_no_vote_and_no_nonce() {
         let stored = voter.disk.ballot(&frozen.digest());
         let verifier = voter.verifier.as_mut().unwrap();
         let mut effects = match verifier
-            .handle_packet(
-                &frozen,
-                commitment_request(1),
-                stored.as_ref(),
-                &mut voter.rng,
-            )
+            .handle_packet(&frozen, commitment_request(1), stored.as_ref(), &mut voter.rng)
             .unwrap()
         {
-            Next::Evaluate => verifier
-                .cast(
-                    &frozen,
-                    approve(0),
-                    commitment_request(1),
-                    None,
-                    &mut voter.rng,
-                )
-                .unwrap(),
+            Next::Evaluate => verifier.cast(&frozen, approve(0), commitment_request(1), None, &mut voter.rng).unwrap(),
             Next::Effects(effects) => effects,
         };
         assert!(matches!(effects[0], VerifierEffect::Persist(_)));
@@ -340,11 +262,7 @@ fn one_nonce_answers_one_package_while_running() {
     let frozen = quorum.freeze(1);
     let package = quorum.package(&frozen, first_three(), approve);
     let share = quorum.voters[0].sign(&package).unwrap();
-    assert_eq!(
-        quorum.voters[0].sign(&package),
-        Ok(share),
-        "a repeated package must get the same share"
-    );
+    assert_eq!(quorum.voters[0].sign(&package), Ok(share), "a repeated package must get the same share");
     let mut other = package.clone();
     other.green = quorum.green(frozen.digest());
     assert_eq!(quorum.voters[0].sign(&other), Err(Refused::AlreadySpent));
@@ -366,9 +284,7 @@ fn an_altered_package_gets_no_share_and_uses_up_the_nonce() {
         other_green: quorum.green(other),
     };
     for (n, (what, tamper, expected)) in (1u8..).zip(tampers()) {
-        let digest = quorum
-            .world
-            .freeze_landing(&format!("refs/heads/t{n}"), 0, n);
+        let digest = quorum.world.freeze_landing(&format!("refs/heads/t{n}"), 0, n);
         let frozen = quorum.frozen(digest);
         let package = quorum.package(&frozen, first_three(), approve);
         let mut changed = package.clone();
@@ -393,9 +309,7 @@ fn refuses_to_sign_for_a_group_that_is_not_three_of_four() {
         other.subset = subset;
         assert_eq!(quorum.voters[0].sign(&other), Err(Refused::AlreadySpent));
     }
-    quorum.voters[0]
-        .sign(&package)
-        .expect("the refused packages must use no nonce");
+    quorum.voters[0].sign(&package).expect("the refused packages must use no nonce");
 }
 
 #[test]
@@ -411,9 +325,7 @@ fn refuses_to_sign_for_an_intent_without_its_vote() {
     let eight = quorum.frozen(eight);
     quorum.package(&eight, first_three(), approve);
     assert_eq!(quorum.voters[0].sign(&moved), Err(Refused::AlreadySpent));
-    quorum.voters[0]
-        .sign(&package)
-        .expect("the honest package must still get a share");
+    quorum.voters[0].sign(&package).expect("the honest package must still get a share");
 }
 
 #[test]
@@ -425,11 +337,7 @@ fn a_verifier_that_rejected_never_signs() {
     assert_eq!(quorum.voters[0].sign(&package), Err(Refused::NotApproved));
     let refused = quorum.voters[1].sign(&package);
     let apart = Refused::Tally(TallyFault::InsufficientIndependence);
-    assert_eq!(
-        refused,
-        Err(apart),
-        "a group with a verifier that rejected must be refused"
-    );
+    assert_eq!(refused, Err(apart), "a group with a verifier that rejected must be refused");
 }
 
 #[test]
@@ -453,10 +361,7 @@ fn an_expired_green_and_an_expired_intent_get_no_share() {
     let green = package.green.open::<SentinelVerdictV1>().unwrap();
     let verifier = quorum.voters[0].verifier.as_mut().unwrap();
     verifier.observe(green.record().expires_at);
-    assert_eq!(
-        quorum.voters[0].sign(&package),
-        Err(Refused::SentinelRequired)
-    );
+    assert_eq!(quorum.voters[0].sign(&package), Err(Refused::SentinelRequired));
     let verifier = quorum.voters[1].verifier.as_mut().unwrap();
     verifier.observe(frozen.intent().expires_at);
     assert_eq!(quorum.voters[1].sign(&package), Err(Refused::Expired));
@@ -498,16 +403,10 @@ fn refuses_an_invalid_roster() {
     assert_eq!(Terms::of_genesis(&same).err(), Some(BadTerms::RepeatedKey));
     let mut sentinel = genesis.clone();
     sentinel.roster.verifiers[2].vote_key = sentinel.roster.sentinel.key;
-    assert_eq!(
-        Terms::of_genesis(&sentinel).err(),
-        Some(BadTerms::RepeatedKey)
-    );
+    assert_eq!(Terms::of_genesis(&sentinel).err(), Some(BadTerms::RepeatedKey));
     let mut names = genesis.clone();
     names.roster.verifiers[1].verifier_id = names.roster.verifiers[0].verifier_id.clone();
-    assert_eq!(
-        Terms::of_genesis(&names).err(),
-        Some(BadTerms::RepeatedName)
-    );
+    assert_eq!(Terms::of_genesis(&names).err(), Some(BadTerms::RepeatedName));
     let mut three = genesis.clone();
     three.roster.verifiers.pop();
     assert_eq!(Terms::of_genesis(&three).err(), Some(BadTerms::Seats));
@@ -523,12 +422,7 @@ fn a_verifier_with_a_role_in_the_intent_does_not_vote() {
     let mut quorum = TestQuorum::new();
     let frozen = quorum.freeze(1);
     let mut voter = quorum.voters.remove(0);
-    voter.seat.verifier_id = frozen
-        .intent()
-        .proposer_subject_id
-        .0
-        .clone()
-        .into_verifier();
+    voter.seat.verifier_id = frozen.intent().proposer_subject_id.0.clone().into_verifier();
     voter.verifier = None;
     voter.disk = Disk::default();
     voter.boot(&quorum.terms.clone());
@@ -574,35 +468,20 @@ fn detects_a_verifier_that_seals_two_votes() {
     let mut quorum = TestQuorum::new();
     let frozen = quorum.freeze(1);
     let (mut coordinator, _) = quorum.coordinator(&frozen, 1);
-    let first = quorum.voters[0]
-        .packet(&frozen, commitment_request(1), approve(0))
-        .unwrap();
+    let first = quorum.voters[0].packet(&frozen, commitment_request(1), approve(0)).unwrap();
     coordinator.handle_sealed(&name(0), first, 0).unwrap();
-    quorum.voters[0]
-        .disk
-        .0
-        .remove(&Row::ballot_key(&frozen.digest()));
+    quorum.voters[0].disk.0.remove(&Row::ballot_key(&frozen.digest()));
     quorum.crash(0);
-    let second = quorum.voters[0]
-        .packet(&frozen, commitment_request(1), reject(0))
-        .unwrap();
-    assert_eq!(
-        coordinator.handle_sealed(&name(0), second, 0),
-        Err(AnswerFault::Equivocation)
-    );
+    let second = quorum.voters[0].packet(&frozen, commitment_request(1), reject(0)).unwrap();
+    assert_eq!(coordinator.handle_sealed(&name(0), second, 0), Err(AnswerFault::Equivocation));
 }
 
 #[test]
 fn refuses_an_answer_to_another_ballot() {
     let mut quorum = TestQuorum::new();
-    let (one, digest) = (
-        quorum.freeze(1),
-        quorum.world.freeze_landing("refs/heads/two", 0, 2),
-    );
+    let (one, digest) = (quorum.freeze(1), quorum.world.freeze_landing("refs/heads/two", 0, 2));
     let two = quorum.frozen(digest);
-    let before = quorum.voters[0]
-        .packet(&one, commitment_request(1), approve(0))
-        .unwrap();
+    let before = quorum.voters[0].packet(&one, commitment_request(1), approve(0)).unwrap();
     let (mut coordinator, _) = quorum.coordinator(&two, 1);
     let replayed = coordinator.handle_sealed(&name(0), before, 0);
     assert_eq!(replayed, Err(AnswerFault::NotAuthorised));
@@ -637,20 +516,12 @@ fn copies_of_one_verifier_draw_different_nonces_for_different_requests() {
             rng: rng(7),
         };
         copy.boot(&quorum.terms);
-        let commitment_request = redlatch_ballot::verifier::CommitmentRequest {
-            term: 1,
-            fresh: Digest::of(&[fresh]),
-        };
-        let answer = copy
-            .packet(&frozen, commitment_request, approve(0))
-            .unwrap();
+        let commitment_request = redlatch_ballot::verifier::CommitmentRequest { term: 1, fresh: Digest::of(&[fresh]) };
+        let answer = copy.packet(&frozen, commitment_request, approve(0)).unwrap();
         let signed = answer.commitments.unwrap();
         let record = SigningCommitmentsV1::from_canonical(&signed.body.0).unwrap();
         commitments.push(record.commitments);
     }
     assert_ne!(commitments[0], commitments[1]);
-    assert_eq!(
-        commitments[0], commitments[2],
-        "without a new value, the copies must draw the same nonces"
-    );
+    assert_eq!(commitments[0], commitments[2], "without a new value, the copies must draw the same nonces");
 }

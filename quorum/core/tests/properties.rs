@@ -66,29 +66,17 @@ impl Known {
         (answers.len() >= 3).then(|| sheet_of(&self.frozen, &answers))
     }
 
-    fn package(
-        &self,
-        subset: usize,
-        issues: [usize; 3],
-        sheet: usize,
-        green: usize,
-    ) -> Option<SigningPackageV1> {
+    fn package(&self, subset: usize, issues: [usize; 3], sheet: usize, green: usize) -> Option<SigningPackageV1> {
         let subset = Subset::ALL[subset];
         let sheet = self.sheet(sheet)?;
         let mut commitments = Vec::new();
         for (m, pick) in subset.members().into_iter().zip(issues) {
             let known = self.issues.get(&(usize::from(m) - 1))?;
             // Only the newest commitments can sign. Older ones are tried too.
-            let at = known
-                .len()
-                .checked_sub(1 + pick % 2 * usize::from(pick > 5))?;
+            let at = known.len().checked_sub(1 + pick % 2 * usize::from(pick > 5))?;
             commitments.push(known[at].clone());
         }
-        let votes = sheet
-            .seals
-            .iter()
-            .filter_map(|l| self.votes.get(&member(&l.verifier_id)).cloned())
-            .collect();
+        let votes = sheet.seals.iter().filter_map(|l| self.votes.get(&member(&l.verifier_id)).cloned()).collect();
         Some(SigningPackageV1 {
             intent_digest: self.frozen.digest(),
             subset,
@@ -116,25 +104,13 @@ fn effects_of(
     let result = match act {
         Act::Crash(_) => return Some((at, Ok(Vec::new()))),
         Act::Ask(_, term, yes) => {
-            let verdict = if *yes {
-                VoteVerdict::Approve
-            } else {
-                VoteVerdict::Reject
-            };
-            let evaluation = Evaluation {
-                verdict,
-                findings_digest: Digest::of(&[u8::from(*yes)]),
-            };
-            match verifier.handle_packet(frozen, commitment_request(*term), stored, &mut voter.rng)
-            {
+            let verdict = if *yes { VoteVerdict::Approve } else { VoteVerdict::Reject };
+            let evaluation = Evaluation { verdict, findings_digest: Digest::of(&[u8::from(*yes)]) };
+            match verifier.handle_packet(frozen, commitment_request(*term), stored, &mut voter.rng) {
                 Ok(Next::Effects(effects)) => Ok(effects),
-                Ok(Next::Evaluate) => verifier.cast(
-                    frozen,
-                    evaluation,
-                    commitment_request(*term),
-                    stored,
-                    &mut voter.rng,
-                ),
+                Ok(Next::Evaluate) => {
+                    verifier.cast(frozen, evaluation, commitment_request(*term), stored, &mut voter.rng)
+                }
                 Err(refused) => Err(refused),
             }
         }
@@ -150,10 +126,7 @@ fn learn(known: &mut Known, at: usize, act: &Act, answer: Answer) {
     match answer {
         Answer::Sealed(answer) => {
             if let Some(before) = known.seals.get(&at) {
-                assert_eq!(
-                    before.sealed, answer.sealed,
-                    "a verifier must cast one vote per intent"
-                );
+                assert_eq!(before.sealed, answer.sealed, "a verifier must cast one vote per intent");
             }
             if let Some(commitments) = &answer.commitments {
                 let issues = known.issues.entry(at).or_default();
@@ -164,9 +137,7 @@ fn learn(known: &mut Known, at: usize, act: &Act, answer: Answer) {
             known.seals.insert(at, *answer);
         }
         Answer::Opened(vote) => {
-            let Act::Open(_, which) = act else {
-                panic!("only a sheet opens a vote")
-            };
+            let Act::Open(_, which) = act else { panic!("only a sheet opens a vote") };
             let sheet = known.sheet(*which).unwrap().digest();
             let sheets = known.opened.entry(at).or_default();
             sheets.insert(sheet);
@@ -174,9 +145,7 @@ fn learn(known: &mut Known, at: usize, act: &Act, answer: Answer) {
             known.votes.insert(at, vote);
         }
         Answer::Share(share) => {
-            let Act::Sign(_, subset, issues, sheet, green) = act else {
-                panic!("only a package gets a share")
-            };
+            let Act::Sign(_, subset, issues, sheet, green) = act else { panic!("only a package gets a share") };
             let package = known.package(*subset, *issues, *sheet, *green).unwrap();
             known.released.push((at, package, share));
         }
@@ -222,11 +191,7 @@ fn sheet_is_durable(quorum: &TestQuorum, known: &Known, at: usize) {
     };
     let stored = quorum.voters[at].disk.ballot(&package.intent_digest);
     let sheet = stored.and_then(|it| it.opened_sheet);
-    assert_eq!(
-        sheet.as_ref(),
-        Some(&package.sheet),
-        "a share must not leave before its sheet is durable"
-    );
+    assert_eq!(sheet.as_ref(), Some(&package.sheet), "a share must not leave before its sheet is durable");
 }
 
 /// Checks that no two different shares of one verifier used the same nonce.
@@ -295,11 +260,7 @@ fn the_prelude_leads_to_shares() {
     let sign = (0..4).flat_map(|s| (0..4).map(move |m| Act::Sign(m, s, [0; 3], 0, 0)));
     let tail: Vec<Timed> = sign.map(|a| (a, None)).collect();
     let (quorum, known) = run(&[prelude(), tail].concat());
-    assert_eq!(
-        known.released.len(),
-        12,
-        "each verifier must sign in its three groups"
-    );
+    assert_eq!(known.released.len(), 12, "each verifier must sign in its three groups");
     no_shared_commitment(&known);
     released_implies_approved(&quorum, &known);
 }

@@ -31,9 +31,7 @@ impl Vector {
 
 fn bytes(text: &str) -> Vec<u8> {
     let pairs = (0..text.len()).step_by(2).map(|at| &text[at..at + 2]);
-    pairs
-        .map(|pair| u8::from_str_radix(pair, 16).expect("hex"))
-        .collect()
+    pairs.map(|pair| u8::from_str_radix(pair, 16).expect("hex")).collect()
 }
 
 /// The vectors whose signature has a valid length.
@@ -59,10 +57,7 @@ fn vectors() -> Vec<Vector> {
 #[test]
 fn the_journal_accepts_every_signature_that_the_library_accepts() {
     let vectors = vectors();
-    let accepted: Vec<&Vector> = vectors
-        .iter()
-        .filter(|it| it.is_valid_for_frost())
-        .collect();
+    let accepted: Vec<&Vector> = vectors.iter().filter(|it| it.is_valid_for_frost()).collect();
     for vector in &accepted {
         assert!(vector.is_valid_for_journal(), "{}", vector.name);
     }

@@ -8,21 +8,13 @@ use redlatch_types::policy::{HeadError, NodeKeys, NotMet, Policy};
 use redlatch_types::{Digest, OrganismId};
 
 fn origin() -> Origin {
-    Origin {
-        stage: Stage::Development,
-        organism: OrganismId(Digest::of(b"organism")),
-        history: 0,
-    }
+    Origin { stage: Stage::Development, organism: OrganismId(Digest::of(b"organism")), history: 0 }
 }
 
 fn policy() -> Policy {
     let node = |n: u8| {
         let [log, cosigner] = history::keys(n).map(|key| key.public_key());
-        NodeKeys {
-            label: format!("n{n}"),
-            log,
-            cosigner,
-        }
+        NodeKeys { label: format!("n{n}"), log, cosigner }
     };
     Policy::of_roster(&origin(), &[1, 2, 3].map(node), &[]).expect("a policy")
 }
@@ -54,17 +46,8 @@ fn cosigns_only_a_head_that_continues_the_last_one() {
     // For any other start, or a smaller tree, the witness returns its last head.
     let last = Witnessing::Last(Box::new(history.head(7)));
     for (old, new) in [(0, 9), (8, 9), (0, 6), (7, 7)] {
-        let step = witness
-            .present(&policy(), history.presented(old, new))
-            .unwrap();
-        assert_eq!(
-            step,
-            if new == 7 {
-                cosigned.clone()
-            } else {
-                last.clone()
-            }
-        );
+        let step = witness.present(&policy(), history.presented(old, new)).unwrap();
+        assert_eq!(step, if new == 7 { cosigned.clone() } else { last.clone() });
     }
     for size in 8..=40 {
         let step = witness.present(&policy(), history.presented(size - 1, size));
@@ -94,25 +77,15 @@ fn an_invalid_proof_changes_nothing_and_accuses_no_node() {
     other_root.old_root = Digest::of(b"another");
     for bad in [broken, short, other_root] {
         let refused = witness.present(&policy(), bad);
-        assert!(
-            matches!(refused, Err(NotWitnessed::Proof(_))),
-            "{refused:?}"
-        );
+        assert!(matches!(refused, Err(NotWitnessed::Proof(_))), "{refused:?}");
     }
     // One node alone is no majority, even if it signs twice.
     let alone = journal(20, 20, [1, 1]);
     let refused = witness.present(&policy(), alone.presented(7, 20));
-    let few = HeadError::NotMet(NotMet::NodesMissing {
-        found: 1,
-        needed: 2,
-    });
+    let few = HeadError::NotMet(NotMet::NodesMissing { found: 1, needed: 2 });
     assert_eq!(refused, Err(NotWitnessed::Head(few)));
     assert_eq!((witness.size(), witness.contradiction()), (7, None));
-    kept(
-        witness
-            .present(&policy(), history.presented(7, 20))
-            .unwrap(),
-    );
+    kept(witness.present(&policy(), history.presented(7, 20)).unwrap());
 }
 
 #[test]
@@ -143,9 +116,6 @@ fn the_first_head_begins_at_the_empty_tree() {
     assert_eq!(presented.old_root, empty_root());
     presented.proof = vec![Digest::ZERO];
     let refused = Witness::default().present(&policy(), presented);
-    let long = ProofError::WrongLength {
-        hashes: 1,
-        expected: 0,
-    };
+    let long = ProofError::WrongLength { hashes: 1, expected: 0 };
     assert_eq!(refused, Err(NotWitnessed::Proof(long)));
 }

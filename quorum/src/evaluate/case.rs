@@ -4,9 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use redlatch_ballot::FrozenIntent;
-use redlatch_types::records::{
-    AutonomyGrantV1, BlockV1, CheckV1, ProtectionV1, SovereignActionIntentV1, Text,
-};
+use redlatch_types::records::{AutonomyGrantV1, BlockV1, CheckV1, ProtectionV1, SovereignActionIntentV1, Text};
 use redlatch_types::{Digest, PublicKey};
 
 /// One intent to judge. All of it is proven or this verifier's own data. Nothing relies on a single node.
@@ -56,9 +54,7 @@ impl Case {
 
     /// Whether anyone can push to this ref of a landing's repository.
     pub fn is_free(&self, reference: &str) -> bool {
-        self.protection
-            .as_ref()
-            .is_some_and(|it| !it.covers(reference))
+        self.protection.as_ref().is_some_and(|it| !it.covers(reference))
     }
 
     /// The intent.

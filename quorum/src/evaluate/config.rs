@@ -77,12 +77,7 @@ impl EvaluateConfig {
     ///
     /// # Errors
     /// [`SetupFailure`] for the first invalid setting.
-    pub(crate) fn panel(
-        &self,
-        data: &Path,
-        hidden: &[PathBuf],
-        organism: OrganismId,
-    ) -> Result<Panel, SetupFailure> {
+    pub(crate) fn panel(&self, data: &Path, hidden: &[PathBuf], organism: OrganismId) -> Result<Panel, SetupFailure> {
         if self.deadline_ms == 0 {
             let what = "must be above 0";
             return Err(SetupFailure::setting("evaluate.deadline_ms", what));
@@ -91,11 +86,7 @@ impl EvaluateConfig {
             config: self,
             organism,
             hidden,
-            repositories: Arc::new(Repositories::new(
-                &self.git,
-                &self.repositories,
-                data.to_owned(),
-            )),
+            repositories: Arc::new(Repositories::new(&self.git, &self.repositories, data.to_owned())),
             created: BTreeMap::new(),
         };
         let evaluators = factory.evaluators("evaluate.evaluators", &self.evaluators)?;
@@ -103,9 +94,8 @@ impl EvaluateConfig {
         let mut panel = Panel::new(evaluators, deadline);
         let key = "evaluate.classes";
         for (word, names) in &self.classes {
-            let class: ActionClass = word
-                .parse()
-                .map_err(|error| SetupFailure::setting(key, format!("{word}: {error}")))?;
+            let class: ActionClass =
+                word.parse().map_err(|error| SetupFailure::setting(key, format!("{word}: {error}")))?;
             panel = panel.with_class(class, factory.evaluators(key, names)?);
         }
         if factory.created.is_empty() {
@@ -126,15 +116,10 @@ struct EvaluatorFactory<'a> {
 
 impl<'a> EvaluatorFactory<'a> {
     /// Returns the evaluators with these names. `key` is the setting that lists them.
-    fn evaluators(
-        &mut self,
-        key: &'static str,
-        names: &'a [String],
-    ) -> Result<Vec<Arc<dyn Evaluator>>, SetupFailure> {
+    fn evaluators(&mut self, key: &'static str, names: &'a [String]) -> Result<Vec<Arc<dyn Evaluator>>, SetupFailure> {
         let has = |name: &str| names.iter().any(|it| it == name);
         if has("model") && !(has("git") && has("evidence")) {
-            let what =
-                "model needs git and evidence beside it, because a change can mislead a model";
+            let what = "model needs git and evidence beside it, because a change can mislead a model";
             return Err(SetupFailure::setting(key, what));
         }
         if has("impact") && !has("git") {
@@ -144,10 +129,7 @@ impl<'a> EvaluatorFactory<'a> {
         let mut evaluators = Vec::new();
         for (at, name) in names.iter().enumerate() {
             if names[..at].contains(name) {
-                return Err(SetupFailure::setting(
-                    key,
-                    format!("{name} is listed twice"),
-                ));
+                return Err(SetupFailure::setting(key, format!("{name} is listed twice")));
             }
             let evaluator = match self.created.get(name.as_str()) {
                 Some(existing) => Arc::clone(existing),
@@ -167,9 +149,7 @@ impl<'a> EvaluatorFactory<'a> {
                     let git = exceptions.applied(&config.git, name, &config.git.source);
                     git.evaluator(&self.repositories.first.quarantine)?;
                 }
-                self.per_repository(Box::new(|it| {
-                    Ok(Arc::new(it.git.evaluator(&it.quarantine)?))
-                }))?
+                self.per_repository(Box::new(|it| Ok(Arc::new(it.git.evaluator(&it.quarantine)?))))?
             }
             "evidence" => {
                 let (evidence, organism) = (config.evidence.clone(), self.organism);
@@ -182,16 +162,13 @@ impl<'a> EvaluatorFactory<'a> {
             "impact" => self.impact()?,
             "model" => {
                 let model = config.model.clone();
-                self.per_repository(Box::new(move |it| {
-                    Ok(Arc::new(ModelEvaluator::new(&model, &it.quarantine)?))
-                }))?
+                self.per_repository(Box::new(move |it| Ok(Arc::new(ModelEvaluator::new(&model, &it.quarantine)?))))?
             }
             "cedar" => Arc::new(config.cedar.evaluator()?),
             "http" => Arc::new(config.http.evaluator(self.organism)?),
             _ => {
                 let command = name.strip_prefix("command/");
-                let Some((name, command)) = command.and_then(|it| config.command.get_key_value(it))
-                else {
+                let Some((name, command)) = command.and_then(|it| config.command.get_key_value(it)) else {
                     let what = format!("{name} is not an evaluator; the evaluators are {KNOWN}");
                     return Err(SetupFailure::setting(key, what));
                 };
@@ -224,26 +201,15 @@ impl<'a> EvaluatorFactory<'a> {
         }))
     }
 
-    fn command(
-        &self,
-        name: &str,
-        command: &CommandConfig,
-    ) -> Result<Arc<dyn Evaluator>, SetupFailure> {
+    fn command(&self, name: &str, command: &CommandConfig) -> Result<Arc<dyn Evaluator>, SetupFailure> {
         let (name, command, hidden) = (name.to_owned(), command.clone(), self.hidden.to_vec());
-        let (needs_clone, deadline) = (
-            command.clone,
-            Duration::from_millis(self.config.deadline_ms),
-        );
+        let (needs_clone, deadline) = (command.clone, Duration::from_millis(self.config.deadline_ms));
         let create: Create = Box::new(move |it| {
             if needs_clone {
                 it.git.check_source()?;
             }
-            let host = Host {
-                binary: Path::new(sandbox::OWN_BINARY),
-                hidden: &hidden,
-                quarantine: &it.quarantine,
-                deadline,
-            };
+            let host =
+                Host { binary: Path::new(sandbox::OWN_BINARY), hidden: &hidden, quarantine: &it.quarantine, deadline };
             Ok(Arc::new(command.evaluator(&name, &host)?))
         });
         match needs_clone {
@@ -287,48 +253,18 @@ mod tests {
         type Change = fn(&mut EvaluateConfig);
         let cases: [(Change, &str); 13] = [
             (|it| it.deadline_ms = 0, "evaluate.deadline_ms"),
-            (
-                |it| it.evaluators.push("oracle".into()),
-                "evaluate.evaluators",
-            ),
+            (|it| it.evaluators.push("oracle".into()), "evaluate.evaluators"),
             (|it| it.evaluators.push("git".into()), "evaluate.evaluators"),
-            (
-                |it| it.classes = class("landing", &["git"]),
-                "evaluate.classes",
-            ),
-            (
-                |it| it.classes = class("land", &["oracle"]),
-                "evaluate.classes",
-            ),
-            (
-                |it| it.classes = class("land", &["git", "git"]),
-                "evaluate.classes",
-            ),
+            (|it| it.classes = class("landing", &["git"]), "evaluate.classes"),
+            (|it| it.classes = class("land", &["oracle"]), "evaluate.classes"),
+            (|it| it.classes = class("land", &["git", "git"]), "evaluate.classes"),
             (|it| it.git.source.clear(), "evaluate.git.source"),
-            (
-                |it| it.git.source = "--upload-pack=x".into(),
-                "evaluate.git.source",
-            ),
-            (
-                |it| it.git.source = "ext::sh -c x".into(),
-                "evaluate.git.source",
-            ),
-            (
-                |it| it.git.repository = "No Name".into(),
-                "evaluate.git.repository",
-            ),
-            (
-                |it| it.git.allowed_paths.push("../x".into()),
-                "evaluate.git",
-            ),
-            (
-                |it| it.evidence.runner_keys.clear(),
-                "evaluate.evidence.runner_keys",
-            ),
-            (
-                |it| it.evidence.runner_keys.push("00".into()),
-                "evaluate.evidence.runner_keys",
-            ),
+            (|it| it.git.source = "--upload-pack=x".into(), "evaluate.git.source"),
+            (|it| it.git.source = "ext::sh -c x".into(), "evaluate.git.source"),
+            (|it| it.git.repository = "No Name".into(), "evaluate.git.repository"),
+            (|it| it.git.allowed_paths.push("../x".into()), "evaluate.git"),
+            (|it| it.evidence.runner_keys.clear(), "evaluate.evidence.runner_keys"),
+            (|it| it.evidence.runner_keys.push("00".into()), "evaluate.evidence.runner_keys"),
         ];
         for (at, (change, key)) in cases.into_iter().enumerate() {
             let mut changed = config();
@@ -354,10 +290,7 @@ mod tests {
                 },
                 "\"/b\"",
             ),
-            (
-                |it| it.impact.program = "/nowhere".into(),
-                "impact`: program",
-            ),
+            (|it| it.impact.program = "/nowhere".into(), "impact`: program"),
         ];
         for (change, says) in cases {
             let mut changed = config();
@@ -382,10 +315,7 @@ mod tests {
 
     #[test]
     fn ignores_the_settings_of_unused_evaluators() {
-        let mut bare = EvaluateConfig {
-            evaluators: vec![],
-            ..EvaluateConfig::default()
-        };
+        let mut bare = EvaluateConfig { evaluators: vec![], ..EvaluateConfig::default() };
         assert_eq!(panel(&bare).expect("a panel").names().count(), 0);
         bare.classes = class("land", &["git"]);
         assert!(panel(&bare).is_err());
@@ -409,9 +339,7 @@ mod tests {
             panel(&config).map(drop)
         };
         with(vec![good()]).expect("valid without receipts");
-        let failure = with(vec![])
-            .expect_err("no evidence is required")
-            .to_string();
+        let failure = with(vec![]).expect_err("no evidence is required").to_string();
         assert!(failure.contains("receipts_min"), "{failure}");
         type Change = fn(&mut AttestationConfig);
         let changes: [Change; 6] = [

@@ -46,9 +46,7 @@ pub(super) fn of(case: &Case) -> Map<String, Value> {
         ("past", ballot_history(&case.past)),
     ];
     let members = members.into_iter();
-    members
-        .map(|(name, value)| (name.to_owned(), value))
-        .collect()
+    members.map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
 /// The JSON name of a field.
@@ -93,13 +91,7 @@ fn ballot_history(it: &BallotHistory) -> Value {
 }
 
 fn ballot_count(it: &BallotCount) -> Value {
-    fields!(
-        it,
-        BallotCount {
-            ballots: text,
-            approved: text,
-        }
-    )
+    fields!(it, BallotCount { ballots: text, approved: text })
 }
 
 fn intent(it: &SovereignActionIntentV1) -> Value {
@@ -192,21 +184,11 @@ fn payload(it: &ActionPayload) -> Value {
             members
         }
         ActionPayload::ConstitutionAmend(it) => {
-            fields!(
-                &**it,
-                AmendPayload {
-                    constitution: constitution,
-                }
-            )
+            fields!(&**it, AmendPayload { constitution: constitution })
         }
         ActionPayload::ModeActivate(it) => fields!(
             it,
-            ModePayload {
-                mode: text,
-                activates_at: time,
-                gate_receipts_digest: text,
-                rollback_plan_digest: text,
-            }
+            ModePayload { mode: text, activates_at: time, gate_receipts_digest: text, rollback_plan_digest: text }
         ),
         ActionPayload::GrantChange(it) => match &**it {
             GrantPayload::Promote(it) => json!({ "promote": promotion(it) }),
@@ -229,24 +211,13 @@ fn payload(it: &ActionPayload) -> Value {
         },
         ActionPayload::RosterChange(it) => roster_change(it),
         ActionPayload::VerifierSetChange(it) => json!({ "verifiers": list(verifier)(it) }),
-        ActionPayload::ResetFrozen(it) => fields!(
-            it,
-            ResetPayload {
-                grounds: list(text),
-                cause: text,
-            }
-        ),
+        ActionPayload::ResetFrozen(it) => fields!(it, ResetPayload { grounds: list(text), cause: text }),
         ActionPayload::AdoptHead(it) => {
             json!({ "adopt": payload(&ActionPayload::Land(it.clone())) })
         }
-        ActionPayload::ResolveEffect(it) => fields!(
-            it,
-            ResolvePayload {
-                transaction_id: text,
-                outcome: text,
-                observed_head: hex,
-            }
-        ),
+        ActionPayload::ResolveEffect(it) => {
+            fields!(it, ResolvePayload { transaction_id: text, outcome: text, observed_head: hex })
+        }
     }
 }
 
@@ -267,75 +238,20 @@ fn subject_change(change: &SubjectPayload) -> Value {
 }
 
 fn land(it: &LandPayload) -> Value {
-    let resource = |it: &GitRef| {
-        fields!(
-            it,
-            GitRef {
-                repository: text,
-                reference: text,
-            }
-        )
-    };
-    fields!(
-        it,
-        LandPayload {
-            resource: resource,
-            old: hex,
-            new: hex,
-        }
-    )
+    let resource = |it: &GitRef| fields!(it, GitRef { repository: text, reference: text });
+    fields!(it, LandPayload { resource: resource, old: hex, new: hex })
 }
 
 fn swap(it: &SwapPayload) -> Value {
-    let resource = |it: &ExternalResource| {
-        fields!(
-            it,
-            ExternalResource {
-                realm: text,
-                path: text,
-            }
-        )
-    };
-    fields!(
-        it,
-        SwapPayload {
-            resource: resource,
-            old: hex,
-            new: hex,
-        }
-    )
+    let resource = |it: &ExternalResource| fields!(it, ExternalResource { realm: text, path: text });
+    fields!(it, SwapPayload { resource: resource, old: hex, new: hex })
 }
 
 /// A guarded call.
 pub(super) fn call(it: &CallV1) -> Value {
-    let argument = |it: &CallArgumentV1| {
-        fields!(
-            it,
-            CallArgumentV1 {
-                name: text,
-                value: text,
-            }
-        )
-    };
-    let input = |it: &CallInputV1| {
-        fields!(
-            it,
-            CallInputV1 {
-                name: text,
-                digest: text,
-                bytes: text,
-            }
-        )
-    };
-    fields!(
-        it,
-        CallV1 {
-            action: text,
-            definition_digest: text,
-            arguments: list(argument),
-            inputs: list(input),
-        }
-    )
+    let argument = |it: &CallArgumentV1| fields!(it, CallArgumentV1 { name: text, value: text });
+    let input = |it: &CallInputV1| fields!(it, CallInputV1 { name: text, digest: text, bytes: text });
+    fields!(it, CallV1 { action: text, definition_digest: text, arguments: list(argument), inputs: list(input) })
 }
 
 fn constitution(it: &ConstitutionV1) -> Value {
@@ -371,23 +287,11 @@ fn constitution(it: &ConstitutionV1) -> Value {
 }
 
 fn base(it: &BaseV1) -> Value {
-    fields!(
-        it,
-        BaseV1 {
-            reference: text,
-            head: hex,
-        }
-    )
+    fields!(it, BaseV1 { reference: text, head: hex })
 }
 
 fn pull_request(it: &PullRequestV1) -> Value {
-    fields!(
-        it,
-        PullRequestV1 {
-            number: text,
-            head: hex,
-        }
-    )
+    fields!(it, PullRequestV1 { number: text, head: hex })
 }
 
 fn check(it: &CheckV1) -> Value {
@@ -463,25 +367,11 @@ fn block_receipt(BlockReceiptV1 { scope, checks }: &BlockReceiptV1) -> Value {
 }
 
 fn relying_party(it: &RelyingPartyV1) -> Value {
-    fields!(
-        it,
-        RelyingPartyV1 {
-            rp_id: text,
-            origins: list(text),
-        }
-    )
+    fields!(it, RelyingPartyV1 { rp_id: text, origins: list(text) })
 }
 
 fn independence(it: &IndependenceSpecV1) -> Value {
-    let seat = |it: &VerifierSeat| {
-        fields!(
-            it,
-            VerifierSeat {
-                verifier_id: text,
-                failure_domain: text,
-            }
-        )
-    };
+    let seat = |it: &VerifierSeat| fields!(it, VerifierSeat { verifier_id: text, failure_domain: text });
     fields!(
         it,
         IndependenceSpecV1 {
@@ -510,13 +400,7 @@ fn clause(it: &PolicyClauseV1) -> Value {
 }
 
 fn scope(it: &ResourceScope) -> Value {
-    fields!(
-        it,
-        ResourceScope {
-            repository: text,
-            ref_prefix: text,
-        }
-    )
+    fields!(it, ResourceScope { repository: text, ref_prefix: text })
 }
 
 fn promotion(it: &PromotionPayload) -> Value {
@@ -629,57 +513,23 @@ fn verifier(it: &RosterVerifier) -> Value {
 }
 
 fn admission(it: &AdmissionV1) -> Value {
-    fields!(
-        it,
-        AdmissionV1 {
-            tls_key: hex,
-            expires_at: time,
-            enrolment: hex,
-            address: text,
-            peer_address: text,
-        }
-    )
+    fields!(it, AdmissionV1 { tls_key: hex, expires_at: time, enrolment: hex, address: text, peer_address: text })
 }
 
 fn joining(it: &JoiningV1) -> Value {
-    fields!(
-        it,
-        JoiningV1 {
-            replaces_optional: optional(text),
-        }
-    )
+    fields!(it, JoiningV1 { replaces_optional: optional(text) })
 }
 
 fn admit(it: &AdmitPayload) -> Value {
-    fields!(
-        it,
-        AdmitPayload {
-            subject: subject,
-            human_keys: list(human_key),
-            grant_optional: optional(promotion),
-        }
-    )
+    fields!(it, AdmitPayload { subject: subject, human_keys: list(human_key), grant_optional: optional(promotion) })
 }
 
 fn repository(it: &RepositoryPayload) -> Value {
-    fields!(
-        it,
-        RepositoryPayload {
-            repository: location,
-            gate: subject,
-            subjects: list(text),
-        }
-    )
+    fields!(it, RepositoryPayload { repository: location, gate: subject, subjects: list(text) })
 }
 
 fn location(it: &RepositoryV1) -> Value {
-    fields!(
-        it,
-        RepositoryV1 {
-            name: text,
-            url: text,
-        }
-    )
+    fields!(it, RepositoryV1 { name: text, url: text })
 }
 
 fn renewal(it: &RenewalPayload) -> Value {
@@ -698,25 +548,11 @@ fn renewal(it: &RenewalPayload) -> Value {
 }
 
 fn restoration(it: &RestorationPayload) -> Value {
-    fields!(
-        it,
-        RestorationPayload {
-            grants: list(restored),
-            dataset_digest: text,
-            rollback_digest: text,
-        }
-    )
+    fields!(it, RestorationPayload { grants: list(restored), dataset_digest: text, rollback_digest: text })
 }
 
 fn restored(it: &RestoredGrant) -> Value {
-    fields!(
-        it,
-        RestoredGrant {
-            grant_id: text,
-            subject_id: text,
-            tier: text,
-        }
-    )
+    fields!(it, RestoredGrant { grant_id: text, subject_id: text, tier: text })
 }
 
 fn roster_change(it: &RosterPayload) -> Value {
@@ -763,11 +599,7 @@ mod tests {
         let payload = &intent["payload"];
         assert_eq!(payload["resource"]["reference"], "refs/heads/main");
         assert_eq!(payload["new"], "01".repeat(20));
-        assert_eq!(
-            numbers(&document),
-            1,
-            "only the version may be a number: {document}"
-        );
+        assert_eq!(numbers(&document), 1, "only the version may be a number: {document}");
     }
 
     #[test]
@@ -788,10 +620,8 @@ mod tests {
         let change = payload(&ActionPayload::VerifierSetChange(vec![verifier]));
         assert_eq!(change["verifiers"][0]["identifier"], 2);
         assert_eq!(change["verifiers"][0]["vote_key"], "07".repeat(32));
-        let scope = ResourceScope {
-            repository: Name::new("app").expect("a name"),
-            ref_prefix: Text::lossy("refs/heads/"),
-        };
+        let scope =
+            ResourceScope { repository: Name::new("app").expect("a name"), ref_prefix: Text::lossy("refs/heads/") };
         assert_eq!(super::scope(&scope)["ref_prefix"], "refs/heads/");
     }
 }

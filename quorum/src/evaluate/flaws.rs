@@ -11,10 +11,7 @@ impl EvaluateConfig {
         let mut lists = vec![
             ("git.allowed_paths".to_owned(), &self.git.allowed_paths),
             ("git.forbidden_paths".to_owned(), &self.git.forbidden_paths),
-            (
-                "impact.guarded_paths".to_owned(),
-                &self.impact.guarded_paths,
-            ),
+            ("impact.guarded_paths".to_owned(), &self.impact.guarded_paths),
         ];
         for (name, own) in &self.repositories {
             let keys = [
@@ -22,18 +19,13 @@ impl EvaluateConfig {
                 ("forbidden_paths", &own.forbidden_paths),
                 ("guarded_paths", &own.guarded_paths),
             ];
-            lists.extend(keys.into_iter().filter_map(|(key, list)| {
-                Some((format!("repositories.{name}.{key}"), list.as_ref()?))
-            }));
+            lists.extend(
+                keys.into_iter().filter_map(|(key, list)| Some((format!("repositories.{name}.{key}"), list.as_ref()?))),
+            );
         }
         let flaws = lists.iter().flat_map(|(key, list)| {
-            let texts = list
-                .iter()
-                .filter_map(|it| pattern_flaw(it).or_else(|| folder_flaw(it, list)));
-            texts.map(move |text| Flaw {
-                text: format!("`evaluate.{key}`: {text}"),
-                is_tolerated: true,
-            })
+            let texts = list.iter().filter_map(|it| pattern_flaw(it).or_else(|| folder_flaw(it, list)));
+            texts.map(move |text| Flaw { text: format!("`evaluate.{key}`: {text}"), is_tolerated: true })
         });
         flaws.collect()
     }
@@ -42,14 +34,10 @@ impl EvaluateConfig {
 /// Unlike the patterns of checks, these do not cover a folder. A name in lower case without an ending looks like one.
 fn folder_flaw(pattern: &str, list: &[String]) -> Option<String> {
     let name = pattern.rsplit('/').next().unwrap_or(pattern);
-    let is_like_a_folder =
-        name == ".github" || !name.contains(|it: char| it.is_uppercase() || ".*?".contains(it));
+    let is_like_a_folder = name == ".github" || !name.contains(|it: char| it.is_uppercase() || ".*?".contains(it));
     let below = format!("{pattern}/**");
-    (is_like_a_folder && !list.contains(&below)).then(|| {
-        format!(
-            "{pattern:?} matches only a file, and nothing in a folder of this name: add {below:?}"
-        )
-    })
+    (is_like_a_folder && !list.contains(&below))
+        .then(|| format!("{pattern:?} matches only a file, and nothing in a folder of this name: add {below:?}"))
 }
 
 #[cfg(test)]
@@ -59,24 +47,14 @@ mod tests {
     #[test]
     fn warns_of_patterns_that_match_nothing_or_no_folder() {
         let mut config = EvaluateConfig::default();
-        config.git.forbidden_paths = ["Makefile", ".env", "bin", "bin/**"]
-            .map(str::to_owned)
-            .to_vec();
+        config.git.forbidden_paths = ["Makefile", ".env", "bin", "bin/**"].map(str::to_owned).to_vec();
         assert_eq!(config.flaws(), []);
         config.impact.guarded_paths.push("src/{pay,bill}/**".into());
-        config
-            .repositories
-            .entry("web".into())
-            .or_default()
-            .forbidden_paths = Some(vec!["deploy".into()]);
+        config.repositories.entry("web".into()).or_default().forbidden_paths = Some(vec!["deploy".into()]);
         let [braces, folder] = &config.flaws()[..] else {
             panic!("two flaws are expected");
         };
         assert!(braces.is_tolerated && braces.text.ends_with(r#""src/pay/**" and "src/bill/**""#));
-        assert!(
-            folder
-                .text
-                .starts_with("`evaluate.repositories.web.forbidden_paths`")
-        );
+        assert!(folder.text.starts_with("`evaluate.repositories.web.forbidden_paths`"));
     }
 }

@@ -12,10 +12,7 @@ use redlatch_types::sign::check_key;
 ///
 /// # Errors
 /// [`SetupFailure::Setting`], which names the invalid text.
-pub(super) fn parse(
-    key: &'static str,
-    texts: &[String],
-) -> Result<BTreeSet<PublicKey>, SetupFailure> {
+pub(super) fn parse(key: &'static str, texts: &[String]) -> Result<BTreeSet<PublicKey>, SetupFailure> {
     let mut keys = BTreeSet::new();
     for text in texts {
         let pasted = pasted_id(text);
@@ -24,13 +21,9 @@ pub(super) fn parse(
             .unwrap_or(text)
             .parse()
             .map_err(|_| SetupFailure::setting(key, format!("{text} is not a public key")))?;
-        check_key(&found)
-            .map_err(|error| SetupFailure::setting(key, format!("{text}: {error}")))?;
+        check_key(&found).map_err(|error| SetupFailure::setting(key, format!("{text}: {error}")))?;
         if !keys.insert(found) {
-            return Err(SetupFailure::setting(
-                key,
-                format!("{text} is listed twice"),
-            ));
+            return Err(SetupFailure::setting(key, format!("{text} is listed twice")));
         }
     }
     Ok(keys)

@@ -99,34 +99,19 @@ pub struct Report {
 impl Report {
     /// A report with one reason to reject.
     pub fn against(reason: impl Into<String>) -> Report {
-        Report {
-            seen: Vec::new(),
-            against: vec![reason.into()],
-        }
+        Report { seen: Vec::new(), against: vec![reason.into()] }
     }
 
     /// Converts the report to a finding. An evaluator that has checked nothing rejects.
     fn finding(self, evaluator: Name) -> FindingV1 {
-        let verdict = if self.against.is_empty() && !self.seen.is_empty() {
-            VoteVerdict::Approve
-        } else {
-            VoteVerdict::Reject
-        };
+        let verdict =
+            if self.against.is_empty() && !self.seen.is_empty() { VoteVerdict::Approve } else { VoteVerdict::Reject };
         let count = self.against.len() + self.seen.len();
-        let mut sentences: Vec<Text> = self
-            .against
-            .iter()
-            .chain(&self.seen)
-            .take(SENTENCES_MAX)
-            .map(|sentence| Text::lossy(sentence))
-            .collect();
+        let mut sentences: Vec<Text> =
+            self.against.iter().chain(&self.seen).take(SENTENCES_MAX).map(|sentence| Text::lossy(sentence)).collect();
         if count > SENTENCES_MAX {
             sentences.push(Text::lossy(&format!("and {} more", count - SENTENCES_MAX)));
         }
-        FindingV1 {
-            evaluator,
-            verdict,
-            sentences,
-        }
+        FindingV1 { evaluator, verdict, sentences }
     }
 }

@@ -53,8 +53,7 @@ impl Panel {
     /// The longest deadline of an evaluator.
     pub(crate) fn deadline(&self) -> Duration {
         let all = self.classes.values().flatten().chain(&self.evaluators);
-        all.filter_map(|it| it.deadline())
-            .fold(self.deadline, Duration::max)
+        all.filter_map(|it| it.deadline()).fold(self.deadline, Duration::max)
     }
 
     /// Warnings about the evaluators' settings, without duplicates.
@@ -159,11 +158,7 @@ fn no_evaluator(class: ActionClass) -> FindingV1 {
 }
 
 /// Runs an evaluator in its own task, so that a panic becomes a finding.
-async fn run_evaluator(
-    evaluator: Arc<dyn Evaluator>,
-    case: Arc<Case>,
-    deadline: Duration,
-) -> FindingV1 {
+async fn run_evaluator(evaluator: Arc<dyn Evaluator>, case: Arc<Case>, deadline: Duration) -> FindingV1 {
     let name = evaluator.name();
     let mut task = world::spawn(async move { evaluator.evaluate(&case).await });
     let report = match world::timeout(deadline, &mut task).await {
@@ -200,10 +195,7 @@ mod tests {
         fn evaluate<'a>(&'a self, _: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
             Box::pin(async move {
                 match self.0 {
-                    "approves" => Ok(Report {
-                        seen: vec!["looked".into()],
-                        against: vec![],
-                    }),
+                    "approves" => Ok(Report { seen: vec!["looked".into()], against: vec![] }),
                     "rejects" => Ok(Report::against("too large")),
                     "blind" => Ok(Report::default()),
                     "fails" => Err("no disk".into()),
@@ -247,17 +239,13 @@ mod tests {
         assert_eq!(findings(&["blind"]).await.verdict(), VoteVerdict::Reject);
         let good = findings(&["approves", "approves"]).await;
         assert_eq!(good.verdict(), VoteVerdict::Approve);
-        assert_ne!(
-            good.intent_digest,
-            IntentDigest(redlatch_types::Digest::ZERO)
-        );
+        assert_ne!(good.intent_digest, IntentDigest(redlatch_types::Digest::ZERO));
     }
 
     #[tokio::test]
     async fn runs_only_the_evaluators_of_the_class() {
         let panel = |own: &[&'static str], class| {
-            Panel::new(scripted(&["approves"]), Duration::from_millis(50))
-                .with_class(class, scripted(own))
+            Panel::new(scripted(&["approves"]), Duration::from_millis(50)).with_class(class, scripted(own))
         };
         let others = judged_by(panel(&["rejects"], ActionClass::ReleasePromote)).await;
         assert_eq!(others.verdict(), VoteVerdict::Approve);
@@ -297,13 +285,9 @@ mod tests {
     #[tokio::test]
     async fn a_change_of_the_organism_does_not_wait_for_the_evaluations_of_landings() {
         let panel = Panel::new(scripted(&["approves"]), Duration::from_secs(3_600));
-        let _landings = panel
-            .slots
-            .acquire_many(panel.slots.available_permits().try_into().expect("few"))
-            .await;
-        let reset = crate::evaluate::testing::changed_case(&[], &[1; 20], vec![], |it, _| {
-            it.action = ActionClass::ResetFrozen
-        });
+        let _landings = panel.slots.acquire_many(panel.slots.available_permits().try_into().expect("few")).await;
+        let reset =
+            crate::evaluate::testing::changed_case(&[], &[1; 20], vec![], |it, _| it.action = ActionClass::ResetFrozen);
         let metrics = VerifierMetrics::new(&Registry::new(), panel.names());
         let verifier = "va".parse().expect("a name");
         let found = panel.evaluate(&Arc::new(reset), &verifier, &metrics).await;

@@ -51,11 +51,7 @@ impl Exceptions {
         let (own, defaults) = (self.clone(), defaults.clone());
         GitConfig {
             repository: name.to_owned(),
-            source: if own.source.is_empty() {
-                url.to_owned()
-            } else {
-                own.source
-            },
+            source: if own.source.is_empty() { url.to_owned() } else { own.source },
             allowed_paths: own.allowed_paths.unwrap_or(defaults.allowed_paths),
             forbidden_paths: own.forbidden_paths.unwrap_or(defaults.forbidden_paths),
             symlinks: own.symlinks.unwrap_or(defaults.symlinks),
@@ -87,21 +83,11 @@ pub(super) struct Repositories {
 
 impl Repositories {
     /// Creates no clone yet.
-    pub(super) fn new(
-        defaults: &GitConfig,
-        exceptions: &BTreeMap<String, Exceptions>,
-        data: PathBuf,
-    ) -> Repositories {
-        let own = exceptions
-            .get(&defaults.repository)
-            .cloned()
-            .unwrap_or_default();
+    pub(super) fn new(defaults: &GitConfig, exceptions: &BTreeMap<String, Exceptions>, data: PathBuf) -> Repositories {
+        let own = exceptions.get(&defaults.repository).cloned().unwrap_or_default();
         let git = own.applied(defaults, &defaults.repository, &defaults.source);
         Repositories {
-            first: Repository {
-                quarantine: git.quarantine(&data),
-                git: Arc::new(git),
-            },
+            first: Repository { quarantine: git.quarantine(&data), git: Arc::new(git) },
             defaults: defaults.clone(),
             exceptions: exceptions.clone(),
             data,
@@ -115,9 +101,7 @@ impl Repositories {
         let configured = self.exceptions.iter();
         let configured = configured.filter(|(_, it)| !it.source.is_empty());
         let allowed = added.iter().filter(|(_, url)| self.allows(url.as_str()));
-        let others = configured
-            .map(|(name, _)| name.as_str())
-            .chain(allowed.map(|(name, _)| name.as_str()));
+        let others = configured.map(|(name, _)| name.as_str()).chain(allowed.map(|(name, _)| name.as_str()));
         Some(others.chain([first]).map(str::to_owned).collect())
     }
 
@@ -131,36 +115,26 @@ impl Repositories {
         if let Some(repository) = opened.get(name) {
             return Ok(repository.clone());
         }
-        let exceptions = self
-            .exceptions
-            .get(name.as_str())
-            .cloned()
-            .unwrap_or_default();
+        let exceptions = self.exceptions.get(name.as_str()).cloned().unwrap_or_default();
         let url = url.map_or("", Text::as_str);
         if exceptions.source.is_empty() && !self.allows(url) {
             let why = match url {
                 "" => String::new(),
                 url => format!(": `evaluate.git.hosts` does not allow {url}"),
             };
-            return Err(format!(
-                "this verifier does not judge the repository {name}{why}"
-            ));
+            return Err(format!("this verifier does not judge the repository {name}{why}"));
         }
         let git = exceptions.applied(&self.defaults, name.as_str(), url);
         let folder = Digest::of(name.as_str().as_bytes()).to_string();
         let quarantine = git.quarantine(&self.data.join("repositories").join(folder));
-        let repository = Repository {
-            git: Arc::new(git),
-            quarantine,
-        };
+        let repository = Repository { git: Arc::new(git), quarantine };
         opened.insert(name.clone(), repository.clone());
         Ok(repository)
     }
 }
 
 /// Creates an evaluator for one repository.
-pub(super) type Create =
-    Box<dyn Fn(&Repository) -> Result<Arc<dyn Evaluator>, SetupFailure> + Send + Sync>;
+pub(super) type Create = Box<dyn Fn(&Repository) -> Result<Arc<dyn Evaluator>, SetupFailure> + Send + Sync>;
 
 /// One evaluator, with an instance for each repository.
 pub(super) struct PerRepository {
@@ -172,10 +146,7 @@ pub(super) struct PerRepository {
 
 impl PerRepository {
     /// Creates the instance of the first repository, which checks the settings.
-    pub(super) fn new(
-        repositories: &Arc<Repositories>,
-        create: Create,
-    ) -> Result<PerRepository, SetupFailure> {
+    pub(super) fn new(repositories: &Arc<Repositories>, create: Create) -> Result<PerRepository, SetupFailure> {
         Ok(PerRepository {
             first: create(&repositories.first)?,
             repositories: Arc::clone(repositories),
@@ -186,11 +157,7 @@ impl PerRepository {
 
     fn instance(&self, case: &Case) -> Result<Arc<dyn Evaluator>, String> {
         let first = self.repositories.first.git.repository.as_str();
-        let name = case
-            .intent()
-            .payload
-            .land()
-            .map(|it| &it.resource.repository);
+        let name = case.intent().payload.land().map(|it| &it.resource.repository);
         // Settings without a name have one source for every landing.
         let Some(name) = name.filter(|it| it.as_str() != first && !first.is_empty()) else {
             return Ok(Arc::clone(&self.first));
@@ -244,41 +211,14 @@ mod tests {
 
     #[test]
     fn fetches_an_added_repository_only_from_an_allowed_host_and_applies_its_exceptions() {
-        let host = HostConfig {
-            prefix: "/srv/git/".to_owned(),
-            ..HostConfig::default()
-        };
-        let defaults = GitConfig {
-            repository: "demo".to_owned(),
-            hosts: vec![host],
-            ..GitConfig::default()
-        };
-        let exceptions = Exceptions {
-            commits_max: Some(3),
-            ..Exceptions::default()
-        };
-        let all = Repositories::new(
-            &defaults,
-            &[("web".to_owned(), exceptions)].into(),
-            "data".into(),
-        );
-        let open = |name: &str, url| {
-            all.open(&name.parse().unwrap(), Some(&Text::lossy(url)))
-                .map(|it| it.git)
-        };
-        assert!(
-            open("web", "/etc/web.git")
-                .unwrap_err()
-                .contains("does not allow /etc/web.git")
-        );
-        let (web, shop) = (
-            open("web", "/srv/git/web.git").unwrap(),
-            open("shop", "/srv/git/shop.git").unwrap(),
-        );
-        assert_eq!(
-            (web.commits_max, shop.commits_max),
-            (3, defaults.commits_max)
-        );
+        let host = HostConfig { prefix: "/srv/git/".to_owned(), ..HostConfig::default() };
+        let defaults = GitConfig { repository: "demo".to_owned(), hosts: vec![host], ..GitConfig::default() };
+        let exceptions = Exceptions { commits_max: Some(3), ..Exceptions::default() };
+        let all = Repositories::new(&defaults, &[("web".to_owned(), exceptions)].into(), "data".into());
+        let open = |name: &str, url| all.open(&name.parse().unwrap(), Some(&Text::lossy(url))).map(|it| it.git);
+        assert!(open("web", "/etc/web.git").unwrap_err().contains("does not allow /etc/web.git"));
+        let (web, shop) = (open("web", "/srv/git/web.git").unwrap(), open("shop", "/srv/git/shop.git").unwrap());
+        assert_eq!((web.commits_max, shop.commits_max), (3, defaults.commits_max));
         assert_eq!(shop.source, "/srv/git/shop.git");
         let added = [("web", "/etc/web.git"), ("shop", "/srv/git/shop.git")];
         let added = added.map(|(name, url)| (name.parse().unwrap(), Text::lossy(url)));

@@ -50,11 +50,8 @@ fn parties() -> Parties {
         added_builds: Vec::new(),
         added_policies: Vec::new(),
     };
-    let subject = |name: &str, actor_kind, n| Subject {
-        subject_id: id(name),
-        actor_kind,
-        public_key: key(n).public_key(),
-    };
+    let subject =
+        |name: &str, actor_kind, n| Subject { subject_id: id(name), actor_kind, public_key: key(n).public_key() };
     let authenticator = SoftAuthenticator::ed_dsa([15; 32], vec![15; 16], 0);
     Parties {
         organism_name: id("test"),
@@ -98,10 +95,7 @@ pub(crate) fn candidate(new: &[u8]) -> Digest {
 
 fn land(old: &[u8], new: &[u8]) -> LandPayload {
     LandPayload {
-        resource: GitRef {
-            repository: id("repo"),
-            reference: Text::lossy("refs/heads/main"),
-        },
+        resource: GitRef { repository: id("repo"), reference: Text::lossy("refs/heads/main") },
         old: Bytes(old.to_vec()),
         new: Bytes(new.to_vec()),
     }
@@ -159,14 +153,7 @@ fn land_frozen(old: &[u8], new: &[u8], mut evidence: Vec<Digest>) -> Event {
     };
     let payload = proposal.to_canonical();
     let event_id = EventId(Digest::of(b"event"));
-    let envelope = CausalEnvelopeV1::new(
-        event_id,
-        id("agent"),
-        ActorKind::Agent,
-        &payload,
-        START,
-        START + 600_000,
-    );
+    let envelope = CausalEnvelopeV1::new(event_id, id("agent"), ActorKind::Agent, &payload, START, START + 600_000);
     let commands = [
         RawCommand::Bootstrap(Envelope::seal(scope, &key(1), &made)),
         RawCommand::FreezeIntent(Envelope::seal(scope, &key(10), &envelope), Bytes(payload)),
@@ -174,20 +161,14 @@ fn land_frozen(old: &[u8], new: &[u8], mut evidence: Vec<Digest>) -> Event {
     let mut state = State::new();
     let mut leaves = Vec::new();
     for (index, command) in (1u64..).zip(commands) {
-        let at = EntryId {
-            term: 1,
-            leader: 1,
-            index,
-        };
+        let at = EntryId { term: 1, leader: 1, index };
         let applied = state.apply(at, &[command.to_canonical()]);
         for outcome in &applied.outcomes {
             assert!(outcome.reply.is_ok(), "{:?}", outcome.reply);
         }
         leaves.extend(applied.leaves);
     }
-    let mut events = leaves
-        .iter()
-        .map(|leaf| Event::from_canonical(leaf).expect("an event"));
+    let mut events = leaves.iter().map(|leaf| Event::from_canonical(leaf).expect("an event"));
     let frozen = events.rfind(|event| matches!(event, Event::Frozen(..)));
     frozen.expect("frozen")
 }
@@ -197,22 +178,10 @@ pub(crate) fn call_case() -> Case {
     let call = CallV1 {
         action: "publish".parse().expect("a name"),
         definition_digest: Digest::ZERO,
-        arguments: vec![CallArgumentV1 {
-            name: Text::lossy("tag"),
-            value: Text::lossy("next"),
-        }],
-        inputs: vec![CallInputV1 {
-            name: Text::lossy("package"),
-            digest: Digest::ZERO,
-            bytes: 1,
-        }],
+        arguments: vec![CallArgumentV1 { name: Text::lossy("tag"), value: Text::lossy("next") }],
+        inputs: vec![CallInputV1 { name: Text::lossy("package"), digest: Digest::ZERO, bytes: 1 }],
     };
-    let resource = ExternalResource {
-        realm: "ops".parse().expect("a name"),
-        path: Text::lossy("calls/npm"),
-    };
+    let resource = ExternalResource { realm: "ops".parse().expect("a name"), path: Text::lossy("calls/npm") };
     let payload = ActionPayload::Call(Box::new(CallPayload::new(resource, Bytes::default(), call)));
-    changed_case(&[1; 20], &[2; 20], vec![], |it, _| {
-        (it.action, it.payload) = (payload.class(), payload.clone())
-    })
+    changed_case(&[1; 20], &[2; 20], vec![], |it, _| (it.action, it.payload) = (payload.class(), payload.clone()))
 }

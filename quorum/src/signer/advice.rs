@@ -41,10 +41,7 @@ pub(super) struct AdviceMemory {
 
 impl AdviceMemory {
     pub(super) fn new() -> AdviceMemory {
-        AdviceMemory {
-            answers: std::sync::Mutex::default(),
-            slots: Semaphore::new(CONCURRENT_ADVICE_MAX),
-        }
+        AdviceMemory { answers: std::sync::Mutex::default(), slots: Semaphore::new(CONCURRENT_ADVICE_MAX) }
     }
 
     /// The answer on an intent. It is empty if the intent is new.
@@ -64,11 +61,7 @@ impl AdviceMemory {
 
 impl<S: Store> Signer<S> {
     /// Returns the findings on an intent that persons decide. Refuses every other intent.
-    pub(crate) async fn advise(
-        &self,
-        intent: &[u8],
-        receipt: &str,
-    ) -> Result<FindingsV1, VoteError> {
+    pub(crate) async fn advise(&self, intent: &[u8], receipt: &str) -> Result<FindingsV1, VoteError> {
         let policy = self.policy.now();
         let frozen = freeze::frozen(&policy, receipt, intent).map_err(|error| {
             tracing::warn!(%error, "refused advice: the freeze of the intent is not proven");
@@ -91,10 +84,7 @@ impl<S: Store> Signer<S> {
         Ok(findings)
     }
 
-    async fn evaluate_for_advice(
-        &self,
-        frozen: Arc<FrozenIntent>,
-    ) -> Result<FindingsV1, VoteError> {
+    async fn evaluate_for_advice(&self, frozen: Arc<FrozenIntent>) -> Result<FindingsV1, VoteError> {
         // The semaphore is never closed.
         let _slot = self.advice.slots.acquire().await;
         tracing::info!({ INTENT_ID } = %frozen.digest(), "advising persons");
@@ -109,10 +99,7 @@ impl<S: Store> Signer<S> {
         });
         let case = case.await.map_err(|error| self.failed(&error))?;
         let (verifier_id, metrics) = (&self.verifier_id, &self.metrics);
-        Ok(self
-            .panel
-            .advise(&Arc::new(case), verifier_id, metrics)
-            .await)
+        Ok(self.panel.advise(&Arc::new(case), verifier_id, metrics).await)
     }
 }
 

@@ -32,10 +32,7 @@ fn rejects_if_the_program_fails_and_shows_the_end_of_its_standard_error() {
             (&format!("{APPROVE}; exit 1"), "exit status: 1"),
             (&format!("{APPROVE}; kill -9 $$"), "exit status: 1"),
             ("yes", "more than 131072 bytes to standard output"),
-            (
-                &format!("{APPROVE}; yes >&2"),
-                "more than 1048576 bytes to standard error",
-            ),
+            (&format!("{APPROVE}; yes >&2"), "more than 1048576 bytes to standard error"),
         ];
         for (script, why) in cases {
             let report = fixture.run(script).await;
@@ -58,10 +55,7 @@ fn rejects_if_the_program_is_missing() {
         let evaluator = fixture.evaluator(&config).unwrap();
         std::fs::remove_file(&config.program).unwrap();
         let report = evaluator.evaluate(&crate::case()).await.unwrap();
-        assert!(
-            report.seen[0].contains("cannot run the program"),
-            "{report:?}"
-        );
+        assert!(report.seen[0].contains("cannot run the program"), "{report:?}");
         assert!(!report.against.is_empty());
     });
 }

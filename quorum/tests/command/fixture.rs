@@ -18,8 +18,8 @@ use redlatch_verifier::evaluate::git::{Quarantine, QuarantineConfig};
 use redlatch_verifier::evaluate::{Evaluator, Report};
 use rustix::process::{Gid, Uid, getuid};
 use rustix::thread::{
-    CapabilitySet, CapabilitySets, configure_capability_in_ambient_set, set_capabilities,
-    set_keep_capabilities, set_thread_gid, set_thread_groups, set_thread_res_uid,
+    CapabilitySet, CapabilitySets, configure_capability_in_ambient_set, set_capabilities, set_keep_capabilities,
+    set_thread_gid, set_thread_groups, set_thread_res_uid,
 };
 use tempfile::TempDir;
 
@@ -54,10 +54,7 @@ pub(crate) fn with_fixture_and_capabilities<F: Future<Output = ()>>(
             // Opened before the user changes, because that user may have no access to the build folder.
             let binary = File::open(env!("CARGO_BIN_EXE_redlatch-verifier")).unwrap();
             become_user(left);
-            let runtime = tokio::runtime::Builder::new_current_thread()
-                .enable_all()
-                .build()
-                .unwrap();
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
             runtime.block_on(test(Fixture::new(binary)));
         });
         if let Err(panic) = thread.join() {
@@ -78,11 +75,7 @@ fn become_user(left: CapabilitySet) {
     let user = Uid::from_raw(number);
     set_keep_capabilities(true).unwrap();
     set_thread_res_uid(user, user, user).unwrap();
-    let sets = CapabilitySets {
-        effective: left,
-        permitted: left,
-        inheritable: left,
-    };
+    let sets = CapabilitySets { effective: left, permitted: left, inheritable: left };
     set_capabilities(None, sets).unwrap();
     for one in left.iter() {
         configure_capability_in_ambient_set(one, true).unwrap();
@@ -104,26 +97,12 @@ impl Fixture {
             protocols: "file".into(),
             memory_bytes_max: 1 << 30,
         }));
-        let config = CommandConfig {
-            program: "/bin/bash".into(),
-            deadline_ms: 60_000,
-            ..CommandConfig::default()
-        };
-        Fixture {
-            folder,
-            hidden,
-            key,
-            config,
-            quarantine,
-            binary,
-        }
+        let config = CommandConfig { program: "/bin/bash".into(), deadline_ms: 60_000, ..CommandConfig::default() };
+        Fixture { folder, hidden, key, config, quarantine, binary }
     }
 
     /// Creates the evaluator `command/test`.
-    pub(crate) fn evaluator(
-        &self,
-        config: &CommandConfig,
-    ) -> Result<CommandEvaluator, SetupFailure> {
+    pub(crate) fn evaluator(&self, config: &CommandConfig) -> Result<CommandEvaluator, SetupFailure> {
         self.on_host(|host| config.evaluator("test", host))
     }
 
@@ -173,16 +152,10 @@ impl Fixture {
     /// Checks that the sandbox refuses a script that succeeds outside.
     pub(crate) async fn refuses(&self, script: &str, says: &str) {
         let report = self.run(&format!("{script} && {APPROVE}")).await;
-        assert!(
-            !report.against.is_empty(),
-            "{script} must fail in the sandbox"
-        );
+        assert!(!report.against.is_empty(), "{script} must fail in the sandbox");
         let errors = report.seen.join("\n");
         assert!(errors.contains(says), "{script}: {errors}");
-        assert!(
-            self.succeeds_outside(script),
-            "{script} must succeed outside the sandbox"
-        );
+        assert!(self.succeeds_outside(script), "{script} must succeed outside the sandbox");
     }
 }
 
@@ -190,8 +163,5 @@ impl Fixture {
 pub(crate) fn runs(argument: &str) -> bool {
     let processes = fs::read_dir("/proc").unwrap().flatten();
     let mut lines = processes.filter_map(|it| fs::read(it.path().join("cmdline")).ok());
-    lines.any(|line| {
-        line.split(|it| *it == 0)
-            .any(|it| it == argument.as_bytes())
-    })
+    lines.any(|line| line.split(|it| *it == 0).any(|it| it == argument.as_bytes()))
 }

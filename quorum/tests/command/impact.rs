@@ -11,22 +11,14 @@ use redlatch_verifier::evaluate::{Evaluator, Report};
 use crate::fixture::{Fixture, with_fixture};
 use crate::testing::land_case;
 
-const PAY: &str =
-    "from money import round_cents\n\ndef charge(sum):\n    return round_cents(sum)\n";
+const PAY: &str = "from money import round_cents\n\ndef charge(sum):\n    return round_cents(sum)\n";
 
 fn money(digits: u8, symbol: char) -> String {
-    format!(
-        "def round_cents(sum):\n    return round(sum, {digits})\n\ndef currency_sign():\n    return '{symbol}'\n"
-    )
+    format!("def round_cents(sum):\n    return round(sum, {digits})\n\ndef currency_sign():\n    return '{symbol}'\n")
 }
 
 fn config(program: PathBuf) -> ImpactConfig {
-    ImpactConfig {
-        program,
-        guarded_paths: vec!["pay*".into()],
-        deadline_ms: 299_000,
-        ..ImpactConfig::default()
-    }
+    ImpactConfig { program, guarded_paths: vec!["pay*".into()], deadline_ms: 299_000, ..ImpactConfig::default() }
 }
 
 async fn judge(fixture: &Fixture, config: &ImpactConfig, old: &[u8], new: &[u8]) -> Report {
@@ -42,10 +34,7 @@ fn assert_rejects(report: &Report, says: &str) {
 
 #[track_caller]
 fn assert_approves(report: &Report) {
-    assert!(
-        report.against.is_empty() && !report.seen.is_empty(),
-        "{report:?}"
-    );
+    assert!(report.against.is_empty() && !report.seen.is_empty(), "{report:?}");
 }
 
 #[test]
@@ -54,16 +43,12 @@ fn rejects_a_change_that_reaches_a_guarded_file() {
     let folder = tempfile::tempdir().unwrap();
     fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o755)).unwrap();
     let built = Path::new(env!("CARGO_BIN_EXE_redlatch-verifier")).with_file_name("redlatch-brain");
-    let copied = Command::new("install")
-        .arg(built)
-        .arg(folder.path())
-        .status();
+    let copied = Command::new("install").arg(built).arg(folder.path()).status();
     assert!(copied.unwrap().success(), "build redlatch-brain first");
     let config = config(folder.path().join("redlatch-brain"));
     with_fixture(async |fixture| {
         let judge = async |old: &[u8], new: &[u8]| judge(&fixture, &config, old, new).await;
-        let git =
-            |words: &[&str]| redlatch_fakes::git::run(&fixture.folder.path().join("source"), words);
+        let git = |words: &[&str]| redlatch_fakes::git::run(&fixture.folder.path().join("source"), words);
         let first = fixture.candidate(&[("money.py", &money(2, '$')), ("pay.py", PAY)]);
         let harmless = fixture.candidate(&[("money.py", &money(2, 'E'))]);
         assert_approves(&judge(&first, &harmless).await);
@@ -95,30 +80,18 @@ fn rejects_if_the_program_fails_and_lets_it_write_only_its_cache() {
             ("echo '{}'", "cannot read the answer"),
             ("exec cat /dev/zero", "wrote more than"),
             (cause, "has failed: no disk"),
-            (
-                r#"echo "exit 7" >"${3#--cache=}/kept" && exit 6"#,
-                "status: 6",
-            ),
+            (r#"echo "exit 7" >"${3#--cache=}/kept" && exit 6"#, "status: 6"),
             (r#". "${3#--cache=}/kept""#, "status: 7"),
             (r#"touch "${1#--repo=}/new" || exit 8"#, "status: 8"),
-            (
-                r#"cat "${3#--cache=}/../../vote.key" || exit 9"#,
-                "status: 9",
-            ),
+            (r#"cat "${3#--cache=}/../../vote.key" || exit 9"#, "status: 9"),
         ] {
             fs::write(&config.program, format!("#!/bin/sh\n{script}\n")).unwrap();
             fs::set_permissions(&config.program, fs::Permissions::from_mode(0o755)).unwrap();
             assert_rejects(&judge(&fixture, &config, &old, &new).await, says);
         }
-        let hurried = ImpactConfig {
-            deadline_ms: 1,
-            ..config.clone()
-        };
+        let hurried = ImpactConfig { deadline_ms: 1, ..config.clone() };
         fs::write(&config.program, "#!/bin/sh\nexec tail -f /dev/null\n").unwrap();
-        assert_rejects(
-            &judge(&fixture, &hurried, &old, &new).await,
-            "no impact within 1 ms",
-        );
+        assert_rejects(&judge(&fixture, &hurried, &old, &new).await, "no impact within 1 ms");
         let evaluator = fixture.on_host(|host| config.evaluator(host)).unwrap();
         fs::remove_file(&config.program).unwrap();
         let report = evaluator.evaluate(&land_case(&old, &new, vec![])).await;

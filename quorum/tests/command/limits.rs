@@ -68,13 +68,8 @@ fn kills_a_hanging_program_with_all_its_processes() {
     with_fixture(async |mut fixture| {
         fixture.config.deadline_ms = 500;
         let sleep = format!("sleep 7{}", std::process::id());
-        let report = fixture
-            .run(&format!("trap '' TERM; {sleep} & {sleep}"))
-            .await;
-        assert!(
-            report.against[0].starts_with("no answer within "),
-            "{report:?}"
-        );
+        let report = fixture.run(&format!("trap '' TERM; {sleep} & {sleep}")).await;
+        assert!(report.against[0].starts_with("no answer within "), "{report:?}");
         assert!(!runs(&sleep["sleep ".len()..]));
     });
 }
@@ -98,10 +93,7 @@ fn limits_how_many_runs_are_active_at_once() {
         std::fs::write(&lock, "").unwrap();
         fixture.config.read = vec![lock.clone()];
         // The script fails if another run is active.
-        let alone = format!(
-            "exec 9< {}; flock -n 9 && sleep 0.2 && {APPROVE}",
-            lock.display()
-        );
+        let alone = format!("exec 9< {}; flock -n 9 && sleep 0.2 && {APPROVE}", lock.display());
         fixture.config.arguments = vec!["-c".into(), alone];
         fixture.config.runs_max = 1;
         let evaluator = fixture.evaluator(&fixture.config).unwrap();

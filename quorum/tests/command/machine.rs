@@ -20,24 +20,12 @@ fn refuses_settings_that_would_expose_the_verifiers_files() {
         std::os::unix::fs::symlink(&fixture.hidden, folder.join("link")).unwrap();
         let inside = fixture.hidden.join("script");
         fs::write(&inside, "").unwrap();
-        for path in [
-            &folder,
-            &fixture.hidden,
-            &fixture.key,
-            &inside,
-            &folder.join("link"),
-        ] {
-            let read = CommandConfig {
-                read: vec![path.clone()],
-                ..fixture.config.clone()
-            };
+        for path in [&folder, &fixture.hidden, &fixture.key, &inside, &folder.join("link")] {
+            let read = CommandConfig { read: vec![path.clone()], ..fixture.config.clone() };
             let refused = refusal(&fixture, &read);
             assert!(refused.contains("would see"), "{refused}");
         }
-        let program = CommandConfig {
-            program: inside,
-            ..fixture.config.clone()
-        };
+        let program = CommandConfig { program: inside, ..fixture.config.clone() };
         assert!(refusal(&fixture, &program).contains("would see"));
         // The data folder does not exist yet.
         fixture.hidden = folder.join("later/data");

@@ -44,16 +44,12 @@ fn a_program_reads_configured_files_and_writes_to_a_temporary_folder() {
         fs::write(&notes, "as agreed").unwrap();
         fixture.config.read = vec![notes.clone()];
         let copy = format!("cat {} > own && mkdir -m 0 closed", notes.display());
-        let report = fixture
-            .run(&format!("{copy} && {}", says("$(cat own)")))
-            .await;
+        let report = fixture.run(&format!("{copy} && {}", says("$(cat own)"))).await;
         assert_eq!(report.against, [""; 0], "{report:?}");
         let (folder, copied) = report.seen[0].split_once(": ").unwrap();
         assert_eq!(copied, "as agreed");
         assert!(!fs::exists(folder).unwrap());
-        fixture
-            .refuses(&format!("echo more >> {}", notes.display()), DENIED)
-            .await;
+        fixture.refuses(&format!("echo more >> {}", notes.display()), DENIED).await;
     });
 }
 
@@ -98,9 +94,7 @@ fn a_program_has_no_privileges() {
     with_fixture_and_capabilities(CapabilitySet::NET_BIND_SERVICE, async |mut fixture| {
         fixture.config.read = vec!["/proc".into()];
         let facts = "grep -E 'CapPrm|NoNewPrivs' /proc/self/status; cat /proc/self/oom_score_adj; ulimit -Hc";
-        let report = fixture
-            .run(&says(&format!("$(({facts}) | tr -s '\\t\\n' ' ')")))
-            .await;
+        let report = fixture.run(&says(&format!("$(({facts}) | tr -s '\\t\\n' ' ')"))).await;
         let none = ": CapPrm: 0000000000000000 NoNewPrivs: 1 1000 0 ";
         assert!(report.seen[0].ends_with(none), "{report:?}");
     });
@@ -157,9 +151,7 @@ fn system_calls_that_bypass_the_sandbox_fail() {
     let each = "for (@ARGV) { my ($call, $whom) = split /:/; \
         syscall($call, $whom + 0, 0, 0, 0, 0) == -1 && $!{EPERM} or die \"call $_: $!\\n\" }";
     with_fixture(async move |fixture| {
-        let report = fixture
-            .run(&format!("perl -MErrno -e '{each}' {all} && {APPROVE}"))
-            .await;
+        let report = fixture.run(&format!("perl -MErrno -e '{each}' {all} && {APPROVE}")).await;
         assert_eq!(report.against, [""; 0], "{report:?}");
     });
 }

@@ -13,10 +13,7 @@ use crate::quorum::{Client, NAMES, Quorum, packet};
 const CONCURRENT_ADVICE: u8 = 4;
 
 async fn advice(client: &mut Client, intent: &SovereignActionIntentV1, receipt: &str) -> Wire {
-    let request = v1::AdviseRequest {
-        intent: intent.to_canonical(),
-        freeze_receipt: receipt.to_owned(),
-    };
+    let request = v1::AdviseRequest { intent: intent.to_canonical(), freeze_receipt: receipt.to_owned() };
     let answer = client.advise(request).await.unwrap();
     answer.into_inner().result.unwrap()
 }
@@ -41,9 +38,7 @@ async fn a_verifier_without_a_key_advises_and_evaluates_each_intent_once() {
     assert_eq!(quorum.evaluated_cases.lock().unwrap().len(), 1);
 
     // Advice is no vote, so the findings are not stored under their digest.
-    let request = v1::FindingsRequest {
-        digest: findings.digest().0.to_vec(),
-    };
+    let request = v1::FindingsRequest { digest: findings.digest().0.to_vec() };
     let stored = client.findings(request).await.unwrap().into_inner();
     assert_eq!(stored.findings, None);
 }
@@ -88,18 +83,12 @@ async fn advice_leaves_evaluations_for_ballots() {
     let mut client = quorum.client(Role::Node, "n2", NAMES[0]);
     let asked = packet(&intent, &receipt, 16);
     let ballot = world::spawn(async move { client.ballot(asked).await });
-    quorum
-        .barrier
-        .arrived(usize::from(CONCURRENT_ADVICE) + 1)
-        .await;
+    quorum.barrier.arrived(usize::from(CONCURRENT_ADVICE) + 1).await;
     let is_ballot = |case: &redlatch_verifier::evaluate::Case| case.intent() == &intent;
     let evaluated = quorum.evaluated_cases.lock().unwrap().clone();
     assert!(evaluated.iter().any(is_ballot));
     assert_eq!(evaluated.len(), usize::from(CONCURRENT_ADVICE) + 1);
     quorum.barrier.open();
     ballot.await.unwrap().unwrap();
-    assert_eq!(
-        advised.join_all().await.len(),
-        3 * usize::from(CONCURRENT_ADVICE)
-    );
+    assert_eq!(advised.join_all().await.len(), 3 * usize::from(CONCURRENT_ADVICE));
 }

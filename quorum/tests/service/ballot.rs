@@ -8,9 +8,7 @@ use redlatch_proto::v1::voter_answer::Result as Wire;
 use redlatch_service::store::SyncFailure;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
-use redlatch_types::records::{
-    AgentQuorumDecisionV1, FindingsV1, SealLine, SealSheetV1, VoteV1, VoteVerdict,
-};
+use redlatch_types::records::{AgentQuorumDecisionV1, FindingsV1, SealLine, SealSheetV1, VoteV1, VoteVerdict};
 use redlatch_types::{Canonical, Digest};
 use redlatch_verifier::{FatalCause, StartFailure};
 
@@ -31,19 +29,12 @@ async fn the_journal_accepts_a_decision_with_one_dissent() {
     let verdicts: Vec<_> = counted.iter().map(|it| it.verdict).collect();
     use VoteVerdict::{Approve, Reject};
     assert_eq!(verdicts, [Approve, Approve, Approve, Reject]);
-    let accepted = quorum
-        .journal
-        .apply(&RawCommand::Authorize(Box::new(decided.clone())));
-    assert!(
-        matches!(accepted, Ok(Accepted::Authorized(_))),
-        "{accepted:?}"
-    );
+    let accepted = quorum.journal.apply(&RawCommand::Authorize(Box::new(decided.clone())));
+    assert!(matches!(accepted, Ok(Accepted::Authorized(_))), "{accepted:?}");
     // The vote is open, so the reason of the dissent can be read by its digest.
     let dissent = decided.votes[3].open::<VoteV1>().unwrap().record().clone();
     let mut client = quorum.clients().remove(&id("v4")).unwrap();
-    let request = v1::FindingsRequest {
-        digest: dissent.findings_digest.0.to_vec(),
-    };
+    let request = v1::FindingsRequest { digest: dissent.findings_digest.0.to_vec() };
     let answer = client.findings(request).await.unwrap().into_inner();
     let bytes = answer.findings.expect("findings of an opened vote");
     assert_eq!(Digest::of(&bytes), dissent.findings_digest);
@@ -58,10 +49,7 @@ async fn decides_with_one_verifier_offline_and_abstains_with_two() {
     quorum.stop("v2").await;
     let (intent, receipt) = quorum.journal.freeze(1);
     let decided = quorum.ballot(&intent, &receipt, 16).await.unwrap();
-    quorum
-        .journal
-        .apply(&RawCommand::Authorize(Box::new(decided)))
-        .unwrap();
+    quorum.journal.apply(&RawCommand::Authorize(Box::new(decided))).unwrap();
     quorum.stop("v3").await;
     let (intent, receipt) = quorum.journal.freeze(2);
     let abstained = quorum.ballot(&intent, &receipt, 16).await;
@@ -91,20 +79,12 @@ async fn no_vote_and_no_share_leaves_before_its_sheet_is_durable() {
     let mut seals = Vec::new();
     for (verifier_id, client) in &mut clients {
         let answer = client.ballot(packet(&intent, &receipt, 16)).await.unwrap();
-        seals.push(SealLine {
-            verifier_id: verifier_id.clone(),
-            seal: sealed(answer.into_inner()).sealed.seal,
-        });
+        seals.push(SealLine { verifier_id: verifier_id.clone(), seal: sealed(answer.into_inner()).sealed.seal });
     }
-    let sheet = SealSheetV1 {
-        intent_digest: intent.digest(),
-        seals,
-    };
+    let sheet = SealSheetV1 { intent_digest: intent.digest(), seals };
     quorum.disks["v3"].fail_next_sync(SyncFailure::Lost);
     let client = clients.get_mut(&id("v3")).unwrap();
-    let request = v1::OpenRequest {
-        sheet: sheet.to_canonical(),
-    };
+    let request = v1::OpenRequest { sheet: sheet.to_canonical() };
     let asked = client.open(request).await;
     assert!(asked.is_err(), "the vote must stay sealed: {asked:?}");
     let cause = quorum.ended("v3").await;
@@ -127,31 +107,18 @@ async fn a_stored_vote_survives_a_crash_and_its_nonces_do_not() {
     let first = sealed(first.into_inner());
     quorum.disks["v3"].fail_next_sync(SyncFailure::Written);
     let asked = client.ballot(packet(&intent, &receipt, 17)).await;
-    assert!(
-        asked.is_err(),
-        "a verifier must not answer after a failed write"
-    );
+    assert!(asked.is_err(), "a verifier must not answer after a failed write");
     let cause = quorum.ended("v3").await;
-    assert!(
-        matches!(cause, StartFailure::Fatal(FatalCause::Storage(_))),
-        "{cause}"
-    );
+    assert!(matches!(cause, StartFailure::Fatal(FatalCause::Storage(_))), "{cause}");
     quorum.start("v3").await.unwrap();
     quorum.ready(&["v3"]).await;
     let mut clients = quorum.clients();
     let client = clients.get_mut(&id("v3")).unwrap();
     let again = client.ballot(packet(&intent, &receipt, 18)).await.unwrap();
     let again = sealed(again.into_inner());
-    assert_eq!(
-        again.sealed, first.sealed,
-        "a verifier must cast one vote per intent"
-    );
+    assert_eq!(again.sealed, first.sealed, "a verifier must cast one vote per intent");
     let commitments = |it: &SealedAnswerV1| it.commitments.clone().expect("issued");
-    assert_ne!(
-        commitments(&again),
-        commitments(&first),
-        "a new boot must use new nonces"
-    );
+    assert_ne!(commitments(&again), commitments(&first), "a new boot must use new nonces");
     quorum.ballot(&intent, &receipt, 32).await.unwrap();
 }
 
@@ -219,15 +186,9 @@ async fn evaluators_get_the_grant_and_the_earlier_ballots() {
         client.ballot(packet(&intent, &receipt, 1)).await.unwrap();
     }
     let evaluated_cases = std::mem::take(&mut *quorum.evaluated_cases.lock().unwrap());
-    let ballots = evaluated_cases
-        .iter()
-        .map(|it| it.past.proposer_hour.ballots);
+    let ballots = evaluated_cases.iter().map(|it| it.past.proposer_hour.ballots);
     assert_eq!(ballots.collect::<Vec<_>>(), [0, 1]);
-    assert!(
-        evaluated_cases
-            .iter()
-            .all(|it| it.grant.as_ref() == Some(&genesis))
-    );
+    assert!(evaluated_cases.iter().all(|it| it.grant.as_ref() == Some(&genesis)));
     assert_ne!(evaluated_cases[0].nonce, evaluated_cases[1].nonce);
 
     let later = quorum.journal.give_grant(genesis.budget + 1);

@@ -9,8 +9,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use redlatch_ballot::coordinator::{Abstention, Deadlines, Request};
 use redlatch_ballot::messages::{
-    NonceCommitmentV1, PublicKeyPackageV1, SealedAnswerV1, SignatureShareV1, SigningCommitmentsV1,
-    SigningPackageV1,
+    NonceCommitmentV1, PublicKeyPackageV1, SealedAnswerV1, SignatureShareV1, SigningCommitmentsV1, SigningPackageV1,
 };
 use redlatch_ballot::{Coordinator, FreezeProof, FrozenIntent, Step, Terms};
 use redlatch_proto::v1;
@@ -22,12 +21,8 @@ use redlatch_types::{Bytes, Canonical, Digest, Envelope, Refusal, VerifierId};
 
 use crate::quorum::{Client, key, packet};
 
-const DEADLINES: Deadlines = Deadlines {
-    seal_by: 1_000,
-    decide_by: 100_000,
-    share_ms: 1_000,
-    last_answer_wait_ms: 100,
-};
+const DEADLINES: Deadlines =
+    Deadlines { seal_by: 1_000, decide_by: 100_000, share_ms: 1_000, last_answer_wait_ms: 100 };
 
 /// A signature share that the coordinator received.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,13 +54,7 @@ impl TestCoordinator {
         terms: Terms,
         genesis: GenesisV1,
     ) -> TestCoordinator {
-        TestCoordinator {
-            clients,
-            keys,
-            terms,
-            genesis,
-            released: Arc::default(),
-        }
+        TestCoordinator { clients, keys, terms, genesis, released: Arc::default() }
     }
 
     /// All shares that this coordinator and its clones received.
@@ -95,9 +84,7 @@ impl TestCoordinator {
                     Step::Authorize(authorization) => return Ok(*authorization),
                     Step::Abstain(why) => return Err(why),
                     Step::Blame(blame) => panic!("{} was blamed, but is honest", blame.verifier_id),
-                    Step::Sentinel => {
-                        steps.extend(coordinator.handle_verdict(&green, now).unwrap())
-                    }
+                    Step::Sentinel => steps.extend(coordinator.handle_verdict(&green, now).unwrap()),
                     step => {
                         if let Step::Sign { package, .. } = &step {
                             packages.insert(package.digest(), (**package).clone());
@@ -114,9 +101,7 @@ impl TestCoordinator {
                     deliver(&mut coordinator, (from, request, answer), now)
                 }
                 None => {
-                    now = coordinator
-                        .next_timeout()
-                        .expect("a running ballot must have a timeout");
+                    now = coordinator.next_timeout().expect("a running ballot must have a timeout");
                     coordinator.handle_timeout(now)
                 }
             };
@@ -128,9 +113,7 @@ impl TestCoordinator {
         let (to, mut client) = (to.clone(), self.clients[to].clone());
         let answer = match step {
             Step::Ask { term, .. } => {
-                let mut changed =
-                    redlatch_ballot::messages::BallotPacketV1::from_canonical(&packet.packet)
-                        .unwrap();
+                let mut changed = redlatch_ballot::messages::BallotPacketV1::from_canonical(&packet.packet).unwrap();
                 changed.term = term;
                 packet.packet = changed.to_canonical();
                 client.ballot(packet).await
@@ -149,12 +132,7 @@ impl TestCoordinator {
     }
 
     /// Records a signature share, with the nonce commitment that it used.
-    fn record_share(
-        &self,
-        from: &VerifierId,
-        package: &SigningPackageV1,
-        answer: &v1::VoterAnswer,
-    ) {
+    fn record_share(&self, from: &VerifierId, package: &SigningPackageV1, answer: &v1::VoterAnswer) {
         let Some(Wire::Answer(bytes)) = &answer.result else {
             return;
         };
@@ -177,19 +155,14 @@ fn deliver(coordinator: &mut Coordinator, answer: Answer, now: u64) -> Vec<Step>
     let (from, request, answer) = answer;
     let (result, opened) = match answer {
         Ok(answer) => (answer.result.unwrap(), answer.opened_sheet),
-        Err(_) => (
-            Wire::Refusal(Refusal::InsufficientQuorum.code().to_owned()),
-            None,
-        ),
+        Err(_) => (Wire::Refusal(Refusal::InsufficientQuorum.code().to_owned()), None),
     };
     match (result, request) {
         (Wire::Refusal(_), Request::Sheet(_)) if opened.is_some() => {
             let sheet = SealSheetV1::from_canonical(&opened.unwrap()).unwrap();
             coordinator.handle_other_sheet(&from, sheet, now)
         }
-        (Wire::Refusal(code), _) => {
-            coordinator.handle_refusal(&from, request, code.parse().unwrap(), now)
-        }
+        (Wire::Refusal(code), _) => coordinator.handle_refusal(&from, request, code.parse().unwrap(), now),
         (Wire::Answer(bytes), Request::Packet(_)) => {
             let answer = SealedAnswerV1::from_canonical(&bytes).unwrap();
             coordinator.handle_sealed(&from, answer, now).unwrap()
@@ -201,9 +174,7 @@ fn deliver(coordinator: &mut Coordinator, answer: Answer, now: u64) -> Vec<Step>
         (Wire::Answer(bytes), Request::Package(_)) => {
             let share = Envelope::from_canonical(&bytes).unwrap();
             // A late share, if three others were faster, is an error.
-            coordinator
-                .handle_share(&from, &share, now)
-                .unwrap_or_default()
+            coordinator.handle_share(&from, &share, now).unwrap_or_default()
         }
     }
 }

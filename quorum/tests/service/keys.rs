@@ -83,19 +83,12 @@ async fn a_wrong_passphrase_decrypts_no_share_and_counts_no_boot() {
 
     let right = std::mem::replace(&mut quorum.passphrase, "another passphrase");
     let refused = quorum.start("v1").await.expect_err("another passphrase");
-    let wrong = matches!(
-        refused,
-        StartFailure::Kept(StorageError::Vault(VaultError::WrongPassphrase))
-    );
+    let wrong = matches!(refused, StartFailure::Kept(StorageError::Vault(VaultError::WrongPassphrase)));
     assert!(wrong, "{refused}");
 
     quorum.passphrase = right;
     quorum.start("v1").await.unwrap();
-    assert_eq!(
-        quorum.generation("v1"),
-        2,
-        "a refused start must not be counted"
-    );
+    assert_eq!(quorum.generation("v1"), 2, "a refused start must not be counted");
     quorum.ready(&["v1"]).await;
     quorum.stop("v4").await;
     let (intent, receipt) = quorum.journal.freeze(9);

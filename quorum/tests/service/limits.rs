@@ -40,15 +40,10 @@ async fn a_flooding_node_uses_up_only_its_own_call_limit() {
             tokio::task::yield_now().await;
         }
     });
-    limited
-        .await
-        .expect("the caller must reach its limit, on any connection");
+    limited.await.expect("the caller must reach its limit, on any connection");
     // The calls continue after the node disconnects, so they still count.
     calls.shutdown().await;
-    assert!(
-        is_limited(&mut hostile).await,
-        "the calls must count after the disconnect too"
-    );
+    assert!(is_limited(&mut hostile).await, "the calls must count after the disconnect too");
     let answer = honest.key(v1::KeyRequest {}).await.unwrap();
     assert!(answer.into_inner().can_sign, "other callers must be served");
 

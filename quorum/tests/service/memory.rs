@@ -42,41 +42,24 @@ async fn refuses_to_start_from_an_incomplete_store() {
         quorum.stop(name).await;
     }
     // Votes and nonces are lost. The share still exists.
-    tamper(&quorum.disks["v1"], |view| {
-        view.delete(SIGNER, &Row::boot_key())
-    });
+    tamper(&quorum.disks["v1"], |view| view.delete(SIGNER, &Row::boot_key()));
     // The boot record is older than the share.
-    let older = BootRecordV1 {
-        key_epoch: KeyEpoch(0),
-        ..boot(&quorum.disks["v2"])
-    };
-    tamper(&quorum.disks["v2"], |view| {
-        view.put(SIGNER, &Row::boot_key(), &older.to_canonical())
-    });
+    let older = BootRecordV1 { key_epoch: KeyEpoch(0), ..boot(&quorum.disks["v2"]) };
+    tamper(&quorum.disks["v2"], |view| view.put(SIGNER, &Row::boot_key(), &older.to_canonical()));
     // The share is lost.
     let share = first_share(&quorum.disks["v3"]);
     tamper(&quorum.disks["v3"], |view| view.delete(SIGNER, &share));
     // The vault row is lost.
-    tamper(&quorum.disks["v4"], |view| {
-        view.delete(Table("vault"), b"sealed")
-    });
+    tamper(&quorum.disks["v4"], |view| view.delete(Table("vault"), b"sealed"));
 
-    for (name, fault) in [
-        ("v1", StartFault::KeyWithoutState),
-        ("v2", StartFault::StateOlderThanKey),
-        ("v3", StartFault::ShareMissing),
-    ] {
+    for (name, fault) in
+        [("v1", StartFault::KeyWithoutState), ("v2", StartFault::StateOlderThanKey), ("v3", StartFault::ShareMissing)]
+    {
         let refused = quorum.start(name).await.expect_err(name);
-        assert!(
-            matches!(refused, StartFailure::Start(found) if found == fault),
-            "{name}: {refused}"
-        );
+        assert!(matches!(refused, StartFailure::Start(found) if found == fault), "{name}: {refused}");
     }
     let refused = quorum.start("v4").await.expect_err("v4");
-    let gone = matches!(
-        refused,
-        StartFailure::Kept(StorageError::Vault(VaultError::Gone))
-    );
+    let gone = matches!(refused, StartFailure::Kept(StorageError::Vault(VaultError::Gone)));
     assert!(gone, "{refused}");
 }
 
@@ -105,10 +88,7 @@ async fn a_known_vote_key_on_an_empty_disk_never_votes() {
     let rolled_back = matches!(cause, StartFailure::Fatal(FatalCause::RolledBack { .. }));
     assert!(rolled_back, "{cause}");
     // No peer remembers the number of the next boot, so the store itself must be marked.
-    let again = quorum
-        .start("v1")
-        .await
-        .expect_err("the store is marked as rolled back");
+    let again = quorum.start("v1").await.expect_err("the store is marked as rolled back");
     let known = matches!(again, StartFailure::Start(StartFault::WasRolledBack));
     assert!(known, "{again}");
 }
@@ -135,10 +115,7 @@ async fn the_journal_detects_a_rollback_that_all_peers_have_forgotten() {
     let cause = quorum.ended("v1").await;
     let said = cause.to_string();
     assert!(said.contains("the journal remembers boot 2"), "{said}");
-    let again = quorum
-        .start("v1")
-        .await
-        .expect_err("the store is marked as rolled back");
+    let again = quorum.start("v1").await.expect_err("the store is marked as rolled back");
     let known = matches!(again, StartFailure::Start(StartFault::WasRolledBack));
     assert!(known, "{again}");
 }

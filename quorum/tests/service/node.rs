@@ -40,8 +40,7 @@ impl Journal {
     }
 
     pub(crate) fn apply(&self, command: &RawCommand) -> Result<Accepted, Refusal> {
-        self.cluster
-            .world(|world| world.apply(command.clone()).reply)
+        self.cluster.world(|world| world.apply(command.clone()).reply)
     }
 
     pub(crate) fn policy(&self) -> Policy {
@@ -50,31 +49,21 @@ impl Journal {
 
     /// Begins history 1 after the leaves so far, as restored nodes do. Everything is frozen then.
     pub(crate) fn recover(&self) {
-        let recover =
-            |world: &mut World| redlatch_kit::recover(world, |it| it.last_number = LAST_NUMBER);
+        let recover = |world: &mut World| redlatch_kit::recover(world, |it| it.last_number = LAST_NUMBER);
         self.cluster.world(recover).expect("the act must follow");
     }
 
     /// Resets every freeze, by writing the event of such a decision.
     pub(crate) fn reset_freezes(&self) {
-        let grounds = self
-            .cluster
-            .world(|it| it.state.authority.grounds.keys().copied().collect());
+        let grounds = self.cluster.world(|it| it.state.authority.grounds.keys().copied().collect());
         self.write(&[Event::GroundsReset(grounds)]);
     }
 
     /// All leaves as a history whose heads nodes 1 and 2 sign.
     pub(crate) fn history(&self) -> History {
-        let signer = |n: u8| Signer {
-            name: format!("n{n}"),
-            keys: history::keys(n),
-        };
+        let signer = |n: u8| Signer { name: format!("n{n}"), keys: history::keys(n) };
         let shared = self.cluster.lock();
-        History::of(
-            shared.origin(),
-            shared.world.leaves.clone(),
-            [1, 2].map(signer),
-        )
+        History::of(shared.origin(), shared.world.leaves.clone(), [1, 2].map(signer))
     }
 
     /// Number of leaves.
@@ -99,20 +88,13 @@ impl Journal {
     }
 
     /// Like [`Journal::freeze_nth`], under another grant of the agent.
-    pub(crate) fn freeze_under(
-        &self,
-        grant: GrantId,
-        new: u32,
-    ) -> (SovereignActionIntentV1, String) {
+    pub(crate) fn freeze_under(&self, grant: GrantId, new: u32) -> (SovereignActionIntentV1, String) {
         let new = new.to_be_bytes();
         let genesis = self.genesis();
         let proposal = ProposalV1 {
             audience: id("repo"),
             payload: ActionPayload::Land(LandPayload {
-                resource: GitRef {
-                    repository: id("repo"),
-                    reference: Text::lossy("refs/heads/main"),
-                },
+                resource: GitRef { repository: id("repo"), reference: Text::lossy("refs/heads/main") },
                 old: Bytes(vec![]),
                 new: Bytes(new.repeat(5)),
             }),
@@ -137,14 +119,7 @@ impl Journal {
         };
         let payload = proposal.to_canonical();
         let event_id = EventId(Digest::of(&new));
-        let envelope = CausalEnvelopeV1::new(
-            event_id,
-            id("agent"),
-            ActorKind::Agent,
-            &payload,
-            START,
-            START + 600_000,
-        );
+        let envelope = CausalEnvelopeV1::new(event_id, id("agent"), ActorKind::Agent, &payload, START, START + 600_000);
         let sealed = Envelope::seal(genesis.scope(), &key(10), &envelope);
         let command = RawCommand::FreezeIntent(sealed, Bytes(payload));
         let digest = self.cluster.world(|world| world.freeze(command));
@@ -250,8 +225,5 @@ impl Journal {
 fn tick(world: &mut World) {
     let time = world.now() + 1_000;
     let readings = world.readings(&[(1, time), (2, time)]);
-    world.apply(RawCommand::Tick(
-        world.state.authority.clock.tick.next(),
-        readings,
-    ));
+    world.apply(RawCommand::Tick(world.state.authority.clock.tick.next(), readings));
 }

@@ -25,19 +25,13 @@ fn beat(quorum: &Quorum, reds: u64) -> Vec<u8> {
 async fn next_beat_of_v1(calls: &mut SentinelCalls) -> Vec<u8> {
     let by_v1 = async {
         loop {
-            let (name, beat) = calls
-                .remembered_beats
-                .recv()
-                .await
-                .expect("the fake sentinel must be running");
+            let (name, beat) = calls.remembered_beats.recv().await.expect("the fake sentinel must be running");
             if name == "v1" {
                 return beat;
             }
         }
     };
-    world::timeout(TEST_TIMEOUT, by_v1)
-        .await
-        .expect("v1 must call the sentinel")
+    world::timeout(TEST_TIMEOUT, by_v1).await.expect("v1 must call the sentinel")
 }
 
 /// Whether v1 accepts calls for a signature.
@@ -63,11 +57,7 @@ async fn a_verifier_stops_signing_while_the_sentinel_misses_a_remembered_red() {
         quorum.start(name).await.unwrap();
     }
     quorum.ready(&NAMES).await;
-    assert_eq!(
-        next_beat_of_v1(&mut calls).await,
-        b"",
-        "v1 must remember no beat at first"
-    );
+    assert_eq!(next_beat_of_v1(&mut calls).await, b"", "v1 must remember no beat at first");
     assert_eq!(next_beat_of_v1(&mut calls).await, three);
     // The beat survives a power loss.
     quorum.stop("v1").await;
@@ -81,11 +71,7 @@ async fn a_verifier_stops_signing_while_the_sentinel_misses_a_remembered_red() {
         *calls.beat.lock().unwrap() = Some(another);
         quorum.unready("v1").await;
         assert!(!signs(&quorum).await);
-        assert_eq!(
-            next_beat_of_v1(&mut calls).await,
-            three,
-            "v1 must keep the beat as evidence"
-        );
+        assert_eq!(next_beat_of_v1(&mut calls).await, three, "v1 must keep the beat as evidence");
         *calls.beat.lock().unwrap() = Some(three.clone());
         quorum.ready(&["v1"]).await;
         assert!(signs(&quorum).await);

@@ -39,10 +39,7 @@ pub(crate) const NAMES: [&str; 4] = ["v1", "v2", "v3", "v4"];
 /// Long enough for every step, unless it hangs.
 pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// A low cost, because nobody attacks the passphrases of these tests.
-const LIGHT: StretchCost = StretchCost {
-    memory_kib: 8,
-    passes: 1,
-};
+const LIGHT: StretchCost = StretchCost { memory_kib: 8, passes: 1 };
 
 pub(crate) type Client = client_type!(VerifierClient);
 
@@ -83,11 +80,8 @@ pub(crate) fn parties() -> Parties {
         added_builds: Vec::new(),
         added_policies: Vec::new(),
     };
-    let subject = |name: &str, actor_kind, n| Subject {
-        subject_id: id(name),
-        actor_kind,
-        public_key: key(n).public_key(),
-    };
+    let subject =
+        |name: &str, actor_kind, n| Subject { subject_id: id(name), actor_kind, public_key: key(n).public_key() };
     let authenticator = SoftAuthenticator::ed_dsa([15; 32], vec![15; 16], 0);
     Parties {
         organism_name: id("test"),
@@ -121,10 +115,7 @@ pub(crate) struct EvaluationBarrier {
 
 impl EvaluationBarrier {
     fn new_open() -> EvaluationBarrier {
-        EvaluationBarrier {
-            shut: watch::Sender::new(false),
-            arrived: watch::Sender::new(0),
-        }
+        EvaluationBarrier { shut: watch::Sender::new(false), arrived: watch::Sender::new(0) }
     }
 
     pub(crate) fn shut(&self) {
@@ -164,10 +155,7 @@ impl Evaluator for FixedEvaluator {
     fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
         self.evaluated_cases.lock().unwrap().push(case.clone());
         let report = match self.against {
-            None => Report {
-                seen: vec!["it is good".into()],
-                against: vec![],
-            },
+            None => Report { seen: vec!["it is good".into()], against: vec![] },
             Some(reason) => Report::against(reason),
         };
         Box::pin(async move {
@@ -232,13 +220,8 @@ impl Quorum {
         let journal = Journal::at_level(feature_level);
         let organism = journal.genesis().organism_id();
         let authority = Identities::new(organism, 3, &NAMES);
-        let nodes = journal
-            .cluster
-            .serve_all(3, &authority, &[Role::Verifier])
-            .await;
-        let addresses = NAMES
-            .iter()
-            .map(|name| ((*name).to_owned(), free_address().to_string()));
+        let nodes = journal.cluster.serve_all(3, &authority, &[Role::Verifier]).await;
+        let addresses = NAMES.iter().map(|name| ((*name).to_owned(), free_address().to_string()));
         Quorum {
             journal,
             authority,
@@ -308,12 +291,7 @@ impl Quorum {
         let ended = world::spawn(process.run(async move {
             let _ = stopped.await;
         }));
-        let running = Running {
-            stop,
-            ended,
-            readiness,
-            generation,
-        };
+        let running = Running { stop, ended, readiness, generation };
         self.running.insert(name, running);
         Ok(())
     }
@@ -333,12 +311,7 @@ impl Quorum {
     pub(crate) async fn wait_for_only_unmet(&self, name: &'static str, condition: &str) {
         let readiness = &self.running[name].readiness;
         let only = world::timeout(TEST_TIMEOUT, async {
-            let unmet = || {
-                readiness
-                    .states()
-                    .into_iter()
-                    .filter(|it| it.unmet.is_some())
-            };
+            let unmet = || readiness.states().into_iter().filter(|it| it.unmet.is_some());
             while !unmet().map(|it| it.name).eq([condition]) {
                 world::sleep(Duration::from_millis(20)).await;
             }
@@ -356,9 +329,7 @@ impl Quorum {
                     readiness.changed_from(false).await;
                 }
             });
-            ready
-                .await
-                .unwrap_or_else(|_| panic!("{name}: {:?}", readiness.states()));
+            ready.await.unwrap_or_else(|_| panic!("{name}: {:?}", readiness.states()));
         }
     }
 
@@ -373,10 +344,7 @@ impl Quorum {
     }
 
     /// Asks a verifier to stop, and returns at once.
-    pub(crate) fn ask_to_stop(
-        &mut self,
-        name: &'static str,
-    ) -> JoinHandle<Result<(), StartFailure>> {
+    pub(crate) fn ask_to_stop(&mut self, name: &'static str) -> JoinHandle<Result<(), StartFailure>> {
         let running = self.running.remove(name).unwrap();
         let _ = running.stop.send(());
         running.ended
@@ -385,22 +353,16 @@ impl Quorum {
     /// Waits until a verifier stops by itself, and returns the cause.
     pub(crate) async fn ended(&mut self, name: &'static str) -> StartFailure {
         let running = self.running.remove(name).unwrap();
-        let ended = world::timeout(TEST_TIMEOUT, running.ended)
-            .await
-            .expect("the verifier must end");
+        let ended = world::timeout(TEST_TIMEOUT, running.ended).await.expect("the verifier must end");
         self.disks[name].crash();
-        ended
-            .unwrap()
-            .expect_err("the verifier must end with an error")
+        ended.unwrap().expect_err("the verifier must end with an error")
     }
 
     pub(crate) fn client(&self, role: Role, caller: &str, name: &str) -> Client {
         let credentials = self.authority.credentials(role, caller);
         let organism = self.journal.genesis().organism_id();
         let peer = PeerIdentity::new(organism, Role::Verifier, name).unwrap();
-        let link = Dialer::new(credentials)
-            .channel(&self.addresses[name], &peer)
-            .unwrap();
+        let link = Dialer::new(credentials).channel(&self.addresses[name], &peer).unwrap();
         VerifierClient::with_interceptor(link.channel(), link.interceptor())
     }
 
@@ -421,10 +383,7 @@ impl Quorum {
     async fn keys(&self, clients: &mut BTreeMap<VerifierId, Client>) -> PublicKeyPackageV1 {
         for client in clients.values_mut() {
             let answer = client.key(v1::KeyRequest {}).await;
-            if let Some(bytes) = answer
-                .ok()
-                .and_then(|it| it.into_inner().public_key_package)
-            {
+            if let Some(bytes) = answer.ok().and_then(|it| it.into_inner().public_key_package) {
                 return PublicKeyPackageV1::from_canonical(&bytes).unwrap();
             }
         }
@@ -460,18 +419,7 @@ impl Quorum {
     }
 }
 
-pub(crate) fn packet(
-    intent: &SovereignActionIntentV1,
-    receipt: &str,
-    term: u64,
-) -> v1::BallotRequest {
-    let packet = BallotPacketV1 {
-        intent: intent.to_canonical().into(),
-        term,
-        fresh: Digest::of(&term.to_be_bytes()),
-    };
-    v1::BallotRequest {
-        packet: packet.to_canonical(),
-        freeze_receipt: receipt.to_owned(),
-    }
+pub(crate) fn packet(intent: &SovereignActionIntentV1, receipt: &str, term: u64) -> v1::BallotRequest {
+    let packet = BallotPacketV1 { intent: intent.to_canonical().into(), term, fresh: Digest::of(&term.to_be_bytes()) };
+    v1::BallotRequest { packet: packet.to_canonical(), freeze_receipt: receipt.to_owned() }
 }

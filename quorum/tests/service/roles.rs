@@ -26,20 +26,11 @@ async fn call(client: &mut Client, name: &str) -> Result<(), Status> {
         "ballot" => client.ballot(v1::BallotRequest::default()).await.map(drop),
         "open" => client.open(v1::OpenRequest::default()).await.map(drop),
         "sign" => client.sign(v1::SignRequest::default()).await.map(drop),
-        "findings" => client
-            .findings(v1::FindingsRequest::default())
-            .await
-            .map(drop),
+        "findings" => client.findings(v1::FindingsRequest::default()).await.map(drop),
         "advise" => client.advise(v1::AdviseRequest::default()).await.map(drop),
-        "witness" => client
-            .witness(v1::WitnessRequest::default())
-            .await
-            .map(drop),
+        "witness" => client.witness(v1::WitnessRequest::default()).await.map(drop),
         "boot" => client.boot(v1::BootRequest::default()).await.map(drop),
-        "ceremony" => client
-            .ceremony(v1::CeremonyRequest::default())
-            .await
-            .map(drop),
+        "ceremony" => client.ceremony(v1::CeremonyRequest::default()).await.map(drop),
         "last" => client.last(v1::LastRequest {}).await.map(drop),
         other => panic!("no call {other}"),
     }
@@ -61,10 +52,7 @@ async fn each_call_accepts_only_its_own_role() {
         let mut client = quorum.client(role, caller, "v1");
         for (name, allowed) in CALLS {
             let answer = call(&mut client, name).await;
-            let denied = answer
-                .as_ref()
-                .err()
-                .is_some_and(|it| NoAnswer::of(it) == Some(NoAnswer::Denied));
+            let denied = answer.as_ref().err().is_some_and(|it| NoAnswer::of(it) == Some(NoAnswer::Denied));
             match role {
                 _ if role == allowed => assert!(!denied, "{role} {name}"),
                 Role::Node | Role::Verifier | Role::Operator => {

@@ -101,9 +101,7 @@ async fn crashes_in_a_thousand_ballots_never_reuse_a_nonce() {
         numbers: Arc::default(),
         permits: Arc::new(Semaphore::new(0)),
     };
-    let workers: Vec<_> = (0..AT_ONCE)
-        .map(|_| world::spawn(run.clone().run_ballots()))
-        .collect();
+    let workers: Vec<_> = (0..AT_ONCE).map(|_| world::spawn(run.clone().run_ballots())).collect();
     let mut rng = ChaCha20Rng::from_seed([SEED; 32]);
     let mut deaths = 0;
     // No crash in the last ballots: a crash needs another write, which might never come.
@@ -125,33 +123,20 @@ async fn crashes_in_a_thousand_ballots_never_reuse_a_nonce() {
         decided.extend(worker.await.unwrap());
     }
     let released = coordinator.released();
-    println!(
-        "seed {SEED}: {deaths} deaths, {} decisions, {} shares",
-        decided.len(),
-        released.len()
-    );
+    println!("seed {SEED}: {deaths} deaths, {} decisions, {} shares", decided.len(), released.len());
     assert_no_nonce_reused(&released);
     let group = quorum.journal.quorum_key().unwrap().group_key;
     // Verifies with a library that shares no code with the signing one.
     let judge = UnparsedPublicKey::new(&ED25519, group.0);
     for authorization in &decided {
         let decision = &authorization.decision;
-        let message = preimage(
-            AgentQuorumDecisionV1::TYPE,
-            &decision.scope,
-            &decision.digest(),
-        );
-        judge
-            .verify(&message, &decision.signature.0)
-            .expect("a valid signature of the group");
+        let message = preimage(AgentQuorumDecisionV1::TYPE, &decision.scope, &decision.digest());
+        judge.verify(&message, &decision.signature.0).expect("a valid signature of the group");
     }
     assert!(
         decided.len() * 20 >= BALLOTS as usize * 19,
         "at least 95 % of the ballots must decide, because only one verifier is offline at a time"
     );
-    assert!(
-        deaths >= 20,
-        "at least 20 verifiers must crash, not {deaths}"
-    );
+    assert!(deaths >= 20, "at least 20 verifiers must crash, not {deaths}");
     assert!(released.len() >= 3 * decided.len());
 }

@@ -23,12 +23,7 @@ use crate::quorum::{NAMES, Quorum, key};
 use redlatch_kit::history::History;
 
 fn request(presented: &Presented) -> v1::WitnessRequest {
-    let Presented {
-        old_size,
-        old_root,
-        proof,
-        head,
-    } = presented;
+    let Presented { old_size, old_root, proof, head } = presented;
     v1::WitnessRequest::new(*old_size, old_root, proof, head)
 }
 
@@ -74,66 +69,38 @@ impl FakeSentinel {
         let (alarm_sender, alarms) = mpsc::unbounded_channel();
         let (remembered_beats, remembered) = mpsc::unbounded_channel();
         let beat = Arc::default();
-        let sentinel = FakeSentinel {
-            alarms: alarm_sender,
-            remembered_beats,
-            beat: Arc::clone(&beat),
-        };
+        let sentinel = FakeSentinel { alarms: alarm_sender, remembered_beats, beat: Arc::clone(&beat) };
         let routes = Routes::new().service(SentinelServer::new(sentinel));
         world::spawn(transport::serve(listener, routes, std::future::pending()));
-        SentinelCalls {
-            alarms,
-            remembered_beats: remembered,
-            beat,
-        }
+        SentinelCalls { alarms, remembered_beats: remembered, beat }
     }
 }
 
 #[tonic::async_trait]
 impl Sentinel for FakeSentinel {
-    async fn alarm(
-        &self,
-        request: Request<v1::AlarmRequest>,
-    ) -> Result<Response<v1::AlarmResponse>, Status> {
+    async fn alarm(&self, request: Request<v1::AlarmRequest>) -> Result<Response<v1::AlarmResponse>, Status> {
         let alarm = Envelope::from_canonical(&request.into_inner().alarm).unwrap();
         self.alarms.send(alarm).unwrap();
         Ok(Response::new(v1::AlarmResponse { outbox_epoch: 1 }))
     }
-    async fn evaluate(
-        &self,
-        _: Request<v1::EvaluateRequest>,
-    ) -> Result<Response<v1::EvaluateResponse>, Status> {
+    async fn evaluate(&self, _: Request<v1::EvaluateRequest>) -> Result<Response<v1::EvaluateResponse>, Status> {
         Err(Status::unimplemented("no witness makes this call"))
     }
-    async fn raise(
-        &self,
-        _: Request<v1::RaiseRequest>,
-    ) -> Result<Response<v1::RaiseResponse>, Status> {
+    async fn raise(&self, _: Request<v1::RaiseRequest>) -> Result<Response<v1::RaiseResponse>, Status> {
         Err(Status::unimplemented("no witness makes this call"))
     }
-    async fn report(
-        &self,
-        _: Request<v1::ReportRequest>,
-    ) -> Result<Response<v1::ReportResponse>, Status> {
+    async fn report(&self, _: Request<v1::ReportRequest>) -> Result<Response<v1::ReportResponse>, Status> {
         Err(Status::unimplemented("no witness makes this call"))
     }
-    async fn remember(
-        &self,
-        request: Request<v1::RememberRequest>,
-    ) -> Result<Response<v1::RememberResponse>, Status> {
+    async fn remember(&self, request: Request<v1::RememberRequest>) -> Result<Response<v1::RememberResponse>, Status> {
         let verifier = transport::caller(&request)?.name;
         // Fails if the test does not read the beats.
-        let _ = self
-            .remembered_beats
-            .send((verifier, request.into_inner().beat));
+        let _ = self.remembered_beats.send((verifier, request.into_inner().beat));
         let beat = self.beat.lock().unwrap().clone();
         beat.map(|beat| Response::new(v1::RememberResponse { beat }))
             .ok_or_else(|| Status::unimplemented("the test has set no beat"))
     }
-    async fn outbox(
-        &self,
-        _: Request<v1::OutboxRequest>,
-    ) -> Result<Response<v1::OutboxResponse>, Status> {
+    async fn outbox(&self, _: Request<v1::OutboxRequest>) -> Result<Response<v1::OutboxResponse>, Status> {
         Err(Status::unimplemented("no witness makes this call"))
     }
 }
@@ -162,10 +129,7 @@ async fn three_cosignatures_make_a_witnessed_head_and_survive_a_restart() {
     let mut note = first.head.clone();
     for (witness, missing) in [("v1", 1), ("v2", 2)] {
         cosign(&quorum, witness, &first, &mut note).await;
-        let few = HeadError::NotMet(NotMet::WitnessesMissing {
-            found: missing,
-            needed: 3,
-        });
+        let few = HeadError::NotMet(NotMet::WitnessesMissing { found: missing, needed: 3 });
         assert_eq!(policy.accept(&note, RequiredSigners::Quorum), Err(few));
     }
     cosign(&quorum, "v4", &first, &mut note).await;
@@ -176,10 +140,7 @@ async fn three_cosignatures_make_a_witnessed_head_and_survive_a_restart() {
     quorum.ready(&["v4"]).await;
     // The witness remembers its last head, and demands a proof that starts there.
     let last = Wire::Last(first.head.to_string());
-    assert_eq!(
-        present(&quorum, "v4", &history.presented(0, 20)).await,
-        last
-    );
+    assert_eq!(present(&quorum, "v4", &history.presented(0, 20)).await, last);
     cosign(&quorum, "v4", &next, &mut next.head.clone()).await;
 }
 
@@ -198,10 +159,7 @@ async fn witnesses_reject_a_forked_journal_and_report_the_node_that_signed_both(
     cosign(&quorum, "v4", &commit_head, &mut commit_note).await;
     for note in [&red_note, &commit_note] {
         policy.accept(note, RequiredSigners::Nodes).unwrap();
-        let few = HeadError::NotMet(NotMet::WitnessesMissing {
-            found: 2,
-            needed: 3,
-        });
+        let few = HeadError::NotMet(NotMet::WitnessesMissing { found: 2, needed: 3 });
         assert_eq!(policy.accept(note, RequiredSigners::Quorum), Err(few));
     }
     // Neither head can get a third cosignature: the witness demands a proof from its last head, and there is none.
@@ -210,19 +168,11 @@ async fn witnesses_reject_a_forked_journal_and_report_the_node_that_signed_both(
     let forked = Wire::Refused(v1::Unwitnessed::Forked.into());
     let from_there = commit.presented(12, 15);
     assert_eq!(present(&quorum, "v1", &from_there).await, forked);
-    assert_eq!(
-        present(&quorum, "v1", &red_head).await,
-        forked,
-        "after two histories, the witness must cosign no head"
-    );
+    assert_eq!(present(&quorum, "v1", &red_head).await, forked, "after two histories, the witness must cosign no head");
 
     let envelope = alarms.recv().await.unwrap();
     let accusation = envelope.open::<HeadsContradictV1>().unwrap();
-    assert_eq!(
-        *accusation.key(),
-        key(21).public_key(),
-        "v1 must sign the report with its vote key"
-    );
+    assert_eq!(*accusation.key(), key(21).public_key(), "v1 must sign the report with its vote key");
     let evidence = HeadsContradictV1::of(&red_head.head, &commit_head.head);
     assert_eq!(*accusation.record(), evidence);
     let signers = |note: &Note| {
@@ -241,24 +191,12 @@ async fn refuses_a_head_of_one_node_and_malformed_requests() {
     let (quorum, _, _alarms) = witnesses().await;
     let alone = History::new(origin(&quorum), 9, 9, [2, 2]);
     let refused = Wire::Refused(v1::Unwitnessed::Head.into());
-    assert_eq!(
-        present(&quorum, "v1", &alone.presented(0, 9)).await,
-        refused
-    );
+    assert_eq!(present(&quorum, "v1", &alone.presented(0, 9)).await, refused);
     let good = request(&History::new(origin(&quorum), 9, 9, [1, 2]).presented(0, 9));
     let bad = [
-        v1::WitnessRequest {
-            old_root: vec![0; 31],
-            ..good.clone()
-        },
-        v1::WitnessRequest {
-            proof: vec![vec![0; 32]; 64],
-            ..good.clone()
-        },
-        v1::WitnessRequest {
-            head: String::new(),
-            ..good.clone()
-        },
+        v1::WitnessRequest { old_root: vec![0; 31], ..good.clone() },
+        v1::WitnessRequest { proof: vec![vec![0; 32]; 64], ..good.clone() },
+        v1::WitnessRequest { head: String::new(), ..good.clone() },
     ];
     let mut client = quorum.client(Role::Node, "n1", "v1");
     for request in bad {

@@ -58,11 +58,7 @@ fn landing() -> (Vec<Step>, Vec<Signed>) {
     if let RawCommand::FreezeIntent(envelope, _) = &freeze {
         signed.push(Signed::of::<CausalEnvelopeV1>(envelope));
     }
-    step(
-        &mut world,
-        &RawCommand::Authorize(Box::new(given)),
-        &mut steps,
-    );
+    step(&mut world, &RawCommand::Authorize(Box::new(given)), &mut steps);
     let prepare = next(&world);
     step(&mut world, &prepare, &mut steps);
     let commit = next(&world);
@@ -77,10 +73,7 @@ fn step(world: &mut World, command: &RawCommand, steps: &mut Vec<Step>) {
     let bytes = command.to_canonical();
     let command_admitted = admit(&bytes).expect("signed by those who may");
     world.ok(command.clone());
-    steps.push(Step {
-        before,
-        command: command_admitted,
-    });
+    steps.push(Step { before, command: command_admitted });
 }
 
 /// The next command for the landing's current step.
@@ -136,17 +129,10 @@ fn main() {
     let (steps, signed) = landing();
     let mut criterion = Criterion::default().configure_from_args();
     criterion.bench_function("decide and evolve: a landing by the quorum", |it| {
-        it.iter_batched(
-            || states(&steps),
-            |ready| decided(ready, &steps),
-            BatchSize::SmallInput,
-        );
+        it.iter_batched(|| states(&steps), |ready| decided(ready, &steps), BatchSize::SmallInput);
     });
     let name = format!("verify: its {} Ed25519 signatures", signed.len());
     criterion.bench_function(&name, |it| it.iter(|| verified(&signed)));
     criterion.final_summary();
-    println!(
-        "decide and evolve cost {:.2} times its signatures",
-        ratio(&steps, &signed)
-    );
+    println!("decide and evolve cost {:.2} times its signatures", ratio(&steps, &signed));
 }

@@ -60,50 +60,30 @@ pub(crate) struct Soft(pub(crate) SoftAuthenticator);
 impl Soft {
     /// A valid answer.
     pub(crate) fn good(&self, challenge: &Digest) -> Given {
-        self.sign(
-            data(RP_ID, PERSON, LAST_COUNTER + 1, &[]),
-            client_data(ORIGIN, challenge),
-        )
+        self.sign(data(RP_ID, PERSON, LAST_COUNTER + 1, &[]), client_data(ORIGIN, challenge))
     }
 
     fn sign(&self, data: Vec<u8>, client: Vec<u8>) -> Given {
         let signed = self.0.sign(data, client);
-        Given {
-            data: signed.authenticator_data,
-            client: signed.client_data_json,
-            signature: signed.signature,
-        }
+        Given { data: signed.authenticator_data, client: signed.client_data_json, signature: signed.signature }
     }
 
     /// Answers with many different statements, all with a valid signature.
     pub(crate) fn statements(&self, challenge: &Digest) -> Vec<AlteredAnswer> {
         let client = client_data(ORIGIN, challenge);
         let honest = data(RP_ID, PERSON, LAST_COUNTER + 1, &[]);
-        let by_data = authenticator_data_cases()
-            .into_iter()
-            .map(|(what, data)| (what, data, client.clone()));
-        let by_client = client_data_cases(challenge)
-            .into_iter()
-            .map(|(what, client)| (what, honest.clone(), client));
+        let by_data = authenticator_data_cases().into_iter().map(|(what, data)| (what, data, client.clone()));
+        let by_client = client_data_cases(challenge).into_iter().map(|(what, client)| (what, honest.clone(), client));
         by_data
             .chain(by_client)
-            .map(|(what, data, client)| AlteredAnswer {
-                what,
-                given: self.sign(data, client),
-            })
+            .map(|(what, data, client)| AlteredAnswer { what, given: self.sign(data, client) })
             .collect()
     }
 }
 
 fn data(rp_id: &str, flags: u8, counter: u32, after: &[u8]) -> Vec<u8> {
     let hash = Digest::of(rp_id.as_bytes());
-    [
-        &hash.as_bytes()[..],
-        &[flags],
-        &counter.to_be_bytes(),
-        after,
-    ]
-    .concat()
+    [&hash.as_bytes()[..], &[flags], &counter.to_be_bytes(), after].concat()
 }
 
 /// Authenticator data with different flags, counters, relying parties, lengths and extensions.
@@ -114,32 +94,11 @@ fn authenticator_data_cases() -> Vec<(String, Vec<u8>)> {
     for flags in 0..=u8::MAX {
         found.push((format!("flags {flags:02x}"), data(RP_ID, flags, next, &[])));
     }
-    for counter in [
-        0,
-        1,
-        LAST_COUNTER - 1,
-        LAST_COUNTER,
-        next,
-        next + 1,
-        1 << 31,
-        u32::MAX,
-    ] {
-        found.push((
-            format!("counter {counter}"),
-            data(RP_ID, PERSON, counter, &[]),
-        ));
+    for counter in [0, 1, LAST_COUNTER - 1, LAST_COUNTER, next, next + 1, 1 << 31, u32::MAX] {
+        found.push((format!("counter {counter}"), data(RP_ID, PERSON, counter, &[])));
     }
-    for rp_id in [
-        "",
-        "redlatch.test",
-        "OPS.redlatch.test",
-        "ops.redlatch.test.",
-        "a.ops.redlatch.test",
-    ] {
-        found.push((
-            format!("relying party {rp_id:?}"),
-            data(rp_id, PERSON, next, &[]),
-        ));
+    for rp_id in ["", "redlatch.test", "OPS.redlatch.test", "ops.redlatch.test.", "a.ops.redlatch.test"] {
+        found.push((format!("relying party {rp_id:?}"), data(rp_id, PERSON, next, &[])));
     }
     for bit in 0..256 {
         let mut other = honest.clone();
@@ -163,19 +122,11 @@ fn followed(next: u32) -> impl Iterator<Item = (String, Vec<u8>)> {
         ("a byte", 0, &[0]),
         ("a map without its flag", 0, &[0xa0]),
         ("an empty map", EXTENSIONS, &[0xa0]),
-        (
-            "an extension",
-            EXTENSIONS,
-            &[0xa1, 0x63, b'u', b'v', b'm', 0x81, 0x83, 2, 4, 2],
-        ),
+        ("an extension", EXTENSIONS, &[0xa1, 0x63, b'u', b'v', b'm', 0x81, 0x83, 2, 4, 2]),
         ("a map and more", EXTENSIONS, &[0xa0, 0]),
         ("a list", EXTENSIONS, &[0x80]),
         ("a map that is cut", EXTENSIONS, &[0xa1, 0x61, b'a']),
-        (
-            "a name twice",
-            EXTENSIONS,
-            &[0xa2, 0x61, b'a', 1, 0x61, b'a', 2],
-        ),
+        ("a name twice", EXTENSIONS, &[0xa2, 0x61, b'a', 1, 0x61, b'a', 2]),
         ("a long length", EXTENSIONS, &[0xb8, 0]),
         ("a map without end", EXTENSIONS, &[0xbf, 0xff]),
         ("a credential", ATTESTED, &credential),
@@ -206,9 +157,7 @@ fn client_data_cases(challenge: &Digest) -> Vec<(String, Vec<u8>)> {
         longer.insert(at, honest[at]);
         found.push((format!("client data with {at} twice"), longer));
     }
-    let said = |name: &str, value: &str| {
-        text.replace(r#""crossOrigin":false"#, &format!(r#""{name}":{value}"#))
-    };
+    let said = |name: &str, value: &str| text.replace(r#""crossOrigin":false"#, &format!(r#""{name}":{value}"#));
     let origin = |other: &str| text.replace(ORIGIN, other);
     let first = |member: &str| text.replacen('{', &format!("{{{member},"), 1);
     let others = [
@@ -217,22 +166,13 @@ fn client_data_cases(challenge: &Digest) -> Vec<(String, Vec<u8>)> {
         ("a frame of text", said("crossOrigin", r#""false""#)),
         ("a top origin", said("topOrigin", r#""https://top.test""#)),
         ("no word on frames", said("extra", "1")),
-        (
-            "an unknown object",
-            said("extra", r#"{"a":[1,2.5,null,true]}"#),
-        ),
+        ("an unknown object", said("extra", r#"{"a":[1,2.5,null,true]}"#)),
         ("an unknown one twice", first(r#""extra":1,"extra":2"#)),
         ("type twice", first(r#""type":"webauthn.get""#)),
         ("challenge twice", first(r#""challenge":"AAAA""#)),
         ("origin twice", first(r#""origin":"https://evil.test""#)),
-        (
-            "an enrolment",
-            text.replace("webauthn.get", "webauthn.create"),
-        ),
-        (
-            "another site",
-            origin("https://ops.redlatch.test.evil.test"),
-        ),
+        ("an enrolment", text.replace("webauthn.get", "webauthn.create")),
+        ("another site", origin("https://ops.redlatch.test.evil.test")),
         ("a subdomain", origin("https://a.ops.redlatch.test")),
         ("a parent", origin("https://redlatch.test")),
         ("another port", origin("https://ops.redlatch.test:444")),

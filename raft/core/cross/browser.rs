@@ -30,10 +30,7 @@ impl UserValidationMethod for Person {
         _presence: bool,
         _verification: bool,
     ) -> Result<UserCheck, Ctap2Error> {
-        Ok(UserCheck {
-            presence: true,
-            verification: self.verified.load(Ordering::Relaxed),
-        })
+        Ok(UserCheck { presence: true, verification: self.verified.load(Ordering::Relaxed) })
     }
 
     fn is_presence_enabled(&self) -> bool {
@@ -66,48 +63,29 @@ fn page() -> Url {
 impl Browser {
     pub(crate) fn new() -> Browser {
         let verified = Arc::new(AtomicBool::new(true));
-        let person = Person {
-            verified: Arc::clone(&verified),
-        };
+        let person = Person { verified: Arc::clone(&verified) };
         let store = MemoryStore::new();
-        let mut authenticator =
-            Authenticator::new(Aaguid::new_empty(), store, person, AvailableBackend);
+        let mut authenticator = Authenticator::new(Aaguid::new_empty(), store, person, AvailableBackend);
         authenticator.set_make_credentials_with_signature_counter(true);
-        Browser {
-            client: Client::new(authenticator),
-            verified,
-        }
+        Browser { client: Client::new(authenticator), verified }
     }
 
     /// Creates a credential. The third-party relying party checks and enrols it.
     pub(crate) fn enrol(&mut self) -> Parties {
         let core = core();
-        let builder = core
-            .new_challenge_register_builder(b"alice", "alice", "Alice")
-            .expect("names");
+        let builder = core.new_challenge_register_builder(b"alice", "alice", "Alice").expect("names");
         let builder = builder
             .user_verification_policy(UserVerificationPolicy::Required)
             .credential_algorithms(vec![COSEAlgorithm::ES256]);
-        let (asked, state) = core
-            .generate_challenge_register(builder)
-            .expect("a question");
-        let made = pollster::block_on(self.client.register(
-            page(),
-            by_json(&asked),
-            DefaultClientData,
-        ));
+        let (asked, state) = core.generate_challenge_register(builder).expect("a question");
+        let made = pollster::block_on(self.client.register(page(), by_json(&asked), DefaultClientData));
         let made = made.expect("a credential");
         let known = core.register_credential(&by_json(&made), &state, None);
         Parties::new(core, known.expect("enrolled"))
     }
 
     /// Answers a challenge of redlatch. The person is verified or only present.
-    pub(crate) fn answer(
-        &mut self,
-        parties: &Parties,
-        challenge: &Digest,
-        verified: bool,
-    ) -> Given {
+    pub(crate) fn answer(&mut self, parties: &Parties, challenge: &Digest, verified: bool) -> Given {
         self.verified.store(verified, Ordering::Relaxed);
         let question = serde_json::json!({
             "publicKey": {
@@ -118,11 +96,7 @@ impl Browser {
             },
         });
         let question = serde_json::from_value(question).expect("a question of theirs");
-        let answer = pollster::block_on(self.client.authenticate(
-            page(),
-            question,
-            DefaultClientData,
-        ));
+        let answer = pollster::block_on(self.client.authenticate(page(), question, DefaultClientData));
         let answer = answer.expect("an answer").response;
         Given {
             data: answer.authenticator_data.to_vec(),

@@ -61,12 +61,7 @@ pub(crate) const EXPLAINED: &[Explained] = &[
     },
     Explained {
         code: "duplicate_name",
-        shows: |given| {
-            String::from_utf8_lossy(&given.client)
-                .matches("\"extra\"")
-                .count()
-                > 1
-        },
+        shows: |given| String::from_utf8_lossy(&given.client).matches("\"extra\"").count() > 1,
         reason: "They accept a repeated unknown member and use the last one. Another reader could use the first one.",
     },
     Explained {

@@ -8,9 +8,7 @@ use redlatch_types::Digest;
 use serde_json::{Value, json};
 use url::Url;
 use webauthn_rs_core::WebauthnCore;
-use webauthn_rs_core::proto::{
-    self, COSEKeyType, CredentialV3, PublicKeyCredential, UserVerificationPolicy,
-};
+use webauthn_rs_core::proto::{self, COSEKeyType, CredentialV3, PublicKeyCredential, UserVerificationPolicy};
 
 use crate::altered::{LAST_COUNTER, Soft};
 
@@ -34,10 +32,7 @@ pub(crate) struct Judged {
 
 impl Judged {
     pub(crate) fn both(counter: u32) -> Judged {
-        Judged {
-            ours: Ok(counter),
-            theirs: Some(counter),
-        }
+        Judged { ours: Ok(counter), theirs: Some(counter) }
     }
 }
 
@@ -52,14 +47,7 @@ pub(crate) struct Parties {
 pub(crate) fn core() -> WebauthnCore {
     let origin = Url::parse(ORIGIN).expect("a URL");
     let minute = std::time::Duration::from_secs(60);
-    WebauthnCore::new_unsafe_experts_only(
-        "redlatch",
-        RP_ID,
-        vec![origin],
-        minute,
-        Some(false),
-        Some(false),
-    )
+    WebauthnCore::new_unsafe_experts_only("redlatch", RP_ID, vec![origin], minute, Some(false), Some(false))
 }
 
 /// A credential of redlatch in the format of the third party.
@@ -71,8 +59,7 @@ fn known(made: &SoftAuthenticator, key: Value) -> proto::Credential {
         "verified": true,
         "registration_policy": "required",
     });
-    let known: CredentialV3 =
-        serde_json::from_value(known).expect("a credential of the third party");
+    let known: CredentialV3 = serde_json::from_value(known).expect("a credential of the third party");
     known.into()
 }
 
@@ -83,24 +70,17 @@ impl Parties {
             panic!("an ES256 key: {known:?}");
         };
         let key = CredentialKey::es256(&[&[4][..], &point.x, &point.y].concat());
-        Parties {
-            core,
-            key: key.expect("a good point"),
-            known,
-        }
+        Parties { core, key: key.expect("a good point"), known }
     }
 
     /// Uses a software authenticator with an ES256 key. Its last counter was [`LAST_COUNTER`].
     pub(crate) fn with_es256(n: u8) -> (Parties, Soft) {
-        let made =
-            SoftAuthenticator::es256(&[n + 1; 32], vec![n; 16], LAST_COUNTER).expect("a scalar");
+        let made = SoftAuthenticator::es256(&[n + 1; 32], vec![n; 16], LAST_COUNTER).expect("a scalar");
         let cose = made.public_key().expect("a key").to_cose();
         // The layout is fixed: x after 10 bytes, y after 3 more (RFC 9053 §7.1.1).
         let (x, y) = (&cose[10..42], &cose[45..77]);
-        let known = known(
-            &made,
-            json!({ "type_": "ES256", "key": { "EC_EC2": { "curve": "SECP256R1", "x": x, "y": y } } }),
-        );
+        let known =
+            known(&made, json!({ "type_": "ES256", "key": { "EC_EC2": { "curve": "SECP256R1", "x": x, "y": y } } }));
         (Parties::new(core(), known), Soft(made))
     }
 
@@ -110,15 +90,9 @@ impl Parties {
         let key = made.public_key().expect("a key");
         // The layout is fixed: x after 10 bytes (RFC 9053 §7.2).
         let cose = key.to_cose();
-        let known = known(
-            &made,
-            json!({ "type_": "EDDSA", "key": { "EC_OKP": { "curve": "ED25519", "x": &cose[10..42] } } }),
-        );
-        let parties = Parties {
-            core: core(),
-            known,
-            key,
-        };
+        let known =
+            known(&made, json!({ "type_": "EDDSA", "key": { "EC_OKP": { "curve": "ED25519", "x": &cose[10..42] } } }));
+        let parties = Parties { core: core(), known, key };
         (parties, Soft(made))
     }
 
@@ -129,10 +103,7 @@ impl Parties {
 
     /// Both verdicts on the same bytes.
     pub(crate) fn judge(&self, challenge: &Digest, given: &Given) -> Judged {
-        Judged {
-            ours: self.ours(challenge, given),
-            theirs: self.theirs(challenge, given),
-        }
+        Judged { ours: self.ours(challenge, given), theirs: self.theirs(challenge, given) }
     }
 
     fn ours(&self, challenge: &Digest, given: &Given) -> Result<u32, &'static str> {
@@ -151,20 +122,13 @@ impl Parties {
             signature: &given.signature,
         };
         let judged = verify(&credential, challenge, &assertion);
-        judged
-            .map(|it| it.counter)
-            .map_err(|refused| refused.code())
+        judged.map(|it| it.counter).map_err(|refused| refused.code())
     }
 
     fn theirs(&self, challenge: &Digest, given: &Given) -> Option<u32> {
         let required = Some(UserVerificationPolicy::Required);
-        let builder = self
-            .core
-            .new_challenge_authenticate_builder(vec![self.known.clone()], required);
-        let (_, state) = self
-            .core
-            .generate_challenge_authenticate(builder.ok()?)
-            .ok()?;
+        let builder = self.core.new_challenge_authenticate_builder(vec![self.known.clone()], required);
+        let (_, state) = self.core.generate_challenge_authenticate(builder.ok()?).ok()?;
         // The third party draws its own challenge. Replace it with redlatch's.
         let mut state = serde_json::to_value(&state).expect("the third party's state");
         state["challenge"] = URL_SAFE_NO_PAD.encode(challenge.as_bytes()).into();
@@ -180,8 +144,7 @@ impl Parties {
                 "signature": URL_SAFE_NO_PAD.encode(&given.signature),
             },
         });
-        let answer: PublicKeyCredential =
-            serde_json::from_value(answer).expect("an answer of theirs");
+        let answer: PublicKeyCredential = serde_json::from_value(answer).expect("an answer of theirs");
         let judged = self.core.authenticate_credential(&answer, &state);
         judged.ok().map(|it| it.counter())
     }

@@ -7,8 +7,8 @@ use crate::parties::Given;
 
 /// The order of P-256, big-endian (SEC 2 §2.4.2).
 const ORDER: [u8; 32] = [
-    0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xbc, 0xe6,
-    0xfa, 0xad, 0xa7, 0x17, 0x9e, 0x84, 0xf3, 0xb9, 0xca, 0xc2, 0xfc, 0x63, 0x25, 0x51,
+    0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xbc, 0xe6, 0xfa, 0xad, 0xa7,
+    0x17, 0x9e, 0x84, 0xf3, 0xb9, 0xca, 0xc2, 0xfc, 0x63, 0x25, 0x51,
 ];
 
 /// Signatures by another key or algorithm, of another answer, with impossible numbers, or in
@@ -23,37 +23,22 @@ pub(crate) fn altered(good: &Given, other: &Given) -> Vec<AlteredAnswer> {
     let der = &good.signature;
     let found: [(&str, Vec<u8>); 13] = [
         ("by another key", by(stranger)),
-        (
-            "by EdDSA",
-            by(SoftAuthenticator::ed_dsa([0x55; 32], vec![1], 0)),
-        ),
+        ("by EdDSA", by(SoftAuthenticator::ed_dsa([0x55; 32], vec![1], 0))),
         ("of another answer", other.signature.clone()),
         ("r and s without DER", [r, s].concat()),
         ("s and r", sequence(&[&integer(&s), &integer(&r)])),
         ("r alone", sequence(&[&integer(&r)])),
-        (
-            "r, s and s",
-            sequence(&[&integer(&r), &integer(&s), &integer(&s)]),
-        ),
+        ("r, s and s", sequence(&[&integer(&r), &integer(&s), &integer(&s)])),
         ("zeros", sequence(&[&[2, 1, 0], &[2, 1, 0]])),
         ("ones", sequence(&[&[2, 1, 1], &[2, 1, 1]])),
         ("s of zero", sequence(&[&integer(&r), &[2, 1, 0]])),
-        (
-            "the order as s",
-            sequence(&[&integer(&r), &integer(&ORDER)]),
-        ),
+        ("the order as s", sequence(&[&integer(&r), &integer(&ORDER)])),
         ("a long length", [&[0x30, 0x81], &der[1..]].concat()),
-        (
-            "r with another zero",
-            sequence(&[&padded(&r), &integer(&s)]),
-        ),
+        ("r with another zero", sequence(&[&padded(&r), &integer(&s)])),
     ];
     let with = |(what, signature): (&str, Vec<u8>)| AlteredAnswer {
         what: format!("signature {what}"),
-        given: Given {
-            signature,
-            ..good.clone()
-        },
+        given: Given { signature, ..good.clone() },
     };
     found.into_iter().map(with).collect()
 }
@@ -70,10 +55,7 @@ pub(crate) fn mirrored(good: &Given) -> Given {
         borrowed = first || second;
     }
     assert!(!borrowed, "s is below the order");
-    Given {
-        signature: sequence(&[&integer(&r), &integer(&rest)]),
-        ..good.clone()
-    }
+    Given { signature: sequence(&[&integer(&r), &integer(&rest)]), ..good.clone() }
 }
 
 /// r and s from a DER signature, 32 bytes each.

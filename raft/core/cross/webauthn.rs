@@ -28,19 +28,10 @@ use parties::{Given, Judged, Parties};
 
 /// The n-th challenge, computed as in the journal.
 fn asked(n: u8) -> Digest {
-    let scope = Scope {
-        organism_id: OrganismId(Digest::of(b"cross")),
-        organism_epoch: 1,
-    };
+    let scope = Scope { organism_id: OrganismId(Digest::of(b"cross")), organism_epoch: 1 };
     let approver = "alice".parse().expect("a subject");
     let intent = IntentDigest(Digest::of(&[n]));
-    challenge(
-        &scope,
-        &Digest::of(&[n, n]),
-        &intent,
-        &Digest::of(b"shown"),
-        &approver,
-    )
+    challenge(&scope, &Digest::of(&[n, n]), &intent, &Digest::of(b"shown"), &approver)
 }
 
 #[test]
@@ -53,11 +44,7 @@ fn both_accept_a_third_party_passkey() {
         assert_eq!(judged, Judged::both(u32::from(n) + 1), "answer {n}");
         parties.counted(u32::from(n) + 1);
         let again = parties.judge(&asked(n), &given);
-        assert_eq!(
-            again.ours,
-            Err("counter_not_greater"),
-            "answer {n}, repeated"
-        );
+        assert_eq!(again.ours, Err("counter_not_greater"), "answer {n}, repeated");
         assert_eq!(again.theirs, None, "answer {n}, repeated");
     }
 }
@@ -68,10 +55,7 @@ fn both_refuse_an_unverified_person_or_another_challenge() {
     let parties = browser.enrol();
     let unverified = browser.answer(&parties, &asked(1), false);
     let judged = parties.judge(&asked(1), &unverified);
-    assert_eq!(
-        (judged.ours, judged.theirs),
-        (Err("user_not_verified"), None)
-    );
+    assert_eq!((judged.ours, judged.theirs), (Err("user_not_verified"), None));
     let given = browser.answer(&parties, &asked(2), true);
     let judged = parties.judge(&asked(3), &given);
     assert_eq!((judged.ours, judged.theirs), (Err("wrong_challenge"), None));
@@ -150,30 +134,16 @@ fn both_agree_on_signed_statements_except_for_explained_differences() {
     let (mut refused, mut accepted, mut unread) = (0, 0, 0);
     for AlteredAnswer { what, given } in soft.statements(&asked(1)) {
         match parties.judge(&asked(1), &given) {
-            Judged {
-                ours: Err(_),
-                theirs: None,
-            } => refused += 1,
-            Judged {
-                ours: Err(code),
-                theirs: Some(_),
-            } => {
-                let row = EXPLAINED
-                    .iter()
-                    .find(|it| it.code == code && (it.shows)(&given));
+            Judged { ours: Err(_), theirs: None } => refused += 1,
+            Judged { ours: Err(code), theirs: Some(_) } => {
+                let row = EXPLAINED.iter().find(|it| it.code == code && (it.shows)(&given));
                 match row {
                     Some(row) => _ = met.insert(row.code),
                     None => unexplained.push(format!("{what}: only redlatch refuses, {code}")),
                 }
             }
-            Judged {
-                ours: Ok(ours),
-                theirs: Some(theirs),
-            } if ours == theirs => accepted += 1,
-            Judged {
-                ours: Ok(_),
-                theirs: None,
-            } if announces_extensions(&given) => unread += 1,
+            Judged { ours: Ok(ours), theirs: Some(theirs) } if ours == theirs => accepted += 1,
+            Judged { ours: Ok(_), theirs: None } if announces_extensions(&given) => unread += 1,
             other => unexplained.push(format!("{what}: {other:?}")),
         }
     }
@@ -190,11 +160,8 @@ fn both_agree_on_signed_statements_except_for_explained_differences() {
 fn the_signed_statements_include_a_valid_one() {
     let (parties, soft) = Parties::with_es256(2);
     let statements = soft.statements(&asked(2));
-    let good: Vec<&Given> = statements
-        .iter()
-        .filter(|altered| altered.what == "good")
-        .map(|altered| &altered.given)
-        .collect();
+    let good: Vec<&Given> =
+        statements.iter().filter(|altered| altered.what == "good").map(|altered| &altered.given).collect();
     assert_eq!(good.len(), 1);
     assert_eq!(parties.judge(&asked(2), good[0]), Judged::both(42));
 }

@@ -6,22 +6,21 @@
 
 use redlatch_types::command::{self, RawCommand};
 use redlatch_types::limits::{
-    ASSERTION_PART_LEN_MAX, BATCH_COMMANDS_MAX, CHALLENGES_PER_INTENT_MAX, COMMAND_BYTES_MAX,
-    POLICY_RECEIPTS_MAX, RED_SEGMENT_LEN_MAX,
+    ASSERTION_PART_LEN_MAX, BATCH_COMMANDS_MAX, CHALLENGES_PER_INTENT_MAX, COMMAND_BYTES_MAX, POLICY_RECEIPTS_MAX,
+    RED_SEGMENT_LEN_MAX,
 };
 use redlatch_types::records::{
-    AbortReason, AgentQuorumDecisionV1, BootClaimV1, CausalEnvelopeV1, ChallengeRequestV1,
-    CheckRequestV1, ClockReadingV1, EffectClaimV1, EffectOutcomeV1, EvidenceActV1,
-    FeatureSupportV1, GateReceiptV1, GateReportV1, GenesisV1, HumanApprovalV1, HumanDeclineV1,
-    KeyConfirmationV1, MissionAnswerV1, MissionCommandV1, MissionReadingV1, OutboxAckV1,
-    ProposalV1, PulseHeardV1, ReadbackV1, RejoinV1, RootActV1, RosterV1, RunnerEvidence,
-    SafetyActionIntentV1, SafetyCapabilityV1, SealSheetV1, SentinelRedOutboxV1, SentinelVerdictV1,
-    TestPulseV1, Text, VoteV1, WithdrawalV1,
+    AbortReason, AgentQuorumDecisionV1, BootClaimV1, CausalEnvelopeV1, ChallengeRequestV1, CheckRequestV1,
+    ClockReadingV1, EffectClaimV1, EffectOutcomeV1, EvidenceActV1, FeatureSupportV1, GateReceiptV1, GateReportV1,
+    GenesisV1, HumanApprovalV1, HumanDeclineV1, KeyConfirmationV1, MissionAnswerV1, MissionCommandV1, MissionReadingV1,
+    OutboxAckV1, ProposalV1, PulseHeardV1, ReadbackV1, RejoinV1, RootActV1, RosterV1, RunnerEvidence,
+    SafetyActionIntentV1, SafetyCapabilityV1, SealSheetV1, SentinelRedOutboxV1, SentinelVerdictV1, TestPulseV1, Text,
+    VoteV1, WithdrawalV1,
 };
 use redlatch_types::sign::{OpenError, SignedBytes};
 use redlatch_types::{
-    Bytes, Canonical, CapabilityId, Digest, Envelope, IntentDigest, PublicKey, Record, Refusal,
-    Scope, Signed, TickNumber, TransactionId,
+    Bytes, Canonical, CapabilityId, Digest, Envelope, IntentDigest, PublicKey, Record, Refusal, Scope, Signed,
+    TickNumber, TransactionId,
 };
 
 use crate::webauthn;
@@ -167,22 +166,16 @@ impl SignedApproval {
     /// # Errors
     /// [`Refusal::LimitExceeded`] if a part is too long, else [`Refusal::BadAssertion`].
     pub fn check(record: HumanApprovalV1) -> Result<SignedApproval, Refusal> {
-        let parts = [
-            &record.authenticator_data,
-            &record.client_data_json,
-            &record.signature,
-        ];
+        let parts = [&record.authenticator_data, &record.client_data_json, &record.signature];
         if parts.iter().any(|p| p.0.len() > ASSERTION_PART_LEN_MAX) {
             return Err(Refusal::LimitExceeded);
         }
         let approval = SignedApproval { record };
-        let key = webauthn::CredentialKey::from_cose(&approval.record.public_key.0)
-            .map_err(|_| Refusal::BadAssertion)?;
+        let key =
+            webauthn::CredentialKey::from_cose(&approval.record.public_key.0).map_err(|_| Refusal::BadAssertion)?;
         let assertion = SignedApproval::assertion(&approval.record, &[]);
-        let signed =
-            webauthn::check_signature(&key, &assertion).map_err(|_| Refusal::BadAssertion)?;
-        let same = signed.flags == approval.record.user_presence_flags
-            && signed.counter == approval.record.counter;
+        let signed = webauthn::check_signature(&key, &assertion).map_err(|_| Refusal::BadAssertion)?;
+        let same = signed.flags == approval.record.user_presence_flags && signed.counter == approval.record.counter;
         same.then_some(approval).ok_or(Refusal::BadAssertion)
     }
 
@@ -192,10 +185,7 @@ impl SignedApproval {
     }
 
     /// The assertion in an approval, with `credential_id` as its credential.
-    pub(crate) fn assertion<'a>(
-        record: &'a HumanApprovalV1,
-        credential_id: &'a [u8],
-    ) -> webauthn::Assertion<'a> {
+    pub(crate) fn assertion<'a>(record: &'a HumanApprovalV1, credential_id: &'a [u8]) -> webauthn::Assertion<'a> {
         webauthn::Assertion {
             credential_id,
             authenticator_data: &record.authenticator_data.0,
@@ -217,10 +207,7 @@ pub struct SignedDecline {
 
 impl SignedDecline {
     fn check(record: HumanDeclineV1) -> Result<SignedDecline, Refusal> {
-        Ok(SignedDecline {
-            assertion: SignedApproval::check(record.assertion)?,
-            reason: record.reason,
-        })
+        Ok(SignedDecline { assertion: SignedApproval::check(record.assertion)?, reason: record.reason })
     }
 }
 
@@ -280,10 +267,7 @@ pub struct SignedMissionAnswer {
 
 impl SignedMissionAnswer {
     fn check(record: MissionAnswerV1) -> Result<SignedMissionAnswer, Refusal> {
-        Ok(SignedMissionAnswer {
-            assertion: SignedApproval::check(record.assertion.clone())?,
-            record,
-        })
+        Ok(SignedMissionAnswer { assertion: SignedApproval::check(record.assertion.clone())?, record })
     }
 }
 
@@ -446,28 +430,20 @@ pub(crate) fn open_command(raw: RawCommand) -> Result<Command, Refusal> {
             green: open(&raw.green)?,
             approvals: check_approvals(raw.approvals)?,
         })),
-        RawCommand::AuthorizePolicy(raw) => {
-            Command::AuthorizePolicy(Box::new(PolicyAuthorization {
-                intent_digest: raw.intent_digest,
-                green: open(&raw.green)?,
-                receipts: open_receipts(&raw.receipts)?,
-            }))
-        }
+        RawCommand::AuthorizePolicy(raw) => Command::AuthorizePolicy(Box::new(PolicyAuthorization {
+            intent_digest: raw.intent_digest,
+            green: open(&raw.green)?,
+            receipts: open_receipts(&raw.receipts)?,
+        })),
         RawCommand::Activate(transaction) => Command::Activate(transaction),
         RawCommand::RootAct(act) => Command::RootAct(Box::new(open(&act)?)),
         RawCommand::RaiseFeatureLevel(supports) => Command::RaiseFeatureLevel(open_all(&supports)?),
         RawCommand::Rejoin(rejoin) => Command::Rejoin(open(&rejoin)?),
-        RawCommand::ProveStopPath(pulse, heard) => {
-            Command::ProveStopPath(open(&pulse)?, open(&heard)?)
-        }
+        RawCommand::ProveStopPath(pulse, heard) => Command::ProveStopPath(open(&pulse)?, open(&heard)?),
         RawCommand::AdvanceRoster(roster) => Command::AdvanceRoster(roster),
         RawCommand::CountBoot(claim) => Command::CountBoot(open(&claim)?),
-        RawCommand::RecordApproval(approval) => {
-            Command::RecordApproval(Box::new(SignedApproval::check(*approval)?))
-        }
-        RawCommand::RecordDecline(decline) => {
-            Command::RecordDecline(Box::new(SignedDecline::check(*decline)?))
-        }
+        RawCommand::RecordApproval(approval) => Command::RecordApproval(Box::new(SignedApproval::check(*approval)?)),
+        RawCommand::RecordDecline(decline) => Command::RecordDecline(Box::new(SignedDecline::check(*decline)?)),
         RawCommand::Mission(it, act) => Command::Mission(open_client_command(&it, act)?.into()),
         RawCommand::RequestCheck(envelope, payload) => {
             Command::RequestCheck(Box::new(open_client_command(&envelope, payload)?))
@@ -476,9 +452,7 @@ pub(crate) fn open_command(raw: RawCommand) -> Result<Command, Refusal> {
         RawCommand::ReportCheck(receipt) => Command::ReportCheck(Box::new(open(&receipt)?)),
         RawCommand::ReportGate(report) => Command::ReportGate(Box::new(open(&report)?)),
         RawCommand::VerifyMission(it) => Command::VerifyMission(Box::new(open_reading(*it)?)),
-        RawCommand::AnswerMission(answer) => {
-            Command::AnswerMission(Box::new(SignedMissionAnswer::check(*answer)?))
-        }
+        RawCommand::AnswerMission(answer) => Command::AnswerMission(Box::new(SignedMissionAnswer::check(*answer)?)),
     })
 }
 
@@ -494,9 +468,7 @@ fn open_authorization(raw: command::Authorization) -> Result<Authorization, Refu
 
 fn open_reading(record: MissionReadingV1) -> Result<MissionReading, Refusal> {
     let statement = match &record.evidence {
-        RunnerEvidence::Receipt(it) | RunnerEvidence::Failure(it) => {
-            RunnerStatement::Receipt(Box::new(open(it)?))
-        }
+        RunnerEvidence::Receipt(it) | RunnerEvidence::Failure(it) => RunnerStatement::Receipt(Box::new(open(it)?)),
         RunnerEvidence::Readback(it) => RunnerStatement::Readback(Box::new(open(it)?)),
     };
     Ok(MissionReading { record, statement })
@@ -530,10 +502,7 @@ fn open_all<T: Record>(envelopes: &[Envelope]) -> Result<Vec<Signed<T>>, Refusal
     envelopes.iter().map(open).collect()
 }
 
-fn open_client_command<T: Canonical>(
-    envelope: &Envelope,
-    payload: Bytes,
-) -> Result<ClientCommand<T>, Refusal> {
+fn open_client_command<T: Canonical>(envelope: &Envelope, payload: Bytes) -> Result<ClientCommand<T>, Refusal> {
     let envelope: Signed<CausalEnvelopeV1> = open(envelope)?;
     if envelope.record().payload_digest != Digest::of(&payload.0) {
         return Err(Refusal::CandidateMismatch);
@@ -552,12 +521,9 @@ fn open_red_segment(segment: &[Envelope]) -> Result<Vec<RedEntry>, Refusal> {
     segment
         .iter()
         .map(|envelope| {
-            let signed = envelope
-                .open_leniently::<SentinelRedOutboxV1>()
-                .map_err(|_| Refusal::BadSignature)?;
-            let entry = SentinelRedOutboxV1::from_canonical(&envelope.body.0)
-                .ok()
-                .filter(SentinelRedOutboxV1::has_valid_root);
+            let signed = envelope.open_leniently::<SentinelRedOutboxV1>().map_err(|_| Refusal::BadSignature)?;
+            let entry =
+                SentinelRedOutboxV1::from_canonical(&envelope.body.0).ok().filter(SentinelRedOutboxV1::has_valid_root);
             Ok(RedEntry { signed, entry })
         })
         .collect()

@@ -11,16 +11,15 @@ use redlatch_types::event::{Accepted, Ground, GroundCause};
 use redlatch_types::in_force::RootInForce;
 use redlatch_types::limits::{ADMISSION_LEVEL, APPROVAL_LEVEL, DAY_MS, PROOF_LEVEL};
 use redlatch_types::records::{
-    AuthorityDecisionV1, AutonomyCapabilityV1, AutonomyEpochV1, AutonomyGrantV1, ClientIdentityV1,
-    CommitMarkerV1, ConstitutionV1, GateReportV1, GitRef, HumanApprovalV1, HumanKeyV1,
-    OrganismKind, OutcomeKind, OwnerChallengeV1, PositiveAuthorityTransactionV1, RedLatchReceiptV1,
-    ResourceRef, RollbackOrderV1, RosterV1, SafetyActionIntentV1, SafetyKernelV1,
-    SovereignActionIntentV1, Text, grants_digest,
+    AuthorityDecisionV1, AutonomyCapabilityV1, AutonomyEpochV1, AutonomyGrantV1, ClientIdentityV1, CommitMarkerV1,
+    ConstitutionV1, GateReportV1, GitRef, HumanApprovalV1, HumanKeyV1, OrganismKind, OutcomeKind, OwnerChallengeV1,
+    PositiveAuthorityTransactionV1, RedLatchReceiptV1, ResourceRef, RollbackOrderV1, RosterV1, SafetyActionIntentV1,
+    SafetyKernelV1, SovereignActionIntentV1, Text, grants_digest,
 };
 use redlatch_types::{
-    Bytes, Canonical, ChallengeId, Digest, EventId, GrantId, GroundNumber, HumanKeyId,
-    IntentDigest, KeyEpoch, LatchNumber, MarkerNumber, Name, OrganismId, OutboxEpoch, PublicKey,
-    ResourceId, Scope, SubjectId, TickNumber, TransactionId,
+    Bytes, Canonical, ChallengeId, Digest, EventId, GrantId, GroundNumber, HumanKeyId, IntentDigest, KeyEpoch,
+    LatchNumber, MarkerNumber, Name, OrganismId, OutboxEpoch, PublicKey, ResourceId, Scope, SubjectId, TickNumber,
+    TransactionId,
 };
 
 use crate::checks::{CheckJob, KeptReceipt};
@@ -564,27 +563,21 @@ impl Authority {
         let unfinished = self.intent_index.unfinished(intents);
         let all = unfinished.is_none().then_some(intents);
         let unfinished = unfinished.into_iter().flatten();
-        unfinished
-            .filter_map(move |digest| intents.get_key_value(digest))
-            .chain(all.into_iter().flatten())
+        unfinished.filter_map(move |digest| intents.get_key_value(digest)).chain(all.into_iter().flatten())
     }
 
     /// Number of open intents that a subject has proposed.
     pub fn open_intents_of(&self, subject: &SubjectId) -> usize {
         let indexed = self.intent_index.open_of(self.intents.len(), subject);
         indexed.unwrap_or_else(|| {
-            let open = self
-                .intents
-                .values()
-                .filter(|it| it.intent.caller_subject_id == *subject && is_open(self, &it.stage));
+            let open =
+                self.intents.values().filter(|it| it.intent.caller_subject_id == *subject && is_open(self, &it.stage));
             open.count()
         })
     }
 
     /// The prepared transactions, each with its intent.
-    pub fn prepared_transactions(
-        &self,
-    ) -> impl Iterator<Item = (&TransactionId, &Transaction, &Intent)> {
+    pub fn prepared_transactions(&self) -> impl Iterator<Item = (&TransactionId, &Transaction, &Intent)> {
         let transactions = &self.transactions;
         self.unfinished_intents().filter_map(move |(_, intent)| {
             let IntentStage::InTransaction(id) = &intent.stage else {
@@ -611,22 +604,14 @@ impl Authority {
     }
 
     /// The recorded answers about an intent, ascending by person.
-    pub fn answers_of(
-        &self,
-        intent: IntentDigest,
-    ) -> impl Iterator<Item = (&SubjectId, &RecordedAnswer)> {
+    pub fn answers_of(&self, intent: IntentDigest) -> impl Iterator<Item = (&SubjectId, &RecordedAnswer)> {
         self.answers.get(&intent).into_iter().flatten()
     }
 
     /// The recorded approvals of an intent, ascending by person.
-    pub fn approvals_of(
-        &self,
-        intent: IntentDigest,
-    ) -> impl Iterator<Item = (&SubjectId, &HumanApprovalV1)> {
+    pub fn approvals_of(&self, intent: IntentDigest) -> impl Iterator<Item = (&SubjectId, &HumanApprovalV1)> {
         let answers = self.answers_of(intent);
-        let approvals = answers.filter(|(_, answer)| {
-            answer.decline_reason.is_none() || Bug::DeclineApproves.planted()
-        });
+        let approvals = answers.filter(|(_, answer)| answer.decline_reason.is_none() || Bug::DeclineApproves.planted());
         approvals.map(|(person, answer)| (person, &answer.assertion))
     }
 
@@ -638,17 +623,12 @@ impl Authority {
 
     /// Latches that stop positive commands: all that are not TERMINAL.
     pub fn pending_latches(&self) -> impl Iterator<Item = &Latch> {
-        self.latches
-            .values()
-            .filter(|l| !matches!(l.state, LatchState::Terminal(_)))
+        self.latches.values().filter(|l| !matches!(l.state, LatchState::Terminal(_)))
     }
 
     /// Digest over the numbers of the pending latches. PREPARE stores it in the transaction.
     pub fn pending_red_set_digest(&self) -> Digest {
-        let pending: Vec<_> = self
-            .pending_latches()
-            .map(|l| l.receipt.latch_epoch)
-            .collect();
+        let pending: Vec<_> = self.pending_latches().map(|l| l.receipt.latch_epoch).collect();
         Digest::of(&pending.to_canonical())
     }
 
@@ -670,10 +650,7 @@ impl Authority {
         self.transactions.iter().filter(|(_, t)| {
             matches!(
                 t.stage,
-                TransactionStage::Committed(
-                    _,
-                    EffectStage::Claimed(..) | EffectStage::Done(_) | EffectStage::Unknown
-                )
+                TransactionStage::Committed(_, EffectStage::Claimed(..) | EffectStage::Done(_) | EffectStage::Unknown)
             )
         })
     }
@@ -693,17 +670,12 @@ impl Governance {
 
     /// The scope that a signed record needs now.
     pub fn scope(&self) -> Scope {
-        Scope {
-            organism_id: self.organism_id,
-            organism_epoch: self.organism_epoch,
-        }
+        Scope { organism_id: self.organism_id, organism_epoch: self.organism_epoch }
     }
 
     /// The subject's record, if the subject is enrolled and not revoked.
     pub fn enrolled(&self, subject: &SubjectId) -> Option<&ClientIdentityV1> {
-        self.subjects
-            .get(subject)
-            .filter(|s| s.revoked_at_optional.is_none())
+        self.subjects.get(subject).filter(|s| s.revoked_at_optional.is_none())
     }
 
     /// Digest over all grants.
@@ -713,9 +685,7 @@ impl Governance {
 
     /// The subject that is enrolled with `key` and not revoked.
     pub fn subject_by_key(&self, key: &PublicKey) -> Option<&ClientIdentityV1> {
-        self.subjects
-            .values()
-            .find(|s| s.public_key == *key && s.revoked_at_optional.is_none())
+        self.subjects.values().find(|s| s.public_key == *key && s.revoked_at_optional.is_none())
     }
 
     /// The subject that may report an outcome with `key`. From [`ADMISSION_LEVEL`] on a revoked gate
@@ -723,8 +693,7 @@ impl Governance {
     pub fn reporter_by_key(&self, key: &PublicKey) -> Option<&ClientIdentityV1> {
         let mut subjects = self.subjects.values();
         let holder = subjects.find(|it| it.public_key == *key)?;
-        let may_report =
-            holder.revoked_at_optional.is_none() || self.feature_level >= ADMISSION_LEVEL;
+        let may_report = holder.revoked_at_optional.is_none() || self.feature_level >= ADMISSION_LEVEL;
         may_report.then_some(holder)
     }
 

@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use minicbor::{Decode, Encode};
 use redlatch_types::limits::SCOPE_LEVEL;
 use redlatch_types::records::{
-    AuthorityVariant, ContentsV1, DeclineRelation, DeclinerV1, EarlierDeclineV1, LandPayload,
-    ProposalV1, SovereignActionIntentV1, candidate_digest,
+    AuthorityVariant, ContentsV1, DeclineRelation, DeclinerV1, EarlierDeclineV1, LandPayload, ProposalV1,
+    SovereignActionIntentV1, candidate_digest,
 };
 use redlatch_types::{Bytes, Digest, IntentDigest, MissionId, Name, Refusal, SubjectId};
 
@@ -55,10 +55,7 @@ fn bits(repository: &Name, object: &Bytes) -> [(usize, u8); 10] {
     let Digest(hash) = candidate_digest(repository, object);
     std::array::from_fn(|n| {
         let index = u16::from_be_bytes([hash[3 * n], hash[3 * n + 1]]);
-        (
-            usize::from(index) % FILTER_BYTES,
-            1 << (hash[3 * n + 2] % 8),
-        )
+        (usize::from(index) % FILTER_BYTES, 1 << (hash[3 * n + 2] % 8))
     })
 }
 
@@ -69,47 +66,31 @@ impl Declined {
 
     fn insert(&mut self, landing: DeclinedLanding) {
         self.repositories.insert(landing.repository.clone());
-        self.recent
-            .retain(|it| it.repository != landing.repository || it.objects != landing.objects);
+        self.recent.retain(|it| it.repository != landing.repository || it.objects != landing.objects);
         self.recent.push(landing);
         if self.recent.len() > RECENT_MAX {
             let oldest = self.recent.remove(0);
             self.filter.0.resize(FILTER_BYTES, 0);
-            for (index, mask) in oldest
-                .objects
-                .iter()
-                .flat_map(|it| bits(&oldest.repository, it))
-            {
+            for (index, mask) in oldest.objects.iter().flat_map(|it| bits(&oldest.repository, it)) {
                 self.filter.0[index] |= mask;
             }
         }
     }
 
     /// The latest decline of one of these objects.
-    fn find(
-        &self,
-        repository: &Name,
-        objects: &[Bytes],
-        relation: DeclineRelation,
-    ) -> Option<EarlierDeclineV1> {
-        let recent = self.recent.iter().rfind(|it| {
-            it.repository == *repository && it.objects.iter().any(|it| objects.contains(it))
-        });
-        let is_set =
-            |(index, mask): (usize, u8)| self.filter.0.get(index).is_some_and(|it| it & mask != 0);
+    fn find(&self, repository: &Name, objects: &[Bytes], relation: DeclineRelation) -> Option<EarlierDeclineV1> {
+        let recent = self
+            .recent
+            .iter()
+            .rfind(|it| it.repository == *repository && it.objects.iter().any(|it| objects.contains(it)));
+        let is_set = |(index, mask): (usize, u8)| self.filter.0.get(index).is_some_and(|it| it & mask != 0);
         let is_in_filter = |object| bits(repository, object).into_iter().all(is_set);
-        (recent.is_some() || objects.iter().any(is_in_filter)).then(|| EarlierDeclineV1 {
-            relation,
-            decliner_optional: recent.map(|it| it.decliner.clone()),
-        })
+        (recent.is_some() || objects.iter().any(is_in_filter))
+            .then(|| EarlierDeclineV1 { relation, decliner_optional: recent.map(|it| it.decliner.clone()) })
     }
 
     /// The decline of a commit or tree that a landing brings, or may bring.
-    fn of_landing(
-        &self,
-        land: &LandPayload,
-        contents: Option<&ContentsV1>,
-    ) -> Option<EarlierDeclineV1> {
+    fn of_landing(&self, land: &LandPayload, contents: Option<&ContentsV1>) -> Option<EarlierDeclineV1> {
         let repository = self.repositories.get(&land.resource.repository)?;
         let find = |object, relation| self.find(repository, std::slice::from_ref(object), relation);
         let of_ancestors = || match contents.and_then(|it| it.ancestors_optional.as_ref()) {
@@ -138,44 +119,25 @@ fn earlier_decline(
 ) -> Option<EarlierDeclineV1> {
     let of_step = || {
         let decliner = state.mission(mission?.number()?)?.decline_at_step()?;
-        (!Bug::DeclinedStepLands.planted()).then(|| EarlierDeclineV1 {
-            relation: DeclineRelation::Step,
-            decliner_optional: Some(decliner.clone()),
-        })
+        (!Bug::DeclinedStepLands.planted())
+            .then(|| EarlierDeclineV1 { relation: DeclineRelation::Step, decliner_optional: Some(decliner.clone()) })
     };
     of_step().or_else(|| state.declined.of_landing(land, contents))
 }
 
 /// Checks the form of a proposal's contents. Returns the decline because of which persons decide it.
-pub(crate) fn check_proposal(
-    state: &Authority,
-    proposal: &ProposalV1,
-) -> Result<Option<EarlierDeclineV1>, Refusal> {
+pub(crate) fn check_proposal(state: &Authority, proposal: &ProposalV1) -> Result<Option<EarlierDeclineV1>, Refusal> {
     let contents = proposal.contents_optional.as_deref();
     let Some(land) = proposal.payload.land() else {
         return ensure(contents.is_none(), Refusal::NotSupported).map(|()| None);
     };
     if let Some(contents) = contents {
         let ancestors = contents.ancestors_optional.as_deref().unwrap_or_default();
-        ensure(
-            ancestors.len() <= 2 * ContentsV1::ANCESTORS_MAX,
-            Refusal::LimitExceeded,
-        )?;
-        let mut ids = ancestors
-            .iter()
-            .chain([&contents.tree])
-            .chain(&contents.rebased_from_optional);
-        ensure(
-            ids.all(|it| it.0.len() == land.new.0.len()),
-            Refusal::UnlandableCandidate,
-        )?;
+        ensure(ancestors.len() <= 2 * ContentsV1::ANCESTORS_MAX, Refusal::LimitExceeded)?;
+        let mut ids = ancestors.iter().chain([&contents.tree]).chain(&contents.rebased_from_optional);
+        ensure(ids.all(|it| it.0.len() == land.new.0.len()), Refusal::UnlandableCandidate)?;
     }
-    Ok(earlier_decline(
-        state,
-        land,
-        contents,
-        proposal.mission_id_optional.as_ref(),
-    ))
+    Ok(earlier_decline(state, land, contents, proposal.mission_id_optional.as_ref()))
 }
 
 /// The contents that an intent binds. They matter only if a person can decline it, or has declined in its repository.
@@ -185,64 +147,36 @@ pub(crate) fn contents_of_intent(
     variant: AuthorityVariant,
 ) -> Option<Box<ContentsV1>> {
     let repository = &proposal.payload.land()?.resource.repository;
-    let matters =
-        variant == AuthorityVariant::Human || state.declined.repositories.contains(repository);
+    let matters = variant == AuthorityVariant::Human || state.declined.repositories.contains(repository);
     proposal.contents_optional.clone().filter(|_| matters)
 }
 
 /// Refuses the next step of a landing without persons, if a person has declined its work since the freeze.
-pub(crate) fn check_intent(
-    state: &Authority,
-    intent: &SovereignActionIntentV1,
-) -> Result<(), Refusal> {
+pub(crate) fn check_intent(state: &Authority, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
     let is_alone = intent.required_authority_variant != AuthorityVariant::Human;
-    let (contents, mission) = (
-        intent.contents_optional.as_deref(),
-        intent.mission_id_optional.as_ref(),
-    );
+    let (contents, mission) = (intent.contents_optional.as_deref(), intent.mission_id_optional.as_ref());
     let land = intent.payload.land().filter(|_| is_alone);
     let earlier = land.and_then(|it| earlier_decline(state, it, contents, mission));
-    require(
-        earlier.is_none(),
-        Refusal::WrongVariant,
-        Bug::DeclineComesTooLate,
-    )
+    require(earlier.is_none(), Refusal::WrongVariant, Bug::DeclineComesTooLate)
 }
 
 /// Records that a person has declined an intent, if it is a landing.
-pub(crate) fn remember(
-    state: &mut Authority,
-    digest: IntentDigest,
-    person: &SubjectId,
-) -> Option<()> {
+pub(crate) fn remember(state: &mut Authority, digest: IntentDigest, person: &SubjectId) -> Option<()> {
     (state.feature_level() >= SCOPE_LEVEL).then_some(())?;
     let intent = &state.intents.get(&digest)?.intent;
     let land = intent.payload.land()?;
-    let decliner = DeclinerV1 {
-        person: person.clone(),
-        intent_digest: digest,
-    };
+    let decliner = DeclinerV1 { person: person.clone(), intent_digest: digest };
     let contents = intent.contents_optional.iter();
     let listed = contents.flat_map(|it| [&it.tree].into_iter().chain(&it.rebased_from_optional));
     // The candidate of a pull request is a merge commit that changes with the base.
     let requested = intent.pull_request_optional.iter().map(|it| &it.head);
     state.declined.insert(DeclinedLanding {
         repository: land.resource.repository.clone(),
-        objects: [&land.new]
-            .into_iter()
-            .chain(listed)
-            .chain(requested)
-            .cloned()
-            .collect(),
+        objects: [&land.new].into_iter().chain(listed).chain(requested).cloned().collect(),
         decliner: decliner.clone(),
     });
     let number = intent.mission_id_optional.as_ref()?.number()?;
-    state
-        .missions
-        .as_mut()?
-        .live
-        .get_mut(&number)?
-        .decline_step(decliner);
+    state.missions.as_mut()?.live.get_mut(&number)?.decline_step(decliner);
     Some(())
 }
 

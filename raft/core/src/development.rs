@@ -11,14 +11,11 @@ use std::collections::BTreeSet;
 
 use redlatch_types::limits::APPROVALS_PER_INTENT_MAX;
 use redlatch_types::records::{
-    ActionClass, ActorKind, AttestationClass, AutonomyGrantV1, CheckV1, ClientIdentityV1,
-    GenesisV1, HumanKeyV1, Mode, ORGANISM_REALM, OrganismKind, PinnedParty, PolicyClauseV1,
-    ProtectionV1, RelyingPartyV1, ResourceScope, RiskClass, RosterNode, RosterV1, RosterVerifier,
-    Text, Tier,
+    ActionClass, ActorKind, AttestationClass, AutonomyGrantV1, CheckV1, ClientIdentityV1, GenesisV1, HumanKeyV1, Mode,
+    ORGANISM_REALM, OrganismKind, PinnedParty, PolicyClauseV1, ProtectionV1, RelyingPartyV1, ResourceScope, RiskClass,
+    RosterNode, RosterV1, RosterVerifier, Text, Tier,
 };
-use redlatch_types::{
-    AutonomyEpoch, ConstitutionEpoch, Digest, Name, PublicKey, RosterEpoch, SubjectId,
-};
+use redlatch_types::{AutonomyEpoch, ConstitutionEpoch, Digest, Name, PublicKey, RosterEpoch, SubjectId};
 
 use crate::founding::{self, Terms};
 use crate::registry::{APPROVAL_LEVEL, SERVED_LEVEL};
@@ -78,16 +75,8 @@ pub fn genesis(parties: Parties) -> GenesisV1 {
 }
 
 /// Like [`genesis`], for an organism whose landings must pass these checks, and in which these refs are protected.
-pub fn genesis_with(
-    parties: Parties,
-    checks: Vec<CheckV1>,
-    protections: Vec<ProtectionV1>,
-) -> GenesisV1 {
-    founding::genesis(Terms {
-        checks,
-        protections,
-        ..terms(parties, SERVED_LEVEL)
-    })
+pub fn genesis_with(parties: Parties, checks: Vec<CheckV1>, protections: Vec<ProtectionV1>) -> GenesisV1 {
+    founding::genesis(Terms { checks, protections, ..terms(parties, SERVED_LEVEL) })
 }
 
 /// Builds the genesis of an organism that starts at this feature level.
@@ -102,10 +91,7 @@ pub const BENCH_REFS: &str = "refs/bench/";
 /// every landing below [`BENCH_REFS`]. Such an intent starts no ballot. It waits for a receipt of
 /// the gate `bench`, so a benchmark can measure the journal without the verifiers.
 pub fn genesis_for_benchmarks(parties: Parties) -> GenesisV1 {
-    let bench_refs = ResourceScope {
-        repository: parties.repository.clone(),
-        ref_prefix: text(BENCH_REFS),
-    };
+    let bench_refs = ResourceScope { repository: parties.repository.clone(), ref_prefix: text(BENCH_REFS) };
     let mut terms = terms(parties, SERVED_LEVEL);
     for grant in &mut terms.grants {
         grant.resource_environment_scope.push(bench_refs.clone());
@@ -180,10 +166,7 @@ fn text(text: &str) -> Text {
 
 /// The relying party for browsers. Builds below [`APPROVAL_LEVEL`] know the first one only.
 fn relying_parties(feature_level: u64) -> Vec<RelyingPartyV1> {
-    let browser = RelyingPartyV1 {
-        rp_id: text(WEBAUTHN_RP_ID),
-        origins: vec![text(BROWSER_ORIGIN)],
-    };
+    let browser = RelyingPartyV1 { rp_id: text(WEBAUTHN_RP_ID), origins: vec![text(BROWSER_ORIGIN)] };
     match feature_level {
         APPROVAL_LEVEL.. => vec![browser],
         _ => Vec::new(),
@@ -257,11 +240,7 @@ mod tests {
     #[test]
     fn requires_the_approvals_of_all_persons_but_two() {
         for (persons, required) in [(0, 1), (1, 1), (2, 1), (3, 1), (4, 2), (7, 5), (30, 16)] {
-            assert_eq!(
-                approvals_required(&keys(persons)),
-                required,
-                "{persons} persons"
-            );
+            assert_eq!(approvals_required(&keys(persons)), required, "{persons} persons");
         }
     }
 }

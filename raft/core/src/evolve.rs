@@ -10,27 +10,24 @@ use std::collections::BTreeMap;
 use redlatch_types::event::{Accepted, Authorized, Basis, Event, Ground, Origination};
 use redlatch_types::limits::{COMPENSATION_WINDOW_MS, DAY_MS, MISSION_LEVEL, SCOPE_LEVEL};
 use redlatch_types::records::{
-    AutonomyEpochV1, AutonomyGrantV1, BootClaimV1, ClientIdentityV1, CommitMarkerV1,
-    ConstitutionV1, GenesisV1, HumanApprovalV1, HumanDeclineV1, HumanKeyV1, Mode, OutcomeKind,
-    OwnerChallengeV1, RecoveryV1, RepositoryV1, RootActV1, SafetyState, SovereignActionIntentV1,
-    Text,
+    AutonomyEpochV1, AutonomyGrantV1, BootClaimV1, ClientIdentityV1, CommitMarkerV1, ConstitutionV1, GenesisV1,
+    HumanApprovalV1, HumanDeclineV1, HumanKeyV1, Mode, OutcomeKind, OwnerChallengeV1, RecoveryV1, RepositoryV1,
+    RootActV1, SafetyState, SovereignActionIntentV1, Text,
 };
 use redlatch_types::{
-    AutonomyEpoch, Bytes, ChallengeId, Digest, Envelope, GrantId, HumanKeyId, IntentDigest,
-    KeyEpoch, LatchNumber, MarkerNumber, MissionNumber, OutboxEpoch, PublicKey, SubjectId,
-    TickNumber, TransactionId,
+    AutonomyEpoch, Bytes, ChallengeId, Digest, Envelope, GrantId, HumanKeyId, IntentDigest, KeyEpoch, LatchNumber,
+    MarkerNumber, MissionNumber, OutboxEpoch, PublicKey, SubjectId, TickNumber, TransactionId,
 };
 
 use crate::authority::{
-    Authority, Boot, Clock, EffectStage, FirstOutcome, Governance, Grant, HumanKey, Intent,
-    IntentStage, Latch, LatchState, OutboxWatermark, Permit, QuorumKey, RecordedAnswer, Resource,
-    Transaction, TransactionStage,
+    Authority, Boot, Clock, EffectStage, FirstOutcome, Governance, Grant, HumanKey, Intent, IntentStage, Latch,
+    LatchState, OutboxWatermark, Permit, QuorumKey, RecordedAnswer, Resource, Transaction, TransactionStage,
 };
 use crate::planted::Bug;
 use crate::{checks, declined, evidence, gates, heads, intent_index, mission};
 use stops::{
-    attempt_prepared, attempt_stored, chained, grounds_reset, latch_claimed, latched,
-    record_chain_position, rollback_ordered, stop_finished,
+    attempt_prepared, attempt_stored, chained, grounds_reset, latch_claimed, latched, record_chain_position,
+    rollback_ordered, stop_finished,
 };
 
 /// Applies `event` to `state`.
@@ -112,12 +109,7 @@ fn ticked(state: &mut Authority, tick: TickNumber, state_time: u64) {
     drop_expired_records(state);
 }
 
-fn frozen(
-    state: &mut Authority,
-    digest: &IntentDigest,
-    intent: &SovereignActionIntentV1,
-    origin: &Origination,
-) {
+fn frozen(state: &mut Authority, digest: &IntentDigest, intent: &SovereignActionIntentV1, origin: &Origination) {
     store_first_outcome(state, origin, Accepted::Frozen(*digest));
     // The freeze is a step of its own. No decision may be in the same entry.
     state.stepped.insert(*digest);
@@ -137,22 +129,12 @@ fn withdrawn(state: &mut Authority, digest: &IntentDigest, origin: &Origination)
     end_intent(state, digest);
 }
 
-fn challenge_issued(
-    state: &mut Authority,
-    id: ChallengeId,
-    challenge: &OwnerChallengeV1,
-    origin: &Origination,
-) {
+fn challenge_issued(state: &mut Authority, id: ChallengeId, challenge: &OwnerChallengeV1, origin: &Origination) {
     store_first_outcome(state, origin, Accepted::ChallengeIssued(id));
     state.challenges.insert(id, challenge.clone());
 }
 
-fn decline_recorded(
-    state: &mut Authority,
-    intent: IntentDigest,
-    person: &SubjectId,
-    decline: &HumanDeclineV1,
-) {
+fn decline_recorded(state: &mut Authority, intent: IntentDigest, person: &SubjectId, decline: &HumanDeclineV1) {
     declined::remember(state, intent, person);
     let reason = Some(decline.reason.clone());
     answer_recorded(state, intent, person, &decline.assertion, reason);
@@ -178,21 +160,13 @@ fn authorized(state: &mut Authority, body: &Authorized) {
 
 /// The subjects on whose word a decision rests. Verifiers are no subjects.
 fn deciders(state: &Authority, basis: &Basis) -> Vec<SubjectId> {
-    let Some(governance) = state
-        .governance
-        .as_ref()
-        .filter(|it| it.feature_level >= SCOPE_LEVEL)
-    else {
+    let Some(governance) = state.governance.as_ref().filter(|it| it.feature_level >= SCOPE_LEVEL) else {
         return Vec::new();
     };
     match basis {
-        Basis::Human(decision, _) if !Bug::StoppedPersonDecides.planted() => {
-            decision.approvers.clone()
-        }
+        Basis::Human(decision, _) if !Bug::StoppedPersonDecides.planted() => decision.approvers.clone(),
         Basis::Policy(_, receipts) => {
-            let runners = receipts
-                .iter()
-                .filter_map(|it| governance.subject_by_key(&it.key));
+            let runners = receipts.iter().filter_map(|it| governance.subject_by_key(&it.key));
             runners.map(|it| it.subject_id.clone()).collect()
         }
         Basis::Human(..) | Basis::Quorum(_) => Vec::new(),
@@ -272,11 +246,7 @@ fn key_activated(state: &mut Authority, epoch: KeyEpoch, group_key: PublicKey, p
     if let Some(governance) = &mut state.governance {
         governance.epoch.quorum_key_epoch = epoch;
         governance.last_key_epoch = epoch;
-        governance.quorum_key = Some(QuorumKey {
-            epoch,
-            group_key,
-            public_key_package_digest: package,
-        });
+        governance.quorum_key = Some(QuorumKey { epoch, group_key, public_key_package_digest: package });
     }
 }
 
@@ -286,17 +256,12 @@ fn subject_changed(governance: &mut Governance, subject: &ClientIdentityV1) {
 }
 
 fn repository_added(governance: &mut Governance, added: &RepositoryV1) {
-    governance
-        .repositories
-        .insert(added.name.clone(), added.url.clone());
+    governance.repositories.insert(added.name.clone(), added.url.clone());
 }
 
 fn human_key_changed(governance: &mut Governance, key: &HumanKeyV1) {
     let known = governance.human_keys.get(&key.id());
-    let stored = HumanKey {
-        key: key.clone(),
-        counter: known.map_or(key.counter, |stored| stored.counter),
-    };
+    let stored = HumanKey { key: key.clone(), counter: known.map_or(key.counter, |stored| stored.counter) };
     governance.human_keys.insert(key.id(), stored);
 }
 
@@ -319,11 +284,7 @@ fn boot_counted(state: &mut Authority, claim: &BootClaimV1, key: PublicKey) {
         let is_seated = |key: &PublicKey| governance.roster.verifier_by_vote_key(key).is_some();
         state.boots.retain(|key, _| is_seated(key));
     }
-    let boot = Boot {
-        generation: claim.generation,
-        boot: claim.boot,
-        tick: state.clock.tick,
-    };
+    let boot = Boot { generation: claim.generation, boot: claim.boot, tick: state.clock.tick };
     state.boots.insert(key, boot);
 }
 
@@ -354,20 +315,11 @@ fn genesis_accepted(state: &mut Authority, genesis: &GenesisV1) {
             .grants
             .iter()
             .map(|g| {
-                let stored = Grant {
-                    grant: g.clone(),
-                    committed: 0,
-                    today_optional: None,
-                    canary_optional: None,
-                };
+                let stored = Grant { grant: g.clone(), committed: 0, today_optional: None, canary_optional: None };
                 (g.id(), stored)
             })
             .collect(),
-        subjects: genesis
-            .subjects
-            .iter()
-            .map(|s| (s.subject_id.clone(), s.clone()))
-            .collect(),
+        subjects: genesis.subjects.iter().map(|s| (s.subject_id.clone(), s.clone())).collect(),
         quorum_key: None,
         human_keys: genesis.human_keys.iter().map(enrolled).collect(),
         feature_level: genesis.feature_level,
@@ -378,10 +330,7 @@ fn genesis_accepted(state: &mut Authority, genesis: &GenesisV1) {
 }
 
 fn enrolled(key: &HumanKeyV1) -> (HumanKeyId, HumanKey) {
-    let stored = HumanKey {
-        key: key.clone(),
-        counter: key.counter,
-    };
+    let stored = HumanKey { key: key.clone(), counter: key.counter };
     (key.id(), stored)
 }
 
@@ -395,10 +344,7 @@ fn root_acted(state: &mut Authority, act: &RootActV1, ground: &Ground) {
     };
     governance.constitution = governance.constitution.after_root_act(act);
     if governance.roster.sentinel.key != act.roster.sentinel.key {
-        state.outbox = OutboxWatermark {
-            begins_after: state.issued.latch,
-            ..OutboxWatermark::default()
-        };
+        state.outbox = OutboxWatermark { begins_after: state.issued.latch, ..OutboxWatermark::default() };
         let is_terminal = |latch: &Latch| matches!(latch.state, LatchState::Terminal(_));
         state.latches.retain(|_, latch| !is_terminal(latch));
     }
@@ -477,10 +423,7 @@ fn answer_recorded(
     decline_reason: Option<Text>,
 ) {
     state.challenges.remove(&assertion.challenge_id);
-    let answer = RecordedAnswer {
-        assertion: assertion.clone(),
-        decline_reason,
-    };
+    let answer = RecordedAnswer { assertion: assertion.clone(), decline_reason };
     let answers = state.answers.entry(intent).or_default();
     answers.insert(person.clone(), answer);
     raise_counter(state, assertion);
@@ -514,9 +457,7 @@ fn use_up_approvals(state: &mut Authority, intent: &IntentDigest, approvals: &[H
 /// Removes the open challenges of an intent and frees their nonces. Also removes persons' answers.
 fn release_challenges(state: &mut Authority, intent: &IntentDigest) {
     state.answers.remove(intent);
-    state
-        .challenges
-        .retain(|_, challenge| challenge.binding.intent_digest != *intent);
+    state.challenges.retain(|_, challenge| challenge.binding.intent_digest != *intent);
 }
 
 /// A change inside the journal took effect, so its resource gets the next version.
@@ -527,28 +468,17 @@ fn change_activated(state: &mut Authority, id: &TransactionId) {
     };
     state.stepped.insert(intent);
     release(state, id);
-    let resource = state
-        .intents
-        .get(&intent)
-        .map(|i| i.intent.payload.resource().id());
+    let resource = state.intents.get(&intent).map(|i| i.intent.payload.resource().id());
     if let Some(resource) = resource.and_then(|id| state.resources.get_mut(&id)) {
         resource.store_version += 1;
     }
 }
 
 pub(crate) fn store_first_outcome(state: &mut Authority, origin: &Origination, accepted: Accepted) {
-    state
-        .idempotency
-        .entry(origin.subject_id.clone())
-        .or_default()
-        .insert(
-            origin.event_id,
-            FirstOutcome {
-                payload_digest: origin.payload_digest,
-                accepted,
-                expires_at: origin.expires_at,
-            },
-        );
+    state.idempotency.entry(origin.subject_id.clone()).or_default().insert(
+        origin.event_id,
+        FirstOutcome { payload_digest: origin.payload_digest, accepted, expires_at: origin.expires_at },
+    );
 }
 
 fn transaction_prepared(
@@ -570,30 +500,17 @@ fn transaction_prepared(
     state
         .resources
         .entry(resource.id())
-        .or_insert(Resource {
-            resource,
-            head: None,
-            store_version: 0,
-            reserved_by: None,
-        })
+        .or_insert(Resource { resource, head: None, store_version: 0, reserved_by: None })
         .reserved_by = Some(*id);
     state.transactions.insert(
         *id,
-        Transaction {
-            transaction: transaction.clone(),
-            verdict_expires_at,
-            stage: TransactionStage::Prepared,
-        },
+        Transaction { transaction: transaction.clone(), verdict_expires_at, stage: TransactionStage::Prepared },
     );
     intent_index::update(state, &digest);
 }
 
 /// Sets the state of a committed effect. Returns the effect's intent.
-fn set_effect(
-    state: &mut Authority,
-    id: &TransactionId,
-    stage: EffectStage,
-) -> Option<IntentDigest> {
+fn set_effect(state: &mut Authority, id: &TransactionId, stage: EffectStage) -> Option<IntentDigest> {
     let transaction = state.transactions.get_mut(id)?;
     if let TransactionStage::Committed(_, effect) = &mut transaction.stage {
         *effect = stage;
@@ -692,9 +609,7 @@ fn drop_expired_records(state: &mut Authority) {
         outcomes.retain(|_, first| first.expires_at > now);
     }
     state.idempotency.retain(|_, outcomes| !outcomes.is_empty());
-    state
-        .challenges
-        .retain(|_, challenge| challenge.expires_at > now);
+    state.challenges.retain(|_, challenge| challenge.expires_at > now);
     let mut ending = state.intent_index.take_closed(now);
     ending.extend(state.unfinished_intents().map(|(digest, _)| *digest));
     ending.retain(|digest| {

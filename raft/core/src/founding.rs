@@ -8,10 +8,9 @@
 //! module does not check the terms: the first command of a journal does.
 
 use redlatch_types::records::{
-    AttestationClass, AutonomyActivationReceiptV1, AutonomyGrantV1, CANONICALIZATION_VERSION,
-    CheckV1, ClientIdentityV1, ConstitutionV1, GenesisV1, HumanKeyV1, IndependenceSpecV1, Mode,
-    OrganismKind, PolicyClauseV1, ProtectionV1, RelyingPartyV1, RosterV1, SafetyKernelV1, Text,
-    grants_digest,
+    AttestationClass, AutonomyActivationReceiptV1, AutonomyGrantV1, CANONICALIZATION_VERSION, CheckV1,
+    ClientIdentityV1, ConstitutionV1, GenesisV1, HumanKeyV1, IndependenceSpecV1, Mode, OrganismKind, PolicyClauseV1,
+    ProtectionV1, RelyingPartyV1, RosterV1, SafetyKernelV1, Text, grants_digest,
 };
 use redlatch_types::{AutonomyEpoch, Canonical, ConstitutionEpoch, Digest, Name, PublicKey};
 
@@ -151,28 +150,22 @@ fn activations(
     kernel: &SafetyKernelV1,
     constitution: &ConstitutionV1,
 ) -> Vec<AutonomyActivationReceiptV1> {
-    let receipt = |previous: Digest, epoch: u64, mode: Mode, grants_digest: Digest| {
-        AutonomyActivationReceiptV1 {
-            previous_mode_epoch_digest: previous,
-            previous_constitution_epoch: ConstitutionEpoch(epoch - 1),
-            previous_autonomy_epoch: AutonomyEpoch(epoch - 1),
-            target_constitution_digest: constitution.digest(),
-            activated_autonomy_epoch: AutonomyEpoch(epoch),
-            activated_mode: mode,
-            gate_receipts_digest: Digest::ZERO,
-            rollback_plan_digest: Digest::ZERO,
-            activates_at: terms.created_at,
-            authority_decision_digest: Digest::ZERO,
-            grants_digest,
-            safety_kernel_digest: kernel.digest(),
-            previous_constitution_digest: if epoch == 1 {
-                Digest::ZERO
-            } else {
-                constitution.digest()
-            },
-            quorum_policy_digest: constitution.quorum_policy_digest(),
-            issued_at: terms.created_at,
-        }
+    let receipt = |previous: Digest, epoch: u64, mode: Mode, grants_digest: Digest| AutonomyActivationReceiptV1 {
+        previous_mode_epoch_digest: previous,
+        previous_constitution_epoch: ConstitutionEpoch(epoch - 1),
+        previous_autonomy_epoch: AutonomyEpoch(epoch - 1),
+        target_constitution_digest: constitution.digest(),
+        activated_autonomy_epoch: AutonomyEpoch(epoch),
+        activated_mode: mode,
+        gate_receipts_digest: Digest::ZERO,
+        rollback_plan_digest: Digest::ZERO,
+        activates_at: terms.created_at,
+        authority_decision_digest: Digest::ZERO,
+        grants_digest,
+        safety_kernel_digest: kernel.digest(),
+        previous_constitution_digest: if epoch == 1 { Digest::ZERO } else { constitution.digest() },
+        quorum_policy_digest: constitution.quorum_policy_digest(),
+        issued_at: terms.created_at,
     };
     let without_grants = grants_digest(std::iter::empty());
     let first = receipt(Digest::ZERO, 1, Mode::HumanGated, without_grants);

@@ -2,9 +2,7 @@
 
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::{FORGE_LEVEL, MOVED_REFS_MAX};
-use redlatch_types::records::{
-    ActorKind, FENCES, GateReportV1, GitRef, LandPayload, ProposalV1, RollbackPlan,
-};
+use redlatch_types::records::{ActorKind, FENCES, GateReportV1, GitRef, LandPayload, ProposalV1, RollbackPlan};
 use redlatch_types::{Bytes, Digest, Name, Refusal, Signed};
 
 use crate::authority::{Authority, EffectStage, Governance, TransactionStage};
@@ -20,21 +18,11 @@ impl Authority {
     /// Whether the gate may be moving a ref: a claim has no outcome, or a rollback is neither done nor reset.
     pub fn is_moving(&self, reference: &GitRef) -> bool {
         let id = reference.id();
-        let reserving = self
-            .resources
-            .get(&id)
-            .and_then(|it| self.transactions.get(&it.reserved_by?));
+        let reserving = self.resources.get(&id).and_then(|it| self.transactions.get(&it.reserved_by?));
         let is_claimed = reserving.is_some_and(|it| {
-            matches!(
-                it.stage,
-                TransactionStage::Committed(_, EffectStage::Claimed(..) | EffectStage::Unknown)
-            )
+            matches!(it.stage, TransactionStage::Committed(_, EffectStage::Claimed(..) | EffectStage::Unknown))
         });
-        is_claimed
-            || self
-                .rollbacks
-                .values()
-                .any(|it| !it.is_done() && it.order.resource.git_ref() == Some(reference))
+        is_claimed || self.rollbacks.values().any(|it| !it.is_done() && it.order.resource.git_ref() == Some(reference))
     }
 }
 
@@ -42,41 +30,18 @@ impl Authority {
 pub(crate) fn report(state: &Authority, signed: &Signed<GateReportV1>) -> Decision {
     let (governance, report) = (governance(state)?, signed.record());
     check_scope(governance, signed.scope())?;
-    let gate = governance
-        .subject_by_key(signed.key())
-        .filter(|it| it.actor_kind == ActorKind::Gate);
-    let is_own = report
-        .moved
-        .iter()
-        .all(|it| it.resource.repository == report.repository);
-    ensure(
-        is_own && gate.is_some_and(|it| it.scopes.contains(&report.repository)),
-        Refusal::Unauthorized,
-    )?;
-    let is_small = report.moved.len() <= MOVED_REFS_MAX
-        && report
-            .moved
-            .iter()
-            .all(|it| is_head(&it.old) && is_head(&it.new));
+    let gate = governance.subject_by_key(signed.key()).filter(|it| it.actor_kind == ActorKind::Gate);
+    let is_own = report.moved.iter().all(|it| it.resource.repository == report.repository);
+    ensure(is_own && gate.is_some_and(|it| it.scopes.contains(&report.repository)), Refusal::Unauthorized)?;
+    let is_small =
+        report.moved.len() <= MOVED_REFS_MAX && report.moved.iter().all(|it| is_head(&it.old) && is_head(&it.new));
     ensure(is_small, Refusal::LimitExceeded)?;
-    let (last, accepted) = (
-        state.gates.get(&report.repository),
-        Accepted::GateReported(report.digest()),
-    );
+    let (last, accepted) = (state.gates.get(&report.repository), Accepted::GateReported(report.digest()));
     if last == Some(report) {
         return Ok((Vec::new(), accepted));
     }
-    ensure(
-        report.previous_digest == last.map_or(Digest::ZERO, GateReportV1::digest),
-        Refusal::StaleHead,
-    )?;
-    Ok((
-        vec![Event::GateReported(
-            Box::new(report.clone()),
-            signed.envelope().clone(),
-        )],
-        accepted,
-    ))
+    ensure(report.previous_digest == last.map_or(Digest::ZERO, GateReportV1::digest), Refusal::StaleHead)?;
+    Ok((vec![Event::GateReported(Box::new(report.clone()), signed.envelope().clone())], accepted))
 }
 
 fn is_head(id: &Bytes) -> bool {
@@ -84,11 +49,7 @@ fn is_head(id: &Bytes) -> bool {
 }
 
 /// Refuses a landing that moves a tag or a fence, and a plan that the gate cannot carry out.
-pub(crate) fn check_landing(
-    state: &Authority,
-    governance: &Governance,
-    proposal: &ProposalV1,
-) -> Result<(), Refusal> {
+pub(crate) fn check_landing(state: &Authority, governance: &Governance, proposal: &ProposalV1) -> Result<(), Refusal> {
     let Some(land) = proposal.payload.land() else {
         return ensure(
             proposal.pull_request_optional.is_none() && proposal.rollback != RollbackPlan::Revert,
@@ -99,47 +60,29 @@ pub(crate) fn check_landing(
         return Ok(());
     }
     let (branch, is_tag) = (&land.resource, land.resource.is_tag());
-    ensure(
-        !branch.reference.as_str().starts_with(FENCES),
-        Refusal::UnlandableCandidate,
-    )?;
-    require(
-        !is_tag || land.old.0.is_empty(),
-        Refusal::UnlandableCandidate,
-        Bug::TagsMove,
-    )?;
+    ensure(!branch.reference.as_str().starts_with(FENCES), Refusal::UnlandableCandidate)?;
+    require(!is_tag || land.old.0.is_empty(), Refusal::UnlandableCandidate, Bug::TagsMove)?;
     let is_relayed = state.is_relayed(&branch.repository);
     let is_possible = match proposal.rollback {
         RollbackPlan::MoveRefBack => !is_tag && !is_relayed,
         RollbackPlan::Revert => !is_tag && is_relayed,
         RollbackPlan::FreezeRef => true,
     };
-    let fits = proposal
-        .pull_request_optional
-        .as_ref()
-        .is_none_or(|it| is_relayed && it.head.0.len() == land.new.0.len());
+    let fits =
+        proposal.pull_request_optional.as_ref().is_none_or(|it| is_relayed && it.head.0.len() == land.new.0.len());
     ensure(is_possible && fits, Refusal::NotSupported)
 }
 
 /// Checks that an adoption begins at the journal's head, and that the gate is not moving the ref.
 pub(crate) fn check_adoption(state: &Authority, moved: &LandPayload) -> Result<(), Refusal> {
-    ensure(
-        moved.old != moved.new && is_head(&moved.new),
-        Refusal::UnlandableCandidate,
-    )?;
-    require(
-        state.head_of(&moved.resource) == Some(&moved.old),
-        Refusal::StaleHead,
-        Bug::AnyHeadAdopted,
-    )?;
+    ensure(moved.old != moved.new && is_head(&moved.new), Refusal::UnlandableCandidate)?;
+    require(state.head_of(&moved.resource) == Some(&moved.old), Refusal::StaleHead, Bug::AnyHeadAdopted)?;
     ensure(!state.is_moving(&moved.resource), Refusal::ResourceReserved)
 }
 
 /// Stores a report.
 pub(crate) fn reported(state: &mut Authority, report: &GateReportV1) {
-    state
-        .gates
-        .insert(report.repository.clone(), report.clone());
+    state.gates.insert(report.repository.clone(), report.clone());
 }
 
 /// Gives a ref its adopted head.

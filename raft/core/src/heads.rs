@@ -17,9 +17,7 @@ const UNDONE_MAX: usize = 1_024;
 impl Governance {
     /// Whether a head of this ref must not count.
     fn is_free(&self, reference: &GitRef) -> bool {
-        self.feature_level >= SCOPE_LEVEL
-            && !self.constitution.protects(reference)
-            && !Bug::FreeHeadIsBase.planted()
+        self.feature_level >= SCOPE_LEVEL && !self.constitution.protects(reference) && !Bug::FreeHeadIsBase.planted()
     }
 
     fn is_free_resource(&self, resource: &ResourceRef) -> bool {
@@ -49,24 +47,13 @@ impl Authority {
     /// Checks what the journal knows against the claim that a release's commit has landed. Runners compare the history.
     pub(crate) fn check_landed(&self, manifest: &ManifestV1) -> Result<(), Missing> {
         let branch = &manifest.terms.branch;
-        if self
-            .governance
-            .as_ref()
-            .is_some_and(|it| it.is_free(branch))
-        {
+        if self.governance.as_ref().is_some_and(|it| it.is_free(branch)) {
             return Err(Missing::Protection);
         }
         // Until a rollback is done, the history of the branch does not show which commits it undoes.
-        let mut open = self
-            .rollbacks
-            .values()
-            .filter(|it| !it.is_done() && self.voids_releases());
-        let is_undone = open.any(|it| {
-            it.order.resource.git_ref() == Some(branch) && it.order.old != manifest.commit
-        }) || self
-            .undone
-            .iter()
-            .any(|(it, commit)| it == branch && *commit == manifest.commit);
+        let mut open = self.rollbacks.values().filter(|it| !it.is_done() && self.voids_releases());
+        let is_undone = open.any(|it| it.order.resource.git_ref() == Some(branch) && it.order.old != manifest.commit)
+            || self.undone.iter().any(|(it, commit)| it == branch && *commit == manifest.commit);
         match is_undone {
             true => Err(Missing::Undone),
             false => Ok(()),
@@ -106,9 +93,7 @@ pub(crate) fn rollback_ordered(state: &mut Authority, order: &RollbackOrderV1) {
     let undone = (branch.clone(), order.new.clone());
     state.undone.retain(|it| *it != undone);
     state.undone.push(undone);
-    state
-        .undone
-        .drain(..state.undone.len().saturating_sub(UNDONE_MAX));
+    state.undone.drain(..state.undone.len().saturating_sub(UNDONE_MAX));
 
     // The journal does not know which commits the landing has brought. Only the head before it is certainly none of them.
     let open = state.mission_in_slot();
@@ -122,22 +107,11 @@ pub(crate) fn rollback_ordered(state: &mut Authority, order: &RollbackOrderV1) {
 
 /// Lets an undone commit count again, after a new landing of it has taken effect.
 pub(crate) fn landed(state: &mut Authority, id: &TransactionId) -> Option<()> {
-    let intent = &state
-        .transactions
-        .get(id)?
-        .transaction
-        .binding
-        .intent_digest;
+    let intent = &state.transactions.get(id)?.transaction.binding.intent_digest;
     let land = state.intents.get(intent)?.intent.payload.land()?;
     // A gate can report a landing after the order to undo it.
-    if state
-        .rollbacks
-        .values()
-        .all(|it| it.order.compensates != *id)
-    {
-        state
-            .undone
-            .retain(|(branch, commit)| *branch != land.resource || *commit != land.new);
+    if state.rollbacks.values().all(|it| it.order.compensates != *id) {
+        state.undone.retain(|(branch, commit)| *branch != land.resource || *commit != land.new);
     }
     Some(())
 }

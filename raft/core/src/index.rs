@@ -4,12 +4,11 @@
 
 use redlatch_types::event::{Event, Origination};
 use redlatch_types::records::{
-    EvidenceActV1, GateReceiptV1, MissionBasis, MissionChange, MissionEventV1,
-    SovereignActionIntentV1,
+    EvidenceActV1, GateReceiptV1, MissionBasis, MissionChange, MissionEventV1, SovereignActionIntentV1,
 };
 use redlatch_types::{
-    CapabilityId, Digest, Envelope, EventId, IntentDigest, LatchNumber, MarkerNumber,
-    MissionNumber, Name, SubjectId, TickNumber, TransactionId,
+    CapabilityId, Digest, Envelope, EventId, IntentDigest, LatchNumber, MarkerNumber, MissionNumber, Name, SubjectId,
+    TickNumber, TransactionId,
 };
 
 /// A key under which a leaf can be found.
@@ -99,12 +98,8 @@ impl IndexKey {
             IndexKey::Decline(intent, person) => (21, [intent.0.0, person.0].concat()),
 
             IndexKey::CheckResult(candidate, receipt) => (22, [candidate.0, receipt.0].concat()),
-            IndexKey::ReleaseGate(n, it) => {
-                (23, [&n.0.to_be_bytes(), it.as_str().as_bytes()].concat())
-            }
-            IndexKey::ReleaseReview(n, it) => {
-                (24, [&n.0.to_be_bytes(), it.as_str().as_bytes()].concat())
-            }
+            IndexKey::ReleaseGate(n, it) => (23, [&n.0.to_be_bytes(), it.as_str().as_bytes()].concat()),
+            IndexKey::ReleaseReview(n, it) => (24, [&n.0.to_be_bytes(), it.as_str().as_bytes()].concat()),
             IndexKey::MarkedWrong(d) => (25, d.0.0.to_vec()),
         };
         let mut bytes = vec![tag];
@@ -118,21 +113,17 @@ impl IndexKey {
             Event::Bootstrapped(..) => vec![IndexKey::Genesis],
             Event::Ticked(n, ..) => vec![IndexKey::Tick(*n)],
             Event::Frozen(d, _, intent, o) => of_freeze(*d, intent, o),
-            Event::Authorized(a) => vec![
-                IndexKey::Authorized(a.decision.binding.intent_digest),
-                IndexKey::Capability(a.capability_id),
-            ],
+            Event::Authorized(a) => {
+                vec![IndexKey::Authorized(a.decision.binding.intent_digest), IndexKey::Capability(a.capability_id)]
+            }
             Event::Prepared(id, _) => vec![IndexKey::Prepared(*id)],
             Event::Committed(m) => of_marker(m.transaction_id, m.marker),
-            Event::Aborted(_, intent, _)
-            | Event::Declined(intent, ..)
-            | Event::Voided(intent, _) => {
+            Event::Aborted(_, intent, _) | Event::Declined(intent, ..) | Event::Voided(intent, _) => {
                 vec![IndexKey::Ended(*intent)]
             }
-            Event::DeclineRecorded(intent, person, _) => vec![IndexKey::Decline(
-                *intent,
-                Digest::of(person.as_str().as_bytes()),
-            )],
+            Event::DeclineRecorded(intent, person, _) => {
+                vec![IndexKey::Decline(*intent, Digest::of(person.as_str().as_bytes()))]
+            }
             Event::Withdrawn(intent, o) => vec![IndexKey::Ended(*intent), origin(o)],
             Event::EffectClaimed(id, ..)
             | Event::EffectReported(id, ..)
@@ -140,10 +131,9 @@ impl IndexKey {
             | Event::EffectWithheld(id, ..) => vec![IndexKey::Effect(*id)],
             Event::RedLatched(receipt, ..) => vec![IndexKey::Latch(receipt.latch_epoch)],
             Event::SafetyCommitted(m) => of_marker(m.transaction_id, m.marker),
-            Event::RollbackOrdered(order) => vec![
-                IndexKey::Committed(order.transaction_id),
-                IndexKey::Rollback(order.compensates),
-            ],
+            Event::RollbackOrdered(order) => {
+                vec![IndexKey::Committed(order.transaction_id), IndexKey::Rollback(order.compensates)]
+            }
             Event::SafetyTerminal(latch, _) => vec![IndexKey::Terminal(*latch)],
             Event::StateRoot(_) => vec![IndexKey::StateRoot],
             Event::ChallengeIssued(_, _, o) | Event::MissionsRecorded(_, o) => vec![origin(o)],
@@ -203,17 +193,10 @@ fn origin(origination: &Origination) -> IndexKey {
     IndexKey::Origin(origination.subject_id.clone(), origination.event_id)
 }
 
-fn of_freeze(
-    digest: IntentDigest,
-    intent: &SovereignActionIntentV1,
-    by: &Origination,
-) -> Vec<IndexKey> {
+fn of_freeze(digest: IntentDigest, intent: &SovereignActionIntentV1, by: &Origination) -> Vec<IndexKey> {
     let land = intent.payload.land();
     let candidate = land.map(|it| IndexKey::Candidate(it.candidate_digest(), digest));
-    [IndexKey::Frozen(digest), origin(by)]
-        .into_iter()
-        .chain(candidate)
-        .collect()
+    [IndexKey::Frozen(digest), origin(by)].into_iter().chain(candidate).collect()
 }
 
 fn of_marker(id: TransactionId, marker: MarkerNumber) -> Vec<IndexKey> {
@@ -223,14 +206,11 @@ fn of_marker(id: TransactionId, marker: MarkerNumber) -> Vec<IndexKey> {
 fn of_evidence(act: &EvidenceActV1, by: &Origination) -> Vec<IndexKey> {
     let own = match act {
         EvidenceActV1::Gate(mission, it) => IndexKey::ReleaseGate(*mission, it.gate_id.clone()),
-        EvidenceActV1::Review(mission, ..) => {
-            IndexKey::ReleaseReview(*mission, by.subject_id.clone())
-        }
+        EvidenceActV1::Review(mission, ..) => IndexKey::ReleaseReview(*mission, by.subject_id.clone()),
         EvidenceActV1::MarkWrong(intent, ..) => IndexKey::MarkedWrong(*intent),
-        EvidenceActV1::Request(_)
-        | EvidenceActV1::Measure(_)
-        | EvidenceActV1::Seal(..)
-        | EvidenceActV1::Reveal(..) => return vec![origin(by)],
+        EvidenceActV1::Request(_) | EvidenceActV1::Measure(_) | EvidenceActV1::Seal(..) | EvidenceActV1::Reveal(..) => {
+            return vec![origin(by)];
+        }
     };
     vec![origin(by), own]
 }

@@ -55,10 +55,7 @@ impl Hash for IntentIndex {
 
 impl IntentIndex {
     /// The unfinished intents. `None` if the index is outdated.
-    pub(crate) fn unfinished(
-        &self,
-        intents: &BTreeMap<IntentDigest, Intent>,
-    ) -> Option<&BTreeSet<IntentDigest>> {
+    pub(crate) fn unfinished(&self, intents: &BTreeMap<IntentDigest, Intent>) -> Option<&BTreeSet<IntentDigest>> {
         (self.covered == intents.len()).then_some(&self.unfinished)
     }
 
@@ -137,10 +134,9 @@ pub(crate) fn update(state: &mut Authority, digest: &IntentDigest) {
 pub(crate) fn is_open(state: &Authority, stage: &IntentStage) -> bool {
     match stage {
         IntentStage::Frozen | IntentStage::Authorized(_) => true,
-        IntentStage::InTransaction(id) => state
-            .transactions
-            .get(id)
-            .is_some_and(|it| it.stage == TransactionStage::Prepared),
+        IntentStage::InTransaction(id) => {
+            state.transactions.get(id).is_some_and(|it| it.stage == TransactionStage::Prepared)
+        }
     }
 }
 
@@ -152,10 +148,7 @@ fn finished_at(state: &Authority, intent: &Intent) -> Option<u64> {
     match &state.transactions.get(id)?.stage {
         TransactionStage::Committed(
             _,
-            EffectStage::Done(at)
-            | EffectStage::Failed(at)
-            | EffectStage::Withheld(at)
-            | EffectStage::RolledBack(at),
+            EffectStage::Done(at) | EffectStage::Failed(at) | EffectStage::Withheld(at) | EffectStage::RolledBack(at),
         ) => Some(*at),
         TransactionStage::Committed(..) | TransactionStage::Prepared => None,
     }

@@ -11,8 +11,7 @@
 use std::sync::LazyLock;
 
 use redlatch_types::records::{
-    ActionClass, ActionPayload, AuthorityVariant, Effect, Ingress, Mode, PolicyClauseV1, RiskClass,
-    Tier,
+    ActionClass, ActionPayload, AuthorityVariant, Effect, Ingress, Mode, PolicyClauseV1, RiskClass, Tier,
 };
 use redlatch_types::{Canonical, Digest, Refusal};
 
@@ -47,17 +46,9 @@ const QUORUM: AuthorityVariant = AuthorityVariant::AgentQuorum;
 const HUMAN: AuthorityVariant = AuthorityVariant::Human;
 
 /// Effects of a change inside the journal. It changes the organism's own records only.
-const GOVERN: &[Effect] = &[
-    Effect::RuntimeStoreWrite,
-    Effect::CoordinationRecord,
-    Effect::SovereignMutation,
-];
-const LAND: &[Effect] = &[
-    Effect::RuntimeStoreWrite,
-    Effect::SourceFilesystemWrite,
-    Effect::CoordinationRecord,
-    Effect::SovereignMutation,
-];
+const GOVERN: &[Effect] = &[Effect::RuntimeStoreWrite, Effect::CoordinationRecord, Effect::SovereignMutation];
+const LAND: &[Effect] =
+    &[Effect::RuntimeStoreWrite, Effect::SourceFilesystemWrite, Effect::CoordinationRecord, Effect::SovereignMutation];
 const RELEASE: &[Effect] = &[
     Effect::RuntimeStoreWrite,
     Effect::CoordinationRecord,
@@ -65,12 +56,8 @@ const RELEASE: &[Effect] = &[
     Effect::ProcessSpawn,
     Effect::NetworkExpose,
 ];
-const EXTERNAL: &[Effect] = &[
-    Effect::RuntimeStoreWrite,
-    Effect::CoordinationRecord,
-    Effect::SovereignMutation,
-    Effect::ProcessSpawn,
-];
+const EXTERNAL: &[Effect] =
+    &[Effect::RuntimeStoreWrite, Effect::CoordinationRecord, Effect::SovereignMutation, Effect::ProcessSpawn];
 
 /// Builds a row, so that each row of the table below fits on one line.
 const fn row(
@@ -81,14 +68,7 @@ const fn row(
     autonomous: [AuthorityVariant; 2],
     effects: &'static [Effect],
 ) -> Row {
-    Row {
-        action,
-        tier,
-        risk,
-        since,
-        autonomous,
-        effects,
-    }
+    Row { action, tier, risk, since, autonomous, effects }
 }
 
 /// All actions. An action without a row is refused. Persons decide about persons' keys, the
@@ -115,9 +95,7 @@ const ROWS: &[Row] = &[
 /// The lowest feature level at which nodes can join, be promoted, leave and come back.
 pub const ROSTER_LEVEL: u64 = 3;
 
-pub use redlatch_types::limits::{
-    ADMISSION_LEVEL, APPROVAL_LEVEL, BOOT_LEVEL, MISSION_LEVEL, PROOF_LEVEL,
-};
+pub use redlatch_types::limits::{ADMISSION_LEVEL, APPROVAL_LEVEL, BOOT_LEVEL, MISSION_LEVEL, PROOF_LEVEL};
 
 /// The highest feature level that this build's journal supports.
 pub const FEATURE_LEVEL: u64 = redlatch_types::limits::LATEST_LEVEL;
@@ -135,9 +113,9 @@ pub fn mode_allows(mode: Mode, action: ActionClass, variant: AuthorityVariant) -
         (Mode::HumanGated, _) => false,
         (Mode::PolicyAutonomous, _) => action.is_operational(),
         (Mode::FullAutonomy, AuthorityVariant::Policy) => action.is_operational(),
-        (Mode::FullAutonomy, AuthorityVariant::AgentQuorum) => ROWS
-            .iter()
-            .any(|r| r.action == action && r.autonomous[1] == QUORUM),
+        (Mode::FullAutonomy, AuthorityVariant::AgentQuorum) => {
+            ROWS.iter().any(|r| r.action == action && r.autonomous[1] == QUORUM)
+        }
     }
 }
 
@@ -190,15 +168,9 @@ pub fn classify(
     };
     let policy = default_variant == QUORUM
         && mode_allows(mode, action, AuthorityVariant::Policy)
-        && matching_clauses(clauses, payload, row.risk)
-            .next()
-            .is_some();
+        && matching_clauses(clauses, payload, row.risk).next().is_some();
     Ok(Classification {
-        variant: if policy {
-            AuthorityVariant::Policy
-        } else {
-            default_variant
-        },
+        variant: if policy { AuthorityVariant::Policy } else { default_variant },
         tier: tier_with_parts(row, payload),
         risk: row.risk,
         effects: row.effects,
@@ -208,9 +180,7 @@ pub fn classify(
 /// The highest tier among an action and its parts.
 fn tier_with_parts(row: &Row, payload: &ActionPayload) -> Tier {
     let parts = payload.parts();
-    let rows = ROWS
-        .iter()
-        .filter(|it| parts.iter().any(|part| part.class() == it.action));
+    let rows = ROWS.iter().filter(|it| parts.iter().any(|part| part.class() == it.action));
     rows.map(|it| it.tier).fold(row.tier, Tier::max)
 }
 
@@ -224,10 +194,7 @@ pub fn matching_clauses<'a>(
     clauses.iter().filter(move |clause| {
         clause.action_classes.contains(&payload.class())
             && clause.risk_domains.contains(&risk)
-            && clause
-                .resource_environment_scope
-                .iter()
-                .any(|scope| resource.covered_by(scope))
+            && clause.resource_environment_scope.iter().any(|scope| resource.covered_by(scope))
     })
 }
 
@@ -254,10 +221,7 @@ impl Classification {
         if action.is_operational() {
             return self;
         }
-        Classification {
-            variant: HUMAN,
-            ..self
-        }
+        Classification { variant: HUMAN, ..self }
     }
 
     /// Digest of the classification. The intent names it.
@@ -269,8 +233,7 @@ impl Classification {
 #[cfg(test)]
 mod tests {
     use redlatch_types::records::{
-        ExternalResource, GitRef, LandPayload, ModePayload, ResetPayload, ResourceScope,
-        SwapPayload, Text,
+        ExternalResource, GitRef, LandPayload, ModePayload, ResetPayload, ResourceScope, SwapPayload, Text,
     };
     use redlatch_types::{Bytes, GroundNumber};
 
@@ -279,19 +242,13 @@ mod tests {
     /// A payload of every class that can be built without a journal around it.
     fn payloads() -> Vec<ActionPayload> {
         let swap = || SwapPayload {
-            resource: ExternalResource {
-                realm: "stage".parse().unwrap(),
-                path: Text::lossy("channels/stable"),
-            },
+            resource: ExternalResource { realm: "stage".parse().unwrap(), path: Text::lossy("channels/stable") },
             old: Bytes(vec![]),
             new: Bytes(vec![1]),
         };
         vec![
             ActionPayload::Land(LandPayload {
-                resource: GitRef {
-                    repository: "repo".parse().unwrap(),
-                    reference: Text::lossy("refs/heads/main"),
-                },
+                resource: GitRef { repository: "repo".parse().unwrap(), reference: Text::lossy("refs/heads/main") },
                 old: Bytes(vec![]),
                 new: Bytes(vec![1; 20]),
             }),
@@ -305,10 +262,7 @@ mod tests {
                 gate_receipts_digest: Digest::ZERO,
                 rollback_plan_digest: Digest::ZERO,
             }),
-            ActionPayload::ResetFrozen(ResetPayload {
-                grounds: vec![GroundNumber(1)],
-                cause: Text::default(),
-            }),
+            ActionPayload::ResetFrozen(ResetPayload { grounds: vec![GroundNumber(1)], cause: Text::default() }),
             ActionPayload::VerifierSetChange(Vec::new()),
         ]
     }
@@ -347,10 +301,9 @@ mod tests {
                                     assert!(mode_allows(*mode, class, found.variant), "{class}");
                                     assert!(ingress_allows(*ingress, class));
                                 }
-                                Err(refusal) => assert!(matches!(
-                                    refusal,
-                                    Refusal::UnknownAction | Refusal::FeatureLevel
-                                )),
+                                Err(refusal) => {
+                                    assert!(matches!(refusal, Refusal::UnknownAction | Refusal::FeatureLevel))
+                                }
                             }
                         }
                     }
@@ -379,11 +332,7 @@ mod tests {
     fn every_class_has_one_row_and_the_table_of_modes_holds_over_all_cells() {
         assert!(ROWS.iter().all(|r| !r.effects.is_empty()));
         for class in ActionClass::ALL {
-            assert_eq!(
-                ROWS.iter().filter(|r| r.action == *class).count(),
-                1,
-                "{class}"
-            );
+            assert_eq!(ROWS.iter().filter(|r| r.action == *class).count(), 1, "{class}");
             for mode in Mode::ALL {
                 assert!(mode_allows(*mode, *class, AuthorityVariant::Human));
                 let policy = mode_allows(*mode, *class, AuthorityVariant::Policy);
@@ -414,9 +363,7 @@ mod tests {
     fn a_clause_decides_what_it_names_and_an_empty_list_names_nothing() {
         let land = payloads().remove(0);
         let mode = Mode::PolicyAutonomous;
-        let variant = |clauses: &[PolicyClauseV1]| {
-            classify(Ingress::Cli, &land, mode, 1, clauses).map(|c| c.variant)
-        };
+        let variant = |clauses: &[PolicyClauseV1]| classify(Ingress::Cli, &land, mode, 1, clauses).map(|c| c.variant);
         assert_eq!(variant(&[]), Ok(AuthorityVariant::AgentQuorum));
         assert_eq!(variant(&[clause()]), Ok(AuthorityVariant::Policy));
         type Empty = fn(&mut PolicyClauseV1);
@@ -443,25 +390,11 @@ mod tests {
             let clauses = [everywhere.clone()];
             classify(Ingress::Cli, payload, mode, 2, &clauses).map(|c| c.variant)
         };
-        assert_eq!(
-            variant_of(1, Mode::PolicyAutonomous),
-            Ok(AuthorityVariant::Human)
-        );
-        assert_eq!(
-            variant_of(1, Mode::FullAutonomy),
-            Ok(AuthorityVariant::Policy)
-        );
+        assert_eq!(variant_of(1, Mode::PolicyAutonomous), Ok(AuthorityVariant::Human));
+        assert_eq!(variant_of(1, Mode::FullAutonomy), Ok(AuthorityVariant::Policy));
         let mode = &payloads()[5];
-        assert!(
-            mode.resource()
-                .covered_by(&everywhere.resource_environment_scope[2]),
-            "{}",
-            mode.resource()
-        );
-        assert_eq!(
-            variant_of(5, Mode::FullAutonomy),
-            Ok(AuthorityVariant::AgentQuorum)
-        );
+        assert!(mode.resource().covered_by(&everywhere.resource_environment_scope[2]), "{}", mode.resource());
+        assert_eq!(variant_of(5, Mode::FullAutonomy), Ok(AuthorityVariant::AgentQuorum));
         let human = classify(Ingress::Cli, &land, Mode::HumanGated, 1, &[clause()]);
         assert_eq!(human.map(|c| c.variant), Ok(AuthorityVariant::Human));
     }

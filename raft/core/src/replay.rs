@@ -25,8 +25,7 @@ use redlatch_types::limits::AUDITS_PER_SUBJECT_AND_TICK_MAX;
 use redlatch_types::merkle::leaf_hash;
 use redlatch_types::records::MissionBasis;
 use redlatch_types::{
-    Bytes, Canonical, Digest, Envelope, MarkerNumber, NotCanonical, OutboxEpoch, Refusal,
-    SubjectId, TransactionId,
+    Bytes, Canonical, Digest, Envelope, MarkerNumber, NotCanonical, OutboxEpoch, Refusal, SubjectId, TransactionId,
 };
 use thiserror::Error;
 
@@ -98,17 +97,11 @@ impl CheckedLeaf {
     pub fn of(leaf: &[u8]) -> Result<CheckedLeaf, LeafFault> {
         let event = Event::from_canonical(leaf)?;
         let cause = match cause_of(&event) {
-            Cause::Command(raw) => {
-                Cause::Command(open_command(raw).map_err(LeafFault::BadEvidence)?)
-            }
+            Cause::Command(raw) => Cause::Command(open_command(raw).map_err(LeafFault::BadEvidence)?),
             Cause::State(derived) => Cause::State(derived),
             Cause::EarlierEvent => Cause::EarlierEvent,
         };
-        Ok(CheckedLeaf {
-            cause,
-            hash: leaf_hash(leaf),
-            event,
-        })
+        Ok(CheckedLeaf { cause, hash: leaf_hash(leaf), event })
     }
 
     /// The event.
@@ -218,8 +211,7 @@ impl Replay {
             }
             Derived::Refused(subject) => can_be_audited(state, &subject),
             Derived::RedChained(number, root) => {
-                number == state.outbox.number.next()
-                    && state.outbox.early.get(&number) == Some(&root)
+                number == state.outbox.number.next() && state.outbox.early.get(&number) == Some(&root)
             }
             Derived::EffectWithheld(id, marker) => claims::is_withheld(state, &id, marker),
         };
@@ -254,8 +246,7 @@ pub fn decide_again(leaves: &[Vec<u8>]) -> Result<State, (usize, LeafFault)> {
 fn can_be_audited(state: &Authority, subject: &SubjectId) -> bool {
     let governance = state.governance.as_ref();
     let written = state.audits.get(subject).copied().unwrap_or(0);
-    governance.is_some_and(|it| it.enrolled(subject).is_some())
-        && written < AUDITS_PER_SUBJECT_AND_TICK_MAX
+    governance.is_some_and(|it| it.enrolled(subject).is_some()) && written < AUDITS_PER_SUBJECT_AND_TICK_MAX
 }
 
 /// The command that begins with this event, or its other cause.
@@ -263,9 +254,7 @@ fn cause_of(event: &Event) -> Cause<RawCommand> {
     Cause::Command(match event {
         Event::Bootstrapped(_, genesis) => RawCommand::Bootstrap(genesis.clone()),
         Event::Ticked(number, _, readings) => RawCommand::Tick(*number, readings.clone()),
-        Event::QuorumKeyActivated(_, _, _, confirmations) => {
-            RawCommand::ActivateQuorumKey(confirmations.clone())
-        }
+        Event::QuorumKeyActivated(_, _, _, confirmations) => RawCommand::ActivateQuorumKey(confirmations.clone()),
         Event::Frozen(_, _, _, by) => client_command(RawCommand::FreezeIntent, by),
         Event::Withdrawn(_, by) => client_command(RawCommand::Withdraw, by),
         Event::ChallengeIssued(_, _, by) => client_command(RawCommand::OpenChallenge, by),
@@ -286,9 +275,7 @@ fn cause_of(event: &Event) -> Cause<RawCommand> {
         Event::FeatureLevelRaised(_, supports) => RawCommand::RaiseFeatureLevel(supports.clone()),
         Event::RosterChanged(roster) => RawCommand::AdvanceRoster(roster.clone()),
         Event::NodeRejoined(_, rejoin) => RawCommand::Rejoin(rejoin.clone()),
-        Event::StopPathProven(_, _, pulse, heard) => {
-            RawCommand::ProveStopPath(pulse.clone(), heard.clone())
-        }
+        Event::StopPathProven(_, _, pulse, heard) => RawCommand::ProveStopPath(pulse.clone(), heard.clone()),
         Event::BootCounted(_, claim) => RawCommand::CountBoot(claim.clone()),
         Event::ApprovalRecorded(_, _, approval) => RawCommand::RecordApproval(approval.clone()),
         Event::DeclineRecorded(_, _, decline) => RawCommand::RecordDecline(decline.clone()),
@@ -340,11 +327,7 @@ fn client_command(kind: fn(Envelope, Bytes) -> RawCommand, by: &Origination) -> 
 
 /// The entry that a state root names. The leaf does not contain the leader.
 fn entry_of(root: &StateRootV1) -> EntryId {
-    EntryId {
-        term: root.term,
-        leader: 0,
-        index: root.index,
-    }
+    EntryId { term: root.term, leader: 0, index: root.index }
 }
 
 fn authorization_of(body: &Authorized) -> RawCommand {
@@ -361,11 +344,7 @@ fn authorization_of(body: &Authorized) -> RawCommand {
             // The event has them in the order of the persons, and the command by challenge.
             let mut approvals = approvals.clone();
             approvals.sort_by_key(|approval| approval.challenge_id);
-            RawCommand::AuthorizeHuman(Box::new(HumanAuthorization {
-                intent_digest,
-                green,
-                approvals,
-            }))
+            RawCommand::AuthorizeHuman(Box::new(HumanAuthorization { intent_digest, green, approvals }))
         }
         Basis::Policy(_, receipts) => RawCommand::AuthorizePolicy(Box::new(PolicyAuthorization {
             intent_digest,

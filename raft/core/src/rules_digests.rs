@@ -37,11 +37,7 @@ thread_local! {
 impl RulesDigests {
     /// The digests of the rules in force.
     pub(crate) fn of(governance: &Governance) -> RulesDigests {
-        let Governance {
-            constitution,
-            kernel,
-            ..
-        } = governance;
+        let Governance { constitution, kernel, .. } = governance;
         LAST.with_borrow_mut(|last| {
             if let Some(known) = last
                 && known.constitution == *constitution
@@ -50,11 +46,7 @@ impl RulesDigests {
                 return known.digests;
             }
             let digests = RulesDigests::computed(constitution, kernel);
-            *last = Some(KnownRules {
-                constitution: constitution.clone(),
-                kernel: kernel.clone(),
-                digests,
-            });
+            *last = Some(KnownRules { constitution: constitution.clone(), kernel: kernel.clone(), digests });
             digests
         })
     }

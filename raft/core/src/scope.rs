@@ -10,12 +10,10 @@
 use redlatch_types::limits::{LATEST_LEVEL, SCOPE_LEVEL};
 use redlatch_types::reach::Reach;
 use redlatch_types::records::{
-    ActorKind, EvidenceActV1, LandPayload, MissionActV1, MissionAnswerV1, MissionCommandV1,
-    MissionDecision, ReviewVerdict, RunActV1, SovereignActionIntentV1,
+    ActorKind, EvidenceActV1, LandPayload, MissionActV1, MissionAnswerV1, MissionCommandV1, MissionDecision,
+    ReviewVerdict, RunActV1, SovereignActionIntentV1,
 };
-use redlatch_types::{
-    IntentDigest, MissionNumber, Name, PublicKey, Refusal, SubjectId, TransactionId,
-};
+use redlatch_types::{IntentDigest, MissionNumber, Name, PublicKey, Refusal, SubjectId, TransactionId};
 
 use crate::admit::Command;
 use crate::authority::{Authority, Intent};
@@ -55,16 +53,11 @@ impl Authority {
     /// The places and parties of an act, by the rules of a feature level.
     pub fn reach<'a>(&self, act: Act<'a>, level: u64) -> Reach<'a> {
         let is_whole = level >= SCOPE_LEVEL;
-        let only = |party: &SubjectId| Reach {
-            parties: vec![party.clone()],
-            ..Reach::default()
-        };
+        let only = |party: &SubjectId| Reach { parties: vec![party.clone()], ..Reach::default() };
         let mut reach = match act {
             Act::Intent(live) => self.reach_of_intent(live, level),
             Act::Organism => Reach::default(),
-            Act::Proof(number, _) if Bug::StoppedRunnerProves.planted() => {
-                self.reach_of_mission(number, level)
-            }
+            Act::Proof(number, _) if Bug::StoppedRunnerProves.planted() => self.reach_of_mission(number, level),
             Act::Mission(number, party) | Act::Proof(number, party) => {
                 let mut reach = self.reach_of_mission(number, level);
                 reach.add(only(party));
@@ -72,19 +65,11 @@ impl Authority {
             }
             Act::Run(number, repository, party) => {
                 let mut reach = self.reach_of_mission(number, level);
-                reach.add(Reach::of_landing_work(
-                    std::slice::from_ref(repository),
-                    party,
-                ));
-                reach.parties.extend(
-                    self.mission(number)
-                        .and_then(|it| it.work.principal.clone()),
-                );
+                reach.add(Reach::of_landing_work(std::slice::from_ref(repository), party));
+                reach.parties.extend(self.mission(number).and_then(|it| it.work.principal.clone()));
                 reach
             }
-            Act::Check(repository, party) => {
-                Reach::of_landing_work(std::slice::from_ref(repository), party)
-            }
+            Act::Check(repository, party) => Reach::of_landing_work(std::slice::from_ref(repository), party),
             Act::Statement(runner) => only(runner),
             Act::Consent(person, intent) => {
                 let is_exempt = !is_whole
@@ -98,12 +83,8 @@ impl Authority {
         };
         if let Some(governance) = self.governance.as_ref().filter(|_| is_whole) {
             // A stop of a person covers that person's own clients. Their agents are subjects of their own.
-            let clients = reach
-                .parties
-                .iter()
-                .filter_map(|it| governance.subjects.get(it));
-            let own = clients
-                .filter(|it| matches!(it.actor_kind, ActorKind::Human | ActorKind::Operator));
+            let clients = reach.parties.iter().filter_map(|it| governance.subjects.get(it));
+            let own = clients.filter(|it| matches!(it.actor_kind, ActorKind::Human | ActorKind::Operator));
             let persons = Vec::from_iter(own.map(|it| it.person().clone()));
             reach.parties.extend(persons);
         }
@@ -119,20 +100,13 @@ impl Authority {
         reach.parties.extend_from_slice(&live.deciders);
         if let Some((land, governance)) = intent.payload.land().zip(self.governance.as_ref()) {
             let checks = governance.constitution.possible_checks_of(&land.resource);
-            reach
-                .listed
-                .extend(checks.flat_map(|it| it.runners.clone()));
+            reach.listed.extend(checks.flat_map(|it| it.runners.clone()));
         }
-        let number = intent
-            .mission_id_optional
-            .as_ref()
-            .and_then(|it| it.number());
+        let number = intent.mission_id_optional.as_ref().and_then(|it| it.number());
         if let Some((number, mission)) = number.and_then(|it| Some((it, self.mission(it)?))) {
             let run = mission.open_run().into_iter();
             let crew = run.flat_map(|it| it.approver.iter().chain([&it.worker]));
-            reach
-                .listed
-                .extend(crew.chain(&mission.work.principal).cloned());
+            reach.listed.extend(crew.chain(&mission.work.principal).cloned());
             reach.add(self.reach_of_mission(number, level));
         }
         if Bug::SubjectUnfenced.planted() {
@@ -143,19 +117,9 @@ impl Authority {
 
     /// The state keeps no place for a single step. So every place of the brief counts for all steps.
     fn reach_of_mission<'a>(&self, number: MissionNumber, level: u64) -> Reach<'a> {
-        let mut reach = Reach {
-            missions: vec![number.id()],
-            ..Reach::default()
-        };
+        let mut reach = Reach { missions: vec![number.id()], ..Reach::default() };
         if let Some(mission) = self.mission(number).filter(|_| level >= SCOPE_LEVEL) {
-            reach.parties.extend(
-                mission
-                    .work
-                    .principal
-                    .iter()
-                    .chain([&mission.agent, &mission.proposer])
-                    .cloned(),
-            );
+            reach.parties.extend(mission.work.principal.iter().chain([&mission.agent, &mission.proposer]).cloned());
             if let Some(manifest) = mission.manifest() {
                 reach.add(Reach::of_release(&manifest.terms));
             }
@@ -189,8 +153,7 @@ fn step_of<'a>(state: &'a Authority, id: &TransactionId) -> Option<Act<'a>> {
 fn main_act<'a>(state: &'a Authority, command: &'a Command) -> Option<Act<'a>> {
     let signer = |key: &PublicKey| signer(state, key);
     let step = |digest: &IntentDigest| state.intents.get(digest).map(Act::Intent);
-    let check =
-        |land: &'a LandPayload, key| Some(Act::Check(&land.resource.repository, signer(key)?));
+    let check = |land: &'a LandPayload, key| Some(Act::Check(&land.resource.repository, signer(key)?));
     match command {
         Command::Authorize(it) => step(&it.intent_digest),
         Command::AuthorizeHuman(it) => step(&it.intent_digest),
@@ -199,9 +162,9 @@ fn main_act<'a>(state: &'a Authority, command: &'a Command) -> Option<Act<'a>> {
         Command::Activate(_) if Bug::ActivationUnfenced.planted() => None,
         Command::Commit(id) | Command::Activate(id) => step_of(state, id),
         Command::ClaimEffect(it) => step_of(state, &it.record().transaction_id),
-        Command::ActivateQuorumKey(_)
-        | Command::AdvanceRoster(_)
-        | Command::RaiseFeatureLevel(_) => Some(Act::Organism),
+        Command::ActivateQuorumKey(_) | Command::AdvanceRoster(_) | Command::RaiseFeatureLevel(_) => {
+            Some(Act::Organism)
+        }
         Command::RecordApproval(it) => {
             let challenge = state.challenges.get(&it.record().challenge_id)?;
             let live = state.intents.get(&challenge.binding.intent_digest)?;
@@ -214,9 +177,7 @@ fn main_act<'a>(state: &'a Authority, command: &'a Command) -> Option<Act<'a>> {
             check(&job.request.land, it.key())
         }
         Command::Mission(it) => act_in_mission(state, &it.payload, signer(it.envelope.key())?),
-        Command::VerifyMission(it) => {
-            Some(Act::Proof(it.record.mission, signer(it.statement.key())?))
-        }
+        Command::VerifyMission(it) => Some(Act::Proof(it.record.mission, signer(it.statement.key())?)),
         Command::AnswerMission(it) => act_of_answer(state, &it.record),
         Command::Evidence(it) => act_about_evidence(state, &it.payload, signer(it.envelope.key())?),
         // A frozen intent and a challenge permit nothing. Without them no person could propose a reset, or decline.
@@ -256,24 +217,12 @@ fn act_of_answer<'a>(state: &'a Authority, answer: &MissionAnswerV1) -> Option<A
     }
 }
 
-fn act_in_mission<'a>(
-    state: &'a Authority,
-    command: &MissionCommandV1,
-    caller: &'a SubjectId,
-) -> Option<Act<'a>> {
+fn act_in_mission<'a>(state: &'a Authority, command: &MissionCommandV1, caller: &'a SubjectId) -> Option<Act<'a>> {
     if Bug::MissionIgnoresRed.planted() || Bug::RunIgnoresRed.planted() {
         return None;
     }
     let number = command.mission;
-    let work = || {
-        Some(Act::Run(
-            number,
-            state
-                .mission(number)
-                .and_then(Mission::repository_of_work)?,
-            caller,
-        ))
-    };
+    let work = || Some(Act::Run(number, state.mission(number).and_then(Mission::repository_of_work)?, caller));
     match &command.act {
         MissionActV1::Spend(..) | MissionActV1::Complete(_) => Some(Act::Mission(number, caller)),
         MissionActV1::Assign(_) => Some(Act::Consent(caller, None)),
@@ -301,20 +250,14 @@ fn act_in_mission<'a>(
     }
 }
 
-fn act_about_evidence<'a>(
-    state: &'a Authority,
-    act: &EvidenceActV1,
-    signer: &'a SubjectId,
-) -> Option<Act<'a>> {
+fn act_about_evidence<'a>(state: &'a Authority, act: &EvidenceActV1, signer: &'a SubjectId) -> Option<Act<'a>> {
     match act {
         EvidenceActV1::Request(_) | EvidenceActV1::Measure(_) => Some(Act::Statement(signer)),
         EvidenceActV1::Seal(intent, _) => {
             let land = state.intents.get(intent)?.intent.payload.land()?;
             Some(Act::Check(&land.resource.repository, signer))
         }
-        EvidenceActV1::Gate(mission, _) | EvidenceActV1::Review(mission, ..) => {
-            Some(Act::Mission(*mission, signer))
-        }
+        EvidenceActV1::Gate(mission, _) | EvidenceActV1::Review(mission, ..) => Some(Act::Mission(*mission, signer)),
         EvidenceActV1::MarkWrong(..) | EvidenceActV1::Reveal(..) => None,
     }
 }

@@ -122,24 +122,14 @@ impl State {
 
     /// Applies the commands of one entry. `admitted` holds the results of [`admit`], which the
     /// caller may have computed in parallel or cached. This function never fails.
-    pub fn apply_admitted(
-        &mut self,
-        at: EntryId,
-        admitted: &[Result<Command, Refusal>],
-    ) -> Applied {
-        let mut applied = Applied {
-            first_leaf: self.log.frontier.size(),
-            ..Applied::default()
-        };
+    pub fn apply_admitted(&mut self, at: EntryId, admitted: &[Result<Command, Refusal>]) -> Applied {
+        let mut applied = Applied { first_leaf: self.log.frontier.size(), ..Applied::default() };
         self.authority.stepped.clear();
         let mut checkpoint = false;
         for command in admitted {
             let outcome = match command {
                 Ok(command) => decide(&self.authority, command),
-                Err(refusal) => Outcome {
-                    events: Vec::new(),
-                    reply: Err(*refusal),
-                },
+                Err(refusal) => Outcome { events: Vec::new(), reply: Err(*refusal) },
             };
             checkpoint |= outcome.reply == Ok(Accepted::Checkpointed);
             self.carry_out(outcome, &mut applied);
@@ -160,16 +150,10 @@ impl State {
     /// # Errors
     /// [`Refusal`] if the act does not follow these leaves. The state is then unchanged.
     pub fn begin_history(&mut self, act: &Signed<RootActV1>) -> Result<Applied, Refusal> {
-        let mut applied = Applied {
-            first_leaf: self.log.frontier.size(),
-            ..Applied::default()
-        };
+        let mut applied = Applied { first_leaf: self.log.frontier.size(), ..Applied::default() };
         let (events, accepted) = recovery::begin(&self.authority, self.kept(), act)?;
         self.authority.stepped.clear();
-        let outcome = Outcome {
-            events,
-            reply: Ok(accepted),
-        };
+        let outcome = Outcome { events, reply: Ok(accepted) };
         self.carry_out(outcome, &mut applied);
         self.log.last = EntryId::default();
         self.append_state_root(&mut applied);
@@ -179,10 +163,7 @@ impl State {
 
     /// Size and root of the leaves so far, as a recovery names them.
     pub fn kept(&self) -> JournalHeadV1 {
-        JournalHeadV1 {
-            size: self.log.frontier.size(),
-            root: self.log.frontier.root(),
-        }
+        JournalHeadV1 { size: self.log.frontier.size(), root: self.log.frontier.root() }
     }
 
     /// The highest number of any kind that the leaves so far have issued. The numbers of a new
@@ -208,9 +189,7 @@ impl State {
         // Leaves do not show where an entry ends. The steps of an entry matter only within that
         // entry.
         self.authority.stepped.clear();
-        self.log
-            .frontier
-            .append(merkle::leaf_hash(leaf), &mut Vec::new());
+        self.log.frontier.append(merkle::leaf_hash(leaf), &mut Vec::new());
     }
 
     /// The head of the tree as it is now.
@@ -287,12 +266,8 @@ impl State {
     fn append(&mut self, event: &Event, applied: &mut Applied) {
         let leaf = event.to_canonical();
         let position = self.log.frontier.size();
-        self.log
-            .frontier
-            .append(merkle::leaf_hash(&leaf), &mut applied.nodes);
-        applied
-            .index
-            .extend(IndexKey::of(event).into_iter().map(|k| (k, position)));
+        self.log.frontier.append(merkle::leaf_hash(&leaf), &mut applied.nodes);
+        applied.index.extend(IndexKey::of(event).into_iter().map(|k| (k, position)));
         applied.leaves.push(leaf);
     }
 
@@ -319,11 +294,7 @@ impl State {
             authority_digest,
             term: at.term,
             index: at.index,
-            roster_epoch: self
-                .authority
-                .governance
-                .as_ref()
-                .map_or(RosterEpoch(0), |g| g.roster.roster_epoch),
+            roster_epoch: self.authority.governance.as_ref().map_or(RosterEpoch(0), |g| g.roster.roster_epoch),
             size: self.log.frontier.size(),
         }
     }

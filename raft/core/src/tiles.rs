@@ -101,9 +101,7 @@ impl Tile {
         let mut rest = bytes;
         while !rest.is_empty() {
             let (length, after) = rest.split_at_checked(prefix).ok_or(BadTile::CutOff)?;
-            let length = length
-                .iter()
-                .fold(0, |length, byte| (length << 8) | usize::from(*byte));
+            let length = length.iter().fold(0, |length, byte| (length << 8) | usize::from(*byte));
             let (leaf, after) = after.split_at_checked(length).ok_or(BadTile::CutOff)?;
             leaves.push(leaf);
             rest = after;
@@ -114,11 +112,7 @@ impl Tile {
 
     fn check_width(&self, found: usize) -> Result<(), BadTile> {
         let expected = self.width;
-        if u64::try_from(found) == Ok(expected) {
-            Ok(())
-        } else {
-            Err(BadTile::OtherWidth { found, expected })
-        }
+        if u64::try_from(found) == Ok(expected) { Ok(()) } else { Err(BadTile::OtherWidth { found, expected }) }
     }
 }
 
@@ -167,11 +161,8 @@ pub fn hash_tiles(before: u64, size: u64) -> impl Iterator<Item = Tile> {
 pub fn partial_tiles(size: u64) -> impl Iterator<Item = Tile> {
     let rows = (0..ROWS).map(move |row| (Content::Hashes(row), row_len(row, size)));
     let bundles = [Content::Leaves, Content::LongLeaves].map(|content| (content, size));
-    let last = rows.chain(bundles).map(|(content, len)| Tile {
-        content,
-        index: len / TILE_WIDTH,
-        width: len % TILE_WIDTH,
-    });
+    let last =
+        rows.chain(bundles).map(|(content, len)| Tile { content, index: len / TILE_WIDTH, width: len % TILE_WIDTH });
     last.filter(|tile| tile.width > 0)
 }
 
@@ -182,16 +173,8 @@ fn row_len(row: u8, size: u64) -> u64 {
 
 fn new_in_row(content: Content, before: u64, len: u64) -> impl Iterator<Item = Tile> {
     let end = len.div_ceil(TILE_WIDTH);
-    let first = if before < len {
-        before / TILE_WIDTH
-    } else {
-        end
-    };
-    (first..end).map(move |index| Tile {
-        content,
-        index,
-        width: (len - index * TILE_WIDTH).min(TILE_WIDTH),
-    })
+    let first = if before < len { before / TILE_WIDTH } else { end };
+    (first..end).map(move |index| Tile { content, index, width: (len - index * TILE_WIDTH).min(TILE_WIDTH) })
 }
 
 /// The file of a tile of hashes.
@@ -202,11 +185,7 @@ pub fn hashes_to_bytes(hashes: &[Digest]) -> Vec<u8> {
 /// The file of a bundle, and its content: [`Content::LongLeaves`] if a leaf needs it.
 pub fn leaves_to_bytes(leaves: &[Vec<u8>]) -> (Content, Vec<u8>) {
     let is_long = |leaf: &Vec<u8>| u16::try_from(leaf.len()).is_err();
-    let (content, prefix) = if leaves.iter().any(is_long) {
-        (Content::LongLeaves, 4)
-    } else {
-        (Content::Leaves, 2)
-    };
+    let (content, prefix) = if leaves.iter().any(is_long) { (Content::LongLeaves, 4) } else { (Content::Leaves, 2) };
     let mut bytes = Vec::new();
     for leaf in leaves {
         let length = u32::try_from(leaf.len()).expect("a leaf has less than 4 GiB");
@@ -219,11 +198,7 @@ pub fn leaves_to_bytes(leaves: &[Vec<u8>]) -> (Content, Vec<u8>) {
 /// The hash of a complete subtree, from the tiles of a journal of `size` leaves. `read` yields the
 /// hashes of a tile. With it, [`Frontier::restore`] and the proofs of [`crate::tree`] need nothing
 /// but the files.
-pub fn stored_hash(
-    size: u64,
-    node: NodeIndex,
-    read: &mut dyn FnMut(Tile) -> Option<Vec<Digest>>,
-) -> Option<Digest> {
+pub fn stored_hash(size: u64, node: NodeIndex, read: &mut dyn FnMut(Tile) -> Option<Vec<Digest>>) -> Option<Digest> {
     let (row, height) = (node.level / TILE_HEIGHT, node.level % TILE_HEIGHT);
     if row >= ROWS {
         return None;
@@ -231,19 +206,12 @@ pub fn stored_hash(
     let first = node.index.checked_mul(1 << height)?;
     let index = first / TILE_WIDTH;
     let width = row_len(row, size).checked_sub(index * TILE_WIDTH)?;
-    let hashes = read(Tile {
-        content: Content::Hashes(row),
-        index,
-        width: width.min(TILE_WIDTH),
-    })?;
+    let hashes = read(Tile { content: Content::Hashes(row), index, width: width.min(TILE_WIDTH) })?;
     let start = usize::try_from(first % TILE_WIDTH).ok()?;
     let mut hashes = hashes.get(start..start + (1 << height))?.to_vec();
     while hashes.len() > 1 {
         let (pairs, _) = hashes.as_chunks::<2>();
-        hashes = pairs
-            .iter()
-            .map(|[left, right]| node_hash(left, right))
-            .collect();
+        hashes = pairs.iter().map(|[left, right]| node_hash(left, right)).collect();
     }
     hashes.pop()
 }
@@ -259,10 +227,7 @@ pub struct TileWriter {
 impl TileWriter {
     /// Continues after the first `size` leaves. `read` yields the hashes of their tiles. `None` if a
     /// tile is missing or too short.
-    pub fn restore(
-        size: u64,
-        read: &mut dyn FnMut(Tile) -> Option<Vec<Digest>>,
-    ) -> Option<TileWriter> {
+    pub fn restore(size: u64, read: &mut dyn FnMut(Tile) -> Option<Vec<Digest>>) -> Option<TileWriter> {
         let frontier = Frontier::restore(size, &mut |node| stored_hash(size, node, read))?;
         let mut partial: [Vec<Digest>; ROWS as usize] = Default::default();
         for tile in partial_tiles(size) {
@@ -291,11 +256,7 @@ impl TileWriter {
             let hashes = &mut self.partial[usize::from(row)];
             hashes.push(hash);
             if node.index % TILE_WIDTH == TILE_WIDTH - 1 {
-                let tile = Tile {
-                    content: Content::Hashes(row),
-                    index: node.index / TILE_WIDTH,
-                    width: TILE_WIDTH,
-                };
+                let tile = Tile { content: Content::Hashes(row), index: node.index / TILE_WIDTH, width: TILE_WIDTH };
                 full.push((tile, std::mem::take(hashes)));
             }
         }

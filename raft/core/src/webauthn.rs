@@ -137,9 +137,7 @@ pub fn verify(
     assertion: &Assertion<'_>,
 ) -> Result<Verified, AssertionRefused> {
     let data = check_statements(credential, challenge, assertion)?;
-    credential
-        .key
-        .verify(&signed_bytes(assertion), assertion.signature)?;
+    credential.key.verify(&signed_bytes(assertion), assertion.signature)?;
     check_counter(credential.counter, data.counter)?;
     Ok(Verified::of(&data))
 }
@@ -167,17 +165,11 @@ pub struct SignedState {
 ///
 /// # Errors
 /// [`AssertionRefused`] if the data cannot be read or the signature is invalid.
-pub fn check_signature(
-    key: &CredentialKey,
-    assertion: &Assertion<'_>,
-) -> Result<SignedState, AssertionRefused> {
+pub fn check_signature(key: &CredentialKey, assertion: &Assertion<'_>) -> Result<SignedState, AssertionRefused> {
     check_lengths(assertion)?;
     let data = AuthenticatorData::read(assertion.authenticator_data)?;
     key.verify(&signed_bytes(assertion), assertion.signature)?;
-    Ok(SignedState {
-        flags: data.flags.byte(),
-        counter: data.counter,
-    })
+    Ok(SignedState { flags: data.flags.byte(), counter: data.counter })
 }
 
 /// Checks everything that [`verify`] checks except the signature: credential, challenge, origin,
@@ -204,12 +196,7 @@ fn check_statements(
         return Err(AssertionRefused::OtherCredential);
     }
     check_lengths(assertion)?;
-    client_data::check(
-        assertion.client_data_json,
-        client_data::ASSERTION,
-        challenge,
-        credential.origins,
-    )?;
+    client_data::check(assertion.client_data_json, client_data::ASSERTION, challenge, credential.origins)?;
     let data = AuthenticatorData::read(assertion.authenticator_data)?;
     data.check(credential.rp_id, credential.backup_eligible)?;
     Ok(data)
@@ -240,11 +227,7 @@ fn signed_bytes(assertion: &Assertion<'_>) -> Vec<u8> {
 
 /// §7.2 step 22: the counter must grow. An authenticator without a counter always sends 0.
 fn check_counter(last: u32, now: u32) -> Result<(), AssertionRefused> {
-    if (last, now) == (0, 0) || now > last {
-        Ok(())
-    } else {
-        Err(AssertionRefused::CounterNotGreater)
-    }
+    if (last, now) == (0, 0) || now > last { Ok(()) } else { Err(AssertionRefused::CounterNotGreater) }
 }
 
 #[cfg(test)]

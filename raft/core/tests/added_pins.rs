@@ -28,11 +28,7 @@ fn world_with_builds(feature_level: u64, first: &Bytes) -> World {
 
 /// A text of the sentinel that follows another one.
 fn longer(earlier: &Bytes, later: &Bytes) -> Vec<AddedPinV1> {
-    vec![AddedPinV1 {
-        party: id("sentinel"),
-        earlier: earlier.clone(),
-        later: later.clone(),
-    }]
+    vec![AddedPinV1 { party: id("sentinel"), earlier: earlier.clone(), later: later.clone() }]
 }
 
 /// An act of the root that only replaces the list `earlier` of the sentinel's builds with `later`.
@@ -114,15 +110,11 @@ fn an_act_that_adds_builds_changes_nothing_else() {
         ("the first list", |a| {
             a.roster.sentinel.builds_digest = digest("x");
         }),
-        ("a policy", |a| {
-            a.roster.sentinel.policy_digest = digest("x")
-        }),
+        ("a policy", |a| a.roster.sentinel.policy_digest = digest("x")),
         ("the actuator", |a| {
             a.roster.actuator.key = key(71).public_key();
         }),
-        ("a node", |a| {
-            a.roster.nodes[0].log_key = key(71).public_key()
-        }),
+        ("a node", |a| a.roster.nodes[0].log_key = key(71).public_key()),
         ("the root", |a| {
             a.kernel.pinned_external_root_key = key(71).public_key();
         }),
@@ -160,10 +152,7 @@ fn refuses_added_builds_below_their_feature_level() {
 
 /// A policy of the sentinel that allows these repositories.
 fn policy_of(allowed: &[&str]) -> Bytes {
-    let entries: String = allowed
-        .iter()
-        .map(|it| format!("    \"{it}:r/\",\n"))
-        .collect();
+    let entries: String = allowed.iter().map(|it| format!("    \"{it}:r/\",\n")).collect();
     Bytes(format!("signals = []\n\n[rules]\nallowed = [\n{entries}]\n").into_bytes())
 }
 
@@ -190,10 +179,7 @@ fn an_act_that_only_adds_repositories_freezes_nothing() {
     let after = world.governance();
     let added = [&policies[1], &policies[2]].map(|policy| Digest::of(&policy.0));
     assert_eq!(after.roster.sentinel.added_policies, added);
-    assert_eq!(
-        after.roster.sentinel.pin_digest(),
-        before.roster.sentinel.pin_digest()
-    );
+    assert_eq!(after.roster.sentinel.pin_digest(), before.roster.sentinel.pin_digest());
     assert_eq!(after.organism_epoch, before.organism_epoch);
     assert_eq!(after.epoch, before.epoch);
     assert!(world.state.authority.grounds.is_empty());
@@ -207,20 +193,10 @@ pub(super) fn an_act_that_adds_repositories_keeps_every_rule() {
     let mut other_rule = policy_of(&["a", "b", "c"]);
     other_rule.0.extend(b"evidence_min = 0\n");
     let no_policy = Bytes(b"any policy".to_vec());
-    for later in [
-        policy_of(&["a", "c", "d"]),
-        first.clone(),
-        other_rule,
-        no_policy,
-    ] {
+    for later in [policy_of(&["a", "c", "d"]), first.clone(), other_rule, no_policy] {
         let act = adding_pins(&world, Vec::new(), longer(&first, &later));
         let command = sealed_root_act(&world, &act, ROOT);
-        assert_eq!(
-            world.refused(command),
-            Refusal::KernelFloor,
-            "{:?}",
-            later.0
-        );
+        assert_eq!(world.refused(command), Refusal::KernelFloor, "{:?}", later.0);
     }
 }
 

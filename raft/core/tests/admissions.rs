@@ -28,9 +28,7 @@ fn grant_change(change: GrantPayload) -> ActionPayload {
 }
 
 fn grant_of(world: &World, subject: &str) -> AutonomyGrantV1 {
-    world.governance().grants[&world.grant(subject)]
-        .grant
-        .clone()
+    world.governance().grants[&world.grant(subject)].grant.clone()
 }
 
 /// The admission of the agent Sam with a first grant, after `change` has altered it.
@@ -41,17 +39,9 @@ fn admit(world: &World, change: impl FnOnce(&mut AdmitPayload)) -> ActionPayload
         issued_at: world.now(),
         ..grant_of(world, "agent")
     };
-    let admission = admission(
-        "agent",
-        "sam",
-        &[key(SAM).public_key()],
-        world.now() + DAY_MS,
-    );
+    let admission = admission("agent", "sam", &[key(SAM).public_key()], world.now() + DAY_MS);
     let mut admit = AdmitPayload {
-        subject: ClientIdentityV1 {
-            admission_optional: Some(admission),
-            ..new_subject("sam", SAM)
-        },
+        subject: ClientIdentityV1 { admission_optional: Some(admission), ..new_subject("sam", SAM) },
         human_keys: Vec::new(),
         grant_optional: Some(PromotionPayload {
             grant,
@@ -77,11 +67,7 @@ fn renewal(world: &World, budget: u64, daily_budget_optional: Option<u64>) -> Re
 }
 
 fn restoration(world: &World, tier: Tier) -> ActionPayload {
-    let grants = vec![RestoredGrant {
-        grant_id: world.grant("agent"),
-        subject_id: id("agent"),
-        tier,
-    }];
+    let grants = vec![RestoredGrant { grant_id: world.grant("agent"), subject_id: id("agent"), tier }];
     grant_change(GrantPayload::Restore(RestorationPayload {
         grants,
         dataset_digest: digest("data"),
@@ -128,53 +114,24 @@ fn refused_landing(world: &mut World, reference: &str) -> Refusal {
 #[test]
 fn one_decision_admits_an_agent_with_a_first_grant_of_at_most_a1() {
     let mut world = world();
-    let higher = admit(&world, |it| {
-        it.grant_optional
-            .iter_mut()
-            .for_each(|it| it.grant.max_tier = Tier::A2)
-    });
+    let higher = admit(&world, |it| it.grant_optional.iter_mut().for_each(|it| it.grant.max_tier = Tier::A2));
     assert_eq!(world.refused_change(higher), Refusal::KernelFloor);
-    let for_another = admit(&world, |it| {
-        it.grant_optional
-            .iter_mut()
-            .for_each(|it| it.grant.subject_id = id("other"))
-    });
+    let for_another = admit(&world, |it| it.grant_optional.iter_mut().for_each(|it| it.grant.subject_id = id("other")));
     assert_eq!(world.refused_change(for_another), Refusal::KernelFloor);
     world.make_change(admit(&world, |_| ()));
-    assert!(
-        world.governance().subjects[&id("sam")]
-            .admission_optional
-            .is_some()
-    );
+    assert!(world.governance().subjects[&id("sam")].admission_optional.is_some());
     assert_eq!(grant_of(&world, "sam").max_tier, Tier::A1);
-    assert_eq!(
-        world.refused_change(admit(&world, |_| ())),
-        Refusal::KernelFloor,
-        "the name is used"
-    );
+    assert_eq!(world.refused_change(admit(&world, |_| ())), Refusal::KernelFloor, "the name is used");
 }
 
 #[test]
 pub(super) fn an_admission_needs_the_keys_of_its_enrolment() {
     let mut world = world();
-    let other_key = admit(&world, |it| {
-        it.subject.public_key = key(SAM + 1).public_key()
-    });
-    let other_kind = admit(&world, |it| {
-        (it.subject.actor_kind, it.grant_optional) = (ActorKind::Operator, None)
-    });
-    let other_tls_key = admit(&world, |it| {
-        it.subject
-            .admission_optional
-            .iter_mut()
-            .for_each(|it| it.tls_key = Bytes(vec![1; 3]))
-    });
-    let ended = admit(&world, |it| {
-        it.subject
-            .admission_optional
-            .iter_mut()
-            .for_each(|it| it.expires_at = START)
-    });
+    let other_key = admit(&world, |it| it.subject.public_key = key(SAM + 1).public_key());
+    let other_kind = admit(&world, |it| (it.subject.actor_kind, it.grant_optional) = (ActorKind::Operator, None));
+    let other_tls_key =
+        admit(&world, |it| it.subject.admission_optional.iter_mut().for_each(|it| it.tls_key = Bytes(vec![1; 3])));
+    let ended = admit(&world, |it| it.subject.admission_optional.iter_mut().for_each(|it| it.expires_at = START));
     for change in [other_key, other_kind, other_tls_key, ended] {
         assert_eq!(world.refused_change(change), Refusal::KernelFloor);
     }
@@ -184,32 +141,17 @@ pub(super) fn an_admission_needs_the_keys_of_its_enrolment() {
 fn a_renewal_changes_only_the_admission_and_hides_in_no_rotation() {
     let mut world = world();
     world.make_change(admit(&world, |_| ()));
-    let (sam, end) = (
-        world.governance().subjects[&id("sam")].clone(),
-        world.now() + 2 * DAY_MS,
-    );
+    let (sam, end) = (world.governance().subjects[&id("sam")].clone(), world.now() + 2 * DAY_MS);
     let later = |key_number| admission("agent", "sam", &[key(key_number).public_key()], end);
     let readmit = |it| subject_change(SubjectPayload::Readmit(id("sam"), it));
-    let renewed = ClientIdentityV1 {
-        admission_optional: Some(later(SAM)),
-        ..sam
-    };
+    let renewed = ClientIdentityV1 { admission_optional: Some(later(SAM)), ..sam };
     let rotation = subject_change(SubjectPayload::Rotate(renewed.clone()));
     assert_eq!(world.refused_change(rotation), Refusal::KernelFloor);
-    assert_eq!(
-        world.refused_change(readmit(later(SAM + 1))),
-        Refusal::KernelFloor
-    );
+    assert_eq!(world.refused_change(readmit(later(SAM + 1))), Refusal::KernelFloor);
 
     world.make_change(readmit(later(SAM)));
     let stored = world.governance().subjects[&id("sam")].clone();
-    assert_eq!(
-        stored,
-        ClientIdentityV1 {
-            created_at: stored.created_at,
-            ..renewed
-        }
-    );
+    assert_eq!(stored, ClientIdentityV1 { created_at: stored.created_at, ..renewed });
 }
 
 #[test]
@@ -217,62 +159,36 @@ fn no_grant_replaces_the_key_of_an_admitted_subject() {
     let mut world = world();
     world.make_change(admit(&world, |_| ()));
     let rotation = subject_change(SubjectPayload::Rotate(new_subject("sam", SAM + 1)));
-    let proposal = ProposalV1 {
-        applicable_grant_id: Some(world.grant("agent")),
-        ..world.change(rotation)
-    };
+    let proposal = ProposalV1 { applicable_grant_id: Some(world.grant("agent")), ..world.change(rotation) };
     let command = world.freeze_command(GOVERNOR, "governor", &proposal);
     assert_eq!(world.refused(command), Refusal::WrongVariant);
 }
 
 #[test]
 fn a_red_on_a_part_of_an_admission_covers_the_whole() {
-    for scope in [
-        RedScope::ActionClass(ActionClass::GrantChange),
-        RedScope::Subject(id("sam")),
-    ] {
+    for scope in [RedScope::ActionClass(ActionClass::GrantChange), RedScope::Subject(id("sam"))] {
         let mut world = world();
         stop(&mut world, &scope);
         let intent = world.freeze_change(admit(&world, |_| ()));
-        assert_eq!(
-            refused_decision(&mut world, intent),
-            Refusal::Frozen,
-            "{scope}"
-        );
+        assert_eq!(refused_decision(&mut world, intent), Refusal::Frozen, "{scope}");
     }
 }
 
 #[test]
 fn one_decision_adds_a_repository_with_its_gate_and_its_users() {
     let mut world = world();
-    let gate = ClientIdentityV1 {
-        actor_kind: ActorKind::Gate,
-        scopes: vec![id("web")],
-        ..new_subject("web-gate", SAM)
-    };
-    let repository = RepositoryV1 {
-        name: id("web"),
-        url: Text::lossy("https://git.example/web.git"),
-    };
-    let added = RepositoryPayload {
-        repository,
-        gate,
-        subjects: vec![id("agent")],
-    };
+    let gate =
+        ClientIdentityV1 { actor_kind: ActorKind::Gate, scopes: vec![id("web")], ..new_subject("web-gate", SAM) };
+    let repository = RepositoryV1 { name: id("web"), url: Text::lossy("https://git.example/web.git") };
+    let added = RepositoryPayload { repository, gate, subjects: vec![id("agent")] };
     let mut with_wider_gate = added.clone();
     with_wider_gate.gate.scopes.insert(0, id("repo"));
     let add = |it| subject_change(SubjectPayload::AddRepository(Box::new(it)));
-    assert_eq!(
-        world.refused_change(add(with_wider_gate)),
-        Refusal::KernelFloor
-    );
+    assert_eq!(world.refused_change(add(with_wider_gate)), Refusal::KernelFloor);
     world.make_change(add(added));
     let governance = world.governance();
     let has_web = |name: &str| governance.subjects[&id(name)].scopes.contains(&id("web"));
-    assert_eq!(
-        ["web-gate", "agent", "other"].map(has_web),
-        [true, true, false]
-    );
+    assert_eq!(["web-gate", "agent", "other"].map(has_web), [true, true, false]);
     assert!(governance.repositories.contains_key(&id("web")));
 }
 
@@ -291,29 +207,16 @@ fn a_red_on_a_repository_stops_only_that_one() {
 #[test]
 fn scopes_change_without_a_new_key() {
     let mut world = world();
-    world.make_change(subject_change(SubjectPayload::Rescope(
-        id("agent"),
-        vec![id("web")],
-    )));
-    assert_eq!(
-        world.governance().subjects[&id("agent")].scopes,
-        [id("web")]
-    );
+    world.make_change(subject_change(SubjectPayload::Rescope(id("agent"), vec![id("web")])));
+    assert_eq!(world.governance().subjects[&id("agent")].scopes, [id("web")]);
 }
 
 #[test]
 pub(super) fn a_node_replaces_another_only_in_the_decided_steps() {
     let mut world = world();
-    let joining = JoiningV1 {
-        replaces_optional: Some(NodeId(2)),
-    };
-    let node = RosterNode {
-        joining_optional: Some(joining),
-        ..fourth_node()
-    };
-    world.make_change(ActionPayload::RosterChange(Box::new(RosterPayload::Join(
-        node,
-    ))));
+    let joining = JoiningV1 { replaces_optional: Some(NodeId(2)) };
+    let node = RosterNode { joining_optional: Some(joining), ..fourth_node() };
+    world.make_change(ActionPayload::RosterChange(Box::new(RosterPayload::Join(node))));
     let waiting = world.freeze_landing(MAIN, NO_COMMIT, 1);
     let step = |world: &World| roster_after_step(&world.governance(), NodeId(4));
     let advance = |it| RawCommand::AdvanceRoster(Box::new(it));
@@ -323,37 +226,19 @@ pub(super) fn a_node_replaces_another_only_in_the_decided_steps() {
     assert_eq!(world.refused(advance(undecided)), Refusal::WrongState);
     world.ok(advance(promoted));
     world.ok(advance(step(&world).expect("the removal")));
-    let voters: Vec<u64> = world
-        .governance()
-        .roster
-        .voters()
-        .map(|it| it.node_id.0)
-        .collect();
+    let voters: Vec<u64> = world.governance().roster.voters().map(|it| it.node_id.0).collect();
     assert_eq!((voters, step(&world)), (vec![1, 3, 4], None));
-    assert!(
-        world.state.authority.intents.contains_key(&waiting),
-        "a step voids no intent"
-    );
+    assert!(world.state.authority.intents.contains_key(&waiting), "a step voids no intent");
 }
 
 #[test]
 fn a_stop_of_everything_halts_a_joining() {
     let mut world = world();
-    let node = RosterNode {
-        joining_optional: Some(JoiningV1 {
-            replaces_optional: None,
-        }),
-        ..fourth_node()
-    };
-    world.make_change(ActionPayload::RosterChange(Box::new(RosterPayload::Join(
-        node,
-    ))));
+    let node = RosterNode { joining_optional: Some(JoiningV1 { replaces_optional: None }), ..fourth_node() };
+    world.make_change(ActionPayload::RosterChange(Box::new(RosterPayload::Join(node))));
     stop(&mut world, &RedScope::Everything);
     let promoted = roster_after_step(&world.governance(), NodeId(4)).expect("the promotion");
-    assert_eq!(
-        world.refused(RawCommand::AdvanceRoster(Box::new(promoted))),
-        Refusal::Frozen
-    );
+    assert_eq!(world.refused(RawCommand::AdvanceRoster(Box::new(promoted))), Refusal::Frozen);
 }
 
 #[test]
@@ -362,10 +247,7 @@ fn an_activation_ends_the_waiting_intents_at_once() {
         let mut world = World::with_proven_stop_path(level);
         let waiting = world.freeze_landing(MAIN, NO_COMMIT, 1);
         world.make_change(revoke(&world, "other"));
-        let is_voided = world
-            .events
-            .iter()
-            .any(|it| matches!(it, Event::Voided(intent, _) if *intent == waiting));
+        let is_voided = world.events.iter().any(|it| matches!(it, Event::Voided(intent, _) if *intent == waiting));
         assert_eq!(is_voided, ends, "level {level}");
     }
 }
@@ -374,42 +256,23 @@ fn an_activation_ends_the_waiting_intents_at_once() {
 fn a_renewal_gives_a_new_budget_and_a_limit_for_each_day() {
     let mut world = world();
     world.land(MAIN, NO_COMMIT, 1);
-    world.make_change(grant_change(GrantPayload::Renew(renewal(
-        &world,
-        2,
-        Some(1),
-    ))));
+    world.make_change(grant_change(GrantPayload::Renew(renewal(&world, 2, Some(1)))));
     assert_eq!(grant_of(&world, "agent").budget, 3);
-    for (today, too_many) in [
-        ("refs/heads/a", "refs/heads/b"),
-        ("refs/heads/c", "refs/heads/d"),
-    ] {
+    for (today, too_many) in [("refs/heads/a", "refs/heads/b"), ("refs/heads/c", "refs/heads/d")] {
         world.land(today, NO_COMMIT, 1);
-        assert_eq!(
-            refused_landing(&mut world, too_many),
-            Refusal::BudgetExceeded
-        );
+        assert_eq!(refused_landing(&mut world, too_many), Refusal::BudgetExceeded);
         world.tick(world.now() + DAY_MS);
         world.ok(world.pulse(world.now()));
     }
-    assert_eq!(
-        refused_landing(&mut world, "refs/heads/e"),
-        Refusal::BudgetExceeded
-    );
+    assert_eq!(refused_landing(&mut world, "refs/heads/e"), Refusal::BudgetExceeded);
 }
 
 #[test]
 fn a_renewal_needs_data_and_another_proposer_than_its_subject() {
     let mut world = world();
     let renew = |it| grant_change(GrantPayload::Renew(it));
-    let without_data = RenewalPayload {
-        dataset_digest: Digest::ZERO,
-        ..renewal(&world, 5, None)
-    };
-    assert_eq!(
-        world.refused_change(renew(without_data)),
-        Refusal::KernelFloor
-    );
+    let without_data = RenewalPayload { dataset_digest: Digest::ZERO, ..renewal(&world, 5, None) };
+    assert_eq!(world.refused_change(renew(without_data)), Refusal::KernelFloor);
     let agent = world.governance_mut().subjects.get_mut(&id("agent"));
     agent.expect("enrolled").scopes.push(id("organism"));
     let proposal = world.change(renew(renewal(&world, 5, None)));
@@ -431,37 +294,17 @@ fn a_person_does_not_approve_the_renewal_of_their_own_client() {
 #[test]
 pub(super) fn restores_a_grant_to_at_most_what_a_reset_has_taken() {
     let mut world = world();
-    world.make_change(grant_change(GrantPayload::Demote(
-        world.grant("agent"),
-        Tier::A2,
-    )));
-    assert_eq!(
-        world.refused_change(restoration(&world, Tier::A3)),
-        Refusal::KernelFloor,
-        "a demotion stays"
-    );
+    world.make_change(grant_change(GrantPayload::Demote(world.grant("agent"), Tier::A2)));
+    assert_eq!(world.refused_change(restoration(&world, Tier::A3)), Refusal::KernelFloor, "a demotion stays");
     stop(&mut world, &RedScope::Everything);
     world.make_change(reset(&[1]));
     assert_eq!(grant_of(&world, "agent").max_tier, Tier::A0);
-    assert_eq!(
-        world.refused_change(restoration(&world, Tier::A3)),
-        Refusal::KernelFloor
-    );
-    world.make_change(grant_change(GrantPayload::Demote(
-        world.grant("agent"),
-        Tier::A1,
-    )));
-    assert_eq!(
-        world.refused_change(restoration(&world, Tier::A2)),
-        Refusal::KernelFloor,
-        "also after the reset"
-    );
+    assert_eq!(world.refused_change(restoration(&world, Tier::A3)), Refusal::KernelFloor);
+    world.make_change(grant_change(GrantPayload::Demote(world.grant("agent"), Tier::A1)));
+    assert_eq!(world.refused_change(restoration(&world, Tier::A2)), Refusal::KernelFloor, "also after the reset");
     world.make_change(restoration(&world, Tier::A1));
     let grant = grant_of(&world, "agent");
-    assert_eq!(
-        (grant.max_tier, grant.restorable_tier_optional),
-        (Tier::A1, None)
-    );
+    assert_eq!((grant.max_tier, grant.restorable_tier_optional), (Tier::A1, None));
 }
 
 #[test]
@@ -469,39 +312,23 @@ pub(super) fn persons_decide_a_landing_only_if_no_grant_reaches_it() {
     let mut world = world();
     let asked = ask(&mut world, MAIN);
     assert_eq!(world.refused(asked), Refusal::WrongVariant);
-    world.make_change(grant_change(GrantPayload::Demote(
-        world.grant("agent"),
-        Tier::A1,
-    )));
+    world.make_change(grant_change(GrantPayload::Demote(world.grant("agent"), Tier::A1)));
     let asked = ask(&mut world, MAIN);
     let intent = world.freeze(asked);
-    assert_eq!(
-        world.intent(intent).required_authority_variant,
-        AuthorityVariant::Human
-    );
+    assert_eq!(world.intent(intent).required_authority_variant, AuthorityVariant::Human);
     let capability = world.decide(intent);
-    assert!(matches!(
-        world.ok(RawCommand::Prepare(intent, capability)),
-        Accepted::Prepared(_)
-    ));
+    assert!(matches!(world.ok(RawCommand::Prepare(intent, capability)), Accepted::Prepared(_)));
     stop(&mut world, &RedScope::Subject(id("agent")));
     let asked = ask(&mut world, "refs/heads/other");
     let intent = world.freeze(asked);
-    assert_eq!(
-        refused_decision(&mut world, intent),
-        Refusal::Frozen,
-        "asking is no way around a RED"
-    );
+    assert_eq!(refused_decision(&mut world, intent), Refusal::Frozen, "asking is no way around a RED");
 }
 
 #[test]
 fn level_8_has_none_of_this() {
     let mut world = World::with_proven_stop_path(MISSION_LEVEL);
     let renew = grant_change(GrantPayload::Renew(renewal(&world, 5, None)));
-    let mut commands = vec![
-        ask(&mut world, MAIN),
-        RawCommand::AdvanceRoster(Box::new(world.governance().roster)),
-    ];
+    let mut commands = vec![ask(&mut world, MAIN), RawCommand::AdvanceRoster(Box::new(world.governance().roster))];
     for change in [admit(&world, |_| ()), renew, restoration(&world, Tier::A3)] {
         commands.push(world.freeze_command(GOVERNOR, "governor", &world.change(change)));
     }

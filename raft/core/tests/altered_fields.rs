@@ -29,8 +29,7 @@ fn kind(command: &RawCommand) -> String {
     let name: String = text.chars().take_while(|c| c.is_alphanumeric()).collect();
     match command {
         RawCommand::FreezeIntent(_, payload) => {
-            let proposal =
-                ProposalV1::from_canonical(&payload.0).expect("an accepted proposal must decode");
+            let proposal = ProposalV1::from_canonical(&payload.0).expect("an accepted proposal must decode");
             format!("{name} {}", proposal.payload.class())
         }
         _ => name,
@@ -41,9 +40,7 @@ fn kind(command: &RawCommand) -> String {
 fn one_of_each() -> Vec<RecordedCommand> {
     let mut seen = BTreeSet::new();
     let recorded_list = recorded_commands().into_iter();
-    recorded_list
-        .filter(|recorded| seen.insert((kind(&recorded.command), parts(&recorded.command).len())))
-        .collect()
+    recorded_list.filter(|recorded| seen.insert((kind(&recorded.command), parts(&recorded.command).len()))).collect()
 }
 
 /// Fields that the signer may choose freely: record, field number, and meaning.
@@ -52,28 +49,16 @@ const FREE_FIELDS: &[(&str, &str, &str)] = &[
     ("boot-claim", "2", "boot: random for each boot"),
     ("boot-claim", "3", "key_epoch: of the verifier's key share"),
     ("causal-envelope", "0", "event_id: another request"),
-    (
-        "causal-envelope",
-        "8",
-        "correlation_id: for the client's own use",
-    ),
+    ("causal-envelope", "8", "correlation_id: for the client's own use"),
     ("causal-envelope", "10", "issued_at: earlier"),
     ("causal-envelope", "11", "expires_at"),
     ("challenge-request", "2", "nonce: chosen by the client"),
     ("clock-reading", "3", "clock_ms: one of several clocks"),
-    (
-        "command",
-        "1.0.14",
-        "attempt_idempotency_key of a stop's attempt",
-    ),
+    ("command", "1.0.14", "attempt_idempotency_key of a stop's attempt"),
     ("command", "1.0.15", "nonce of a stop's attempt"),
     ("effect-claim", "3", "effect_key: chosen by the executor"),
     ("effect-outcome", "3", "outcome: what the executor saw"),
-    (
-        "effect-outcome",
-        "4",
-        "observed_head: what the executor saw",
-    ),
+    ("effect-outcome", "4", "observed_head: what the executor saw"),
     ("effect-outcome", "5", "detail: text"),
     ("rejoin", "2", "incarnation"),
     ("sentinel-verdict", "0", "verdict_id"),
@@ -90,10 +75,7 @@ fn events(recorded: &RecordedCommand, bytes: &[u8]) -> Vec<Event> {
     admit(bytes).map_or_else(
         |_| Vec::new(),
         |command| match decide(&recorded.state.authority, &command) {
-            Outcome {
-                reply: Ok(_),
-                events,
-            } => events,
+            Outcome { reply: Ok(_), events } => events,
             _ => Vec::new(),
         },
     )
@@ -118,20 +100,15 @@ fn refuses_any_change_of_a_field_that_the_signer_may_not_choose() {
                 if is_red && part != Part::WholeCommand {
                     assert!(!events.is_empty(), "a RED at {path} stops nothing");
                 } else if !events.is_empty() {
-                    assert_ne!(
-                        events, honest,
-                        "{name} {path}: the change has no effect on the events"
-                    );
+                    assert_ne!(events, honest, "{name} {path}: the change has no effect on the events");
                     accepted.insert((name, path));
                 }
             }
         }
     }
     accepted.retain(|(name, _)| !FREE_RECORDS.contains(name));
-    let free: BTreeSet<(&str, String)> = FREE_FIELDS
-        .iter()
-        .map(|(name, path, _)| (*name, (*path).to_owned()))
-        .collect();
+    let free: BTreeSet<(&str, String)> =
+        FREE_FIELDS.iter().map(|(name, path, _)| (*name, (*path).to_owned())).collect();
     assert_eq!(accepted, free, "of {attempts} changes");
     assert!(attempts > 2_000, "{attempts}");
 }
@@ -148,12 +125,7 @@ fn refuses_a_command_with_one_empty_record() {
             };
             let reply = decide_bytes(&recorded, &keys.with_part(&recorded.command, part, empty));
             let is_red = matches!(recorded.command, RawCommand::LatchRed(_));
-            assert_eq!(
-                reply.is_ok(),
-                is_red,
-                "{name} of {}",
-                kind(&recorded.command)
-            );
+            assert_eq!(reply.is_ok(), is_red, "{name} of {}", kind(&recorded.command));
         }
     }
 }
@@ -167,10 +139,7 @@ fn refuses_records_signed_as_another_type() {
         for (part, type_name, _) in parts(&recorded.command) {
             let Part::Record(n) = part else { continue };
             for name in TYPES.iter().filter(|name| **name != type_name) {
-                let reply = decide_bytes(
-                    &recorded,
-                    &keys.with_record_type(&recorded.command, n, name),
-                );
+                let reply = decide_bytes(&recorded, &keys.with_record_type(&recorded.command, n, name));
                 assert_eq!(reply, Err(Refusal::BadSignature), "{type_name} as {name}");
                 attempts += 1;
             }
@@ -184,9 +153,7 @@ fn refuses_records_signed_as_another_type() {
 fn refuses_records_for_another_organism_epoch_or_signer() {
     type Change = fn(&mut Envelope);
     let changes: [(&str, Change); 5] = [
-        ("organism", |e| {
-            e.scope.organism_id = OrganismId(digest("x"))
-        }),
+        ("organism", |e| e.scope.organism_id = OrganismId(digest("x"))),
         ("later epoch", |e| e.scope.organism_epoch += 1),
         ("earlier epoch", |e| e.scope.organism_epoch -= 1),
         ("unknown key", |e| e.key = key(77).public_key()),

@@ -8,11 +8,7 @@ use redlatch_types::*;
 use super::world::*;
 
 /// The summary of `payload`, without the line that may show a digest of the whole.
-fn summary_lines(
-    world: &World,
-    intent_digest: IntentDigest,
-    payload: ActionPayload,
-) -> Vec<String> {
+fn summary_lines(world: &World, intent_digest: IntentDigest, payload: ActionPayload) -> Vec<String> {
     let mut intent = world.intent(intent_digest);
     intent.payload = payload;
     let text = summary(&intent, &intent_digest);
@@ -44,10 +40,8 @@ fn a_person_sees_every_rule_of_a_constitution() {
     let amend = |it| ActionPayload::ConstitutionAmend(Box::new(AmendPayload { constitution: it }));
     let mut rules = world.governance().constitution;
     rules.policy_clauses = vec![landing_clause()];
-    rules.relying_parties = vec![RelyingPartyV1 {
-        rp_id: Text::lossy("browser"),
-        origins: vec![Text::lossy("https://browser")],
-    }];
+    rules.relying_parties =
+        vec![RelyingPartyV1 { rp_id: Text::lossy("browser"), origins: vec![Text::lossy("https://browser")] }];
     let changes: [fn(&mut ConstitutionV1); 25] = [
         |c| c.constitution_epoch = c.constitution_epoch.next(),
         |c| c.previous_constitution_digest = digest("other"),
@@ -89,9 +83,7 @@ fn a_person_sees_every_rule_of_a_constitution() {
 fn a_person_sees_every_term_and_the_evidence_of_a_grant() {
     let world = World::new();
     let promotion = PromotionPayload {
-        grant: world.governance().grants[&world.grant("agent")]
-            .grant
-            .clone(),
+        grant: world.governance().grants[&world.grant("agent")].grant.clone(),
         replaces_optional: None,
         dataset_digest: digest("data"),
         rollback_digest: digest("back"),
@@ -169,9 +161,7 @@ fn a_person_sees_whose_key_it_is_and_what_it_may_do() {
     ];
     let enrol = |it| ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(it)));
     check_every_change_is_visible("key", &human_key_record, enrol, &changes);
-    let rotate = |it: HumanKeyV1| {
-        ActionPayload::KeyChange(Box::new(KeyPayload::Rotate(human_key_record.id(), it)))
-    };
+    let rotate = |it: HumanKeyV1| ActionPayload::KeyChange(Box::new(KeyPayload::Rotate(human_key_record.id(), it)));
     check_every_change_is_visible("key", &human_key_record, rotate, &changes);
 }
 
@@ -198,12 +188,7 @@ fn a_person_sees_every_key_of_a_node_and_of_a_verifier() {
         |v| v[3].policy_digest = digest("other"),
         |v| v.truncate(3),
     ];
-    check_every_change_is_visible(
-        "verifiers",
-        &verifiers,
-        ActionPayload::VerifierSetChange,
-        &changes,
-    );
+    check_every_change_is_visible("verifiers", &verifiers, ActionPayload::VerifierSetChange, &changes);
 }
 
 #[test]
@@ -272,11 +257,8 @@ fn the_root_sees_each_build_that_its_act_adds() {
     };
     let act = root_act(&World::new(), |act| {
         act.roster.sentinel.added_builds = vec![digest("a list")];
-        act.added_builds = vec![AddedPinV1 {
-            party: id("sentinel"),
-            earlier: list(&[known]),
-            later: list(&[known, new]),
-        }];
+        act.added_builds =
+            vec![AddedPinV1 { party: id("sentinel"), earlier: list(&[known]), later: list(&[known, new]) }];
     });
     let text = root_act_text(&act);
     assert!(text.contains("more builds for: sentinel"), "{text}");

@@ -11,12 +11,7 @@ use super::world::*;
 
 /// An approval of `challenge`, signed with the authenticator of `signer`, that names the key
 /// `key_id`.
-fn approval_signed_by(
-    world: &World,
-    challenge: ChallengeId,
-    signer: u8,
-    key_id: HumanKeyId,
-) -> HumanApprovalV1 {
+fn approval_signed_by(world: &World, challenge: ChallengeId, signer: u8, key_id: HumanKeyId) -> HumanApprovalV1 {
     let record = &world.state.authority.challenges[&challenge];
     let value = redlatch_journal::webauthn::challenge(
         &world.scope(),
@@ -35,12 +30,7 @@ fn approval_signed_by(
         authenticator_data: Bytes(asserted.authenticator_data),
         client_data_json: Bytes(asserted.client_data_json),
         signature: Bytes(asserted.signature),
-        public_key: Bytes(
-            authenticator
-                .public_key()
-                .expect("the key must be valid")
-                .to_cose(),
-        ),
+        public_key: Bytes(authenticator.public_key().expect("the key must be valid").to_cose()),
     }
 }
 
@@ -56,16 +46,8 @@ fn refuses_an_approval_signed_with_another_key() {
         ("Bob signs with his key", DEPUTY, bobs_key.id()),
         ("Bob signs and names Alice's key", DEPUTY, alices_key.id()),
         ("Alice signs and names Bob's key", OWNER, bobs_key.id()),
-        (
-            "a stranger signs and names Alice's key",
-            stranger,
-            alices_key.id(),
-        ),
-        (
-            "Alice signs and names an unknown key",
-            OWNER,
-            human_key("alice", stranger).id(),
-        ),
+        ("a stranger signs and names Alice's key", stranger, alices_key.id()),
+        ("Alice signs and names an unknown key", OWNER, human_key("alice", stranger).id()),
     ] {
         let approval = approval_signed_by(&world, challenge, signer, key_id);
         let command = world.human_authorization(digest, vec![approval]);
@@ -85,19 +67,13 @@ fn m1_i12_refuses_an_approver_who_was_excluded_after_the_challenge() {
     let command = world.human_authorization(digest, vec![approval]);
     let before = world.state.clone();
     let governance = world.governance_mut();
-    let identity = governance
-        .subjects
-        .get_mut(&id("alice"))
-        .expect("must be enrolled");
+    let identity = governance.subjects.get_mut(&id("alice")).expect("must be enrolled");
     identity.revoked_at_optional = Some(START);
     assert_eq!(world.refused(command.clone()), Refusal::ApproverExcluded);
     // The governor is now a client of Alice.
     world.state = before.clone();
     let governance = world.governance_mut();
-    let identity = governance
-        .subjects
-        .get_mut(&id("governor"))
-        .expect("must be enrolled");
+    let identity = governance.subjects.get_mut(&id("governor")).expect("must be enrolled");
     identity.person_optional = Some(id("alice"));
     assert_eq!(world.refused(command.clone()), Refusal::ApproverExcluded);
     world.state = before;
@@ -109,10 +85,7 @@ fn refuses_approvals_that_are_unsorted_or_repeated() {
     let (mut world, digest) = world_awaiting_approval();
     let (mut alice, mut bob) = (alice(), bob());
     let [one, other] = [&alice, &bob].map(|person| world.challenge(digest, person));
-    let mut approvals = vec![
-        world.approve(one, &mut alice),
-        world.approve(other, &mut bob),
-    ];
+    let mut approvals = vec![world.approve(one, &mut alice), world.approve(other, &mut bob)];
     approvals.sort_by_key(|approval| std::cmp::Reverse(approval.challenge_id));
     let green = world.green_record(digest);
     let command_with = |world: &World, approvals| {
@@ -135,8 +108,7 @@ fn refuses_approvals_that_are_unsorted_or_repeated() {
 fn bounds_the_open_challenges_of_an_intent() {
     let (mut world, digest) = world_awaiting_approval();
     let mut alice = alice();
-    let challenges =
-        (0..limits::CHALLENGES_PER_INTENT_MAX).map(|_| world.challenge(digest, &alice));
+    let challenges = (0..limits::CHALLENGES_PER_INTENT_MAX).map(|_| world.challenge(digest, &alice));
     let first = challenges.collect::<Vec<_>>()[0];
     let one_too_many = world.challenge_command(digest, &alice);
     assert_eq!(world.refused(one_too_many), Refusal::LimitExceeded);
@@ -172,19 +144,11 @@ fn refuses_too_many_approvals_before_checking_them() {
     assert_eq!(world.refused(command), Refusal::BadAssertion);
     for part in 0..3 {
         let mut long = approval.clone();
-        let parts = [
-            &mut long.authenticator_data,
-            &mut long.client_data_json,
-            &mut long.signature,
-        ];
+        let parts = [&mut long.authenticator_data, &mut long.client_data_json, &mut long.signature];
         let [data, client, signature] = parts;
         [data, client, signature][part].0 = vec![b' '; limits::ASSERTION_PART_LEN_MAX + 1];
         let command = world.human_authorization(digest, vec![long]);
-        assert_eq!(
-            world.refused(command),
-            Refusal::LimitExceeded,
-            "part {part}"
-        );
+        assert_eq!(world.refused(command), Refusal::LimitExceeded, "part {part}");
     }
 }
 
@@ -196,11 +160,7 @@ fn refuses_flags_or_a_counter_that_differ_from_the_signed_ones() {
     let challenge = world.challenge(digest, &alice);
     let approval = world.approve(challenge, &mut alice);
     type Change = fn(&mut HumanApprovalV1);
-    let changes: [Change; 3] = [
-        |a| a.user_presence_flags |= 0x08,
-        |a| a.user_presence_flags = 0,
-        |a| a.counter += 1,
-    ];
+    let changes: [Change; 3] = [|a| a.user_presence_flags |= 0x08, |a| a.user_presence_flags = 0, |a| a.counter += 1];
     for change in changes {
         let mut other = approval.clone();
         change(&mut other);
@@ -259,10 +219,7 @@ fn a_repeated_challenge_request_returns_the_first_challenge() {
     assert_eq!((again.reply, again.events), (Ok(first), vec![]));
     assert_eq!(world.state.authority.challenges.len(), 1);
     // A withdrawal removes the challenges of its intent.
-    let payload = WithdrawalV1 {
-        intent_digest: digest,
-        reason: Text::default(),
-    };
+    let payload = WithdrawalV1 { intent_digest: digest, reason: Text::default() };
     let payload = payload.to_canonical();
     let record = world.envelope_record("governor", &payload);
     let envelope = Envelope::seal(world.scope(), &key(GOVERNOR), &record);
@@ -279,19 +236,13 @@ fn m1_i12_m1_l7_refuses_approvers_with_another_role_in_the_intent() {
     let command = world.freeze_command(OWNER, "alice", &proposal);
     let digest = world.freeze(command);
     let governance = world.governance_mut();
-    let identity = governance
-        .subjects
-        .get_mut(&id("alice"))
-        .expect("must be enrolled");
+    let identity = governance.subjects.get_mut(&id("alice")).expect("must be enrolled");
     identity.person_optional = Some(id("carol"));
     let command = world.challenge_command(digest, &alice());
     assert_eq!(world.refused(command), Refusal::ApproverExcluded);
     // The governor acts for Alice, who is promoted.
     let governance = world.governance_mut();
-    let identity = governance
-        .subjects
-        .get_mut(&id("governor"))
-        .expect("must be enrolled");
+    let identity = governance.subjects.get_mut(&id("governor")).expect("must be enrolled");
     identity.person_optional = Some(id("alice"));
     let payload = world.promotion(|p| {
         p.replaces_optional = None;

@@ -6,10 +6,7 @@
 //! A test is `pub(super)` if `planted.rs` runs it again with a planted bug, to prove that it fails
 //! then.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a test that unwraps fails with its reason in sight"
-)]
+#![allow(clippy::unwrap_used, reason = "a test that unwraps fails with its reason in sight")]
 
 use super::world::*;
 use redlatch_types::command::{Authorization, RawCommand};
@@ -27,19 +24,13 @@ fn refuses_a_vote_signed_by_another_key() {
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let mut authorization = world.authorization(digest, &approvals());
     authorization.votes[0].signature.0[3] ^= 1;
-    assert_eq!(
-        world.refused(authorize(authorization)),
-        Refusal::BadSignature
-    );
+    assert_eq!(world.refused(authorize(authorization)), Refusal::BadSignature);
     let (other_verifier, stranger) = (VERIFIERS[1].1, 77);
     for signer in [other_verifier, stranger] {
         let mut authorization = world.authorization(digest, &approvals());
         let vote = VoteV1::from_canonical(&authorization.votes[0].body.0).unwrap();
         authorization.votes[0] = Envelope::seal(world.scope(), &key(signer), &vote);
-        assert_eq!(
-            world.refused(authorize(authorization)),
-            Refusal::Unauthorized
-        );
+        assert_eq!(world.refused(authorize(authorization)), Refusal::Unauthorized);
     }
 }
 
@@ -56,26 +47,15 @@ pub(super) fn needs_three_approvals_from_three_failure_domains() {
     ];
     for verdicts in too_few_approvals {
         let authorization = world.authorization(digest, verdicts);
-        assert_eq!(
-            world.refused(authorize(authorization)),
-            Refusal::InsufficientQuorum
-        );
+        assert_eq!(world.refused(authorize(authorization)), Refusal::InsufficientQuorum);
     }
     // A repeated vote does not count as a third one.
     let authorization = world.authorization(digest, &[(0, Approve), (1, Approve), (1, Approve)]);
-    assert_eq!(
-        world.refused(authorize(authorization)),
-        Refusal::InsufficientQuorum
-    );
+    assert_eq!(world.refused(authorize(authorization)), Refusal::InsufficientQuorum);
     // A dissent counts as a vote and stays in the record.
-    let authorization = world.authorization(
-        digest,
-        &[(0, Approve), (1, Reject), (2, Approve), (3, Approve)],
-    );
+    let authorization = world.authorization(digest, &[(0, Approve), (1, Reject), (2, Approve), (3, Approve)]);
     world.ok(authorize(authorization));
-    let Some(Event::Authorized(body)) = world.events.last() else {
-        panic!("unexpected kind of event or reply")
-    };
+    let Some(Event::Authorized(body)) = world.events.last() else { panic!("unexpected kind of event or reply") };
     assert_eq!(body.votes().len(), 4);
 }
 
@@ -92,10 +72,7 @@ pub(super) fn m1_l1_refuses_approvals_from_two_failure_domains() {
     world.ok(RawCommand::ActivateQuorumKey(confirmations));
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let authorization = world.authorization(digest, &approvals());
-    assert_eq!(
-        world.refused(authorize(authorization)),
-        Refusal::InsufficientIndependence
-    );
+    assert_eq!(world.refused(authorize(authorization)), Refusal::InsufficientIndependence);
     use VoteVerdict::Approve;
     let authorization = world.authorization(digest, &[(0, Approve), (2, Approve), (3, Approve)]);
     world.ok(authorize(authorization));
@@ -133,14 +110,9 @@ fn m1_l1_enforces_the_kernels_floors_even_if_the_constitution_is_below_them() {
 }
 
 /// The same decision, but one verifier has not opened its vote. The decision record names its seal.
-fn with_unopened_vote(
-    world: &World,
-    mut authorization: Authorization,
-    vote: usize,
-) -> Authorization {
+fn with_unopened_vote(world: &World, mut authorization: Authorization, vote: usize) -> Authorization {
     authorization.votes.remove(vote);
-    let mut decision =
-        AgentQuorumDecisionV1::from_canonical(&authorization.decision.body.0).unwrap();
+    let mut decision = AgentQuorumDecisionV1::from_canonical(&authorization.decision.body.0).unwrap();
     decision.signed_votes_dissents.remove(vote);
     decision.unopened_seals = vec![authorization.sheet.seals[vote].clone()];
     authorization.decision = Envelope::seal(world.scope(), &key(GROUP), &decision);
@@ -162,25 +134,17 @@ fn three_opened_approvals_suffice_and_the_record_names_the_unopened_seal() {
     let mut decision = AgentQuorumDecisionV1::from_canonical(&unnamed.decision.body.0).unwrap();
     decision.unopened_seals.clear();
     unnamed.decision = Envelope::seal(world.scope(), &key(GROUP), &decision);
-    assert_eq!(
-        world.refused(authorize(unnamed)),
-        Refusal::CandidateMismatch
-    );
+    assert_eq!(world.refused(authorize(unnamed)), Refusal::CandidateMismatch);
     // Two opened approvals are not enough, whatever the third vote is.
     let authorization = world.authorization(digest, &approvals());
     let authorization = with_unopened_vote(&world, authorization, 1);
-    assert_eq!(
-        world.refused(authorize(authorization)),
-        Refusal::InsufficientQuorum
-    );
+    assert_eq!(world.refused(authorize(authorization)), Refusal::InsufficientQuorum);
 
     let authorization = world.authorization(digest, &votes);
     let seal = authorization.sheet.seals[3].clone();
     let authorization = with_unopened_vote(&world, authorization, 3);
     world.ok(authorize(authorization));
-    let Some(Event::Authorized(body)) = world.events.last() else {
-        panic!("unexpected kind of event or reply")
-    };
+    let Some(Event::Authorized(body)) = world.events.last() else { panic!("unexpected kind of event or reply") };
     let signed = &body.quorum().unwrap().decision;
     let decision = AgentQuorumDecisionV1::from_canonical(&signed.body.0).unwrap();
     assert_eq!(decision.unopened_seals, [seal]);
@@ -192,27 +156,17 @@ fn refuses_a_sheet_with_a_seal_that_no_verifier_can_open() {
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let lines: [fn(&SealSheetV1) -> SealLine; 2] = [
         // A line of an unknown verifier, and a repeated seal.
-        |_| SealLine {
-            verifier_id: id("vz"),
-            seal: other_digest(),
-        },
-        |sheet| SealLine {
-            verifier_id: id("vd"),
-            seal: sheet.seals[0].seal,
-        },
+        |_| SealLine { verifier_id: id("vz"), seal: other_digest() },
+        |sheet| SealLine { verifier_id: id("vd"), seal: sheet.seals[0].seal },
     ];
     for line in lines {
         let mut authorization = world.authorization(digest, &approvals());
         authorization.sheet.seals.push(line(&authorization.sheet));
-        let mut decision =
-            AgentQuorumDecisionV1::from_canonical(&authorization.decision.body.0).unwrap();
+        let mut decision = AgentQuorumDecisionV1::from_canonical(&authorization.decision.body.0).unwrap();
         decision.unopened_seals = authorization.sheet.seals[3..].to_vec();
         decision.seal_sheet_digest = authorization.sheet.digest();
         authorization.decision = Envelope::seal(world.scope(), &key(GROUP), &decision);
-        assert_eq!(
-            world.refused(authorize(authorization)),
-            Refusal::InsufficientQuorum
-        );
+        assert_eq!(world.refused(authorize(authorization)), Refusal::InsufficientQuorum);
     }
 }
 
@@ -222,22 +176,13 @@ pub(super) fn only_votes_of_the_sheet_count() {
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let mut missing_line = world.authorization(digest, &approvals());
     missing_line.sheet.seals.remove(0);
-    assert_eq!(
-        world.refused(authorize(missing_line)),
-        Refusal::InsufficientQuorum
-    );
+    assert_eq!(world.refused(authorize(missing_line)), Refusal::InsufficientQuorum);
     let mut other_seal = world.authorization(digest, &approvals());
     other_seal.sheet.seals[0].seal = other_digest();
-    assert_eq!(
-        world.refused(authorize(other_seal)),
-        Refusal::InsufficientQuorum
-    );
+    assert_eq!(world.refused(authorize(other_seal)), Refusal::InsufficientQuorum);
     let mut unsorted = world.authorization(digest, &approvals());
     unsorted.sheet.seals.reverse();
-    assert_eq!(
-        world.refused(authorize(unsorted)),
-        Refusal::InsufficientQuorum
-    );
+    assert_eq!(world.refused(authorize(unsorted)), Refusal::InsufficientQuorum);
 }
 
 fn other_digest() -> Digest {
@@ -251,19 +196,13 @@ fn votes_for_another_intent_or_epoch_do_not_count() {
     let other = world.freeze_landing("refs/heads/side", NO_COMMIT, 8);
     type Case = (Refusal, fn(&mut VoteV1, IntentDigest));
     let cases: &[Case] = &[
-        (Refusal::InsufficientQuorum, |v, other| {
-            v.intent_digest = other
-        }),
+        (Refusal::InsufficientQuorum, |v, other| v.intent_digest = other),
         (Refusal::StaleRoster, |v, _| v.roster_epoch = RosterEpoch(2)),
-        (Refusal::StaleRoster, |v, _| {
-            v.quorum_key_epoch = KeyEpoch(2)
-        }),
+        (Refusal::StaleRoster, |v, _| v.quorum_key_epoch = KeyEpoch(2)),
     ];
     for (expected, change) in cases {
         let green = world.green_record(digest);
-        let mut votes: Vec<_> = (0..3)
-            .map(|v| world.vote(digest, v, VoteVerdict::Approve))
-            .collect();
+        let mut votes: Vec<_> = (0..3).map(|v| world.vote(digest, v, VoteVerdict::Approve)).collect();
         change(&mut votes[0], other);
         let authorization = world.authorization_with_votes(digest, green, votes);
         assert_eq!(world.refused(authorize(authorization)), *expected);
@@ -287,23 +226,16 @@ pub(super) fn the_decision_must_be_the_one_that_follows_from_the_votes() {
     ];
     for change in changes {
         let mut authorization = world.authorization(digest, &approvals());
-        let mut decision =
-            AgentQuorumDecisionV1::from_canonical(&authorization.decision.body.0).unwrap();
+        let mut decision = AgentQuorumDecisionV1::from_canonical(&authorization.decision.body.0).unwrap();
         change(&mut decision);
         authorization.decision = Envelope::seal(world.scope(), &key(GROUP), &decision);
-        assert_eq!(
-            world.refused(authorize(authorization)),
-            Refusal::CandidateMismatch
-        );
+        assert_eq!(world.refused(authorize(authorization)), Refusal::CandidateMismatch);
     }
     // The correct decision, signed with a single verifier's key and not with the group key.
     let mut authorization = world.authorization(digest, &approvals());
     let decision = AgentQuorumDecisionV1::from_canonical(&authorization.decision.body.0).unwrap();
     authorization.decision = Envelope::seal(world.scope(), &key(VERIFIERS[0].1), &decision);
-    assert_eq!(
-        world.refused(authorize(authorization)),
-        Refusal::InsufficientQuorum
-    );
+    assert_eq!(world.refused(authorize(authorization)), Refusal::InsufficientQuorum);
 }
 
 /// The group signature does not show who signed. So the record must name three distinct signers,
@@ -326,14 +258,10 @@ fn refuses_a_decision_unless_its_three_signers_approved() {
         vec![a.clone(), b.clone(), c.clone(), dissenter],
     ] {
         let mut authorization = world.authorization(digest, &votes);
-        let mut decision =
-            AgentQuorumDecisionV1::from_canonical(&authorization.decision.body.0).unwrap();
+        let mut decision = AgentQuorumDecisionV1::from_canonical(&authorization.decision.body.0).unwrap();
         decision.signers = signers;
         authorization.decision = Envelope::seal(world.scope(), &key(GROUP), &decision);
-        assert_eq!(
-            world.refused(authorize(authorization)),
-            Refusal::InsufficientQuorum
-        );
+        assert_eq!(world.refused(authorize(authorization)), Refusal::InsufficientQuorum);
     }
     let authorization = world.authorization(digest, &votes);
     world.ok(authorize(authorization));
@@ -346,33 +274,17 @@ pub(super) fn m1_i22_without_a_valid_current_green_nothing_is_decided() {
     type Case = (Refusal, fn(&mut SentinelVerdictV1));
     let cases: &[Case] = &[
         (Refusal::SentinelRequired, |v| v.verdict = Verdict::Withheld),
-        (Refusal::SentinelRequired, |v| {
-            v.intent_digest = IntentDigest(other_digest())
-        }),
-        (Refusal::SentinelRequired, |v| {
-            v.intent_core_ref = IntentDigest(other_digest())
-        }),
-        (Refusal::SentinelRequired, |v| {
-            v.intent_canonicalization_version = 2
-        }),
+        (Refusal::SentinelRequired, |v| v.intent_digest = IntentDigest(other_digest())),
+        (Refusal::SentinelRequired, |v| v.intent_core_ref = IntentDigest(other_digest())),
+        (Refusal::SentinelRequired, |v| v.intent_canonicalization_version = 2),
         (Refusal::SentinelRequired, |v| {
             v.sentinel_identity_key_binary_policy_digest = other_digest();
         }),
-        (Refusal::SentinelRequired, |v| {
-            v.metric_evidence_rollback_digest = other_digest()
-        }),
-        (Refusal::SentinelRequired, |v| {
-            v.risk_scope_digest = other_digest()
-        }),
-        (Refusal::SentinelRequired, |v| {
-            v.candidate_digest_optional = None
-        }),
-        (Refusal::SentinelRequired, |v| {
-            v.constitution_epoch = ConstitutionEpoch(2)
-        }),
-        (Refusal::SentinelRequired, |v| {
-            v.autonomy_epoch = AutonomyEpoch(1)
-        }),
+        (Refusal::SentinelRequired, |v| v.metric_evidence_rollback_digest = other_digest()),
+        (Refusal::SentinelRequired, |v| v.risk_scope_digest = other_digest()),
+        (Refusal::SentinelRequired, |v| v.candidate_digest_optional = None),
+        (Refusal::SentinelRequired, |v| v.constitution_epoch = ConstitutionEpoch(2)),
+        (Refusal::SentinelRequired, |v| v.autonomy_epoch = AutonomyEpoch(1)),
         (Refusal::SentinelRequired, |v| v.issued_at = START - 1),
         (Refusal::TimeStale, |v| v.issued_at += 1),
         (Refusal::TimeStale, |v| v.expires_at += 11 * MINUTE),
@@ -381,23 +293,14 @@ pub(super) fn m1_i22_without_a_valid_current_green_nothing_is_decided() {
     for (i, (expected, change)) in cases.iter().enumerate() {
         let mut green = world.green_record(digest);
         change(&mut green);
-        let votes = (0..3)
-            .map(|v| world.vote(digest, v, VoteVerdict::Approve))
-            .collect();
+        let votes = (0..3).map(|v| world.vote(digest, v, VoteVerdict::Approve)).collect();
         let authorization = world.authorization_with_votes(digest, green, votes);
-        assert_eq!(
-            world.refused(authorize(authorization)),
-            *expected,
-            "case {i}"
-        );
+        assert_eq!(world.refused(authorize(authorization)), *expected, "case {i}");
     }
     let mut authorization = world.authorization(digest, &approvals());
     let verdict = SentinelVerdictV1::from_canonical(&authorization.green.body.0).unwrap();
     authorization.green = Envelope::seal(world.scope(), &key(ACTUATOR), &verdict);
-    assert_eq!(
-        world.refused(authorize(authorization)),
-        Refusal::SentinelRequired
-    );
+    assert_eq!(world.refused(authorize(authorization)), Refusal::SentinelRequired);
 }
 
 #[test]
@@ -428,10 +331,7 @@ fn m1_i25_a_human_gated_intent_is_not_decided_by_the_quorum() {
     world.ok(RawCommand::ActivateQuorumKey(confirmations));
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let authorization = world.authorization(digest, &approvals());
-    assert_eq!(
-        world.refused(authorize(authorization)),
-        Refusal::WrongVariant
-    );
+    assert_eq!(world.refused(authorize(authorization)), Refusal::WrongVariant);
 }
 
 #[test]
@@ -456,10 +356,7 @@ fn m1_i12_refuses_votes_from_parties_to_the_intent() {
     let live = world.state.authority.intents.get_mut(&digest).unwrap();
     live.intent.promotion_target_subject_id_optional = Some(id("va"));
     let authorization = world.authorization(digest, &approvals());
-    assert_eq!(
-        world.refused(authorize(authorization)),
-        Refusal::SelfAuthorization
-    );
+    assert_eq!(world.refused(authorize(authorization)), Refusal::SelfAuthorization);
 }
 
 #[test]
@@ -467,13 +364,9 @@ fn counts_a_repeated_vote_once() {
     use VoteVerdict::Approve;
     let mut world = World::new();
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
-    let mut authorization =
-        world.authorization(digest, &[(0, Approve), (1, Approve), (2, Approve)]);
+    let mut authorization = world.authorization(digest, &[(0, Approve), (1, Approve), (2, Approve)]);
     authorization.votes[2] = authorization.votes[1].clone();
-    assert_eq!(
-        world.refused(authorize(authorization)),
-        Refusal::InsufficientQuorum
-    );
+    assert_eq!(world.refused(authorize(authorization)), Refusal::InsufficientQuorum);
 }
 
 #[test]
@@ -482,27 +375,18 @@ fn refuses_a_sheet_or_vote_for_another_intent_or_epoch() {
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let mut authorization = world.authorization(digest, &approvals());
     authorization.sheet.intent_digest = IntentDigest(other_digest());
-    assert_eq!(
-        world.refused(authorize(authorization)),
-        Refusal::InsufficientQuorum
-    );
+    assert_eq!(world.refused(authorize(authorization)), Refusal::InsufficientQuorum);
     // A vote and a decision of another organism epoch.
     let mut scope = world.scope();
     scope.organism_epoch = 2;
     let mut authorization = world.authorization(digest, &approvals());
     let vote = VoteV1::from_canonical(&authorization.votes[0].body.0).unwrap();
     authorization.votes[0] = Envelope::seal(scope, &key(VERIFIERS[0].1), &vote);
-    assert_eq!(
-        world.refused(authorize(authorization)),
-        Refusal::WrongOrganism
-    );
+    assert_eq!(world.refused(authorize(authorization)), Refusal::WrongOrganism);
     let mut authorization = world.authorization(digest, &approvals());
     let decision = AgentQuorumDecisionV1::from_canonical(&authorization.decision.body.0).unwrap();
     authorization.decision = Envelope::seal(scope, &key(GROUP), &decision);
-    assert_eq!(
-        world.refused(authorize(authorization)),
-        Refusal::WrongOrganism
-    );
+    assert_eq!(world.refused(authorize(authorization)), Refusal::WrongOrganism);
 }
 
 #[test]
@@ -510,9 +394,7 @@ pub(super) fn m1_l16_a_quorum_decision_is_labelled_quorum_ratified() {
     let mut world = World::new();
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     world.authorize(digest);
-    let Some(Event::Authorized(body)) = world.events.last() else {
-        panic!("unexpected kind of event or reply")
-    };
+    let Some(Event::Authorized(body)) = world.events.last() else { panic!("unexpected kind of event or reply") };
     assert_eq!(body.decision.label, RatificationLabel::QuorumRatified);
     assert_eq!(body.decision.authority_kind, AuthorityVariant::AgentQuorum);
 }

@@ -4,10 +4,7 @@
 //! A test is `pub(super)` if `planted.rs` runs it again with a planted bug, to prove that it fails
 //! then.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a test that unwraps fails with its reason in sight"
-)]
+#![allow(clippy::unwrap_used, reason = "a test that unwraps fails with its reason in sight")]
 
 use super::world::*;
 use redlatch_journal::authority::{Authority, IntentStage};
@@ -37,10 +34,7 @@ fn refuses_an_envelope_that_contradicts_its_payload() {
         |e| e.store_version_optional = Some(0),
         |e| {
             let land = LandPayload {
-                resource: GitRef {
-                    repository: id("repo"),
-                    reference: Text::new(MAIN).unwrap(),
-                },
+                resource: GitRef { repository: id("repo"), reference: Text::new(MAIN).unwrap() },
                 old: Bytes::default(),
                 new: Bytes(vec![7; 20]),
             };
@@ -48,11 +42,7 @@ fn refuses_an_envelope_that_contradicts_its_payload() {
         },
     ];
     for (index, change) in agreeing.into_iter().enumerate() {
-        assert_eq!(
-            freeze_with_envelope(change),
-            Ok(()),
-            "agreeing field {index}"
-        );
+        assert_eq!(freeze_with_envelope(change), Ok(()), "agreeing field {index}");
     }
     let contradicting: [Change; 4] = [
         |e| e.mission_id_optional = Some(id("another")),
@@ -62,11 +52,7 @@ fn refuses_an_envelope_that_contradicts_its_payload() {
     ];
     for (index, change) in contradicting.into_iter().enumerate() {
         let outcome = freeze_with_envelope(change);
-        assert_eq!(
-            outcome,
-            Err(Refusal::CandidateMismatch),
-            "contradicting field {index}"
-        );
+        assert_eq!(outcome, Err(Refusal::CandidateMismatch), "contradicting field {index}");
     }
 }
 
@@ -81,11 +67,7 @@ fn refuses_envelope_fields_that_the_journal_cannot_compare() {
     ];
     for (index, change) in incomparable.into_iter().enumerate() {
         let outcome = freeze_with_envelope(change);
-        assert_eq!(
-            outcome,
-            Err(Refusal::NotSupported),
-            "incomparable field {index}"
-        );
+        assert_eq!(outcome, Err(Refusal::NotSupported), "incomparable field {index}");
     }
 }
 
@@ -110,16 +92,10 @@ fn m1_l8_prepare_compares_the_capability_with_intent_decision_and_grant() {
         world.authorize(intent);
         let state: &mut Authority = &mut world.state.authority;
         let live = state.intents.get_mut(&intent).unwrap();
-        let IntentStage::Authorized(permit) = &mut live.stage else {
-            panic!("{:?}", live.stage)
-        };
+        let IntentStage::Authorized(permit) = &mut live.stage else { panic!("{:?}", live.stage) };
         change(&mut permit.capability);
         let id = permit.capability.id();
-        assert_eq!(
-            world.refused(RawCommand::Prepare(intent, id)),
-            Refusal::Unauthorized,
-            "change {index}"
-        );
+        assert_eq!(world.refused(RawCommand::Prepare(intent, id)), Refusal::Unauthorized, "change {index}");
     }
 }
 
@@ -147,11 +123,7 @@ fn m1_i27_commit_compares_the_stored_transaction_with_the_intent() {
         let id = world.prepare(intent);
         let stored = world.state.authority.transactions.get_mut(&id).unwrap();
         change(&mut stored.transaction);
-        assert_eq!(
-            world.refused(RawCommand::Commit(id)),
-            Refusal::EpochFenced,
-            "change {index}"
-        );
+        assert_eq!(world.refused(RawCommand::Commit(id)), Refusal::EpochFenced, "change {index}");
     }
 }
 
@@ -164,18 +136,9 @@ fn assert_repeats(capability: &SafetyCapabilityV1, attempt: &SafetyActionIntentV
     assert_eq!(c.safety_intent_canonicalization_version, version);
     assert_eq!(c.sentinel_red_verdict_digest, a.sentinel_red_verdict_digest);
     assert_eq!(c.expected_constitution_epoch, a.expected_constitution_epoch);
-    assert_eq!(
-        c.affected_grants_scope_digest,
-        a.affected_grants_scope_digest
-    );
-    assert_eq!(
-        c.allowed_negative_actions_digest,
-        a.allowed_negative_actions_digest
-    );
-    assert_eq!(
-        c.rollback_candidate_plan_digest_optional,
-        a.rollback_candidate_plan_digest_optional
-    );
+    assert_eq!(c.affected_grants_scope_digest, a.affected_grants_scope_digest);
+    assert_eq!(c.allowed_negative_actions_digest, a.allowed_negative_actions_digest);
+    assert_eq!(c.rollback_candidate_plan_digest_optional, a.rollback_candidate_plan_digest_optional);
 }
 
 #[test]
@@ -197,11 +160,7 @@ fn m1_i31_a_safety_capability_repeats_its_attempt_field_by_field() {
         assert_repeats(&capability, &attempt);
         change(&mut capability);
         let sealed = Envelope::seal(world.scope(), &key(ACTUATOR), &capability);
-        assert_eq!(
-            world.refused(RawCommand::PrepareSafety(sealed)),
-            Refusal::MandateMismatch,
-            "change {index}"
-        );
+        assert_eq!(world.refused(RawCommand::PrepareSafety(sealed)), Refusal::MandateMismatch, "change {index}");
     }
 }
 
@@ -227,10 +186,7 @@ pub(super) fn m1_i29_a_stop_forbids_a_positive_decision_and_publishes_a_stopped_
     assert!(marker.positive_authority_decision_forbidden);
     assert_eq!(marker.transaction_variant, TransactionVariant::SafetyKernel);
     assert_eq!(marker.safety_capability_id, capability.id());
-    assert_eq!(
-        marker.authorization_snapshot.autonomy_epoch,
-        before.autonomy_epoch
-    );
+    assert_eq!(marker.authorization_snapshot.autonomy_epoch, before.autonomy_epoch);
     let after = world.state.authority.governance.clone().unwrap().epoch;
     assert_eq!(after.safety_state, SafetyState::Stopped);
     assert_eq!(after.effective_at, marker.committed_at);
@@ -246,9 +202,6 @@ pub(super) fn m1_i29_a_stop_forbids_a_positive_decision_and_publishes_a_stopped_
     for (index, change) in invalid.into_iter().enumerate() {
         let mut changed = marker.clone();
         change(&mut changed);
-        assert!(
-            !changed.is_sound(),
-            "change {index} must make the marker invalid"
-        );
+        assert!(!changed.is_sound(), "change {index} must make the marker invalid");
     }
 }

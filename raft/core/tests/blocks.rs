@@ -12,20 +12,13 @@ const INSIDE: &str = "pay/card.rs";
 const OUTSIDE: &str = "payroll.rs";
 
 fn audit() -> CheckV1 {
-    CheckV1 {
-        name: id("audit"),
-        defining_paths: vec![Text::lossy("audit.sh")],
-        ..unit_check()
-    }
+    CheckV1 { name: id("audit"), defining_paths: vec![Text::lossy("audit.sh")], ..unit_check() }
 }
 
 fn block() -> BlockV1 {
     BlockV1 {
         name: id("pay"),
-        branch: GitRef {
-            repository: id("repo"),
-            reference: Text::lossy(MAIN),
-        },
+        branch: GitRef { repository: id("repo"), reference: Text::lossy(MAIN) },
         paths: vec![Text::lossy("pay")],
         checks: vec![audit()],
         boundary_version: 1,
@@ -59,13 +52,7 @@ fn world() -> World {
 }
 
 /// Requests a check. Returns the passed receipt for a commit that changes `path`, after `change` has altered it.
-fn receipt(
-    world: &mut World,
-    land: &LandPayload,
-    check: &CheckV1,
-    path: &str,
-    change: fn(&mut CheckedV1),
-) -> Envelope {
+fn receipt(world: &mut World, land: &LandPayload, check: &CheckV1, path: &str, change: fn(&mut CheckedV1)) -> Envelope {
     let request = CheckRequestV1 {
         land: land.clone(),
         base_optional: None,
@@ -74,10 +61,7 @@ fn receipt(
     };
     let payload = request.to_canonical();
     let record = world.envelope_record("agent", &payload);
-    world.ok(RawCommand::RequestCheck(
-        Envelope::seal(world.scope(), &key(AGENT), &record),
-        Bytes(payload),
-    ));
+    world.ok(RawCommand::RequestCheck(Envelope::seal(world.scope(), &key(AGENT), &record), Bytes(payload)));
     let constitution = world.governance().constitution;
     let mut checked = CheckedV1 {
         definition_digest: check.digest(),
@@ -85,10 +69,7 @@ fn receipt(
         is_redefined: false,
         old_tests_optional: None,
         request_id: world.state.authority.checks[&request.job_id()].request_id,
-        blocks: constitution
-            .ratified_blocks(&check.repository)
-            .map(|it| it.resolve(&[path.to_owned()], ""))
-            .collect(),
+        blocks: constitution.ratified_blocks(&check.repository).map(|it| it.resolve(&[path.to_owned()], "")).collect(),
     };
     change(&mut checked);
     gate_receipt(
@@ -135,11 +116,7 @@ pub(crate) fn a_landing_that_touches_a_block_needs_its_checks() {
     let outside = landing(&mut world, (7, 1), OUTSIDE, &[unit_check()]);
     let intent = freeze(&mut world, &outside).unwrap();
     assert_eq!(world.intent(intent).blocks, []);
-    for (commit, path, check) in [
-        (2, INSIDE, unit_check()),
-        (3, "audit.sh", unit_check()),
-        (4, INSIDE, audit()),
-    ] {
+    for (commit, path, check) in [(2, INSIDE, unit_check()), (3, "audit.sh", unit_check()), (4, INSIDE, audit())] {
         let proposal = landing(&mut world, (7, commit), path, &[check]);
         assert_eq!(freeze(&mut world, &proposal), Err(Refusal::CheckMissing));
     }
@@ -147,9 +124,7 @@ pub(crate) fn a_landing_that_touches_a_block_needs_its_checks() {
     let proposal = landing(&mut world, (7, 5), INSIDE, &[unit_check(), audit()]);
     let intent = freeze(&mut world, &proposal).unwrap();
     world.commit(intent);
-    let Some(event::Event::Committed(marker)) = world.events.last() else {
-        panic!("no marker")
-    };
+    let Some(event::Event::Committed(marker)) = world.events.last() else { panic!("no marker") };
     let BlockReceiptV1 { scope, checks } = &marker.blocks[0];
     assert_eq!(*scope, block().resolve(&[INSIDE.to_owned()], ""));
     assert!(checks[0].0 == audit().name && proposal.evidence.contains(&checks[0].1));
@@ -162,9 +137,7 @@ fn without_a_receipt_every_block_counts_as_touched() {
     proposal.waived_checks = vec![id("unit")];
     assert_eq!(freeze(&mut world, &proposal), Err(Refusal::CheckMissing));
     proposal.waived_checks.insert(0, id("audit"));
-    let intent = freeze(&mut world, &proposal)
-        .map(|it| world.intent(it))
-        .unwrap();
+    let intent = freeze(&mut world, &proposal).map(|it| world.intent(it)).unwrap();
     assert_eq!(intent.required_authority_variant, AuthorityVariant::Human);
     assert_eq!(intent.blocks[0].checks, []);
 }
@@ -177,19 +150,10 @@ pub(crate) fn a_changed_block_makes_open_candidates_stale() {
         let intent = freeze(&mut world, &proposal).unwrap();
         let transaction = world.prepare(intent);
         world.make_change(change);
-        assert_eq!(
-            world.refused(RawCommand::Commit(transaction)),
-            Refusal::StaleScope
-        );
+        assert_eq!(world.refused(RawCommand::Commit(transaction)), Refusal::StaleScope);
         assert_eq!(freeze(&mut world, &proposal), Err(Refusal::StaleScope));
-        let with_old_receipt = ProposalV1 {
-            evidence: proposal.evidence,
-            ..landing(&mut world, (7, 1), OUTSIDE, &[])
-        };
-        assert_eq!(
-            freeze(&mut world, &with_old_receipt),
-            Err(Refusal::CheckMissing)
-        );
+        let with_old_receipt = ProposalV1 { evidence: proposal.evidence, ..landing(&mut world, (7, 1), OUTSIDE, &[]) };
+        assert_eq!(freeze(&mut world, &with_old_receipt), Err(Refusal::CheckMissing));
     }
 }
 
@@ -197,29 +161,18 @@ pub(crate) fn a_changed_block_makes_open_candidates_stale() {
 fn receipts_and_envelopes_name_the_blocks_in_force() {
     let mut world = world();
     let moved = world.moved(MAIN, 7, 1);
-    let changes: [fn(&mut CheckedV1); 2] = [
-        |it| it.blocks.clear(),
-        |it| it.blocks[0].contract_version += 1,
-    ];
+    let changes: [fn(&mut CheckedV1); 2] = [|it| it.blocks.clear(), |it| it.blocks[0].contract_version += 1];
     for change in changes {
         let receipt = receipt(&mut world, &moved, &unit_check(), OUTSIDE, change);
-        assert_eq!(
-            world.refused(RawCommand::ReportCheck(receipt)),
-            Refusal::StaleScope
-        );
+        assert_eq!(world.refused(RawCommand::ReportCheck(receipt)), Refusal::StaleScope);
     }
     let proposal = landing(&mut world, (7, 1), OUTSIDE, &[unit_check()]);
-    for (named, refusal) in [
-        (digest("other"), Some(Refusal::CandidateMismatch)),
-        (proposal.block_id().unwrap(), None),
-    ] {
+    for (named, refusal) in [(digest("other"), Some(Refusal::CandidateMismatch)), (proposal.block_id().unwrap(), None)]
+    {
         let payload = proposal.to_canonical();
         let mut record = world.envelope_record("agent", &payload);
         record.block_id_optional = Some(named);
-        let command = RawCommand::FreezeIntent(
-            Envelope::seal(world.scope(), &key(AGENT), &record),
-            Bytes(payload),
-        );
+        let command = RawCommand::FreezeIntent(Envelope::seal(world.scope(), &key(AGENT), &record), Bytes(payload));
         assert_eq!(world.apply(command).reply.err(), refusal);
     }
 }
@@ -227,13 +180,7 @@ fn receipts_and_envelopes_name_the_blocks_in_force() {
 #[test]
 pub(crate) fn a_receipt_is_fresh_until_its_files_or_versions_change() {
     let mut world = world();
-    let fresh = |world: &World| {
-        world
-            .state
-            .authority
-            .fresh_block_receipts(block().branch.id())
-            .count()
-    };
+    let fresh = |world: &World| world.state.authority.fresh_block_receipts(block().branch.id()).count();
     land(&mut world, (7, 1), INSIDE);
     land(&mut world, (1, 2), OUTSIDE);
     assert_eq!(fresh(&world), 1);
@@ -245,10 +192,7 @@ pub(crate) fn a_receipt_is_fresh_until_its_files_or_versions_change() {
     world.make_change(new_contract());
     assert_eq!(fresh(&world), 0);
     assert_eq!(
-        decide_again(&world.leaves)
-            .expect("replayed")
-            .authority
-            .block_receipts,
+        decide_again(&world.leaves).expect("replayed").authority.block_receipts,
         world.state.authority.block_receipts
     );
 }
@@ -256,30 +200,16 @@ pub(crate) fn a_receipt_is_fresh_until_its_files_or_versions_change() {
 #[test]
 pub(crate) fn only_persons_change_blocks_and_each_must_be_valid() {
     let mut world = world();
-    let with_grant = ProposalV1 {
-        applicable_grant_id: Some(world.grant("agent")),
-        ..world.change(archive())
-    };
+    let with_grant = ProposalV1 { applicable_grant_id: Some(world.grant("agent")), ..world.change(archive()) };
     assert_eq!(freeze(&mut world, &with_grant), Err(Refusal::WrongVariant));
     for (change, refusal) in [
-        (
-            world.amendment(|it| it.blocks.clear()),
-            Refusal::KernelFloor,
-        ),
-        (
-            ratify(|it| it.paths[0] = Text::lossy("../a")),
-            Refusal::KernelFloor,
-        ),
+        (world.amendment(|it| it.blocks.clear()), Refusal::KernelFloor),
+        (ratify(|it| it.paths[0] = Text::lossy("../a")), Refusal::KernelFloor),
         (ratify(|it| it.checks.clear()), Refusal::KernelFloor),
-        (
-            ratify(|it| it.name = id("same-check")),
-            Refusal::KernelFloor,
-        ),
+        (ratify(|it| it.name = id("same-check")), Refusal::KernelFloor),
         (ratify(|_| {}), Refusal::WrongState),
         (
-            ratify(|it| {
-                (it.paths, it.boundary_version) = (vec![Text::lossy(&"a".repeat(1_024)); 64], 2)
-            }),
+            ratify(|it| (it.paths, it.boundary_version) = (vec![Text::lossy(&"a".repeat(1_024)); 64], 2)),
             Refusal::LimitExceeded,
         ),
     ] {
@@ -296,26 +226,17 @@ pub(crate) fn only_persons_change_blocks_and_each_must_be_valid() {
 #[test]
 fn below_their_level_blocks_leave_no_leaf() {
     let mut world = World::with_runner(MISSION_LEVEL);
-    for change in [
-        ratify(|_| {}),
-        archive(),
-        world.amendment(|it| it.blocks = vec![block()]),
-    ] {
+    for change in [ratify(|_| {}), archive(), world.amendment(|it| it.blocks = vec![block()])] {
         let command = world.freeze_command(AGENT, "agent", &world.change(change));
         let outcome = world.apply(command);
-        assert_eq!(
-            (outcome.reply, outcome.events),
-            (Err(Refusal::FeatureLevel), Vec::new())
-        );
+        assert_eq!((outcome.reply, outcome.events), (Err(Refusal::FeatureLevel), Vec::new()));
     }
 }
 
 #[test]
 fn the_resolution_hash_covers_the_files_of_the_block_and_no_others() {
     let hash = |inside: &str, outside: &str| {
-        block()
-            .resolve(&[], &format!("{inside}\t{INSIDE}\0{outside}\t{OUTSIDE}\0"))
-            .resolution_hash
+        block().resolve(&[], &format!("{inside}\t{INSIDE}\0{outside}\t{OUTSIDE}\0")).resolution_hash
     };
     assert_eq!(hash("blob 1", "blob 2"), hash("blob 1", "blob 3"));
     assert_ne!(hash("blob 1", "blob 2"), hash("blob 3", "blob 2"));
@@ -325,17 +246,9 @@ fn the_resolution_hash_covers_the_files_of_the_block_and_no_others() {
 fn a_run_ends_when_a_block_changes_and_its_gate_waits_for_the_checks_of_the_block() {
     let mut world = World::with_work(work_contract(|_| {}));
     world.run_until(RunPhase::MergeWait);
-    let ended = MissionChange::Run(
-        world.last_run().id,
-        RunChange::Ended(RunEnd::StaleScope, None),
-    );
+    let ended = MissionChange::Run(world.last_run().id, RunChange::Ended(RunEnd::StaleScope, None));
     world.make_change(ratify(|_| {}));
-    assert!(
-        world
-            .events
-            .iter()
-            .any(|it| matches!(it, event::Event::Mission(it) if it.change == ended))
-    );
+    assert!(world.events.iter().any(|it| matches!(it, event::Event::Mission(it) if it.change == ended)));
 
     for path in [INSIDE, OUTSIDE] {
         world.run_until(RunPhase::Gate);

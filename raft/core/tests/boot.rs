@@ -47,10 +47,7 @@ fn a_repeated_boot_claim_is_accepted_without_a_new_leaf() {
 #[test]
 fn accepts_one_boot_for_each_verifier_and_tick() {
     let mut world = World::at_level(FEATURE_LEVEL);
-    let (first, second) = (
-        world.boot(FIRST_VERIFIER_KEY, 1, "1"),
-        world.boot(FIRST_VERIFIER_KEY, 2, "2"),
-    );
+    let (first, second) = (world.boot(FIRST_VERIFIER_KEY, 1, "1"), world.boot(FIRST_VERIFIER_KEY, 2, "2"));
     world.ok(first);
     assert_eq!(world.refused(second.clone()), Refusal::TooEarly);
     tick_one_second(&mut world);

@@ -35,10 +35,7 @@ fn try_freeze(world: &mut World, n: u8, subject: &str) -> Result<Accepted, Refus
 fn limits_the_open_intents_of_each_subject() {
     let mut world = World::new();
     add_intent_copies(&mut world, limits::INTENTS_OPEN_PER_SUBJECT_MAX - 1, |_| {});
-    assert!(
-        try_freeze(&mut world, AGENT, "agent").is_ok(),
-        "the last free place must be usable"
-    );
+    assert!(try_freeze(&mut world, AGENT, "agent").is_ok(), "the last free place must be usable");
     let one_too_many = try_freeze(&mut world, AGENT, "agent");
     assert_eq!(one_too_many, Err(Refusal::LimitExceeded));
     assert!(try_freeze(&mut world, OTHER_AGENT, "other").is_ok());
@@ -47,9 +44,7 @@ fn limits_the_open_intents_of_each_subject() {
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 9);
     let id = world.prepare(digest);
     let copies = limits::INTENTS_OPEN_PER_SUBJECT_MAX;
-    add_intent_copies(&mut world, copies, |i| {
-        i.stage = IntentStage::InTransaction(id)
-    });
+    add_intent_copies(&mut world, copies, |i| i.stage = IntentStage::InTransaction(id));
     let prepared = world.state.clone();
     let one_too_many = try_freeze(&mut world, AGENT, "agent");
     assert_eq!(one_too_many, Err(Refusal::LimitExceeded));
@@ -68,10 +63,7 @@ fn bounds_the_intents_of_all_subjects() {
     add_intent_copies(&mut world, limits::INTENTS_OPEN_MAX - 1, |i| {
         i.intent.caller_subject_id = id("another");
     });
-    assert!(
-        try_freeze(&mut world, AGENT, "agent").is_ok(),
-        "the last free place must be usable"
-    );
+    assert!(try_freeze(&mut world, AGENT, "agent").is_ok(), "the last free place must be usable");
     let one_too_many = try_freeze(&mut world, OTHER_AGENT, "other");
     assert_eq!(one_too_many, Err(Refusal::LimitExceeded));
 }
@@ -79,23 +71,11 @@ fn bounds_the_intents_of_all_subjects() {
 #[test]
 fn bounds_the_remembered_outcomes_of_a_subject() {
     let mut world = World::new();
-    let first = FirstOutcome {
-        payload_digest: Digest::ZERO,
-        accepted: Accepted::Checkpointed,
-        expires_at: u64::MAX,
-    };
-    let remembered = (1..limits::IDEMPOTENCY_PER_SUBJECT_MAX)
-        .map(|n| (EventId(numbered_digest(n)), first.clone()));
+    let first = FirstOutcome { payload_digest: Digest::ZERO, accepted: Accepted::Checkpointed, expires_at: u64::MAX };
+    let remembered = (1..limits::IDEMPOTENCY_PER_SUBJECT_MAX).map(|n| (EventId(numbered_digest(n)), first.clone()));
     let remembered = remembered.collect();
-    world
-        .state
-        .authority
-        .idempotency
-        .insert(id("agent"), remembered);
-    assert!(
-        try_freeze(&mut world, AGENT, "agent").is_ok(),
-        "the last free place must be usable"
-    );
+    world.state.authority.idempotency.insert(id("agent"), remembered);
+    assert!(try_freeze(&mut world, AGENT, "agent").is_ok(), "the last free place must be usable");
     let one_too_many = try_freeze(&mut world, AGENT, "agent");
     assert_eq!(one_too_many, Err(Refusal::LimitExceeded));
     assert!(try_freeze(&mut world, OTHER_AGENT, "other").is_ok());
@@ -107,12 +87,7 @@ fn bounds_the_resources_with_a_head() {
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let resource = world.intent(digest).payload.resource();
     for n in 0..limits::RESOURCES_MAX {
-        let stored = Resource {
-            resource: resource.clone(),
-            head: None,
-            store_version: 0,
-            reserved_by: None,
-        };
+        let stored = Resource { resource: resource.clone(), head: None, store_version: 0, reserved_by: None };
         let resources = &mut world.state.authority.resources;
         resources.insert(ResourceId(numbered_digest(n)), stored);
     }
@@ -121,9 +96,7 @@ fn bounds_the_resources_with_a_head() {
     assert_eq!(world.refused(prepare.clone()), Refusal::LimitExceeded);
     // A known resource needs no new place, and one free place is enough.
     let resources = &mut world.state.authority.resources;
-    let one = resources
-        .remove(&ResourceId(numbered_digest(1)))
-        .expect("the resource must exist");
+    let one = resources.remove(&ResourceId(numbered_digest(1))).expect("the resource must exist");
     let with_room = world.state.clone();
     world.ok(prepare.clone());
     world.state = with_room;
@@ -157,27 +130,13 @@ fn broken_and_early_reds_are_kept_apart_up_to_a_bound() {
         later.red(world, &RedScope::Everything)
     };
     for n in 1..limits::RED_EARLY_MAX {
-        world
-            .state
-            .authority
-            .outbox
-            .broken
-            .insert(numbered_digest(n));
+        world.state.authority.outbox.broken.insert(numbered_digest(n));
         let number = OutboxEpoch(10 + n as u64);
-        world
-            .state
-            .authority
-            .outbox
-            .early
-            .insert(number, numbered_digest(n));
+        world.state.authority.outbox.early.insert(number, numbered_digest(n));
     }
     let before = world.state.clone();
     for (expected, command, other) in [
-        (
-            ChainPlace::Unreadable,
-            unreadable(&world, 200),
-            unreadable(&world, 201),
-        ),
+        (ChainPlace::Unreadable, unreadable(&world, 200), unreadable(&world, 201)),
         (ChainPlace::Broken, fork(&world), unreadable(&world, 201)),
         (ChainPlace::Early, early(&world), {
             let mut later = Outbox::new();
@@ -188,17 +147,9 @@ fn broken_and_early_reds_are_kept_apart_up_to_a_bound() {
         world.state = before.clone();
         let last = world.apply(command);
         let chain_places: Vec<_> = last.events.iter().filter_map(chain_place).collect();
-        assert_eq!(
-            chain_places,
-            [expected],
-            "the last free place must be usable"
-        );
+        assert_eq!(chain_places, [expected], "the last free place must be usable");
         let one_too_many = world.apply(other);
-        assert_eq!(
-            (one_too_many.events, one_too_many.reply),
-            (vec![], Ok(Accepted::Latched(vec![]))),
-            "{expected:?}"
-        );
+        assert_eq!((one_too_many.events, one_too_many.reply), (vec![], Ok(Accepted::Latched(vec![]))), "{expected:?}");
     }
     // Once the list is full of unreadable REDs, a broken RED adds no ground either.
     world.state = before;
@@ -219,10 +170,9 @@ fn bounds_the_parts_of_a_command() {
     let mut world = World::new();
     let number = world.state.authority.clock.tick.next();
     let reading = world.readings(&[(1, START)]).remove(0);
-    for (n, expected) in [
-        (limits::BATCH_COMMANDS_MAX, Refusal::TimeStale),
-        (limits::BATCH_COMMANDS_MAX + 1, Refusal::LimitExceeded),
-    ] {
+    for (n, expected) in
+        [(limits::BATCH_COMMANDS_MAX, Refusal::TimeStale), (limits::BATCH_COMMANDS_MAX + 1, Refusal::LimitExceeded)]
+    {
         let command = RawCommand::Tick(number, vec![reading.clone(); n]);
         assert_eq!(world.refused(command), expected, "{n} readings");
     }
@@ -244,19 +194,15 @@ fn bounds_the_parts_of_a_command() {
     assert_eq!(world.refused(one_too_many), Refusal::LimitExceeded);
     let longest = outbox.entries[..limits::RED_SEGMENT_LEN_MAX].to_vec();
     world.ok(RawCommand::LatchRed(longest));
-    assert_eq!(
-        world.state.authority.latches.len(),
-        limits::RED_SEGMENT_LEN_MAX
-    );
+    assert_eq!(world.state.authority.latches.len(), limits::RED_SEGMENT_LEN_MAX);
 }
 
 #[test]
 fn bounds_the_bytes_of_a_command() {
     let mut world = World::new();
-    for (n, expected) in [
-        (limits::COMMAND_BYTES_MAX, Refusal::NotCanonical),
-        (limits::COMMAND_BYTES_MAX + 1, Refusal::LimitExceeded),
-    ] {
+    for (n, expected) in
+        [(limits::COMMAND_BYTES_MAX, Refusal::NotCanonical), (limits::COMMAND_BYTES_MAX + 1, Refusal::LimitExceeded)]
+    {
         let outcome = world.apply_bytes(vec![vec![0; n]]).remove(0);
         assert_eq!(outcome.reply, Err(expected), "{n} bytes");
     }

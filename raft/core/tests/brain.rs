@@ -12,10 +12,7 @@ use super::world::*;
 const BRAIN: u8 = 90;
 
 fn served(repository: &str, paths: &[&str]) -> ServedPathsV1 {
-    ServedPathsV1 {
-        repository: id(repository),
-        paths: paths.iter().map(|it| Text::lossy(it)).collect(),
-    }
+    ServedPathsV1 { repository: id(repository), paths: paths.iter().map(|it| Text::lossy(it)).collect() }
 }
 
 fn serving(world: &World, all: Vec<ServedPathsV1>) -> ActionPayload {
@@ -23,11 +20,7 @@ fn serving(world: &World, all: Vec<ServedPathsV1>) -> ActionPayload {
 }
 
 fn enrolment(actor_kind: ActorKind) -> ActionPayload {
-    enrol(ClientIdentityV1 {
-        actor_kind,
-        scopes: vec![id("organism"), id("repo")],
-        ..new_subject("brain", BRAIN)
-    })
+    enrol(ClientIdentityV1 { actor_kind, scopes: vec![id("organism"), id("repo")], ..new_subject("brain", BRAIN) })
 }
 
 #[test]
@@ -35,9 +28,7 @@ fn only_a_decision_of_persons_widens_the_served_paths() {
     let mut world = World::with_proven_stop_path(BRAIN_LEVEL);
     let serves = |world: &World, path| {
         let constitution = world.governance().constitution;
-        constitution
-            .served_in(&id("repo"))
-            .is_some_and(|it| it.matcher()(path))
+        constitution.served_in(&id("repo")).is_some_and(|it| it.matcher()(path))
     };
     let change = serving(&world, vec![served("repo", &["src", "*.md"])]);
     assert!(terms_of(&change).contains(&("the brain serves", "*.md in repo".to_owned())));
@@ -46,37 +37,20 @@ fn only_a_decision_of_persons_widens_the_served_paths() {
     let mut autonomous = World::at(world.state.authority.clone(), 1_000);
     autonomous.governance_mut().epoch.active_mode = Mode::FullAutonomy;
     let mut with_grant = |payload| {
-        let proposal = ProposalV1 {
-            applicable_grant_id: Some(autonomous.grant("agent")),
-            ..autonomous.change(payload)
-        };
+        let proposal =
+            ProposalV1 { applicable_grant_id: Some(autonomous.grant("agent")), ..autonomous.change(payload) };
         let command = autonomous.freeze_command(GOVERNOR, "governor", &proposal);
         autonomous.apply(command).reply
     };
     assert_eq!(with_grant(change.clone()), Err(Refusal::WrongVariant));
-    assert_ne!(
-        with_grant(world.amendment(|_| {})),
-        Err(Refusal::WrongVariant)
-    );
+    assert_ne!(with_grant(world.amendment(|_| {})), Err(Refusal::WrongVariant));
 
     let intent = world.freeze_change(change.clone());
-    assert_eq!(
-        world.intent(intent).required_authority_variant,
-        AuthorityVariant::Human
-    );
+    assert_eq!(world.intent(intent).required_authority_variant, AuthorityVariant::Human);
     assert!(!serves(&world, "src/a.rs"));
     world.make_change(change);
-    let paths = [
-        "src/a/b.rs",
-        "README.md",
-        "docs/a.md",
-        "src2/a.rs",
-        "SRC/a.rs",
-    ];
-    assert_eq!(
-        paths.map(|it| serves(&world, it)),
-        [true, true, false, false, false]
-    );
+    let paths = ["src/a/b.rs", "README.md", "docs/a.md", "src2/a.rs", "SRC/a.rs"];
+    assert_eq!(paths.map(|it| serves(&world, it)), [true, true, false, false, false]);
     world.make_change(serving(&world, Vec::new()));
     assert!(!serves(&world, "src/a.rs"));
 }
@@ -94,23 +68,14 @@ fn refuses_served_paths_that_are_invalid_or_too_many() {
         vec![served("repo", &[long.as_str(); SERVED_BYTES_MAX / 1_024])],
         vec![served("repo", &["a"]), served("repo", &["**"])],
     ] {
-        assert_eq!(
-            world.refused_change(serving(&world, all)),
-            Refusal::KernelFloor
-        );
+        assert_eq!(world.refused_change(serving(&world, all)), Refusal::KernelFloor);
     }
-    world.make_change(serving(
-        &world,
-        vec![served("repo", &["a"; SERVED_PATHS_MAX])],
-    ));
+    world.make_change(serving(&world, vec![served("repo", &["a"; SERVED_PATHS_MAX])]));
 }
 
 #[test]
 fn a_brain_cannot_propose_what_an_agent_with_its_scopes_can() {
-    for (kind, refusal) in [
-        (ActorKind::Agent, None),
-        (ActorKind::Brain, Some(Refusal::Unauthorized)),
-    ] {
+    for (kind, refusal) in [(ActorKind::Agent, None), (ActorKind::Brain, Some(Refusal::Unauthorized))] {
         let mut world = World::with_proven_stop_path(BRAIN_LEVEL);
         world.make_change(enrolment(kind));
         let proposal = world.change(serving(&world, vec![served("repo", &["**"])]));
@@ -122,25 +87,15 @@ fn a_brain_cannot_propose_what_an_agent_with_its_scopes_can() {
 #[test]
 fn below_their_level_served_paths_and_brains_leave_no_leaf() {
     let mut world = World::with_proven_stop_path(BRAIN_LEVEL - 1);
-    let changes = [
-        serving(&world, vec![served("repo", &["src"])]),
-        enrolment(ActorKind::Brain),
-    ];
-    let mut commands =
-        Vec::from(changes.map(|it| world.freeze_command(GOVERNOR, "governor", &world.change(it))));
+    let changes = [serving(&world, vec![served("repo", &["src"])]), enrolment(ActorKind::Brain)];
+    let mut commands = Vec::from(changes.map(|it| world.freeze_command(GOVERNOR, "governor", &world.change(it))));
     let payload = world.change(world.amendment(|_| {})).to_canonical();
-    let as_brain = CausalEnvelopeV1 {
-        actor_kind: ActorKind::Brain,
-        ..world.envelope_record("governor", &payload)
-    };
+    let as_brain = CausalEnvelopeV1 { actor_kind: ActorKind::Brain, ..world.envelope_record("governor", &payload) };
     let envelope = Envelope::seal(world.scope(), &key(GOVERNOR), &as_brain);
     commands.push(RawCommand::FreezeIntent(envelope, Bytes(payload)));
     for command in commands {
         let outcome = world.apply(command);
-        assert_eq!(
-            (outcome.reply, outcome.events),
-            (Err(Refusal::FeatureLevel), Vec::new())
-        );
+        assert_eq!((outcome.reply, outcome.events), (Err(Refusal::FeatureLevel), Vec::new()));
     }
 }
 
@@ -149,10 +104,7 @@ fn a_genesis_has_a_brain_only_from_its_level_on() {
     for (level, is_accepted) in [(BRAIN_LEVEL - 1, false), (BRAIN_LEVEL, true)] {
         let mut genesis = development_genesis();
         genesis.feature_level = level;
-        genesis.subjects.push(ClientIdentityV1 {
-            actor_kind: ActorKind::Brain,
-            ..new_subject("brain", BRAIN)
-        });
+        genesis.subjects.push(ClientIdentityV1 { actor_kind: ActorKind::Brain, ..new_subject("brain", BRAIN) });
         genesis.subjects.sort_by_key(|it| it.subject_id.clone());
         let reply = World::before_genesis().apply(seal_genesis(&genesis)).reply;
         assert_eq!(reply.is_ok(), is_accepted, "{reply:?}");

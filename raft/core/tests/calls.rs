@@ -8,24 +8,14 @@ use redlatch_types::*;
 use super::world::*;
 
 pub(super) fn call(path: &str) -> CallPayload {
-    let argument = |name| CallArgumentV1 {
-        name: Text::lossy(name),
-        value: Text::lossy("1"),
-    };
+    let argument = |name| CallArgumentV1 { name: Text::lossy(name), value: Text::lossy("1") };
     let call = CallV1 {
         action: id("deploy"),
         definition_digest: digest("definition"),
         arguments: vec![argument("a"), argument("b")],
         inputs: Vec::new(),
     };
-    CallPayload::new(
-        ExternalResource {
-            realm: id("repo"),
-            path: Text::lossy(path),
-        },
-        Bytes::default(),
-        call,
-    )
+    CallPayload::new(ExternalResource { realm: id("repo"), path: Text::lossy(path) }, Bytes::default(), call)
 }
 
 pub(super) fn proposal(world: &World, payload: CallPayload, grant: Option<GrantId>) -> ProposalV1 {
@@ -38,11 +28,7 @@ pub(super) fn proposal(world: &World, payload: CallPayload, grant: Option<GrantI
 }
 
 /// Who decides the call, or why the journal refuses it.
-fn judge(
-    world: &mut World,
-    payload: CallPayload,
-    grant: Option<GrantId>,
-) -> Result<AuthorityVariant, Refusal> {
+fn judge(world: &mut World, payload: CallPayload, grant: Option<GrantId>) -> Result<AuthorityVariant, Refusal> {
     let command = world.freeze_command(AGENT, "agent", &proposal(world, payload, grant));
     match world.apply(command).reply? {
         event::Accepted::Frozen(intent) => Ok(world.intent(intent).required_authority_variant),
@@ -51,43 +37,26 @@ fn judge(
 }
 
 fn scope(prefix: &str) -> ResourceScope {
-    ResourceScope {
-        repository: id("repo"),
-        ref_prefix: Text::lossy(prefix),
-    }
+    ResourceScope { repository: id("repo"), ref_prefix: Text::lossy(prefix) }
 }
 
 #[test]
 fn persons_decide_a_call_unless_a_grant_names_its_resource_and_it_is_not_reserved() {
     let mut world = World::with_proven_stop_path(CALL_LEVEL);
     let id = world.grant("agent");
-    let grant = &mut world
-        .governance_mut()
-        .grants
-        .get_mut(&id)
-        .expect("a grant")
-        .grant;
-    (grant.action_classes, grant.risk_domains) =
-        (vec![ActionClass::ExternalEffect], vec![RiskClass::Medium]);
+    let grant = &mut world.governance_mut().grants.get_mut(&id).expect("a grant").grant;
+    (grant.action_classes, grant.risk_domains) = (vec![ActionClass::ExternalEffect], vec![RiskClass::Medium]);
     grant.resource_environment_scope = vec![scope("calls/test/")];
     world.governance_mut().constitution.reserved_resources = vec![scope("calls/test/mail")];
     for (path, grant, expected) in [
         ("calls/live", None, Ok(AuthorityVariant::Human)),
         ("calls/live", Some(id), Err(Refusal::Unauthorized)),
-        (
-            "calls/test/web",
-            Some(id),
-            Ok(AuthorityVariant::AgentQuorum),
-        ),
+        ("calls/test/web", Some(id), Ok(AuthorityVariant::AgentQuorum)),
         ("calls/test/web", None, Err(Refusal::WrongVariant)),
         ("calls/test/mail", None, Ok(AuthorityVariant::Human)),
         ("calls/test/mail", Some(id), Err(Refusal::WrongVariant)),
     ] {
-        assert_eq!(
-            judge(&mut world, call(path), grant),
-            expected,
-            "{path} {grant:?}"
-        );
+        assert_eq!(judge(&mut world, call(path), grant), expected, "{path} {grant:?}");
     }
     let freed = world.amendment(|it| it.reserved_resources.clear());
     assert!(world.governance().constitution.gets_other_checks_by(&freed));
@@ -109,21 +78,16 @@ fn refuses_a_call_with_another_head_or_a_name_that_could_mislead() {
     let mut other_head = call("calls/a");
     other_head.call.action = id("destroy");
     for payload in changed.into_iter().chain([other_head, call(MAIN)]) {
-        assert_eq!(
-            judge(&mut world, payload, None),
-            Err(Refusal::UnlandableCandidate)
-        );
+        assert_eq!(judge(&mut world, payload, None), Err(Refusal::UnlandableCandidate));
     }
 }
 
 #[test]
 fn below_their_level_calls_leave_no_leaf() {
     let mut world = World::with_proven_stop_path(MISSION_LEVEL);
-    let reserving =
-        world.change(world.amendment(|it| it.reserved_resources = vec![scope("calls/")]));
+    let reserving = world.change(world.amendment(|it| it.reserved_resources = vec![scope("calls/")]));
     let mut commands = Vec::from(
-        [proposal(&world, call("calls/a"), None), reserving]
-            .map(|it| world.freeze_command(AGENT, "agent", &it)),
+        [proposal(&world, call("calls/a"), None), reserving].map(|it| world.freeze_command(AGENT, "agent", &it)),
     );
     let outcome = EffectOutcomeV1 {
         transaction_id: TransactionId(Digest::ZERO),
@@ -132,21 +96,11 @@ fn below_their_level_calls_leave_no_leaf() {
         outcome: OutcomeKind::Done,
         observed_head: Bytes::default(),
         detail: Text::default(),
-        result_optional: Some(CallResultV1 {
-            exit_code_optional: None,
-            output_digest: Digest::ZERO,
-        }),
+        result_optional: Some(CallResultV1 { exit_code_optional: None, output_digest: Digest::ZERO }),
     };
-    commands.push(RawCommand::ReportOutcome(Envelope::seal(
-        world.scope(),
-        &key(GATE),
-        &outcome,
-    )));
+    commands.push(RawCommand::ReportOutcome(Envelope::seal(world.scope(), &key(GATE), &outcome)));
     for command in commands {
         let outcome = world.apply(command);
-        assert_eq!(
-            (outcome.reply, outcome.events),
-            (Err(Refusal::FeatureLevel), Vec::new())
-        );
+        assert_eq!((outcome.reply, outcome.events), (Err(Refusal::FeatureLevel), Vec::new()));
     }
 }

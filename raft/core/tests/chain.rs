@@ -44,15 +44,9 @@ fn detects_two_early_reds_with_one_number_as_a_fork() {
     let one = early(&world, "agent");
     let other = early(&world, "other");
     let first = world.apply(one.clone());
-    assert_eq!(
-        first.events.iter().find_map(chain_place),
-        Some(ChainPlace::Early)
-    );
+    assert_eq!(first.events.iter().find_map(chain_place), Some(ChainPlace::Early));
     let second = world.apply(other);
-    assert_eq!(
-        second.events.iter().find_map(chain_place),
-        Some(ChainPlace::Broken)
-    );
+    assert_eq!(second.events.iter().find_map(chain_place), Some(ChainPlace::Broken));
     assert!(world.apply(one).events.is_empty());
 }
 
@@ -109,35 +103,25 @@ fn treats_an_archived_number_below_the_watermark_as_a_repeat() {
     assert_eq!(repeated.reply, Ok(Accepted::Latched(vec![latches[0]])));
     let fork = Outbox::new().red(&world, &RedScope::Subject(id("gate")));
     let forked = world.apply(fork);
-    assert_eq!(
-        forked.events.iter().find_map(chain_place),
-        Some(ChainPlace::Broken)
-    );
+    assert_eq!(forked.events.iter().find_map(chain_place), Some(ChainPlace::Broken));
     world.stop(latches[0]);
     let ack = world.ack(latches[0], 1);
     world.ok(ack);
     world.state.authority.latches.clear();
     let archived = world.apply(first);
-    assert_eq!(
-        (archived.events, archived.reply),
-        (vec![], Ok(Accepted::Latched(vec![])))
-    );
+    assert_eq!((archived.events, archived.reply), (vec![], Ok(Accepted::Latched(vec![]))));
     // The last RED in order is still compared, although its latch is archived.
     let mut fork = Outbox::new();
     fork.number = 1;
     let fork = fork.red(&world, &RedScope::Subject(id("gate")));
     let before = world.state.clone();
     let forked = world.apply(fork);
-    assert_eq!(
-        forked.events.iter().find_map(chain_place),
-        Some(ChainPlace::Broken)
-    );
+    assert_eq!(forked.events.iter().find_map(chain_place), Some(ChainPlace::Broken));
     world.state = before;
     let verdict = Outbox::verdict(&RedScope::Subject(id("agent")), &[], None);
     let verdict = Bytes(verdict.to_canonical());
     let number = OutboxEpoch(0);
-    let root =
-        SentinelRedOutboxV1::root_after(&Digest::ZERO, number, &Digest::of(&verdict.0), None);
+    let root = SentinelRedOutboxV1::root_after(&Digest::ZERO, number, &Digest::of(&verdict.0), None);
     let number_zero = SentinelRedOutboxV1 {
         outbox_epoch: number,
         previous_outbox_root_digest: Digest::ZERO,
@@ -164,11 +148,7 @@ fn m1_i30_a_stop_aborts_what_is_prepared_in_its_scope_and_nothing_else() {
     let elsewhere = world.prepare(outside);
     let inside = world.freeze_landing("refs/heads/inside", NO_COMMIT, 9);
     let prepared = world.prepare(inside);
-    let verdict = Outbox::verdict(
-        &RedScope::Subject(id("agent")),
-        &[NegativeVerb::AbortPrepare.number()],
-        None,
-    );
+    let verdict = Outbox::verdict(&RedScope::Subject(id("agent")), &[NegativeVerb::AbortPrepare.number()], None);
     let envelope = Outbox::new().push(world.scope(), None, verdict.to_canonical());
     let latch = world.latch(RawCommand::LatchRed(vec![envelope]));
     world.stop(latch);
@@ -222,10 +202,8 @@ fn m1_i17_a_stop_revokes_and_lowers_the_grants_that_it_names() {
         let latch = world.latch(RawCommand::LatchRed(vec![envelope]));
         world.stop(latch);
         let grants = world.governance().grants;
-        let mut remaining: Vec<_> = grants
-            .values()
-            .map(|g| (g.grant.subject_id.to_string(), g.grant.max_tier))
-            .collect();
+        let mut remaining: Vec<_> =
+            grants.values().map(|g| (g.grant.subject_id.to_string(), g.grant.max_tier)).collect();
         remaining.sort();
         remaining
     };
@@ -233,10 +211,7 @@ fn m1_i17_a_stop_revokes_and_lowers_the_grants_that_it_names() {
     let grant = |name: &str, tier| (name.to_owned(), tier);
     let agent = RedScope::Subject(id("agent"));
     let class = RedScope::ActionClass(ActionClass::Land);
-    assert_eq!(
-        grants_after_stop(agent.clone(), Revoke),
-        [grant("other", Tier::A3)]
-    );
+    assert_eq!(grants_after_stop(agent.clone(), Revoke), [grant("other", Tier::A3)]);
     assert_eq!(grants_after_stop(RedScope::Everything, Revoke), []);
     let unchanged_grants = [grant("agent", Tier::A3), grant("other", Tier::A3)];
     assert_eq!(grants_after_stop(class.clone(), Revoke), unchanged_grants);
@@ -285,17 +260,9 @@ fn a_red_about_one_intent_stops_its_proposer_and_not_another() {
     let verdict = Outbox::verdict(&RedScope::Intent(others), &[], None).to_canonical();
     let mut outbox = Outbox::new();
     outbox.number = 1;
-    outbox.root = world
-        .state
-        .authority
-        .outbox
-        .root
-        .expect("a RED must be latched");
+    outbox.root = world.state.authority.outbox.root.expect("a RED must be latched");
     let mixed = outbox.push(world.scope(), Some(digest), verdict);
     let latch = world.latch(RawCommand::LatchRed(vec![mixed]));
     let receipt = &world.state.authority.latches[&latch].receipt;
-    assert_eq!(
-        receipt.mandate,
-        redlatch_types::mandate::Mandate::everything()
-    );
+    assert_eq!(receipt.mandate, redlatch_types::mandate::Mandate::everything());
 }

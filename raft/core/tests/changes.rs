@@ -27,10 +27,7 @@ fn human_gated() -> World {
     world.governance_mut().epoch.active_mode = Mode::HumanGated;
     for name in ["agent", "gate"] {
         let subject = world.governance_mut().subjects.get_mut(&id(name));
-        subject
-            .expect("must be enrolled")
-            .scopes
-            .push(id(ORGANISM_REALM));
+        subject.expect("must be enrolled").scopes.push(id(ORGANISM_REALM));
     }
     world
 }
@@ -39,12 +36,8 @@ fn human_gated() -> World {
 fn refuses_a_landing_with_a_malformed_object_or_reference() {
     type Change = fn(&mut LandPayload);
     let changes: [(&str, Change); 9] = [
-        ("no reference", |l| {
-            l.resource.reference = Text::lossy("heads/main")
-        }),
-        ("the organism itself", |l| {
-            l.resource.repository = id(ORGANISM_REALM)
-        }),
+        ("no reference", |l| l.resource.reference = Text::lossy("heads/main")),
+        ("the organism itself", |l| l.resource.repository = id(ORGANISM_REALM)),
         ("too short", |l| l.new = Bytes(vec![7; 19])),
         ("between the two lengths", |l| l.new = Bytes(vec![7; 31])),
         ("no new commit", |l| l.new = Bytes(Vec::new())),
@@ -66,17 +59,9 @@ fn refuses_a_landing_with_a_malformed_object_or_reference() {
     for (case, change) in changes {
         let proposal = landing(&world, change);
         let command = world.freeze_command(AGENT, "agent", &proposal);
-        assert_eq!(
-            world.refused(command),
-            Refusal::UnlandableCandidate,
-            "{case}"
-        );
+        assert_eq!(world.refused(command), Refusal::UnlandableCandidate, "{case}");
     }
-    let good: [Change; 3] = [
-        |_| {},
-        |l| l.new = Bytes(vec![7; 32]),
-        |l| l.old = Bytes(vec![8; 20]),
-    ];
+    let good: [Change; 3] = [|_| {}, |l| l.new = Bytes(vec![7; 32]), |l| l.old = Bytes(vec![8; 20])];
     for change in good {
         let proposal = landing(&world, change);
         let command = world.freeze_command(AGENT, "agent", &proposal);
@@ -93,9 +78,7 @@ fn refuses_a_swap_with_a_malformed_head_or_resource() {
         ("a long old head", |s| s.old = Bytes(vec![1; 65])),
         ("a long new head", |s| s.new = Bytes(vec![1; 65])),
         ("no path", |s| s.resource.path = Text::default()),
-        ("the organism itself", |s| {
-            s.resource.realm = id(ORGANISM_REALM)
-        }),
+        ("the organism itself", |s| s.resource.realm = id(ORGANISM_REALM)),
     ];
     type Wrap = fn(SwapPayload) -> ActionPayload;
     let kinds: [Wrap; 4] = [
@@ -107,28 +90,18 @@ fn refuses_a_swap_with_a_malformed_head_or_resource() {
     let mut world = human_gated();
     let proposal = |world: &World, change: Change, wrap: Wrap| {
         let mut swap = SwapPayload {
-            resource: ExternalResource {
-                realm: id("repo"),
-                path: Text::lossy("channels/stable"),
-            },
+            resource: ExternalResource { realm: id("repo"), path: Text::lossy("channels/stable") },
             old: Bytes(vec![2; 64]),
             new: Bytes(vec![1; 64]),
         };
         change(&mut swap);
-        ProposalV1 {
-            executor_subject_id_optional: Some(id("gate")),
-            ..world.change(wrap(swap))
-        }
+        ProposalV1 { executor_subject_id_optional: Some(id("gate")), ..world.change(wrap(swap)) }
     };
     for wrap in kinds {
         for (case, change) in changes {
             let proposal = proposal(&world, change, wrap);
             let command = world.freeze_command(AGENT, "agent", &proposal);
-            assert_eq!(
-                world.refused(command),
-                Refusal::UnlandableCandidate,
-                "{case}"
-            );
+            assert_eq!(world.refused(command), Refusal::UnlandableCandidate, "{case}");
         }
         let proposal = proposal(&world, |_| {}, wrap);
         let command = world.freeze_command(AGENT, "agent", &proposal);
@@ -151,22 +124,10 @@ fn refuses_changes_that_have_no_effect() {
             }),
             Refusal::KernelFloor,
         ),
-        (
-            grant_change(GrantPayload::Demote(agent, Tier::A3)),
-            Refusal::KernelFloor,
-        ),
-        (
-            grant_change(GrantPayload::Demote(agent, Tier::A4)),
-            Refusal::KernelFloor,
-        ),
-        (
-            grant_change(GrantPayload::Demote(unknown, Tier::A0)),
-            Refusal::WrongState,
-        ),
-        (
-            grant_change(GrantPayload::Revoke(unknown)),
-            Refusal::WrongState,
-        ),
+        (grant_change(GrantPayload::Demote(agent, Tier::A3)), Refusal::KernelFloor),
+        (grant_change(GrantPayload::Demote(agent, Tier::A4)), Refusal::KernelFloor),
+        (grant_change(GrantPayload::Demote(unknown, Tier::A0)), Refusal::WrongState),
+        (grant_change(GrantPayload::Revoke(unknown)), Refusal::WrongState),
         (reset(&[]), Refusal::KernelFloor),
         (reset(&[1, 1]), Refusal::KernelFloor),
         (
@@ -185,12 +146,8 @@ fn refuses_changes_that_have_no_effect() {
     let agent = world.grant("agent");
     world.make_change(grant_change(GrantPayload::Revoke(agent)));
     // A revocation removes one grant and keeps those of other subjects.
-    let remaining: Vec<String> = world
-        .governance()
-        .grants
-        .values()
-        .map(|stored| stored.grant.subject_id.to_string())
-        .collect();
+    let remaining: Vec<String> =
+        world.governance().grants.values().map(|stored| stored.grant.subject_id.to_string()).collect();
     assert_eq!(remaining, ["other"]);
 }
 
@@ -198,51 +155,15 @@ fn refuses_changes_that_have_no_effect() {
 fn m1_l7_checks_every_field_of_a_promotion() {
     type Change = fn(&mut PromotionPayload);
     let changes: [(&str, Change, Refusal); 10] = [
-        (
-            "for an unknown subject",
-            |p| p.grant.subject_id = id("nobody"),
-            Refusal::Unauthorized,
-        ),
-        (
-            "for another subject",
-            |p| p.grant.subject_id = id("other"),
-            Refusal::KernelFloor,
-        ),
-        (
-            "with delegates",
-            |p| p.grant.delegate_subject_ids = vec![id("other")],
-            Refusal::KernelFloor,
-        ),
-        (
-            "replaces an unknown grant",
-            |p| p.replaces_optional = Some(GrantId(digest("unknown"))),
-            Refusal::WrongState,
-        ),
-        (
-            "with its own receipt",
-            |p| p.grant.promotion_receipt_id = digest("x"),
-            Refusal::KernelFloor,
-        ),
-        (
-            "expired",
-            |p| p.grant.expires_at = START + 1_000,
-            Refusal::KernelFloor,
-        ),
-        (
-            "issued in the future",
-            |p| p.grant.issued_at = START + 1_001,
-            Refusal::KernelFloor,
-        ),
-        (
-            "a first grant without actions",
-            |p| first_grant(p, |g| g.action_classes.clear()),
-            Refusal::KernelFloor,
-        ),
-        (
-            "a first grant without risks",
-            |p| first_grant(p, |g| g.risk_domains.clear()),
-            Refusal::KernelFloor,
-        ),
+        ("for an unknown subject", |p| p.grant.subject_id = id("nobody"), Refusal::Unauthorized),
+        ("for another subject", |p| p.grant.subject_id = id("other"), Refusal::KernelFloor),
+        ("with delegates", |p| p.grant.delegate_subject_ids = vec![id("other")], Refusal::KernelFloor),
+        ("replaces an unknown grant", |p| p.replaces_optional = Some(GrantId(digest("unknown"))), Refusal::WrongState),
+        ("with its own receipt", |p| p.grant.promotion_receipt_id = digest("x"), Refusal::KernelFloor),
+        ("expired", |p| p.grant.expires_at = START + 1_000, Refusal::KernelFloor),
+        ("issued in the future", |p| p.grant.issued_at = START + 1_001, Refusal::KernelFloor),
+        ("a first grant without actions", |p| first_grant(p, |g| g.action_classes.clear()), Refusal::KernelFloor),
+        ("a first grant without risks", |p| first_grant(p, |g| g.risk_domains.clear()), Refusal::KernelFloor),
         (
             "a first grant without resources",
             |p| first_grant(p, |g| g.resource_environment_scope.clear()),
@@ -289,10 +210,7 @@ fn bounds_grants_subjects_and_keys() {
     let new_grant = world.promotion(|p| first_grant(p, |_| {}));
     let promoted = world.promotion(|_| {});
     let enrolled = enrol(new_subject("new", 60));
-    let key_of_bob = |n| HumanKeyV1 {
-        subject_id: id("bob"),
-        ..human_key("bob", n)
-    };
+    let key_of_bob = |n| HumanKeyV1 { subject_id: id("bob"), ..human_key("bob", n) };
     let key = key_change(KeyPayload::Enrol(key_of_bob(70)));
     let old = human_key("bob", DEPUTY).id();
     let rotated = key_change(KeyPayload::Rotate(old, key_of_bob(70)));
@@ -311,28 +229,16 @@ fn bounds_grants_subjects_and_keys() {
 
 /// Fills grants, subjects and keys up to their limits.
 fn fill_to_limits(governance: &mut Governance) {
-    let grant = governance
-        .grants
-        .values()
-        .next()
-        .expect("must have one")
-        .clone();
+    let grant = governance.grants.values().next().expect("must have one").clone();
     for n in governance.grants.len()..limits::GRANTS_MAX {
         let id = GrantId(Digest::of(&n.to_be_bytes()));
         governance.grants.insert(id, grant.clone());
     }
     let subject = governance.subjects[&id::<SubjectId>("other")].clone();
     for n in governance.subjects.len()..limits::SUBJECTS_MAX {
-        governance
-            .subjects
-            .insert(id(&format!("s{n}")), subject.clone());
+        governance.subjects.insert(id(&format!("s{n}")), subject.clone());
     }
-    let key = governance
-        .human_keys
-        .values()
-        .next()
-        .expect("must have one")
-        .clone();
+    let key = governance.human_keys.values().next().expect("must have one").clone();
     for n in governance.human_keys.len()..limits::HUMAN_KEYS_MAX {
         let id = HumanKeyId(Digest::of(&n.to_be_bytes()));
         governance.human_keys.insert(id, key.clone());
@@ -358,37 +264,15 @@ fn enforces_each_rule_for_subjects() {
     use SubjectPayload::{Enrol, Revoke, Rotate};
     let cases = [
         ("weak key", Enrol(weak), Refusal::KernelFloor),
-        (
-            "already revoked",
-            Enrol(new(|s| s.revoked_at_optional = Some(START))),
-            Refusal::KernelFloor,
-        ),
-        (
-            "too many scopes",
-            Enrol(new(|s| s.scopes = vec![id("repo"); limits::SCOPES_MAX + 1])),
-            Refusal::KernelFloor,
-        ),
-        (
-            "a node's name",
-            Enrol(new(|s| s.subject_id = id("n1"))),
-            Refusal::KernelFloor,
-        ),
+        ("already revoked", Enrol(new(|s| s.revoked_at_optional = Some(START))), Refusal::KernelFloor),
+        ("too many scopes", Enrol(new(|s| s.scopes = vec![id("repo"); limits::SCOPES_MAX + 1])), Refusal::KernelFloor),
+        ("a node's name", Enrol(new(|s| s.subject_id = id("n1"))), Refusal::KernelFloor),
         ("unknown", Rotate(new(|_| {})), Refusal::WrongState),
-        (
-            "another kind",
-            Rotate(rotated(|s| s.actor_kind = ActorKind::Human)),
-            Refusal::KernelFloor,
-        ),
-        (
-            "another person",
-            Rotate(rotated(|s| s.person_optional = Some(id("bob")))),
-            Refusal::KernelFloor,
-        ),
+        ("another kind", Rotate(rotated(|s| s.actor_kind = ActorKind::Human)), Refusal::KernelFloor),
+        ("another person", Rotate(rotated(|s| s.person_optional = Some(id("bob")))), Refusal::KernelFloor),
         (
             "too many scopes",
-            Rotate(rotated(|s| {
-                s.scopes = vec![id("repo"); limits::SCOPES_MAX + 1]
-            })),
+            Rotate(rotated(|s| s.scopes = vec![id("repo"); limits::SCOPES_MAX + 1])),
             Refusal::KernelFloor,
         ),
         ("unknown", Revoke(id("nobody")), Refusal::WrongState),
@@ -396,11 +280,7 @@ fn enforces_each_rule_for_subjects() {
     ];
     let mut world = World::new();
     for (case, change, refusal) in cases {
-        assert_eq!(
-            world.refused_change(subject_change(change)),
-            refusal,
-            "{case}"
-        );
+        assert_eq!(world.refused_change(subject_change(change)), refusal, "{case}");
     }
     let most = new(|s| s.scopes = vec![id("repo"); limits::SCOPES_MAX]);
     world.freeze_change(subject_change(Enrol(most)));
@@ -408,16 +288,9 @@ fn enforces_each_rule_for_subjects() {
     let again = subject_change(Revoke(id("agent")));
     assert_eq!(world.refused_change(again), Refusal::WrongState, "twice");
     let back = subject_change(Rotate(new_subject("agent", 61)));
-    assert_eq!(
-        world.refused_change(back),
-        Refusal::WrongState,
-        "a revoked subject cannot return"
-    );
+    assert_eq!(world.refused_change(back), Refusal::WrongState, "a revoked subject cannot return");
     let grants = world.governance().grants;
-    let remaining: Vec<_> = grants
-        .values()
-        .map(|g| g.grant.subject_id.to_string())
-        .collect();
+    let remaining: Vec<_> = grants.values().map(|g| g.grant.subject_id.to_string()).collect();
     assert_eq!(remaining, ["other"], "grants of others stay");
 }
 
@@ -425,41 +298,18 @@ fn enforces_each_rule_for_subjects() {
 fn enforces_each_rule_for_approval_keys() {
     let bobs_key = human_key("bob", DEPUTY);
     let fresh = |change: fn(&mut HumanKeyV1)| {
-        let mut key = HumanKeyV1 {
-            subject_id: id("bob"),
-            ..human_key("bob", 70)
-        };
+        let mut key = HumanKeyV1 { subject_id: id("bob"), ..human_key("bob", 70) };
         change(&mut key);
         key
     };
     use KeyPayload::{Enrol, Revoke, Rotate};
     let unknown = human_key("bob", 71).id();
     let cases = [
-        (
-            "revoked",
-            Enrol(fresh(|k| k.revoked_at_optional = Some(START))),
-            Refusal::KernelFloor,
-        ),
-        (
-            "rotated",
-            Enrol(fresh(|k| k.rotated_at_optional = Some(START))),
-            Refusal::KernelFloor,
-        ),
-        (
-            "of an unknown person",
-            Enrol(fresh(|k| k.subject_id = id("nobody"))),
-            Refusal::KernelFloor,
-        ),
-        (
-            "unknown",
-            Rotate(unknown, fresh(|_| {})),
-            Refusal::WrongState,
-        ),
-        (
-            "to another person",
-            Rotate(bobs_key.id(), fresh(|k| k.subject_id = id("alice"))),
-            Refusal::KernelFloor,
-        ),
+        ("revoked", Enrol(fresh(|k| k.revoked_at_optional = Some(START))), Refusal::KernelFloor),
+        ("rotated", Enrol(fresh(|k| k.rotated_at_optional = Some(START))), Refusal::KernelFloor),
+        ("of an unknown person", Enrol(fresh(|k| k.subject_id = id("nobody"))), Refusal::KernelFloor),
+        ("unknown", Rotate(unknown, fresh(|_| {})), Refusal::WrongState),
+        ("to another person", Rotate(bobs_key.id(), fresh(|k| k.subject_id = id("alice"))), Refusal::KernelFloor),
         (
             "for other actions",
             Rotate(bobs_key.id(), fresh(|k| k.scopes = vec![ActionClass::Land])),
@@ -477,10 +327,7 @@ fn enforces_each_rule_for_approval_keys() {
         assert_eq!(world.refused_change(key_change(change)), refusal, "{case}");
     }
     // No person can enrol an approval key for themselves, with any of their clients.
-    let own_key = key_change(Enrol(HumanKeyV1 {
-        subject_id: id("alice"),
-        ..human_key("alice", 72)
-    }));
+    let own_key = key_change(Enrol(HumanKeyV1 { subject_id: id("alice"), ..human_key("alice", 72) }));
     let proposal = world.change(own_key);
     let command = world.freeze_command(OWNER, "alice", &proposal);
     assert_eq!(world.refused(command), Refusal::SelfAuthorization);
@@ -491,30 +338,16 @@ fn enforces_each_rule_for_approval_keys() {
     assert_eq!(world.refused_change(software_key), Refusal::KernelFloor);
     world.state = before;
     world.make_change(key_change(Rotate(bobs_key.id(), fresh(|_| {}))));
-    let again = key_change(Rotate(
-        bobs_key.id(),
-        fresh(|k| k.credential_id = Bytes(vec![9; 16])),
-    ));
-    assert_eq!(
-        world.refused_change(again),
-        Refusal::WrongState,
-        "the key is already revoked"
-    );
+    let again = key_change(Rotate(bobs_key.id(), fresh(|k| k.credential_id = Bytes(vec![9; 16]))));
+    assert_eq!(world.refused_change(again), Refusal::WrongState, "the key is already revoked");
     let again = key_change(Revoke(bobs_key.id()));
-    assert_eq!(
-        world.refused_change(again),
-        Refusal::WrongState,
-        "the key is already revoked"
-    );
+    assert_eq!(world.refused_change(again), Refusal::WrongState, "the key is already revoked");
 }
 
 #[test]
 fn two_keys_of_one_person_count_as_one_approver() {
     let mut world = World::new();
-    let second = HumanKeyV1 {
-        subject_id: id("alice"),
-        ..human_key("alice", 72)
-    };
+    let second = HumanKeyV1 { subject_id: id("alice"), ..human_key("alice", 72) };
     world.make_change(key_change(KeyPayload::Enrol(second)));
     let change = world.amendment(|c| c.human_approvals_required = 2);
     world.make_change(change);
@@ -531,64 +364,18 @@ fn enforces_each_rule_for_nodes_and_verifiers() {
     let mut identity = [0; 32];
     identity[0] = 1;
     let joins: [(&str, RosterNode); 7] = [
-        (
-            "number 0",
-            RosterNode {
-                node_id: NodeId(0),
-                ..node.clone()
-            },
-        ),
-        (
-            "a verifier's name",
-            RosterNode {
-                name: id("va"),
-                ..node.clone()
-            },
-        ),
-        (
-            "a weak key",
-            RosterNode {
-                log_key: PublicKey(identity),
-                ..node.clone()
-            },
-        ),
-        (
-            "the root's key",
-            RosterNode {
-                log_key: key(ROOT).public_key(),
-                ..node.clone()
-            },
-        ),
-        (
-            "a subject's key",
-            RosterNode {
-                log_key: key(AGENT).public_key(),
-                ..node.clone()
-            },
-        ),
-        (
-            "a node's key",
-            RosterNode {
-                log_key: key(101).public_key(),
-                ..node.clone()
-            },
-        ),
-        (
-            "one key twice",
-            RosterNode {
-                log_key: node.record_key,
-                ..node.clone()
-            },
-        ),
+        ("number 0", RosterNode { node_id: NodeId(0), ..node.clone() }),
+        ("a verifier's name", RosterNode { name: id("va"), ..node.clone() }),
+        ("a weak key", RosterNode { log_key: PublicKey(identity), ..node.clone() }),
+        ("the root's key", RosterNode { log_key: key(ROOT).public_key(), ..node.clone() }),
+        ("a subject's key", RosterNode { log_key: key(AGENT).public_key(), ..node.clone() }),
+        ("a node's key", RosterNode { log_key: key(101).public_key(), ..node.clone() }),
+        ("one key twice", RosterNode { log_key: node.record_key, ..node.clone() }),
     ];
     let mut world = World::new();
     for (case, node) in joins {
         let payload = change(RosterPayload::Join(node));
-        assert_eq!(
-            world.refused_change(payload),
-            Refusal::KernelFloor,
-            "{case}"
-        );
+        assert_eq!(world.refused_change(payload), Refusal::KernelFloor, "{case}");
     }
     for payload in [
         RosterPayload::Promote(NodeId(9)),
@@ -622,19 +409,13 @@ fn enforces_each_rule_for_nodes_and_verifiers() {
                 verifier.failure_domain = id("south");
             }
         }),
-        ("a subject's key", |v| {
-            v[3].witness_key = key(AGENT).public_key()
-        }),
+        ("a subject's key", |v| v[3].witness_key = key(AGENT).public_key()),
     ];
     for (case, change) in verifier_changes {
         let mut verifiers = world.governance().roster.verifiers;
         change(&mut verifiers);
         let payload = ActionPayload::VerifierSetChange(verifiers);
-        assert_eq!(
-            world.refused_change(payload),
-            Refusal::KernelFloor,
-            "{case}"
-        );
+        assert_eq!(world.refused_change(payload), Refusal::KernelFloor, "{case}");
     }
 }
 
@@ -678,13 +459,7 @@ fn keeps_a_roster_within_its_limits() {
     }
     let third = change(RosterPayload::Remove(NodeId(3)));
     assert_eq!(world.refused_change(third), Refusal::KernelFloor);
-    let nodes: Vec<u64> = world
-        .governance()
-        .roster
-        .nodes
-        .iter()
-        .map(|n| n.node_id.0)
-        .collect();
+    let nodes: Vec<u64> = world.governance().roster.nodes.iter().map(|n| n.node_id.0).collect();
     assert_eq!(nodes, [1, 2, 3]);
 }
 
@@ -737,11 +512,7 @@ fn refuses_a_quorum_key_of_an_earlier_epoch() {
     let seat = &spec.four_voting_verifier_principals[3];
     assert_eq!(seat.failure_domain, id("elsewhere"));
     let approval = world.governance().constitution.old_runtime_approval_digest;
-    assert_ne!(
-        approval,
-        Digest::ZERO,
-        "the constitution must name the decision that approved it"
-    );
+    assert_ne!(approval, Digest::ZERO, "the constitution must name the decision that approved it");
     let activation = |world: &World, epoch, roster| {
         RawCommand::ActivateQuorumKey(world.key_confirmations(|_, c| {
             c.quorum_key_epoch = KeyEpoch(epoch);

@@ -41,36 +41,15 @@ pub(crate) fn a_landing_needs_the_passed_receipt_of_its_check_among_its_evidence
 
     let passed = world.checked(proposal.clone(), |_| {});
     assert_eq!(frozen(&mut world, &proposal), Err(Refusal::CheckMissing));
-    let other_commit = ProposalV1 {
-        evidence: passed.evidence.clone(),
-        ..landing(&world, 2)
-    };
-    assert_eq!(
-        frozen(&mut world, &other_commit),
-        Err(Refusal::CheckMissing)
-    );
-    let other_base = ProposalV1 {
-        evidence: passed.evidence.clone(),
-        ..world.proposal("agent", MAIN, 9, 1)
-    };
+    let other_commit = ProposalV1 { evidence: passed.evidence.clone(), ..landing(&world, 2) };
+    assert_eq!(frozen(&mut world, &other_commit), Err(Refusal::CheckMissing));
+    let other_base = ProposalV1 { evidence: passed.evidence.clone(), ..world.proposal("agent", MAIN, 9, 1) };
     assert_eq!(frozen(&mut world, &other_base), Err(Refusal::CheckMissing));
-    assert_eq!(
-        frozen(&mut world, &passed),
-        Ok(AuthorityVariant::AgentQuorum)
-    );
+    assert_eq!(frozen(&mut world, &passed), Ok(AuthorityVariant::AgentQuorum));
 
     let elsewhere = world.proposal("agent", "refs/heads/other", NO_COMMIT, 3);
-    assert_eq!(
-        frozen(&mut world, &elsewhere),
-        Ok(AuthorityVariant::AgentQuorum)
-    );
-    assert_eq!(
-        decide_again(&world.leaves)
-            .expect("replayed")
-            .authority
-            .checks,
-        world.state.authority.checks
-    );
+    assert_eq!(frozen(&mut world, &elsewhere), Ok(AuthorityVariant::AgentQuorum));
+    assert_eq!(decide_again(&world.leaves).expect("replayed").authority.checks, world.state.authority.checks);
 }
 
 #[test]
@@ -80,29 +59,18 @@ fn persons_and_policies_need_the_receipt_too() {
     let by_policy = landing(&world, 1);
     assert_eq!(frozen(&mut world, &by_policy), Err(Refusal::CheckMissing));
     world.governance_mut().grants.clear();
-    let by_persons = ProposalV1 {
-        applicable_grant_id: None,
-        asks_persons_optional: Some(true),
-        ..by_policy
-    };
+    let by_persons = ProposalV1 { applicable_grant_id: None, asks_persons_optional: Some(true), ..by_policy };
     assert_eq!(frozen(&mut world, &by_persons), Err(Refusal::CheckMissing));
 }
 
 #[test]
 pub(crate) fn persons_decide_if_a_check_is_redefined_or_waived() {
     let mut world = World::with_check();
-    let redefine = |it: &mut GateReceiptV1| {
-        it.check_optional
-            .iter_mut()
-            .for_each(|it| it.is_redefined = true)
-    };
+    let redefine = |it: &mut GateReceiptV1| it.check_optional.iter_mut().for_each(|it| it.is_redefined = true);
     let redefined = world.checked(landing(&world, 1), redefine);
     assert_eq!(frozen(&mut world, &redefined), Ok(AuthorityVariant::Human));
 
-    let mut waived = ProposalV1 {
-        waived_checks: vec![id("unit")],
-        ..landing(&world, 2)
-    };
+    let mut waived = ProposalV1 { waived_checks: vec![id("unit")], ..landing(&world, 2) };
     let command = world.freeze_command(AGENT, "agent", &waived);
     let digest = world.freeze(command);
     let intent = world.intent(digest);
@@ -124,10 +92,7 @@ pub(crate) fn a_new_branch_begins_at_a_known_head_that_has_passed_the_same_check
     world.ok(world.outcome(transaction, marker, OutcomeKind::Done, 1));
 
     let from = |world: &World, reference: &str, head: u8| ProposalV1 {
-        base_optional: Some(BaseV1 {
-            reference: Text::lossy(reference),
-            head: Bytes(vec![head; 20]),
-        }),
+        base_optional: Some(BaseV1 { reference: Text::lossy(reference), head: Bytes(vec![head; 20]) }),
         ..world.proposal("agent", "refs/heads/main-2", NO_COMMIT, 6)
     };
     for (reference, head) in [("refs/heads/scratch", 5), (MAIN, 5)] {
@@ -135,10 +100,7 @@ pub(crate) fn a_new_branch_begins_at_a_known_head_that_has_passed_the_same_check
         assert_eq!(frozen(&mut world, &proposal), Err(Refusal::StaleHead));
     }
     let proposal = world.checked(from(&world, MAIN, 1), |_| {});
-    assert_eq!(
-        frozen(&mut world, &proposal),
-        Ok(AuthorityVariant::AgentQuorum)
-    );
+    assert_eq!(frozen(&mut world, &proposal), Ok(AuthorityVariant::AgentQuorum));
 }
 
 #[test]
@@ -149,10 +111,7 @@ fn only_the_first_result_of_a_named_runner_for_this_try_is_recorded() {
     let report = |world: &World, n, change: fn(&mut GateReceiptV1)| {
         RawCommand::ReportCheck(world.check_receipt(&proposal, n, change))
     };
-    assert_eq!(
-        world.refused(report(&world, OTHER_AGENT, |_| {})),
-        Refusal::Unauthorized
-    );
+    assert_eq!(world.refused(report(&world, OTHER_AGENT, |_| {})), Refusal::Unauthorized);
     let echo = report(&world, RUNNER, |it| it.command = Text::lossy("echo ok"));
     assert_eq!(world.refused(echo), Refusal::StaleScope);
 
@@ -175,10 +134,7 @@ fn requests_have_a_quota_and_expire() {
         requested(&mut world, commit).expect("accepted");
     }
     assert_eq!(requested(&mut world, 200), Err(Refusal::LimitExceeded));
-    assert_eq!(
-        world.state.authority.checks.len(),
-        CHECKS_KEPT_PER_SUBJECT_MAX
-    );
+    assert_eq!(world.state.authority.checks.len(), CHECKS_KEPT_PER_SUBJECT_MAX);
     world.tick(world.now() + CHECK_TTL_MS);
     assert!(world.state.authority.checks.is_empty());
 }
@@ -191,10 +147,7 @@ fn a_changed_check_voids_its_results() {
     let late = world.check_receipt(&landing(&world, 2), RUNNER, |_| {});
     world.make_change(world.amendment(|it| it.checks[0].time_limit_seconds += 1));
     assert_eq!(frozen(&mut world, &passed), Err(Refusal::CheckMissing));
-    assert_eq!(
-        world.refused(RawCommand::ReportCheck(late)),
-        Refusal::StaleScope
-    );
+    assert_eq!(world.refused(RawCommand::ReportCheck(late)), Refusal::StaleScope);
 }
 
 #[test]
@@ -231,15 +184,9 @@ fn a_red_on_a_runner_stops_a_prepared_landing() {
 #[test]
 fn no_grant_replaces_the_key_of_a_listed_runner() {
     let mut world = World::with_check();
-    let runner = ClientIdentityV1 {
-        actor_kind: ActorKind::Runner,
-        ..new_subject("runner", 99)
-    };
+    let runner = ClientIdentityV1 { actor_kind: ActorKind::Runner, ..new_subject("runner", 99) };
     let rotation = ActionPayload::SubjectChange(Box::new(SubjectPayload::Rotate(runner)));
-    let proposal = ProposalV1 {
-        applicable_grant_id: Some(world.grant("agent")),
-        ..world.change(rotation)
-    };
+    let proposal = ProposalV1 { applicable_grant_id: Some(world.grant("agent")), ..world.change(rotation) };
     assert_eq!(frozen(&mut world, &proposal), Err(Refusal::WrongVariant));
 }
 
@@ -259,19 +206,13 @@ fn only_persons_change_the_checks_and_each_must_be_valid() {
 fn below_their_level_checks_leave_no_leaf() {
     let mut world = World::with_runner(MISSION_LEVEL);
     let amendment = world.change(world.amendment(|it| it.checks = vec![unit_check()]));
-    let waiver = ProposalV1 {
-        waived_checks: vec![id("unit")],
-        ..landing(&world, 1)
-    };
+    let waiver = ProposalV1 { waived_checks: vec![id("unit")], ..landing(&world, 1) };
     for command in [
         world.freeze_command(AGENT, "agent", &amendment),
         world.freeze_command(AGENT, "agent", &waiver),
         world.request_check(&waiver),
     ] {
         let outcome = world.apply(command);
-        assert_eq!(
-            (outcome.reply, outcome.events),
-            (Err(Refusal::FeatureLevel), Vec::new())
-        );
+        assert_eq!((outcome.reply, outcome.events), (Err(Refusal::FeatureLevel), Vec::new()));
     }
 }

@@ -1,10 +1,7 @@
 //! Every kind of leaf and command has one encoding, and the stored bytes never change. A leaf is an
 //! encoded event of the journal.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a test that unwraps fails with its reason in sight"
-)]
+#![allow(clippy::unwrap_used, reason = "a test that unwraps fails with its reason in sight")]
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,9 +36,7 @@ fn leaves() -> BTreeMap<&'static str, Vec<u8>> {
 fn the_history_holds_every_kind_of_leaf_and_command() {
     assert_eq!(leaves().len(), 53, "kinds of events");
     let worlds = [full_history(), governed_history()];
-    let entries = worlds
-        .iter()
-        .flat_map(|world| world.entries.iter().flatten());
+    let entries = worlds.iter().flat_map(|world| world.entries.iter().flatten());
     let commands: BTreeSet<u8> = entries.map(|c| command_kind(c)).collect();
     assert_eq!(commands, (1..=29).collect(), "kinds of commands");
 }
@@ -50,11 +45,7 @@ fn the_history_holds_every_kind_of_leaf_and_command() {
 /// for numbers above 23.
 fn command_kind(command: &[u8]) -> u8 {
     assert_eq!(command[0], 0x82);
-    if command[1] == 0x18 {
-        command[2]
-    } else {
-        command[1]
-    }
+    if command[1] == 0x18 { command[2] } else { command[1] }
 }
 
 #[test]
@@ -64,10 +55,7 @@ fn frozen_bytes_of_every_leaf() {
         listed += &format!("{name} {} {}\n", leaf.len(), Digest::of(&leaf));
     }
     let frozen = include_str!("frozen/leaves.txt");
-    assert_eq!(
-        listed, frozen,
-        "the wire format changed: raise the feature level, keep the old decoder, then refreeze"
-    );
+    assert_eq!(listed, frozen, "the wire format changed: raise the feature level, keep the old decoder, then refreeze");
 }
 
 /// A changed byte is refused or gives another value. So no value has two encodings.
@@ -90,10 +78,7 @@ fn a_changed_byte_never_encodes_the_same_leaf() {
         }
         let mut longer = leaf.clone();
         longer.push(0);
-        assert!(
-            Event::from_canonical(&longer).is_err(),
-            "{name} with a tail"
-        );
+        assert!(Event::from_canonical(&longer).is_err(), "{name} with a tail");
         assert!(Event::from_canonical(&leaf[..leaf.len() - 1]).is_err());
     }
 }
@@ -115,14 +100,7 @@ fn no_record_type_can_be_read_as_another() {
 /// Empty bytes, zeros and default values are no commands.
 #[test]
 fn refuses_empty_bytes_and_default_values() {
-    for bytes in [
-        &[][..],
-        &[0x00],
-        &[0x80],
-        &[0xa0],
-        &[0x82, 0x00, 0x80],
-        &[0x82, 0x18, 0xc8, 0x80],
-    ] {
+    for bytes in [&[][..], &[0x00], &[0x80], &[0xa0], &[0x82, 0x00, 0x80], &[0x82, 0x18, 0xc8, 0x80]] {
         assert!(RawCommand::from_canonical(bytes).is_err());
         assert!(Event::from_canonical(bytes).is_err());
     }
@@ -148,10 +126,7 @@ fn an_index_key_is_encoded_as_its_tag_and_its_identifiers() {
         (IndexKey::Tick(TickNumber(258)), number.clone()),
         (IndexKey::Frozen(intent), id_bytes.clone()),
         (IndexKey::Authorized(intent), id_bytes.clone()),
-        (
-            IndexKey::Capability(CapabilityId(id_digest)),
-            id_bytes.clone(),
-        ),
+        (IndexKey::Capability(CapabilityId(id_digest)), id_bytes.clone()),
         (IndexKey::Prepared(transaction), id_bytes.clone()),
         (IndexKey::Committed(transaction), id_bytes.clone()),
         (IndexKey::Ended(intent), id_bytes.clone()),

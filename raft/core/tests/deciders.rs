@@ -20,9 +20,7 @@ pub(super) fn refuses_a_change_that_leaves_too_few_approvers() {
     let mut world = World::new();
     type Change = fn(&mut ConstitutionV1);
     let amendments: [(&str, Change); 3] = [
-        ("more approvals than persons", |c| {
-            c.human_approvals_required = 3
-        }),
+        ("more approvals than persons", |c| c.human_approvals_required = 3),
         ("another WebAuthn relying party", |c| {
             c.webauthn_rp_id = Text::lossy("elsewhere.test");
         }),
@@ -30,29 +28,18 @@ pub(super) fn refuses_a_change_that_leaves_too_few_approvers() {
     ];
     for (case, change) in amendments {
         let amendment = world.amendment(change);
-        assert_eq!(
-            world.refused_change(amendment),
-            Refusal::KernelFloor,
-            "{case}"
-        );
+        assert_eq!(world.refused_change(amendment), Refusal::KernelFloor, "{case}");
     }
     // The new kernel allows hardware keys only, and no person has one.
     let act = root_act(&world, |act| {
         act.kernel.human_attestation_classes = vec![AttestationClass::Hardware];
     });
-    assert_eq!(
-        world.refused(sealed_root_act(&world, &act, ROOT)),
-        Refusal::KernelFloor
-    );
+    assert_eq!(world.refused(sealed_root_act(&world, &act, ROOT)), Refusal::KernelFloor);
     // Both persons must approve. So neither person and neither key may be removed.
     let two_approvals = world.amendment(|c| c.human_approvals_required = 2);
     world.make_change(two_approvals);
     for person in ["alice", "bob"] {
-        assert_eq!(
-            world.refused_change(revocation(person)),
-            Refusal::KernelFloor,
-            "{person}"
-        );
+        assert_eq!(world.refused_change(revocation(person)), Refusal::KernelFloor, "{person}");
     }
     let key = KeyPayload::Revoke(human_key("bob", DEPUTY).id());
     let key = ActionPayload::KeyChange(Box::new(key));
@@ -65,10 +52,7 @@ pub(super) fn refuses_a_change_that_leaves_too_few_approvers() {
 fn keeps_a_proposer_who_is_not_the_only_approver() {
     let mut world = World::new();
     world.make_change(revocation("bob"));
-    assert_eq!(
-        world.refused_change(revocation("alice")),
-        Refusal::KernelFloor
-    );
+    assert_eq!(world.refused_change(revocation("alice")), Refusal::KernelFloor);
     // The governor is the only proposer who is not also the only approver.
     let change = |world: &mut World, payload| {
         let proposal = world.change(payload);
@@ -80,10 +64,7 @@ fn keeps_a_proposer_who_is_not_the_only_approver() {
     // A gate executes changes and never proposes them, whatever its realms are.
     let before = world.state.clone();
     let governance = world.governance_mut();
-    let gate = governance
-        .subjects
-        .get_mut(&id("gate"))
-        .expect("must be enrolled");
+    let gate = governance.subjects.get_mut(&id("gate")).expect("must be enrolled");
     gate.scopes.push(id(ORGANISM_REALM));
     let reply = change(&mut world, revocation("governor"));
     assert_eq!(reply, Err(Refusal::KernelFloor));
@@ -116,10 +97,7 @@ fn a_rotation_may_narrow_a_subject_that_is_not_needed_to_govern() {
     world.make_change(two_approvals);
     let another_key = narrow(&world, "bob", 98);
     world.freeze_change(another_key);
-    assert_eq!(
-        world.refused_change(revocation("bob")),
-        Refusal::KernelFloor
-    );
+    assert_eq!(world.refused_change(revocation("bob")), Refusal::KernelFloor);
 }
 
 /// This holds even if the constitution requires no approvals.
@@ -130,33 +108,19 @@ fn refuses_to_revoke_the_last_approver() {
     governance.constitution.human_approvals_required = 0;
     governance.epoch.constitution_digest = governance.constitution.digest();
     world.make_change(revocation("bob"));
-    assert_eq!(
-        world.refused_change(revocation("alice")),
-        Refusal::KernelFloor
-    );
+    assert_eq!(world.refused_change(revocation("alice")), Refusal::KernelFloor);
 }
 
 #[test]
 fn ignores_keys_that_cannot_approve_every_recovery_action() {
-    for missing in [
-        ActionClass::ConstitutionAmend,
-        ActionClass::KeyChange,
-        ActionClass::ResetFrozen,
-    ] {
+    for missing in [ActionClass::ConstitutionAmend, ActionClass::KeyChange, ActionClass::ResetFrozen] {
         let mut world = World::new();
         let mut partial_key = human_key("bob", 70);
         partial_key.scopes.retain(|action| *action != missing);
-        for change in [
-            KeyPayload::Enrol(partial_key),
-            KeyPayload::Revoke(human_key("bob", DEPUTY).id()),
-        ] {
+        for change in [KeyPayload::Enrol(partial_key), KeyPayload::Revoke(human_key("bob", DEPUTY).id())] {
             world.make_change(ActionPayload::KeyChange(Box::new(change)));
         }
-        assert_eq!(
-            world.refused_change(revocation("alice")),
-            Refusal::KernelFloor,
-            "{missing}"
-        );
+        assert_eq!(world.refused_change(revocation("alice")), Refusal::KernelFloor, "{missing}");
     }
 }
 
@@ -169,11 +133,7 @@ fn enrol_client_with_key(world: &mut World) -> Person {
     }));
     let key = KeyPayload::Enrol(human_key("laptop", 71));
     world.make_change(ActionPayload::KeyChange(Box::new(key)));
-    Person {
-        name: "laptop",
-        client_key: 61,
-        authenticator: authenticator(71),
-    }
+    Person { name: "laptop", client_key: 61, authenticator: authenticator(71) }
 }
 
 #[test]
@@ -184,10 +144,7 @@ fn counts_no_client_of_a_person_as_an_approver() {
     // Builds of this level count the client as a second person.
     world.freeze_change(revocation("alice"));
     world.raise_level(APPROVAL_LEVEL);
-    assert_eq!(
-        world.refused_change(revocation("alice")),
-        Refusal::KernelFloor
-    );
+    assert_eq!(world.refused_change(revocation("alice")), Refusal::KernelFloor);
     let intent = world.freeze_revocation("other");
     let challenge = world.challenge_command(intent, &laptop);
     assert_eq!(world.refused(challenge), Refusal::ApproverExcluded);
@@ -213,17 +170,9 @@ fn add_persons(world: &mut World, numbers: std::ops::RangeInclusive<u8>) {
     let governance = world.governance_mut();
     for n in numbers {
         let name = format!("person{n}");
-        let subject = ClientIdentityV1 {
-            actor_kind: ActorKind::Human,
-            ..new_subject(&name, n)
-        };
-        let stored = HumanKey {
-            key: human_key(&name, n),
-            counter: 0,
-        };
-        governance
-            .subjects
-            .insert(subject.subject_id.clone(), subject);
+        let subject = ClientIdentityV1 { actor_kind: ActorKind::Human, ..new_subject(&name, n) };
+        let stored = HumanKey { key: human_key(&name, n), counter: 0 };
+        governance.subjects.insert(subject.subject_id.clone(), subject);
         governance.human_keys.insert(stored.key.id(), stored);
     }
 }
@@ -252,11 +201,7 @@ pub(super) fn refuses_an_amendment_that_expires_before_it_takes_effect() {
     let now = world.now();
     for end in [0, now - 1, now] {
         let already_expired = world.amendment(|c| c.expires_at_optional = Some(end));
-        assert_eq!(
-            world.refused_change(already_expired),
-            Refusal::KernelFloor,
-            "{end}"
-        );
+        assert_eq!(world.refused_change(already_expired), Refusal::KernelFloor, "{end}");
     }
     let later = world.amendment(|c| {
         c.effective_at += MINUTE;
@@ -319,16 +264,9 @@ fn m1_l13_a_quorum_cannot_replace_an_expired_constitution() {
     // An intent for the quorum, in a mode in which a quorum may amend.
     let grant = world.grant("agent");
     let authority = &mut world.state.authority;
-    let governance = authority
-        .governance
-        .as_mut()
-        .expect("the genesis must be applied");
+    let governance = authority.governance.as_mut().expect("the genesis must be applied");
     governance.epoch.active_mode = Mode::FullAutonomy;
-    let intent = &mut authority
-        .intents
-        .get_mut(&digest)
-        .expect("the intent must be live")
-        .intent;
+    let intent = &mut authority.intents.get_mut(&digest).expect("the intent must be live").intent;
     intent.active_mode = Mode::FullAutonomy;
     intent.required_authority_variant = AuthorityVariant::AgentQuorum;
     intent.executor_subject_id_optional = Some(id("gate"));

@@ -22,10 +22,7 @@ fn contents(tree: u8, ancestors: &[u8]) -> Box<ContentsV1> {
 
 /// A landing that needs no check, and that the agent's grant reaches.
 fn landing(world: &World, commit: u8, contents: Option<Box<ContentsV1>>) -> ProposalV1 {
-    ProposalV1 {
-        contents_optional: contents,
-        ..world.proposal("agent", OTHER_BRANCH, NO_COMMIT, commit)
-    }
+    ProposalV1 { contents_optional: contents, ..world.proposal("agent", OTHER_BRANCH, NO_COMMIT, commit) }
 }
 
 /// One of the two persons declines, so the intent stays open.
@@ -75,23 +72,12 @@ pub(super) fn persons_decide_a_declined_commit_or_tree_on_every_branch() {
     world.tick(world.intent(declined).expires_at);
     world.ok(world.pulse(world.now()));
     assert!(!world.state.authority.intents.contains_key(&declined));
-    let cut = ContentsV1 {
-        ancestors_optional: None,
-        ..*contents(102, &[])
-    };
+    let cut = ContentsV1 { ancestors_optional: None, ..*contents(102, &[]) };
     for (commit, contents, expected) in [
         (1, Some(contents(102, &[])), Some(DeclineRelation::Commit)),
         (2, Some(contents(101, &[])), Some(DeclineRelation::Tree)),
-        (
-            2,
-            Some(contents(102, &[1, 103])),
-            Some(DeclineRelation::Ancestor),
-        ),
-        (
-            2,
-            Some(contents(102, &[3, 101])),
-            Some(DeclineRelation::Ancestor),
-        ),
+        (2, Some(contents(102, &[1, 103])), Some(DeclineRelation::Ancestor)),
+        (2, Some(contents(102, &[3, 101])), Some(DeclineRelation::Ancestor)),
         (2, Some(Box::new(cut)), Some(DeclineRelation::Unknown)),
         (2, None, Some(DeclineRelation::Unknown)),
         (2, Some(contents(102, &[3, 103])), None),
@@ -107,12 +93,8 @@ pub(super) fn persons_decide_a_declined_commit_or_tree_on_every_branch() {
 fn persons_read_who_has_declined_and_can_still_land_the_commit() {
     let mut world = world();
     let declined = decline_on_main(&mut world, &mut bob(), 1, Some(contents(101, &[])));
-    let again = world
-        .freeze_as("agent", &landing(&world, 2, Some(contents(101, &[]))))
-        .unwrap();
-    let line = format!(
-        "DECLINED before: bob has declined a commit with the same files (intent {declined})\n"
-    );
+    let again = world.freeze_as("agent", &landing(&world, 2, Some(contents(101, &[])))).unwrap();
+    let line = format!("DECLINED before: bob has declined a commit with the same files (intent {declined})\n");
     assert!(summary(&world.intent(again), &again).contains(&line));
     world.finish_approved(again);
 }
@@ -121,18 +103,11 @@ fn persons_read_who_has_declined_and_can_still_land_the_commit() {
 pub(super) fn a_decline_stops_the_same_work_in_an_open_intent() {
     let (mut world, mut bob) = (world(), bob());
     decline_on_main(&mut world, &mut bob, 1, Some(contents(101, &[])));
-    let same = world
-        .freeze_as("agent", &landing(&world, 2, Some(contents(102, &[]))))
-        .unwrap();
-    let unrelated = world
-        .freeze_as("agent", &landing(&world, 4, Some(contents(104, &[]))))
-        .unwrap();
+    let same = world.freeze_as("agent", &landing(&world, 2, Some(contents(102, &[])))).unwrap();
+    let unrelated = world.freeze_as("agent", &landing(&world, 4, Some(contents(104, &[])))).unwrap();
     let prepared = world.prepare(same);
     decline_on_main(&mut world, &mut bob, 3, Some(contents(102, &[])));
-    assert_eq!(
-        world.refused(RawCommand::Commit(prepared)),
-        Refusal::WrongVariant
-    );
+    assert_eq!(world.refused(RawCommand::Commit(prepared)), Refusal::WrongVariant);
     world.authorize(unrelated);
 }
 
@@ -145,15 +120,11 @@ pub(super) fn persons_decide_all_later_attempts_at_a_declined_step() {
         world.run_until(RunPhase::Gate);
         let commit = world.run_commit();
         world.checked(world.run_proposal(commit), |it| {
-            it.check_optional
-                .iter_mut()
-                .for_each(|it| it.is_redefined = is_redefined);
+            it.check_optional.iter_mut().for_each(|it| it.is_redefined = is_redefined);
         });
         world.run_until(RunPhase::MergeWait);
-        let proposal = ProposalV1 {
-            contents_optional: Some(contents(commit + 100, &[])),
-            ..world.run_proposal(commit)
-        };
+        let proposal =
+            ProposalV1 { contents_optional: Some(contents(commit + 100, &[])), ..world.run_proposal(commit) };
         world.freeze_as("worker", &proposal).unwrap()
     };
     let first = attempt(&mut world, true);
@@ -164,10 +135,7 @@ pub(super) fn persons_decide_all_later_attempts_at_a_declined_step() {
         let next = attempt(&mut world, false);
         let next = world.intent(next);
         assert_eq!(next.required_authority_variant, AuthorityVariant::Human);
-        assert_eq!(
-            next.declined_optional.unwrap().relation,
-            DeclineRelation::Step
-        );
+        assert_eq!(next.declined_optional.unwrap().relation, DeclineRelation::Step);
     }
     let outside = landing(&world, 90, Some(contents(91, &[])));
     assert_eq!(relation(&mut world, &outside), None);
@@ -177,15 +145,8 @@ pub(super) fn persons_decide_all_later_attempts_at_a_declined_step() {
 fn refuses_contents_that_are_too_long_or_no_object_ids() {
     let mut world = world();
     let long = contents(101, &[3; 2 * ContentsV1::ANCESTORS_MAX + 1]);
-    let short = ContentsV1 {
-        tree: Bytes(vec![1]),
-        ancestors_optional: None,
-        rebased_from_optional: None,
-    };
-    for (contents, refusal) in [
-        (long, Refusal::LimitExceeded),
-        (Box::new(short), Refusal::UnlandableCandidate),
-    ] {
+    let short = ContentsV1 { tree: Bytes(vec![1]), ancestors_optional: None, rebased_from_optional: None };
+    for (contents, refusal) in [(long, Refusal::LimitExceeded), (Box::new(short), Refusal::UnlandableCandidate)] {
         let proposal = landing(&world, 1, Some(contents));
         assert_eq!(world.freeze_as("agent", &proposal), Err(refusal));
     }
@@ -197,10 +158,7 @@ fn an_earlier_level_remembers_nothing_and_writes_no_leaf_about_contents() {
     decline_on_main(&mut world, &mut bob(), 1, None);
     let (again, leaves) = (landing(&world, 1, None), world.leaves.len());
     let listed = landing(&world, 1, Some(contents(101, &[])));
-    assert_eq!(
-        world.freeze_as("agent", &listed),
-        Err(Refusal::FeatureLevel)
-    );
+    assert_eq!(world.freeze_as("agent", &listed), Err(Refusal::FeatureLevel));
     assert_eq!(world.leaves.len(), leaves);
     assert_eq!(relation(&mut world, &again), None);
 }
@@ -208,36 +166,23 @@ fn an_earlier_level_remembers_nothing_and_writes_no_leaf_about_contents() {
 #[test]
 fn a_decline_also_binds_the_commit_from_which_its_candidate_was_made() {
     let mut world = world();
-    let of_relay = GateReportV1 {
-        is_relay: true,
-        ..GateReportV1::first(id("repo"))
-    };
+    let of_relay = GateReportV1 { is_relay: true, ..GateReportV1::first(id("repo")) };
     world.ok(world.gate_report(&of_relay, GATE));
-    let rebased = ContentsV1 {
-        rebased_from_optional: Some(Bytes(vec![7; 20])),
-        ..*contents(101, &[])
-    };
+    let rebased = ContentsV1 { rebased_from_optional: Some(Bytes(vec![7; 20])), ..*contents(101, &[]) };
     let proposal = ProposalV1 {
         waived_checks: vec![id("unit")],
         contents_optional: Some(Box::new(rebased)),
         rollback: RollbackPlan::Revert,
-        pull_request_optional: Some(PullRequestV1 {
-            number: 1,
-            head: Bytes(vec![8; 20]),
-        }),
+        pull_request_optional: Some(PullRequestV1 { number: 1, head: Bytes(vec![8; 20]) }),
         ..world.proposal("agent", MAIN, NO_COMMIT, 1)
     };
     let intent = world.freeze_as("agent", &proposal).unwrap();
     decline(&mut world, intent, &mut bob());
-    for (commit, ancestor, expected) in [
-        (2, 7, Some(DeclineRelation::Ancestor)),
-        (3, 8, Some(DeclineRelation::Ancestor)),
-        (4, 9, None),
-    ] {
-        let later = ProposalV1 {
-            rollback: RollbackPlan::Revert,
-            ..landing(&world, commit, Some(contents(102, &[ancestor])))
-        };
+    for (commit, ancestor, expected) in
+        [(2, 7, Some(DeclineRelation::Ancestor)), (3, 8, Some(DeclineRelation::Ancestor)), (4, 9, None)]
+    {
+        let later =
+            ProposalV1 { rollback: RollbackPlan::Revert, ..landing(&world, commit, Some(contents(102, &[ancestor]))) };
         assert_eq!(relation(&mut world, &later), expected);
     }
 }

@@ -110,23 +110,11 @@ pub(super) fn an_approval_is_no_decline_and_a_decline_no_approval() {
     let intent = world.freeze_revocation("other");
     let challenge = world.challenge(intent, &alice);
     let approval = world.approve(challenge, &mut alice);
-    let forged = HumanDeclineV1 {
-        assertion: approval,
-        reason: Text::default(),
-    };
-    assert_eq!(
-        world.refused(record_decline(&forged)),
-        Refusal::BadAssertion
-    );
+    let forged = HumanDeclineV1 { assertion: approval, reason: Text::default() };
+    assert_eq!(world.refused(record_decline(&forged)), Refusal::BadAssertion);
     let honest = world.decline(challenge, &mut alice, "too late");
-    assert_eq!(
-        world.refused(record(&honest.assertion)),
-        Refusal::BadAssertion
-    );
-    let other_reason = HumanDeclineV1 {
-        reason: Text::lossy("too early"),
-        ..honest.clone()
-    };
+    assert_eq!(world.refused(record(&honest.assertion)), Refusal::BadAssertion);
+    let other_reason = HumanDeclineV1 { reason: Text::lossy("too early"), ..honest.clone() };
     let refusal = world.refused(record_decline(&other_reason));
     assert_eq!(refusal, Refusal::BadAssertion);
     world.ok(record_decline(&honest));
@@ -137,17 +125,10 @@ fn refuses_a_decline_with_another_persons_key_or_an_unknown_one() {
     let mut world = world();
     let intent = world.freeze_revocation("other");
     let challenge = world.challenge(intent, &alice());
-    let unknown = Person {
-        name: "alice",
-        client_key: 99,
-        authenticator: authenticator(99),
-    };
+    let unknown = Person { name: "alice", client_key: 99, authenticator: authenticator(99) };
     for mut person in [bob(), unknown] {
         let decline = world.decline(challenge, &mut person, "too late");
-        assert_eq!(
-            world.refused(record_decline(&decline)),
-            Refusal::BadAssertion
-        );
+        assert_eq!(world.refused(record_decline(&decline)), Refusal::BadAssertion);
     }
 }
 
@@ -158,10 +139,8 @@ fn declines_keep_out_no_approval() {
     let mut alice = alice();
     let intent = world.freeze_revocation("other");
     let challenge = world.challenge(intent, &alice);
-    let answer = RecordedAnswer {
-        assertion: world.approve(challenge, &mut alice),
-        decline_reason: Some(Text::default()),
-    };
+    let answer =
+        RecordedAnswer { assertion: world.approve(challenge, &mut alice), decline_reason: Some(Text::default()) };
     let others = (0..limits::APPROVALS_PER_INTENT_MAX).map(|n| id(&format!("person{n}")));
     let answers = others.map(|person| (person, answer.clone())).collect();
     world.state.authority.answers.insert(intent, answers);

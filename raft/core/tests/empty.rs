@@ -1,10 +1,7 @@
 //! The journal refuses every empty command, unsigned or signed with the correct key. In an empty
 //! record all numbers are zero, all lists are empty, and all optional fields are missing.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a test that unwraps fails with its reason in sight"
-)]
+#![allow(clippy::unwrap_used, reason = "a test that unwraps fails with its reason in sight")]
 
 #[path = "../../../proto/types/tests/records/draw.rs"]
 mod draw;
@@ -62,8 +59,7 @@ fn with_signed_empty_records(world: &World, command: RawCommand) -> RawCommand {
             RawCommand::Tick(number, readings.collect())
         }
         RawCommand::ActivateQuorumKey(_) => {
-            let confirmations =
-                VERIFIERS.map(|(_, n, _)| sealed_empty::<KeyConfirmationV1>(world, n));
+            let confirmations = VERIFIERS.map(|(_, n, _)| sealed_empty::<KeyConfirmationV1>(world, n));
             RawCommand::ActivateQuorumKey(confirmations.to_vec())
         }
         RawCommand::FreezeIntent(_, payload) => {
@@ -72,27 +68,17 @@ fn with_signed_empty_records(world: &World, command: RawCommand) -> RawCommand {
         RawCommand::Authorize(_) => RawCommand::Authorize(Box::new(Authorization {
             intent_digest: IntentDigest(Digest::ZERO),
             green: sealed_empty::<SentinelVerdictV1>(world, SENTINEL),
-            votes: VERIFIERS
-                .map(|(_, n, _)| sealed_empty::<VoteV1>(world, n))
-                .to_vec(),
+            votes: VERIFIERS.map(|(_, n, _)| sealed_empty::<VoteV1>(world, n)).to_vec(),
             sheet: SealSheetV1::draw(&mut Gen::empty()),
             decision: sealed_empty::<AgentQuorumDecisionV1>(world, GROUP),
         })),
         RawCommand::Withdraw(_, payload) => {
             RawCommand::Withdraw(sealed_empty::<CausalEnvelopeV1>(world, AGENT), payload)
         }
-        RawCommand::ClaimEffect(_) => {
-            RawCommand::ClaimEffect(sealed_empty::<EffectClaimV1>(world, GATE))
-        }
-        RawCommand::ReportOutcome(_) => {
-            RawCommand::ReportOutcome(sealed_empty::<EffectOutcomeV1>(world, GATE))
-        }
-        RawCommand::PrepareSafety(_) => {
-            RawCommand::PrepareSafety(sealed_empty::<SafetyCapabilityV1>(world, ACTUATOR))
-        }
-        RawCommand::AcknowledgeOutbox(_) => {
-            RawCommand::AcknowledgeOutbox(sealed_empty::<OutboxAckV1>(world, SENTINEL))
-        }
+        RawCommand::ClaimEffect(_) => RawCommand::ClaimEffect(sealed_empty::<EffectClaimV1>(world, GATE)),
+        RawCommand::ReportOutcome(_) => RawCommand::ReportOutcome(sealed_empty::<EffectOutcomeV1>(world, GATE)),
+        RawCommand::PrepareSafety(_) => RawCommand::PrepareSafety(sealed_empty::<SafetyCapabilityV1>(world, ACTUATOR)),
+        RawCommand::AcknowledgeOutbox(_) => RawCommand::AcknowledgeOutbox(sealed_empty::<OutboxAckV1>(world, SENTINEL)),
         // An empty RED with a valid signature is latched. A test below covers it.
         RawCommand::LatchRed(_) => RawCommand::LatchRed(Vec::new()),
         RawCommand::OpenChallenge(_, payload) => {
@@ -116,24 +102,16 @@ fn with_signed_empty_records(world: &World, command: RawCommand) -> RawCommand {
             sealed_empty::<TestPulseV1>(world, SENTINEL),
             sealed_empty::<PulseHeardV1>(world, ACTUATOR),
         ),
-        RawCommand::CountBoot(_) => {
-            RawCommand::CountBoot(sealed_empty::<BootClaimV1>(world, VERIFIERS[0].1))
-        }
-        RawCommand::Mission(_, payload) => {
-            RawCommand::Mission(sealed_empty::<CausalEnvelopeV1>(world, AGENT), payload)
-        }
+        RawCommand::CountBoot(_) => RawCommand::CountBoot(sealed_empty::<BootClaimV1>(world, VERIFIERS[0].1)),
+        RawCommand::Mission(_, payload) => RawCommand::Mission(sealed_empty::<CausalEnvelopeV1>(world, AGENT), payload),
         RawCommand::RequestCheck(_, payload) => {
             RawCommand::RequestCheck(sealed_empty::<CausalEnvelopeV1>(world, AGENT), payload)
         }
         RawCommand::Evidence(_, payload) => {
             RawCommand::Evidence(sealed_empty::<CausalEnvelopeV1>(world, AGENT), payload)
         }
-        RawCommand::ReportCheck(_) => {
-            RawCommand::ReportCheck(sealed_empty::<GateReceiptV1>(world, GATE))
-        }
-        RawCommand::ReportGate(_) => {
-            RawCommand::ReportGate(sealed_empty::<GateReportV1>(world, GATE))
-        }
+        RawCommand::ReportCheck(_) => RawCommand::ReportCheck(sealed_empty::<GateReceiptV1>(world, GATE)),
+        RawCommand::ReportGate(_) => RawCommand::ReportGate(sealed_empty::<GateReportV1>(world, GATE)),
         RawCommand::VerifyMission(mut reading) => {
             let receipt = sealed_empty::<GateReceiptV1>(world, GATE);
             reading.evidence = RunnerEvidence::Receipt(receipt);
@@ -183,9 +161,7 @@ pub(super) fn empty_of(name: &str) -> Vec<u8> {
         empty_record::<ReadbackV1>(),
     ];
     let found = records.into_iter().find(|(record, _)| *record == name);
-    found
-        .expect("the list above must have every record of a command")
-        .1
+    found.expect("the list above must have every record of a command").1
 }
 
 #[test]
@@ -211,12 +187,8 @@ fn an_empty_payload_under_a_good_envelope_is_refused() {
     let freeze_intent = |envelope, payload| RawCommand::FreezeIntent(envelope, payload);
     let withdraw = |envelope, payload| RawCommand::Withdraw(envelope, payload);
     type Wrap = fn(Envelope, Bytes) -> RawCommand;
-    let cases: [(&[u8], Wrap); 4] = [
-        (&proposal, freeze_intent),
-        (&withdrawal, withdraw),
-        (&[], freeze_intent),
-        (&[], withdraw),
-    ];
+    let cases: [(&[u8], Wrap); 4] =
+        [(&proposal, freeze_intent), (&withdrawal, withdraw), (&[], freeze_intent), (&[], withdraw)];
     for (payload, wrap) in cases {
         let record = world.envelope_record("agent", payload);
         let envelope = Envelope::seal(world.scope(), &key(AGENT), &record);

@@ -45,9 +45,7 @@ fn earned() -> (World, Vec<IntentDigest>) {
 
 fn standing(world: &World, subject: &str) -> Standing {
     let all = world.ledger().cases.standings(&world.state.authority);
-    all.into_iter()
-        .find(|it| it.subject == id(subject))
-        .unwrap()
+    all.into_iter().find(|it| it.subject == id(subject)).unwrap()
 }
 
 /// Cases, approvals and errors.
@@ -61,16 +59,10 @@ fn demotions(world: &World) -> Vec<(SubjectId, u64)> {
 }
 
 fn jobs(world: &World, subject: &str) -> Vec<EvidenceJob> {
-    world
-        .state
-        .authority
-        .evidence_jobs(&world.governance().subjects[&id(subject)])
+    world.state.authority.evidence_jobs(&world.governance().subjects[&id(subject)])
 }
 
-fn propose(
-    world: &mut World,
-    change: impl FnOnce(&World) -> ActionPayload,
-) -> Result<IntentDigest, Refusal> {
+fn propose(world: &mut World, change: impl FnOnce(&World) -> ActionPayload) -> Result<IntentDigest, Refusal> {
     world.freeze_as("governor", &world.change(change(world)))
 }
 
@@ -78,11 +70,7 @@ fn propose(
 #[track_caller]
 fn missing(world: &mut World, change: impl FnOnce(&World) -> ActionPayload) -> Missing {
     let change = change(world);
-    let missing = world
-        .state
-        .authority
-        .evidence_for(&change, true)
-        .unwrap_err();
+    let missing = world.state.authority.evidence_for(&change, true).unwrap_err();
     assert_eq!(world.refused_change(change), missing.refusal());
     missing
 }
@@ -92,11 +80,7 @@ fn no_measurement() -> Missing {
 }
 
 fn more_cases(count: u64) -> Missing {
-    Missing::Cases(
-        id("agent"),
-        "land on repo:refs/heads/".to_owned(),
-        Shortfall::Cases(count),
-    )
+    Missing::Cases(id("agent"), "land on repo:refs/heads/".to_owned(), Shortfall::Cases(count))
 }
 
 fn to_a2(world: &World) -> ActionPayload {
@@ -104,11 +88,7 @@ fn to_a2(world: &World) -> ActionPayload {
 }
 
 fn restoration(world: &World, tier: Tier) -> ActionPayload {
-    let grant = RestoredGrant {
-        grant_id: world.grant("agent"),
-        subject_id: id("agent"),
-        tier,
-    };
+    let grant = RestoredGrant { grant_id: world.grant("agent"), subject_id: id("agent"), tier };
     ActionPayload::GrantChange(Box::new(GrantPayload::Restore(RestorationPayload {
         grants: vec![grant],
         dataset_digest: digest("any file"),
@@ -150,31 +130,18 @@ fn stop_subject(world: &mut World, subject: &str, verbs: &[NegativeVerb]) {
 
 fn reset_all(world: &mut World) {
     world.pass_seconds(1);
-    world.make_change(reset(&Vec::from_iter(
-        world.state.authority.grounds.keys().map(|it| it.0),
-    )));
+    world.make_change(reset(&Vec::from_iter(world.state.authority.grounds.keys().map(|it| it.0))));
 }
 
 fn withdraw(world: &mut World, intent_digest: IntentDigest) {
-    let payload = WithdrawalV1 {
-        intent_digest,
-        reason: Text::default(),
-    }
-    .to_canonical();
+    let payload = WithdrawalV1 { intent_digest, reason: Text::default() }.to_canonical();
     let record = world.envelope_record("agent", &payload);
-    world.ok(RawCommand::Withdraw(
-        Envelope::seal(world.scope(), &key(AGENT), &record),
-        Bytes(payload),
-    ));
+    world.ok(RawCommand::Withdraw(Envelope::seal(world.scope(), &key(AGENT), &record), Bytes(payload)));
 }
 
 /// A subject's record, to change it without a decision.
 fn identity<'a>(world: &'a mut World, subject: &str) -> &'a mut ClientIdentityV1 {
-    world
-        .governance_mut()
-        .subjects
-        .get_mut(&id(subject))
-        .unwrap()
+    world.governance_mut().subjects.get_mut(&id(subject)).unwrap()
 }
 
 /// Checks what persons read before they sign.
@@ -187,10 +154,7 @@ fn assert_says(world: &World, intent: IntentDigest, part: &str) {
 #[track_caller]
 fn assert_leaves_no_leaf(world: &mut World, command: RawCommand) {
     let outcome = world.apply(command);
-    assert_eq!(
-        (outcome.reply, outcome.events),
-        (Err(Refusal::FeatureLevel), Vec::new())
-    );
+    assert_eq!((outcome.reply, outcome.events), (Err(Refusal::FeatureLevel), Vec::new()));
 }
 
 #[test]
@@ -205,11 +169,7 @@ fn an_agent_earns_a3_with_60_cases_and_not_with_59_and_loses_it_after_reverts() 
     world.pass_seconds(DAY_SECONDS);
     world.measure("agent");
     let promotion = propose(&mut world, to_a2).unwrap();
-    assert_says(
-        &world,
-        promotion,
-        "cases: 60\n  approvals: 60\n  errors: 0\n  upper bound: 4.8703%",
-    );
+    assert_says(&world, promotion, "cases: 60\n  approvals: 60\n  errors: 0\n  upper bound: 4.8703%");
     for tier in [Tier::A2, Tier::A3] {
         world.make_change(world.promotion_to(tier));
     }
@@ -227,20 +187,11 @@ fn an_agent_earns_a3_with_60_cases_and_not_with_59_and_loses_it_after_reverts() 
     stop_subject(&mut world, "agent", &[NegativeVerb::Demote]);
     assert_eq!(demotions(&world), []);
     reset_all(&mut world);
-    assert_eq!(
-        world.refused_change(restoration(&world, Tier::A3)),
-        Refusal::KernelFloor
-    );
+    assert_eq!(world.refused_change(restoration(&world, Tier::A3)), Refusal::KernelFloor);
     world.make_change(restoration(&world, Tier::A2));
-    assert_eq!(
-        world.freeze_as("agent", &world.proposal("agent", MAIN, 61, 62)),
-        Err(Refusal::Unauthorized)
-    );
+    assert_eq!(world.freeze_as("agent", &world.proposal("agent", MAIN, 61, 62)), Err(Refusal::Unauthorized));
     world.measure("agent");
-    assert_eq!(
-        missing(&mut world, |it| it.promotion_to(Tier::A3)),
-        more_cases(60)
-    );
+    assert_eq!(missing(&mut world, |it| it.promotion_to(Tier::A3)), more_cases(60));
 
     let audit = world.ledger().cases;
     assert_eq!((audit.recomputed, audit.false_reports), (6, Vec::new()));
@@ -254,8 +205,5 @@ fn a_snapshot_keeps_measurements_canaries_seals_and_candidates() {
     world.seal_verdict(landing, ReviewVerdict::Approve).unwrap();
     world.open_release(&release_manifest());
     world.pass_release();
-    assert_eq!(
-        redlatch_journal::State::from_bytes(&world.state.to_bytes()).unwrap(),
-        world.state
-    );
+    assert_eq!(redlatch_journal::State::from_bytes(&world.state.to_bytes()).unwrap(), world.state);
 }

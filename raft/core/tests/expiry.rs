@@ -23,12 +23,7 @@ fn a_repeated_step_gets_its_first_answer_and_writes_no_event() {
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let authorization = world.authorization(digest, &approvals());
     check_repeat(&mut world, RawCommand::Authorize(Box::new(authorization)));
-    let Some(IntentStage::Authorized(permit)) = world
-        .state
-        .authority
-        .intents
-        .get(&digest)
-        .map(|i| i.stage.clone())
+    let Some(IntentStage::Authorized(permit)) = world.state.authority.intents.get(&digest).map(|i| i.stage.clone())
     else {
         panic!("the intent must be decided");
     };
@@ -56,10 +51,7 @@ fn a_repeated_step_gets_its_first_answer_and_writes_no_event() {
     let red = Outbox::new().red(&world, &RedScope::Everything);
     check_repeat(&mut world, red);
     let attempt = world.attempt(LatchNumber(1));
-    check_repeat(
-        &mut world,
-        RawCommand::StoreSafetyIntent(Box::new(attempt.clone())),
-    );
+    check_repeat(&mut world, RawCommand::StoreSafetyIntent(Box::new(attempt.clone())));
     // An expired attempt's idempotency key cannot be used again.
     world.tick(world.now() + limits::SAFETY_ATTEMPT_TTL_MS);
     let mut next = world.attempt(LatchNumber(1));
@@ -92,12 +84,7 @@ fn m1_i14_refuses_expired_records_that_are_still_in_the_state() {
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     world.authorize(digest);
     let now = world.now();
-    let live = world
-        .state
-        .authority
-        .intents
-        .get_mut(&digest)
-        .expect("the intent must be live");
+    let live = world.state.authority.intents.get_mut(&digest).expect("the intent must be live");
     let IntentStage::Authorized(permit) = &mut live.stage else {
         panic!("the intent must be decided");
     };
@@ -108,9 +95,7 @@ fn m1_i14_refuses_expired_records_that_are_still_in_the_state() {
     let digest = world.freeze_landing("refs/heads/side", NO_COMMIT, 8);
     let id = world.prepare(digest);
     let stored = world.state.authority.transactions.get_mut(&id);
-    stored
-        .expect("the transaction must be prepared")
-        .verdict_expires_at = now;
+    stored.expect("the transaction must be prepared").verdict_expires_at = now;
     assert_eq!(world.refused(RawCommand::Commit(id)), Refusal::Expired);
     let digest = world.freeze_revocation("other");
     let mut alice = alice();
@@ -129,10 +114,7 @@ fn envelopes_proposals_and_activations_end_to_the_millisecond() {
     let payload = world.proposal("agent", MAIN, NO_COMMIT, 7).to_canonical();
     for (expires_at, expected) in [
         (now, Err(Refusal::Expired)),
-        (
-            now + limits::COMMAND_EXPIRY_AHEAD_MS_MAX + 1,
-            Err(Refusal::TimeStale),
-        ),
+        (now + limits::COMMAND_EXPIRY_AHEAD_MS_MAX + 1, Err(Refusal::TimeStale)),
         (now + limits::COMMAND_EXPIRY_AHEAD_MS_MAX, Ok(())),
         (now + 1, Ok(())),
     ] {
@@ -198,14 +180,10 @@ fn m1_i14_nothing_issued_for_an_intent_outlives_it() {
         let mut green = world.green_record(digest);
         green.expires_at = now + verdict_left;
         let votes = approvals();
-        let votes = votes
-            .iter()
-            .map(|(v, verdict)| world.vote(digest, *v, *verdict));
+        let votes = votes.iter().map(|(v, verdict)| world.vote(digest, *v, *verdict));
         let votes = votes.collect();
         let authorization = world.authorization_with_votes(digest, green, votes);
-        let Accepted::Authorized(capability) =
-            world.ok(RawCommand::Authorize(Box::new(authorization)))
-        else {
+        let Accepted::Authorized(capability) = world.ok(RawCommand::Authorize(Box::new(authorization))) else {
             panic!("the intent must be decided");
         };
         world.ok(RawCommand::Prepare(digest, capability));
@@ -274,13 +252,7 @@ fn each_stop_condition_suffices_alone() {
     type Change = fn(&mut Authority, &IntentDigest);
     let changes: [(Change, Refusal); 2] = [
         (
-            |s, _| {
-                s.governance
-                    .as_mut()
-                    .expect("the genesis must be applied")
-                    .epoch
-                    .issuance_frozen = true
-            },
+            |s, _| s.governance.as_mut().expect("the genesis must be applied").epoch.issuance_frozen = true,
             Refusal::Frozen,
         ),
         (
@@ -339,13 +311,10 @@ fn m1_i8_refuses_a_policy_decision_without_a_complete_clause() {
     let mut world = World::new();
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 1);
     let live = world.state.authority.intents.get_mut(&digest);
-    live.expect("the intent must be live")
-        .intent
-        .required_authority_variant = AuthorityVariant::Policy;
+    live.expect("the intent must be live").intent.required_authority_variant = AuthorityVariant::Policy;
     let command = policy_authorization(&mut world, digest, Vec::new());
     assert_eq!(world.refused(command), Refusal::WrongVariant);
-    let clear_one_list: [fn(&mut PolicyClauseV1); 2] =
-        [|c| c.required_gates.clear(), |c| c.runners.clear()];
+    let clear_one_list: [fn(&mut PolicyClauseV1); 2] = [|c| c.required_gates.clear(), |c| c.runners.clear()];
     for empty in clear_one_list {
         let mut world = World::new();
         let governance = world.governance_mut();
@@ -408,21 +377,14 @@ fn m1_i31_a_mandate_lists_each_verb_once_in_order() {
         let verdict = Outbox::verdict(&RedScope::Subject(id("agent")), verbs, plan).to_canonical();
         let mandate = redlatch_types::mandate::mandate(&Bytes(verdict), Some(&intent));
         use NegativeVerb::{Demote, FenceEpoch, Freeze, Revoke, Rollback};
-        assert_eq!(
-            mandate.verbs,
-            [Freeze, FenceEpoch, Revoke, Demote, Rollback]
-        );
+        assert_eq!(mandate.verbs, [Freeze, FenceEpoch, Revoke, Demote, Rollback]);
     }
 }
 
 #[test]
 fn an_entry_updates_the_log_id_the_index_and_the_state_root() {
     let mut state = State::new();
-    let entry_id = |index| EntryId {
-        term: 3,
-        leader: 2,
-        index,
-    };
+    let entry_id = |index| EntryId { term: 3, leader: 2, index };
     let genesis = seal_genesis(&development_genesis());
     let applied = state.apply(entry_id(1), &[genesis.to_canonical()]);
     assert_eq!(state.log.last, entry_id(1));

@@ -73,10 +73,7 @@ fn refuses_an_approval_of_another_text() {
     let honest = world.state.clone();
     // The screen showed another text.
     let stored = world.state.authority.challenges.get_mut(&challenge);
-    let screen_text = &mut stored
-        .expect("the challenge must be open")
-        .canonical_summary
-        .0;
+    let screen_text = &mut stored.expect("the challenge must be open").canonical_summary.0;
     screen_text.push(b' ');
     assert_eq!(world.refused(command.clone()), Refusal::BadAssertion);
     // Any change gives another intent, and this approval does not count for it.
@@ -95,24 +92,12 @@ fn an_approval_is_void_after_a_change_of_epoch_policy_or_mode() {
     type Change = fn(&mut redlatch_journal::authority::Governance);
     let changes: [(Change, Refusal); 5] = [
         (|g| g.organism_epoch += 1, Refusal::EpochFenced),
-        (
-            |g| g.epoch.autonomy_epoch = g.epoch.autonomy_epoch.next(),
-            Refusal::EpochFenced,
-        ),
-        (
-            |g| g.epoch.active_mode = Mode::HumanGated,
-            Refusal::EpochFenced,
-        ),
-        (
-            |g| g.constitution.human_approvals_required = 2,
-            Refusal::EpochFenced,
-        ),
+        (|g| g.epoch.autonomy_epoch = g.epoch.autonomy_epoch.next(), Refusal::EpochFenced),
+        (|g| g.epoch.active_mode = Mode::HumanGated, Refusal::EpochFenced),
+        (|g| g.constitution.human_approvals_required = 2, Refusal::EpochFenced),
         (
             |g| {
-                let key = g
-                    .human_keys
-                    .values_mut()
-                    .find(|k| k.key.subject_id == id("alice"));
+                let key = g.human_keys.values_mut().find(|k| k.key.subject_id == id("alice"));
                 key.expect("must be enrolled").key.revoked_at_optional = Some(START);
             },
             Refusal::ApproverExcluded,
@@ -141,23 +126,14 @@ fn the_approver_is_the_owner_of_the_signing_key() {
     // Bob's authenticator answers Alice's challenge, in his own name and in hers.
     let as_himself = world.approve(challenge, &mut bob);
     let (hers, his) = (human_key("alice", OWNER), human_key("bob", DEPUTY));
-    let as_her = HumanApprovalV1 {
-        key_id: hers.id(),
-        ..as_himself.clone()
-    };
-    let with_her_key = HumanApprovalV1 {
-        public_key: hers.public_key,
-        ..as_her.clone()
-    };
+    let as_her = HumanApprovalV1 { key_id: hers.id(), ..as_himself.clone() };
+    let with_her_key = HumanApprovalV1 { public_key: hers.public_key, ..as_her.clone() };
     for approval in [as_himself, as_her, with_her_key] {
         let command = world.human_authorization(digest, vec![approval]);
         assert_eq!(world.refused(command), Refusal::BadAssertion);
     }
     let honest = world.approve(challenge, &mut alice);
-    let renamed = HumanApprovalV1 {
-        key_id: his.id(),
-        ..honest.clone()
-    };
+    let renamed = HumanApprovalV1 { key_id: his.id(), ..honest.clone() };
     let command = world.human_authorization(digest, vec![renamed]);
     assert_eq!(world.refused(command), Refusal::BadAssertion);
     let command = world.human_authorization(digest, vec![honest]);
@@ -210,14 +186,8 @@ fn a_change_of_leader_does_not_extend_a_lifetime() {
     let end = world.now() + limits::PREPARE_TTL_MS;
     for term in 2..5 {
         // A new leader, a restart, and more ticks.
-        let at = EntryId {
-            term,
-            leader: term,
-            index: 100 + term,
-        };
-        world
-            .state
-            .apply(at, &[RawCommand::Checkpoint.to_canonical()]);
+        let at = EntryId { term, leader: term, index: 100 + term };
+        world.state.apply(at, &[RawCommand::Checkpoint.to_canonical()]);
         world.state = State::from_bytes(&world.state.to_bytes()).expect("a snapshot must decode");
         world.tick(world.now() + limits::PREPARE_TTL_MS / 4);
     }
@@ -235,11 +205,7 @@ fn check_expires_at(world: &mut World, command: &RawCommand, end: u64, refusal: 
     let before = world.state.clone();
     world.tick(end - 1);
     let last = world.apply(command.clone());
-    assert!(
-        last.reply.is_ok(),
-        "{:?} in the last valid millisecond",
-        last.reply
-    );
+    assert!(last.reply.is_ok(), "{:?} in the last valid millisecond", last.reply);
     world.state = before.clone();
     world.tick(end);
     assert_eq!(world.refused(command.clone()), refusal);
@@ -257,9 +223,7 @@ fn every_record_expires_at_its_exact_millisecond() {
         green.expires_at = green.issued_at + limits::VERDICT_TTL_MS_MAX;
         let votes = (0..3).map(|v| world.vote(digest, v, VoteVerdict::Approve));
         let votes = votes.collect();
-        RawCommand::Authorize(Box::new(
-            world.authorization_with_votes(digest, green, votes),
-        ))
+        RawCommand::Authorize(Box::new(world.authorization_with_votes(digest, green, votes)))
     };
     // The decision needs a live verdict.
     let authorization = authorize_with_longest_verdict(&mut world, digest);

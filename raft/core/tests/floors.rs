@@ -97,71 +97,43 @@ fn accepts_an_unchanged_genesis_with_derived_fields() {
 fn m1_i21_enforces_each_floor_of_the_kernel() {
     let breaks: &[(&str, Stage, Change)] = &[
         ("seats", PartyStage, |g| g.kernel.minimum_verifier_seats = 3),
-        ("threshold", PartyStage, |g| {
-            g.kernel.minimum_quorum_threshold = 2
-        }),
-        ("domains", PartyStage, |g| {
-            g.kernel.minimum_failure_domains = 2
-        }),
-        ("a voting proposer", PartyStage, |g| {
-            g.kernel.proposer_executor_nonvoting = false
-        }),
-        ("no sentinel", PartyStage, |g| {
-            g.kernel.sentinel_required_and_nonvoting = false
-        }),
-        ("no veto", PartyStage, |g| {
-            g.kernel.sentinel_red_absolute_veto = false
-        }),
+        ("threshold", PartyStage, |g| g.kernel.minimum_quorum_threshold = 2),
+        ("domains", PartyStage, |g| g.kernel.minimum_failure_domains = 2),
+        ("a voting proposer", PartyStage, |g| g.kernel.proposer_executor_nonvoting = false),
+        ("no sentinel", PartyStage, |g| g.kernel.sentinel_required_and_nonvoting = false),
+        ("no veto", PartyStage, |g| g.kernel.sentinel_red_absolute_veto = false),
         ("a rolled back outbox", PartyStage, |g| {
             g.kernel.sentinel_outbox_antirollback_required = false;
         }),
         ("open without a sentinel", PartyStage, |g| {
             g.kernel.required_sentinel_unavailable_fail_closed = false;
         }),
-        ("canonicalization", PartyStage, |g| {
-            g.kernel.canonicalization_version = 2
-        }),
-        ("verifiers' builds", Pins, |g| {
-            g.kernel.verifier_binary_digest = digest("x")
-        }),
+        ("canonicalization", PartyStage, |g| g.kernel.canonicalization_version = 2),
+        ("verifiers' builds", Pins, |g| g.kernel.verifier_binary_digest = digest("x")),
         ("sentinel", Pins, |g| {
             g.kernel.sentinel_identity_binary_policy_digest = digest("x");
         }),
         ("actuator", Pins, |g| {
             g.kernel.safety_actuator_identity_binary_policy_digest = digest("x");
         }),
-        ("five required seats of four", PartyStage, |g| {
-            g.kernel.minimum_verifier_seats = 5
-        }),
-        ("threshold above the constitution's", PartyStage, |g| {
-            g.kernel.minimum_quorum_threshold = 4
-        }),
-        ("domains above the constitution's", PartyStage, |g| {
-            g.kernel.minimum_failure_domains = 4
-        }),
+        ("five required seats of four", PartyStage, |g| g.kernel.minimum_verifier_seats = 5),
+        ("threshold above the constitution's", PartyStage, |g| g.kernel.minimum_quorum_threshold = 4),
+        ("domains above the constitution's", PartyStage, |g| g.kernel.minimum_failure_domains = 4),
     ];
     for (case, stage, change) in breaks {
         let record = changed_genesis(genesis(parties()), *stage, *change);
         assert_eq!(genesis_refusal(&record), Refusal::BadGenesis, "{case}");
     }
     let soft = changed_genesis(production_genesis(), PartyStage, |g| {
-        g.kernel
-            .human_attestation_classes
-            .push(AttestationClass::Software);
+        g.kernel.human_attestation_classes.push(AttestationClass::Software);
     });
-    assert_eq!(
-        genesis_refusal(&soft),
-        Refusal::BadGenesis,
-        "a key in a file"
-    );
+    assert_eq!(genesis_refusal(&soft), Refusal::BadGenesis, "a key in a file");
 }
 
 #[test]
 fn m1_i21_enforces_each_term_of_the_constitution() {
     let breaks: &[(&str, Stage, Change)] = &[
-        ("kernel", Constitution, |g| {
-            g.constitution.safety_kernel_digest = digest("x")
-        }),
+        ("kernel", Constitution, |g| g.constitution.safety_kernel_digest = digest("x")),
         ("registry", Constitution, |g| {
             g.constitution.budgets_risk_actions_digest = digest("x");
         }),
@@ -187,9 +159,7 @@ fn m1_i21_enforces_each_term_of_the_constitution() {
         ("another sentinel", Constitution, |g| {
             g.constitution.independence_spec.nonvoting_sentinel_id = id("x");
         }),
-        ("no approval by persons", Constitution, |g| {
-            g.constitution.human_approvals_required = 0
-        }),
+        ("no approval by persons", Constitution, |g| g.constitution.human_approvals_required = 0),
         ("epoch", Constitution, |g| {
             g.constitution.constitution_epoch = ConstitutionEpoch(2);
             for grant in &mut g.grants {
@@ -279,36 +249,19 @@ fn learner(n: u8) -> RosterNode {
 #[test]
 fn a_roster_has_three_or_five_voters_and_four_verifiers_each_once() {
     let breaks: &[(&str, Stage, Change)] = &[
-        ("epoch", PartyStage, |g| {
-            g.roster.roster_epoch = RosterEpoch(2)
-        }),
+        ("epoch", PartyStage, |g| g.roster.roster_epoch = RosterEpoch(2)),
         ("four voters", PartyStage, |g| {
-            g.roster.nodes.push(RosterNode {
-                seat: Seat::Voter,
-                ..learner(4)
-            });
+            g.roster.nodes.push(RosterNode { seat: Seat::Voter, ..learner(4) });
         }),
-        ("ten nodes", PartyStage, |g| {
-            g.roster.nodes.extend((4..=10).map(learner))
-        }),
-        ("node 0", PartyStage, |g| {
-            g.roster.nodes[0].node_id = NodeId(0)
-        }),
-        ("a node twice", PartyStage, |g| {
-            g.roster.nodes[1].node_id = NodeId(1)
-        }),
-        ("a node's name twice", PartyStage, |g| {
-            g.roster.nodes[1].name = id("n1")
-        }),
+        ("ten nodes", PartyStage, |g| g.roster.nodes.extend((4..=10).map(learner))),
+        ("node 0", PartyStage, |g| g.roster.nodes[0].node_id = NodeId(0)),
+        ("a node twice", PartyStage, |g| g.roster.nodes[1].node_id = NodeId(1)),
+        ("a node's name twice", PartyStage, |g| g.roster.nodes[1].name = id("n1")),
         ("a verifier's name twice", PartyStage, |g| {
             g.roster.verifiers[1].verifier_id = id("va");
         }),
-        ("an identifier twice", PartyStage, |g| {
-            g.roster.verifiers[1].identifier = 1
-        }),
-        ("identifier 0", PartyStage, |g| {
-            g.roster.verifiers[0].identifier = 0
-        }),
+        ("an identifier twice", PartyStage, |g| g.roster.verifiers[1].identifier = 1),
+        ("identifier 0", PartyStage, |g| g.roster.verifiers[0].identifier = 0),
         ("five verifiers", PartyStage, |g| {
             let mut fifth = g.roster.verifiers[3].clone();
             fifth.identifier = 5;
@@ -346,12 +299,7 @@ fn add_subjects(g: &mut GenesisV1, n: usize) {
 /// Replaces the grants by `n` different ones.
 fn set_grants(g: &mut GenesisV1, n: usize) {
     let first = g.grants[0].clone();
-    g.grants = (1..=n as u64)
-        .map(|budget| AutonomyGrantV1 {
-            budget,
-            ..first.clone()
-        })
-        .collect();
+    g.grants = (1..=n as u64).map(|budget| AutonomyGrantV1 { budget, ..first.clone() }).collect();
 }
 
 #[test]
@@ -370,21 +318,13 @@ fn refuses_a_genesis_with_invalid_subjects_or_grants() {
     }
     let breaks: &[(&str, Stage, Change)] = &[
         ("out of order", PartyStage, |g| g.subjects.swap(0, 1)),
-        ("a grant twice", PartyStage, |g| {
-            g.grants[1] = g.grants[0].clone()
-        }),
-        ("a grant of nobody", PartyStage, |g| {
-            g.grants[0].subject_id = id("nobody")
-        }),
+        ("a grant twice", PartyStage, |g| g.grants[1] = g.grants[0].clone()),
+        ("a grant of nobody", PartyStage, |g| g.grants[0].subject_id = id("nobody")),
         ("grant of another constitution", PartyStage, |g| {
             g.grants[0].constitution_epoch = ConstitutionEpoch(2);
         }),
-        ("grant of another epoch", PartyStage, |g| {
-            g.grants[0].autonomy_epoch = AutonomyEpoch(1)
-        }),
-        ("grant of the future", PartyStage, |g| {
-            g.grants[0].issued_at = g.created_at + 1
-        }),
+        ("grant of another epoch", PartyStage, |g| g.grants[0].autonomy_epoch = AutonomyEpoch(1)),
+        ("grant of the future", PartyStage, |g| g.grants[0].issued_at = g.created_at + 1),
         ("the root's key", PartyStage, |g| {
             g.subjects[0].public_key = g.kernel.pinned_external_root_key;
         }),
@@ -398,18 +338,12 @@ fn refuses_a_genesis_with_invalid_subjects_or_grants() {
         let record = changed_genesis(genesis(parties()), *stage, *change);
         assert_eq!(genesis_refusal(&record), Refusal::BadGenesis, "{case}");
     }
-    let mut with_grants = changed_genesis(production_genesis(), PartyStage, |g| {
-        g.grants = genesis(parties()).grants
-    });
+    let mut with_grants = changed_genesis(production_genesis(), PartyStage, |g| g.grants = genesis(parties()).grants);
     for grant in &mut with_grants.grants {
         grant.autonomy_epoch = AutonomyEpoch(1);
     }
     let with_grants = changed_genesis(with_grants, Receipts, |_| {});
-    assert_eq!(
-        genesis_refusal(&with_grants),
-        Refusal::BadGenesis,
-        "grants in production"
-    );
+    assert_eq!(genesis_refusal(&with_grants), Refusal::BadGenesis, "grants in production");
 }
 
 /// A genesis with more records than the limits allow does not fit into one command.
@@ -430,31 +364,15 @@ fn a_genesis_with_too_many_records_exceeds_the_command_size() {
 fn m1_i12_refuses_a_genesis_with_invalid_approval_keys() {
     let breaks: &[(&str, Stage, Change)] = &[
         ("out of order", PartyStage, |g| g.human_keys.reverse()),
-        ("the same twice", PartyStage, |g| {
-            g.human_keys[1] = g.human_keys[0].clone()
-        }),
-        ("of nobody", PartyStage, |g| {
-            change_first_key(g, |k| k.subject_id = id("nobody"))
-        }),
-        ("of an agent", PartyStage, |g| {
-            change_first_key(g, |k| k.subject_id = id("agent"))
-        }),
-        ("revoked", PartyStage, |g| {
-            change_first_key(g, |k| k.revoked_at_optional = Some(START))
-        }),
-        ("rotated", PartyStage, |g| {
-            change_first_key(g, |k| k.rotated_at_optional = Some(START))
-        }),
-        ("not a point of the curve", PartyStage, |g| {
-            change_first_key(g, |k| k.public_key = Bytes(vec![4; 77]))
-        }),
-        ("no credential", PartyStage, |g| {
-            change_first_key(g, |k| k.credential_id = Bytes(Vec::new()))
-        }),
+        ("the same twice", PartyStage, |g| g.human_keys[1] = g.human_keys[0].clone()),
+        ("of nobody", PartyStage, |g| change_first_key(g, |k| k.subject_id = id("nobody"))),
+        ("of an agent", PartyStage, |g| change_first_key(g, |k| k.subject_id = id("agent"))),
+        ("revoked", PartyStage, |g| change_first_key(g, |k| k.revoked_at_optional = Some(START))),
+        ("rotated", PartyStage, |g| change_first_key(g, |k| k.rotated_at_optional = Some(START))),
+        ("not a point of the curve", PartyStage, |g| change_first_key(g, |k| k.public_key = Bytes(vec![4; 77]))),
+        ("no credential", PartyStage, |g| change_first_key(g, |k| k.credential_id = Bytes(Vec::new()))),
         ("a long credential", PartyStage, |g| {
-            change_first_key(g, |k| {
-                k.credential_id = Bytes(vec![1; limits::CREDENTIAL_ID_LEN_MAX + 1])
-            });
+            change_first_key(g, |k| k.credential_id = Bytes(vec![1; limits::CREDENTIAL_ID_LEN_MAX + 1]));
         }),
         ("a credential of two persons", PartyStage, |g| {
             let other = g.human_keys[0].credential_id.clone();
@@ -475,9 +393,7 @@ fn m1_i12_refuses_a_genesis_with_invalid_approval_keys() {
         assert_eq!(genesis_refusal(&record), Refusal::BadGenesis, "{case}");
     }
     let longest = changed_genesis(genesis(parties()), PartyStage, |g| {
-        change_first_key(g, |k| {
-            k.credential_id = Bytes(vec![1; limits::CREDENTIAL_ID_LEN_MAX])
-        });
+        change_first_key(g, |k| k.credential_id = Bytes(vec![1; limits::CREDENTIAL_ID_LEN_MAX]));
     });
     World::before_genesis().ok(seal_genesis(&longest));
 }
@@ -500,12 +416,8 @@ fn m1_i18_checks_each_link_between_the_activations_of_a_genesis() {
         ("constitution", Receipts, |g| {
             g.activations[1].target_constitution_digest = digest("x");
         }),
-        ("kernel", Receipts, |g| {
-            g.activations[1].safety_kernel_digest = digest("x")
-        }),
-        ("quorum policy", Receipts, |g| {
-            g.activations[1].quorum_policy_digest = digest("x")
-        }),
+        ("kernel", Receipts, |g| g.activations[1].safety_kernel_digest = digest("x")),
+        ("quorum policy", Receipts, |g| g.activations[1].quorum_policy_digest = digest("x")),
         ("constitution before", Receipts, |g| {
             g.activations[1].previous_constitution_digest = digest("x");
         }),
@@ -518,9 +430,7 @@ fn m1_i18_checks_each_link_between_the_activations_of_a_genesis() {
         ("active in the future", Receipts, |g| {
             g.activations[1].activates_at = g.created_at + 1;
         }),
-        ("grants", Receipts, |g| {
-            g.activations[1].grants_digest = digest("x")
-        }),
+        ("grants", Receipts, |g| g.activations[1].grants_digest = digest("x")),
         ("a mode that is not allowed", PartyStage, |g| {
             g.activations[1].activated_mode = Mode::FullAutonomy;
         }),
@@ -556,11 +466,7 @@ fn m1_i18_checks_each_link_between_the_activations_of_a_genesis() {
         second.grants_digest = Digest::ZERO;
         g.activations.push(second);
     });
-    assert_eq!(
-        genesis_refusal(&second),
-        Refusal::BadGenesis,
-        "a second one in production"
-    );
+    assert_eq!(genesis_refusal(&second), Refusal::BadGenesis, "a second one in production");
 }
 
 #[test]
@@ -570,10 +476,7 @@ fn refuses_a_genesis_that_is_signed_for_another_scope() {
     scope.organism_epoch = 2;
     let sealed = Envelope::seal(scope, &key(ROOT), &record);
     let command = redlatch_types::command::RawCommand::Bootstrap(sealed);
-    assert_eq!(
-        World::before_genesis().refused(command),
-        Refusal::Unauthorized
-    );
+    assert_eq!(World::before_genesis().refused(command), Refusal::Unauthorized);
 }
 
 /// An act of the root, after `change` has altered it, with matching pins.
@@ -588,28 +491,18 @@ fn m1_i21_enforces_each_rule_for_an_act_of_the_root() {
     type Act = fn(&mut RootActV1);
     let breaks: &[(&str, Act)] = &[
         ("seats", |a| a.kernel.minimum_verifier_seats = 3),
-        ("five seats of four", |a| {
-            a.kernel.minimum_verifier_seats = 5
-        }),
+        ("five seats of four", |a| a.kernel.minimum_verifier_seats = 5),
         ("a weak key", |a| {
             a.roster.nodes[0].log_key = PublicKey([0; 32]);
             a.roster.nodes[0].log_key.0[0] = 1;
         }),
-        ("a key in two places", |a| {
-            a.roster.actuator.key = a.roster.sentinel.key
-        }),
-        ("a key of a subject", |a| {
-            a.roster.sentinel.key = key(AGENT).public_key()
-        }),
-        ("the new root's key", |a| {
-            a.kernel.pinned_external_root_key = key(70).public_key()
-        }),
+        ("a key in two places", |a| a.roster.actuator.key = a.roster.sentinel.key),
+        ("a key of a subject", |a| a.roster.sentinel.key = key(AGENT).public_key()),
+        ("the new root's key", |a| a.kernel.pinned_external_root_key = key(70).public_key()),
         ("a name twice", |a| a.roster.actuator.name = id("sentinel")),
         ("a node's name twice", |a| a.roster.nodes[1].name = id("n1")),
         ("two voters", |a| a.roster.nodes[0].seat = Seat::Learner),
-        ("ten nodes", |a| {
-            a.roster.nodes.extend((4..=10).map(learner))
-        }),
+        ("ten nodes", |a| a.roster.nodes.extend((4..=10).map(learner))),
         ("one failure domain", |a| {
             for verifier in &mut a.roster.verifiers {
                 verifier.failure_domain = id("east");
@@ -625,9 +518,7 @@ fn m1_i21_enforces_each_rule_for_an_act_of_the_root() {
         assert_eq!(world.refused(act), Refusal::KernelFloor, "{case}");
     }
     let pins: &[(&str, Act)] = &[
-        ("verifiers", |a| {
-            a.kernel.verifier_binary_digest = digest("x")
-        }),
+        ("verifiers", |a| a.kernel.verifier_binary_digest = digest("x")),
         ("actuator", |a| {
             a.kernel.safety_actuator_identity_binary_policy_digest = digest("x");
         }),
@@ -680,10 +571,7 @@ fn an_act_of_the_root_replaces_what_it_names_and_nothing_else() {
     assert_eq!(epoch.constitution_digest, governance.constitution.digest());
     assert_eq!(epoch.constitution_epoch, ConstitutionEpoch(2));
     assert_eq!(epoch.effective_at, world.now());
-    assert!(
-        world.governance().quorum_key.is_some(),
-        "the same verifiers"
-    );
+    assert!(world.governance().quorum_key.is_some(), "the same verifiers");
     let act = root_act_with_pins(&world, |a| {
         a.number = 2;
         a.roster.sentinel.key = key(SENTINEL).public_key();
@@ -697,9 +585,6 @@ fn an_act_of_the_root_replaces_what_it_names_and_nothing_else() {
     assert!(governance.quorum_key.is_none(), "other verifiers");
     let spec = governance.constitution.independence_spec;
     assert_eq!(spec.nonvoting_sentinel_id, id("watcher"));
-    assert_eq!(
-        spec.four_voting_verifier_principals,
-        seats(&governance.roster)
-    );
+    assert_eq!(spec.four_voting_verifier_principals, seats(&governance.roster));
     assert_eq!(governance.epoch.quorum_key_epoch, KeyEpoch(0));
 }

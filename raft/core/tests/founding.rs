@@ -25,18 +25,14 @@ fn signers() -> Vec<(String, u8)> {
     let of = |wanted: PublicKey| (0..=255).find(|n| key(*n).public_key() == wanted);
     let parties = parties(&production_genesis());
     let signers = parties.into_iter().map(|it| (it.name, of(it.key)));
-    signers
-        .map(|(name, signer)| (name, signer.expect("a key of the test world")))
-        .collect()
+    signers.map(|(name, signer)| (name, signer.expect("a key of the test world"))).collect()
 }
 
 #[test]
 fn the_beginning_needs_every_seat_and_every_person() {
     let mut words = FoundingWords::new(&production_genesis(), BUNDLE);
     let signers = signers();
-    let persons = signers
-        .iter()
-        .filter(|(name, _)| name.starts_with("person/"));
+    let persons = signers.iter().filter(|(name, _)| name.starts_with("person/"));
     // Three nodes, four verifiers, sentinel, actuator; alice and bob.
     assert_eq!((signers.len(), persons.count()), (11, 2));
     for (agreed, (name, signer)) in signers.iter().enumerate() {
@@ -56,19 +52,13 @@ fn a_word_counts_only_for_this_bundle_an_empty_disk_and_this_day() {
         let mut words = FoundingWords::new(&production_genesis(), BUNDLE);
         let received = words.receive(&word(&name, signer, change), START);
         let missing = words.missing(START);
-        assert_eq!(
-            missing.iter().any(|it| it.party == name),
-            received != Ok(None)
-        );
+        assert_eq!(missing.iter().any(|it| it.party == name), received != Ok(None));
         received.expect("it is the party's word")
     };
     assert_eq!(objection(|_| {}), None);
     let other_bundle = objection(|it| it.bundle_digest = Digest::ZERO);
     assert_eq!(other_bundle, Some(Objection::OtherBundle));
-    assert_eq!(
-        objection(|it| it.is_empty = false),
-        Some(Objection::NotEmpty)
-    );
+    assert_eq!(objection(|it| it.is_empty = false), Some(Objection::NotEmpty));
     let old = objection(|it| it.signed_at = START - WORD_AGE_MS_MAX - 1);
     assert_eq!(old, Some(Objection::Expired));
     let ahead = objection(|it| it.signed_at = START + 3_600_000);

@@ -13,10 +13,7 @@ fn world() -> World {
 }
 
 fn of_relay() -> GateReportV1 {
-    GateReportV1 {
-        is_relay: true,
-        ..GateReportV1::first(id("repo"))
-    }
+    GateReportV1 { is_relay: true, ..GateReportV1::first(id("repo")) }
 }
 
 fn frozen(world: &mut World, proposal: &ProposalV1) -> Result<(), Refusal> {
@@ -26,10 +23,7 @@ fn frozen(world: &mut World, proposal: &ProposalV1) -> Result<(), Refusal> {
 
 /// A landing with this plan. No grant covers a tag, so persons decide that.
 fn landing(world: &World, reference: &str, old: u8, rollback: RollbackPlan) -> ProposalV1 {
-    let (proposal, is_tag) = (
-        world.proposal("agent", reference, old, 9),
-        reference.starts_with(TAGS),
-    );
+    let (proposal, is_tag) = (world.proposal("agent", reference, old, 9), reference.starts_with(TAGS));
     ProposalV1 {
         applicable_grant_id: proposal.applicable_grant_id.filter(|_| !is_tag),
         asks_persons_optional: is_tag.then_some(true),
@@ -41,26 +35,13 @@ fn landing(world: &World, reference: &str, old: u8, rollback: RollbackPlan) -> P
 #[test]
 fn only_the_gate_of_a_repository_reports_and_no_report_is_replayed() {
     let (mut world, first) = (world(), of_relay());
-    assert_eq!(
-        world.refused(world.gate_report(&first, AGENT)),
-        Refusal::Unauthorized
-    );
-    assert_eq!(
-        world.refused(world.gate_report(&GateReportV1::first(id("other")), GATE)),
-        Refusal::Unauthorized
-    );
+    assert_eq!(world.refused(world.gate_report(&first, AGENT)), Refusal::Unauthorized);
+    assert_eq!(world.refused(world.gate_report(&GateReportV1::first(id("other")), GATE)), Refusal::Unauthorized);
     world.ok(world.gate_report(&first, GATE));
     assert_eq!(world.apply(world.gate_report(&first, GATE)).events, []);
-    let weakened = GateReportV1 {
-        previous_digest: first.digest(),
-        weakness: Text::lossy("open"),
-        ..of_relay()
-    };
+    let weakened = GateReportV1 { previous_digest: first.digest(), weakness: Text::lossy("open"), ..of_relay() };
     world.ok(world.gate_report(&weakened, GATE));
-    assert_eq!(
-        world.refused(world.gate_report(&first, GATE)),
-        Refusal::StaleHead
-    );
+    assert_eq!(world.refused(world.gate_report(&first, GATE)), Refusal::StaleHead);
     assert_replays(&world);
 }
 
@@ -69,24 +50,9 @@ pub(crate) fn a_landing_creates_a_tag_and_moves_no_tag_or_fence() {
     let mut world = world();
     for (reference, old, plan, expected) in [
         ("refs/tags/v1", NO_COMMIT, RollbackPlan::FreezeRef, Ok(())),
-        (
-            "refs/tags/v2",
-            7,
-            RollbackPlan::FreezeRef,
-            Err(Refusal::UnlandableCandidate),
-        ),
-        (
-            "refs/tags/v3",
-            NO_COMMIT,
-            RollbackPlan::MoveRefBack,
-            Err(Refusal::NotSupported),
-        ),
-        (
-            "refs/heads/redlatch-fence/1",
-            NO_COMMIT,
-            RollbackPlan::FreezeRef,
-            Err(Refusal::UnlandableCandidate),
-        ),
+        ("refs/tags/v2", 7, RollbackPlan::FreezeRef, Err(Refusal::UnlandableCandidate)),
+        ("refs/tags/v3", NO_COMMIT, RollbackPlan::MoveRefBack, Err(Refusal::NotSupported)),
+        ("refs/heads/redlatch-fence/1", NO_COMMIT, RollbackPlan::FreezeRef, Err(Refusal::UnlandableCandidate)),
     ] {
         let proposal = landing(&world, reference, old, plan);
         assert_eq!(frozen(&mut world, &proposal), expected, "{reference}");
@@ -96,8 +62,8 @@ pub(crate) fn a_landing_creates_a_tag_and_moves_no_tag_or_fence() {
 #[test]
 fn an_intent_has_only_a_plan_that_its_gate_can_carry_out() {
     let mut world = world();
-    let [back, revert] = [RollbackPlan::MoveRefBack, RollbackPlan::Revert]
-        .map(|it| landing(&world, MAIN, NO_COMMIT, it));
+    let [back, revert] =
+        [RollbackPlan::MoveRefBack, RollbackPlan::Revert].map(|it| landing(&world, MAIN, NO_COMMIT, it));
     assert_eq!(frozen(&mut world, &revert), Err(Refusal::NotSupported));
     world.ok(world.gate_report(&of_relay(), GATE));
     assert_eq!(frozen(&mut world, &back), Err(Refusal::NotSupported));
@@ -110,10 +76,7 @@ fn reverts_leave_the_journal_at_the_new_commit() {
     world.land(MAIN, NO_COMMIT, 6);
     world.ok(world.gate_report(&of_relay(), GATE));
     let intents = [7, 8].map(|new| {
-        let proposal = ProposalV1 {
-            rollback: RollbackPlan::Revert,
-            ..world.proposal("other", MAIN, new - 1, new)
-        };
+        let proposal = ProposalV1 { rollback: RollbackPlan::Revert, ..world.proposal("other", MAIN, new - 1, new) };
         let command = world.freeze_command(OTHER_AGENT, "other", &proposal);
         let intent = world.freeze(command);
         let (id, marker) = world.commit(intent);
@@ -121,21 +84,13 @@ fn reverts_leave_the_journal_at_the_new_commit() {
         world.ok(world.outcome(id, marker, OutcomeKind::Done, new));
         intent
     });
-    let orders = stop_and_undo(
-        &mut world,
-        &mut Outbox::new(),
-        &RedScope::Subject(id("other")),
-        intents[0],
-    );
+    let orders = stop_and_undo(&mut world, &mut Outbox::new(), &RedScope::Subject(id("other")), intents[0]);
     assert_eq!(orders.len(), 2);
     for (order, new) in orders.iter().zip([10, 11]) {
         world.refused(world.rollback_report(order, OutcomeKind::Done, &order.new, GATE));
         let revert = world.moved(MAIN, 0, new);
         world.ok(world.rollback_report(order, OutcomeKind::Done, &revert.new, GATE));
-        assert_eq!(
-            world.state.authority.head_of(&revert.resource),
-            Some(&revert.new)
-        );
+        assert_eq!(world.state.authority.head_of(&revert.resource), Some(&revert.new));
     }
     assert_replays(&world);
 }
@@ -145,17 +100,11 @@ pub(crate) fn an_adoption_names_both_heads_and_waits_for_open_claims() {
     let mut world = world();
     let adoption = |world: &World, old, new| ActionPayload::AdoptHead(world.moved(MAIN, old, new));
     world.land(MAIN, NO_COMMIT, 7);
-    assert_eq!(
-        world.refused_change(adoption(&world, 6, 9)),
-        Refusal::StaleHead
-    );
+    assert_eq!(world.refused_change(adoption(&world, 6, 9)), Refusal::StaleHead);
     let intent = world.freeze_landing(MAIN, 7, 8);
     let (id, marker) = world.commit(intent);
     world.ok(world.claim(id, marker));
-    assert_eq!(
-        world.refused_change(adoption(&world, 7, 9)),
-        Refusal::ResourceReserved
-    );
+    assert_eq!(world.refused_change(adoption(&world, 7, 9)), Refusal::ResourceReserved);
     world.ok(world.outcome(id, marker, OutcomeKind::Done, 8));
     world.make_change(adoption(&world, 8, 9));
     world.land(MAIN, 9, 10);
@@ -178,51 +127,30 @@ fn an_adoption_waits_for_the_reset_of_a_red() {
 #[test]
 fn persons_decide_which_refs_are_protected() {
     let mut world = world();
-    let protection = ProtectionV1 {
-        repository: id("repo"),
-        ref_prefixes: vec![Text::lossy(MAIN)],
-        allows_submodules: false,
-    };
+    let protection =
+        ProtectionV1 { repository: id("repo"), ref_prefixes: vec![Text::lossy(MAIN)], allows_submodules: false };
     let twice = world.amendment(|it| it.protections = vec![protection.clone(); 2]);
     assert_eq!(world.refused_change(twice), Refusal::KernelFloor);
     let intent = world.freeze_change(world.amendment(|it| it.protections = vec![protection]));
-    assert_eq!(
-        world.intent(intent).required_authority_variant,
-        AuthorityVariant::Human
-    );
+    assert_eq!(world.intent(intent).required_authority_variant, AuthorityVariant::Human);
 }
 
 #[test]
 fn below_their_level_the_new_records_leave_no_leaf() {
     let mut world = World::with_proven_stop_path(MISSION_LEVEL);
     let protected = world.amendment(|it| it.protections = vec![it.protection_of(&id("repo"))]);
-    let request = Some(PullRequestV1 {
-        number: 1,
-        head: Bytes(vec![7; 20]),
-    });
+    let request = Some(PullRequestV1 { number: 1, head: Bytes(vec![7; 20]) });
     let landing = world.proposal("agent", MAIN, NO_COMMIT, 7);
     let proposals = [
         world.change(protected),
         world.change(ActionPayload::AdoptHead(world.moved(MAIN, 7, 8))),
-        ProposalV1 {
-            rollback: RollbackPlan::Revert,
-            ..landing.clone()
-        },
-        ProposalV1 {
-            pull_request_optional: request,
-            ..landing
-        },
+        ProposalV1 { rollback: RollbackPlan::Revert, ..landing.clone() },
+        ProposalV1 { pull_request_optional: request, ..landing },
     ];
-    let mut commands: Vec<RawCommand> = proposals
-        .iter()
-        .map(|it| world.freeze_command(AGENT, "agent", it))
-        .collect();
+    let mut commands: Vec<RawCommand> = proposals.iter().map(|it| world.freeze_command(AGENT, "agent", it)).collect();
     commands.push(world.gate_report(&of_relay(), GATE));
     for command in commands {
         let outcome = world.apply(command);
-        assert_eq!(
-            (outcome.reply, outcome.events),
-            (Err(Refusal::FeatureLevel), Vec::new())
-        );
+        assert_eq!((outcome.reply, outcome.events), (Err(Refusal::FeatureLevel), Vec::new()));
     }
 }

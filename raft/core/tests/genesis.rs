@@ -4,10 +4,7 @@
 //! A test is `pub(super)` if `planted.rs` runs it again with a planted bug, to prove that it fails
 //! then.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a test that unwraps fails with its reason in sight"
-)]
+#![allow(clippy::unwrap_used, reason = "a test that unwraps fails with its reason in sight")]
 
 use super::world::*;
 use redlatch_journal::development::genesis;
@@ -24,10 +21,7 @@ fn a_genesis_is_accepted_once() {
     assert_eq!(world.refused(command), Refusal::AlreadyBootstrapped);
     let mut other = parties();
     other.nonce = digest("another");
-    assert_eq!(
-        world.refused(seal_genesis(&genesis(other))),
-        Refusal::AlreadyBootstrapped
-    );
+    assert_eq!(world.refused(seal_genesis(&genesis(other))), Refusal::AlreadyBootstrapped);
 }
 
 #[test]
@@ -49,10 +43,7 @@ fn a_genesis_of_another_root_is_refused() {
     let mut world = World::before_genesis();
     let record = genesis(parties());
     let forged = Envelope::seal(record.scope(), &key(77), &record);
-    assert_eq!(
-        world.refused(RawCommand::Bootstrap(forged)),
-        Refusal::Unauthorized
-    );
+    assert_eq!(world.refused(RawCommand::Bootstrap(forged)), Refusal::Unauthorized);
 }
 
 /// Each line breaks one rule of a valid genesis.
@@ -64,28 +55,14 @@ fn m1_i21_a_genesis_below_the_floors_or_against_itself_is_refused() {
         ("threshold", |g| g.kernel.minimum_quorum_threshold = 2),
         ("threshold 0", |g| g.kernel.minimum_quorum_threshold = 0),
         ("domains", |g| g.kernel.minimum_failure_domains = 2),
-        ("a voting proposer", |g| {
-            g.kernel.proposer_executor_nonvoting = false
-        }),
-        ("sentinel optional", |g| {
-            g.kernel.sentinel_required_and_nonvoting = false
-        }),
+        ("a voting proposer", |g| g.kernel.proposer_executor_nonvoting = false),
+        ("sentinel optional", |g| g.kernel.sentinel_required_and_nonvoting = false),
         ("no veto", |g| g.kernel.sentinel_red_absolute_veto = false),
-        ("outbox may be rolled back", |g| {
-            g.kernel.sentinel_outbox_antirollback_required = false
-        }),
-        ("fail open", |g| {
-            g.kernel.required_sentinel_unavailable_fail_closed = false
-        }),
-        ("canonicalization", |g| {
-            g.kernel.canonicalization_version = 2
-        }),
-        ("sentinel pin", |g| {
-            g.roster.sentinel.policy_digest = digest("x")
-        }),
-        ("actuator pin", |g| {
-            g.roster.actuator.policy_digest = digest("x")
-        }),
+        ("outbox may be rolled back", |g| g.kernel.sentinel_outbox_antirollback_required = false),
+        ("fail open", |g| g.kernel.required_sentinel_unavailable_fail_closed = false),
+        ("canonicalization", |g| g.kernel.canonicalization_version = 2),
+        ("sentinel pin", |g| g.roster.sentinel.policy_digest = digest("x")),
+        ("actuator pin", |g| g.roster.actuator.policy_digest = digest("x")),
         ("two nodes", |g| {
             g.roster.nodes.pop();
         }),
@@ -98,33 +75,19 @@ fn m1_i21_a_genesis_below_the_floors_or_against_itself_is_refused() {
         ("three verifiers", |g| {
             g.roster.verifiers.pop();
         }),
-        ("other domain", |g| {
-            g.roster.verifiers[0].failure_domain = id("south")
-        }),
-        ("spec threshold", |g| {
-            g.constitution.independence_spec.quorum_threshold = 2
-        }),
-        ("spec domains", |g| {
-            g.constitution.independence_spec.minimum_failure_domains = 2
-        }),
-        ("spec above seats", |g| {
-            g.constitution.independence_spec.quorum_threshold = 5
-        }),
+        ("other domain", |g| g.roster.verifiers[0].failure_domain = id("south")),
+        ("spec threshold", |g| g.constitution.independence_spec.quorum_threshold = 2),
+        ("spec domains", |g| g.constitution.independence_spec.minimum_failure_domains = 2),
+        ("spec above seats", |g| g.constitution.independence_spec.quorum_threshold = 5),
         ("spec sentinel", |g| {
             g.constitution.independence_spec.nonvoting_sentinel_id = id("other");
         }),
-        ("constitution kernel", |g| {
-            g.constitution.safety_kernel_digest = digest("x")
-        }),
-        ("registry", |g| {
-            g.constitution.budgets_risk_actions_digest = digest("x")
-        }),
+        ("constitution kernel", |g| g.constitution.safety_kernel_digest = digest("x")),
+        ("registry", |g| g.constitution.budgets_risk_actions_digest = digest("x")),
         ("constitution epoch", |g| {
             g.constitution.constitution_epoch = ConstitutionEpoch(2);
         }),
-        ("first mode", |g| {
-            g.activations[0].activated_mode = Mode::PolicyAutonomous
-        }),
+        ("first mode", |g| g.activations[0].activated_mode = Mode::PolicyAutonomous),
         ("skipped epoch", |g| {
             g.activations[1].activated_autonomy_epoch = AutonomyEpoch(3);
         }),
@@ -135,15 +98,9 @@ fn m1_i21_a_genesis_below_the_floors_or_against_itself_is_refused() {
             let last = g.activations[1].clone();
             g.activations.push(last);
         }),
-        ("grants digest", |g| {
-            g.activations[1].grants_digest = digest("x")
-        }),
-        ("grant of an unknown subject", |g| {
-            g.grants[0].subject_id = id("nobody")
-        }),
-        ("production with grants", |g| {
-            g.kind = OrganismKind::Production
-        }),
+        ("grants digest", |g| g.activations[1].grants_digest = digest("x")),
+        ("grant of an unknown subject", |g| g.grants[0].subject_id = id("nobody")),
+        ("production with grants", |g| g.kind = OrganismKind::Production),
         ("grant of another constitution", |g| {
             g.grants[0].constitution_epoch = ConstitutionEpoch(2);
             update_grants_digest(g);
@@ -175,22 +132,14 @@ fn m1_i21_a_genesis_below_the_floors_or_against_itself_is_refused() {
         ("more approvals than persons", |g| {
             amend(g, |c| c.human_approvals_required = 3);
         }),
-        ("no page for approvals", |g| {
-            amend(g, |c| c.webauthn_origins.clear())
-        }),
-        ("subject is verifier", |g| {
-            g.subjects[0].subject_id = id("va")
-        }),
+        ("no page for approvals", |g| amend(g, |c| c.webauthn_origins.clear())),
+        ("subject is verifier", |g| g.subjects[0].subject_id = id("va")),
     ];
     for (case, change) in breaks {
         let mut record = genesis(parties());
         change(&mut record);
         let mut world = World::before_genesis();
-        assert_eq!(
-            world.refused(seal_genesis(&record)),
-            Refusal::BadGenesis,
-            "{case}"
-        );
+        assert_eq!(world.refused(seal_genesis(&record)), Refusal::BadGenesis, "{case}");
     }
 }
 
@@ -260,16 +209,10 @@ fn world_without_quorum_key() -> World {
 fn the_quorum_key_needs_four_equal_confirmations() {
     let mut world = world_without_quorum_key();
     let confirmations = world.key_confirmations(|_, _| {});
-    assert_eq!(
-        world.refused(RawCommand::ActivateQuorumKey(confirmations[..3].to_vec())),
-        Refusal::InsufficientQuorum
-    );
+    assert_eq!(world.refused(RawCommand::ActivateQuorumKey(confirmations[..3].to_vec())), Refusal::InsufficientQuorum);
     let mut twice = confirmations[..3].to_vec();
     twice.push(confirmations[0].clone());
-    assert_eq!(
-        world.refused(RawCommand::ActivateQuorumKey(twice)),
-        Refusal::InsufficientQuorum
-    );
+    assert_eq!(world.refused(RawCommand::ActivateQuorumKey(twice)), Refusal::InsufficientQuorum);
     let changes: &[fn(&mut KeyConfirmationV1)] = &[
         |c| c.transcript_digest = digest("other"),
         |c| c.group_key = key(5).public_key(),
@@ -284,23 +227,13 @@ fn the_quorum_key_needs_four_equal_confirmations() {
                 change(c);
             }
         });
-        assert_eq!(
-            world.refused(RawCommand::ActivateQuorumKey(differing)),
-            Refusal::InsufficientQuorum
-        );
+        assert_eq!(world.refused(RawCommand::ActivateQuorumKey(differing)), Refusal::InsufficientQuorum);
     }
     let mut elsewhere = confirmations.clone();
-    let last = KeyConfirmationV1::from_canonical(&confirmations[3].body.0)
-        .expect("the confirmation must decode");
-    let scope = Scope {
-        organism_id: OrganismId(digest("elsewhere")),
-        ..world.scope()
-    };
+    let last = KeyConfirmationV1::from_canonical(&confirmations[3].body.0).expect("the confirmation must decode");
+    let scope = Scope { organism_id: OrganismId(digest("elsewhere")), ..world.scope() };
     elsewhere[3] = Envelope::seal(scope, &key(VERIFIERS[3].1), &last);
-    assert_eq!(
-        world.refused(RawCommand::ActivateQuorumKey(elsewhere)),
-        Refusal::WrongOrganism
-    );
+    assert_eq!(world.refused(RawCommand::ActivateQuorumKey(elsewhere)), Refusal::WrongOrganism);
     world.ok(RawCommand::ActivateQuorumKey(confirmations));
 }
 
@@ -311,10 +244,7 @@ fn refuses_a_second_quorum_key_and_accepts_a_repeat() {
     let outcome = world.apply(RawCommand::ActivateQuorumKey(confirmations));
     assert!(outcome.reply.is_ok() && outcome.events.is_empty());
     let other = world.key_confirmations(|_, c| c.group_key = key(5).public_key());
-    assert_eq!(
-        world.refused(RawCommand::ActivateQuorumKey(other)),
-        Refusal::NotSupported
-    );
+    assert_eq!(world.refused(RawCommand::ActivateQuorumKey(other)), Refusal::NotSupported);
 }
 
 #[test]
@@ -323,10 +253,7 @@ fn a_red_stops_the_activation_of_a_key() {
     let red = Outbox::new().red(&world, &RedScope::ActionClass(ActionClass::Land));
     world.latch(red);
     let confirmations = world.key_confirmations(|_, _| {});
-    assert_eq!(
-        world.refused(RawCommand::ActivateQuorumKey(confirmations)),
-        Refusal::RedLatched
-    );
+    assert_eq!(world.refused(RawCommand::ActivateQuorumKey(confirmations)), Refusal::RedLatched);
 }
 
 #[test]
@@ -335,41 +262,20 @@ pub(super) fn ticks_need_a_majority_of_distinct_voters_and_the_tick_before() {
     let next = world.state.authority.clock.tick.next();
     let later = START + 5_000;
     let one_reading = world.readings(&[(1, later)]);
-    assert_eq!(
-        world.refused(RawCommand::Tick(next, one_reading)),
-        Refusal::TimeStale
-    );
+    assert_eq!(world.refused(RawCommand::Tick(next, one_reading)), Refusal::TimeStale);
     let twice = world.readings(&[(1, later), (1, later)]);
-    assert_eq!(
-        world.refused(RawCommand::Tick(next, twice)),
-        Refusal::TimeStale
-    );
+    assert_eq!(world.refused(RawCommand::Tick(next, twice)), Refusal::TimeStale);
     let good = world.readings(&[(1, later), (3, later)]);
-    assert_eq!(
-        world.refused(RawCommand::Tick(next.next(), good.clone())),
-        Refusal::WrongState
-    );
+    assert_eq!(world.refused(RawCommand::Tick(next.next(), good.clone())), Refusal::WrongState);
     world.ok(RawCommand::Tick(next, good.clone()));
     assert_eq!(world.now(), later);
     // The readings name the previous tick, so they count only once.
-    assert_eq!(
-        world.refused(RawCommand::Tick(next.next(), good)),
-        Refusal::TimeStale
-    );
-    let forged_reading = ClockReadingV1 {
-        node_id: NodeId(1),
-        roster_epoch: RosterEpoch(1),
-        previous_tick: next,
-        clock_ms: later,
-    };
-    let forged = vec![
-        Envelope::seal(world.scope(), &key(AGENT), &forged_reading),
-        world.readings(&[(2, later)]).remove(0),
-    ];
-    assert_eq!(
-        world.refused(RawCommand::Tick(next.next(), forged)),
-        Refusal::Unauthorized
-    );
+    assert_eq!(world.refused(RawCommand::Tick(next.next(), good)), Refusal::TimeStale);
+    let forged_reading =
+        ClockReadingV1 { node_id: NodeId(1), roster_epoch: RosterEpoch(1), previous_tick: next, clock_ms: later };
+    let forged =
+        vec![Envelope::seal(world.scope(), &key(AGENT), &forged_reading), world.readings(&[(2, later)]).remove(0)];
+    assert_eq!(world.refused(RawCommand::Tick(next.next(), forged)), Refusal::Unauthorized);
 }
 
 /// A reading counts only for its own node, the roster in force, and this organism and epoch.
@@ -377,26 +283,13 @@ pub(super) fn ticks_need_a_majority_of_distinct_voters_and_the_tick_before() {
 fn refuses_clock_readings_of_other_nodes_rosters_or_ticks() {
     let mut world = World::new();
     let scope = world.scope();
-    let earlier_epoch = Scope {
-        organism_epoch: scope.organism_epoch - 1,
-        ..scope
-    };
+    let earlier_epoch = Scope { organism_epoch: scope.organism_epoch - 1, ..scope };
     let previous = world.state.authority.clock.tick;
     let time = START + 5_000;
-    let second_node = ClockReadingV1 {
-        node_id: NodeId(2),
-        roster_epoch: RosterEpoch(1),
-        previous_tick: previous,
-        clock_ms: time,
-    };
-    let third_node = ClockReadingV1 {
-        node_id: NodeId(3),
-        ..second_node.clone()
-    };
-    let other_roster = ClockReadingV1 {
-        roster_epoch: RosterEpoch(2),
-        ..second_node.clone()
-    };
+    let second_node =
+        ClockReadingV1 { node_id: NodeId(2), roster_epoch: RosterEpoch(1), previous_tick: previous, clock_ms: time };
+    let third_node = ClockReadingV1 { node_id: NodeId(3), ..second_node.clone() };
+    let other_roster = ClockReadingV1 { roster_epoch: RosterEpoch(2), ..second_node.clone() };
     let tick = |world: &World, second: Envelope| {
         let first = world.readings(&[(1, time)]).remove(0);
         RawCommand::Tick(previous.next(), vec![first, second])
@@ -409,9 +302,6 @@ fn refuses_clock_readings_of_other_nodes_rosters_or_ticks() {
         let command = tick(&world, Envelope::seal(scope, &key(node_key(2)), reading));
         assert_eq!(world.refused(command), expected, "{reading:?}");
     }
-    let command = tick(
-        &world,
-        Envelope::seal(scope, &key(node_key(2)), &second_node),
-    );
+    let command = tick(&world, Envelope::seal(scope, &key(node_key(2)), &second_node));
     world.ok(command);
 }

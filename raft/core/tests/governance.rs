@@ -28,15 +28,9 @@ fn m1_l12_an_amendment_is_decided_before_and_active_after_at_a_later_epoch() {
     world.ok(RawCommand::Activate(id));
     let after = world.governance();
     assert_eq!(after.constitution.constitution_epoch, ConstitutionEpoch(2));
-    assert_eq!(
-        after.constitution.previous_constitution_digest,
-        before.constitution.digest()
-    );
+    assert_eq!(after.constitution.previous_constitution_digest, before.constitution.digest());
     assert_ne!(after.constitution.old_runtime_approval_digest, Digest::ZERO);
-    assert_eq!(
-        after.epoch.autonomy_epoch,
-        before.epoch.autonomy_epoch.next()
-    );
+    assert_eq!(after.epoch.autonomy_epoch, before.epoch.autonomy_epoch.next());
     assert_eq!(after.epoch.constitution_digest, after.constitution.digest());
     // A repeat gets the first answer, without events.
     let events = world.events.len();
@@ -52,44 +46,22 @@ pub(super) fn m1_i21_no_amendment_lowers_a_floor() {
     type Change = fn(&mut ConstitutionV1);
     let changes: [(&str, Change); 16] = [
         ("threshold", |c| c.independence_spec.quorum_threshold = 2),
-        ("threshold above the seats", |c| {
-            c.independence_spec.quorum_threshold = 5
-        }),
-        ("domains", |c| {
-            c.independence_spec.minimum_failure_domains = 2
-        }),
-        ("voting proposer", |c| {
-            c.independence_spec.proposer_executor_nonvoting = false
-        }),
+        ("threshold above the seats", |c| c.independence_spec.quorum_threshold = 5),
+        ("domains", |c| c.independence_spec.minimum_failure_domains = 2),
+        ("voting proposer", |c| c.independence_spec.proposer_executor_nonvoting = false),
         ("seats", |c| {
             c.independence_spec.four_voting_verifier_principals.pop();
         }),
-        ("sentinel", |c| {
-            c.independence_spec.nonvoting_sentinel_id = id("va")
-        }),
+        ("sentinel", |c| c.independence_spec.nonvoting_sentinel_id = id("va")),
         ("kernel", |c| c.safety_kernel_digest = digest("other")),
-        ("registry", |c| {
-            c.budgets_risk_actions_digest = digest("other")
-        }),
+        ("registry", |c| c.budgets_risk_actions_digest = digest("other")),
         ("no person", |c| c.human_approvals_required = 0),
-        ("no mode for persons", |c| {
-            c.allowed_autonomy_modes = vec![Mode::PolicyAutonomous]
-        }),
-        ("forbids the mode in force", |c| {
-            c.allowed_autonomy_modes = vec![Mode::HumanGated]
-        }),
-        ("same epoch", |c| {
-            c.constitution_epoch = ConstitutionEpoch(1)
-        }),
-        ("later epoch", |c| {
-            c.constitution_epoch = ConstitutionEpoch(3)
-        }),
-        ("another predecessor", |c| {
-            c.previous_constitution_digest = digest("other")
-        }),
-        ("approves itself", |c| {
-            c.old_runtime_approval_digest = digest("me")
-        }),
+        ("no mode for persons", |c| c.allowed_autonomy_modes = vec![Mode::PolicyAutonomous]),
+        ("forbids the mode in force", |c| c.allowed_autonomy_modes = vec![Mode::HumanGated]),
+        ("same epoch", |c| c.constitution_epoch = ConstitutionEpoch(1)),
+        ("later epoch", |c| c.constitution_epoch = ConstitutionEpoch(3)),
+        ("another predecessor", |c| c.previous_constitution_digest = digest("other")),
+        ("approves itself", |c| c.old_runtime_approval_digest = digest("me")),
         ("clause without evidence", |c| {
             c.policy_clauses = vec![PolicyClauseV1 {
                 clause_id: id("any"),
@@ -106,11 +78,7 @@ pub(super) fn m1_i21_no_amendment_lowers_a_floor() {
     ];
     for (case, change) in changes {
         let payload = world.amendment(change);
-        assert_eq!(
-            world.refused_change(payload),
-            Refusal::KernelFloor,
-            "{case}"
-        );
+        assert_eq!(world.refused_change(payload), Refusal::KernelFloor, "{case}");
     }
 }
 
@@ -180,10 +148,7 @@ pub(super) fn refuses_an_activation_after_its_deadline() {
     let id = world.commit_change(change);
     let late = world.now() + 10 * MINUTE;
     world.tick(late);
-    assert_eq!(
-        world.refused(RawCommand::Activate(id)),
-        Refusal::EffectLapsed
-    );
+    assert_eq!(world.refused(RawCommand::Activate(id)), Refusal::EffectLapsed);
 }
 
 /// Commits a change that can be activated for half an hour.
@@ -245,17 +210,11 @@ pub(super) fn a_latch_stops_an_activation_and_the_new_epoch_voids_it() {
     assert_eq!(world.refused(RawCommand::Activate(id)), Refusal::RedLatched);
     world.stop(latch);
     assert_eq!(world.refused(RawCommand::Activate(id)), Refusal::Frozen);
-    assert!(
-        world
-            .governance()
-            .grants
-            .contains_key(&world.grant("other"))
-    );
+    assert!(world.governance().grants.contains_key(&world.grant("other")));
 }
 
 #[test]
-pub(super) fn m1_i11_m1_i17_a_promotion_raises_one_grant_by_one_tier_and_needs_data_and_a_rollback()
-{
+pub(super) fn m1_i11_m1_i17_a_promotion_raises_one_grant_by_one_tier_and_needs_data_and_a_rollback() {
     let mut world = World::new();
     type Change = fn(&mut PromotionPayload);
     let changes: [(&str, Change); 11] = [
@@ -264,15 +223,9 @@ pub(super) fn m1_i11_m1_i17_a_promotion_raises_one_grant_by_one_tier_and_needs_d
         ("two tiers", |p| p.grant.max_tier = Tier::A5),
         ("the same tier", |p| p.grant.max_tier = Tier::A3),
         ("another mode", |p| p.grant.mode = Mode::HumanGated),
-        ("another action", |p| {
-            p.grant.action_classes.push(ActionClass::ReleasePromote)
-        }),
-        ("another risk", |p| {
-            p.grant.risk_domains.push(RiskClass::High)
-        }),
-        ("another resource", |p| {
-            p.grant.resource_environment_scope[0].ref_prefix = Text::lossy("refs/")
-        }),
+        ("another action", |p| p.grant.action_classes.push(ActionClass::ReleasePromote)),
+        ("another risk", |p| p.grant.risk_domains.push(RiskClass::High)),
+        ("another resource", |p| p.grant.resource_environment_scope[0].ref_prefix = Text::lossy("refs/")),
         ("more budget", |p| p.grant.budget += 1),
         ("no budget", |p| p.grant.budget = 0),
         ("a first grant above A1", |p| {
@@ -282,22 +235,14 @@ pub(super) fn m1_i11_m1_i17_a_promotion_raises_one_grant_by_one_tier_and_needs_d
     ];
     for (case, change) in changes {
         let payload = world.promotion(change);
-        assert_eq!(
-            world.refused_change(payload),
-            Refusal::KernelFloor,
-            "{case}"
-        );
+        assert_eq!(world.refused_change(payload), Refusal::KernelFloor, "{case}");
     }
     let payload = world.promotion(|_| {});
     world.make_change(payload);
-    let grant = world.governance().grants[&world.grant("agent")]
-        .grant
-        .clone();
+    let grant = world.governance().grants[&world.grant("agent")].grant.clone();
     assert_eq!(grant.max_tier, Tier::A4);
     assert_ne!(grant.promotion_receipt_id, Digest::ZERO);
-    let other = world.governance().grants[&world.grant("other")]
-        .grant
-        .clone();
+    let other = world.governance().grants[&world.grant("other")].grant.clone();
     assert_eq!(other.max_tier, Tier::A3, "grants of other subjects stay");
 }
 
@@ -310,11 +255,7 @@ fn m1_l7_nobody_promotes_themselves() {
     assert_eq!(world.refused(command), Refusal::SelfAuthorization);
     proposal.promotion_target_subject_id_optional = None;
     let command = world.freeze_command(GOVERNOR, "governor", &proposal);
-    assert_eq!(
-        world.refused(command),
-        Refusal::SelfAuthorization,
-        "the proposal must name the target"
-    );
+    assert_eq!(world.refused(command), Refusal::SelfAuthorization, "the proposal must name the target");
 }
 
 #[test]
@@ -324,10 +265,7 @@ fn m1_i14_a_demotion_voids_what_was_minted_before_it() {
     let prepared = world.prepare(landing);
     let change = grant_change(GrantPayload::Demote(world.grant("agent"), Tier::A2));
     world.make_change(change);
-    assert_eq!(
-        world.refused(RawCommand::Commit(prepared)),
-        Refusal::EpochFenced
-    );
+    assert_eq!(world.refused(RawCommand::Commit(prepared)), Refusal::EpochFenced);
     let proposal = world.proposal("agent", MAIN, NO_COMMIT, 1);
     let command = world.freeze_command(AGENT, "agent", &proposal);
     assert_eq!(world.refused(command), Refusal::Unauthorized);
@@ -348,10 +286,7 @@ pub(super) fn a_subject_is_enrolled_rotated_and_revoked_by_decision_only() {
         // The log key of the first node.
         new_subject("new", 101),
     ] {
-        assert_eq!(
-            world.refused_change(enrol(used_name_or_key)),
-            Refusal::KernelFloor
-        );
+        assert_eq!(world.refused_change(enrol(used_name_or_key)), Refusal::KernelFloor);
     }
     world.make_change(enrol(new_subject("new", 60)));
     assert!(world.governance().subjects.contains_key(&id("new")));
@@ -366,13 +301,7 @@ pub(super) fn a_subject_is_enrolled_rotated_and_revoked_by_decision_only() {
     world.make_change(ActionPayload::SubjectChange(Box::new(revoke)));
     let command = world.freeze_command(61, "agent", &proposal);
     assert_eq!(world.refused(command), Refusal::Unauthorized);
-    assert!(
-        world
-            .governance()
-            .grants
-            .values()
-            .all(|g| g.grant.subject_id != id("agent"))
-    );
+    assert!(world.governance().grants.values().all(|g| g.grant.subject_id != id("agent")));
 }
 
 #[test]
@@ -380,22 +309,13 @@ pub(super) fn refuses_unsuitable_approval_keys_and_the_loss_of_the_last_one() {
     let mut world = World::new();
     let change = |payload| ActionPayload::KeyChange(Box::new(payload));
     let (alice, bob) = (human_key("alice", OWNER), human_key("bob", DEPUTY));
-    let new_key = HumanKeyV1 {
-        subject_id: id("bob"),
-        ..human_key("bob", 70)
-    };
+    let new_key = HumanKeyV1 { subject_id: id("bob"), ..human_key("bob", 70) };
     type Change = fn(&mut HumanKeyV1);
     let changes: [(&str, Change); 5] = [
         ("no person", |k| k.subject_id = id("agent")),
-        ("a known key", |k| {
-            k.public_key = human_key("bob", DEPUTY).public_key
-        }),
-        ("a known credential", |k| {
-            k.credential_id = human_key("bob", DEPUTY).credential_id
-        }),
-        ("not a point of the curve", |k| {
-            k.public_key = Bytes(vec![1; 77])
-        }),
+        ("a known key", |k| k.public_key = human_key("bob", DEPUTY).public_key),
+        ("a known credential", |k| k.credential_id = human_key("bob", DEPUTY).credential_id),
+        ("not a point of the curve", |k| k.public_key = Bytes(vec![1; 77])),
         ("no id", |k| k.credential_id = Bytes(Vec::new())),
     ];
     for (case, alter) in changes {
@@ -410,11 +330,7 @@ pub(super) fn refuses_unsuitable_approval_keys_and_the_loss_of_the_last_one() {
     assert!(keys[&new_key.id()].key.revoked_at_optional.is_none());
     world.make_change(change(KeyPayload::Revoke(new_key.id())));
     let last = change(KeyPayload::Revoke(alice.id()));
-    assert_eq!(
-        world.refused_change(last),
-        Refusal::KernelFloor,
-        "at least one approver must remain"
-    );
+    assert_eq!(world.refused_change(last), Refusal::KernelFloor, "at least one approver must remain");
 }
 
 #[test]
@@ -432,11 +348,7 @@ pub(super) fn a_reset_must_name_every_ground_and_lowers_the_grants() {
     let mut person = alice();
     let approval = world.approve(challenge, &mut person);
     let command = world.human_authorization(digest, vec![approval]);
-    assert_eq!(
-        world.refused(command),
-        Refusal::RedLatched,
-        "one latch is not terminal"
-    );
+    assert_eq!(world.refused(command), Refusal::RedLatched, "one latch is not terminal");
     world.stop(second);
     for grounds in [&[1][..], &[2], &[1, 2, 3]] {
         let digest = world.freeze_change(reset(grounds));
@@ -446,11 +358,7 @@ pub(super) fn a_reset_must_name_every_ground_and_lowers_the_grants() {
         let command = world.human_authorization(digest, vec![approval]);
         assert_eq!(world.refused(command), Refusal::Frozen, "{grounds:?}");
     }
-    assert_eq!(
-        world.refused_change(reset(&[2, 1])),
-        Refusal::KernelFloor,
-        "the grounds must ascend"
-    );
+    assert_eq!(world.refused_change(reset(&[2, 1])), Refusal::KernelFloor, "the grounds must ascend");
     let epoch = world.governance().epoch.autonomy_epoch;
     world.make_change(reset(&[1, 2]));
     assert!(world.state.authority.grounds.is_empty());
@@ -526,10 +434,7 @@ fn a_fenced_change_can_be_proposed_again_at_once() {
     let revoked = grant_change(GrantPayload::Revoke(world.grant("other")));
     let fenced = world.commit_change(revoked.clone());
     world.make_change(enrol(new_subject("newcomer", 60)));
-    assert_eq!(
-        world.refused(RawCommand::Activate(fenced)),
-        Refusal::EpochFenced
-    );
+    assert_eq!(world.refused(RawCommand::Activate(fenced)), Refusal::EpochFenced);
     world.make_change(revoked);
 }
 
@@ -555,17 +460,9 @@ fn a_person_says_how_an_unknown_effect_ended() {
     let landing = world.freeze_landing(MAIN, NO_COMMIT, 1);
     let (id, marker) = world.commit(landing);
     let resolve = |outcome| {
-        ActionPayload::ResolveEffect(ResolvePayload {
-            transaction_id: id,
-            outcome,
-            observed_head: Bytes(vec![1; 20]),
-        })
+        ActionPayload::ResolveEffect(ResolvePayload { transaction_id: id, outcome, observed_head: Bytes(vec![1; 20]) })
     };
-    assert_eq!(
-        world.refused_change(resolve(OutcomeKind::Done)),
-        Refusal::WrongState,
-        "unclaimed"
-    );
+    assert_eq!(world.refused_change(resolve(OutcomeKind::Done)), Refusal::WrongState, "unclaimed");
     let claim = world.claim(id, marker);
     world.ok(claim);
     let unknown = world.outcome(id, marker, OutcomeKind::OutcomeUnknown, 0);
@@ -593,10 +490,7 @@ pub(super) fn a_caller_acts_in_its_own_realms_only() {
 #[test]
 pub(super) fn m1_l7_refuses_to_promote_the_proposers_own_client() {
     let mut world = World::new();
-    world.make_change(enrol(ClientIdentityV1 {
-        person_optional: Some(id("alice")),
-        ..new_subject("helper", 60)
-    }));
+    world.make_change(enrol(ClientIdentityV1 { person_optional: Some(id("alice")), ..new_subject("helper", 60) }));
     let payload = world.promotion(|p| {
         p.replaces_optional = None;
         p.grant.subject_id = id("helper");
@@ -640,8 +534,5 @@ fn a_person_cannot_overwrite_an_outcome_that_the_gate_reported() {
     }));
     let failed = world.outcome(id, marker, OutcomeKind::Failed, 9);
     world.ok(failed);
-    assert_eq!(
-        world.refused(RawCommand::Activate(resolve)),
-        Refusal::WrongState
-    );
+    assert_eq!(world.refused(RawCommand::Activate(resolve)), Refusal::WrongState);
 }

@@ -24,17 +24,11 @@ fn unfinished_by_walk(state: &Authority) -> BTreeSet<IntentDigest> {
             state.transactions[id].stage,
             TransactionStage::Committed(
                 _,
-                EffectStage::Done(_)
-                    | EffectStage::Failed(_)
-                    | EffectStage::Withheld(_)
-                    | EffectStage::RolledBack(_)
+                EffectStage::Done(_) | EffectStage::Failed(_) | EffectStage::Withheld(_) | EffectStage::RolledBack(_)
             )
         ),
     };
-    let unfinished = state
-        .intents
-        .iter()
-        .filter(|(_, it)| !is_finished(&it.stage));
+    let unfinished = state.intents.iter().filter(|(_, it)| !is_finished(&it.stage));
     unfinished.map(|(digest, _)| *digest).collect()
 }
 
@@ -44,9 +38,7 @@ fn open_by_walk(state: &Authority) -> BTreeMap<SubjectId, usize> {
     for intent in state.intents.values() {
         let is_open = match &intent.stage {
             IntentStage::Frozen | IntentStage::Authorized(_) => true,
-            IntentStage::InTransaction(id) => {
-                state.transactions[id].stage == TransactionStage::Prepared
-            }
+            IntentStage::InTransaction(id) => state.transactions[id].stage == TransactionStage::Prepared,
         };
         let subject = intent.intent.caller_subject_id.clone();
         *open.entry(subject).or_default() += usize::from(is_open);
@@ -108,10 +100,8 @@ fn a_withdrawn_action_leaves_nothing_in_the_state() {
     let mut world = World::new();
     let before = world.state.authority.clone();
     for commit in 1..=5 {
-        let withdrawal = WithdrawalV1 {
-            intent_digest: world.freeze_landing(MAIN, NO_COMMIT, commit),
-            reason: Text::default(),
-        };
+        let withdrawal =
+            WithdrawalV1 { intent_digest: world.freeze_landing(MAIN, NO_COMMIT, commit), reason: Text::default() };
         let payload = withdrawal.to_canonical();
         let record = world.envelope_record("agent", &payload);
         let envelope = Envelope::seal(world.scope(), &key(AGENT), &record);
@@ -127,11 +117,7 @@ fn a_withdrawn_action_leaves_nothing_in_the_state() {
 #[test]
 fn a_snapshot_reuses_the_bytes_behind_its_state_root() {
     let mut world = full_history();
-    let at = EntryId {
-        term: 1,
-        leader: 1,
-        index: 1_000_000,
-    };
+    let at = EntryId { term: 1, leader: 1, index: 1_000_000 };
     let checkpoint = RawCommand::Checkpoint.to_canonical();
     let applied = world.state.apply(at, &[checkpoint]);
     assert!(applied.state_root.is_some());

@@ -13,10 +13,7 @@ const SCRATCH: &str = "refs/heads/main-scratch";
 const NEW: &str = "refs/heads/main-new";
 
 fn branch(reference: &str) -> GitRef {
-    GitRef {
-        repository: id("repo"),
-        reference: Text::lossy(reference),
-    }
+    GitRef { repository: id("repo"), reference: Text::lossy(reference) }
 }
 
 fn protect(world: &mut World, prefixes: &[&str]) {
@@ -37,10 +34,7 @@ fn land_checked(world: &mut World, reference: &str, old: u8, new: u8) {
 /// Whether the journal accepts commit 1 of [`SCRATCH`] as the base of a new branch.
 fn is_base(world: &mut World) -> bool {
     let mut proposal = world.proposal("agent", NEW, NO_COMMIT, 2);
-    proposal.base_optional = Some(BaseV1 {
-        reference: Text::lossy(SCRATCH),
-        head: Bytes(vec![1; 20]),
-    });
+    proposal.base_optional = Some(BaseV1 { reference: Text::lossy(SCRATCH), head: Bytes(vec![1; 20]) });
     let request = world.request_check(&proposal);
     world.apply(request).reply.is_ok()
 }
@@ -58,10 +52,7 @@ pub(super) fn a_free_branch_has_no_head_and_is_no_base() {
     assert_eq!(world.state.authority.head_of(&branch(SCRATCH)), None);
 
     protect(&mut world, &[NEW, SCRATCH]);
-    assert!(
-        !is_base(&mut world),
-        "the branch has reached its head while it was free"
-    );
+    assert!(!is_base(&mut world), "the branch has reached its head while it was free");
     land_checked(&mut world, SCRATCH, 8, 1);
     assert!(is_base(&mut world));
     protect(&mut world, &[NEW]);
@@ -69,20 +60,11 @@ pub(super) fn a_free_branch_has_no_head_and_is_no_base() {
 }
 
 fn manifest_of(commit: u8) -> ManifestV1 {
-    ManifestV1 {
-        commit: Bytes(vec![commit; 20]),
-        ..release_manifest()
-    }
+    ManifestV1 { commit: Bytes(vec![commit; 20]), ..release_manifest() }
 }
 
 fn draft(world: &mut World, commit: u8) -> Result<(), Refusal> {
-    let number = world
-        .state
-        .authority
-        .missions
-        .as_ref()
-        .map_or(0, |it| it.last.0)
-        + 1;
+    let number = world.state.authority.missions.as_ref().map_or(0, |it| it.last.0) + 1;
     let brief = MissionActV1::New(Box::new(manifest_of(commit).brief(id("agent"), None)));
     let command = world.act_command(AGENT, "agent", MissionNumber(number), brief);
     world.apply(command).reply.map(drop)
@@ -104,24 +86,11 @@ fn after_rollback(level: u64, released: u8) -> World {
     let landing = land(&mut world, 1, 3);
     world.open_release(&manifest_of(released));
     world.pass_release();
-    let latch =
-        world.latch(Outbox::new().red_with_rollback(&world, &RedScope::Intent(landing), landing));
+    let latch = world.latch(Outbox::new().red_with_rollback(&world, &RedScope::Intent(landing), landing));
     world.stop(latch);
-    let order = world
-        .state
-        .authority
-        .rollbacks
-        .values()
-        .next()
-        .unwrap()
-        .order
-        .clone();
+    let order = world.state.authority.rollbacks.values().next().unwrap().order.clone();
     if level == SCOPE_LEVEL {
-        assert_eq!(
-            draft(&mut world, 2),
-            Err(Refusal::UnlandableCandidate),
-            "the rollback is not done"
-        );
+        assert_eq!(draft(&mut world, 2), Err(Refusal::UnlandableCandidate), "the rollback is not done");
     }
     world.ok(world.rollback_report(&order, OutcomeKind::Done, &order.old, GATE));
     world.make_change(reset(&[1]));
@@ -134,10 +103,7 @@ pub(super) fn a_rollback_voids_the_open_release_and_later_ones_of_its_commit() {
     for released in [2, 3] {
         let mut world = after_rollback(SCOPE_LEVEL, released);
         assert_eq!(world.open_candidate().check_passed(), Err(Missing::Undone));
-        assert_eq!(
-            world.freeze_release(ReleaseChannel::Canary),
-            Err(Refusal::UnlandableCandidate)
-        );
+        assert_eq!(world.freeze_release(ReleaseChannel::Canary), Err(Refusal::UnlandableCandidate));
         assert!(redlatch_journal::replay::decide_again(&world.leaves).is_ok());
     }
     let mut world = after_rollback(SCOPE_LEVEL, 1);
@@ -155,9 +121,6 @@ fn nothing_is_released_from_a_free_branch() {
     world.open_release(&manifest_of(1));
     world.pass_release();
     protect(&mut world, &["refs/heads/release/"]);
-    assert_eq!(
-        world.freeze_release(ReleaseChannel::Canary),
-        Err(Refusal::UnlandableCandidate)
-    );
+    assert_eq!(world.freeze_release(ReleaseChannel::Canary), Err(Refusal::UnlandableCandidate));
     assert_eq!(draft(&mut world, 1), Err(Refusal::UnlandableCandidate));
 }

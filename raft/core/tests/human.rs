@@ -17,10 +17,7 @@ use super::world::*;
 #[test]
 fn a_person_decides_and_the_record_says_human_ratified() {
     let (mut world, digest) = world_awaiting_approval();
-    assert_eq!(
-        world.intent(digest).required_authority_variant,
-        AuthorityVariant::Human
-    );
+    assert_eq!(world.intent(digest).required_authority_variant, AuthorityVariant::Human);
     world.decide(digest);
     let Some(Event::Authorized(body)) = world.events.last() else {
         panic!("{:?}", world.events.last());
@@ -50,39 +47,18 @@ pub(super) fn refuses_an_assertion_for_another_challenge_origin_or_relying_party
     let wrong_approvals = [
         world.approve_at(challenge, &mut alice, "example.org", "https://localhost"),
         world.approve_at(challenge, &mut alice, "localhost", "https://example.org"),
-        HumanApprovalV1 {
-            challenge_id: other,
-            ..good.clone()
-        },
-        HumanApprovalV1 {
-            counter: 9,
-            ..good.clone()
-        },
-        HumanApprovalV1 {
-            user_presence_flags: 1,
-            ..good.clone()
-        },
-        HumanApprovalV1 {
-            public_key: human_key("bob", DEPUTY).public_key,
-            ..good.clone()
-        },
-        HumanApprovalV1 {
-            key_id: human_key("bob", DEPUTY).id(),
-            ..good.clone()
-        },
-        HumanApprovalV1 {
-            signature: Bytes(Vec::new()),
-            ..good.clone()
-        },
+        HumanApprovalV1 { challenge_id: other, ..good.clone() },
+        HumanApprovalV1 { counter: 9, ..good.clone() },
+        HumanApprovalV1 { user_presence_flags: 1, ..good.clone() },
+        HumanApprovalV1 { public_key: human_key("bob", DEPUTY).public_key, ..good.clone() },
+        HumanApprovalV1 { key_id: human_key("bob", DEPUTY).id(), ..good.clone() },
+        HumanApprovalV1 { signature: Bytes(Vec::new()), ..good.clone() },
     ];
     for wrong in wrong_approvals {
         let command = world.human_authorization(digest, vec![wrong.clone()]);
         assert_eq!(world.refused(command), Refusal::BadAssertion, "{wrong:?}");
     }
-    let unknown = HumanApprovalV1 {
-        challenge_id: ChallengeId(digest.0),
-        ..good.clone()
-    };
+    let unknown = HumanApprovalV1 { challenge_id: ChallengeId(digest.0), ..good.clone() };
     let command = world.human_authorization(digest, vec![unknown]);
     assert_eq!(world.refused(command), Refusal::UnknownChallenge);
     let command = world.human_authorization(digest, vec![good]);
@@ -146,11 +122,8 @@ fn refuses_a_challenge_to_a_subject_without_an_approval_key() {
     let (mut world, digest) = world_awaiting_approval();
     for name in ["agent", "governor", "nobody"] {
         let person = alice();
-        let request = ChallengeRequestV1 {
-            intent_digest: digest,
-            approver_subject_id: id(name),
-            nonce: world.unused_digest(),
-        };
+        let request =
+            ChallengeRequestV1 { intent_digest: digest, approver_subject_id: id(name), nonce: world.unused_digest() };
         let payload = request.to_canonical();
         let record = world.envelope_record(person.name, &payload);
         let envelope = Envelope::seal(world.scope(), &key(person.client_key), &record);
@@ -165,20 +138,13 @@ fn refuses_a_challenge_to_a_subject_without_an_approval_key() {
 pub(super) fn only_a_persons_own_clients_request_their_challenges() {
     let (mut world, digest) = world_awaiting_approval();
     for (name, client_key) in [("agent", AGENT), ("governor", GOVERNOR), ("alice", OWNER)] {
-        let request = ChallengeRequestV1 {
-            intent_digest: digest,
-            approver_subject_id: id("bob"),
-            nonce: world.unused_digest(),
-        };
+        let request =
+            ChallengeRequestV1 { intent_digest: digest, approver_subject_id: id("bob"), nonce: world.unused_digest() };
         let payload = request.to_canonical();
         let record = world.envelope_record(name, &payload);
         let envelope = Envelope::seal(world.scope(), &key(client_key), &record);
         let challenge_command = RawCommand::OpenChallenge(envelope, Bytes(payload));
-        assert_eq!(
-            world.refused(challenge_command),
-            Refusal::Unauthorized,
-            "{name}"
-        );
+        assert_eq!(world.refused(challenge_command), Refusal::Unauthorized, "{name}");
     }
     assert!(world.state.authority.challenges.is_empty());
     // Alice's challenges count against her own limit, and not against Bob's.
@@ -198,9 +164,7 @@ pub(super) fn two_approvals_of_one_person_count_once() {
     let digest = world.freeze_revocation("other");
     let (mut alice, mut bob) = (alice(), bob());
     // Alice approved the amendment, so her authenticator's counter has grown.
-    alice
-        .authenticator
-        .assert("localhost", "https://localhost", &Digest::ZERO);
+    alice.authenticator.assert("localhost", "https://localhost", &Digest::ZERO);
     let first = world.challenge(digest, &alice);
     let second = world.challenge(digest, &alice);
     let third = world.challenge(digest, &bob);
@@ -297,10 +261,7 @@ pub(super) fn m1_i25_a_variant_other_than_the_frozen_one_decides_nothing() {
     let green = world.green_record(governed);
     authorization.intent_digest = governed;
     authorization.green = Envelope::seal(world.scope(), &key(SENTINEL), &green);
-    assert_eq!(
-        world.refused(RawCommand::Authorize(Box::new(authorization))),
-        Refusal::WrongVariant
-    );
+    assert_eq!(world.refused(RawCommand::Authorize(Box::new(authorization))), Refusal::WrongVariant);
     let command = world.human_authorization(landing, Vec::new());
     assert_eq!(world.refused(command), Refusal::WrongVariant);
     let challenge_command = world.challenge_command(landing, &alice());
@@ -311,17 +272,9 @@ pub(super) fn m1_i25_a_variant_other_than_the_frozen_one_decides_nothing() {
 fn the_summary_names_what_is_decided() {
     let (mut world, digest) = world_awaiting_approval();
     let challenge = world.challenge(digest, &alice());
-    let summary_text = world.state.authority.challenges[&challenge]
-        .canonical_summary
-        .0
-        .clone();
+    let summary_text = world.state.authority.challenges[&challenge].canonical_summary.0.clone();
     let summary_text = String::from_utf8(summary_text).expect("the summary must be UTF-8");
-    for part in [
-        "action: grant_change",
-        "revoke grant",
-        "proposed by: governor",
-        &digest.to_string(),
-    ] {
+    for part in ["action: grant_change", "revoke grant", "proposed by: governor", &digest.to_string()] {
         assert!(summary_text.contains(part), "{part} in\n{summary_text}");
     }
 }
@@ -330,11 +283,7 @@ fn the_summary_names_what_is_decided() {
 fn refuses_a_challenge_if_no_live_key_may_approve_the_action() {
     let mut world = World::new();
     let key = |payload| ActionPayload::KeyChange(Box::new(payload));
-    let narrow = HumanKeyV1 {
-        subject_id: id("bob"),
-        scopes: vec![ActionClass::Land],
-        ..human_key("bob", 70)
-    };
+    let narrow = HumanKeyV1 { subject_id: id("bob"), scopes: vec![ActionClass::Land], ..human_key("bob", 70) };
     world.make_change(key(KeyPayload::Enrol(narrow)));
     world.make_change(key(KeyPayload::Revoke(human_key("bob", DEPUTY).id())));
     let digest = world.freeze_revocation("other");
@@ -346,10 +295,7 @@ fn refuses_a_challenge_if_no_live_key_may_approve_the_action() {
 fn refuses_a_challenge_if_the_kernel_no_longer_allows_the_key() {
     let mut world = World::new();
     // Enrol a hardware key first. Otherwise the act would leave no approver and be refused.
-    let hardware = HumanKeyV1 {
-        attestation_class: AttestationClass::Hardware,
-        ..human_key("bob", 70)
-    };
+    let hardware = HumanKeyV1 { attestation_class: AttestationClass::Hardware, ..human_key("bob", 70) };
     let enrol = KeyPayload::Enrol(hardware);
     world.make_change(ActionPayload::KeyChange(Box::new(enrol)));
     let act = root_act(&world, |act| {

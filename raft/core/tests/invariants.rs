@@ -4,10 +4,7 @@
 //! A test is `pub(super)` if `planted.rs` runs it again with a planted bug, to prove that it fails
 //! then.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a test that unwraps fails with its reason in sight"
-)]
+#![allow(clippy::unwrap_used, reason = "a test that unwraps fails with its reason in sight")]
 
 use super::world::*;
 use redlatch_journal::State;
@@ -22,25 +19,13 @@ pub(super) fn m1_i2_refuses_a_positive_step_before_its_predecessor() {
     let mut world = World::new();
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let zero_id = CapabilityId(Digest::ZERO);
-    assert_eq!(
-        world.refused(RawCommand::Prepare(digest, zero_id)),
-        Refusal::WrongState
-    );
+    assert_eq!(world.refused(RawCommand::Prepare(digest, zero_id)), Refusal::WrongState);
     let unknown = IntentDigest(Digest::ZERO);
-    assert_eq!(
-        world.refused(RawCommand::Prepare(unknown, zero_id)),
-        Refusal::UnknownIntent
-    );
+    assert_eq!(world.refused(RawCommand::Prepare(unknown, zero_id)), Refusal::UnknownIntent);
     let capability = world.authorize(digest);
     let id = PositiveAuthorityTransactionV1::id_of(&capability);
-    assert_eq!(
-        world.refused(RawCommand::Commit(id)),
-        Refusal::UnknownTransaction
-    );
-    assert_eq!(
-        world.refused(RawCommand::Prepare(digest, zero_id)),
-        Refusal::Unauthorized
-    );
+    assert_eq!(world.refused(RawCommand::Commit(id)), Refusal::UnknownTransaction);
+    assert_eq!(world.refused(RawCommand::Prepare(digest, zero_id)), Refusal::Unauthorized);
 }
 
 #[test]
@@ -48,18 +33,14 @@ fn m1_i12_a_verifier_cannot_be_a_subject_and_an_executor_is_never_the_proposer()
     for verifier in VERIFIERS {
         let mut record = development_genesis();
         record.subjects[0].subject_id = id(verifier.0);
-        record
-            .subjects
-            .sort_by(|a, b| a.subject_id.cmp(&b.subject_id));
+        record.subjects.sort_by(|a, b| a.subject_id.cmp(&b.subject_id));
         let mut world = World::before_genesis();
         assert_eq!(world.refused(seal_genesis(&record)), Refusal::BadGenesis);
     }
     for pinned in ["sentinel", "actuator"] {
         let mut record = development_genesis();
         record.subjects[2].subject_id = id(pinned);
-        record
-            .subjects
-            .sort_by(|a, b| a.subject_id.cmp(&b.subject_id));
+        record.subjects.sort_by(|a, b| a.subject_id.cmp(&b.subject_id));
         record.grants.clear();
         record.activations[1].grants_digest = grants_digest(record.grants.iter());
         let mut world = World::before_genesis();
@@ -74,10 +55,7 @@ fn m1_i13_without_an_active_quorum_key_nothing_is_decided() {
     world.tick(START + 1_000);
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let authorization = world.authorization(digest, &approvals());
-    assert_eq!(
-        world.refused(RawCommand::Authorize(Box::new(authorization))),
-        Refusal::StaleRoster
-    );
+    assert_eq!(world.refused(RawCommand::Authorize(Box::new(authorization))), Refusal::StaleRoster);
 }
 
 #[test]
@@ -87,16 +65,10 @@ fn m1_i15_four_of_four_votes_do_not_override_a_red() {
     let all_approve: Vec<_> = (0..4).map(|v| (v, VoteVerdict::Approve)).collect();
     let authorization = world.authorization(digest, &all_approve);
     let red = Outbox::new().red(&world, &RedScope::Intent(digest));
-    let outcomes = world.apply_together(vec![
-        red,
-        RawCommand::Authorize(Box::new(authorization.clone())),
-    ]);
+    let outcomes = world.apply_together(vec![red, RawCommand::Authorize(Box::new(authorization.clone()))]);
     assert_eq!(outcomes[1].reply, Err(Refusal::RedLatched));
     world.stop(LatchNumber(1));
-    assert_eq!(
-        world.refused(RawCommand::Authorize(Box::new(authorization))),
-        Refusal::Frozen
-    );
+    assert_eq!(world.refused(RawCommand::Authorize(Box::new(authorization))), Refusal::Frozen);
 }
 
 /// Makes the activations name the current constitution.
@@ -114,10 +86,7 @@ fn update_constitution_digests(genesis: &mut GenesisV1) {
 fn m1_i18_a_mode_without_activation_receipt_is_not_active() {
     // The constitution allows full autonomy, but no activation has put it into force.
     let mut record = development_genesis();
-    record
-        .constitution
-        .allowed_autonomy_modes
-        .push(Mode::FullAutonomy);
+    record.constitution.allowed_autonomy_modes.push(Mode::FullAutonomy);
     update_constitution_digests(&mut record);
     let mut world = World::before_genesis();
     world.ok(seal_genesis(&record));
@@ -134,9 +103,7 @@ fn m1_i23_no_digest_depends_on_itself() {
     let intent = world.intent(digest);
     let bytes = intent.to_canonical();
     assert_eq!(IntentDigest(Digest::of(&bytes)), digest);
-    let Some(Event::Authorized(body)) = world.events.last() else {
-        panic!("unexpected kind of event or reply")
-    };
+    let Some(Event::Authorized(body)) = world.events.last() else { panic!("unexpected kind of event or reply") };
     let later_digests = [
         digest.0,
         body.green.digest(),
@@ -147,10 +114,7 @@ fn m1_i23_no_digest_depends_on_itself() {
     for excluded in later_digests {
         assert!(!bytes.windows(32).any(|w| w == excluded.as_bytes()));
     }
-    assert_eq!(
-        body.decision.sentinel_verdict_digest_optional,
-        Some(body.green.digest())
-    );
+    assert_eq!(body.decision.sentinel_verdict_digest_optional, Some(body.green.digest()));
     assert_eq!(body.decision.binding.intent_core_ref, digest);
 }
 
@@ -167,14 +131,9 @@ pub(super) fn m1_i24_the_frozen_leaf_holds_the_bytes_that_its_digest_names() {
     // A verdict from before the freeze is refused.
     let mut green = world.green_record(digest);
     green.issued_at = world.now() - 1;
-    let votes = (0..3)
-        .map(|v| world.vote(digest, v, VoteVerdict::Approve))
-        .collect();
+    let votes = (0..3).map(|v| world.vote(digest, v, VoteVerdict::Approve)).collect();
     let authorization = world.authorization_with_votes(digest, green, votes);
-    assert_eq!(
-        world.refused(RawCommand::Authorize(Box::new(authorization))),
-        Refusal::SentinelRequired
-    );
+    assert_eq!(world.refused(RawCommand::Authorize(Box::new(authorization))), Refusal::SentinelRequired);
 }
 
 /// Changes each field of the binding set. Each change must be refused.
@@ -214,8 +173,7 @@ fn m1_l8_every_field_of_the_binding_set_is_compared() {
     assert_eq!(changes.len(), field_count(fields));
     for (i, change) in changes.iter().enumerate() {
         let mut authorization = world.authorization(digest, &approvals());
-        let mut decision =
-            AgentQuorumDecisionV1::from_canonical(&authorization.decision.body.0).unwrap();
+        let mut decision = AgentQuorumDecisionV1::from_canonical(&authorization.decision.body.0).unwrap();
         change(&mut decision.binding);
         authorization.decision = Envelope::seal(world.scope(), &key(GROUP), &decision);
         assert_eq!(
@@ -241,10 +199,7 @@ fn m1_i28_recovery_reads_state_only() {
     let mut after_expiry = World::new();
     after_expiry.state = world.state.clone();
     after_expiry.tick(after_expiry.now() + 3 * MINUTE);
-    assert_eq!(
-        after_expiry.refused(RawCommand::Commit(id)),
-        Refusal::Expired
-    );
+    assert_eq!(after_expiry.refused(RawCommand::Commit(id)), Refusal::Expired);
     after_expiry.ok(RawCommand::Abort(id, AbortReason::Expired));
     // A committed transaction continues without a new decision.
     world.ok(RawCommand::Commit(id));
@@ -260,10 +215,7 @@ fn m1_i28_recovery_reads_state_only() {
 fn m1_i29_no_safety_step_without_the_one_before_it() {
     let mut world = World::new();
     let zero_id = TransactionId(Digest::ZERO);
-    for command in [
-        RawCommand::ClaimSafety(zero_id),
-        RawCommand::FinishSafety(zero_id),
-    ] {
+    for command in [RawCommand::ClaimSafety(zero_id), RawCommand::FinishSafety(zero_id)] {
         assert_eq!(world.refused(command), Refusal::UnknownTransaction);
     }
     let red = Outbox::new().red(&world, &RedScope::Everything);
@@ -274,35 +226,19 @@ fn m1_i29_no_safety_step_without_the_one_before_it() {
     world.store_attempt(latch);
     let mut other = attempt;
     other.latch_epoch = LatchNumber(2);
-    assert_eq!(
-        world.refused(RawCommand::StoreSafetyIntent(Box::new(other))),
-        Refusal::WrongState
-    );
+    assert_eq!(world.refused(RawCommand::StoreSafetyIntent(Box::new(other))), Refusal::WrongState);
     // A positive transaction cannot be used for a stop.
     let mut world = World::new();
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let positive = world.prepare(digest);
-    assert_eq!(
-        world.refused(RawCommand::ClaimSafety(positive)),
-        Refusal::UnknownTransaction
-    );
+    assert_eq!(world.refused(RawCommand::ClaimSafety(positive)), Refusal::UnknownTransaction);
 }
 
 #[test]
 fn m1_i30_the_verbs_of_a_stop_are_six_and_all_negative() {
     let verbs: Vec<_> = (0..=300).filter_map(NegativeVerb::from_number).collect();
     let names: Vec<_> = verbs.iter().map(ToString::to_string).collect();
-    assert_eq!(
-        names,
-        [
-            "freeze",
-            "fence_epoch",
-            "revoke",
-            "abort_prepare",
-            "demote",
-            "rollback"
-        ]
-    );
+    assert_eq!(names, ["freeze", "fence_epoch", "revoke", "abort_prepare", "demote", "rollback"]);
     assert_eq!(NegativeVerb::from_number(u64::MAX), None);
 }
 
@@ -344,19 +280,14 @@ fn m1_l4_the_latch_comes_from_the_journal_and_stays_until_its_end() {
     let id = world.prepare(digest);
     let red = Outbox::new().red(&world, &RedScope::Intent(digest));
     // A RED stops nothing in the journal before it is latched.
-    let RawCommand::LatchRed(_) = &red else {
-        panic!("unexpected kind of event or reply")
-    };
+    let RawCommand::LatchRed(_) = &red else { panic!("unexpected kind of event or reply") };
     world.ok(RawCommand::Commit(id));
     world.latch(red);
     // Time ends neither a latch nor a freeze.
     world.tick(world.now() + 60 * MINUTE);
     let next = world.freeze_landing("refs/heads/next", NO_COMMIT, 8);
     let authorization = world.authorization(next, &approvals());
-    assert_eq!(
-        world.refused(RawCommand::Authorize(Box::new(authorization))),
-        Refusal::RedLatched
-    );
+    assert_eq!(world.refused(RawCommand::Authorize(Box::new(authorization))), Refusal::RedLatched);
 }
 
 /// Changes each field of the governance between decision and COMMIT. Each change must stop the
@@ -390,11 +321,7 @@ pub(super) fn m1_i27_nothing_is_substituted_after_the_verdict() {
             panic!("unexpected kind of event or reply")
         };
         change(world.state.authority.governance.as_mut().unwrap());
-        assert_eq!(
-            world.refused(RawCommand::Commit(id)),
-            Refusal::EpochFenced,
-            "before COMMIT, change {i}"
-        );
+        assert_eq!(world.refused(RawCommand::Commit(id)), Refusal::EpochFenced, "before COMMIT, change {i}");
     }
 }
 
@@ -406,10 +333,7 @@ pub(super) fn m1_l13_an_expired_constitution_and_a_revoked_party_stop_everything
             g.constitution.expires_at_optional = Some(START + 1_000);
         }),
         (Refusal::Unauthorized, |g| {
-            g.subjects
-                .get_mut(&id("agent"))
-                .unwrap()
-                .revoked_at_optional = Some(START);
+            g.subjects.get_mut(&id("agent")).unwrap().revoked_at_optional = Some(START);
         }),
         (Refusal::Unauthorized, |g| {
             g.subjects.get_mut(&id("gate")).unwrap().revoked_at_optional = Some(START);

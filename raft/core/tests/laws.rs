@@ -36,10 +36,7 @@ pub(super) fn m1_i1_an_effect_is_done_only_under_the_marker_of_its_transaction()
         detail: Text::default(),
         result_optional: None,
     };
-    let with_other_marker = EffectOutcomeV1 {
-        marker: other_marker,
-        ..honest.clone()
-    };
+    let with_other_marker = EffectOutcomeV1 { marker: other_marker, ..honest.clone() };
     let report = |record: &EffectOutcomeV1, world: &World| {
         RawCommand::ReportOutcome(Envelope::seal(world.scope(), &key(GATE), record))
     };
@@ -77,9 +74,7 @@ pub(super) fn m1_i16_an_amendment_is_decided_under_the_constitution_in_force() {
     world.make_change(change);
     let mut alice = alice();
     // Alice approved the amendment, so her authenticator's counter has grown.
-    alice
-        .authenticator
-        .assert("localhost", "https://localhost", &Digest::ZERO);
+    alice.authenticator.assert("localhost", "https://localhost", &Digest::ZERO);
     let mut bob = bob();
     let easier = world.amendment(|c| {
         c.human_approvals_required = 1;
@@ -106,8 +101,7 @@ pub(super) fn m1_i16_an_amendment_is_decided_under_the_constitution_in_force() {
 pub(super) fn m1_i20_m1_l15_only_a_new_epoch_record_changes_mode_receipt_grants_and_fence() {
     let mut world = World::new();
     let change = world.amendment(|c| {
-        c.allowed_autonomy_modes =
-            vec![Mode::HumanGated, Mode::FullAutonomy, Mode::PolicyAutonomous];
+        c.allowed_autonomy_modes = vec![Mode::HumanGated, Mode::FullAutonomy, Mode::PolicyAutonomous];
     });
     world.make_change(change);
     let mode = ActionPayload::ModeActivate(ModePayload {
@@ -123,11 +117,7 @@ pub(super) fn m1_i20_m1_l15_only_a_new_epoch_record_changes_mode_receipt_grants_
         let mut last_epoch = None;
         for leaf in &world.leaves {
             let event = state.replay(leaf).expect("every leaf must decode");
-            let governance = state
-                .authority
-                .governance
-                .as_ref()
-                .expect("the genesis must be applied");
+            let governance = state.authority.governance.as_ref().expect("the genesis must be applied");
             let now = governance.epoch.clone();
             let before = last_epoch.replace(now.clone());
             match event {
@@ -144,19 +134,9 @@ pub(super) fn m1_i20_m1_l15_only_a_new_epoch_record_changes_mode_receipt_grants_
                 _ => {
                     let before = before.expect("the genesis must have an epoch");
                     assert_eq!(now.active_mode, before.active_mode, "{}", event.word());
-                    assert_eq!(
-                        now.activation_receipt_id,
-                        before.activation_receipt_id,
-                        "{}",
-                        event.word()
-                    );
+                    assert_eq!(now.activation_receipt_id, before.activation_receipt_id, "{}", event.word());
                     assert_eq!(now.grants_digest, before.grants_digest, "{}", event.word());
-                    assert_eq!(
-                        now.autonomy_epoch,
-                        before.autonomy_epoch,
-                        "{}",
-                        event.word()
-                    );
+                    assert_eq!(now.autonomy_epoch, before.autonomy_epoch, "{}", event.word());
                 }
             }
         }
@@ -169,8 +149,7 @@ pub(super) fn m1_l14_an_amendment_allows_a_mode_and_does_not_activate_it() {
     let mut world = World::new();
     let before = world.governance().epoch;
     let change = world.amendment(|c| {
-        c.allowed_autonomy_modes =
-            vec![Mode::FullAutonomy, Mode::HumanGated, Mode::PolicyAutonomous];
+        c.allowed_autonomy_modes = vec![Mode::FullAutonomy, Mode::HumanGated, Mode::PolicyAutonomous];
     });
     world.make_change(change);
     assert_eq!(world.governance().epoch.active_mode, before.active_mode);
@@ -197,10 +176,7 @@ pub(super) fn m1_l14_an_amendment_allows_a_mode_and_does_not_activate_it() {
     let receipt = receipt.expect("the activation must have a receipt");
     assert_ne!(receipt.authority_decision_digest, Digest::ZERO);
     assert_eq!(receipt.previous_autonomy_epoch, before.epoch.autonomy_epoch);
-    assert_eq!(
-        receipt.previous_constitution_digest,
-        before.constitution.digest()
-    );
+    assert_eq!(receipt.previous_constitution_digest, before.constitution.digest());
     assert_eq!(world.governance().epoch.activation_receipt_id, receipt.id());
 }
 
@@ -238,22 +214,10 @@ pub(super) fn m1_l5_refuses_steps_for_a_digest_without_its_intent() {
 pub(super) fn m1_l6_votes_do_not_count_after_a_change_of_variant_or_registry() {
     type Change = fn(&mut SovereignActionIntentV1);
     let changes: [(Change, Refusal); 4] = [
-        (
-            |i| i.action_policy_registry_digest = digest("another registry"),
-            Refusal::EpochFenced,
-        ),
-        (
-            |i| i.classifier_decision_digest = digest("another class"),
-            Refusal::CandidateMismatch,
-        ),
-        (
-            |i| i.required_authority_variant = AuthorityVariant::Policy,
-            Refusal::WrongVariant,
-        ),
-        (
-            |i| i.expected_store_version += 1,
-            Refusal::CandidateMismatch,
-        ),
+        (|i| i.action_policy_registry_digest = digest("another registry"), Refusal::EpochFenced),
+        (|i| i.classifier_decision_digest = digest("another class"), Refusal::CandidateMismatch),
+        (|i| i.required_authority_variant = AuthorityVariant::Policy, Refusal::WrongVariant),
+        (|i| i.expected_store_version += 1, Refusal::CandidateMismatch),
     ];
     let mut world = World::new();
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
@@ -264,11 +228,7 @@ pub(super) fn m1_l6_votes_do_not_count_after_a_change_of_variant_or_registry() {
         world.state = unchanged.clone();
         let live = world.state.authority.intents.get_mut(&digest);
         change(&mut live.expect("the intent must be live").intent);
-        assert_ne!(
-            world.intent(digest).digest(),
-            digest,
-            "the digest must change"
-        );
+        assert_ne!(world.intent(digest).digest(), digest, "the digest must change");
         assert_eq!(world.refused(command.clone()), expected, "change {index}");
     }
     world.state = unchanged;
@@ -293,10 +253,7 @@ pub(super) fn m1_l9_a_restart_checks_prepared_transactions_again_and_keeps_latch
     restart(&mut world);
     world.tick(world.now() + 2 * MINUTE);
     // The prepared transaction has expired during the restart.
-    assert_eq!(
-        world.refused(RawCommand::Commit(prepared)),
-        Refusal::Expired
-    );
+    assert_eq!(world.refused(RawCommand::Commit(prepared)), Refusal::Expired);
     // The attempt at the stop has expired, so the pending latch accepts another one.
     let late = world.capability_command(&first, ACTUATOR);
     assert_eq!(world.refused(late), Refusal::Expired);
@@ -314,9 +271,7 @@ pub(super) fn m1_l9_a_restart_checks_prepared_transactions_again_and_keeps_latch
 pub(super) fn m1_l11_only_the_root_key_changes_the_kernel_and_dissents_stay_recorded() {
     let mut world = World::new();
     let (verifier, node) = (VERIFIERS[0].1, node_key(1));
-    for signer in [
-        AGENT, GOVERNOR, OWNER, SENTINEL, ACTUATOR, GROUP, verifier, node,
-    ] {
+    for signer in [AGENT, GOVERNOR, OWNER, SENTINEL, ACTUATOR, GROUP, verifier, node] {
         let act = sealed_root_act(&world, &root_act(&world, |_| {}), signer);
         assert_eq!(world.refused(act), Refusal::Unauthorized, "key {signer}");
     }
@@ -325,11 +280,7 @@ pub(super) fn m1_l11_only_the_root_key_changes_the_kernel_and_dissents_stay_reco
         let mut kernel = None;
         for leaf in &world.leaves {
             let event = state.replay(leaf).expect("every leaf must decode");
-            let governance = state
-                .authority
-                .governance
-                .as_ref()
-                .expect("the genesis must be applied");
+            let governance = state.authority.governance.as_ref().expect("the genesis must be applied");
             let previous = kernel.replace(governance.kernel.digest());
             let may_change = matches!(event, Event::Bootstrapped(..) | Event::RootActed(..));
             assert!(may_change || previous == kernel, "{}", event.word());

@@ -117,13 +117,7 @@ fn solve(world: &mut World, mission: MissionNumber) {
 }
 
 /// A proposal of the agent to land for the mission.
-fn landing_for(
-    world: &mut World,
-    mission: MissionNumber,
-    reference: &str,
-    old: u8,
-    new: u8,
-) -> RawCommand {
+fn landing_for(world: &mut World, mission: MissionNumber, reference: &str, old: u8, new: u8) -> RawCommand {
     let mut proposal = world.proposal("agent", reference, old, new);
     proposal.mission_id_optional = Some(mission.id());
     world.freeze_command(AGENT, "agent", &proposal)

@@ -15,12 +15,7 @@ fn signing(failure: Option<&str>, change: Option<&str>) -> impl FnOnce(&mut Gate
         failure_optional: failure.map(TestFinding::lossy),
         change_optional: change.map(TestFinding::lossy),
     };
-    |it| {
-        it.check_optional
-            .as_mut()
-            .expect("a named check")
-            .old_tests_optional = Some(Box::new(tests))
-    }
+    |it| it.check_optional.as_mut().expect("a named check").old_tests_optional = Some(Box::new(tests))
 }
 
 #[test]
@@ -28,53 +23,30 @@ pub(crate) fn persons_decide_a_landing_that_weakens_old_tests() {
     let (mut world, mut check) = (World::with_runner(SCOPE_LEVEL), unit_check());
     check.terms.test_paths = vec![Text::lossy("tests")];
     world.make_change(world.amendment(|it| it.checks = vec![check]));
-    for (commit, failure, change) in [
-        (1, None, None),
-        (2, Some("FAIL: adds"), None),
-        (3, None, Some("tests/a is removed")),
-    ] {
-        let proposal = world.checked(
-            world.proposal("agent", MAIN, NO_COMMIT, commit),
-            signing(failure, change),
-        );
+    for (commit, failure, change) in
+        [(1, None, None), (2, Some("FAIL: adds"), None), (3, None, Some("tests/a is removed"))]
+    {
+        let proposal = world.checked(world.proposal("agent", MAIN, NO_COMMIT, commit), signing(failure, change));
         let command = world.freeze_command(AGENT, "agent", &proposal);
         let digest = world.freeze(command);
         let (intent, reason) = (world.intent(digest), failure.or(change));
-        assert_eq!(
-            intent.required_authority_variant == AuthorityVariant::Human,
-            reason.is_some()
-        );
+        assert_eq!(intent.required_authority_variant == AuthorityVariant::Human, reason.is_some());
         let text = summary(&intent, &digest);
-        assert_eq!(
-            text.contains("WEAKENS the tests of check: unit: "),
-            reason.is_some()
-        );
+        assert_eq!(text.contains("WEAKENS the tests of check: unit: "), reason.is_some());
         assert!(text.contains(reason.unwrap_or_default()), "{text}");
     }
 }
 
 #[test]
 fn refuses_a_statement_about_tests_below_its_level_or_without_test_paths() {
-    for (level, refusal) in [
-        (SCOPE_LEVEL - 1, Refusal::FeatureLevel),
-        (SCOPE_LEVEL, Refusal::StaleScope),
-    ] {
+    for (level, refusal) in [(SCOPE_LEVEL - 1, Refusal::FeatureLevel), (SCOPE_LEVEL, Refusal::StaleScope)] {
         let mut world = World::with_runner(level);
         world.make_change(world.amendment(|it| it.checks = vec![unit_check()]));
         let proposal = world.proposal("agent", MAIN, NO_COMMIT, 1);
         let request = world.request_check(&proposal);
         world.ok(request);
-        let (receipt, leaves) = (
-            world.check_receipt(&proposal, RUNNER, signing(None, None)),
-            world.leaves.len(),
-        );
-        assert_eq!(
-            world.apply(RawCommand::ReportCheck(receipt)).reply.err(),
-            Some(refusal)
-        );
-        assert!(
-            level == SCOPE_LEVEL || world.leaves.len() == leaves,
-            "earlier builds write no leaf"
-        );
+        let (receipt, leaves) = (world.check_receipt(&proposal, RUNNER, signing(None, None)), world.leaves.len());
+        assert_eq!(world.apply(RawCommand::ReportCheck(receipt)).reply.err(), Some(refusal));
+        assert!(level == SCOPE_LEVEL || world.leaves.len() == leaves, "earlier builds write no leaf");
     }
 }

@@ -29,11 +29,7 @@ const IGNORED: [fn(&mut Vec<u8>); 4] = [
 ];
 
 /// The approval with other authenticator data, signed again.
-fn signed_again(
-    approval: &HumanApprovalV1,
-    person: &Person,
-    edit: fn(&mut Vec<u8>),
-) -> HumanApprovalV1 {
+fn signed_again(approval: &HumanApprovalV1, person: &Person, edit: fn(&mut Vec<u8>)) -> HumanApprovalV1 {
     let mut data = approval.authenticator_data.0.clone();
     edit(&mut data);
     let client_data = approval.client_data_json.0.clone();
@@ -56,10 +52,7 @@ fn new_approval(world: &mut World, person: &mut Person) -> (IntentDigest, HumanA
 /// Another key of Bob, of the longest kind: RS256 with 4096 bits.
 fn rs256_key() -> HumanKeyV1 {
     let key = CredentialKey::rs256(&[0xff; 512]).expect("the modulus must be valid");
-    HumanKeyV1 {
-        public_key: Bytes(key.to_cose()),
-        ..human_key("bob", 70)
-    }
+    HumanKeyV1 { public_key: Bytes(key.to_cose()), ..human_key("bob", 70) }
 }
 
 fn enrol(key: HumanKeyV1) -> ActionPayload {
@@ -108,12 +101,7 @@ fn enrols_rs256_keys_from_level_7_on() {
     assert_eq!(refusal, Refusal::KernelFloor);
     let mut world = World::with_proven_stop_path(APPROVAL_LEVEL);
     world.make_change(enrol(rs256_key()));
-    assert!(
-        world
-            .governance()
-            .human_keys
-            .contains_key(&rs256_key().id())
-    );
+    assert!(world.governance().human_keys.contains_key(&rs256_key().id()));
 
     let genesis = |level| {
         let mut parties = parties();
@@ -137,11 +125,7 @@ pub(super) fn judges_the_class_of_a_new_key_by_its_backup_flag() {
             (Platform, true, true),
             (Software, false, true),
         ] {
-            let key = HumanKeyV1 {
-                attestation_class: class,
-                backup_eligible,
-                ..human_key("bob", 70)
-            };
+            let key = HumanKeyV1 { attestation_class: class, backup_eligible, ..human_key("bob", 70) };
             let proposal = world.change(enrol(key));
             let command = world.freeze_command(GOVERNOR, "governor", &proposal);
             let refusal = world.apply(command).reply.err();
@@ -162,11 +146,7 @@ fn tells_people_where_a_key_can_be_by_its_backup_flag() {
         (Platform, true, "synced"),
         (Software, false, "file"),
     ] {
-        let key = HumanKeyV1 {
-            attestation_class: class,
-            backup_eligible,
-            ..human_key("bob", 70)
-        };
+        let key = HumanKeyV1 { attestation_class: class, backup_eligible, ..human_key("bob", 70) };
         assert_eq!(key.location(), expected);
     }
 }
@@ -180,10 +160,7 @@ fn explains_exactly_why_an_assertion_does_not_count() {
     let elsewhere = "https://example.org";
     let at_elsewhere = world.approve_at(later.challenge_id, &mut alice, WEBAUTHN_RP_ID, elsewhere);
     let copied = signed_again(&later, &alice, |data| data[FLAGS] |= 0x08);
-    let unsigned = HumanApprovalV1 {
-        signature: Bytes(Vec::new()),
-        ..later.clone()
-    };
+    let unsigned = HumanApprovalV1 { signature: Bytes(Vec::new()), ..later.clone() };
     for (approval, expected) in [
         (&later, None),
         (&at_elsewhere, Some(AssertionRefused::WrongOrigin)),

@@ -56,10 +56,7 @@ impl Input<'_> {
 impl CommandFuzzer {
     /// Prepares every command of the histories with the state before it.
     pub(crate) fn new() -> CommandFuzzer {
-        CommandFuzzer {
-            recorded_commands: recorded_commands(),
-            keys: Keyring::new(),
-        }
+        CommandFuzzer { recorded_commands: recorded_commands(), keys: Keyring::new() }
     }
 
     /// Seed inputs for the fuzzer: each real command as bytes, and as a record to be changed, in
@@ -68,9 +65,7 @@ impl CommandFuzzer {
         let recorded_commands = self.recorded_commands.iter().enumerate();
         recorded_commands
             .flat_map(|(position, recorded)| {
-                let [high, low] = u16::try_from(position)
-                    .expect("fewer than 65536 commands")
-                    .to_be_bytes();
+                let [high, low] = u16::try_from(position).expect("fewer than 65536 commands").to_be_bytes();
                 // The index has its own bytes, because the selector below must not be a multiple of
                 // four.
                 let bytes = [&[0, high, low, 1][..], &recorded.command.to_canonical()].concat();
@@ -126,9 +121,7 @@ fn mutate_bytes(mut bytes: Vec<u8>, input: &mut Input<'_>) -> Vec<u8> {
         let position = input.below(bytes.len());
         match input.byte() % 4 {
             0 => bytes.truncate(position),
-            1 => bytes
-                .splice(position..position, input.bytes())
-                .for_each(drop),
+            1 => bytes.splice(position..position, input.bytes()).for_each(drop),
             2 => bytes.drain(position..).take(4).for_each(drop),
             _ => {
                 let flip = input.byte();
@@ -158,9 +151,7 @@ fn nth_item<'a>(item: &'a mut Item, position: &mut usize) -> Option<&'a mut Item
     *position -= 1;
     match item {
         Item::List(items) => items.iter_mut().find_map(|item| nth_item(item, position)),
-        Item::Map(pairs) => pairs
-            .iter_mut()
-            .find_map(|(_, value)| nth_item(value, position)),
+        Item::Map(pairs) => pairs.iter_mut().find_map(|(_, value)| nth_item(value, position)),
         _ => None,
     }
 }
@@ -198,17 +189,9 @@ fn change_item(item: &mut Item, input: &mut Input<'_>) {
 /// Checks the rules that hold for every command in every state.
 fn check_command(state: &State, command: &[u8]) {
     if let Ok(read) = RawCommand::from_canonical(command) {
-        assert_eq!(
-            read.to_canonical(),
-            command,
-            "a command must have one encoding"
-        );
+        assert_eq!(read.to_canonical(), command, "a command must have one encoding");
     }
-    let entry_id = EntryId {
-        term: 2,
-        leader: 1,
-        index: 1_000,
-    };
+    let entry_id = EntryId { term: 2, leader: 1, index: 1_000 };
     let mut after = state.clone();
     let applied = after.apply(entry_id, &[command.to_vec()]);
     let outcome = &applied.outcomes[0];
@@ -219,20 +202,14 @@ fn check_command(state: &State, command: &[u8]) {
     if outcome.reply.is_err() && !withheld {
         let mut refused = after.authority.clone();
         refused.audits = before.authority.audits.clone();
-        assert_eq!(
-            refused, before.authority,
-            "a refusal must not change the state"
-        );
+        assert_eq!(refused, before.authority, "a refusal must not change the state");
     }
     let events: Vec<Event> = applied.events().cloned().collect();
     assert_nothing_positive_in_a_stopped_scope(&before.authority, &events);
     for leaf in &applied.leaves {
         before.replay(leaf).expect("a new leaf must decode");
     }
-    assert_eq!(
-        before.authority, after.authority,
-        "the leaves must lead to the same state"
-    );
+    assert_eq!(before.authority, after.authority, "the leaves must lead to the same state");
     assert_eq!(before.head(), after.head());
 }
 

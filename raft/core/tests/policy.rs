@@ -21,10 +21,7 @@ fn m1_l16_a_policy_decides_by_its_clauses_and_says_policy_ratified() {
     let mut world = world_with_clause();
     let passed = gate_receipt(&world, 1, |_| {}, RUNNER);
     let digest = freeze_with_evidence(&mut world, &[&passed]);
-    assert_eq!(
-        world.intent(digest).required_authority_variant,
-        AuthorityVariant::Policy
-    );
+    assert_eq!(world.intent(digest).required_authority_variant, AuthorityVariant::Policy);
     let command = policy_authorization(&mut world, digest, vec![passed]);
     let Accepted::Authorized(capability) = world.ok(command) else {
         panic!("the intent must be decided");
@@ -47,12 +44,7 @@ fn a_policy_counts_only_frozen_receipts_of_the_clauses_gates_and_runners() {
     let stranger = gate_receipt(&world, 1, |_| {}, AGENT);
     let other_gate = gate_receipt(&world, 1, |r| r.gate_id = id("lint"), RUNNER);
     let other_commit = gate_receipt(&world, 2, |_| {}, RUNNER);
-    let failed = gate_receipt(
-        &world,
-        1,
-        |r| r.verdict_and_findings.exit_code_optional = Some(1),
-        RUNNER,
-    );
+    let failed = gate_receipt(&world, 1, |r| r.verdict_and_findings.exit_code_optional = Some(1), RUNNER);
     let all_receipts = [&passed, &stranger, &other_gate, &other_commit, &failed];
     let digest = freeze_with_evidence(&mut world, &all_receipts);
     let mut refused = |receipts: Vec<Envelope>| {
@@ -64,17 +56,10 @@ fn a_policy_counts_only_frozen_receipts_of_the_clauses_gates_and_runners() {
     assert_eq!(refused(vec![other_gate]), Refusal::InsufficientQuorum);
     assert_eq!(refused(vec![other_commit]), Refusal::CandidateMismatch);
     assert_eq!(refused(vec![failed]), Refusal::CandidateMismatch);
-    assert_eq!(
-        refused(vec![passed.clone(), passed.clone()]),
-        Refusal::CandidateMismatch
-    );
+    assert_eq!(refused(vec![passed.clone(), passed.clone()]), Refusal::CandidateMismatch);
     let not_in_evidence = gate_receipt(&world, 1, |r| r.receipt_id = other_digest(), RUNNER);
     let command = policy_authorization(&mut world, digest, vec![not_in_evidence]);
-    assert_eq!(
-        world.refused(command),
-        Refusal::CandidateMismatch,
-        "the receipt must be in the frozen evidence"
-    );
+    assert_eq!(world.refused(command), Refusal::CandidateMismatch, "the receipt must be in the frozen evidence");
     let command = policy_authorization(&mut world, digest, vec![passed]);
     world.ok(command);
 }
@@ -99,9 +84,7 @@ fn m1_i13_a_policy_decides_nothing_for_an_intent_that_lost_its_grant() {
     let digest = freeze_with_evidence(&mut world, &[&passed]);
     let command = policy_authorization(&mut world, digest, vec![passed]);
     let live = world.state.authority.intents.get_mut(&digest);
-    live.expect("the intent must be live")
-        .intent
-        .applicable_grant_id = None;
+    live.expect("the intent must be live").intent.applicable_grant_id = None;
     assert_eq!(world.refused(command), Refusal::Unauthorized);
 }
 
@@ -111,14 +94,8 @@ fn a_receipt_of_another_organism_or_organism_epoch_decides_nothing() {
     let scope = world.scope();
     let passed = gate_passed(&world);
     let record = GateReceiptV1::from_canonical(&passed.body.0).expect("the receipt must decode");
-    let elsewhere = Scope {
-        organism_id: OrganismId(digest("elsewhere")),
-        ..scope
-    };
-    let earlier_epoch = Scope {
-        organism_epoch: scope.organism_epoch - 1,
-        ..scope
-    };
+    let elsewhere = Scope { organism_id: OrganismId(digest("elsewhere")), ..scope };
+    let earlier_epoch = Scope { organism_epoch: scope.organism_epoch - 1, ..scope };
     for scope in [elsewhere, earlier_epoch] {
         let foreign = Envelope::seal(scope, &key(RUNNER), &record);
         let digest = freeze_with_evidence(&mut world, &[&foreign]);

@@ -4,10 +4,7 @@
 //! A test is `pub(super)` if `planted.rs` runs it again with a planted bug, to prove that it fails
 //! then.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a test that unwraps fails with its reason in sight"
-)]
+#![allow(clippy::unwrap_used, reason = "a test that unwraps fails with its reason in sight")]
 
 use super::world::*;
 use redlatch_types::command::{Authorization, RawCommand};
@@ -30,17 +27,7 @@ fn a_landing_goes_through_in_its_own_entries() {
     assert_eq!(marker, MarkerNumber(1));
     let names: Vec<_> = world.events.iter().map(Event::word).collect();
     // The first three events start the world.
-    assert_eq!(
-        names[3..],
-        [
-            "frozen",
-            "authorized",
-            "prepared",
-            "committed",
-            "effect_claimed",
-            "effect_reported"
-        ]
-    );
+    assert_eq!(names[3..], ["frozen", "authorized", "prepared", "committed", "effect_claimed", "effect_reported"]);
     let governance = world.state.authority.governance.as_ref().unwrap();
     assert_eq!(governance.grants[&world.grant("agent")].committed, 1);
     assert!(world.state.authority.transactions.contains_key(&id));
@@ -53,19 +40,13 @@ pub(super) fn m1_i26_the_caller_follows_from_the_key() {
     let mut world = World::new();
     let proposal = world.proposal("agent", MAIN, NO_COMMIT, 7);
     let payload = proposal.to_canonical();
-    let changes: &[fn(&mut CausalEnvelopeV1)] = &[
-        |e| e.actor_id = id("other"),
-        |e| e.issuer = id("other"),
-        |e| e.actor_kind = ActorKind::Human,
-    ];
+    let changes: &[fn(&mut CausalEnvelopeV1)] =
+        &[|e| e.actor_id = id("other"), |e| e.issuer = id("other"), |e| e.actor_kind = ActorKind::Human];
     for change in changes {
         let mut record = world.envelope_record("agent", &payload);
         change(&mut record);
         let envelope = Envelope::seal(world.scope(), &key(AGENT), &record);
-        assert_eq!(
-            world.refused(RawCommand::FreezeIntent(envelope, Bytes(payload.clone()))),
-            Refusal::Unauthorized
-        );
+        assert_eq!(world.refused(RawCommand::FreezeIntent(envelope, Bytes(payload.clone()))), Refusal::Unauthorized);
     }
     // An unknown key, and the grant of another subject.
     let stranger = world.freeze_command(77, "agent", &proposal);
@@ -78,36 +59,22 @@ pub(super) fn m1_i26_the_caller_follows_from_the_key() {
 fn freeze_refuses_each_wrong_proposal_with_its_code() {
     type Case = (Refusal, fn(&mut ProposalV1));
     fn land(p: &mut ProposalV1) -> &mut LandPayload {
-        let ActionPayload::Land(land) = &mut p.payload else {
-            unreachable!()
-        };
+        let ActionPayload::Land(land) = &mut p.payload else { unreachable!() };
         land
     }
     let cases: &[Case] = &[
-        (Refusal::Unauthorized, |p| {
-            p.applicable_grant_id = Some(GrantId(digest("x")))
-        }),
-        (Refusal::Unauthorized, |p| {
-            p.executor_subject_id_optional = None
-        }),
-        (Refusal::Unauthorized, |p| {
-            p.executor_subject_id_optional = Some(id("nobody"))
-        }),
-        (Refusal::Unauthorized, |p| {
-            p.executor_subject_id_optional = Some(id("other"))
-        }),
-        (Refusal::SelfAuthorization, |p| {
-            p.executor_subject_id_optional = Some(id("agent"))
-        }),
+        (Refusal::Unauthorized, |p| p.applicable_grant_id = Some(GrantId(digest("x")))),
+        (Refusal::Unauthorized, |p| p.executor_subject_id_optional = None),
+        (Refusal::Unauthorized, |p| p.executor_subject_id_optional = Some(id("nobody"))),
+        (Refusal::Unauthorized, |p| p.executor_subject_id_optional = Some(id("other"))),
+        (Refusal::SelfAuthorization, |p| p.executor_subject_id_optional = Some(id("agent"))),
         (Refusal::SelfAuthorization, |p| {
             p.promotion_target_subject_id_optional = Some(id("agent"));
         }),
         (Refusal::Unauthorized, |p| {
             p.delegation_grant_digest_optional = Some(digest("x"));
         }),
-        (Refusal::Unauthorized, |p| {
-            land(p).resource.repository = id("elsewhere")
-        }),
+        (Refusal::Unauthorized, |p| land(p).resource.repository = id("elsewhere")),
         (Refusal::Unauthorized, |p| {
             land(p).resource.reference = Text::new("refs/tags/v1").unwrap();
         }),
@@ -115,28 +82,14 @@ fn freeze_refuses_each_wrong_proposal_with_its_code() {
         (Refusal::StaleScope, |p| p.expected_contract_version = 2),
         (Refusal::StaleHead, |p| p.expected_store_version = 1),
         (Refusal::Expired, |p| p.expires_at = START),
-        (Refusal::TimeStale, |p| {
-            p.expires_at = START + 31 * 24 * 60 * MINUTE
-        }),
+        (Refusal::TimeStale, |p| p.expires_at = START + 31 * 24 * 60 * MINUTE),
         (Refusal::TimeStale, |p| p.effect_deadline_ms = 0),
-        (Refusal::TimeStale, |p| {
-            p.effect_deadline_ms = 25 * 60 * MINUTE
-        }),
-        (Refusal::UnlandableCandidate, |p| {
-            land(p).new = Bytes(vec![1; 19])
-        }),
-        (Refusal::UnlandableCandidate, |p| {
-            land(p).new = Bytes(vec![0; 20])
-        }),
-        (Refusal::UnlandableCandidate, |p| {
-            land(p).old = land(p).new.clone()
-        }),
-        (Refusal::UnlandableCandidate, |p| {
-            land(p).old = Bytes(vec![1; 32])
-        }),
-        (Refusal::NotCanonical, |p| {
-            p.evidence = vec![digest("b"), digest("b")]
-        }),
+        (Refusal::TimeStale, |p| p.effect_deadline_ms = 25 * 60 * MINUTE),
+        (Refusal::UnlandableCandidate, |p| land(p).new = Bytes(vec![1; 19])),
+        (Refusal::UnlandableCandidate, |p| land(p).new = Bytes(vec![0; 20])),
+        (Refusal::UnlandableCandidate, |p| land(p).old = land(p).new.clone()),
+        (Refusal::UnlandableCandidate, |p| land(p).old = Bytes(vec![1; 32])),
+        (Refusal::NotCanonical, |p| p.evidence = vec![digest("b"), digest("b")]),
     ];
     for (i, (expected, change)) in cases.iter().enumerate() {
         let mut world = World::new();
@@ -181,17 +134,12 @@ pub(super) fn a_repeat_gets_the_first_outcome_and_another_payload_is_a_conflict(
     let outcome = world.apply(command.clone());
     assert_eq!(outcome.reply, Ok(first));
     assert!(outcome.events.is_empty());
-    let RawCommand::FreezeIntent(envelope, _) = &command else {
-        panic!("unexpected kind of event or reply")
-    };
+    let RawCommand::FreezeIntent(envelope, _) = &command else { panic!("unexpected kind of event or reply") };
     let mut record = CausalEnvelopeV1::from_canonical(&envelope.body.0).unwrap();
     let other = world.proposal("agent", MAIN, NO_COMMIT, 9).to_canonical();
     record.payload_digest = Digest::of(&other);
     let conflict = Envelope::seal(world.scope(), &key(AGENT), &record);
-    assert_eq!(
-        world.refused(RawCommand::FreezeIntent(conflict, Bytes(other))),
-        Refusal::IdempotencyConflict
-    );
+    assert_eq!(world.refused(RawCommand::FreezeIntent(conflict, Bytes(other))), Refusal::IdempotencyConflict);
     // An expired command is refused and not executed again.
     world.tick(START + 30 * MINUTE);
     assert_eq!(world.refused(command), Refusal::Expired);
@@ -201,16 +149,12 @@ pub(super) fn a_repeat_gets_the_first_outcome_and_another_payload_is_a_conflict(
 fn a_command_must_not_expire_too_late_or_be_issued_ahead_of_time() {
     let mut world = World::new();
     let payload = world.proposal("agent", MAIN, NO_COMMIT, 7).to_canonical();
-    let changes: &[fn(&mut CausalEnvelopeV1)] =
-        &[|e| e.expires_at += 24 * 60 * MINUTE, |e| e.issued_at += 1];
+    let changes: &[fn(&mut CausalEnvelopeV1)] = &[|e| e.expires_at += 24 * 60 * MINUTE, |e| e.issued_at += 1];
     for change in changes {
         let mut record = world.envelope_record("agent", &payload);
         change(&mut record);
         let envelope = Envelope::seal(world.scope(), &key(AGENT), &record);
-        assert_eq!(
-            world.refused(RawCommand::FreezeIntent(envelope, Bytes(payload.clone()))),
-            Refusal::TimeStale
-        );
+        assert_eq!(world.refused(RawCommand::FreezeIntent(envelope, Bytes(payload.clone()))), Refusal::TimeStale);
     }
 }
 
@@ -218,15 +162,11 @@ fn a_command_must_not_expire_too_late_or_be_issued_ahead_of_time() {
 fn a_payload_that_the_envelope_does_not_name_is_refused() {
     let mut world = World::new();
     let proposal = world.proposal("agent", MAIN, NO_COMMIT, 7);
-    let RawCommand::FreezeIntent(envelope, _) = world.freeze_command(AGENT, "agent", &proposal)
-    else {
+    let RawCommand::FreezeIntent(envelope, _) = world.freeze_command(AGENT, "agent", &proposal) else {
         panic!("unexpected kind of event or reply")
     };
     let other = world.proposal("agent", MAIN, NO_COMMIT, 9).to_canonical();
-    assert_eq!(
-        world.refused(RawCommand::FreezeIntent(envelope, Bytes(other))),
-        Refusal::CandidateMismatch
-    );
+    assert_eq!(world.refused(RawCommand::FreezeIntent(envelope, Bytes(other))), Refusal::CandidateMismatch);
 }
 
 #[test]
@@ -269,10 +209,7 @@ pub(super) fn two_steps_of_one_intent_never_share_an_entry() {
         panic!("unexpected kind of event or reply")
     };
     let id = PositiveAuthorityTransactionV1::id_of(&capability);
-    let outcomes = world.apply_together(vec![
-        RawCommand::Prepare(digest, capability),
-        RawCommand::Commit(id),
-    ]);
+    let outcomes = world.apply_together(vec![RawCommand::Prepare(digest, capability), RawCommand::Commit(id)]);
     assert!(outcomes[0].reply.is_ok());
     assert_eq!(outcomes[1].reply, Err(Refusal::TooEarly));
     // A claim in the entry of its marker is refused, even if its marker number is correct.
@@ -301,24 +238,14 @@ fn a_capability_is_spent_once() {
     let repeat = world.apply(prepare.clone());
     assert_eq!(repeat.reply, Ok(first));
     assert!(repeat.events.is_empty());
-    assert_eq!(
-        world.refused(RawCommand::Prepare(digest, CapabilityId(other_digest()))),
-        Refusal::AlreadySpent
-    );
+    assert_eq!(world.refused(RawCommand::Prepare(digest, CapabilityId(other_digest()))), Refusal::AlreadySpent);
     let id = PositiveAuthorityTransactionV1::id_of(&capability);
     let marker = world.ok(RawCommand::Commit(id));
     let again = world.apply(RawCommand::Commit(id));
     assert_eq!(again.reply, Ok(marker));
     assert!(again.events.is_empty());
     assert!(world.apply(prepare).events.is_empty());
-    assert_eq!(
-        world
-            .events
-            .iter()
-            .filter(|e| matches!(e, Event::Committed(_)))
-            .count(),
-        1
-    );
+    assert_eq!(world.events.iter().filter(|e| matches!(e, Event::Committed(_))).count(), 1);
 }
 
 #[test]
@@ -328,10 +255,7 @@ fn a_capability_of_another_intent_is_refused() {
     let second_intent = world.freeze_landing("refs/heads/side", NO_COMMIT, 8);
     let capability = world.authorize(first_intent);
     world.authorize(second_intent);
-    assert_eq!(
-        world.refused(RawCommand::Prepare(second_intent, capability)),
-        Refusal::Unauthorized
-    );
+    assert_eq!(world.refused(RawCommand::Prepare(second_intent, capability)), Refusal::Unauthorized);
 }
 
 #[test]
@@ -341,33 +265,22 @@ fn m1_i14_nothing_survives_its_expiry() {
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let capability = world.authorize(digest);
     world.tick(world.now() + 5 * MINUTE);
-    assert_eq!(
-        world.refused(RawCommand::Prepare(digest, capability)),
-        Refusal::Expired
-    );
+    assert_eq!(world.refused(RawCommand::Prepare(digest, capability)), Refusal::Expired);
     // The preparation expires before COMMIT.
     let mut world = World::new();
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let id = world.prepare(digest);
     world.tick(world.now() + 2 * MINUTE);
     assert_eq!(world.refused(RawCommand::Commit(id)), Refusal::Expired);
-    assert_eq!(
-        world.refused(RawCommand::Abort(id, AbortReason::RedLatched)),
-        Refusal::WrongState
-    );
+    assert_eq!(world.refused(RawCommand::Abort(id, AbortReason::RedLatched)), Refusal::WrongState);
     world.ok(RawCommand::Abort(id, AbortReason::Expired));
-    assert_eq!(
-        world.refused(RawCommand::Commit(id)),
-        Refusal::UnknownTransaction
-    );
+    assert_eq!(world.refused(RawCommand::Commit(id)), Refusal::UnknownTransaction);
     // The verdict expires before PREPARE.
     let mut world = World::new();
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let mut green = world.green_record(digest);
     green.expires_at = green.issued_at + 1_000;
-    let votes = (0..3)
-        .map(|v| world.vote(digest, v, VoteVerdict::Approve))
-        .collect();
+    let votes = (0..3).map(|v| world.vote(digest, v, VoteVerdict::Approve)).collect();
     let authorization = world.authorization_with_votes(digest, green, votes);
     let Accepted::Authorized(capability) = world.ok(authorize(authorization)) else {
         panic!("unexpected kind of event or reply")
@@ -393,34 +306,21 @@ pub(super) fn an_abort_needs_a_reason_that_is_true() {
         AbortReason::GrantEnded,
         AbortReason::Withdrawn,
     ] {
-        assert_eq!(
-            world.refused(RawCommand::Abort(id, reason)),
-            Refusal::WrongState
-        );
+        assert_eq!(world.refused(RawCommand::Abort(id, reason)), Refusal::WrongState);
     }
     world.ok(RawCommand::Commit(id));
     // A committed transaction ends with its effect and not with its preparation.
     world.tick(world.now() + limits::PREPARE_TTL_MS);
-    assert_eq!(
-        world.refused(RawCommand::Abort(id, AbortReason::Expired)),
-        Refusal::WrongState
-    );
+    assert_eq!(world.refused(RawCommand::Abort(id, AbortReason::Expired)), Refusal::WrongState);
 }
 
 #[test]
 fn the_proposer_can_withdraw_an_uncommitted_intent() {
     let mut world = World::new();
     let withdraw = |world: &mut World, n: u8, subject: &str, digest| {
-        let payload = WithdrawalV1 {
-            intent_digest: digest,
-            reason: Text::default(),
-        }
-        .to_canonical();
+        let payload = WithdrawalV1 { intent_digest: digest, reason: Text::default() }.to_canonical();
         let record = world.envelope_record(subject, &payload);
-        RawCommand::Withdraw(
-            Envelope::seal(world.scope(), &key(n), &record),
-            Bytes(payload),
-        )
+        RawCommand::Withdraw(Envelope::seal(world.scope(), &key(n), &record), Bytes(payload))
     };
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let id = world.prepare(digest);
@@ -428,10 +328,7 @@ fn the_proposer_can_withdraw_an_uncommitted_intent() {
     assert_eq!(world.refused(foreign), Refusal::Unauthorized);
     let own_withdrawal = withdraw(&mut world, AGENT, "agent", digest);
     world.ok(own_withdrawal);
-    assert_eq!(
-        world.refused(RawCommand::Commit(id)),
-        Refusal::UnknownTransaction
-    );
+    assert_eq!(world.refused(RawCommand::Commit(id)), Refusal::UnknownTransaction);
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     world.commit(digest);
     let late = withdraw(&mut world, AGENT, "agent", digest);
@@ -458,10 +355,7 @@ pub(super) fn a_moved_head_is_stale_at_every_step() {
     let late = world.freeze_landing(MAIN, NO_COMMIT, 8);
     let capability = world.authorize(late);
     world.land(MAIN, NO_COMMIT, 7);
-    assert_eq!(
-        world.refused(RawCommand::Prepare(late, capability)),
-        Refusal::StaleHead
-    );
+    assert_eq!(world.refused(RawCommand::Prepare(late, capability)), Refusal::StaleHead);
     let mut proposal = world.proposal("agent", MAIN, NO_COMMIT, 9);
     let command = world.freeze_command(AGENT, "agent", &proposal);
     assert_eq!(world.refused(command), Refusal::StaleHead);
@@ -484,36 +378,19 @@ pub(super) fn a_claim_needs_the_executor_the_marker_and_its_time() {
     let signed_by = |signer: u8, record: &EffectClaimV1, world: &World| {
         RawCommand::ClaimEffect(Envelope::seal(world.scope(), &key(signer), record))
     };
-    assert_eq!(
-        world.refused(signed_by(AGENT, &record, &world)),
-        Refusal::Unauthorized
-    );
+    assert_eq!(world.refused(signed_by(AGENT, &record, &world)), Refusal::Unauthorized);
     let mut other = record.clone();
     other.marker = MarkerNumber(2);
-    assert_eq!(
-        world.refused(signed_by(GATE, &other, &world)),
-        Refusal::CandidateMismatch
-    );
+    assert_eq!(world.refused(signed_by(GATE, &other, &world)), Refusal::CandidateMismatch);
     let mut other = record.clone();
     other.resource_id = ResourceId(other_digest());
-    assert_eq!(
-        world.refused(signed_by(GATE, &other, &world)),
-        Refusal::CandidateMismatch
-    );
+    assert_eq!(world.refused(signed_by(GATE, &other, &world)), Refusal::CandidateMismatch);
     world.ok(signed_by(GATE, &record, &world));
-    assert!(
-        world
-            .apply(signed_by(GATE, &record, &world))
-            .events
-            .is_empty()
-    );
+    assert!(world.apply(signed_by(GATE, &record, &world)).events.is_empty());
     // Another effect under the same marker is refused and is not a repeat.
     let mut other = record;
     other.effect_key = other_digest();
-    assert_eq!(
-        world.refused(signed_by(GATE, &other, &world)),
-        Refusal::AlreadySpent
-    );
+    assert_eq!(world.refused(signed_by(GATE, &other, &world)), Refusal::AlreadySpent);
 }
 
 #[test]
@@ -594,10 +471,7 @@ fn commit_checks_head_and_reservation_again() {
     let resource = world.intent(first_intent).payload.resource().id();
     let stored = world.state.authority.resources.get_mut(&resource).unwrap();
     stored.reserved_by = Some(other);
-    assert_eq!(
-        world.refused(RawCommand::Commit(id)),
-        Refusal::ResourceReserved
-    );
+    assert_eq!(world.refused(RawCommand::Commit(id)), Refusal::ResourceReserved);
     let stored = world.state.authority.resources.get_mut(&resource).unwrap();
     stored.reserved_by = Some(id);
     stored.head = Some(Bytes(vec![5; 20]));
@@ -626,10 +500,7 @@ pub(super) fn a_budget_counts_commits_and_live_preparations() {
     assert_eq!(world.refused(prepare), Refusal::BudgetExceeded);
     let third_intent = world.freeze_landing("refs/heads/third", NO_COMMIT, 9);
     let authorization = world.authorization(third_intent, &approvals());
-    assert_eq!(
-        world.refused(authorize(authorization)),
-        Refusal::BudgetExceeded
-    );
+    assert_eq!(world.refused(authorize(authorization)), Refusal::BudgetExceeded);
 }
 
 #[test]
@@ -661,10 +532,7 @@ fn another_organism_or_epoch_is_refused() {
     scopes[1].organism_epoch = 2;
     for scope in scopes {
         let envelope = Envelope::seal(scope, &key(AGENT), &record);
-        assert_eq!(
-            world.refused(RawCommand::FreezeIntent(envelope, Bytes(payload.clone()))),
-            Refusal::WrongOrganism
-        );
+        assert_eq!(world.refused(RawCommand::FreezeIntent(envelope, Bytes(payload.clone()))), Refusal::WrongOrganism);
     }
 }
 
@@ -674,13 +542,5 @@ fn garbage_is_refused_and_never_panics() {
     let big = vec![0; limits::COMMAND_BYTES_MAX + 1];
     let outcomes = world.apply_bytes(vec![Vec::new(), vec![0xff; 40], vec![0x82, 0x07], big]);
     let refusals: Vec<_> = outcomes.into_iter().map(|o| o.reply.unwrap_err()).collect();
-    assert_eq!(
-        refusals,
-        [
-            Refusal::NotCanonical,
-            Refusal::NotCanonical,
-            Refusal::NotCanonical,
-            Refusal::LimitExceeded
-        ]
-    );
+    assert_eq!(refusals, [Refusal::NotCanonical, Refusal::NotCanonical, Refusal::NotCanonical, Refusal::LimitExceeded]);
 }

@@ -83,33 +83,13 @@ fn a_proof_needs_sentinel_and_actuator_and_no_future_time() {
         let pulse_digest = pulse.digest();
         Envelope::seal(pulse.scope, &key(signer), &PulseHeardV1 { pulse_digest })
     };
-    let another = pulse_by(
-        SENTINEL,
-        &TestPulseV1 {
-            state_time: now - 1,
-        },
-    );
+    let another = pulse_by(SENTINEL, &TestPulseV1 { state_time: now - 1 });
     for (pulse, heard, refusal) in [
-        (
-            pulse_by(ACTUATOR, &record),
-            heard.clone(),
-            Refusal::Unauthorized,
-        ),
-        (
-            pulse.clone(),
-            heard_by(SENTINEL, &pulse),
-            Refusal::Unauthorized,
-        ),
-        (
-            pulse.clone(),
-            heard_by(ACTUATOR, &another),
-            Refusal::CandidateMismatch,
-        ),
+        (pulse_by(ACTUATOR, &record), heard.clone(), Refusal::Unauthorized),
+        (pulse.clone(), heard_by(SENTINEL, &pulse), Refusal::Unauthorized),
+        (pulse.clone(), heard_by(ACTUATOR, &another), Refusal::CandidateMismatch),
     ] {
-        assert_eq!(
-            world.refused(RawCommand::ProveStopPath(pulse, heard)),
-            refusal
-        );
+        assert_eq!(world.refused(RawCommand::ProveStopPath(pulse, heard)), refusal);
     }
     for time in [0, now + 1] {
         let pulse = world.pulse(time);

@@ -102,9 +102,7 @@ fn counts_persons_and_not_approvals() {
     let intent = world.freeze_revocation("other");
     let (mut alice, mut bob) = (alice(), bob());
     // Alice has approved the amendment, so her authenticator's counter has grown.
-    alice
-        .authenticator
-        .assert("localhost", "https://localhost", &Digest::ZERO);
+    alice.authenticator.assert("localhost", "https://localhost", &Digest::ZERO);
     for _ in 0..2 {
         let approval = approval(&mut world, intent, &mut alice);
         world.ok(record(&approval));
@@ -144,10 +142,7 @@ fn an_approval_ends_with_a_withdrawal() {
     let intent = world.freeze_revocation("other");
     let approval = approval(&mut world, intent, &mut alice());
     world.ok(record(&approval));
-    let payload = WithdrawalV1 {
-        intent_digest: intent,
-        reason: Text::default(),
-    };
+    let payload = WithdrawalV1 { intent_digest: intent, reason: Text::default() };
     let payload = payload.to_canonical();
     let envelope = world.envelope_record("governor", &payload);
     let envelope = Envelope::seal(world.scope(), &key(GOVERNOR), &envelope);
@@ -165,11 +160,7 @@ fn a_client_cannot_ask_for_its_open_challenge_without_end() {
         let command = world.challenge_command(intent, &alice());
         let reply = world.apply(command).reply;
         let is_refused = reply == Err(Refusal::LimitExceeded);
-        assert_eq!(
-            is_refused,
-            n == limits::CHALLENGES_PER_INTENT_MAX,
-            "{reply:?}"
-        );
+        assert_eq!(is_refused, n == limits::CHALLENGES_PER_INTENT_MAX, "{reply:?}");
     }
 }
 

@@ -146,14 +146,8 @@ pub(super) fn a_recovery_never_repeats_a_number() {
 pub(super) fn a_key_that_was_revoked_in_lost_leaves_stays_revoked() {
     let subjects = World::new().governance().subjects;
     let subject = |name: &str| subjects[&id::<SubjectId>(name)].clone();
-    let revoked = ClientIdentityV1 {
-        revoked_at_optional: Some(START),
-        ..subject("agent")
-    };
-    let rotated = ClientIdentityV1 {
-        public_key: key(61).public_key(),
-        ..subject("other")
-    };
+    let revoked = ClientIdentityV1 { revoked_at_optional: Some(START), ..subject("agent") };
+    let rotated = ClientIdentityV1 { public_key: key(61).public_key(), ..subject("other") };
     // Nothing is left to revoke here: the kept leaves do not have this subject.
     let lost = new_subject("new", 60);
     let bobs_key = human_key("bob", DEPUTY).id();

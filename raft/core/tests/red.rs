@@ -5,10 +5,7 @@
 //! A test is `pub(super)` if `planted.rs` runs it again with a planted bug, to prove that it fails
 //! then.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a test that unwraps fails with its reason in sight"
-)]
+#![allow(clippy::unwrap_used, reason = "a test that unwraps fails with its reason in sight")]
 
 use super::world::*;
 use redlatch_types::command::RawCommand;
@@ -18,10 +15,7 @@ use redlatch_types::records::*;
 use redlatch_types::*;
 
 fn mandate_of(world: &World, latch: LatchNumber) -> Mandate {
-    world.state.authority.latches[&latch]
-        .receipt
-        .mandate
-        .clone()
+    world.state.authority.latches[&latch].receipt.mandate.clone()
 }
 
 /// M1-I34: a RED and a step may arrive together. The one that is first in the journal wins, at
@@ -43,10 +37,7 @@ pub(super) fn a_latch_stops_every_positive_step_that_comes_after_it() {
         let capability = world.authorize(digest);
         let red = Outbox::new().red(&world, &scope(digest));
         world.latch(red);
-        assert_eq!(
-            world.refused(RawCommand::Prepare(digest, capability)),
-            Refusal::RedLatched
-        );
+        assert_eq!(world.refused(RawCommand::Prepare(digest, capability)), Refusal::RedLatched);
         // After PREPARE.
         let mut world = World::new();
         let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
@@ -96,11 +87,7 @@ fn m1_i34_the_order_within_an_entry_decides_between_a_red_and_a_commit() {
             [outcomes[1].clone(), outcomes[0].clone()]
         };
         assert!(outcomes[0].reply.is_ok());
-        let expected = if red_first {
-            Err(Refusal::RedLatched)
-        } else {
-            Ok(Accepted::Committed(MarkerNumber(1)))
-        };
+        let expected = if red_first { Err(Refusal::RedLatched) } else { Ok(Accepted::Committed(MarkerNumber(1))) };
         assert_eq!(outcomes[1].reply, expected);
     }
 }
@@ -155,14 +142,8 @@ fn a_finished_stop_keeps_its_scope_frozen() {
     // A new intent of the same subject can still be frozen. It permits nothing.
     let again = world.freeze_landing("refs/heads/side", NO_COMMIT, 8);
     let authorization = world.authorization(again, &approvals());
-    assert_eq!(
-        world.refused(RawCommand::Authorize(Box::new(authorization))),
-        Refusal::Frozen
-    );
-    assert_eq!(
-        world.refused(RawCommand::ClaimSafety(id)),
-        Refusal::UnknownTransaction
-    );
+    assert_eq!(world.refused(RawCommand::Authorize(Box::new(authorization))), Refusal::Frozen);
+    assert_eq!(world.refused(RawCommand::ClaimSafety(id)), Refusal::UnknownTransaction);
 }
 
 #[test]
@@ -186,13 +167,7 @@ fn an_intent_scoped_red_freezes_its_proposer_too() {
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let red = Outbox::new().red(&world, &RedScope::Intent(digest));
     let latch = world.latch(red);
-    assert_eq!(
-        mandate_of(&world, latch).scopes,
-        [
-            RedScope::Intent(digest),
-            RedScope::Subject(subject_id("agent"))
-        ]
-    );
+    assert_eq!(mandate_of(&world, latch).scopes, [RedScope::Intent(digest), RedScope::Subject(subject_id("agent"))]);
 }
 
 #[test]
@@ -203,10 +178,7 @@ fn a_red_that_cannot_be_interpreted_freezes_everything() {
         |_, _| {
             let unknown = IntentDigest(digest("unknown"));
             let scope = RedScope::Intent(unknown);
-            (
-                Some(unknown),
-                Outbox::verdict(&scope, &[], None).to_canonical(),
-            )
+            (Some(unknown), Outbox::verdict(&scope, &[], None).to_canonical())
         },
         // The scope names an intent, and the entry names none.
         |_, d| {
@@ -237,11 +209,7 @@ fn a_red_that_cannot_be_interpreted_freezes_everything() {
         // A rollback without a plan, or with another plan than the bound one.
         |_, d| {
             let plan = Some(digest("other plan"));
-            let verdict = Outbox::verdict(
-                &RedScope::Intent(d),
-                &[NegativeVerb::Rollback.number()],
-                plan,
-            );
+            let verdict = Outbox::verdict(&RedScope::Intent(d), &[NegativeVerb::Rollback.number()], plan);
             (Some(d), verdict.to_canonical())
         },
         |_, d| {
@@ -284,11 +252,7 @@ fn a_bound_rollback_is_part_of_the_mandate_and_orders_compensation() {
     let verdict = Outbox::verdict(&RedScope::Intent(digest), &verbs, Some(plan)).to_canonical();
     let envelope = Outbox::new().push(world.scope(), Some(digest), verdict);
     let latch = world.latch(RawCommand::LatchRed(vec![envelope]));
-    assert!(
-        mandate_of(&world, latch)
-            .verbs
-            .contains(&NegativeVerb::Rollback)
-    );
+    assert!(mandate_of(&world, latch).verbs.contains(&NegativeVerb::Rollback));
     world.stop(latch);
     let marker = world.events.iter().rev().find_map(|e| match e {
         Event::SafetyCommitted(marker) => Some(marker),
@@ -307,11 +271,8 @@ fn revoke_demote_and_abort_do_what_the_mandate_says() {
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let id = world.prepare(digest);
     let grant = world.grant("agent");
-    let envelope = Outbox::new().push(
-        world.scope(),
-        None,
-        verdict(&[NegativeVerb::Revoke, NegativeVerb::AbortPrepare]),
-    );
+    let envelope =
+        Outbox::new().push(world.scope(), None, verdict(&[NegativeVerb::Revoke, NegativeVerb::AbortPrepare]));
     let latch = world.latch(RawCommand::LatchRed(vec![envelope]));
     world.stop(latch);
     let governance = world.state.authority.governance.as_ref().unwrap();
@@ -337,28 +298,16 @@ fn red_by_a_wrong_key_or_for_another_organism_is_refused() {
     let record = SentinelRedOutboxV1::from_canonical(&envelope.body.0).unwrap();
     for n in [AGENT, ACTUATOR, GROUP] {
         let forged = Envelope::seal(world.scope(), &key(n), &record);
-        assert_eq!(
-            world.refused(RawCommand::LatchRed(vec![forged])),
-            Refusal::Unauthorized
-        );
+        assert_eq!(world.refused(RawCommand::LatchRed(vec![forged])), Refusal::Unauthorized);
     }
     let mut scope = world.scope();
     scope.organism_id = OrganismId(digest("other"));
     let foreign = Outbox::new().push(scope, None, verdict.clone());
-    assert_eq!(
-        world.refused(RawCommand::LatchRed(vec![foreign])),
-        Refusal::WrongOrganism
-    );
+    assert_eq!(world.refused(RawCommand::LatchRed(vec![foreign])), Refusal::WrongOrganism);
     let mut broken = envelope;
     broken.signature.0[0] ^= 1;
-    assert_eq!(
-        world.refused(RawCommand::LatchRed(vec![broken])),
-        Refusal::BadSignature
-    );
-    assert_eq!(
-        world.refused(RawCommand::LatchRed(Vec::new())),
-        Refusal::LimitExceeded
-    );
+    assert_eq!(world.refused(RawCommand::LatchRed(vec![broken])), Refusal::BadSignature);
+    assert_eq!(world.refused(RawCommand::LatchRed(Vec::new())), Refusal::LimitExceeded);
 }
 
 #[test]
@@ -378,17 +327,8 @@ pub(super) fn an_unreadable_but_authentic_red_stops_everything_once() {
     let mut world = World::new();
     let scope = world.scope();
     let body = vec![0xa1, 0x01, 0x02];
-    let signature = key(SENTINEL).sign(&sign::preimage(
-        SentinelRedOutboxV1::TYPE,
-        &scope,
-        &Digest::of(&body),
-    ));
-    let envelope = Envelope {
-        scope,
-        key: key(SENTINEL).public_key(),
-        body: Bytes(body),
-        signature,
-    };
+    let signature = key(SENTINEL).sign(&sign::preimage(SentinelRedOutboxV1::TYPE, &scope, &Digest::of(&body)));
+    let envelope = Envelope { scope, key: key(SENTINEL).public_key(), body: Bytes(body), signature };
     let latch = world.latch(RawCommand::LatchRed(vec![envelope.clone()]));
     assert_eq!(mandate_of(&world, latch), Mandate::everything());
     let again = world.apply(RawCommand::LatchRed(vec![envelope]));
@@ -398,8 +338,7 @@ pub(super) fn an_unreadable_but_authentic_red_stops_everything_once() {
 #[test]
 fn a_red_whose_root_does_not_follow_from_it_stops_everything() {
     let mut world = World::new();
-    let verdict =
-        Outbox::verdict(&RedScope::Subject(subject_id("agent")), &[], None).to_canonical();
+    let verdict = Outbox::verdict(&RedScope::Subject(subject_id("agent")), &[], None).to_canonical();
     let honest = Outbox::new().push(world.scope(), None, verdict);
     let mut record = SentinelRedOutboxV1::from_canonical(&honest.body.0).unwrap();
     record.signed_outbox_root_digest = digest("not the root");
@@ -418,15 +357,9 @@ pub(super) fn latches_a_segment_in_order_and_recognises_repeats() {
     }
     let all_entries = outbox.entries.clone();
     let first = world.ok(RawCommand::LatchRed(all_entries[..2].to_vec()));
-    assert_eq!(
-        first,
-        Accepted::Latched(vec![LatchNumber(1), LatchNumber(2)])
-    );
+    assert_eq!(first, Accepted::Latched(vec![LatchNumber(1), LatchNumber(2)]));
     let second = world.ok(RawCommand::LatchRed(all_entries.clone()));
-    assert_eq!(
-        second,
-        Accepted::Latched(vec![LatchNumber(1), LatchNumber(2), LatchNumber(3)])
-    );
+    assert_eq!(second, Accepted::Latched(vec![LatchNumber(1), LatchNumber(2), LatchNumber(3)]));
     let third = world.apply(RawCommand::LatchRed(all_entries));
     assert!(third.events.is_empty());
     assert_eq!(world.state.authority.outbox.number, OutboxEpoch(3));
@@ -445,17 +378,9 @@ pub(super) fn m1_i32_a_gap_latches_everything_and_its_predecessor_latches_in_tur
     assert_eq!(world.state.authority.outbox.number, OutboxEpoch(0));
     let gap = world.state.authority.grounds.values().next().unwrap();
     assert_eq!(gap.cause, GroundCause::ChainGap(OutboxEpoch(2)));
-    assert!(
-        world
-            .apply(RawCommand::LatchRed(vec![second.clone()]))
-            .events
-            .is_empty()
-    );
+    assert!(world.apply(RawCommand::LatchRed(vec![second.clone()])).events.is_empty());
     let late = world.latch(RawCommand::LatchRed(vec![first.clone()]));
-    assert_eq!(
-        mandate_of(&world, late).scopes,
-        [RedScope::Subject(subject_id("agent"))]
-    );
+    assert_eq!(mandate_of(&world, late).scopes, [RedScope::Subject(subject_id("agent"))]);
     assert_eq!(world.state.authority.outbox.number, OutboxEpoch(1));
     let chained = world.apply(RawCommand::LatchRed(vec![first, second]));
     assert_eq!(chained.events.len(), 1);
@@ -472,22 +397,13 @@ fn two_reds_that_cannot_be_in_one_chain_freeze_everything() {
     let fork = Outbox::new().red(&world, &RedScope::Subject(subject_id("other")));
     let latch = world.latch(fork.clone());
     assert_eq!(mandate_of(&world, latch), Mandate::everything());
-    let causes: Vec<_> = world
-        .state
-        .authority
-        .grounds
-        .values()
-        .map(|g| g.cause.clone())
-        .collect();
+    let causes: Vec<_> = world.state.authority.grounds.values().map(|g| g.cause.clone()).collect();
     assert!(causes.contains(&GroundCause::ChainBreak(OutboxEpoch(1))));
     assert!(world.apply(fork).events.is_empty());
     // The honest chain continues.
     let next = outbox.red(&world, &RedScope::Subject(subject_id("gate")));
     let latch = world.latch(next);
-    assert_eq!(
-        mandate_of(&world, latch).scopes,
-        [RedScope::Subject(subject_id("gate"))]
-    );
+    assert_eq!(mandate_of(&world, latch).scopes, [RedScope::Subject(subject_id("gate"))]);
     // A next entry with another previous root is a fork too.
     let mut other = Outbox::new();
     other.number = 2;
@@ -560,31 +476,20 @@ pub(super) fn m1_i35_an_expired_attempt_can_be_replaced_and_the_stop_stays_in_fo
     let first = world.store_attempt(latch);
     // A live attempt blocks a second one.
     let second = world.attempt(latch);
-    assert_eq!(
-        world.refused(RawCommand::StoreSafetyIntent(Box::new(second))),
-        Refusal::WrongState
-    );
+    assert_eq!(world.refused(RawCommand::StoreSafetyIntent(Box::new(second))), Refusal::WrongState);
     world.tick(world.now() + 2 * MINUTE);
     let late = world.capability_command(&first, ACTUATOR);
     assert_eq!(world.refused(late), Refusal::Expired);
     let second = world.attempt(latch);
     let mut reused = second.clone();
     reused.nonce = first.nonce;
-    assert_eq!(
-        world.refused(RawCommand::StoreSafetyIntent(Box::new(reused))),
-        Refusal::MandateMismatch
-    );
+    assert_eq!(world.refused(RawCommand::StoreSafetyIntent(Box::new(reused))), Refusal::MandateMismatch);
     world.ok(RawCommand::StoreSafetyIntent(Box::new(second.clone())));
     let old = world.capability_command(&first, ACTUATOR);
     assert_eq!(world.refused(old), Refusal::MandateMismatch);
     let command = world.capability_command(&second, ACTUATOR);
-    let Accepted::SafetyPrepared(id) = world.ok(command) else {
-        panic!("unexpected kind of event or reply")
-    };
-    assert_eq!(
-        world.refused(RawCommand::Commit(positive)),
-        Refusal::RedLatched
-    );
+    let Accepted::SafetyPrepared(id) = world.ok(command) else { panic!("unexpected kind of event or reply") };
+    assert_eq!(world.refused(RawCommand::Commit(positive)), Refusal::RedLatched);
     world.ok(RawCommand::ClaimSafety(id));
     world.ok(RawCommand::FinishSafety(id));
 }
@@ -595,38 +500,18 @@ pub(super) fn m1_i36_one_marker_per_latch_and_no_effect_before_it() {
     let red = Outbox::new().red(&world, &RedScope::Everything);
     let latch = world.latch(red);
     let id = world.prepare_safety(latch);
-    let epoch = |w: &World| {
-        w.state
-            .authority
-            .governance
-            .as_ref()
-            .unwrap()
-            .epoch
-            .autonomy_epoch
-    };
+    let epoch = |w: &World| w.state.authority.governance.as_ref().unwrap().epoch.autonomy_epoch;
     assert_eq!(epoch(&world), AutonomyEpoch(2));
-    assert_eq!(
-        world.refused(RawCommand::FinishSafety(id)),
-        Refusal::WrongState
-    );
+    assert_eq!(world.refused(RawCommand::FinishSafety(id)), Refusal::WrongState);
     world.ok(RawCommand::ClaimSafety(id));
     assert_eq!(epoch(&world), AutonomyEpoch(3));
-    assert_eq!(
-        world.refused(RawCommand::ClaimSafety(id)),
-        Refusal::WrongState
-    );
+    assert_eq!(world.refused(RawCommand::ClaimSafety(id)), Refusal::WrongState);
     let late_attempt = world.attempt(latch);
-    assert_eq!(
-        world.refused(RawCommand::StoreSafetyIntent(Box::new(late_attempt))),
-        Refusal::StaleLatchClaim
-    );
+    assert_eq!(world.refused(RawCommand::StoreSafetyIntent(Box::new(late_attempt))), Refusal::StaleLatchClaim);
     world.ok(RawCommand::FinishSafety(id));
     let again = world.apply(RawCommand::FinishSafety(id));
     assert!(again.reply.is_ok() && again.events.is_empty());
-    let markers = world
-        .events
-        .iter()
-        .filter(|e| matches!(e, Event::SafetyCommitted(_)));
+    let markers = world.events.iter().filter(|e| matches!(e, Event::SafetyCommitted(_)));
     assert_eq!(markers.count(), 1);
 }
 
@@ -638,10 +523,7 @@ pub(super) fn m1_l10_claim_marker_and_epoch_are_one_entry() {
     let id = world.prepare_safety(latch);
     let outcome = world.apply(RawCommand::ClaimSafety(id));
     let event_names: Vec<_> = outcome.events.iter().map(Event::word).collect();
-    assert_eq!(
-        event_names[..3],
-        ["latch_committing", "safety_committed", "epoch_published"]
-    );
+    assert_eq!(event_names[..3], ["latch_committing", "safety_committed", "epoch_published"]);
 }
 
 #[test]
@@ -656,10 +538,7 @@ fn two_latches_are_stopped_one_after_the_other() {
     let second = world.prepare_safety(two);
     world.ok(RawCommand::ClaimSafety(first));
     // The epoch has changed, so the second attempt is void. A new one names the new epoch.
-    assert_eq!(
-        world.refused(RawCommand::ClaimSafety(second)),
-        Refusal::Expired
-    );
+    assert_eq!(world.refused(RawCommand::ClaimSafety(second)), Refusal::Expired);
     world.ok(RawCommand::FinishSafety(first));
     let second = world.prepare_safety(two);
     world.ok(RawCommand::ClaimSafety(second));
@@ -676,25 +555,14 @@ pub(super) fn an_outbox_entry_is_closed_only_by_the_sentinel_and_only_when_termi
     let early = world.ack(latch, 1);
     assert_eq!(world.refused(early), Refusal::WrongState);
     world.stop(latch);
-    let record = OutboxAckV1 {
-        latch,
-        outbox_epoch: OutboxEpoch(1),
-        sentinel_key: key(SENTINEL).public_key(),
-    };
+    let record = OutboxAckV1 { latch, outbox_epoch: OutboxEpoch(1), sentinel_key: key(SENTINEL).public_key() };
     let forged = Envelope::seal(world.scope(), &key(ACTUATOR), &record);
-    assert_eq!(
-        world.refused(RawCommand::AcknowledgeOutbox(forged)),
-        Refusal::Unauthorized
-    );
+    assert_eq!(world.refused(RawCommand::AcknowledgeOutbox(forged)), Refusal::Unauthorized);
     let wrong = world.ack(latch, 2);
     assert_eq!(world.refused(wrong), Refusal::WrongState);
     let unknown = world.ack(LatchNumber(9), 1);
     assert_eq!(world.refused(unknown), Refusal::WrongState);
-    let record = OutboxAckV1 {
-        latch,
-        outbox_epoch: OutboxEpoch(1),
-        sentinel_key: key(ACTUATOR).public_key(),
-    };
+    let record = OutboxAckV1 { latch, outbox_epoch: OutboxEpoch(1), sentinel_key: key(ACTUATOR).public_key() };
     let names_other_key = Envelope::seal(world.scope(), &key(SENTINEL), &record);
     let names_other_key = RawCommand::AcknowledgeOutbox(names_other_key);
     assert_eq!(world.refused(names_other_key), Refusal::WrongState);

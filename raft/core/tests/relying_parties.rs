@@ -14,10 +14,7 @@ const BROWSER: u8 = 70;
 
 /// Bob's key for the relying party of browsers.
 fn browser_key() -> HumanKeyV1 {
-    HumanKeyV1 {
-        relying_party_optional: Some(Text::lossy(WEBAUTHN_RP_ID)),
-        ..human_key("bob", BROWSER)
-    }
+    HumanKeyV1 { relying_party_optional: Some(Text::lossy(WEBAUTHN_RP_ID)), ..human_key("bob", BROWSER) }
 }
 
 fn key_change(payload: KeyPayload) -> ActionPayload {
@@ -25,10 +22,7 @@ fn key_change(payload: KeyPayload) -> ActionPayload {
 }
 
 fn relying_party(rp_id: &str, origins: &[&str]) -> RelyingPartyV1 {
-    RelyingPartyV1 {
-        rp_id: Text::lossy(rp_id),
-        origins: origins.iter().map(|it| Text::lossy(it)).collect(),
-    }
+    RelyingPartyV1 { rp_id: Text::lossy(rp_id), origins: origins.iter().map(|it| Text::lossy(it)).collect() }
 }
 
 #[test]
@@ -37,11 +31,7 @@ fn judges_an_assertion_by_the_relying_party_of_its_key() {
     world.make_change(key_change(KeyPayload::Enrol(browser_key())));
     let digest = world.freeze_revocation("other");
     let challenge = world.challenge(digest, &bob());
-    let browser = || Person {
-        name: "bob",
-        client_key: BROWSER,
-        authenticator: authenticator(BROWSER),
-    };
+    let browser = || Person { name: "bob", client_key: BROWSER, authenticator: authenticator(BROWSER) };
     let accepted = Ok((digest, id("bob")));
     let refused = Err(Refusal::BadAssertion);
     for (mut person, rp_id, origin, expected) in [
@@ -100,23 +90,11 @@ fn an_amendment_adds_sound_relying_parties_only() {
     let origin = Text::lossy("http://elsewhere.test");
     let change = world.amendment(|c| c.webauthn_origins.push(origin));
     assert_eq!(world.refused_change(change), Refusal::KernelFloor);
-    let sound = relying_party(
-        "ops.test",
-        &["https://ops.test", "https://console.ops.test:8443"],
-    );
+    let sound = relying_party("ops.test", &["https://ops.test", "https://console.ops.test:8443"]);
     let change = world.amendment(|c| c.relying_parties.push(sound.clone()));
     world.make_change(change);
-    assert!(
-        world
-            .governance()
-            .constitution
-            .relying_parties
-            .contains(&sound)
-    );
-    let unlisted = HumanKeyV1 {
-        relying_party_optional: Some(Text::lossy("elsewhere.test")),
-        ..browser_key()
-    };
+    assert!(world.governance().constitution.relying_parties.contains(&sound));
+    let unlisted = HumanKeyV1 { relying_party_optional: Some(Text::lossy("elsewhere.test")), ..browser_key() };
     let change = key_change(KeyPayload::Enrol(unlisted));
     assert_eq!(world.refused_change(change), Refusal::KernelFloor);
 }
@@ -147,10 +125,7 @@ fn writes_no_leaf_for_a_relying_party_below_its_feature_level() {
     let changes = [
         world.amendment(|c| c.relying_parties.push(party)),
         key_change(KeyPayload::Enrol(browser_key())),
-        key_change(KeyPayload::Rotate(
-            human_key("bob", DEPUTY).id(),
-            browser_key(),
-        )),
+        key_change(KeyPayload::Rotate(human_key("bob", DEPUTY).id(), browser_key())),
     ];
     let leaves = world.leaves.len();
     for change in changes {
@@ -164,10 +139,7 @@ fn a_genesis_lists_relying_parties_only_from_their_feature_level_on() {
     let record = genesis_at(parties(), APPROVAL_LEVEL);
     let browser = relying_party(WEBAUTHN_RP_ID, &[BROWSER_ORIGIN]);
     assert_eq!(record.constitution.relying_parties, [browser]);
-    let below = GenesisV1 {
-        feature_level: APPROVAL_LEVEL - 1,
-        ..record.clone()
-    };
+    let below = GenesisV1 { feature_level: APPROVAL_LEVEL - 1, ..record.clone() };
     let mut world = World::before_genesis();
     assert_eq!(world.refused(seal_genesis(&below)), Refusal::BadGenesis);
     world.ok(seal_genesis(&record));

@@ -1,10 +1,7 @@
 //! Replay: the same entries give the same state, the leaves (the stored events) rebuild it and can
 //! be decided again, and no bytes cause a panic.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a test that unwraps fails with its reason in sight"
-)]
+#![allow(clippy::unwrap_used, reason = "a test that unwraps fails with its reason in sight")]
 
 use std::collections::BTreeSet;
 
@@ -36,11 +33,7 @@ fn history() -> World {
 }
 
 fn entry_id(index: u64) -> EntryId {
-    EntryId {
-        term: 1,
-        leader: 1,
-        index,
-    }
+    EntryId { term: 1, leader: 1, index }
 }
 
 #[test]
@@ -106,11 +99,7 @@ fn every_kind_of_event_occurs_in_a_replayed_journal() {
         assert_replays(&world);
         replayed.extend(world.leaves.iter().map(|leaf| kind_of(leaf)));
     }
-    assert_eq!(
-        replayed,
-        event_kinds(),
-        "add each new kind of event to a history in world/histories.rs"
-    );
+    assert_eq!(replayed, event_kinds(), "add each new kind of event to a history in world/histories.rs");
 }
 
 #[test]
@@ -128,9 +117,7 @@ fn names_the_first_leaf_that_does_not_follow() {
         assert!(found.0 >= omitted, "{omitted}: {found:?}");
     }
     let committed = position("committed");
-    let Event::Committed(mut marker) = world.events[committed].clone() else {
-        panic!("another event")
-    };
+    let Event::Committed(mut marker) = world.events[committed].clone() else { panic!("another event") };
     marker.marker = marker.marker.next();
     let mut leaves = world.leaves.clone();
     leaves[committed] = Event::Committed(marker).to_canonical();
@@ -170,9 +157,7 @@ fn a_snapshot_is_the_state_that_its_state_root_names() {
     let bytes = world.state.to_bytes();
     let restored = State::from_bytes(&bytes).unwrap();
     assert_eq!(restored, world.state);
-    let Some(Event::StateRoot(root)) = world.events.last() else {
-        panic!("a checkpoint must end with a StateRoot")
-    };
+    let Some(Event::StateRoot(root)) = world.events.last() else { panic!("a checkpoint must end with a StateRoot") };
     assert_eq!(root.authority_digest, restored.digest());
     assert_eq!(root.size + 1, restored.log.frontier.size());
 }
@@ -209,10 +194,7 @@ fn a_state_root_after_a_step_in_its_entry_equals_the_replayed_state() {
         panic!("a checkpoint must end with a StateRoot");
     };
     let mut state = State::new();
-    let (_, before) = world
-        .leaves
-        .split_last()
-        .expect("the world must have leaves");
+    let (_, before) = world.leaves.split_last().expect("the world must have leaves");
     for leaf in before {
         state.replay(leaf).expect("every leaf must decode");
     }

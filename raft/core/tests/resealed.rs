@@ -55,9 +55,7 @@ impl Item {
         let (argument_bytes, mut rest) = rest.split_at_checked(width)?;
         let argument = match width {
             0 => u64::from(first & 0x1f),
-            _ => argument_bytes
-                .iter()
-                .fold(0, |sum, byte| sum << 8 | u64::from(*byte)),
+            _ => argument_bytes.iter().fold(0, |sum, byte| sum << 8 | u64::from(*byte)),
         };
         let length = usize::try_from(argument).ok()?;
         Some(match first >> 5 {
@@ -214,14 +212,8 @@ pub enum Part {
 /// The envelopes of a command, each with its record type. A new kind of command does not compile
 /// until it is added here.
 pub fn envelopes(command: &mut RawCommand) -> Vec<(&'static str, &mut Envelope)> {
-    fn all<'a>(
-        name: &'static str,
-        envelopes: &'a mut [Envelope],
-    ) -> Vec<(&'static str, &'a mut Envelope)> {
-        envelopes
-            .iter_mut()
-            .map(|envelope| (name, envelope))
-            .collect()
+    fn all<'a>(name: &'static str, envelopes: &'a mut [Envelope]) -> Vec<(&'static str, &'a mut Envelope)> {
+        envelopes.iter_mut().map(|envelope| (name, envelope)).collect()
     }
     match command {
         RawCommand::Bootstrap(e) => vec![(GenesisV1::TYPE, e)],
@@ -312,12 +304,7 @@ impl Keyring {
     }
 
     /// `command` with its n-th record signed for another scope or with another key.
-    pub fn with_envelope_change(
-        &self,
-        command: &RawCommand,
-        n: usize,
-        change: impl Fn(&mut Envelope),
-    ) -> Vec<u8> {
+    pub fn with_envelope_change(&self, command: &RawCommand, n: usize, change: impl Fn(&mut Envelope)) -> Vec<u8> {
         let mut command = command.clone();
         let (name, envelope) = envelopes(&mut command).swap_remove(n);
         change(envelope);
@@ -436,10 +423,7 @@ pub fn parts(command: &RawCommand) -> Vec<(Part, &'static str, Vec<u8>)> {
 fn assertion_parts(n: usize, approval: &HumanApprovalV1) -> [(Part, &'static str, Vec<u8>); 2] {
     let client = approval.client_data_json.0.clone();
     let data = approval.authenticator_data.0.clone();
-    [
-        (Part::ClientData(n), "client-data", client),
-        (Part::AuthenticatorData(n), "authenticator-data", data),
-    ]
+    [(Part::ClientData(n), "client-data", client), (Part::AuthenticatorData(n), "authenticator-data", data)]
 }
 
 /// An accepted command with the state before it.
@@ -454,20 +438,13 @@ pub fn recorded_commands() -> Vec<RecordedCommand> {
     for world in [full_history(), governed_history()] {
         let mut state = redlatch_journal::State::new();
         for (entry, index) in world.entries.iter().zip(1..) {
-            let position = redlatch_journal::EntryId {
-                term: 1,
-                leader: 1,
-                index,
-            };
+            let position = redlatch_journal::EntryId { term: 1, leader: 1, index };
             let mut before = state.clone();
             // Each command runs in an entry of its own.
             before.authority.stepped.clear();
             let outcomes = state.apply(position, entry).outcomes;
             if outcomes[0].reply.is_ok() {
-                found.push(RecordedCommand {
-                    state: before,
-                    command: RawCommand::from_canonical(&entry[0]).unwrap(),
-                });
+                found.push(RecordedCommand { state: before, command: RawCommand::from_canonical(&entry[0]).unwrap() });
             }
         }
     }

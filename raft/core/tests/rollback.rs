@@ -33,38 +33,23 @@ pub(super) fn stop_and_undo(
 }
 
 /// The executor's answer to a rollback order.
-fn answer(
-    world: &World,
-    order: &RollbackOrderV1,
-    outcome: OutcomeKind,
-    head: &Bytes,
-) -> RawCommand {
+fn answer(world: &World, order: &RollbackOrderV1, outcome: OutcomeKind, head: &Bytes) -> RawCommand {
     world.rollback_report(order, outcome, head, GATE)
 }
 
 fn intent_of(world: &World, id: TransactionId) -> IntentDigest {
-    world.state.authority.transactions[&id]
-        .transaction
-        .binding
-        .intent_digest
+    world.state.authority.transactions[&id].transaction.binding.intent_digest
 }
 
 /// The other agent proposes to land on this ref.
-fn other_agent_proposes(
-    world: &mut World,
-    reference: &str,
-    old: u8,
-    new: u8,
-) -> Result<Accepted, Refusal> {
+fn other_agent_proposes(world: &mut World, reference: &str, old: u8, new: u8) -> Result<Accepted, Refusal> {
     let proposal = world.proposal("other", reference, old, new);
     let command = world.freeze_command(OTHER_AGENT, "other", &proposal);
     let Accepted::Frozen(digest) = world.apply(command).reply? else {
         panic!("the intent must be frozen");
     };
     let authorization = world.authorization(digest, &approvals());
-    world
-        .apply(RawCommand::Authorize(Box::new(authorization)))
-        .reply
+    world.apply(RawCommand::Authorize(Box::new(authorization))).reply
 }
 
 fn effect_of(world: &World, id: TransactionId) -> EffectStage {
@@ -105,11 +90,7 @@ fn m1_i34_a_stop_orders_rollbacks_with_the_latest_effect_first() {
     let scope = RedScope::Subject(id("agent"));
     let orders = stop_and_undo(&mut world, &mut Outbox::new(), &scope, source);
     let undone_transactions: Vec<TransactionId> = orders.iter().map(|it| it.compensates).collect();
-    assert_eq!(
-        undone_transactions,
-        [second, first],
-        "an unclaimed effect needs no rollback"
-    );
+    assert_eq!(undone_transactions, [second, first], "an unclaimed effect needs no rollback");
     let latest = &orders[0];
     let intent = world.intent(intent_of(&world, second));
     assert_eq!(latest.compensated_marker, marker);
@@ -146,13 +127,7 @@ fn m1_i31_a_red_about_one_intent_rolls_back_only_its_effect() {
     assert_eq!(orders.len(), 1);
     assert_eq!(orders[0].compensates, first);
     // The RED still freezes the proposer.
-    let frozen = world
-        .state
-        .authority
-        .grounds
-        .values()
-        .next()
-        .expect("the stop must freeze something");
+    let frozen = world.state.authority.grounds.values().next().expect("the stop must freeze something");
     assert!(frozen.scopes.contains(&RedScope::Subject(id("agent"))));
     assert_eq!(effect_of(&world, second), EffectStage::Done(world.now()));
 }
@@ -171,10 +146,7 @@ pub(super) fn m1_i34_refuses_changes_of_a_resource_with_an_open_rollback() {
     let effect = effect_of(&world, order.compensates);
     assert_eq!(effect, EffectStage::RolledBack(world.now()));
     // The next landing starts from the restored head.
-    assert_eq!(
-        other_agent_proposes(&mut world, MAIN, 7, 9),
-        Err(Refusal::StaleHead)
-    );
+    assert_eq!(other_agent_proposes(&mut world, MAIN, 7, 9), Err(Refusal::StaleHead));
     assert!(other_agent_proposes(&mut world, MAIN, NO_COMMIT, 9).is_ok());
 }
 
@@ -195,10 +167,7 @@ pub(super) fn m1_i34_a_rollback_is_done_only_at_the_old_head() {
     let changes: [(Change, Refusal); 3] = [
         (|it| it.marker.0 += 1, Refusal::CandidateMismatch),
         (|it| it.new = Bytes(vec![9; 20]), Refusal::CandidateMismatch),
-        (
-            |it| it.transaction_id = TransactionId(Digest::ZERO),
-            Refusal::UnknownTransaction,
-        ),
+        (|it| it.transaction_id = TransactionId(Digest::ZERO), Refusal::UnknownTransaction),
     ];
     for (change, refusal) in changes {
         let mut other = order.clone();
@@ -214,12 +183,7 @@ fn a_done_rollback_accepts_no_other_answer() {
     let newer_head = Bytes(vec![9; 20]);
     let failed = answer(&world, &order, OutcomeKind::Failed, &newer_head);
     let done = answer(&world, &order, OutcomeKind::Done, &order.old);
-    let unknown = answer(
-        &world,
-        &order,
-        OutcomeKind::OutcomeUnknown,
-        &Bytes::default(),
-    );
+    let unknown = answer(&world, &order, OutcomeKind::OutcomeUnknown, &Bytes::default());
     for (command, new_events) in [(&unknown, 1), (&failed, 1), (&done, 1), (&done, 0)] {
         let before = world.events.len();
         world.ok(command.clone());
@@ -260,10 +224,7 @@ fn a_failed_rollback_blocks_its_resource_until_a_reset() {
     let newer_head = Bytes(vec![9; 20]);
     let failed = answer(&world, &order, OutcomeKind::Failed, &newer_head);
     world.ok(failed.clone());
-    assert_eq!(
-        other_agent_proposes(&mut world, MAIN, 7, 9),
-        Err(Refusal::Frozen)
-    );
+    assert_eq!(other_agent_proposes(&mut world, MAIN, 7, 9), Err(Refusal::Frozen));
     world.make_change(reset(&[1]));
     assert!(world.state.authority.rollbacks.is_empty());
     assert!(other_agent_proposes(&mut world, MAIN, 7, 9).is_ok());
@@ -275,10 +236,7 @@ fn a_reset_keeps_an_unanswered_rollback_open() {
     for (outcome, reopened) in [(OutcomeKind::Failed, 7), (OutcomeKind::Done, 0)] {
         let (mut world, order) = world_with_open_rollback();
         world.make_change(reset(&[1]));
-        assert_eq!(
-            other_agent_proposes(&mut world, MAIN, 7, 9),
-            Err(Refusal::Frozen)
-        );
+        assert_eq!(other_agent_proposes(&mut world, MAIN, 7, 9), Err(Refusal::Frozen));
         let head = match outcome {
             OutcomeKind::Done => order.old.clone(),
             _ => Bytes(vec![9; 20]),
@@ -295,11 +253,9 @@ fn a_person_can_report_for_an_executor_that_is_offline() {
     let (mut world, order) = world_with_open_rollback();
     let resolve = |outcome, head| resolve(&order, outcome, head);
     world.make_change(reset(&[1]));
-    for (outcome, head) in [
-        (OutcomeKind::Done, &order.new),
-        (OutcomeKind::Failed, &order.old),
-        (OutcomeKind::OutcomeUnknown, &order.new),
-    ] {
+    for (outcome, head) in
+        [(OutcomeKind::Done, &order.new), (OutcomeKind::Failed, &order.old), (OutcomeKind::OutcomeUnknown, &order.new)]
+    {
         let refused = world.refused_change(resolve(outcome, head));
         assert_eq!(refused, Refusal::WrongState);
     }

@@ -24,33 +24,17 @@ fn a_root_act_replaces_the_sentinel_and_freezes_everything() {
     let after = world.governance();
     assert_eq!(after.organism_epoch, before.organism_epoch + 1);
     assert_eq!(after.roster.sentinel.key, key(70).public_key());
-    assert_eq!(
-        after.kernel.digest(),
-        after.constitution.safety_kernel_digest
-    );
+    assert_eq!(after.kernel.digest(), after.constitution.safety_kernel_digest);
     assert_eq!(after.grants, before.grants);
     assert_eq!(after.epoch.safety_state, SafetyState::Stopped);
-    let ground = world
-        .state
-        .authority
-        .grounds
-        .values()
-        .next()
-        .expect("the act must freeze something");
+    let ground = world.state.authority.grounds.values().next().expect("the act must freeze something");
     assert_eq!(ground.cause, GroundCause::RootAct(1));
     assert_eq!(world.state.authority.issued.ground, ground.number);
     assert_eq!(world.refused(RawCommand::Commit(prepared)), Refusal::Frozen);
     // The old sentinel's key no longer counts, and the act cannot be repeated.
     let scope = world.scope();
-    let red = Outbox::new().push(
-        scope,
-        None,
-        Outbox::verdict(&RedScope::Everything, &[], None).to_canonical(),
-    );
-    assert_eq!(
-        world.refused(RawCommand::LatchRed(vec![red])),
-        Refusal::Unauthorized
-    );
+    let red = Outbox::new().push(scope, None, Outbox::verdict(&RedScope::Everything, &[], None).to_canonical());
+    assert_eq!(world.refused(RawCommand::LatchRed(vec![red])), Refusal::Unauthorized);
     assert_eq!(world.refused(command), Refusal::WrongOrganism);
 }
 
@@ -95,26 +79,10 @@ fn m1_i21_refuses_a_root_act_below_the_floors_or_with_wrong_pins() {
     let mut world = World::new();
     type Change = fn(&mut RootActV1);
     let changes: [(&str, Change, Refusal); 14] = [
-        (
-            "an identifier twice",
-            |a| a.roster.verifiers[0].identifier = 2,
-            Refusal::KernelFloor,
-        ),
-        (
-            "identifier 0",
-            |a| a.roster.verifiers[0].identifier = 0,
-            Refusal::KernelFloor,
-        ),
-        (
-            "node 0",
-            |a| a.roster.nodes[0].node_id = NodeId(0),
-            Refusal::KernelFloor,
-        ),
-        (
-            "a node twice",
-            |a| a.roster.nodes[1].node_id = NodeId(1),
-            Refusal::KernelFloor,
-        ),
+        ("an identifier twice", |a| a.roster.verifiers[0].identifier = 2, Refusal::KernelFloor),
+        ("identifier 0", |a| a.roster.verifiers[0].identifier = 0, Refusal::KernelFloor),
+        ("node 0", |a| a.roster.nodes[0].node_id = NodeId(0), Refusal::KernelFloor),
+        ("a node twice", |a| a.roster.nodes[1].node_id = NodeId(1), Refusal::KernelFloor),
         (
             "eight voters",
             |a| {
@@ -133,36 +101,16 @@ fn m1_i21_refuses_a_root_act_below_the_floors_or_with_wrong_pins() {
             Refusal::KernelFloor,
         ),
         ("a skipped number", |a| a.number = 2, Refusal::WrongState),
-        (
-            "another previous kernel",
-            |a| a.previous_kernel_digest = digest("x"),
-            Refusal::WrongState,
-        ),
-        (
-            "a lower quorum threshold",
-            |a| a.kernel.minimum_quorum_threshold = 2,
-            Refusal::KernelFloor,
-        ),
-        (
-            "fewer failure domains",
-            |a| a.kernel.minimum_failure_domains = 2,
-            Refusal::KernelFloor,
-        ),
-        (
-            "no veto for the sentinel",
-            |a| a.kernel.sentinel_red_absolute_veto = false,
-            Refusal::KernelFloor,
-        ),
+        ("another previous kernel", |a| a.previous_kernel_digest = digest("x"), Refusal::WrongState),
+        ("a lower quorum threshold", |a| a.kernel.minimum_quorum_threshold = 2, Refusal::KernelFloor),
+        ("fewer failure domains", |a| a.kernel.minimum_failure_domains = 2, Refusal::KernelFloor),
+        ("no veto for the sentinel", |a| a.kernel.sentinel_red_absolute_veto = false, Refusal::KernelFloor),
         (
             "a sentinel that the kernel does not pin",
             |a| a.roster.sentinel.key = key(71).public_key(),
             Refusal::KernelFloor,
         ),
-        (
-            "no end of the old sentinel's outbox",
-            |a| a.old_outbox_root_optional = None,
-            Refusal::KernelFloor,
-        ),
+        ("no end of the old sentinel's outbox", |a| a.old_outbox_root_optional = None, Refusal::KernelFloor),
         (
             "three verifiers",
             |a| {
@@ -170,11 +118,7 @@ fn m1_i21_refuses_a_root_act_below_the_floors_or_with_wrong_pins() {
             },
             Refusal::KernelFloor,
         ),
-        (
-            "the old roster epoch",
-            |a| a.roster.roster_epoch = RosterEpoch(1),
-            Refusal::KernelFloor,
-        ),
+        ("the old roster epoch", |a| a.roster.roster_epoch = RosterEpoch(1), Refusal::KernelFloor),
     ];
     for (case, change, expected) in changes {
         let command = sealed_root_act(&world, &root_act(&world, change), ROOT);
@@ -192,32 +136,17 @@ fn a_feature_is_proposed_only_once_every_node_supports_it() {
     world.ok(seal_genesis(&record));
     world.tick(START + 1_000);
     assert_eq!(world.governance().feature_level, 1);
-    let change = ActionPayload::ResetFrozen(ResetPayload {
-        grounds: vec![GroundNumber(1)],
-        cause: Text::default(),
-    });
+    let change = ActionPayload::ResetFrozen(ResetPayload { grounds: vec![GroundNumber(1)], cause: Text::default() });
     assert_eq!(world.refused_change(change.clone()), Refusal::FeatureLevel);
-    let support_of_all = |world: &World, level| {
-        (1..=3)
-            .map(|node| feature_support(world, node, level))
-            .collect::<Vec<_>>()
-    };
+    let support_of_all =
+        |world: &World, level| (1..=3).map(|node| feature_support(world, node, level)).collect::<Vec<_>>();
     let first_two_nodes = support_of_all(&world, FEATURE_LEVEL)[..2].to_vec();
-    assert_eq!(
-        world.refused(RawCommand::RaiseFeatureLevel(first_two_nodes)),
-        Refusal::FeatureLevel
-    );
+    assert_eq!(world.refused(RawCommand::RaiseFeatureLevel(first_two_nodes)), Refusal::FeatureLevel);
     let mut twice = support_of_all(&world, FEATURE_LEVEL);
     twice[2] = twice[1].clone();
-    assert_eq!(
-        world.refused(RawCommand::RaiseFeatureLevel(twice)),
-        Refusal::StaleRoster
-    );
+    assert_eq!(world.refused(RawCommand::RaiseFeatureLevel(twice)), Refusal::StaleRoster);
     let beyond = support_of_all(&world, FEATURE_LEVEL + 1);
-    assert_eq!(
-        world.refused(RawCommand::RaiseFeatureLevel(beyond)),
-        Refusal::FeatureLevel
-    );
+    assert_eq!(world.refused(RawCommand::RaiseFeatureLevel(beyond)), Refusal::FeatureLevel);
     let raise = RawCommand::RaiseFeatureLevel(support_of_all(&world, FEATURE_LEVEL));
     world.ok(raise.clone());
     world.ok(raise);
@@ -233,27 +162,11 @@ fn refuses_feature_support_of_other_nodes_levels_or_rosters() {
     record.feature_level = 1;
     world.ok(seal_genesis(&record));
     let scope = world.scope();
-    let earlier_epoch = Scope {
-        organism_epoch: scope.organism_epoch - 1,
-        ..scope
-    };
-    let third_node = FeatureSupportV1 {
-        node_id: NodeId(3),
-        roster_epoch: RosterEpoch(1),
-        feature_level: 2,
-    };
-    let other_level = FeatureSupportV1 {
-        feature_level: 3,
-        ..third_node.clone()
-    };
-    let other_roster = FeatureSupportV1 {
-        roster_epoch: RosterEpoch(2),
-        ..third_node.clone()
-    };
-    let unknown_node = FeatureSupportV1 {
-        node_id: NodeId(4),
-        ..third_node.clone()
-    };
+    let earlier_epoch = Scope { organism_epoch: scope.organism_epoch - 1, ..scope };
+    let third_node = FeatureSupportV1 { node_id: NodeId(3), roster_epoch: RosterEpoch(1), feature_level: 2 };
+    let other_level = FeatureSupportV1 { feature_level: 3, ..third_node.clone() };
+    let other_roster = FeatureSupportV1 { roster_epoch: RosterEpoch(2), ..third_node.clone() };
+    let unknown_node = FeatureSupportV1 { node_id: NodeId(4), ..third_node.clone() };
     // Each statement replaces that of the third node.
     let statements = [
         (scope, 2, &third_node, Refusal::Unauthorized),
@@ -269,16 +182,9 @@ fn refuses_feature_support_of_other_nodes_levels_or_rosters() {
     for (scope, signer, statement, expected) in statements {
         let third = Envelope::seal(scope, &key(node_key(signer)), statement);
         let command = raise(&world, third);
-        assert_eq!(
-            world.refused(command),
-            expected,
-            "{statement:?} signed by node {signer}"
-        );
+        assert_eq!(world.refused(command), expected, "{statement:?} signed by node {signer}");
     }
-    let command = raise(
-        &world,
-        Envelope::seal(scope, &key(node_key(3)), &third_node),
-    );
+    let command = raise(&world, Envelope::seal(scope, &key(node_key(3)), &third_node));
     world.ok(command);
 }
 
@@ -289,9 +195,7 @@ fn a_red_and_its_freeze_stop_a_new_feature_level() {
     record.feature_level = 1;
     world.ok(seal_genesis(&record));
     world.tick(START + 1_000);
-    let supports = (1..=3)
-        .map(|node| feature_support(&world, node, 2))
-        .collect();
+    let supports = (1..=3).map(|node| feature_support(&world, node, 2)).collect();
     let raise = RawCommand::RaiseFeatureLevel(supports);
     let red = Outbox::new().red(&world, &RedScope::Subject(id("other")));
     let latch = world.latch(red);
@@ -308,11 +212,7 @@ fn rejoin(world: &World, node: u8, signer: u8) -> RawCommand {
         incarnation: 7,
         record_key: key(node_key(node)).public_key(),
     };
-    RawCommand::Rejoin(Envelope::seal(
-        world.scope(),
-        &key(node_key(signer)),
-        &record,
-    ))
+    RawCommand::Rejoin(Envelope::seal(world.scope(), &key(node_key(signer)), &record))
 }
 
 #[test]
@@ -323,13 +223,7 @@ fn a_node_that_lost_its_disk_rejoins_as_a_learner() {
     let command = rejoin(&world, 3, 3);
     world.ok(command);
     let roster = world.governance().roster;
-    assert_eq!(
-        roster
-            .node(NodeId(3))
-            .expect("the node must stay in the roster")
-            .seat,
-        Seat::Learner
-    );
+    assert_eq!(roster.node(NodeId(3)).expect("the node must stay in the roster").seat, Seat::Learner);
     assert_eq!(roster.roster_epoch, RosterEpoch(2));
     // Two voters are left. Another rejoin would leave only one.
     let command = rejoin(&world, 2, 2);
@@ -340,24 +234,15 @@ fn a_node_that_lost_its_disk_rejoins_as_a_learner() {
 fn refuses_a_rejoin_for_another_scope_roster_or_key() {
     let mut world = World::new();
     let scope = world.scope();
-    let elsewhere = Scope {
-        organism_id: OrganismId(digest("elsewhere")),
-        ..scope
-    };
+    let elsewhere = Scope { organism_id: OrganismId(digest("elsewhere")), ..scope };
     let record = RejoinV1 {
         node_id: NodeId(3),
         roster_epoch: RosterEpoch(1),
         incarnation: 7,
         record_key: key(node_key(3)).public_key(),
     };
-    let other_key = RejoinV1 {
-        record_key: key(node_key(2)).public_key(),
-        ..record.clone()
-    };
-    let other_roster = RejoinV1 {
-        roster_epoch: RosterEpoch(2),
-        ..record.clone()
-    };
+    let other_key = RejoinV1 { record_key: key(node_key(2)).public_key(), ..record.clone() };
+    let other_roster = RejoinV1 { roster_epoch: RosterEpoch(2), ..record.clone() };
     for (scope, record, expected) in [
         (elsewhere, &record, Refusal::WrongOrganism),
         (scope, &other_key, Refusal::Unauthorized),
@@ -366,11 +251,7 @@ fn refuses_a_rejoin_for_another_scope_roster_or_key() {
         let command = RawCommand::Rejoin(Envelope::seal(scope, &key(node_key(3)), record));
         assert_eq!(world.refused(command), expected, "{record:?}");
     }
-    world.ok(RawCommand::Rejoin(Envelope::seal(
-        scope,
-        &key(node_key(3)),
-        &record,
-    )));
+    world.ok(RawCommand::Rejoin(Envelope::seal(scope, &key(node_key(3)), &record)));
 }
 
 /// An act must normally leave enough persons who can approve changes. If there is no such person
@@ -391,10 +272,7 @@ fn an_act_that_replaces_persons_must_leave_enough_who_can_decide() {
     let persons = replaced_persons(&world, &[("alice", 61), ("bob", 62)]);
     let governance = world.governance_mut();
     governance.human_keys.clear();
-    let without_keys = ReplacedPersonsV1 {
-        human_keys: Vec::new(),
-        ..persons.clone()
-    };
+    let without_keys = ReplacedPersonsV1 { human_keys: Vec::new(), ..persons.clone() };
     let act = act_for(&world, without_keys);
     assert_eq!(world.refused(act), Refusal::KernelFloor);
     let act = act_for(&world, persons);
@@ -403,11 +281,7 @@ fn an_act_that_replaces_persons_must_leave_enough_who_can_decide() {
 
 /// A person after an act of [`replaced_persons`].
 fn with_new_keys(name: &'static str, n: u8) -> Person {
-    Person {
-        name,
-        client_key: n,
-        authenticator: authenticator(n),
-    }
+    Person { name, client_key: n, authenticator: authenticator(n) }
 }
 
 /// An act of the root that replaces these persons.
@@ -509,10 +383,7 @@ pub(super) fn an_act_of_the_root_gives_persons_only_sound_keys() {
     with_carol.human_keys.push(human_key("carol", 65));
     let act = act_for(&world, with_carol.clone());
     assert_eq!(world.refused(act), Refusal::KernelFloor);
-    with_carol.subjects.push(ClientIdentityV1 {
-        actor_kind: ActorKind::Human,
-        ..new_subject("carol", 65)
-    });
+    with_carol.subjects.push(ClientIdentityV1 { actor_kind: ActorKind::Human, ..new_subject("carol", 65) });
     let act = act_for(&world, with_carol);
     world.ok(act);
 }
@@ -537,8 +408,7 @@ pub(super) fn refuses_a_rejoin_below_the_feature_level_that_allows_promotions() 
     world.tick(START + 1_000);
     let early = rejoin(&world, 3, 3);
     assert_eq!(world.refused(early), Refusal::FeatureLevel);
-    let raise =
-        RawCommand::RaiseFeatureLevel((1..=3).map(|n| feature_support(&world, n, 3)).collect());
+    let raise = RawCommand::RaiseFeatureLevel((1..=3).map(|n| feature_support(&world, n, 3)).collect());
     world.ok(raise);
     let command = rejoin(&world, 3, 3);
     world.ok(command);
@@ -584,16 +454,9 @@ fn a_node_joins_as_a_learner_and_can_then_become_a_voter() {
         assert_eq!(world.refused_change(payload), Refusal::KernelFloor);
     }
     let remove_voter = change(RosterPayload::Remove(NodeId(1)));
-    assert_eq!(
-        world.refused_change(remove_voter),
-        Refusal::KernelFloor,
-        "at least three voters must remain"
-    );
+    assert_eq!(world.refused_change(remove_voter), Refusal::KernelFloor, "at least three voters must remain");
     world.make_change(change(RosterPayload::Join(node)));
     world.make_change(change(RosterPayload::Promote(NodeId(4))));
     let roster = world.governance().roster;
-    assert_eq!(
-        (roster.voters().count(), roster.roster_epoch),
-        (4, RosterEpoch(3))
-    );
+    assert_eq!((roster.voters().count(), roster.roster_epoch), (4, RosterEpoch(3)));
 }

@@ -103,10 +103,7 @@ fn stop(world: &mut World, outbox: &mut Outbox, scope: &str) {
 
 /// Tells a story, and then sends each of its commands again after a RED on each scope. Returns its rows of [`TABLE`].
 fn rows(name: &str, mut world: World, story: impl FnOnce(&mut World)) -> Vec<String> {
-    let (mut before, first) = (
-        World::at(world.state.authority.clone(), 0),
-        world.entries.len(),
-    );
+    let (mut before, first) = (World::at(world.state.authority.clone(), 0), world.entries.len());
     story(&mut world);
     let mut rows = vec![format!("# {name}")];
     for entry in &world.entries[first..] {
@@ -124,24 +121,10 @@ fn rows(name: &str, mut world: World, story: impl FnOnce(&mut World)) -> Vec<Str
 fn stopping_scopes(state: &Authority, entry: &[Vec<u8>]) -> String {
     let named = SCOPES.split_whitespace().map(id::<RedScope>);
     // A RED on an intent also names its proposer.
-    let is_done = |it: &&Transaction| {
-        matches!(
-            it.stage,
-            TransactionStage::Committed(_, EffectStage::Done(_))
-        )
-    };
-    let done = Vec::from_iter(
-        state
-            .transactions
-            .values()
-            .filter(is_done)
-            .map(|it| &it.transaction.binding.intent_digest),
-    );
-    let intents = state
-        .intents
-        .keys()
-        .filter(|it| !done.contains(it))
-        .map(|it| RedScope::Intent(*it));
+    let is_done = |it: &&Transaction| matches!(it.stage, TransactionStage::Committed(_, EffectStage::Done(_)));
+    let done =
+        Vec::from_iter(state.transactions.values().filter(is_done).map(|it| &it.transaction.binding.intent_digest));
+    let intents = state.intents.keys().filter(|it| !done.contains(it)).map(|it| RedScope::Intent(*it));
     let scopes = Vec::from_iter(named.chain(intents));
     let stops = |scope: &&RedScope| {
         let mut world = World::at(state.clone(), 1 << 32);
@@ -150,21 +133,13 @@ fn stopping_scopes(state: &Authority, entry: &[Vec<u8>]) -> String {
         frozen.stop(latch);
         let is_refused = |mut it: World| it.apply_bytes(entry.to_vec())[0].reply.is_err();
         let is_stopped = is_refused(world);
-        assert!(
-            !is_stopped || is_refused(frozen),
-            "the freeze of {scope} must stop what its latch stops"
-        );
+        assert!(!is_stopped || is_refused(frozen), "the freeze of {scope} must stop what its latch stops");
         is_stopped
     };
     let word = |scope: &RedScope| match scope {
         RedScope::Everything => "*".to_owned(),
         RedScope::Intent(_) => "intent".to_owned(),
-        other => other
-            .to_string()
-            .split_once(':')
-            .expect("a kind")
-            .1
-            .to_owned(),
+        other => other.to_string().split_once(':').expect("a kind").1.to_owned(),
     };
     let stopping = Vec::from_iter(scopes.iter().filter(stops).map(word));
     match stopping.len() == scopes.len() {
@@ -207,9 +182,7 @@ pub(super) fn every_scope_stops_exactly_the_commands_that_it_reaches() {
             let receipt = gate_passed(it);
             let intent = freeze_with_evidence(it, &[&receipt]);
             let command = policy_authorization(it, intent, vec![receipt]);
-            let event::Accepted::Authorized(capability) = it.ok(command) else {
-                panic!("must be decided")
-            };
+            let event::Accepted::Authorized(capability) = it.ok(command) else { panic!("must be decided") };
             it.ok(RawCommand::Prepare(intent, capability));
         }),
         rows("a call that a person decides", runner(), |it| {
@@ -223,9 +196,7 @@ pub(super) fn every_scope_stops_exactly_the_commands_that_it_reaches() {
             it.act(mission, complete());
         }),
         rows("a panel and a run", crew(), |it| {
-            it.start_mission(brief_with_step(panels::with_panel_terms(work_contract(
-                |_| {},
-            ))));
+            it.start_mission(brief_with_step(panels::with_panel_terms(work_contract(|_| {}))));
             panels::all_answer(it);
             panels::choose(it, "reviewer", ReviewVerdict::Approve).unwrap();
             it.run_until(RunPhase::Landed);
@@ -237,16 +208,12 @@ pub(super) fn every_scope_stops_exactly_the_commands_that_it_reaches() {
             it.pass_release();
             it.promote_release(ReleaseChannel::Canary);
         }),
-        rows(
-            "evidence",
-            at_latest_level(World::with_rule(|_| {})),
-            |it| {
-                let intent = it.freeze_case(1);
-                it.seal_verdict(intent, ReviewVerdict::Approve).unwrap();
-                it.alice_declines(intent);
-                it.measure("agent");
-            },
-        ),
+        rows("evidence", at_latest_level(World::with_rule(|_| {})), |it| {
+            let intent = it.freeze_case(1);
+            it.seal_verdict(intent, ReviewVerdict::Approve).unwrap();
+            it.alice_declines(intent);
+            it.measure("agent");
+        }),
         rows("changes of the organism", World::with_crew(), |it| {
             it.raise_level(SCOPE_LEVEL);
             it.make_change(enrol(new_subject("new", 60)));
@@ -257,12 +224,7 @@ pub(super) fn every_scope_stops_exactly_the_commands_that_it_reaches() {
 }
 
 /// The approval or the decline of a person whose authenticator has signed nothing else.
-fn answer(
-    world: &mut World,
-    intent: IntentDigest,
-    mut person: Person,
-    approves: bool,
-) -> Result<(), Refusal> {
+fn answer(world: &mut World, intent: IntentDigest, mut person: Person, approves: bool) -> Result<(), Refusal> {
     let challenge = world.challenge(intent, &person);
     let command = match approves {
         true => record(&world.approve(challenge, &mut person)),
@@ -283,10 +245,7 @@ pub(super) fn a_stopped_person_declines_and_approves_nothing() {
     let mut world = World::with_measurers(SCOPE_LEVEL);
     stop(&mut world, &mut Outbox::new(), "subject:bob");
     let intent = world.freeze_case(2);
-    assert_eq!(
-        answer(&mut world, intent, bob(), true),
-        Err(Refusal::Frozen)
-    );
+    assert_eq!(answer(&mut world, intent, bob(), true), Err(Refusal::Frozen));
     assert_eq!(answer(&mut world, intent, bob(), false), Ok(()));
     // Alice could approve, so the intent goes on. After her decline no person is left.
     world.alice_declines(intent);
@@ -295,16 +254,9 @@ pub(super) fn a_stopped_person_declines_and_approves_nothing() {
 
 #[test]
 fn a_stop_of_a_person_covers_their_clients_but_not_their_agents() {
-    for (kind, expected) in [
-        (ActorKind::Human, Err(Refusal::Frozen)),
-        (ActorKind::Agent, Ok(())),
-    ] {
+    for (kind, expected) in [(ActorKind::Human, Err(Refusal::Frozen)), (ActorKind::Agent, Ok(()))] {
         let mut world = at_latest_level(World::with_check());
-        let agent = world
-            .governance_mut()
-            .subjects
-            .get_mut(&id("agent"))
-            .unwrap();
+        let agent = world.governance_mut().subjects.get_mut(&id("agent")).unwrap();
         (agent.actor_kind, agent.person_optional) = (kind, Some(id("bob")));
         stop(&mut world, &mut Outbox::new(), "subject:bob");
         let request = world.request_check(&world.proposal("agent", MAIN, NO_COMMIT, 1));
@@ -316,9 +268,7 @@ fn a_stop_of_a_person_covers_their_clients_but_not_their_agents() {
 fn a_stopped_person_resets_their_own_stop_only_if_too_few_others_remain() {
     let bob_approves = |stopped: &[&str], grounds: &[u64], alice_declines: bool| {
         let (mut world, mut outbox) = (World::with_runner(SCOPE_LEVEL), Outbox::new());
-        stopped
-            .iter()
-            .for_each(|it| stop(&mut world, &mut outbox, it));
+        stopped.iter().for_each(|it| stop(&mut world, &mut outbox, it));
         let intent = world.freeze_change(reset(grounds));
         if alice_declines {
             world.alice_declines(intent);
@@ -329,23 +279,12 @@ fn a_stopped_person_resets_their_own_stop_only_if_too_few_others_remain() {
         world.apply(decision).reply.map(|_| true)
     };
     assert_eq!(bob_approves(&["everything"], &[1], false), Ok(true));
-    assert_eq!(
-        bob_approves(&["subject:bob"], &[1], false),
-        Err(Refusal::Frozen)
-    );
-    assert_eq!(
-        bob_approves(&["subject:bob"], &[1], true),
-        Ok(false),
-        "a decline does not hand the reset to Bob"
-    );
+    assert_eq!(bob_approves(&["subject:bob"], &[1], false), Err(Refusal::Frozen));
+    assert_eq!(bob_approves(&["subject:bob"], &[1], true), Ok(false), "a decline does not hand the reset to Bob");
     let both = ["subject:alice", "subject:bob"];
     assert_eq!(bob_approves(&both, &[1, 2], false), Ok(true));
     assert_eq!(bob_approves(&both, &[1], false), Err(Refusal::Frozen));
-    assert_eq!(
-        bob_approves(&both, &[2], false),
-        Err(Refusal::Frozen),
-        "Bob must not return alone"
-    );
+    assert_eq!(bob_approves(&both, &[2], false), Err(Refusal::Frozen), "Bob must not return alone");
 }
 
 #[test]
@@ -353,15 +292,9 @@ pub(super) fn a_result_from_before_the_stop_of_its_runner_never_counts() {
     let mut world = at_latest_level(World::with_check());
     let proposal = world.checked(world.proposal("other", MAIN, NO_COMMIT, 1), |_| {});
     stop(&mut world, &mut Outbox::new(), "subject:runner");
-    assert_eq!(
-        world.freeze_as("other", &proposal),
-        Err(Refusal::CheckMissing)
-    );
+    assert_eq!(world.freeze_as("other", &proposal), Err(Refusal::CheckMissing));
     world.make_change(reset(&[1]));
-    assert_eq!(
-        world.freeze_as("other", &proposal),
-        Err(Refusal::CheckMissing)
-    );
+    assert_eq!(world.freeze_as("other", &proposal), Err(Refusal::CheckMissing));
 }
 
 #[test]
@@ -370,10 +303,7 @@ fn a_policy_counts_only_receipts_from_after_the_reset_of_their_runner() {
     world.make_change(world.amendment(|it| it.policy_clauses = vec![landing_clause()]));
     stop(&mut world, &mut Outbox::new(), "subject:runner");
     world.make_change(reset(&[1]));
-    for (time, expected) in [
-        (world.now(), Err(Refusal::Expired)),
-        (world.now() + 1, Ok(())),
-    ] {
+    for (time, expected) in [(world.now(), Err(Refusal::Expired)), (world.now() + 1, Ok(()))] {
         let receipt = gate_receipt(&world, 1, |it| it.generated_at_clock = time, RUNNER);
         let intent = freeze_with_evidence(&mut world, &[&receipt]);
         let command = policy_authorization(&mut world, intent, vec![receipt]);
@@ -384,18 +314,10 @@ fn a_policy_counts_only_receipts_from_after_the_reset_of_their_runner() {
 #[test]
 fn a_stop_of_its_proposer_stops_a_mission() {
     let (mut world, mission) = (World::with_runner(SCOPE_LEVEL), MissionNumber(1));
-    let draft = world.act_command(
-        OTHER_AGENT,
-        "other",
-        mission,
-        MissionActV1::New(Box::new(brief())),
-    );
+    let draft = world.act_command(OTHER_AGENT, "other", mission, MissionActV1::New(Box::new(brief())));
     world.ok(draft);
     stop(&mut world, &mut Outbox::new(), "subject:other");
-    assert_eq!(
-        world.state.authority.mission_stopped_by(mission),
-        Some(Refusal::Frozen)
-    );
+    assert_eq!(world.state.authority.mission_stopped_by(mission), Some(Refusal::Frozen));
 }
 
 #[test]
@@ -418,10 +340,7 @@ fn a_stop_voids_a_judgement_that_the_mission_has_not_used() {
 
 #[test]
 fn a_stop_voids_the_confirmation_and_the_readiness_proofs_of_a_waiting_mission() {
-    for (stopped, next) in [
-        ("subject:bob", NextAct::Wait),
-        ("subject:runner", NextAct::Claim),
-    ] {
+    for (stopped, next) in [("subject:bob", NextAct::Wait), ("subject:runner", NextAct::Claim)] {
         let mut world = World::with_runner(SCOPE_LEVEL);
         world.start_mission(brief());
         let waiting = world.propose_mission(brief_with_readiness());
@@ -431,32 +350,19 @@ fn a_stop_voids_the_confirmation_and_the_readiness_proofs_of_a_waiting_mission()
         let mut outbox = Outbox::new();
         stop(&mut world, &mut outbox, stopped);
         assert_eq!(world.state.authority.mission_next_act(waiting), Some(next));
-        assert_eq!(
-            world.state.authority.mission_next_act(plain),
-            Some(NextAct::Wait)
-        );
+        assert_eq!(world.state.authority.mission_next_act(plain), Some(NextAct::Wait));
         stop(&mut world, &mut outbox, "subject:alice");
-        assert_eq!(
-            world.state.authority.mission_next_act(plain),
-            Some(NextAct::Confirm)
-        );
+        assert_eq!(world.state.authority.mission_next_act(plain), Some(NextAct::Confirm));
     }
 }
 
 #[test]
 fn a_stop_voids_a_sealed_answer_in_an_open_panel() {
     let mut world = at_latest_level(World::with_crew());
-    world.start_mission(brief_with_step(panels::with_panel_terms(work_contract(
-        |_| {},
-    ))));
+    world.start_mission(brief_with_step(panels::with_panel_terms(work_contract(|_| {}))));
     panels::seal(&mut world, "other", "other").unwrap();
     stop(&mut world, &mut Outbox::new(), "subject:other");
-    let panel = world
-        .mission(WORK)
-        .current_progress()
-        .unwrap()
-        .panel
-        .as_ref();
+    let panel = world.mission(WORK).current_progress().unwrap().panel.as_ref();
     assert!(panel.expect("a new panel must be open").seals.is_empty());
 }
 
@@ -466,10 +372,7 @@ fn below_level_10_the_journal_accepts_what_a_node_already_keeps_back() {
     let mission = world.start_mission(brief());
     world.land_for(mission, NO_COMMIT, 1);
     stop(&mut world, &mut Outbox::new(), "repository:repo");
-    assert_eq!(
-        world.state.authority.mission_stopped_by(mission),
-        Some(Refusal::Frozen)
-    );
+    assert_eq!(world.state.authority.mission_stopped_by(mission), Some(Refusal::Frozen));
     prove_tests(&mut world, mission);
     assert_eq!(world.mission(mission).current_step(), Some(2));
 }

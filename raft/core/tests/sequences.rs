@@ -67,12 +67,8 @@ impl RandomRun {
             }
             3 => Some(RawCommand::Commit(pick(&self.transactions, a)?)),
             4 => {
-                let reasons = [
-                    AbortReason::Expired,
-                    AbortReason::RedLatched,
-                    AbortReason::Frozen,
-                    AbortReason::EpochFenced,
-                ];
+                let reasons =
+                    [AbortReason::Expired, AbortReason::RedLatched, AbortReason::Frozen, AbortReason::EpochFenced];
                 let id = pick(&self.transactions, a)?;
                 Some(RawCommand::Abort(id, pick(&reasons, b)?))
             }
@@ -158,10 +154,7 @@ impl RandomRun {
             after.audits = before.audits.clone();
             after.stepped = before.stepped.clone();
             let withheld = matches!(outcome.events[..], [Event::EffectWithheld(..)]);
-            assert!(
-                withheld || after == before,
-                "a refusal must not change the state"
-            );
+            assert!(withheld || after == before, "a refusal must not change the state");
         }
         self.sent_commands.push(command);
         for event in &outcome.events {
@@ -201,10 +194,7 @@ fn check_history(world: &World) {
             Event::Committed(marker) => assert!(markers.insert(marker.marker)),
             Event::SafetyCommitted(marker) => assert!(markers.insert(marker.marker)),
             Event::Authorized(body) => {
-                assert!(
-                    decided.insert(body.decision.binding.intent_digest),
-                    "M1-I33"
-                );
+                assert!(decided.insert(body.decision.binding.intent_digest), "M1-I33");
             }
             Event::LatchCommitting(latch, _) => assert!(claimed.insert(*latch), "M1-I36"),
             Event::EpochPublished(next) => {
@@ -215,10 +205,7 @@ fn check_history(world: &World) {
         }
     }
     let numbers: Vec<u64> = markers.iter().map(|m| m.0).collect();
-    assert!(
-        numbers.iter().zip(1..).all(|(m, n)| *m == n),
-        "the marker numbers must have no gap: {numbers:?}"
-    );
+    assert!(numbers.iter().zip(1..).all(|(m, n)| *m == n), "the marker numbers must have no gap: {numbers:?}");
     for intent in world.state.authority.intents.values() {
         if let IntentStage::InTransaction(id) = &intent.stage {
             assert!(world.state.authority.transactions.contains_key(id));
@@ -238,11 +225,7 @@ fn run_steps(steps: Vec<Step>) {
 
     let mut again = State::new();
     for (entry, index) in world.entries.iter().zip(1..) {
-        let entry_id = EntryId {
-            term: 1,
-            leader: 1,
-            index,
-        };
+        let entry_id = EntryId { term: 1, leader: 1, index };
         again.apply(entry_id, entry);
     }
     assert_eq!(again.digest(), world.state.digest());
@@ -267,12 +250,7 @@ proptest! {
 fn random_orders_notice_planted_bugs() {
     for bug in [Bug::FreezeUnseen, Bug::DecidedTwice] {
         let mut runner = TestRunner::new_with_rng(
-            ProptestConfig {
-                cases: 400,
-                max_shrink_iters: 0,
-                failure_persistence: None,
-                ..ProptestConfig::default()
-            },
+            ProptestConfig { cases: 400, max_shrink_iters: 0, failure_persistence: None, ..ProptestConfig::default() },
             TestRng::deterministic_rng(RngAlgorithm::ChaCha),
         );
         let planted = bug.plant();

@@ -10,12 +10,7 @@ use redlatch_types::*;
 use super::world::*;
 
 /// The reply to a freeze by this subject.
-fn try_freeze(
-    world: &mut World,
-    n: u8,
-    subject: &str,
-    proposal: &ProposalV1,
-) -> Result<(), Refusal> {
+fn try_freeze(world: &mut World, n: u8, subject: &str, proposal: &ProposalV1) -> Result<(), Refusal> {
     let command = world.freeze_command(n, subject, proposal);
     world.apply(command).reply.map(|_| ())
 }
@@ -36,9 +31,7 @@ fn m1_i13_only_a_person_decides_without_a_grant() {
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let authorization = world.authorization(digest, &approvals());
     let live = world.state.authority.intents.get_mut(&digest);
-    live.expect("the intent must be live")
-        .intent
-        .applicable_grant_id = None;
+    live.expect("the intent must be live").intent.applicable_grant_id = None;
     let command = RawCommand::Authorize(Box::new(authorization));
     assert_eq!(world.refused(command), Refusal::Unauthorized);
 }
@@ -58,19 +51,12 @@ fn m1_i26_a_delegate_is_named_in_the_grant_and_names_it() {
     let grant = world.grant("agent");
     let mut proposal = world.proposal("agent", MAIN, NO_COMMIT, 7);
     proposal.delegation_grant_digest_optional = Some(grant.0);
-    assert_eq!(
-        try_freeze(&mut world, OTHER_AGENT, "other", &proposal),
-        Ok(())
-    );
+    assert_eq!(try_freeze(&mut world, OTHER_AGENT, "other", &proposal), Ok(()));
     let outcome = try_freeze(&mut world, OWNER, "alice", &proposal);
     assert_eq!(outcome, Err(Refusal::Unauthorized), "nobody's delegate");
     proposal.delegation_grant_digest_optional = Some(world.grant("other").0);
     let outcome = try_freeze(&mut world, OTHER_AGENT, "other", &proposal);
-    assert_eq!(
-        outcome,
-        Err(Refusal::Unauthorized),
-        "another grant's digest"
-    );
+    assert_eq!(outcome, Err(Refusal::Unauthorized), "another grant's digest");
     proposal.delegation_grant_digest_optional = None;
     let outcome = try_freeze(&mut world, OTHER_AGENT, "other", &proposal);
     assert_eq!(outcome, Err(Refusal::Unauthorized), "without a delegation");
@@ -78,10 +64,8 @@ fn m1_i26_a_delegate_is_named_in_the_grant_and_names_it() {
 
 #[test]
 fn a_grant_of_a_later_epoch_covers_nothing_yet() {
-    let changes: [fn(&mut AutonomyGrantV1); 2] = [
-        |g| g.autonomy_epoch = AutonomyEpoch(3),
-        |g| g.constitution_epoch = ConstitutionEpoch(2),
-    ];
+    let changes: [fn(&mut AutonomyGrantV1); 2] =
+        [|g| g.autonomy_epoch = AutonomyEpoch(3), |g| g.constitution_epoch = ConstitutionEpoch(2)];
     for change in changes {
         let mut world = World::new();
         let proposal = world.proposal("agent", MAIN, NO_COMMIT, 7);
@@ -119,47 +103,20 @@ fn m1_i12_refuses_executors_that_are_not_gates_of_the_realm() {
 /// A release. It starts processes and opens network ports.
 fn release(world: &World) -> ProposalV1 {
     let swap = SwapPayload {
-        resource: ExternalResource {
-            realm: id("repo"),
-            path: Text::lossy("channels/stable"),
-        },
+        resource: ExternalResource { realm: id("repo"), path: Text::lossy("channels/stable") },
         old: Bytes(Vec::new()),
         new: Bytes(vec![1]),
     };
-    ProposalV1 {
-        executor_subject_id_optional: Some(id("gate")),
-        ..world.change(ActionPayload::ReleasePromote(swap))
-    }
+    ProposalV1 { executor_subject_id_optional: Some(id("gate")), ..world.change(ActionPayload::ReleasePromote(swap)) }
 }
 
 #[test]
 fn an_executor_that_is_no_longer_a_gate_of_the_realm_starts_nothing() {
     let changes: [fn(&mut Governance); 4] = [
-        |g| {
-            g.subjects
-                .get_mut(&id("gate"))
-                .expect("must be enrolled")
-                .actor_kind = ActorKind::Agent
-        },
-        |g| {
-            g.subjects
-                .get_mut(&id("gate"))
-                .expect("must be enrolled")
-                .scopes = vec![id("elsewhere")]
-        },
-        |g| {
-            g.subjects
-                .get_mut(&id("gate"))
-                .expect("must be enrolled")
-                .scopes
-                .clear()
-        },
-        |g| {
-            g.subjects
-                .get_mut(&id("bob"))
-                .expect("must be enrolled")
-                .scopes = vec![id("elsewhere")]
-        },
+        |g| g.subjects.get_mut(&id("gate")).expect("must be enrolled").actor_kind = ActorKind::Agent,
+        |g| g.subjects.get_mut(&id("gate")).expect("must be enrolled").scopes = vec![id("elsewhere")],
+        |g| g.subjects.get_mut(&id("gate")).expect("must be enrolled").scopes.clear(),
+        |g| g.subjects.get_mut(&id("bob")).expect("must be enrolled").scopes = vec![id("elsewhere")],
     ];
     let mut world = World::new();
     let proposal = release(&world);
@@ -171,11 +128,7 @@ fn an_executor_that_is_no_longer_a_gate_of_the_realm_starts_nothing() {
     for (index, change) in changes.into_iter().enumerate() {
         world.state = before.clone();
         change(world.governance_mut());
-        assert_eq!(
-            world.refused(prepare.clone()),
-            Refusal::Unauthorized,
-            "{index}"
-        );
+        assert_eq!(world.refused(prepare.clone()), Refusal::Unauthorized, "{index}");
     }
     world.state = before;
     world.ok(prepare);
@@ -198,12 +151,7 @@ fn m1_i3_refuses_intents_without_effects_or_with_unsupported_ones() {
         change(&mut live.expect("the intent must be live").intent.effects);
         // The capability belongs to the changed intent, so that only the effects are wrong.
         let intent = world.intent(digest);
-        let live = world
-            .state
-            .authority
-            .intents
-            .get_mut(&digest)
-            .expect("the intent must be live");
+        let live = world.state.authority.intents.get_mut(&digest).expect("the intent must be live");
         let redlatch_journal::authority::IntentStage::Authorized(permit) = &mut live.stage else {
             panic!("the intent must be decided");
         };
@@ -251,30 +199,18 @@ fn m1_l6_each_frozen_term_of_an_intent_is_compared_at_the_next_step() {
     for (index, change) in changes.into_iter().enumerate() {
         world.state = before.clone();
         change(&mut world.state.authority, &digest);
-        assert_eq!(
-            world.refused(command.clone()),
-            Refusal::EpochFenced,
-            "{index}"
-        );
+        assert_eq!(world.refused(command.clone()), Refusal::EpochFenced, "{index}");
     }
     world.state = before;
     world.ok(command);
 }
 
 fn intent<'a>(state: &'a mut Authority, digest: &IntentDigest) -> &'a mut SovereignActionIntentV1 {
-    &mut state
-        .intents
-        .get_mut(digest)
-        .expect("the intent must be live")
-        .intent
+    &mut state.intents.get_mut(digest).expect("the intent must be live").intent
 }
 
 fn epoch(state: &mut Authority) -> &mut AutonomyEpochV1 {
-    &mut state
-        .governance
-        .as_mut()
-        .expect("the genesis must be applied")
-        .epoch
+    &mut state.governance.as_mut().expect("the genesis must be applied").epoch
 }
 
 #[test]
@@ -312,9 +248,8 @@ fn each_step_of_an_intent_is_an_entry_of_its_own() {
     let Accepted::Prepared(id) = world.ok(prepare) else {
         panic!("the transaction must be prepared");
     };
-    let governed = world.freeze_change(ActionPayload::GrantChange(Box::new(GrantPayload::Revoke(
-        world.grant("other"),
-    ))));
+    let governed =
+        world.freeze_change(ActionPayload::GrantChange(Box::new(GrantPayload::Revoke(world.grant("other")))));
     let capability = world.decide(governed);
     let Accepted::Prepared(change) = world.ok(RawCommand::Prepare(governed, capability)) else {
         panic!("the transaction must be prepared");
@@ -351,16 +286,7 @@ fn an_activation_checks_its_conditions_again() {
             },
             Refusal::StaleHead,
         ),
-        (
-            |s| {
-                s.governance
-                    .as_mut()
-                    .expect("the genesis must be applied")
-                    .grants
-                    .clear()
-            },
-            Refusal::WrongState,
-        ),
+        (|s| s.governance.as_mut().expect("the genesis must be applied").grants.clear(), Refusal::WrongState),
     ];
     let mut world = World::new();
     let change = ActionPayload::GrantChange(Box::new(GrantPayload::Revoke(world.grant("other"))));
@@ -462,17 +388,9 @@ fn a_reset_of_an_action_class_lowers_the_grants_that_have_it() {
     world.make_change(reset(&[1]));
     let tiers = |world: &World| -> Vec<Tier> {
         let governance = world.governance();
-        governance
-            .grants
-            .values()
-            .map(|g| g.grant.max_tier)
-            .collect()
+        governance.grants.values().map(|g| g.grant.max_tier).collect()
     };
-    assert_eq!(
-        tiers(&world),
-        [Tier::A3, Tier::A3],
-        "no grant covers releases"
-    );
+    assert_eq!(tiers(&world), [Tier::A3, Tier::A3], "no grant covers releases");
     world.make_change(reset(&[2]));
     assert_eq!(tiers(&world), [Tier::A0, Tier::A0]);
 }
@@ -482,8 +400,7 @@ fn refuses_every_kind_of_command_before_genesis() {
     let mut seen = std::collections::BTreeSet::new();
     for world in [full_history(), governed_history()] {
         for command in world.entries.iter().flatten() {
-            let command =
-                RawCommand::from_canonical(command).expect("an applied command must decode");
+            let command = RawCommand::from_canonical(command).expect("an applied command must decode");
             let kind = std::mem::discriminant(&command);
             if matches!(command, RawCommand::Bootstrap(_)) || !seen.insert(format!("{kind:?}")) {
                 continue;
@@ -499,10 +416,7 @@ fn refuses_every_kind_of_command_before_genesis() {
 fn refuses_commands_of_a_revoked_subject() {
     let mut world = World::new();
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
-    let payload = WithdrawalV1 {
-        intent_digest: digest,
-        reason: Text::default(),
-    };
+    let payload = WithdrawalV1 { intent_digest: digest, reason: Text::default() };
     let payload = payload.to_canonical();
     let record = world.envelope_record("agent", &payload);
     let envelope = Envelope::seal(world.scope(), &key(AGENT), &record);
@@ -511,9 +425,5 @@ fn refuses_commands_of_a_revoked_subject() {
     agent.expect("must be enrolled").revoked_at_optional = Some(START);
     let outcome = world.apply(command);
     assert_eq!(outcome.reply, Err(Refusal::Unauthorized));
-    assert_eq!(
-        outcome.events,
-        [],
-        "a revoked subject must get no audit line"
-    );
+    assert_eq!(outcome.events, [], "a revoked subject must get no audit line");
 }

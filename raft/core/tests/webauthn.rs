@@ -1,9 +1,7 @@
 //! Checks WebAuthn assertions that `frozen/make_webauthn.py` built without redlatch.
 //! `frozen/webauthn.txt` also has the verdicts of two other programs that check assertions.
 
-use redlatch_journal::webauthn::{
-    Assertion, AssertionRefused, Credential, CredentialKey, Verified, verify,
-};
+use redlatch_journal::webauthn::{Assertion, AssertionRefused, Credential, CredentialKey, Verified, verify};
 
 /// Reasons for which redlatch refuses assertions that the other programs accept
 /// (docs/internals/approvals.md).
@@ -32,17 +30,7 @@ fn from_hex(text: &str) -> Vec<u8> {
 
 fn parse_line(text: &'static str) -> Line {
     let columns: Vec<&str> = text.split('|').collect();
-    let [
-        name,
-        expected,
-        fido2,
-        webauthn,
-        counter,
-        key,
-        challenge,
-        rest @ ..,
-    ] = &columns[..]
-    else {
+    let [name, expected, fido2, webauthn, counter, key, challenge, rest @ ..] = &columns[..] else {
         panic!("columns are missing: {text}");
     };
     let [authenticator_data, client_data_json, signature] = rest else {
@@ -105,11 +93,7 @@ fn accepts_only_what_both_other_programs_accept() {
 fn refuses_what_both_other_programs_accept_only_for_a_stricter_rule() {
     for parse_line in lines().filter(|parse_line| parse_line.others == [true, true]) {
         if let Err(refused) = parse_line.verdict {
-            assert!(
-                STRICTER.contains(&refused),
-                "{}: {refused}",
-                parse_line.name
-            );
+            assert!(STRICTER.contains(&refused), "{}: {refused}", parse_line.name);
         }
     }
 }

@@ -58,11 +58,7 @@ pub(crate) struct Beginning {
 impl Beginning {
     /// The beginning with the genesis.
     pub(crate) fn of_genesis(trust: TrustedRoster) -> Beginning {
-        Beginning {
-            trust,
-            state: State::new(),
-            act: None,
-        }
+        Beginning { trust, state: State::new(), act: None }
     }
 
     /// Reads the beginning of a store.
@@ -70,10 +66,7 @@ impl Beginning {
     /// # Errors
     /// [`StartError::HalfRestored`] if the store is incomplete. Any fault of the store. `Corrupt`
     /// if the base record does not belong to the stored leaves or to this organism.
-    pub(crate) fn open<E: Engine>(
-        engine: &E,
-        genesis: &GenesisV1,
-    ) -> Result<Beginning, StartError> {
+    pub(crate) fn open<E: Engine>(engine: &E, genesis: &GenesisV1) -> Result<Beginning, StartError> {
         let is_incomplete = engine.get(Family::Meta, SEEDING_KEY)?.is_some();
         if is_incomplete && !Bug::HalfRestoredOpens.planted() {
             return Err(StartError::HalfRestored);
@@ -83,13 +76,8 @@ impl Beginning {
         };
         let governance = state.authority.governance.as_ref();
         let governance = governance.filter(|it| it.organism_id == genesis.organism_id());
-        let governance =
-            governance.ok_or_else(|| corrupt(engine, "it belongs to another organism"))?;
-        Ok(Beginning {
-            trust: trust_in(genesis, governance)?,
-            act: Some(act),
-            state,
-        })
+        let governance = governance.ok_or_else(|| corrupt(engine, "it belongs to another organism"))?;
+        Ok(Beginning { trust: trust_in(genesis, governance)?, act: Some(act), state })
     }
 
     /// The history for calls between nodes.
@@ -149,20 +137,10 @@ pub(crate) fn stored<E: Engine>(engine: &E) -> Result<Option<(State, Digest)>, S
 ///
 /// # Errors
 /// [`PolicyError`] if the roster cannot be turned into a policy.
-pub(crate) fn trust_in(
-    genesis: &GenesisV1,
-    governance: &Governance,
-) -> Result<TrustedRoster, PolicyError> {
+pub(crate) fn trust_in(genesis: &GenesisV1, governance: &Governance) -> Result<TrustedRoster, PolicyError> {
     let first = TrustedRoster::of_genesis(genesis)?;
-    let origin = Origin {
-        history: governance.history,
-        ..*first.policy().origin()
-    };
-    TrustedRoster::of_roster(
-        origin,
-        governance.roster.clone(),
-        governance.root_in_force(),
-    )
+    let origin = Origin { history: governance.history, ..*first.policy().origin() };
+    TrustedRoster::of_roster(origin, governance.roster.clone(), governance.root_in_force())
 }
 
 /// Marks a store as incomplete.
@@ -172,17 +150,11 @@ pub(crate) fn put_seeding(batch: &mut WriteBatch, act: &Envelope) {
 
 /// Completes a store. `state` has the canonical bytes of the state after the act.
 pub(crate) fn put_base(batch: &mut WriteBatch, state: Vec<u8>, act: &Envelope) {
-    let record = BaseRecord {
-        state: state.into(),
-        act: act.digest(),
-    };
+    let record = BaseRecord { state: state.into(), act: act.digest() };
     batch.put(Family::Meta, BASE_KEY, framed(&record.to_canonical()));
     batch.delete(Family::Meta, SEEDING_KEY);
 }
 
 fn corrupt<E: Engine>(engine: &E, detail: &str) -> StorageFault {
-    engine.record_fault(StorageFault::Corrupt {
-        what: WHAT.into(),
-        detail: detail.into(),
-    })
+    engine.record_fault(StorageFault::Corrupt { what: WHAT.into(), detail: detail.into() })
 }

@@ -20,12 +20,7 @@ pub enum BumpCause {
 
 impl BumpCause {
     /// All causes.
-    pub const ALL: [BumpCause; 4] = [
-        BumpCause::Stop,
-        BumpCause::Reset,
-        BumpCause::Change,
-        BumpCause::RootAct,
-    ];
+    pub const ALL: [BumpCause; 4] = [BumpCause::Stop, BumpCause::Reset, BumpCause::Change, BumpCause::RootAct];
 
     /// The cause as a metric label.
     #[must_use]

@@ -18,8 +18,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use openraft::storage::RaftStateMachine;
 use openraft::{
-    AnyError, CommittedLeaderId, EntryPayload, ErrorSubject, ErrorVerb, OptionalSend,
-    RaftSnapshotBuilder, StorageIOError,
+    AnyError, CommittedLeaderId, EntryPayload, ErrorSubject, ErrorVerb, OptionalSend, RaftSnapshotBuilder,
+    StorageIOError,
 };
 use redlatch_journal::{Applied, EntryId, State};
 use redlatch_types::NodeId;
@@ -35,14 +35,11 @@ use crate::apply::snapshot::{self, BadSnapshot, Proven};
 use crate::archive::{self, Archive};
 use crate::engine::{Durability, Engine, Family, StorageFault, WriteBatch};
 use crate::heads::chain;
-use crate::heads::cosign::{
-    CosignHold, Cosigner, HeadKeys, HeadKind, LAST_SIGNED_KEY, RosterStep, UnsignedHead,
-};
+use crate::heads::cosign::{CosignHold, Cosigner, HeadKeys, HeadKind, LAST_SIGNED_KEY, RosterStep, UnsignedHead};
 use crate::log::admission::{Admissions, Admitted};
 use crate::log::applied::AppliedEntry;
 use crate::log::config::{
-    Entry, EntryOutcome, LogId, Membership, Snapshot, SnapshotMeta, StorageError, StoredMembership,
-    TypeConfig,
+    Entry, EntryOutcome, LogId, Membership, Snapshot, SnapshotMeta, StorageError, StoredMembership, TypeConfig,
 };
 use crate::log::log_store::LogStore;
 use crate::members::membership::Seats;
@@ -69,8 +66,7 @@ pub struct AppliedPosition {
 impl AppliedPosition {
     /// The entry's log id, which openraft orders by term and then by index.
     pub(crate) fn log_id(&self) -> Option<LogId> {
-        self.entry
-            .map(|entry| LogId::new(CommittedLeaderId::new(entry.term, 0), entry.index))
+        self.entry.map(|entry| LogId::new(CommittedLeaderId::new(entry.term, 0), entry.index))
     }
 }
 
@@ -125,9 +121,7 @@ struct Inner<E> {
 
 impl<E> Clone for StateMachine<E> {
     fn clone(&self) -> Self {
-        Self {
-            inner: Arc::clone(&self.inner),
-        }
+        Self { inner: Arc::clone(&self.inner) }
     }
 }
 
@@ -146,22 +140,14 @@ impl<E: Engine> StateMachine<E> {
         let mut rebuilt = RebuiltState::start(&engine, &cosigner, &mut beginning)?;
         let first = beginning.trust;
         log_store.cover(rebuilt.last);
-        let snapshot_size = rebuilt
-            .last
-            .map_or(0, |_| rebuilt.state.log.frontier.size());
+        let snapshot_size = rebuilt.last.map_or(0, |_| rebuilt.state.log.frontier.size());
         if !Bug::StartFromSnapshot.planted() {
             rebuilt.catch_up(&engine, log_store).await?;
         }
         if Bug::OutcomesForgotten.planted() {
             rebuilt.state.authority.idempotency.clear();
         }
-        let RebuiltState {
-            state,
-            last,
-            membership,
-            head,
-            pending_snapshot,
-        } = rebuilt;
+        let RebuiltState { state, last, membership, head, pending_snapshot } = rebuilt;
         let applied_position = position_at(&state, last);
         let gap = Gap::stored(&engine)?;
         let roster = applied_roster(&state).unwrap_or_else(|| first.roster().clone());
@@ -179,12 +165,7 @@ impl<E: Engine> StateMachine<E> {
                 log_store: log_store.clone(),
                 admissions: log_store.admissions(),
                 state: RwLock::new(state),
-                bookkeeping: Mutex::new(Bookkeeping {
-                    membership,
-                    pending_snapshot,
-                    gap,
-                    received: None,
-                }),
+                bookkeeping: Mutex::new(Bookkeeping { membership, pending_snapshot, gap, received: None }),
                 applied_position: watch::Sender::new(applied_position),
                 first,
                 roster: watch::Sender::new(Arc::new(roster)),
@@ -197,10 +178,7 @@ impl<E: Engine> StateMachine<E> {
         };
         if head.is_some() && applied_position.entry.is_none() {
             // Readers outside the cluster wait for the act that began this history.
-            machine
-                .inner
-                .cosigner
-                .needs_witnesses(applied_position.size);
+            machine.inner.cosigner.needs_witnesses(applied_position.size);
         }
         let head = head.filter(|_| machine.counts());
         machine.sign_again(applied_position.size, head).await?;
@@ -215,9 +193,7 @@ impl<E: Engine> StateMachine<E> {
             batch.put(Family::Meta, LAST_SIGNED_KEY, record.clone());
             self.inner.engine.write(batch, Durability::Buffered).await?;
         }
-        self.inner
-            .cosigner
-            .announce(size, signed.map(|(head, _)| head));
+        self.inner.cosigner.announce(size, signed.map(|(head, _)| head));
         Ok(())
     }
 
@@ -249,13 +225,7 @@ impl<E: Engine> StateMachine<E> {
     /// Reads the state under a short lock.
     pub fn read<R>(&self, query: impl FnOnce(&State) -> R) -> R {
         // `apply` never fails, so a panic elsewhere cannot leave the state half changed.
-        query(
-            &self
-                .inner
-                .state
-                .read()
-                .unwrap_or_else(PoisonError::into_inner),
-        )
+        query(&self.inner.state.read().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// The roster in force: the applied one, or that of the genesis file before genesis is applied.
@@ -285,11 +255,7 @@ impl<E: Engine> StateMachine<E> {
     ///
     /// # Errors
     /// [`BadSnapshot`] with the first check that fails.
-    pub(crate) fn verify_snapshot(
-        &self,
-        meta: &SnapshotMeta,
-        bytes: &[u8],
-    ) -> Result<Proven, BadSnapshot> {
+    pub(crate) fn verify_snapshot(&self, meta: &SnapshotMeta, bytes: &[u8]) -> Result<Proven, BadSnapshot> {
         let trust = self.trust().ok_or(BadSnapshot::OtherJournal)?;
         snapshot::verify(meta, bytes, &trust)
     }
@@ -302,9 +268,7 @@ impl<E: Engine> StateMachine<E> {
         });
         match applied {
             None => Some(self.inner.first.clone()),
-            Some((roster, root)) => {
-                TrustedRoster::of_roster(self.inner.cosigner.origin(), roster, root).ok()
-            }
+            Some((roster, root)) => TrustedRoster::of_roster(self.inner.cosigner.origin(), roster, root).ok(),
         }
     }
 
@@ -317,25 +281,13 @@ impl<E: Engine> StateMachine<E> {
             // A new node could not verify a snapshot with an incomplete chain of rosters.
             return Ok(false);
         }
-        let pending_size = self
-            .bookkeeping()
-            .pending_snapshot
-            .as_ref()
-            .map(|pending_snapshot| pending_snapshot.size);
+        let pending_size = self.bookkeeping().pending_snapshot.as_ref().map(|pending_snapshot| pending_snapshot.size);
         let Some(head) = pending_size.and_then(|size| self.inner.cosigner.cosigned_at(size)) else {
             return Ok(false);
         };
-        let pending_snapshot = self
-            .bookkeeping()
-            .pending_snapshot
-            .take_if(|pending_snapshot| pending_snapshot.size == head.size);
-        let Some(PendingSnapshot {
-            size,
-            meta,
-            state,
-            leaf,
-        }) = pending_snapshot
-        else {
+        let pending_snapshot =
+            self.bookkeeping().pending_snapshot.take_if(|pending_snapshot| pending_snapshot.size == head.size);
+        let Some(PendingSnapshot { size, meta, state, leaf }) = pending_snapshot else {
             return Ok(false);
         };
         let archive = Archive::new(self.inner.engine.clone());
@@ -372,9 +324,7 @@ impl<E: Engine> StateMachine<E> {
         let mut batch = WriteBatch::new();
         batch.put(Family::Meta, LAST_SIGNED_KEY, record);
         self.inner.engine.write(batch, Durability::Buffered).await?;
-        self.inner
-            .cosigner
-            .announce(self.applied_position().size, Some(head));
+        self.inner.cosigner.announce(self.applied_position().size, Some(head));
         Ok(())
     }
 
@@ -488,19 +438,10 @@ impl<E: Engine> StateMachine<E> {
             .map_err(|error| corrupt(&self.inner.engine, "roster", &error.to_string()))?;
         let needs_witnesses = applied.events().any(Event::needs_witnesses);
         self.inner.bumps.take(applied.events());
-        let Applied {
-            outcomes,
-            first_leaf,
-            leaves,
-            nodes,
-            index,
-            ..
-        } = applied;
+        let Applied { outcomes, first_leaf, leaves, nodes, index, .. } = applied;
         let size = first_leaf + leaves.len() as u64;
         let mut batch = WriteBatch::new();
-        let index = index
-            .into_iter()
-            .map(|(key, position)| (key.to_bytes(), position));
+        let index = index.into_iter().map(|(key, position)| (key.to_bytes(), position));
         archive::put(&mut batch, first_leaf, leaves, &nodes, index);
         self.put_applied(&mut batch, log_id);
         if let Some((_, record)) = &signed {
@@ -519,10 +460,8 @@ impl<E: Engine> StateMachine<E> {
             self.inner.cosigner.keep_collecting(pending_snapshot.size);
             self.bookkeeping().pending_snapshot = Some(pending_snapshot);
         }
-        let applied_position = self.read(|state| AppliedPosition {
-            entry: Some(entry),
-            ..position_at(state, Some(log_id))
-        });
+        let applied_position =
+            self.read(|state| AppliedPosition { entry: Some(entry), ..position_at(state, Some(log_id)) });
         self.publish_position(applied_position);
         let cosigner = &self.inner.cosigner;
         cosigner.announce(size, signed.map(|(head, _)| head));
@@ -535,17 +474,8 @@ impl<E: Engine> StateMachine<E> {
 
     /// The state after this entry, if it can become a snapshot. While the membership differs from
     /// the roster, no node would accept the snapshot.
-    fn pending_snapshot(
-        &self,
-        log_id: LogId,
-        applied: &Applied,
-        roster: &RosterV1,
-    ) -> Option<PendingSnapshot> {
-        let leaf = applied
-            .leaves
-            .last()
-            .filter(|_| applied.state_root.is_some())?
-            .clone();
+    fn pending_snapshot(&self, log_id: LogId, applied: &Applied, roster: &RosterV1) -> Option<PendingSnapshot> {
+        let leaf = applied.leaves.last().filter(|_| applied.state_root.is_some())?.clone();
         let membership = self.bookkeeping().membership.clone();
         if !Seats::of(roster).equals(membership.membership()) {
             return None;
@@ -559,21 +489,12 @@ impl<E: Engine> StateMachine<E> {
             let bytes = state.to_bytes_with(&applied.authority);
             (state.log.frontier.size(), bytes)
         });
-        Some(PendingSnapshot {
-            size,
-            meta,
-            state,
-            leaf,
-        })
+        Some(PendingSnapshot { size, meta, state, leaf })
     }
 
     fn put_applied(&self, batch: &mut WriteBatch, log_id: LogId) {
         let membership = self.bookkeeping().membership.clone();
-        batch.put(
-            Family::Meta,
-            APPLIED_KEY,
-            AppliedRecord { log_id, membership }.to_bytes(),
-        );
+        batch.put(Family::Meta, APPLIED_KEY, AppliedRecord { log_id, membership }.to_bytes());
     }
 
     async fn install(&self, meta: &SnapshotMeta, bytes: Vec<u8>) -> Result<(), InstallError> {
@@ -590,19 +511,12 @@ impl<E: Engine> StateMachine<E> {
         }
         if let Some(log_id) = meta.last_log_id {
             let membership = meta.last_membership.clone();
-            batch.put(
-                Family::Meta,
-                APPLIED_KEY,
-                AppliedRecord { log_id, membership }.to_bytes(),
-            );
+            batch.put(Family::Meta, APPLIED_KEY, AppliedRecord { log_id, membership }.to_bytes());
         }
         let written = {
             let mut bookkeeping = self.bookkeeping();
             let from = bookkeeping.gap.map_or(before, |gap| gap.from.min(before));
-            let gap = Gap {
-                from,
-                to: head.size,
-            };
+            let gap = Gap { from, to: head.size };
             batch.put(Family::Meta, GAP_KEY, gap.to_bytes());
             bookkeeping.gap = Some(gap);
             bookkeeping.membership = meta.last_membership.clone();
@@ -627,24 +541,16 @@ impl<E: Engine> StateMachine<E> {
         self.inner.cosigner.start_from(head);
         self.inner.cosigner.announce(applied_position.size, None);
         self.inner.snapshot_size.send_replace(applied_position.size);
-        self.inner
-            .installed_snapshots
-            .send_modify(|count| *count += 1);
+        self.inner.installed_snapshots.send_modify(|count| *count += 1);
         Ok(())
     }
 
     fn state(&self) -> std::sync::RwLockWriteGuard<'_, State> {
-        self.inner
-            .state
-            .write()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.inner.state.write().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn bookkeeping(&self) -> MutexGuard<'_, Bookkeeping> {
-        self.inner
-            .bookkeeping
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.inner.bookkeeping.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -665,8 +571,8 @@ fn set_signers<E: Engine>(
     roster: &RosterV1,
     steps: impl IntoIterator<Item = (RosterStep, RosterV1)>,
 ) -> Result<(), StorageFault> {
-    let keys = HeadKeys::new(cosigner.origin(), roster)
-        .map_err(|error| corrupt(engine, "roster", &error.to_string()))?;
+    let keys =
+        HeadKeys::new(cosigner.origin(), roster).map_err(|error| corrupt(engine, "roster", &error.to_string()))?;
     cosigner.follow(keys);
     for (step, _) in steps {
         cosigner.expect_step(step);
@@ -678,11 +584,7 @@ fn position_at(state: &State, last: Option<LogId>) -> AppliedPosition {
     AppliedPosition {
         entry: last.map(|id| EntryId {
             term: id.leader_id.term,
-            leader: if state.log.last.index == id.index {
-                state.log.last.leader
-            } else {
-                0
-            },
+            leader: if state.log.last.index == id.index { state.log.last.leader } else { 0 },
             index: id.index,
         }),
         size: state.log.frontier.size(),
@@ -711,10 +613,7 @@ enum InstallError {
 }
 
 fn corrupt<E: Engine>(engine: &E, what: &str, detail: &str) -> StorageFault {
-    engine.record_fault(StorageFault::Corrupt {
-        what: what.into(),
-        detail: detail.into(),
-    })
+    engine.record_fault(StorageFault::Corrupt { what: what.into(), detail: detail.into() })
 }
 
 fn storage_error(verb: ErrorVerb, error: &(impl std::error::Error + 'static)) -> StorageError {
@@ -725,10 +624,7 @@ impl<E: Engine> RaftStateMachine<TypeConfig> for StateMachine<E> {
     type SnapshotBuilder = Self;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), StorageError> {
-        Ok((
-            self.applied_position().log_id(),
-            self.bookkeeping().membership.clone(),
-        ))
+        Ok((self.applied_position().log_id(), self.bookkeeping().membership.clone()))
     }
 
     async fn apply<I>(&mut self, entries: I) -> Result<Vec<EntryOutcome>, StorageError>
@@ -758,19 +654,13 @@ impl<E: Engine> RaftStateMachine<TypeConfig> for StateMachine<E> {
         Ok(Box::default())
     }
 
-    async fn install_snapshot(
-        &mut self,
-        meta: &SnapshotMeta,
-        snapshot: Box<Vec<u8>>,
-    ) -> Result<(), StorageError> {
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Box<Vec<u8>>) -> Result<(), StorageError> {
         let installed = self.install(meta, *snapshot).await;
         installed.map_err(|error| {
             // The purge of the log waits for this snapshot. It ends with the store.
             let fault = match error {
                 InstallError::Storage(fault) => fault,
-                InstallError::Bad(bad) => {
-                    corrupt(&self.inner.engine, "received snapshot", &bad.to_string())
-                }
+                InstallError::Bad(bad) => corrupt(&self.inner.engine, "received snapshot", &bad.to_string()),
             };
             storage_error(ErrorVerb::Write, &fault)
         })
@@ -779,21 +669,15 @@ impl<E: Engine> RaftStateMachine<TypeConfig> for StateMachine<E> {
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, StorageError> {
         let loaded = snapshot::load(&self.inner.engine);
         let loaded = loaded.map_err(|fault| storage_error(ErrorVerb::Read, &fault))?;
-        Ok(loaded.map(|(meta, bytes)| Snapshot {
-            meta,
-            snapshot: Box::new(bytes),
-        }))
+        Ok(loaded.map(|(meta, bytes)| Snapshot { meta, snapshot: Box::new(bytes) }))
     }
 }
 
 /// openraft asks for a snapshot only after [`StateMachine::store_pending_snapshot`] has stored one.
 impl<E: Engine> RaftSnapshotBuilder<TypeConfig> for StateMachine<E> {
     async fn build_snapshot(&mut self) -> Result<Snapshot, StorageError> {
-        self.get_current_snapshot().await?.ok_or_else(|| {
-            storage_error(
-                ErrorVerb::Read,
-                &std::io::Error::other("no snapshot is stored yet"),
-            )
-        })
+        self.get_current_snapshot()
+            .await?
+            .ok_or_else(|| storage_error(ErrorVerb::Read, &std::io::Error::other("no snapshot is stored yet")))
     }
 }

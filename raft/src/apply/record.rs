@@ -40,10 +40,7 @@ impl AppliedRecord {
             let (at, rest) = take_log_id(rest)?;
             let membership = decode_membership(rest).ok()?;
             let at = (*flag == 1).then_some(at);
-            Some(Self {
-                log_id,
-                membership: StoredMembership::new(at, membership),
-            })
+            Some(Self { log_id, membership: StoredMembership::new(at, membership) })
         })
     }
 }
@@ -68,10 +65,7 @@ impl Gap {
         read(engine, GAP_KEY, "leaves to fetch", |bytes| {
             let (from, rest) = bytes.split_first_chunk::<8>()?;
             let to: [u8; 8] = rest.try_into().ok()?;
-            Some(Self {
-                from: u64::from_be_bytes(*from),
-                to: u64::from_be_bytes(to),
-            })
+            Some(Self { from: u64::from_be_bytes(*from), to: u64::from_be_bytes(to) })
         })
     }
 }

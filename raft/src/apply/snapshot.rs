@@ -116,13 +116,7 @@ pub struct Proven {
 
 /// Encodes a snapshot.
 #[must_use]
-pub fn encode(
-    state: Vec<u8>,
-    leaf: Vec<u8>,
-    hashes: Vec<Digest>,
-    links: &[Receipt],
-    head: &CosignedHead,
-) -> Vec<u8> {
+pub fn encode(state: Vec<u8>, leaf: Vec<u8>, hashes: Vec<Digest>, links: &[Receipt], head: &CosignedHead) -> Vec<u8> {
     Content {
         state: state.into(),
         leaf: leaf.into(),
@@ -139,15 +133,10 @@ pub fn encode(
 ///
 /// # Errors
 /// [`BadSnapshot`] with the first check that fails.
-pub fn verify(
-    meta: &SnapshotMeta,
-    bytes: &[u8],
-    trust: &TrustedRoster,
-) -> Result<Proven, BadSnapshot> {
+pub fn verify(meta: &SnapshotMeta, bytes: &[u8], trust: &TrustedRoster) -> Result<Proven, BadSnapshot> {
     let content = Content::from_canonical(bytes).map_err(|_| BadSnapshot::NotCanonical)?;
     let (trust, links) = follow_links(trust, &content.links)?;
-    let keys = HeadKeys::new(*trust.policy().origin(), trust.roster())
-        .map_err(|_| BadSnapshot::OtherJournal)?;
+    let keys = HeadKeys::new(*trust.policy().origin(), trust.roster()).map_err(|_| BadSnapshot::OtherJournal)?;
     let note = Note::parse(&content.head).map_err(|_| BadSnapshot::NotCanonical)?;
     let checkpoint = Checkpoint::parse(note.text()).map_err(|_| BadSnapshot::NotCanonical)?;
     if checkpoint.origin != keys.origin {
@@ -167,21 +156,12 @@ pub fn verify(
     if meta.last_log_id != Some(LogId::new(CommittedLeaderId::new(root.term, 0), root.index)) {
         return Err(BadSnapshot::OtherEntry);
     }
-    let roster = state
-        .authority
-        .governance
-        .as_ref()
-        .map(|governance| &governance.roster);
+    let roster = state.authority.governance.as_ref().map(|governance| &governance.roster);
     let membership = meta.last_membership.membership();
     if !roster.is_some_and(|roster| Seats::of(roster).equals(membership)) {
         return Err(BadSnapshot::OtherMembership);
     }
-    let head = CosignedHead {
-        size: checkpoint.size,
-        root: checkpoint.root,
-        time_ms: content.time_ms,
-        note,
-    };
+    let head = CosignedHead { size: checkpoint.size, root: checkpoint.root, time_ms: content.time_ms, note };
     Ok(Proven { state, head, links })
 }
 
@@ -194,13 +174,9 @@ fn follow_links(
     for link in links {
         let link = Receipt::parse(link.as_bytes()).map_err(|_| BadSnapshot::NotCanonical)?;
         let event = Event::from_canonical(&link.leaf).map_err(|_| BadSnapshot::BadChain)?;
-        let epoch = chain::roster_of(&event)
-            .ok_or(BadSnapshot::BadChain)?
-            .roster_epoch;
+        let epoch = chain::roster_of(&event).ok_or(BadSnapshot::BadChain)?.roster_epoch;
         if epoch > trust.roster().roster_epoch {
-            trust = trust
-                .follow(&link, RequiredSigners::Nodes)
-                .map_err(|_| BadSnapshot::BadChain)?;
+            trust = trust.follow(&link, RequiredSigners::Nodes).map_err(|_| BadSnapshot::BadChain)?;
             followed.push((epoch, link));
         }
     }
@@ -224,18 +200,12 @@ fn state_root(content: &Content, checkpoint: &Checkpoint) -> Option<StateRootV1>
 /// The id of a snapshot for openraft.
 #[must_use]
 pub fn id_of(log_id: Option<&LogId>) -> String {
-    log_id.map_or_else(
-        || String::from("none"),
-        |id| format!("{}-{}", id.leader_id.term, id.index),
-    )
+    log_id.map_or_else(|| String::from("none"), |id| format!("{}-{}", id.leader_id.term, id.index))
 }
 
 /// Cuts a snapshot into parts for the wire. The first part carries the header.
 pub(crate) fn parts(own_id: u64, vote: &Vote, snapshot: Snapshot) -> Vec<v1::SnapshotPart> {
-    let Snapshot {
-        meta,
-        snapshot: bytes,
-    } = snapshot;
+    let Snapshot { meta, snapshot: bytes } = snapshot;
     let mut membership = Vec::new();
     encode_membership(meta.last_membership.membership(), &mut membership);
     let header = v1::SnapshotHeader {
@@ -246,38 +216,19 @@ pub(crate) fn parts(own_id: u64, vote: &Vote, snapshot: Snapshot) -> Vec<v1::Sna
         membership,
         length: bytes.len() as u64,
     };
-    let first = v1::SnapshotPart {
-        header: Some(header),
-        data: Vec::new(),
-        done: false,
-    };
-    let data = bytes.chunks(PART_BYTES).map(|data| v1::SnapshotPart {
-        header: None,
-        data: data.to_vec(),
-        done: false,
-    });
-    let last = v1::SnapshotPart {
-        header: None,
-        data: Vec::new(),
-        done: true,
-    };
-    std::iter::once(first)
-        .chain(data)
-        .chain(std::iter::once(last))
-        .collect()
+    let first = v1::SnapshotPart { header: Some(header), data: Vec::new(), done: false };
+    let data = bytes.chunks(PART_BYTES).map(|data| v1::SnapshotPart { header: None, data: data.to_vec(), done: false });
+    let last = v1::SnapshotPart { header: None, data: Vec::new(), done: true };
+    std::iter::once(first).chain(data).chain(std::iter::once(last)).collect()
 }
 
 /// The description of a snapshot for openraft, from its header.
 pub(crate) fn meta_in(header: &v1::SnapshotHeader) -> Result<SnapshotMeta, wire::Malformed> {
-    let membership = decode_membership(&header.membership)
-        .map_err(|_| wire::Malformed("membership of a snapshot"))?;
+    let membership = decode_membership(&header.membership).map_err(|_| wire::Malformed("membership of a snapshot"))?;
     let last_log_id = header.last_log_id.map(wire::log_id_in);
     Ok(SnapshotMeta {
         last_log_id,
-        last_membership: StoredMembership::new(
-            header.membership_log_id.map(wire::log_id_in),
-            membership,
-        ),
+        last_membership: StoredMembership::new(header.membership_log_id.map(wire::log_id_in), membership),
         snapshot_id: id_of(last_log_id.as_ref()),
     })
 }
@@ -289,10 +240,7 @@ pub(crate) fn put(batch: &mut WriteBatch, meta: &SnapshotMeta, bytes: &[u8]) {
     encode_membership(meta.last_membership.membership(), &mut membership);
     let header = StoredHeader {
         last: meta.last_log_id.map(|id| (id.leader_id.term, id.index)),
-        membership_at: meta
-            .last_membership
-            .log_id()
-            .map(|id| (id.leader_id.term, id.index)),
+        membership_at: meta.last_membership.log_id().map(|id| (id.leader_id.term, id.index)),
         membership: membership.into(),
         length: bytes.len() as u64,
     };
@@ -348,10 +296,7 @@ fn stored_header<E: Engine>(engine: &E) -> Result<Option<StoredHeader>, StorageF
 }
 
 fn corrupt<E: Engine>(engine: &E, detail: &str) -> StorageFault {
-    engine.record_fault(StorageFault::Corrupt {
-        what: WHAT.into(),
-        detail: detail.into(),
-    })
+    engine.record_fault(StorageFault::Corrupt { what: WHAT.into(), detail: detail.into() })
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

@@ -29,13 +29,9 @@ impl Offload {
         let archive = Archive::with_folder(engine, folder);
         let moved = archive.moved()?;
         let is_unset = settings.is_none() && moved > 0;
-        let problem = is_unset.then(|| {
-            format!("the oldest {moved} leaves are in a folder, but `archive.folder` is not set")
-        });
-        let offload = Offload {
-            settings,
-            problem: watch::Sender::new(problem),
-        };
+        let problem =
+            is_unset.then(|| format!("the oldest {moved} leaves are in a folder, but `archive.folder` is not set"));
+        let offload = Offload { settings, problem: watch::Sender::new(problem) };
         Ok((offload, archive))
     }
 

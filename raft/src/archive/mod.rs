@@ -22,9 +22,7 @@ use redlatch_journal::tree::{self, Frontier, NodeIndex};
 use redlatch_link::exit;
 use redlatch_types::{Digest, merkle};
 
-use crate::engine::{
-    Engine, FORMAT_KEY, Family, FormatRecord, StorageFault, WriteBatch, framed, unframed,
-};
+use crate::engine::{Engine, FORMAT_KEY, Family, FormatRecord, StorageFault, WriteBatch, framed, unframed};
 use crate::planted::Bug;
 use crate::tile_folder::{TileFolder, TileFolderError};
 
@@ -71,10 +69,7 @@ impl<E: Engine> Archive<E> {
         let what = "number of moved leaves";
         let moved = unframed(what, &stored).and_then(|bytes| match <[u8; 8]>::try_from(bytes) {
             Ok(moved) => Ok(u64::from_be_bytes(moved)),
-            Err(_) => Err(StorageFault::Corrupt {
-                what: what.into(),
-                detail: "not 8 bytes".into(),
-            }),
+            Err(_) => Err(StorageFault::Corrupt { what: what.into(), detail: "not 8 bytes".into() }),
         });
         moved.map_err(|fault| self.engine.record_fault(fault))
     }
@@ -99,12 +94,7 @@ impl<E: Engine> Archive<E> {
     ///
     /// # Errors
     /// As [`Archive::leaf`].
-    pub fn leaves(
-        &self,
-        from: u64,
-        to: u64,
-        bytes_max: usize,
-    ) -> Result<Vec<Vec<u8>>, StorageFault> {
+    pub fn leaves(&self, from: u64, to: u64, bytes_max: usize) -> Result<Vec<Vec<u8>>, StorageFault> {
         let mut leaves = Vec::new();
         let mut next = from;
         let mut bytes = 0;
@@ -129,9 +119,7 @@ impl<E: Engine> Archive<E> {
     fn leaves_of_bundle(&self, from: u64, to: u64) -> Result<Vec<Vec<u8>>, StorageFault> {
         let first = from - from % TILE_WIDTH;
         let to = to.min(first.saturating_add(TILE_WIDTH));
-        let rows = self
-            .engine
-            .scan(Family::Leaves, &leaf_key(from), &leaf_key(to), SCAN_ROWS)?;
+        let rows = self.engine.scan(Family::Leaves, &leaf_key(from), &leaf_key(to), SCAN_ROWS)?;
         let rows = rows.into_iter().zip(from..);
         let consecutive = rows.take_while(|((key, _), position)| *key == leaf_key(*position));
         let leaves: Vec<_> = consecutive.map(|((_, leaf), _)| leaf).collect();
@@ -175,11 +163,7 @@ impl<E: Engine> Archive<E> {
         let Some(folder) = &self.folder else {
             return Err(unreadable(index, "`archive.folder` is not set"));
         };
-        let tile = Tile {
-            content,
-            index,
-            width: TILE_WIDTH,
-        };
+        let tile = Tile { content, index, width: TILE_WIDTH };
         read(folder, tile).map_err(|error| unreadable(index, &exit::chain(&error)))
     }
 
@@ -194,17 +178,11 @@ impl<E: Engine> Archive<E> {
         for hash in hashes {
             frontier.append(hash, &mut nodes);
         }
-        let root = NodeIndex {
-            level: BUNDLE_LEVEL,
-            index,
-        };
+        let root = NodeIndex { level: BUNDLE_LEVEL, index };
         if self.stored_node(&root)? == Some(frontier.root()) {
             return Ok(nodes);
         }
-        Err(unreadable(
-            index,
-            "a file has other leaves than this journal",
-        ))
+        Err(unreadable(index, "a file has other leaves than this journal"))
     }
 
     /// The leaf position that the index has under `key`.
@@ -220,12 +198,7 @@ impl<E: Engine> Archive<E> {
     ///
     /// # Errors
     /// Any fault of the store.
-    pub fn find_between(
-        &self,
-        from: &[u8],
-        to: &[u8],
-        limit: usize,
-    ) -> Result<Vec<u64>, StorageFault> {
+    pub fn find_between(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<u64>, StorageFault> {
         let rows = self.engine.scan(Family::Index, from, to, limit)?;
         rows.into_iter().map(|(_, it)| self.position(it)).collect()
     }
@@ -266,8 +239,7 @@ impl<E: Engine> Archive<E> {
     /// Any fault of the store.
     pub fn inclusion(&self, size: u64, position: u64) -> Result<Option<Vec<Digest>>, StorageFault> {
         let mut fault = None;
-        let mut proof =
-            tree::inclusion_proof(size, position, &mut |node| self.node(node, &mut fault));
+        let mut proof = tree::inclusion_proof(size, position, &mut |node| self.node(node, &mut fault));
         if Bug::ProofReversed.planted() {
             proof.iter_mut().for_each(|hashes| hashes.reverse());
         }
@@ -295,10 +267,7 @@ impl<E: Engine> Archive<E> {
         if stored.is_some() || height == 0 || bundle >= self.moved()? / TILE_WIDTH {
             return Ok(stored);
         }
-        let in_bundle = NodeIndex {
-            level: node.level,
-            index: node.index - (bundle << height),
-        };
+        let in_bundle = NodeIndex { level: node.level, index: node.index - (bundle << height) };
         let mut nodes = self.bundle_nodes(bundle)?.into_iter();
         Ok(nodes.find_map(|(at, hash)| (at == in_bundle).then_some(hash)))
     }
@@ -317,10 +286,7 @@ impl<E: Engine> Archive<E> {
 }
 
 fn unreadable(bundle: u64, detail: &str) -> StorageFault {
-    StorageFault::Archive {
-        first: bundle.saturating_mul(TILE_WIDTH),
-        detail: detail.to_owned(),
-    }
+    StorageFault::Archive { first: bundle.saturating_mul(TILE_WIDTH), detail: detail.to_owned() }
 }
 
 /// Root of the first `size` leaves, computed from the complete subtrees (RFC 6962 §2.1).
@@ -331,10 +297,7 @@ fn root_at(size: u64, fetch: &mut dyn FnMut(NodeIndex) -> Option<Digest>) -> Opt
     while rest > 0 {
         let level = rest.trailing_zeros();
         rest &= rest - 1;
-        let node = NodeIndex {
-            level: u8::try_from(level).ok()?,
-            index: rest >> level,
-        };
+        let node = NodeIndex { level: u8::try_from(level).ok()?, index: rest >> level };
         let peak = fetch(node)?;
         root = Some(match root {
             None => peak,
@@ -418,10 +381,7 @@ mod tests {
         for leaf in 0..70_u8 {
             let mut out = Vec::new();
             frontier.append(merkle::leaf_hash(&[leaf]), &mut out);
-            nodes.extend(
-                out.into_iter()
-                    .map(|(node, digest)| (node_key(&node), digest)),
-            );
+            nodes.extend(out.into_iter().map(|(node, digest)| (node_key(&node), digest)));
             roots.push(frontier.root());
         }
         for (size, root) in (0..).zip(&roots) {

@@ -120,21 +120,13 @@ pub(crate) fn put_pending(batch: &mut WriteBatch, step: &RosterStep, before: &Ro
     let mut value = step.position.to_be_bytes().to_vec();
     value.extend_from_slice(&step.size.to_be_bytes());
     value.extend_from_slice(&before.to_canonical());
-    batch.put(
-        Family::Meta,
-        key(PENDING_PREFIX, step.epoch),
-        framed(&value),
-    );
+    batch.put(Family::Meta, key(PENDING_PREFIX, step.epoch), framed(&value));
 }
 
 /// Stores the proof of a step, which is then no longer pending.
 pub(crate) fn put_link(batch: &mut WriteBatch, epoch: RosterEpoch, link: &Receipt) {
     let value = link.to_string();
-    batch.put(
-        Family::Meta,
-        key(LINK_PREFIX, epoch),
-        framed(value.as_bytes()),
-    );
+    batch.put(Family::Meta, key(LINK_PREFIX, epoch), framed(value.as_bytes()));
     batch.delete(Family::Meta, key(PENDING_PREFIX, epoch));
 }
 
@@ -142,10 +134,7 @@ pub(crate) fn put_link(batch: &mut WriteBatch, epoch: RosterEpoch, link: &Receip
 ///
 /// # Errors
 /// Any fault of the store. `Corrupt` if a record is damaged.
-pub(crate) fn pending<E: Engine>(
-    engine: &E,
-    origin: Origin,
-) -> Result<Vec<RosterStep>, StorageFault> {
+pub(crate) fn pending<E: Engine>(engine: &E, origin: Origin) -> Result<Vec<RosterStep>, StorageFault> {
     let rows = engine.scan(Family::Meta, PENDING_PREFIX, PENDING_END, LINKS_MAX)?;
     let read = |(key, value): &(Vec<u8>, Vec<u8>)| {
         let what = "pending roster step";
@@ -180,18 +169,13 @@ pub(crate) fn links<E: Engine>(engine: &E) -> Result<Vec<Receipt>, StorageFault>
 ///
 /// # Errors
 /// As [`links`].
-pub(crate) fn links_from<E: Engine>(
-    engine: &E,
-    first: RosterEpoch,
-) -> Result<Vec<Receipt>, StorageFault> {
+pub(crate) fn links_from<E: Engine>(engine: &E, first: RosterEpoch) -> Result<Vec<Receipt>, StorageFault> {
     let rows = engine.scan(Family::Meta, LINK_PREFIX, LINK_END, LINKS_MAX)?;
     let mut links = Vec::with_capacity(rows.len());
     let mut next = RosterEpoch(2);
     for (key, value) in &rows {
         let what = "roster link";
-        let epoch = key
-            .strip_prefix(LINK_PREFIX)
-            .and_then(|it| it.try_into().ok());
+        let epoch = key.strip_prefix(LINK_PREFIX).and_then(|it| it.try_into().ok());
         let epoch = epoch.map(|it| RosterEpoch(u64::from_be_bytes(it)));
         let link = unframed(what, value)
             .and_then(|bytes| Receipt::parse(bytes).map_err(|_| malformed(what)))
@@ -211,8 +195,5 @@ fn begins_history(link: &Receipt) -> bool {
 }
 
 fn malformed(what: &str) -> StorageFault {
-    StorageFault::Corrupt {
-        what: what.into(),
-        detail: "the record does not have the expected form".into(),
-    }
+    StorageFault::Corrupt { what: what.into(), detail: "the record does not have the expected form".into() }
 }

@@ -29,9 +29,7 @@ use witnessed::Witnessed;
 
 pub use redlatch_model::settings::NodeSigningKeys;
 
-pub use crate::heads::{
-    BadHead, CosignedHead, Fork, HeadCollector, HeadKeys, OwnTree, RosterStep, SignedHead,
-};
+pub use crate::heads::{BadHead, CosignedHead, Fork, HeadCollector, HeadKeys, OwnTree, RosterStep, SignedHead};
 
 mod witnessed;
 
@@ -226,11 +224,7 @@ impl<E: Engine> Cosigner<E> {
     /// its record. The caller writes the record in the entry's batch and then calls
     /// [`Cosigner::announce`], which makes the head public. A node without a vote signs nothing,
     /// and forgets the head that it withheld.
-    pub fn try_sign(
-        &self,
-        unsigned: UnsignedHead,
-        has_vote: bool,
-    ) -> Option<(SignedHead, Vec<u8>)> {
+    pub fn try_sign(&self, unsigned: UnsignedHead, has_vote: bool) -> Option<(SignedHead, Vec<u8>)> {
         let mut inner = self.lock();
         if !has_vote {
             inner.withheld = None;
@@ -239,9 +233,8 @@ impl<E: Engine> Cosigner<E> {
         if inner.fork.is_some() || !self.contains_last_signed(&mut inner, &unsigned) {
             return None;
         }
-        let on_hold = inner.hold != CosignHold::None
-            && unsigned.kind == HeadKind::Positive
-            && !Bug::CosignedUnderRed.planted();
+        let on_hold =
+            inner.hold != CosignHold::None && unsigned.kind == HeadKind::Positive && !Bug::CosignedUnderRed.planted();
         if unsigned.kind != HeadKind::Stop && (on_hold || inner.withheld.is_some()) {
             inner.withheld = Some(unsigned);
             return None;
@@ -270,15 +263,8 @@ impl<E: Engine> Cosigner<E> {
             }
             Some(found) => {
                 tracing::error!(size, signed = %root, %found, "this node has signed another journal before");
-                if let Ok(head) = self.create_head(&UnsignedHead {
-                    size,
-                    root: found,
-                    ..*unsigned
-                }) {
-                    inner.fork = Some(Box::new(Fork {
-                        expected: root,
-                        found: Box::new(head),
-                    }));
+                if let Ok(head) = self.create_head(&UnsignedHead { size, root: found, ..*unsigned }) {
+                    inner.fork = Some(Box::new(Fork { expected: root, found: Box::new(head) }));
                 }
                 false
             }
@@ -287,10 +273,7 @@ impl<E: Engine> Cosigner<E> {
 
     fn sign(&self, inner: &mut Inner, unsigned: &UnsignedHead) -> Option<(SignedHead, Vec<u8>)> {
         // Heads are never signed backwards. Signing the same head again gives the same signature.
-        if inner
-            .last_signed
-            .is_some_and(|(size, _)| unsigned.size < size)
-        {
+        if inner.last_signed.is_some_and(|(size, _)| unsigned.size < size) {
             return None;
         }
         let head = self.create_head(unsigned).ok()?;
@@ -300,20 +283,11 @@ impl<E: Engine> Cosigner<E> {
 
     /// Signs with the log key and with the cosigner key.
     fn create_head(&self, unsigned: &UnsignedHead) -> Result<SignedHead, SignatureError> {
-        let text = Checkpoint {
-            origin: self.origin,
-            size: unsigned.size,
-            root: unsigned.root,
-        }
-        .to_string();
+        let text = Checkpoint { origin: self.origin, size: unsigned.size, root: unsigned.root }.to_string();
         let time_ms = unsigned.cosignature_time_ms();
         let log_signature = SignatureLine::by_log(self.origin.log_name(), &self.keys.log, &text);
-        let cosignature = SignatureLine::by_cosigner(
-            self.cosigner_name.clone(),
-            &self.keys.cosigner,
-            &text,
-            time_ms / 1_000,
-        )?;
+        let cosignature =
+            SignatureLine::by_cosigner(self.cosigner_name.clone(), &self.keys.cosigner, &text, time_ms / 1_000)?;
         Ok(SignedHead {
             node: self.own_id,
             size: unsigned.size,
@@ -365,9 +339,7 @@ impl<E: Engine> Cosigner<E> {
     pub(crate) async fn head_awaited(&self) {
         let mut demand = self.watch_head_demand();
         // The sender lives as long as this cosigner, so this cannot fail.
-        let _ = demand
-            .wait_for(|demand| *demand > *self.cosigned.borrow())
-            .await;
+        let _ = demand.wait_for(|demand| *demand > *self.cosigned.borrow()).await;
     }
 
     /// Takes heads of peers. Heads with invalid signatures are ignored.
@@ -469,12 +441,7 @@ impl<E: Engine> Cosigner<E> {
     /// smaller, only the last one.
     pub fn recent(&self, size: u64) -> Vec<SignedHead> {
         let inner = self.lock();
-        let heads: Vec<_> = inner
-            .recent
-            .iter()
-            .filter(|head| head.size >= size)
-            .cloned()
-            .collect();
+        let heads: Vec<_> = inner.recent.iter().filter(|head| head.size >= size).cloned().collect();
         match (heads.is_empty(), inner.recent.back()) {
             (true, Some(last)) => vec![last.clone()],
             _ => heads,
@@ -538,11 +505,7 @@ impl<E: Engine> Cosigner<E> {
     ///
     /// # Errors
     /// Any fault of the store.
-    pub fn receipt(
-        &self,
-        position: u64,
-        required_signers: RequiredSigners,
-    ) -> Result<Option<Receipt>, StorageFault> {
+    pub fn receipt(&self, position: u64, required_signers: RequiredSigners) -> Result<Option<Receipt>, StorageFault> {
         let head = match required_signers {
             RequiredSigners::Nodes => self.cosigned(),
             RequiredSigners::Quorum => self.witnessed(),
@@ -553,31 +516,19 @@ impl<E: Engine> Cosigner<E> {
         }
     }
 
-    fn receipt_under(
-        &self,
-        position: u64,
-        head: &CosignedHead,
-    ) -> Result<Option<Receipt>, StorageFault> {
+    fn receipt_under(&self, position: u64, head: &CosignedHead) -> Result<Option<Receipt>, StorageFault> {
         let leaf = self.archive.leaf(position)?;
         let hashes = self.archive.inclusion(head.size, position)?;
         Ok(match (leaf, hashes) {
-            (Some(leaf), Some(hashes)) => Some(Receipt {
-                leaf,
-                proof: TlogProof {
-                    index: position,
-                    hashes,
-                    head: head.note.clone(),
-                },
-            }),
+            (Some(leaf), Some(hashes)) => {
+                Some(Receipt { leaf, proof: TlogProof { index: position, hashes, head: head.note.clone() } })
+            }
             _ => None,
         })
     }
 
     fn written_tree(&self, inner: &Inner) -> WrittenTree<'_, E> {
-        WrittenTree {
-            archive: &self.archive,
-            size: inner.written,
-        }
+        WrittenTree { archive: &self.archive, size: inner.written }
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
@@ -602,10 +553,7 @@ fn encode_last(size: u64, root: &Digest) -> Vec<u8> {
 fn decode_last(stored: &[u8]) -> Result<(u64, Digest), StorageFault> {
     let what = "last cosigned head";
     let bytes = unframed(what, stored)?;
-    let corrupt = || StorageFault::Corrupt {
-        what: what.into(),
-        detail: "not 40 bytes".into(),
-    };
+    let corrupt = || StorageFault::Corrupt { what: what.into(), detail: "not 40 bytes".into() };
     let (size, root) = bytes.split_first_chunk::<8>().ok_or_else(corrupt)?;
     let root = root.try_into().map_err(|_| corrupt())?;
     Ok((u64::from_be_bytes(*size), Digest(root)))

@@ -132,12 +132,7 @@ impl HeadKeys {
     /// The text that nodes sign.
     #[must_use]
     pub fn text(&self, size: u64, root: &Digest) -> String {
-        Checkpoint {
-            origin: self.origin,
-            size,
-            root: *root,
-        }
-        .to_string()
+        Checkpoint { origin: self.origin, size, root: *root }.to_string()
     }
 
     /// Verifies both signatures of a head.
@@ -151,11 +146,7 @@ impl HeadKeys {
         let observed = cosigner.verify(&text, &head.cosignature);
         let time_s = head.time_ms / 1_000;
         match (signed, observed) {
-            (Ok(Statement::Signed), Ok(Statement::Observed { time_s: signed_s }))
-                if signed_s == time_s =>
-            {
-                Ok(())
-            }
+            (Ok(Statement::Signed), Ok(Statement::Observed { time_s: signed_s })) if signed_s == time_s => Ok(()),
             _ => Err(BadHead::Signature),
         }
     }
@@ -187,17 +178,9 @@ impl HeadKeys {
             if let (Some(_), Some((_, Statement::Observed { time_s }))) = (&signed, &observed) {
                 signed_at.get_or_insert(*time_s);
             }
-            lines.extend(
-                [signed, observed]
-                    .into_iter()
-                    .flatten()
-                    .map(|(line, _)| line),
-            );
+            lines.extend([signed, observed].into_iter().flatten().map(|(line, _)| line));
         }
-        let witnesses = self
-            .witnesses
-            .iter()
-            .filter_map(|key| valid_line(note, key));
+        let witnesses = self.witnesses.iter().filter_map(|key| valid_line(note, key));
         let node_lines = lines.len();
         lines.extend(witnesses.map(|(line, _)| line));
         if voters < self.majority() || lines.len() - node_lines < WITNESS_THRESHOLD_MIN {
@@ -256,9 +239,7 @@ impl HeadKeys {
     fn assemble(&self, signers: &BTreeMap<u64, SignedHead>) -> Option<CosignedHead> {
         let counted = || {
             let signed = signers.iter();
-            signed
-                .filter(|(node, _)| self.voters.contains(node))
-                .map(|(_, head)| head)
+            signed.filter(|(node, _)| self.voters.contains(node)).map(|(_, head)| head)
         };
         if counted().count() < self.majority() && !Bug::OneCosigner.planted() {
             return None;
@@ -268,12 +249,7 @@ impl HeadKeys {
         let logs = counted().map(|head| &head.log_signature);
         let cosignatures = counted().map(|head| &head.cosignature);
         let note = note_with_lines(&text, logs.chain(cosignatures).collect())?;
-        Some(CosignedHead {
-            size: first.size,
-            root: first.root,
-            time_ms: first.time_ms,
-            note,
-        })
+        Some(CosignedHead { size: first.size, root: first.root, time_ms: first.time_ms, note })
     }
 }
 
@@ -435,11 +411,7 @@ impl HeadCollector {
 
     /// Starts with a head that is already proven, because it came with a snapshot.
     pub fn start_from(&mut self, head: CosignedHead) {
-        if self
-            .cosigned
-            .as_ref()
-            .is_none_or(|known| known.size < head.size)
-        {
+        if self.cosigned.as_ref().is_none_or(|known| known.size < head.size) {
             self.cosigned = Some(head);
         }
     }
@@ -449,12 +421,7 @@ impl HeadCollector {
     /// this node and the peer have signed, if the two are a majority. A head that contradicts this
     /// node's tree is always checked, because it may prove a second history.
     #[must_use]
-    pub fn useful_heads(
-        &self,
-        mut heads: Vec<SignedHead>,
-        own_id: u64,
-        tree: &impl OwnTree,
-    ) -> Vec<SignedHead> {
+    pub fn useful_heads(&self, mut heads: Vec<SignedHead>, own_id: u64, tree: &impl OwnTree) -> Vec<SignedHead> {
         heads.retain(|head| !self.has_head(head));
         let is_signed_here = |head: &SignedHead| {
             let signers = self.heads.get(&head.size).and_then(|it| it.get(&head.root));
@@ -466,9 +433,7 @@ impl HeadCollector {
         let cosigned = self.cosigned.as_ref().map(|head| head.size);
         let lowest_useful = newest.max(cosigned).unwrap_or(0);
         heads.retain(|head| {
-            head.size >= lowest_useful
-                || self.is_needed(head.size)
-                || self.own_root(head.size, tree) != Some(head.root)
+            head.size >= lowest_useful || self.is_needed(head.size) || self.own_root(head.size, tree) != Some(head.root)
         });
         heads
     }
@@ -487,19 +452,13 @@ impl HeadCollector {
     pub fn record(&mut self, head: SignedHead, tree: &impl OwnTree) -> Result<(), Box<Fork>> {
         let own_root = self.own_root(head.size, tree);
         check_root(own_root, &head)?;
-        let below = self
-            .cosigned
-            .as_ref()
-            .is_some_and(|known| head.size < known.size);
+        let below = self.cosigned.as_ref().is_some_and(|known| head.size < known.size);
         if below && !self.is_needed(head.size) {
             return Ok(());
         }
         let roots = self.heads.entry(head.size).or_default();
         if let Some((expected, _)) = roots.iter().find(|(root, _)| **root != head.root) {
-            return Err(Box::new(Fork {
-                expected: *expected,
-                found: Box::new(head),
-            }));
+            return Err(Box::new(Fork { expected: *expected, found: Box::new(head) }));
         }
         let (node, size) = (head.node, head.size);
         roots.entry(head.root).or_default().insert(node, head);
@@ -606,10 +565,7 @@ impl HeadCollector {
 fn check_root(own_root: Option<Digest>, head: &SignedHead) -> Result<(), Box<Fork>> {
     match own_root.filter(|own_root| *own_root != head.root) {
         None => Ok(()),
-        Some(expected) => Err(Box::new(Fork {
-            expected,
-            found: Box::new(head.clone()),
-        })),
+        Some(expected) => Err(Box::new(Fork { expected, found: Box::new(head.clone()) })),
     }
 }
 

@@ -10,11 +10,7 @@ use redlatch_types::sign::SigningKey;
 use super::*;
 
 fn origin() -> Origin {
-    Origin {
-        stage: Stage::Development,
-        organism: OrganismId(Digest::of(b"o")),
-        history: 0,
-    }
+    Origin { stage: Stage::Development, organism: OrganismId(Digest::of(b"o")), history: 0 }
 }
 
 fn log_key(node: u64) -> SigningKey {
@@ -44,8 +40,7 @@ fn keys() -> HeadKeys {
         let log = log_key(node).public_key();
         let cosigner = cosigner_key(node).public_key();
         let log = VerifierKey::new(origin().log_name(), Algorithm::Ed25519, log).expect("a key");
-        let cosigner =
-            VerifierKey::new(cosigner_name(node), Algorithm::Cosignature, cosigner).expect("a key");
+        let cosigner = VerifierKey::new(cosigner_name(node), Algorithm::Cosignature, cosigner).expect("a key");
         (node, (log, cosigner))
     };
     HeadKeys {
@@ -57,10 +52,7 @@ fn keys() -> HeadKeys {
 }
 
 fn keys_of(voters: &[u64]) -> HeadKeys {
-    HeadKeys {
-        voters: voters.iter().copied().collect(),
-        ..keys()
-    }
+    HeadKeys { voters: voters.iter().copied().collect(), ..keys() }
 }
 
 fn head(node: u64, size: u64, root: Digest) -> SignedHead {
@@ -106,38 +98,14 @@ fn a_head_needs_both_signatures_of_a_voter() {
     let keys = keys();
     let good = head(2, 5, root(5));
     assert_eq!(keys.verify(&good), Ok(()));
-    assert_eq!(
-        keys.verify(&SignedHead {
-            node: 9,
-            ..good.clone()
-        }),
-        Err(BadHead::NotANode)
-    );
+    assert_eq!(keys.verify(&SignedHead { node: 9, ..good.clone() }), Err(BadHead::NotANode));
     for bad in [
-        SignedHead {
-            node: 3,
-            ..good.clone()
-        },
-        SignedHead {
-            size: 6,
-            ..good.clone()
-        },
-        SignedHead {
-            root: root(6),
-            ..good.clone()
-        },
-        SignedHead {
-            time_ms: 99_000,
-            ..good.clone()
-        },
-        SignedHead {
-            log_signature: head(3, 5, root(5)).log_signature,
-            ..good.clone()
-        },
-        SignedHead {
-            cosignature: head(3, 5, root(5)).cosignature,
-            ..good.clone()
-        },
+        SignedHead { node: 3, ..good.clone() },
+        SignedHead { size: 6, ..good.clone() },
+        SignedHead { root: root(6), ..good.clone() },
+        SignedHead { time_ms: 99_000, ..good.clone() },
+        SignedHead { log_signature: head(3, 5, root(5)).log_signature, ..good.clone() },
+        SignedHead { cosignature: head(3, 5, root(5)).cosignature, ..good.clone() },
     ] {
         assert_eq!(keys.verify(&bad), Err(BadHead::Signature), "{bad:?}");
     }
@@ -146,20 +114,10 @@ fn a_head_needs_both_signatures_of_a_voter() {
 #[test]
 fn a_head_needs_signatures_of_different_voters() {
     let (mut collector, tree) = (collector(), InventedTree(5));
-    collector
-        .record(head(1, 5, root(5)), &tree)
-        .expect("the head must not contradict another");
-    collector
-        .record(head(1, 5, root(5)), &tree)
-        .expect("the head must not contradict another");
-    assert_eq!(
-        collector.find_majorities(&tree),
-        Ok(false),
-        "two heads of one node must count once"
-    );
-    collector
-        .record(head(3, 5, root(5)), &tree)
-        .expect("the head must not contradict another");
+    collector.record(head(1, 5, root(5)), &tree).expect("the head must not contradict another");
+    collector.record(head(1, 5, root(5)), &tree).expect("the head must not contradict another");
+    assert_eq!(collector.find_majorities(&tree), Ok(false), "two heads of one node must count once");
+    collector.record(head(3, 5, root(5)), &tree).expect("the head must not contradict another");
     assert_eq!(collector.find_majorities(&tree), Ok(true));
     let cosigned = collector.cosigned().expect("a majority has signed");
     assert_eq!((cosigned.size, cosigned.root), (5, root(5)));
@@ -170,9 +128,7 @@ fn a_head_needs_signatures_of_different_voters() {
 fn heads_ahead_of_the_tree_wait_for_it() {
     let mut collector = collector();
     for node in [2, 3] {
-        collector
-            .record(head(node, 9, root(9)), &InventedTree(5))
-            .expect("the head must not contradict another");
+        collector.record(head(node, 9, root(9)), &InventedTree(5)).expect("the head must not contradict another");
     }
     assert_eq!(collector.find_majorities(&InventedTree(5)), Ok(false));
     assert_eq!(collector.find_majorities(&InventedTree(9)), Ok(true));
@@ -181,29 +137,15 @@ fn heads_ahead_of_the_tree_wait_for_it() {
 #[test]
 fn detects_two_histories_in_any_order() {
     // Compared with the own tree, at once and later.
-    assert!(
-        collector()
-            .record(head(2, 5, root(50)), &InventedTree(5))
-            .is_err()
-    );
+    assert!(collector().record(head(2, 5, root(50)), &InventedTree(5)).is_err());
     let mut later = collector();
-    later
-        .record(head(2, 5, root(50)), &InventedTree(3))
-        .expect("the own tree does not reach this head yet");
-    let fork = later
-        .find_majorities(&InventedTree(5))
-        .expect_err("the own tree must contradict the head now");
+    later.record(head(2, 5, root(50)), &InventedTree(3)).expect("the own tree does not reach this head yet");
+    let fork = later.find_majorities(&InventedTree(5)).expect_err("the own tree must contradict the head now");
     assert_eq!((fork.expected, fork.found.root), (root(5), root(50)));
     // Two peers contradict each other beyond the own tree.
     let mut ahead = collector();
-    ahead
-        .record(head(2, 9, root(9)), &InventedTree(3))
-        .expect("the first");
-    assert!(
-        ahead
-            .record(head(3, 9, root(90)), &InventedTree(3))
-            .is_err()
-    );
+    ahead.record(head(2, 9, root(9)), &InventedTree(3)).expect("the first");
+    assert!(ahead.record(head(3, 9, root(90)), &InventedTree(3)).is_err());
 }
 
 #[test]
@@ -211,56 +153,31 @@ fn keeps_a_requested_head_below_a_higher_one() {
     let (mut collector, tree) = (collector(), InventedTree(9));
     collector.keep_collecting(5);
     for node in [1, 2] {
-        collector
-            .record(head(node, 9, root(9)), &tree)
-            .expect("the head must not contradict another");
+        collector.record(head(node, 9, root(9)), &tree).expect("the head must not contradict another");
     }
     assert_eq!(collector.find_majorities(&tree), Ok(true));
     for node in [1, 2] {
-        collector
-            .record(head(node, 5, root(5)), &tree)
-            .expect("the head must not contradict another");
-        collector
-            .record(head(node, 6, root(6)), &tree)
-            .expect("the head must not contradict another");
+        collector.record(head(node, 5, root(5)), &tree).expect("the head must not contradict another");
+        collector.record(head(node, 6, root(6)), &tree).expect("the head must not contradict another");
     }
-    assert_eq!(
-        collector.find_majorities(&tree),
-        Ok(false),
-        "a lower head must not replace a higher one"
-    );
-    assert_eq!(
-        collector.cosigned_at(5, &tree).map(|head| head.root),
-        Some(root(5))
-    );
-    assert_eq!(
-        collector.cosigned_at(6, &tree),
-        None,
-        "only the requested lower head is kept"
-    );
+    assert_eq!(collector.find_majorities(&tree), Ok(false), "a lower head must not replace a higher one");
+    assert_eq!(collector.cosigned_at(5, &tree).map(|head| head.root), Some(root(5)));
+    assert_eq!(collector.cosigned_at(6, &tree), None, "only the requested lower head is kept");
 }
 
 #[test]
 fn bounds_the_heads_of_one_node_beyond_the_own_tree() {
     let mut collector = collector();
     for size in 10..10 + 3 * AHEAD_PER_NODE_MAX as u64 {
-        collector
-            .record(head(2, size, root(size)), &InventedTree(5))
-            .expect("the head must not contradict another");
+        collector.record(head(2, size, root(size)), &InventedTree(5)).expect("the head must not contradict another");
     }
-    let kept = collector
-        .heads
-        .values()
-        .flat_map(BTreeMap::values)
-        .filter(|signers| signers.contains_key(&2));
+    let kept = collector.heads.values().flat_map(BTreeMap::values).filter(|signers| signers.contains_key(&2));
     assert_eq!(kept.count(), AHEAD_PER_NODE_MAX);
 }
 
 fn record_heads(collector: &mut HeadCollector, size: u64, nodes: &[u64], tree: &InventedTree) {
     for node in nodes {
-        collector
-            .record(head(*node, size, root(size)), tree)
-            .expect("the head must not contradict another");
+        collector.record(head(*node, size, root(size)), tree).expect("the head must not contradict another");
     }
 }
 
@@ -268,18 +185,10 @@ fn record_heads(collector: &mut HeadCollector, size: u64, nodes: &[u64], tree: &
 fn counts_a_learner_once_the_roster_makes_it_a_voter() {
     let (mut collector, tree) = (collector(), InventedTree(5));
     record_heads(&mut collector, 5, &[1, 4], &tree);
-    assert_eq!(
-        collector.find_majorities(&tree),
-        Ok(false),
-        "the signature of a learner must not count"
-    );
+    assert_eq!(collector.find_majorities(&tree), Ok(false), "the signature of a learner must not count");
     collector.follow(keys_of(&[1, 4]));
     assert_eq!(collector.find_majorities(&tree), Ok(true));
-    let note = collector
-        .cosigned()
-        .expect("a majority has signed")
-        .note
-        .clone();
+    let note = collector.cosigned().expect("a majority has signed").note.clone();
     assert_eq!(keys_of(&[1, 4]).cosigners(&note), 2);
 }
 
@@ -302,11 +211,7 @@ fn drops_a_head_without_a_majority_of_the_new_roster() {
     collector.follow(keys_of(&[1, 2, 3, 4]));
     assert_eq!(collector.cosigned(), None, "two of four are no majority");
     record_heads(&mut collector, 5, &[3], &tree);
-    assert_eq!(
-        collector.find_majorities(&tree),
-        Ok(true),
-        "three of four are a majority"
-    );
+    assert_eq!(collector.find_majorities(&tree), Ok(true), "three of four are a majority");
     // A removed node is in no note, because a policy of the new roster does not know its log key.
     collector.follow(keys_of(&[2, 3]));
     record_heads(&mut collector, 6, &[1, 2, 3], &tree);
@@ -320,22 +225,10 @@ fn drops_a_head_without_a_majority_of_the_new_roster() {
 fn a_majority_of_the_previous_roster_proves_the_next_one() {
     let (mut collector, tree) = (collector(), InventedTree(9));
     collector.follow(keys_of(&[2, 3, 4]));
-    collector.expect_step(RosterStep {
-        epoch: RosterEpoch(2),
-        position: 5,
-        size: 7,
-        before: keys_of(&[1, 2, 3, 4]),
-    });
+    collector.expect_step(RosterStep { epoch: RosterEpoch(2), position: 5, size: 7, before: keys_of(&[1, 2, 3, 4]) });
     record_heads(&mut collector, 7, &[2, 3], &tree);
-    assert_eq!(
-        collector.find_majorities(&tree),
-        Ok(true),
-        "two of three are a majority"
-    );
-    assert!(
-        collector.proven_steps(&tree).is_empty(),
-        "two of the four previous voters are no majority"
-    );
+    assert_eq!(collector.find_majorities(&tree), Ok(true), "two of three are a majority");
+    assert!(collector.proven_steps(&tree).is_empty(), "two of the four previous voters are no majority");
     // A head below the leaf proves nothing. The head of the entry is kept until the last node signs
     // it.
     record_heads(&mut collector, 6, &[1, 2, 3, 4], &tree);
@@ -371,11 +264,7 @@ fn adds_signatures_to_a_head_that_has_a_majority() {
     assert_eq!(collector.find_majorities(&tree), Ok(true));
     assert_eq!(collector.find_majorities(&tree), Ok(false));
     record_heads(&mut collector, 5, &[3], &tree);
-    assert_eq!(
-        collector.find_majorities(&tree),
-        Ok(true),
-        "a new signature must update the head"
-    );
+    assert_eq!(collector.find_majorities(&tree), Ok(true), "a new signature must update the head");
     let note = &collector.cosigned().expect("a majority has signed").note;
     assert_eq!(keys().cosigners(note), 3);
 }
@@ -395,11 +284,7 @@ fn a_witnessed_head_needs_a_majority_and_three_different_witnesses() {
         }
         note
     };
-    let too_few = [
-        note_by(&[1], &[1, 2, 3, 4]),
-        note_by(&[1, 2, 3], &[1, 2]),
-        note_by(&[1, 2, 3], &[1, 1, 1, 2]),
-    ];
+    let too_few = [note_by(&[1], &[1, 2, 3, 4]), note_by(&[1, 2, 3], &[1, 2]), note_by(&[1, 2, 3], &[1, 1, 1, 2])];
     for note in too_few {
         assert_eq!(keys().witnessed(&note), Err(BadHead::Signature));
     }
@@ -409,9 +294,7 @@ fn a_witnessed_head_needs_a_majority_and_three_different_witnesses() {
     let mut invalid_line = good.signatures()[1].clone();
     invalid_line.signature[8] ^= 1;
     with_invalid_line.add(invalid_line).expect("room");
-    let verified = keys()
-        .witnessed(&with_invalid_line)
-        .expect("the valid lines must suffice");
+    let verified = keys().witnessed(&with_invalid_line).expect("the valid lines must suffice");
     assert_eq!((verified.size, verified.time_ms), (5, 7_000));
     let lines = |note: &Note| {
         let all = note.signatures().iter().map(ToString::to_string);
@@ -444,21 +327,13 @@ impl OwnTree for CountingTree {
 
 /// An unsigned head. The collector does not verify signatures.
 fn unsigned_head(node: u64, size: u64) -> SignedHead {
-    SignedHead {
-        node,
-        size,
-        root: root(size),
-        ..head(1, 1, root(1))
-    }
+    SignedHead { node, size, root: root(size), ..head(1, 1, root(1)) }
 }
 
 #[test]
 fn reads_each_root_of_the_own_tree_once_while_no_majority_signs() {
     let mut collector = collector();
-    let mut tree = CountingTree {
-        size: 0,
-        reads: Cell::new(0),
-    };
+    let mut tree = CountingTree { size: 0, reads: Cell::new(0) };
     for size in 1..=50 {
         tree.size = size;
         let recorded = collector.record(unsigned_head(1, size), &tree);
@@ -475,11 +350,7 @@ fn bounds_the_heads_without_a_majority() {
     let count = SIZES_MAX as u64 + 10;
     collector.keep_collecting(1);
     for size in 1..=count {
-        let head = SignedHead {
-            size,
-            root: root(size),
-            ..template.clone()
-        };
+        let head = SignedHead { size, root: root(size), ..template.clone() };
         let recorded = collector.record(head, &InventedTree(count));
         recorded.expect("the head must not contradict another");
     }
@@ -498,11 +369,7 @@ fn below_a_majority_checks_only_heads_that_are_needed_or_contradict_the_tree() {
         recorded.expect("no fork");
     }
     assert!(collector.find_majorities(&tree).expect("no fork"));
-    let useful = [
-        head(3, 4, root(4)),
-        head(3, 5, root(6)),
-        head(3, 8, root(8)),
-    ];
+    let useful = [head(3, 4, root(4)), head(3, 5, root(6)), head(3, 8, root(8))];
     let mut received = vec![head(3, 3, root(3)), head(3, 6, root(6))];
     received.extend(useful.clone());
     assert_eq!(collector.useful_heads(received, 1, &tree), useful);

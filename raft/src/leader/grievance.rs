@@ -145,12 +145,7 @@ impl LeaderWatchdog {
     }
 
     /// Records that the leader was offered these commands.
-    pub(crate) fn offered(
-        &mut self,
-        now: Monotonic,
-        leader_term: LeaderTerm,
-        causes: &BTreeSet<GrievanceCause>,
-    ) {
+    pub(crate) fn offered(&mut self, now: Monotonic, leader_term: LeaderTerm, causes: &BTreeSet<GrievanceCause>) {
         if self.leader_term == Some(leader_term) {
             for cause in causes {
                 self.offered.entry(*cause).or_insert(now);
@@ -172,35 +167,20 @@ impl LeaderWatchdog {
 
     /// Checks the situation and returns what to do.
     pub(crate) fn check(&mut self, now: Monotonic, observation: &LeaderObservation) -> Vec<Effect> {
-        if self
-            .last_complaint
-            .is_some_and(|it| !observation.missing_commands.contains(&it.cause))
-        {
+        if self.last_complaint.is_some_and(|it| !observation.missing_commands.contains(&it.cause)) {
             // The journal has the command now, so the pauses start short again.
             self.pause = Duration::ZERO;
         }
-        if let Some(leader_term) = observation
-            .leader_term
-            .filter(|it| self.leader_term != Some(*it))
-        {
+        if let Some(leader_term) = observation.leader_term.filter(|it| self.leader_term != Some(*it)) {
             self.follow_leader(leader_term);
         }
-        self.offered
-            .retain(|it, _| observation.missing_commands.contains(it));
-        let Some(leader_term) = observation
-            .leader_term
-            .filter(|_| observation.voters.contains(&self.own_id))
-        else {
+        self.offered.retain(|it, _| observation.missing_commands.contains(it));
+        let Some(leader_term) = observation.leader_term.filter(|_| observation.voters.contains(&self.own_id)) else {
             return Vec::new();
         };
         let mut effects = Vec::new();
         let is_not_offered = |cause: &&GrievanceCause| !self.offered.contains_key(cause);
-        let not_offered: BTreeSet<_> = observation
-            .missing_commands
-            .iter()
-            .filter(is_not_offered)
-            .copied()
-            .collect();
+        let not_offered: BTreeSet<_> = observation.missing_commands.iter().filter(is_not_offered).copied().collect();
         if !not_offered.is_empty() {
             effects.push(Effect::Offer(leader_term, not_offered));
         }
@@ -227,14 +207,9 @@ impl LeaderWatchdog {
     /// still count. Otherwise a leader could escape by getting itself re-elected. It gets half a
     /// lease more, because the election took time.
     fn follow_leader(&mut self, leader_term: LeaderTerm) {
-        if self
-            .leader_term
-            .is_some_and(|it| it.leader == leader_term.leader)
-        {
+        if self.leader_term.is_some_and(|it| it.leader == leader_term.leader) {
             let longer = self.times.lease / 2;
-            self.offered
-                .values_mut()
-                .for_each(|at| *at = at.plus(longer));
+            self.offered.values_mut().for_each(|at| *at = at.plus(longer));
         } else {
             self.offered.clear();
         }
@@ -249,9 +224,7 @@ impl LeaderWatchdog {
         observation: &LeaderObservation,
     ) -> Option<Complaint> {
         self.last_complaint.filter(|it| {
-            it.leader_term == leader_term
-                && self.is_active(it, now)
-                && observation.missing_commands.contains(&it.cause)
+            it.leader_term == leader_term && self.is_active(it, now) && observation.missing_commands.contains(&it.cause)
         })
     }
 
@@ -262,19 +235,9 @@ impl LeaderWatchdog {
         leader_term: LeaderTerm,
         observation: &LeaderObservation,
     ) -> Option<Complaint> {
-        let cause = self
-            .due_cause(now, leader_term)
-            .filter(|_| observation.caught_up)?;
-        self.last_complaint = Some(Complaint {
-            leader_term,
-            cause,
-            log: observation.log,
-            at: now,
-        });
-        self.pause = (self.pause * 2).clamp(
-            self.times.journal_wait,
-            COMPLAINT_PAUSE_MAX.max(self.times.journal_wait),
-        );
+        let cause = self.due_cause(now, leader_term).filter(|_| observation.caught_up)?;
+        self.last_complaint = Some(Complaint { leader_term, cause, log: observation.log, at: now });
+        self.pause = (self.pause * 2).clamp(self.times.journal_wait, COMPLAINT_PAUSE_MAX.max(self.times.journal_wait));
         self.campaigned = false;
         self.last_complaint
     }
@@ -284,8 +247,7 @@ impl LeaderWatchdog {
     /// whose pauses are equally long, but begin at different times, still complain together.
     fn due_cause(&self, now: Monotonic, leader_term: LeaderTerm) -> Option<GrievanceCause> {
         let since = self.last_complaint.map(|it| now.since(it.at));
-        let has_paused =
-            |pause: Duration| since.is_none_or(|since| since >= pause.max(self.times.journal_wait));
+        let has_paused = |pause: Duration| since.is_none_or(|since| since >= pause.max(self.times.journal_wait));
         let is_overdue = |at: Monotonic| now.since(at) >= self.times.journal_wait;
         let overdue = self.offered.iter().filter(|(_, at)| is_overdue(**at));
         if has_paused(self.pause) {
@@ -293,9 +255,7 @@ impl LeaderWatchdog {
         }
         let joins = |cause: &GrievanceCause| {
             let mut complaints = self.peer_complaints.values();
-            complaints.any(|it| {
-                it.leader_term == leader_term && it.cause == *cause && self.is_active(it, now)
-            })
+            complaints.any(|it| it.leader_term == leader_term && it.cause == *cause && self.is_active(it, now))
         };
         let mut overdue = overdue.map(|(cause, _)| *cause);
         overdue.find(joins).filter(|_| has_paused(self.pause / 2))
@@ -304,12 +264,7 @@ impl LeaderWatchdog {
     /// Whether this node may campaign now. The leases that a majority gave this leader must have
     /// run out. The complaining nodes then campaign in turn, the longest log first, because no
     /// other node could win their votes.
-    fn may_campaign(
-        &self,
-        now: Monotonic,
-        leader_term: LeaderTerm,
-        voters: &BTreeSet<u64>,
-    ) -> bool {
+    fn may_campaign(&self, now: Monotonic, leader_term: LeaderTerm, voters: &BTreeSet<u64>) -> bool {
         let Some(last_complaint) = self.last_complaint else {
             return false;
         };
@@ -317,9 +272,7 @@ impl LeaderWatchdog {
         let peer_complaints = self.peer_complaints.iter().map(|(peer, it)| (*peer, *it));
         let complaints = peer_complaints
             .chain([(self.own_id, last_complaint)])
-            .filter(|(node, it)| {
-                voters.contains(node) && it.leader_term == leader_term && self.is_active(it, now)
-            });
+            .filter(|(node, it)| voters.contains(node) && it.leader_term == leader_term && self.is_active(it, now));
         let (mut since, mut turn) = (Vec::new(), 0);
         for (node, complaint) in complaints {
             since.push(complaint.at);

@@ -83,11 +83,7 @@ impl LastContact {
     /// Records that this node campaigns because it hears from no leader.
     pub(crate) fn campaign(&self) {
         let is_repeated = matches!(self.lock().repetition, Repetition::At(_));
-        let repetition = if is_repeated {
-            Repetition::Never
-        } else {
-            Repetition::IfRefused
-        };
+        let repetition = if is_repeated { Repetition::Never } else { Repetition::IfRefused };
         self.set(false, repetition);
     }
 
@@ -151,11 +147,7 @@ impl LastContact {
         if let Repetition::At(at) = contact.repetition {
             return at;
         }
-        let lease = if contact.with_leader {
-            lease
-        } else {
-            Duration::ZERO
-        };
+        let lease = if contact.with_leader { lease } else { Duration::ZERO };
         contact.at.plus(lease + wait)
     }
 }

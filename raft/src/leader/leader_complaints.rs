@@ -47,19 +47,14 @@ impl LeaderComplaints {
             no_campaign_until: None,
             counts: GrievanceCounts::default(),
         };
-        LeaderComplaints {
-            inner: Mutex::new(inner),
-            lease: Duration::from_millis(timing.election_ms_max),
-        }
+        LeaderComplaints { inner: Mutex::new(inner), lease: Duration::from_millis(timing.election_ms_max) }
     }
 
     /// Whether this node accepts messages from this leader.
     pub(crate) fn accepts_leader(&self, leader: u64, term: u64) -> bool {
         let leader_term = LeaderTerm { leader, term };
         let silence = self.lock().silence;
-        silence.is_none_or(|(ignored_leader, until)| {
-            ignored_leader != leader_term || Monotonic::now() >= until
-        })
+        silence.is_none_or(|(ignored_leader, until)| ignored_leader != leader_term || Monotonic::now() >= until)
     }
 
     /// Whether this node may vote for a candidate. A leader that it ignores gets no vote until one
@@ -88,12 +83,7 @@ impl LeaderComplaints {
         silence.is_some_and(|(_, until)| Monotonic::now() < until)
     }
 
-    pub(crate) fn stop_answering(
-        &self,
-        leader_term: LeaderTerm,
-        cause: GrievanceCause,
-        until: Monotonic,
-    ) {
+    pub(crate) fn stop_answering(&self, leader_term: LeaderTerm, cause: GrievanceCause, until: Monotonic) {
         let mut inner = self.lock();
         match cause {
             GrievanceCause::RedKept(_) => inner.counts.red_kept += 1,
@@ -112,9 +102,7 @@ impl LeaderComplaints {
     /// Records that the leader was offered the commands that it left out.
     pub(crate) fn offered(&self, leader_term: LeaderTerm, causes: &BTreeSet<GrievanceCause>) {
         let mut inner = self.lock();
-        inner
-            .watchdog
-            .offered(Monotonic::now(), leader_term, causes);
+        inner.watchdog.offered(Monotonic::now(), leader_term, causes);
     }
 
     /// Records a peer's complaint.
@@ -145,10 +133,7 @@ mod tests {
 
     /// A node that ignores leader 1 of term 5 until the given time.
     fn silent_until(until: Monotonic, lease: Duration) -> LeaderComplaints {
-        let timing = Timing {
-            election_ms_max: u64::try_from(lease.as_millis()).expect("short"),
-            ..Timing::default()
-        };
+        let timing = Timing { election_ms_max: u64::try_from(lease.as_millis()).expect("short"), ..Timing::default() };
         let complaints = LeaderComplaints::new(2, timing);
         complaints.stop_answering(LEADER_TERM, GrievanceCause::TimeKept(TickNumber(1)), until);
         complaints

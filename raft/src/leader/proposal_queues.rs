@@ -66,10 +66,7 @@ pub struct ProposerLimits {
 impl Default for ProposerLimits {
     fn default() -> Self {
         // Further commands would wait longer than their callers.
-        Self {
-            client_commands_max: 8 * BATCH_COMMANDS_MAX,
-            client_bytes_max: 8 * BATCH_BYTES_MAX,
-        }
+        Self { client_commands_max: 8 * BATCH_COMMANDS_MAX, client_bytes_max: 8 * BATCH_BYTES_MAX }
     }
 }
 
@@ -116,19 +113,13 @@ impl Proposal {
     /// A command that this process has admitted. It is not admitted again on this node.
     #[must_use]
     pub fn admitted(bytes: Vec<u8>, command: Command) -> Self {
-        Self {
-            bytes,
-            admitted: Some(command),
-        }
+        Self { bytes, admitted: Some(command) }
     }
 }
 
 impl From<Vec<u8>> for Proposal {
     fn from(bytes: Vec<u8>) -> Self {
-        Self {
-            bytes,
-            admitted: None,
-        }
+        Self { bytes, admitted: None }
     }
 }
 
@@ -165,19 +156,13 @@ impl Ticket {
     /// Waits for the outcome.
     pub(crate) async fn outcome(&mut self) -> Result<Committed, ProposeError> {
         // The proposer may have written the command before it ended.
-        (&mut self.answer)
-            .await
-            .unwrap_or(Err(ProposeError::Indeterminate))
+        (&mut self.answer).await.unwrap_or(Err(ProposeError::Indeterminate))
     }
 
     /// Gives up. If the command was still waiting, it is never proposed. If the proposer has taken
     /// it, its outcome is unknown.
     pub(crate) fn give_up(&self) -> ProposeError {
-        if self.claimed.swap(true, Ordering::AcqRel) {
-            ProposeError::Indeterminate
-        } else {
-            ProposeError::Unavailable
-        }
+        if self.claimed.swap(true, Ordering::AcqRel) { ProposeError::Indeterminate } else { ProposeError::Unavailable }
     }
 }
 
@@ -235,19 +220,11 @@ pub(crate) enum FreeEntry {
 
 impl Queues {
     pub(crate) fn new(limits: ProposerLimits) -> Self {
-        Self {
-            limits,
-            inner: Mutex::default(),
-            filled: Notify::new(),
-        }
+        Self { limits, inner: Mutex::default(), filled: Notify::new() }
     }
 
     /// Puts a command into its queue.
-    pub(crate) fn admit(
-        &self,
-        class: Class,
-        command: impl Into<Proposal>,
-    ) -> Result<Ticket, ProposeError> {
+    pub(crate) fn admit(&self, class: Class, command: impl Into<Proposal>) -> Result<Ticket, ProposeError> {
         let command = command.into();
         let bytes = command.bytes.len();
         let too_long = match class {
@@ -269,11 +246,7 @@ impl Queues {
         }
         let (reply, answer) = oneshot::channel();
         let claimed = Arc::new(AtomicBool::new(false));
-        let waiting = WaitingCommand {
-            command,
-            reply,
-            claimed: Arc::clone(&claimed),
-        };
+        let waiting = WaitingCommand { command, reply, claimed: Arc::clone(&claimed) };
         inner.queue(class).push_back(waiting);
         // The proposer acts only on the first client command, and on the last one of a group.
         let is_news = class != Class::Client || [1, inner.group].contains(&inner.client.len());
@@ -298,10 +271,7 @@ impl Queues {
     /// limits.
     pub(crate) fn next(&self, clients: ClientCommands, tick_bytes: usize) -> Segments {
         let mut inner = self.lock();
-        let mut room = Room {
-            commands: BATCH_COMMANDS_MAX,
-            bytes: BATCH_BYTES_MAX,
-        };
+        let mut room = Room { commands: BATCH_COMMANDS_MAX, bytes: BATCH_BYTES_MAX };
         let red = take_fitting(&mut inner.red, &mut room);
         let safety = take_fitting(&mut inner.safety, &mut room);
         let has_red = !red.is_empty();
@@ -318,12 +288,7 @@ impl Queues {
             inner.client_running = client.len();
             inner.group = 0;
         }
-        Segments {
-            red,
-            safety,
-            tick,
-            client,
-        }
+        Segments { red, safety, tick, client }
     }
 
     /// Takes note that an entry has ended. Returns whether client commands now wait for their group.
@@ -352,11 +317,7 @@ impl Queues {
     /// Number of waiting commands.
     pub(crate) fn lengths(&self) -> QueueLengths {
         let inner = self.lock();
-        QueueLengths {
-            red: inner.red.len(),
-            safety: inner.safety.len(),
-            client: inner.client.len(),
-        }
+        QueueLengths { red: inner.red.len(), safety: inner.safety.len(), client: inner.client.len() }
     }
 
     /// Answers all waiting commands of `classes` with `error`. None of them was proposed.
@@ -407,12 +368,8 @@ impl Segments {
     }
 
     /// The commands in order, each with its waiting caller. The tick has no caller.
-    pub(crate) fn ordered(
-        self,
-        tick: Option<Vec<u8>>,
-    ) -> (Vec<Proposal>, Vec<Option<WaitingCommand>>) {
-        let with_caller =
-            |mut waiting: WaitingCommand| (std::mem::take(&mut waiting.command), Some(waiting));
+    pub(crate) fn ordered(self, tick: Option<Vec<u8>>) -> (Vec<Proposal>, Vec<Option<WaitingCommand>>) {
+        let with_caller = |mut waiting: WaitingCommand| (std::mem::take(&mut waiting.command), Some(waiting));
         let tick = tick.filter(|_| self.tick).map(|tick| (tick.into(), None));
         let before_tick = self.red.into_iter().chain(self.safety).map(with_caller);
         let after_tick = self.client.into_iter().map(with_caller);
@@ -445,10 +402,7 @@ impl Room {
 }
 
 fn queued_bytes(queue: &VecDeque<WaitingCommand>) -> usize {
-    queue
-        .iter()
-        .map(|waiting| waiting.command.bytes.len())
-        .sum()
+    queue.iter().map(|waiting| waiting.command.bytes.len()).sum()
 }
 
 /// Removes commands from the front of a queue, as long as they fit into the batch. Commands whose
@@ -473,11 +427,7 @@ pub(crate) fn answer(waiting: Vec<Option<WaitingCommand>>, applied: AppliedEntry
     let results = applied.outcomes.into_iter().zip(applied.positions);
     for (waiter, (outcome, positions)) in waiting.into_iter().zip(results) {
         if let Some(waiter) = waiter {
-            waiter.answer(Ok(Committed {
-                outcome,
-                entry: applied.entry,
-                positions,
-            }));
+            waiter.answer(Ok(Committed { outcome, entry: applied.entry, positions }));
         }
     }
 }

@@ -37,12 +37,7 @@ impl StateTimeMonitor {
 
     /// Checks state time while this node's wall clock shows `wall_ms`. Returns the last tick that
     /// counted if no other tick has counted for too long.
-    pub(crate) fn check(
-        &mut self,
-        now: Monotonic,
-        wall_ms: u64,
-        clock: Clock,
-    ) -> Option<TickNumber> {
+    pub(crate) fn check(&mut self, now: Monotonic, wall_ms: u64, clock: Clock) -> Option<TickNumber> {
         if clock.tick != self.clock.tick && self.counts(now, wall_ms, clock.state_time) {
             *self = StateTimeMonitor { clock, at: now };
         }
@@ -74,11 +69,7 @@ mod tests {
     impl Node {
         fn new(ahead_ms: u64) -> Node {
             let started = Monotonic::now();
-            let mut node = Node {
-                started,
-                state_time_monitor: StateTimeMonitor::new(started),
-                ahead_ms,
-            };
+            let mut node = Node { started, state_time_monitor: StateTimeMonitor::new(started), ahead_ms };
             assert_eq!(node.check(0, 1, 0), None);
             node
         }
@@ -88,13 +79,8 @@ mod tests {
         fn check(&mut self, after_s: u64, tick: u64, progress_ms: u64) -> Option<u64> {
             let now = self.started.plus(Duration::from_secs(after_s));
             let wall_ms = START_MS + self.ahead_ms + after_s * 1_000;
-            let clock = Clock {
-                tick: TickNumber(tick),
-                state_time: START_MS + progress_ms,
-            };
-            self.state_time_monitor
-                .check(now, wall_ms, clock)
-                .map(|it| it.0)
+            let clock = Clock { tick: TickNumber(tick), state_time: START_MS + progress_ms };
+            self.state_time_monitor.check(now, wall_ms, clock).map(|it| it.0)
         }
 
         /// When the leader is first at fault, if a tick each second moves state time by this many

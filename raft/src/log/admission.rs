@@ -72,8 +72,7 @@ impl Admissions {
                 let mut running = self.running();
                 // An entry replaces an earlier one at the same index, because the log was truncated
                 // there.
-                let room =
-                    running.len() < ADMISSIONS_MAX || running.contains_key(&entry.log_id.index);
+                let room = running.len() < ADMISSIONS_MAX || running.contains_key(&entry.log_id.index);
                 if !room {
                     continue;
                 }
@@ -143,11 +142,7 @@ pub(crate) fn admitted(batch: &Batch, log_id: &LogId) -> Option<Admitted> {
     let mut known = batch.take_admitted().into_iter();
     let mut admit_once = |bytes: &[u8]| known.next().flatten().map_or_else(|| admit(bytes), Ok);
     Some(Admitted {
-        entry: EntryId {
-            term: content.term,
-            leader: content.leader,
-            index: log_id.index,
-        },
+        entry: EntryId { term: content.term, leader: content.leader, index: log_id.index },
         commands: content.commands.into_iter().map(&mut admit_once).collect(),
     })
 }
@@ -163,11 +158,7 @@ mod tests {
     use crate::log::batch::BatchContent;
 
     fn entry(term: u64, index: u64, commands: Vec<Vec<u8>>) -> Entry {
-        let content = BatchContent {
-            term,
-            leader: 1,
-            commands,
-        };
+        let content = BatchContent { term, leader: 1, commands };
         Entry {
             log_id: LogId::new(CommittedLeaderId::new(term, 0), index),
             payload: EntryPayload::Normal(Batch::new(&content).expect("small")),
@@ -221,10 +212,7 @@ mod tests {
             entry
         };
         assert!(is_ready(&by_leader(vec![Some(Command::Checkpoint)])));
-        assert!(
-            !is_ready(&by_leader(vec![None])),
-            "a leader must not check signatures before it sends the entry"
-        );
+        assert!(!is_ready(&by_leader(vec![None])), "a leader must not check signatures before it sends the entry");
     }
 
     #[tokio::test]
@@ -233,23 +221,13 @@ mod tests {
         let truncated = entry(3, 7, vec![vec![0xff]]);
         let replacement = entry(4, 7, vec![checkpoint()]);
         admissions.begin(&[truncated.clone(), replacement.clone()]);
-        let result = admissions
-            .take(replacement.log_id, batch(&replacement))
-            .await;
-        assert_eq!(
-            result.expect("the batch must be admitted").commands,
-            [Ok(Command::Checkpoint)]
-        );
+        let result = admissions.take(replacement.log_id, batch(&replacement)).await;
+        assert_eq!(result.expect("the batch must be admitted").commands, [Ok(Command::Checkpoint)]);
         // The admission began for an entry that was truncated. The applied entry is admitted
         // separately.
         admissions.begin(&[truncated]);
-        let result = admissions
-            .take(replacement.log_id, batch(&replacement))
-            .await;
-        assert_eq!(
-            result.expect("the batch must be admitted").commands,
-            [Ok(Command::Checkpoint)]
-        );
+        let result = admissions.take(replacement.log_id, batch(&replacement)).await;
+        assert_eq!(result.expect("the batch must be admitted").commands, [Ok(Command::Checkpoint)]);
     }
 
     #[tokio::test]

@@ -27,16 +27,9 @@ impl AppliedEntry {
     pub(crate) fn new(entry: EntryId, mut outcomes: Vec<Outcome>, leaves: Range<u64>) -> Self {
         let positions = leaf_positions(leaves.start, &outcomes);
         for outcome in &mut outcomes {
-            std::mem::take(&mut outcome.events)
-                .iter()
-                .for_each(log_latch);
+            std::mem::take(&mut outcome.events).iter().for_each(log_latch);
         }
-        Self {
-            entry,
-            outcomes,
-            positions,
-            size: leaves.end,
-        }
+        Self { entry, outcomes, positions, size: leaves.end }
     }
 }
 
@@ -88,15 +81,8 @@ mod tests {
     /// Otherwise a repeated command would show the leaf of a mission as its own.
     #[test]
     fn steps_that_missions_make_by_themselves_belong_to_no_command() {
-        let outcome = |events| Outcome {
-            events,
-            reply: Ok(Accepted::Checkpointed),
-        };
-        let outcomes = [
-            outcome(vec![refused(), opened()]),
-            outcome(vec![opened()]),
-            outcome(vec![refused()]),
-        ];
+        let outcome = |events| Outcome { events, reply: Ok(Accepted::Checkpointed) };
+        let outcomes = [outcome(vec![refused(), opened()]), outcome(vec![opened()]), outcome(vec![refused()])];
         assert_eq!(leaf_positions(10, &outcomes), [10..11, 12..12, 13..14]);
     }
 }

@@ -25,10 +25,7 @@ const HEADER_LEN: usize = 1 + 8 + 8 + 2;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Batch {
     /// Shared, because openraft, the log and the admission each hold the batch for a while.
-    #[serde(
-        serialize_with = "serialize_bytes",
-        deserialize_with = "deserialize_bytes"
-    )]
+    #[serde(serialize_with = "serialize_bytes", deserialize_with = "deserialize_bytes")]
     bytes: Arc<Vec<u8>>,
     /// Set once the batch has been handed to the log. If openraft refuses a batch before that, the
     /// write certainly did not happen. Afterwards the result is indeterminate, even if openraft
@@ -104,20 +101,13 @@ impl Batch {
     /// applied.
     #[must_use]
     pub fn from_log(bytes: Vec<u8>) -> Self {
-        Self {
-            bytes: Arc::new(bytes),
-            logged: Arc::default(),
-            admitted: Arc::default(),
-        }
+        Self { bytes: Arc::new(bytes), logged: Arc::default(), admitted: Arc::default() }
     }
 
     /// Adds what this process knows of the commands: for each its admitted form, if there is one.
     #[must_use]
     pub fn with_admitted(self, commands: Vec<Option<Command>>) -> Self {
-        Self {
-            admitted: Arc::new(Mutex::new(commands)),
-            ..self
-        }
+        Self { admitted: Arc::new(Mutex::new(commands)), ..self }
     }
 
     /// Removes and returns the commands of [`Batch::with_admitted`].
@@ -184,18 +174,12 @@ impl Batch {
         if !rest.is_empty() || payload > BYTES_MAX {
             return Err(NotABatch("too long"));
         }
-        Ok(BatchContent {
-            term,
-            leader,
-            commands,
-        })
+        Ok(BatchContent { term, leader, commands })
     }
 }
 
 fn take<const N: usize>(rest: &mut &[u8]) -> Result<[u8; N], NotABatch> {
-    let (head, tail) = rest
-        .split_first_chunk::<N>()
-        .ok_or(NotABatch("ends early"))?;
+    let (head, tail) = rest.split_first_chunk::<N>().ok_or(NotABatch("ends early"))?;
     *rest = tail;
     Ok(*head)
 }
@@ -206,11 +190,7 @@ mod tests {
     use proptest::prelude::*;
 
     fn content(commands: Vec<Vec<u8>>) -> BatchContent {
-        BatchContent {
-            term: 3,
-            leader: 2,
-            commands,
-        }
+        BatchContent { term: 3, leader: 2, commands }
     }
 
     fn owned(content: BatchContent<&[u8]>) -> BatchContent {
@@ -242,14 +222,8 @@ mod tests {
     #[test]
     fn refuses_more_commands_or_bytes_than_the_limits() {
         assert!(Batch::new(&content(vec![vec![]; COMMANDS_MAX])).is_ok());
-        assert_eq!(
-            Batch::new(&content(vec![vec![]; COMMANDS_MAX + 1])),
-            Err(BatchTooLarge)
-        );
-        assert_eq!(
-            Batch::new(&content(vec![vec![0; BYTES_MAX + 1]])),
-            Err(BatchTooLarge)
-        );
+        assert_eq!(Batch::new(&content(vec![vec![]; COMMANDS_MAX + 1])), Err(BatchTooLarge));
+        assert_eq!(Batch::new(&content(vec![vec![0; BYTES_MAX + 1]])), Err(BatchTooLarge));
     }
 
     #[test]

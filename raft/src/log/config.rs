@@ -64,9 +64,7 @@ const ENTRIES_KEPT_BEHIND_SNAPSHOT: u64 = 1_024;
 /// # Errors
 /// openraft's error if the timing contradicts itself: the heartbeat must be below the election
 /// wait, and the minimum below the maximum.
-pub fn openraft_config(
-    timing: Timing,
-) -> Result<Arc<openraft::Config>, Box<openraft::ConfigError>> {
+pub fn openraft_config(timing: Timing) -> Result<Arc<openraft::Config>, Box<openraft::ConfigError>> {
     let config = openraft::Config {
         cluster_name: String::from("redlatch"),
         heartbeat_interval: timing.heartbeat_ms,
@@ -89,10 +87,7 @@ mod tests {
     #[test]
     fn refuses_a_heartbeat_above_the_election_wait() {
         assert!(openraft_config(Timing::default()).is_ok());
-        let slow_heartbeat = Timing {
-            heartbeat_ms: 700,
-            ..Timing::default()
-        };
+        let slow_heartbeat = Timing { heartbeat_ms: 700, ..Timing::default() };
         assert!(openraft_config(slow_heartbeat).is_err());
     }
 }

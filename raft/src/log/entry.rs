@@ -61,10 +61,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entry, NotAnEntry> {
         KIND_MEMBERSHIP => EntryPayload::Membership(decode_membership(rest)?),
         _ => return Err(NotAnEntry("unknown kind")),
     };
-    Ok(Entry {
-        log_id: LogId::new(CommittedLeaderId::new(term, 0), index),
-        payload,
-    })
+    Ok(Entry { log_id: LogId::new(CommittedLeaderId::new(term, 0), index), payload })
 }
 
 /// Encodes a membership. `Meta` and snapshots use the same layout.
@@ -96,8 +93,7 @@ pub fn decode_membership(bytes: &[u8]) -> Result<Membership, NotAnEntry> {
     if !configurations.iter().all(|voters| voters.is_subset(&nodes)) {
         return Err(NotAnEntry("a voter is not in the list of nodes"));
     }
-    let nodes: BTreeMap<u64, EmptyNode> =
-        nodes.into_iter().map(|id| (id, EmptyNode::new())).collect();
+    let nodes: BTreeMap<u64, EmptyNode> = nodes.into_iter().map(|id| (id, EmptyNode::new())).collect();
     Ok(Membership::new(configurations, nodes))
 }
 
@@ -127,9 +123,7 @@ fn take_ids(rest: &mut &[u8]) -> Result<BTreeSet<u64>, NotAnEntry> {
 }
 
 fn take<const N: usize>(rest: &mut &[u8]) -> Result<[u8; N], NotAnEntry> {
-    let (head, tail) = rest
-        .split_first_chunk::<N>()
-        .ok_or(NotAnEntry("ends early"))?;
+    let (head, tail) = rest.split_first_chunk::<N>().ok_or(NotAnEntry("ends early"))?;
     *rest = tail;
     Ok(*head)
 }
@@ -141,29 +135,15 @@ mod tests {
     use proptest::prelude::*;
 
     fn entry(payload: EntryPayload<crate::log::config::TypeConfig>) -> Entry {
-        Entry {
-            log_id: LogId::new(CommittedLeaderId::new(7, 0), 42),
-            payload,
-        }
+        Entry { log_id: LogId::new(CommittedLeaderId::new(7, 0), 42), payload }
     }
 
     #[test]
     fn every_kind_round_trips() {
-        let batch = Batch::new(&BatchContent {
-            term: 7,
-            leader: 1,
-            commands: vec![vec![1, 2], vec![]],
-        })
-        .expect("small");
-        let joint = Membership::new(
-            vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([1, 2, 4])],
-            BTreeSet::from([5]),
-        );
-        for payload in [
-            EntryPayload::Blank,
-            EntryPayload::Normal(batch),
-            EntryPayload::Membership(joint),
-        ] {
+        let batch =
+            Batch::new(&BatchContent { term: 7, leader: 1, commands: vec![vec![1, 2], vec![]] }).expect("small");
+        let joint = Membership::new(vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([1, 2, 4])], BTreeSet::from([5]));
+        for payload in [EntryPayload::Blank, EntryPayload::Normal(batch), EntryPayload::Membership(joint)] {
             let entry = entry(payload);
             assert_eq!(decode(&encode(&entry)), Ok(entry));
         }
@@ -175,10 +155,7 @@ mod tests {
         let mut bytes = vec![1, 1];
         bytes.extend_from_slice(&9_u64.to_be_bytes());
         bytes.push(0);
-        assert_eq!(
-            decode_membership(&bytes),
-            Err(NotAnEntry("a voter is not in the list of nodes"))
-        );
+        assert_eq!(decode_membership(&bytes), Err(NotAnEntry("a voter is not in the list of nodes")));
     }
 
     #[test]

@@ -33,8 +33,8 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 use openraft::storage::{LogFlushed, LogState, RaftLogStorage};
 use openraft::{
-    AnyError, CommittedLeaderId, EntryPayload, ErrorSubject, ErrorVerb, LeaderId, OptionalSend,
-    RaftLogReader, StorageIOError,
+    AnyError, CommittedLeaderId, EntryPayload, ErrorSubject, ErrorVerb, LeaderId, OptionalSend, RaftLogReader,
+    StorageIOError,
 };
 use redlatch_link::world::Monotonic;
 use tokio::sync::watch;
@@ -113,9 +113,7 @@ impl Debug for RunningAppend {
 
 impl<E> Clone for LogStore<E> {
     fn clone(&self) -> Self {
-        Self {
-            shared: Arc::clone(&self.shared),
-        }
+        Self { shared: Arc::clone(&self.shared) }
     }
 }
 
@@ -207,19 +205,14 @@ impl<E: Engine> LogStore<E> {
     /// with the same key replaces a waiting one. Until that append the row exists in memory only.
     pub fn add_to_next_append(&self, key: Vec<u8>, value: Vec<u8>) {
         let mut cached = self.cached();
-        cached
-            .piggybacked_rows
-            .retain(|(waiting, _)| *waiting != key);
+        cached.piggybacked_rows.retain(|(waiting, _)| *waiting != key);
         cached.piggybacked_rows.push((key, value));
     }
 
     fn cached(&self) -> MutexGuard<'_, CachedLogState> {
         // The values are plain and replaced as a whole, so they stay usable after a panic
         // elsewhere.
-        self.shared
-            .cached
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.shared.cached.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     async fn write_synced(&self, batch: WriteBatch) -> Result<(), StorageFault> {
@@ -234,11 +227,7 @@ impl<E: Engine> LogStore<E> {
         self.check_consecutive(entries)?;
         let mut batch = WriteBatch::new();
         for entry in entries {
-            batch.put(
-                Family::Log,
-                log_key(entry.log_id.index),
-                framed(&entry::encode(entry)),
-            );
+            batch.put(Family::Log, log_key(entry.log_id.index), framed(&entry::encode(entry)));
         }
         for (key, value) in std::mem::take(&mut self.cached().piggybacked_rows) {
             batch.put(Family::Meta, key, value);
@@ -270,11 +259,7 @@ impl<E: Engine> LogStore<E> {
             cached.running.clear();
             cached.durable.last = Some(last);
         } else {
-            cached.running.push_back(RunningAppend {
-                last,
-                since: Monotonic::now(),
-                synced,
-            });
+            cached.running.push_back(RunningAppend { last, since: Monotonic::now(), synced });
         }
     }
 
@@ -305,11 +290,7 @@ impl<E: Engine> LogStore<E> {
     ///
     /// # Errors
     /// Any fault of the engine.
-    pub(crate) async fn raise_vote(
-        &self,
-        vote: Vote,
-        mut batch: WriteBatch,
-    ) -> Result<(), StorageFault> {
+    pub(crate) async fn raise_vote(&self, vote: Vote, mut batch: WriteBatch) -> Result<(), StorageFault> {
         batch.put(Family::Meta, VOTE_KEY, framed(&encode_vote(&vote)));
         self.write_synced(batch).await?;
         self.cached().durable.vote = Some(vote);
@@ -361,10 +342,7 @@ impl<E: Engine> LogStore<E> {
         self.finish_appends().await?;
         let mut batch = WriteBatch::new();
         batch.put(Family::Meta, PURGED_KEY, framed(&encode_log_id(&upto)));
-        let end = upto
-            .index
-            .checked_add(1)
-            .map_or(LOG_END.to_vec(), |next| log_key(next).to_vec());
+        let end = upto.index.checked_add(1).map_or(LOG_END.to_vec(), |next| log_key(next).to_vec());
         batch.delete_range(Family::Log, log_key(0), end);
         self.write_synced(batch).await?;
         let mut cached = self.cached();
@@ -390,10 +368,7 @@ impl<E: Engine> LogStore<E> {
     ///
     /// # Errors
     /// Any fault of the store.
-    pub(crate) fn membership_in(
-        &self,
-        range: Range<u64>,
-    ) -> Result<Option<Membership>, StorageFault> {
+    pub(crate) fn membership_in(&self, range: Range<u64>) -> Result<Option<Membership>, StorageFault> {
         let entries = self.read(range.start, range.end, usize::MAX)?;
         let memberships = entries.into_iter().filter_map(|entry| match entry.payload {
             EntryPayload::Membership(membership) => Some(membership),
@@ -413,9 +388,7 @@ impl<E: Engine> LogStore<E> {
         let mut entries: Vec<Entry> = Vec::new();
         let (mut next, mut bytes) = (from, 0);
         while next < to && bytes < bytes_max {
-            let rows = self
-                .engine()
-                .scan(Family::Log, &log_key(next), &log_key(to), READ_ROWS)?;
+            let rows = self.engine().scan(Family::Log, &log_key(next), &log_key(to), READ_ROWS)?;
             if rows.is_empty() {
                 break;
             }
@@ -438,17 +411,9 @@ impl CachedLogState {
     fn read<E: Engine>(engine: &E) -> Result<Self, StorageFault> {
         let vote = read_meta(engine, VOTE_KEY, "vote", decode_vote)?;
         let purged = read_meta(engine, PURGED_KEY, "purge point", decode_log_id)?;
-        let last = engine
-            .last(Family::Log)?
-            .as_ref()
-            .map(decode_entry)
-            .transpose()?;
+        let last = engine.last(Family::Log)?.as_ref().map(decode_entry).transpose()?;
         let first = engine.scan(Family::Log, &log_key(0), &LOG_END, 1)?;
-        let first_index = first
-            .first()
-            .map(decode_entry)
-            .transpose()?
-            .map(|entry| entry.log_id.index);
+        let first_index = first.first().map(decode_entry).transpose()?.map(|entry| entry.log_id.index);
         if let (Some(purged), Some(first_index)) = (purged, first_index)
             && purged.index.checked_add(1) != Some(first_index)
         {
@@ -485,17 +450,11 @@ impl<E: Engine> RaftLogReader<TypeConfig> for LogStore<E> {
         range: RB,
     ) -> Result<Vec<Entry>, StorageError> {
         let (from, to) = bounds(&range);
-        self.read(from, to, usize::MAX)
-            .map_err(|fault| storage_error(ErrorSubject::Logs, READ, &fault))
+        self.read(from, to, usize::MAX).map_err(|fault| storage_error(ErrorSubject::Logs, READ, &fault))
     }
 
-    async fn limited_get_log_entries(
-        &mut self,
-        start: u64,
-        end: u64,
-    ) -> Result<Vec<Entry>, StorageError> {
-        self.read(start, end, READ_BYTES_MAX)
-            .map_err(|fault| storage_error(ErrorSubject::Logs, READ, &fault))
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, StorageError> {
+        self.read(start, end, READ_BYTES_MAX).map_err(|fault| storage_error(ErrorSubject::Logs, READ, &fault))
     }
 }
 
@@ -503,13 +462,9 @@ impl<E: Engine> RaftLogStorage<TypeConfig> for LogStore<E> {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, StorageError> {
-        let cached = CachedLogState::read(self.engine()).map_err(|fault| {
-            storage_error(ErrorSubject::Logs, READ, &self.engine().record_fault(fault))
-        })?;
-        Ok(LogState {
-            last_purged_log_id: cached.purged,
-            last_log_id: cached.last,
-        })
+        let cached = CachedLogState::read(self.engine())
+            .map_err(|fault| storage_error(ErrorSubject::Logs, READ, &self.engine().record_fault(fault)))?;
+        Ok(LogState { last_purged_log_id: cached.purged, last_log_id: cached.last })
     }
 
     async fn get_log_reader(&mut self) -> Self {
@@ -526,20 +481,12 @@ impl<E: Engine> RaftLogStorage<TypeConfig> for LogStore<E> {
     /// it would write others in their place. So the vote does not count as committed any more, and
     /// the node starts as a follower.
     async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
-        let vote = read_meta(self.engine(), VOTE_KEY, "vote", decode_vote).map_err(|fault| {
-            storage_error(ErrorSubject::Vote, READ, &self.engine().record_fault(fault))
-        })?;
-        Ok(vote.map(|vote| Vote {
-            committed: vote.committed && Bug::ResumesLeadership.planted(),
-            ..vote
-        }))
+        let vote = read_meta(self.engine(), VOTE_KEY, "vote", decode_vote)
+            .map_err(|fault| storage_error(ErrorSubject::Vote, READ, &self.engine().record_fault(fault)))?;
+        Ok(vote.map(|vote| Vote { committed: vote.committed && Bug::ResumesLeadership.planted(), ..vote }))
     }
 
-    async fn append<I>(
-        &mut self,
-        entries: I,
-        callback: LogFlushed<TypeConfig>,
-    ) -> Result<(), StorageError>
+    async fn append<I>(&mut self, entries: I, callback: LogFlushed<TypeConfig>) -> Result<(), StorageError>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
@@ -569,9 +516,7 @@ impl<E: Engine> RaftLogStorage<TypeConfig> for LogStore<E> {
             }
             self.remove_upto(log_id).await
         };
-        removed
-            .await
-            .map_err(|fault| storage_error(ErrorSubject::Log(log_id), DELETE, &fault))
+        removed.await.map_err(|fault| storage_error(ErrorSubject::Log(log_id), DELETE, &fault))
     }
 }
 
@@ -580,11 +525,7 @@ const WRITE: ErrorVerb = ErrorVerb::Write;
 const DELETE: ErrorVerb = ErrorVerb::Delete;
 
 /// Converts a fault for openraft, which stops on every storage error.
-fn storage_error(
-    subject: ErrorSubject<u64>,
-    verb: ErrorVerb,
-    fault: &StorageFault,
-) -> StorageError {
+fn storage_error(subject: ErrorSubject<u64>, verb: ErrorVerb, fault: &StorageFault) -> StorageError {
     StorageIOError::new(subject, verb, AnyError::new(fault)).into()
 }
 
@@ -595,10 +536,7 @@ fn is_lower(vote: &Vote, old: &Vote) -> bool {
 }
 
 fn missing_entry(index: u64) -> StorageFault {
-    StorageFault::Corrupt {
-        what: "raft log".into(),
-        detail: format!("entry {index} is missing between others"),
-    }
+    StorageFault::Corrupt { what: "raft log".into(), detail: format!("entry {index} is missing between others") }
 }
 
 fn log_key(index: u64) -> [u8; 8] {
@@ -620,18 +558,11 @@ fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
 }
 
 fn decode_entry(row: &Row) -> Result<Entry, StorageFault> {
-    let corrupt = |detail: String| StorageFault::Corrupt {
-        what: "raft log entry".into(),
-        detail,
-    };
-    let entry = entry::decode(unframed("raft log entry", &row.1)?)
-        .map_err(|error| corrupt(error.to_string()))?;
+    let corrupt = |detail: String| StorageFault::Corrupt { what: "raft log entry".into(), detail };
+    let entry = entry::decode(unframed("raft log entry", &row.1)?).map_err(|error| corrupt(error.to_string()))?;
     match row.0 == log_key(entry.log_id.index) {
         true => Ok(entry),
-        false => Err(corrupt(format!(
-            "entry {} is under another key",
-            entry.log_id
-        ))),
+        false => Err(corrupt(format!("entry {} is under another key", entry.log_id))),
     }
 }
 
@@ -668,44 +599,25 @@ fn decode_vote(bytes: &[u8]) -> Option<Vote> {
     let (term, rest) = bytes.split_first_chunk()?;
     let (voted_for, committed) = match rest {
         [0, committed] => (None, committed),
-        [1, candidate @ .., committed] => (
-            Some(u64::from_be_bytes(candidate.try_into().ok()?)),
-            committed,
-        ),
+        [1, candidate @ .., committed] => (Some(u64::from_be_bytes(candidate.try_into().ok()?)), committed),
         _ => return None,
     };
-    let leader_id = LeaderId {
-        term: u64::from_be_bytes(*term),
-        voted_for,
-    };
+    let leader_id = LeaderId { term: u64::from_be_bytes(*term), voted_for };
     match committed {
-        0 => Some(Vote {
-            leader_id,
-            committed: false,
-        }),
-        1 => Some(Vote {
-            leader_id,
-            committed: true,
-        }),
+        0 => Some(Vote { leader_id, committed: false }),
+        1 => Some(Vote { leader_id, committed: true }),
         _ => None,
     }
 }
 
 fn encode_log_id(log_id: &LogId) -> Vec<u8> {
-    [
-        log_id.leader_id.term.to_be_bytes(),
-        log_id.index.to_be_bytes(),
-    ]
-    .concat()
+    [log_id.leader_id.term.to_be_bytes(), log_id.index.to_be_bytes()].concat()
 }
 
 fn decode_log_id(bytes: &[u8]) -> Option<LogId> {
     let (term, index) = bytes.split_first_chunk()?;
     let leader_id = CommittedLeaderId::new(u64::from_be_bytes(*term), 0);
-    Some(LogId::new(
-        leader_id,
-        u64::from_be_bytes(index.try_into().ok()?),
-    ))
+    Some(LogId::new(leader_id, u64::from_be_bytes(index.try_into().ok()?)))
 }
 
 #[cfg(test)]

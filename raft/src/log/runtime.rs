@@ -85,9 +85,7 @@ mod simulated {
             if let Poll::Ready(output) = this.future.poll(context) {
                 return Poll::Ready(Ok(output));
             }
-            this.sleep
-                .poll(context)
-                .map(|()| Err(madsim::time::error::Elapsed))
+            this.sleep.poll(context).map(|()| Err(madsim::time::error::Elapsed))
         }
     }
 
@@ -115,10 +113,7 @@ mod simulated {
         type Output = Result<T, madsim::task::JoinError>;
 
         fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-            let handle = self
-                .0
-                .get_mut()
-                .unwrap_or_else(std::sync::PoisonError::into_inner);
+            let handle = self.0.get_mut().unwrap_or_else(std::sync::PoisonError::into_inner);
             Pin::new(handle).poll(context)
         }
     }
@@ -151,24 +146,12 @@ mod simulated {
             Self::sleep(deadline - <SimulatedInstant as openraft::Instant>::now())
         }
 
-        fn timeout<R, F: Future<Output = R> + OptionalSend>(
-            duration: Duration,
-            future: F,
-        ) -> Deadline<F> {
-            Deadline {
-                future,
-                sleep: Self::sleep(duration),
-            }
+        fn timeout<R, F: Future<Output = R> + OptionalSend>(duration: Duration, future: F) -> Deadline<F> {
+            Deadline { future, sleep: Self::sleep(duration) }
         }
 
-        fn timeout_at<R, F: Future<Output = R> + OptionalSend>(
-            deadline: SimulatedInstant,
-            future: F,
-        ) -> Deadline<F> {
-            Deadline {
-                future,
-                sleep: Self::sleep_until(deadline),
-            }
+        fn timeout_at<R, F: Future<Output = R> + OptionalSend>(deadline: SimulatedInstant, future: F) -> Deadline<F> {
+            Deadline { future, sleep: Self::sleep_until(deadline) }
         }
 
         fn is_panic(error: &Self::JoinError) -> bool {

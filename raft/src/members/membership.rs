@@ -40,10 +40,7 @@ impl Seats {
     pub fn of(roster: &redlatch_types::records::RosterV1) -> Seats {
         let voters: BTreeSet<u64> = roster.voters().map(|node| node.node_id.0).collect();
         let all = roster.nodes.iter().map(|node| node.node_id.0);
-        Seats {
-            learners: all.filter(|node| !voters.contains(node)).collect(),
-            voters,
-        }
+        Seats { learners: all.filter(|node| !voters.contains(node)).collect(), voters }
     }
 
     /// All nodes of the roster.
@@ -62,10 +59,7 @@ impl Seats {
     #[must_use]
     pub fn permits(&self, now: &Membership, next: &Membership) -> bool {
         let allowed_nodes = self.all().union(&nodes(now)).copied().collect();
-        let voters = match (
-            now.get_joint_config().as_slice(),
-            next.get_joint_config().as_slice(),
-        ) {
+        let voters = match (now.get_joint_config().as_slice(), next.get_joint_config().as_slice()) {
             // The first entry of a log.
             ([], [first]) => *first == self.voters,
             ([current], [next]) => current == next,
@@ -97,12 +91,7 @@ impl Seats {
     /// Number of entries before the first forbidden one. `now` is the membership before `entries`,
     /// and `applied` is the index of the last applied entry.
     #[must_use]
-    pub fn accepted_count(
-        &self,
-        now: &Membership,
-        applied: Option<u64>,
-        entries: &[Entry],
-    ) -> usize {
+    pub fn accepted_count(&self, now: &Membership, applied: Option<u64>, entries: &[Entry]) -> usize {
         let mut now = now;
         for (accepted, entry) in entries.iter().enumerate() {
             let EntryPayload::Membership(next) = &entry.payload else {
@@ -165,9 +154,7 @@ impl fmt::Display for Step {
             Step::Await(node) => write!(f, "node {node} must catch up before it becomes a voter"),
             Step::Promote(node) => write!(f, "node {node} becomes a voter"),
             Step::Retire(node) => write!(f, "node {node} stops voting"),
-            Step::HandOver => {
-                f.write_str("this leader has left the roster, so another node must lead")
-            }
+            Step::HandOver => f.write_str("this leader has left the roster, so another node must lead"),
         }
     }
 }
@@ -205,9 +192,7 @@ impl MembershipView<'_> {
         let present = nodes(self.membership);
         let learners = || present.difference(voters);
         let wanted = self.seats.all();
-        if let Some(node) =
-            learners().find(|node| !wanted.contains(node) || self.rejoined_nodes.contains(node))
-        {
+        if let Some(node) = learners().find(|node| !wanted.contains(node) || self.rejoined_nodes.contains(node)) {
             return Step::Drop(NodeId(*node));
         }
         if let Some(node) = wanted.difference(&present).next() {

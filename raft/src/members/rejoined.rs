@@ -52,11 +52,7 @@ impl<E: Engine> RejoinRecord<E> {
             Some(_) if was_log_cut => DiskCoveredSince::Unknown,
             Some(stored) => decode(&stored).map_err(|fault| engine.record_fault(fault))?,
         };
-        Ok(Self {
-            engine,
-            since: Mutex::new(since),
-            was_log_cut,
-        })
+        Ok(Self { engine, since: Mutex::new(since), was_log_cut })
     }
 
     /// Whether the store had the [`cut_log_mark`] at this boot. [`Self::begin`] replaces the mark.
@@ -109,10 +105,7 @@ fn decode(stored: &[u8]) -> Result<DiskCoveredSince, StorageFault> {
     match <[u8; 8]>::try_from(bytes).map(u64::from_be_bytes) {
         Ok(NOT_JOURNALED) => Ok(DiskCoveredSince::Unknown),
         Ok(index) => Ok(DiskCoveredSince::Entry(index)),
-        Err(_) => Err(StorageFault::Corrupt {
-            what: what.into(),
-            detail: "not 8 bytes".into(),
-        }),
+        Err(_) => Err(StorageFault::Corrupt { what: what.into(), detail: "not 8 bytes".into() }),
     }
 }
 
@@ -149,10 +142,7 @@ mod tests {
         assert!(first.roster_covers_disk(None) && first.roster_covers_disk(Some(3)));
         let mut batch = WriteBatch::new();
         first.begin(&mut batch);
-        assert!(
-            !first.roster_covers_disk(Some(1_000)),
-            "no roster may cover the new disk before the rejoin"
-        );
+        assert!(!first.roster_covers_disk(Some(1_000)), "no roster may cover the new disk before the rejoin");
         block_on(first.engine.write(batch, Durability::Synced)).expect("written");
         drop(first);
         disk.power_loss(0);
@@ -163,9 +153,6 @@ mod tests {
         drop(second);
         disk.power_loss(0);
         let third = open();
-        assert_eq!(
-            [None, Some(39), Some(40)].map(|index| third.roster_covers_disk(index)),
-            [false, false, true]
-        );
+        assert_eq!([None, Some(39), Some(40)].map(|index| third.roster_covers_disk(index)), [false, false, true]);
     }
 }

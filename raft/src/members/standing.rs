@@ -40,9 +40,7 @@ impl fmt::Display for Standing {
         f.write_str(match self {
             Standing::Voter => "voter",
             Standing::Learner => "learner: it counts for nothing until it is promoted",
-            Standing::Returning => {
-                "returning with another disk: it counts for nothing until it is promoted"
-            }
+            Standing::Returning => "returning with another disk: it counts for nothing until it is promoted",
             Standing::Outside => "outside the roster: it was removed, or has not joined yet",
         })
     }

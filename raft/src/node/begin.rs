@@ -142,15 +142,8 @@ fn confirm_if_empty<E: Engine>(shared: &Arc<Shared<E>>, raft: Option<Raft>) {
 async fn initialize<E: Engine>(shared: &Shared<E>, raft: &Raft) -> Result<(), StartError> {
     let seats = shared.seats();
     let consensus = |error: &dyn std::fmt::Display| StartError::Consensus(error.to_string());
-    if !shared.machine.counts()
-        || raft
-            .is_initialized()
-            .await
-            .map_err(|error| consensus(&error))?
-    {
+    if !shared.machine.counts() || raft.is_initialized().await.map_err(|error| consensus(&error))? {
         return Ok(());
     }
-    raft.initialize(seats.voters)
-        .await
-        .map_err(|error| consensus(&error))
+    raft.initialize(seats.voters).await.map_err(|error| consensus(&error))
 }

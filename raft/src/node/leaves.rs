@@ -39,12 +39,7 @@ impl<E: Engine> RaftNode<E> {
     ///
     /// # Errors
     /// Any fault of the store.
-    pub fn find_between(
-        &self,
-        from: &[u8],
-        to: &[u8],
-        limit: usize,
-    ) -> Result<Vec<u64>, StorageFault> {
+    pub fn find_between(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<u64>, StorageFault> {
         self.shared.archive.find_between(from, to, limit)
     }
 
@@ -53,11 +48,7 @@ impl<E: Engine> RaftNode<E> {
     ///
     /// # Errors
     /// As [`RaftNode::leaf`].
-    pub fn consistency_proof(
-        &self,
-        old: u64,
-        new: u64,
-    ) -> Result<Option<(Digest, Vec<Digest>)>, StorageFault> {
+    pub fn consistency_proof(&self, old: u64, new: u64) -> Result<Option<(Digest, Vec<Digest>)>, StorageFault> {
         let archive = &self.shared.archive;
         let (root, proof) = (archive.root_at(old)?, archive.consistency(old, new)?);
         Ok(root.zip(proof))

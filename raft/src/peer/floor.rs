@@ -22,11 +22,7 @@ pub(crate) fn floor<'a>(own_id: u64, tables: impl Iterator<Item = &'a PeerTable>
         }
     }
     PromiseFloor {
-        vote: VoteMark {
-            term: term.saturating_add(1),
-            node: None,
-            committed: false,
-        },
+        vote: VoteMark { term: term.saturating_add(1), node: None, committed: false },
         incarnation: incarnation.saturating_add(1),
     }
 }
@@ -40,11 +36,7 @@ mod tests {
         PeerRow {
             node,
             incarnation,
-            vote: VoteMark {
-                term,
-                node: Some(node),
-                committed: true,
-            },
+            vote: VoteMark { term, node: Some(node), committed: true },
             log: Some(LogMark { term, index: 5 }),
         }
     }
@@ -60,15 +52,7 @@ mod tests {
         assert_eq!(floor.incarnation, 8);
         assert_eq!((floor.vote.term, floor.vote.node), (10, None));
         // No peer remembers anything above the floor.
-        let disk = crate::peer::peers::DiskState {
-            incarnation: floor.incarnation,
-            vote: floor.vote,
-            last_log: None,
-        };
-        assert!(
-            !one.rows()
-                .chain(other.rows())
-                .any(|row| row.is_above(&disk))
-        );
+        let disk = crate::peer::peers::DiskState { incarnation: floor.incarnation, vote: floor.vote, last_log: None };
+        assert!(!one.rows().chain(other.rows()).any(|row| row.is_above(&disk)));
     }
 }

@@ -41,11 +41,7 @@ impl HistoryGuard {
             let value = format!("{number}/{act}").parse::<AsciiMetadataValue>();
             value.expect("a number and a digest are plain ASCII")
         };
-        Self {
-            number,
-            own_value: act.map(value),
-            later_history: Notify::new(),
-        }
+        Self { number, own_value: act.map(value), later_history: Notify::new() }
     }
 
     /// Names this node's history in a call or an answer.
@@ -78,10 +74,7 @@ impl HistoryGuard {
     ///
     /// # Errors
     /// The peer's status, or as [`HistoryGuard::check`].
-    pub(crate) fn check_answer<T>(
-        &self,
-        answer: Result<Response<T>, Status>,
-    ) -> Result<Response<T>, Status> {
+    pub(crate) fn check_answer<T>(&self, answer: Result<Response<T>, Status>) -> Result<Response<T>, Status> {
         let answer = answer.inspect_err(|status| self.note_later(status.metadata()))?;
         self.check(answer.metadata())?;
         Ok(answer)

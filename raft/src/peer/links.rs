@@ -58,8 +58,9 @@ pub fn check_peers(
     for node in roster.nodes.iter().filter(|node| node.node_id != own_id) {
         let id = node.node_id;
         match addresses.get(node.name.as_str()) {
-            Some(address) => transport::check_address(address)
-                .map_err(|source| PeerAddressError::Unusable { node: id, source })?,
+            Some(address) => {
+                transport::check_address(address).map_err(|source| PeerAddressError::Unusable { node: id, source })?
+            }
             None if is_first_start => return Err(PeerAddressError::Missing(id)),
             None => {}
         }
@@ -131,9 +132,7 @@ impl Links {
         for node in roster.nodes.iter().filter(|node| node.node_id.0 != own_id) {
             // An empty disk begins with the roster of the genesis, whose nodes may have left since.
             let may_have_left = roster.roster_epoch == RosterEpoch(1)
-                || latest
-                    .as_ref()
-                    .is_some_and(|it| it.node(node.node_id).is_none());
+                || latest.as_ref().is_some_and(|it| it.node(node.node_id).is_none());
             match links.dial(node) {
                 Ok(link) => _ = links.write().insert(node.node_id.0, link),
                 Err(PeerAddressError::Missing(_)) if may_have_left => {}
@@ -153,16 +152,10 @@ impl Links {
         self.dialer.directory().learn_roster(roster);
         let addresses = self.addresses();
         let (mut new, mut errors) = (Vec::new(), Vec::new());
-        for node in roster
-            .nodes
-            .iter()
-            .filter(|node| node.node_id.0 != self.own_id)
-        {
+        for node in roster.nodes.iter().filter(|node| node.node_id.0 != self.own_id) {
             let id = node.node_id.0;
             let address = addresses.get(node.name.as_str());
-            let is_current = |it: &PeerLinks| {
-                it.name == node.name && address.is_none_or(|now| *now == it.address)
-            };
+            let is_current = |it: &PeerLinks| it.name == node.name && address.is_none_or(|now| *now == it.address);
             let is_connected = self.read().get(&id).is_some_and(is_current);
             if is_connected {
                 continue;
@@ -175,8 +168,7 @@ impl Links {
                 Err(error) => errors.push(error),
             }
         }
-        self.write()
-            .retain(|id, _| roster.node(NodeId(*id)).is_some() || still_used.contains(id));
+        self.write().retain(|id, _| roster.node(NodeId(*id)).is_some() || still_used.contains(id));
         (new, errors)
     }
 
@@ -204,23 +196,14 @@ impl Links {
         let addresses = self.addresses();
         let address = addresses.get(node.name.as_str());
         let address = address.ok_or(PeerAddressError::Missing(id))?;
-        let identity = PeerIdentity::new(self.organism, Role::Node, node.name.as_str())
-            .map_err(|_| PeerAddressError::Name(id))?;
+        let identity =
+            PeerIdentity::new(self.organism, Role::Node, node.name.as_str()).map_err(|_| PeerAddressError::Name(id))?;
         let link = || {
             let channel = self.dialer.channel(address, &identity);
             channel.map_err(|source| PeerAddressError::Unusable { node: id, source })
         };
-        let session = Session {
-            peer: id.0,
-            number: self.sessions.fetch_add(1, Ordering::Relaxed),
-        };
-        Ok(PeerLinks {
-            session,
-            name: node.name.clone(),
-            address: address.clone(),
-            control: link()?,
-            bulk: link()?,
-        })
+        let session = Session { peer: id.0, number: self.sessions.fetch_add(1, Ordering::Relaxed) };
+        Ok(PeerLinks { session, name: node.name.clone(), address: address.clone(), control: link()?, bulk: link()? })
     }
 
     /// Peers with a link, in ascending order.
@@ -244,9 +227,7 @@ impl Links {
     pub(crate) fn missing(&self, roster: &RosterV1) -> Vec<NodeId> {
         let peers = self.read();
         let others = roster.nodes.iter().map(|node| node.node_id);
-        others
-            .filter(|node| node.0 != self.own_id && !peers.contains_key(&node.0))
-            .collect()
+        others.filter(|node| node.0 != self.own_id && !peers.contains_key(&node.0)).collect()
     }
 
     /// The name of a peer with a link.
@@ -259,10 +240,7 @@ impl Links {
     /// # Errors
     /// `NOT_FOUND` if there is no link to the peer.
     pub fn control(&self, peer: u64) -> Result<Client, Status> {
-        self.read()
-            .get(&peer)
-            .map(|links| client(&links.control))
-            .ok_or_else(no_link)
+        self.read().get(&peer).map(|links| client(&links.control)).ok_or_else(no_link)
     }
 
     /// The current session with a peer, and a client for its short calls.
@@ -270,10 +248,7 @@ impl Links {
     /// # Errors
     /// `NOT_FOUND` if there is no link to the peer.
     pub(crate) fn control_session(&self, peer: u64) -> Result<(Session, Client), Status> {
-        self.read()
-            .get(&peer)
-            .map(|links| (links.session, client(&links.control)))
-            .ok_or_else(no_link)
+        self.read().get(&peer).map(|links| (links.session, client(&links.control))).ok_or_else(no_link)
     }
 
     /// A client for long transfers.
@@ -281,10 +256,7 @@ impl Links {
     /// # Errors
     /// `NOT_FOUND` if there is no link to the peer.
     pub fn bulk(&self, peer: u64) -> Result<Client, Status> {
-        self.read()
-            .get(&peer)
-            .map(|links| client(&links.bulk))
-            .ok_or_else(no_link)
+        self.read().get(&peer).map(|links| client(&links.bulk)).ok_or_else(no_link)
     }
 
     /// Makes one call to a peer and waits at most `deadline` for its answer. The peer must have the
@@ -403,23 +375,14 @@ mod tests {
         let identity = PeerIdentity::new(organism, Role::Node, "n1").expect("a name");
         let dialer = Dialer::new(Credentials::simulated(identity));
         let addresses = (1..=3).map(|id| (format!("n{id}"), format!("10.0.0.{id}:1")));
-        let links = Links::new(
-            1,
-            organism,
-            &roster(&[1, 2, 3]),
-            addresses.collect(),
-            dialer,
-            HistoryGuard::new(0, None),
-        );
+        let links =
+            Links::new(1, organism, &roster(&[1, 2, 3]), addresses.collect(), dialer, HistoryGuard::new(0, None));
         let links = links.expect("addresses");
         let first: Vec<Session> = links.sessions();
         assert!(first.len() == 2 && first.iter().all(|it| links.is_current(*it)));
         let none = BTreeSet::new();
         assert_eq!(links.follow(&roster(&[1, 2]), &none).0, []);
-        assert_eq!(
-            [true, false],
-            [links.is_current(first[0]), links.is_current(first[1])]
-        );
+        assert_eq!([true, false], [links.is_current(first[0]), links.is_current(first[1])]);
         let (new, errors) = links.follow(&roster(&[1, 2, 3]), &none);
         assert!(errors.is_empty() && new.len() == 1 && new[0] != first[1]);
         // The task of the old session ends, even if the peer has a new link.

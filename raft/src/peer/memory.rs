@@ -43,8 +43,9 @@ impl<E: Engine> PeerMemory<E> {
         let engine = log_store.engine().clone();
         let table = match read(&engine, PEER_TABLE_KEY, "peer table")? {
             None => PeerTable::default(),
-            Some(bytes) => PeerTable::from_bytes(&bytes)
-                .map_err(|error| corrupt(&engine, "peer table", &error.to_string()))?,
+            Some(bytes) => {
+                PeerTable::from_bytes(&bytes).map_err(|error| corrupt(&engine, "peer table", &error.to_string()))?
+            }
         };
         let incarnation = match read(&engine, INCARNATION_KEY, "incarnation")? {
             None => 1,
@@ -54,11 +55,7 @@ impl<E: Engine> PeerMemory<E> {
             },
         };
         let mut batch = WriteBatch::new();
-        batch.put(
-            Family::Meta,
-            INCARNATION_KEY,
-            framed(&incarnation.to_be_bytes()),
-        );
+        batch.put(Family::Meta, INCARNATION_KEY, framed(&incarnation.to_be_bytes()));
         engine.write(batch, Durability::Synced).await?;
 
         let durable = log_store.durable();
@@ -67,12 +64,7 @@ impl<E: Engine> PeerMemory<E> {
             vote: durable.vote.as_ref().map(vote_mark).unwrap_or_default(),
             last_log: durable.last.as_ref().map(log_mark),
         };
-        Ok(Self {
-            own_id,
-            disk: Mutex::new(disk),
-            log_store,
-            table: Mutex::new(table),
-        })
+        Ok(Self { own_id, disk: Mutex::new(disk), log_store, table: Mutex::new(table) })
     }
 
     /// This boot's number.
@@ -91,20 +83,10 @@ impl<E: Engine> PeerMemory<E> {
     ///
     /// # Errors
     /// Any fault of the store.
-    pub(crate) async fn raise(
-        &self,
-        floor: &PromiseFloor,
-        mut batch: WriteBatch,
-    ) -> Result<(), StorageFault> {
+    pub(crate) async fn raise(&self, floor: &PromiseFloor, mut batch: WriteBatch) -> Result<(), StorageFault> {
         let incarnation = floor.incarnation.max(self.incarnation());
-        batch.put(
-            Family::Meta,
-            INCARNATION_KEY,
-            framed(&incarnation.to_be_bytes()),
-        );
-        self.log_store
-            .raise_vote(vote_of(&floor.vote), batch)
-            .await?;
+        batch.put(Family::Meta, INCARNATION_KEY, framed(&incarnation.to_be_bytes()));
+        self.log_store.raise_vote(vote_of(&floor.vote), batch).await?;
         let mut disk = self.disk.lock().unwrap_or_else(PoisonError::into_inner);
         disk.incarnation = incarnation;
         disk.vote = floor.vote;
@@ -121,11 +103,7 @@ impl<E: Engine> PeerMemory<E> {
     /// # Errors
     /// [`PeerRemembersMore`] if the peer remembers more of this node than the node ever had. The process
     /// must stop voting and end.
-    pub fn merge_rows(
-        &self,
-        rows: &PeerTable,
-        known: &BTreeSet<u64>,
-    ) -> Result<(), PeerRemembersMore> {
+    pub fn merge_rows(&self, rows: &PeerTable, known: &BTreeSet<u64>) -> Result<(), PeerRemembersMore> {
         let mut table = self.lock();
         let mut changed = false;
         for row in rows.rows() {
@@ -166,18 +144,12 @@ impl<E: Engine> PeerMemory<E> {
             vote: row.vote,
             last_log: row.log,
         });
-        let is_promise_forgotten =
-            row.is_above(&disk) && promised.is_none_or(|promised| row.is_above(&promised));
-        if is_boot_forgotten || is_promise_forgotten {
-            Err(PeerRemembersMore { row: *row })
-        } else {
-            Ok(())
-        }
+        let is_promise_forgotten = row.is_above(&disk) && promised.is_none_or(|promised| row.is_above(&promised));
+        if is_boot_forgotten || is_promise_forgotten { Err(PeerRemembersMore { row: *row }) } else { Ok(()) }
     }
 
     fn write_with_next_append(&self, table: &PeerTable) {
-        self.log_store
-            .add_to_next_append(PEER_TABLE_KEY.to_vec(), framed(&table.to_bytes()));
+        self.log_store.add_to_next_append(PEER_TABLE_KEY.to_vec(), framed(&table.to_bytes()));
     }
 
     fn lock(&self) -> MutexGuard<'_, PeerTable> {
@@ -197,8 +169,5 @@ fn read<E: Engine>(engine: &E, key: &[u8], what: &str) -> Result<Option<Vec<u8>>
 }
 
 fn corrupt<E: Engine>(engine: &E, what: &str, detail: &str) -> StorageFault {
-    engine.record_fault(StorageFault::Corrupt {
-        what: what.into(),
-        detail: detail.into(),
-    })
+    engine.record_fault(StorageFault::Corrupt { what: what.into(), detail: detail.into() })
 }

@@ -50,9 +50,7 @@ impl VoteMark {
             return VoteOrder::Ordered(rank);
         }
         match (self.node, other.node) {
-            (Some(own_candidate), Some(other_candidate)) if own_candidate != other_candidate => {
-                VoteOrder::Conflicting
-            }
+            (Some(own_candidate), Some(other_candidate)) if own_candidate != other_candidate => VoteOrder::Conflicting,
             (own_candidate, other_candidate) => {
                 VoteOrder::Ordered(own_candidate.is_some().cmp(&other_candidate.is_some()))
             }
@@ -101,17 +99,8 @@ impl PeerRow {
 
 impl fmt::Display for PeerRow {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let PeerRow {
-            node,
-            incarnation,
-            vote,
-            log,
-        } = self;
-        write!(
-            f,
-            "node {node}, incarnation {incarnation}, vote in term {}",
-            vote.term
-        )?;
+        let PeerRow { node, incarnation, vote, log } = self;
+        write!(f, "node {node}, incarnation {incarnation}, vote in term {}", vote.term)?;
         if let Some(candidate) = vote.node {
             write!(f, " for {candidate}")?;
         }
@@ -166,21 +155,11 @@ pub fn judge_hello(
         if let Some(row) = table.row(own_id)
             && (row.incarnation >= disk.incarnation || row.is_above(disk))
         {
-            return HelloVerdict::RolledBack {
-                peer: *peer,
-                row: *row,
-            };
+            return HelloVerdict::RolledBack { peer: *peer, row: *row };
         }
     }
-    let answered = voters
-        .iter()
-        .filter(|voter| **voter == own_id || answers.contains_key(voter))
-        .count();
-    if answered > voters.len() / 2 {
-        HelloVerdict::Start
-    } else {
-        HelloVerdict::Wait
-    }
+    let answered = voters.iter().filter(|voter| **voter == own_id || answers.contains_key(voter)).count();
+    if answered > voters.len() / 2 { HelloVerdict::Start } else { HelloVerdict::Wait }
 }
 
 /// The rows, one per node, in ascending order.
@@ -271,28 +250,14 @@ impl PeerTable {
 }
 
 fn row_from(bytes: &[u8]) -> Option<PeerRow> {
-    let number = |at: usize| -> Option<u64> {
-        bytes
-            .get(at..)?
-            .first_chunk::<8>()
-            .map(|chunk| u64::from_be_bytes(*chunk))
-    };
+    let number =
+        |at: usize| -> Option<u64> { bytes.get(at..)?.first_chunk::<8>().map(|chunk| u64::from_be_bytes(*chunk)) };
     let flag = |at: usize| bytes.get(at).map(|byte| *byte == 1);
-    let (candidate, log) = (
-        number(25)?,
-        LogMark {
-            term: number(35)?,
-            index: number(43)?,
-        },
-    );
+    let (candidate, log) = (number(25)?, LogMark { term: number(35)?, index: number(43)? });
     Some(PeerRow {
         node: number(0)?,
         incarnation: number(8)?,
-        vote: VoteMark {
-            term: number(16)?,
-            node: flag(24)?.then_some(candidate),
-            committed: flag(33)?,
-        },
+        vote: VoteMark { term: number(16)?, node: flag(24)?.then_some(candidate), committed: flag(33)? },
         log: flag(34)?.then_some(log),
     })
 }

@@ -25,32 +25,19 @@ impl From<Malformed> for tonic::Status {
 /// Converts a vote for a row.
 #[must_use]
 pub fn vote_mark(vote: &Vote) -> VoteMark {
-    VoteMark {
-        term: vote.leader_id.term,
-        node: vote.leader_id.voted_for,
-        committed: vote.committed,
-    }
+    VoteMark { term: vote.leader_id.term, node: vote.leader_id.voted_for, committed: vote.committed }
 }
 
 /// Converts a log id for a row.
 #[must_use]
 pub fn log_mark(log_id: &LogId) -> LogMark {
-    LogMark {
-        term: log_id.leader_id.term,
-        index: log_id.index,
-    }
+    LogMark { term: log_id.leader_id.term, index: log_id.index }
 }
 
 /// Converts a row's vote for openraft.
 #[must_use]
 pub fn vote_of(mark: &VoteMark) -> Vote {
-    Vote {
-        leader_id: LeaderId {
-            term: mark.term,
-            voted_for: mark.node,
-        },
-        committed: mark.committed,
-    }
+    Vote { leader_id: LeaderId { term: mark.term, voted_for: mark.node }, committed: mark.committed }
 }
 
 /// Converts a row's log id for openraft.
@@ -64,29 +51,16 @@ pub(crate) fn vote_out(vote: &Vote) -> v1::RaftVote {
 }
 
 fn mark_out(mark: &VoteMark) -> v1::RaftVote {
-    v1::RaftVote {
-        term: mark.term,
-        node: mark.node,
-        committed: mark.committed,
-    }
+    v1::RaftVote { term: mark.term, node: mark.node, committed: mark.committed }
 }
 
 pub(crate) fn vote_in(vote: Option<v1::RaftVote>) -> Result<Vote, Malformed> {
     let vote = vote.ok_or(Malformed("no vote"))?;
-    Ok(Vote {
-        leader_id: LeaderId {
-            term: vote.term,
-            voted_for: vote.node,
-        },
-        committed: vote.committed,
-    })
+    Ok(Vote { leader_id: LeaderId { term: vote.term, voted_for: vote.node }, committed: vote.committed })
 }
 
 pub(crate) fn log_id_out(log_id: &LogId) -> v1::RaftLogId {
-    v1::RaftLogId {
-        term: log_id.leader_id.term,
-        index: log_id.index,
-    }
+    v1::RaftLogId { term: log_id.leader_id.term, index: log_id.index }
 }
 
 pub(crate) fn log_id_in(log_id: v1::RaftLogId) -> LogId {
@@ -98,10 +72,7 @@ pub(crate) fn rows_out(table: &PeerTable) -> Vec<v1::PeerRow> {
         node: row.node,
         incarnation: row.incarnation,
         vote: Some(mark_out(&row.vote)),
-        log_id: row.log.map(|log| v1::RaftLogId {
-            term: log.term,
-            index: log.index,
-        }),
+        log_id: row.log.map(|log| v1::RaftLogId { term: log.term, index: log.index }),
     };
     table.rows().map(row).collect()
 }
@@ -116,32 +87,23 @@ pub(crate) fn rows_in(rows: Vec<v1::PeerRow>) -> Result<PeerTable, Malformed> {
             node: row.node,
             incarnation: row.incarnation,
             vote: vote_mark(&vote_in(row.vote)?),
-            log: row.log_id.map(|log| LogMark {
-                term: log.term,
-                index: log.index,
-            }),
+            log: row.log_id.map(|log| LogMark { term: log.term, index: log.index }),
         });
     }
     Ok(table)
 }
 
-pub(crate) fn append_response_out(
-    response: &AppendEntriesResponse<u64>,
-    table: &PeerTable,
-) -> v1::AppendResponse {
+pub(crate) fn append_response_out(response: &AppendEntriesResponse<u64>, table: &PeerTable) -> v1::AppendResponse {
     use v1::append_response::{Conflict, Partial, Result, Success};
     let result = match response {
         AppendEntriesResponse::Success => Result::Success(Success {}),
-        AppendEntriesResponse::PartialSuccess(matching) => Result::Partial(Partial {
-            matching: matching.as_ref().map(log_id_out),
-        }),
+        AppendEntriesResponse::PartialSuccess(matching) => {
+            Result::Partial(Partial { matching: matching.as_ref().map(log_id_out) })
+        }
         AppendEntriesResponse::Conflict => Result::Conflict(Conflict {}),
         AppendEntriesResponse::HigherVote(vote) => Result::HigherVote(vote_out(vote)),
     };
-    v1::AppendResponse {
-        result: Some(result),
-        rows: rows_out(table),
-    }
+    v1::AppendResponse { result: Some(result), rows: rows_out(table) }
 }
 
 pub(crate) fn append_response_in(
@@ -150,9 +112,7 @@ pub(crate) fn append_response_in(
     use v1::append_response::Result as Wire;
     Ok(match result.ok_or(Malformed("no result"))? {
         Wire::Success(_) => AppendEntriesResponse::Success,
-        Wire::Partial(partial) => {
-            AppendEntriesResponse::PartialSuccess(partial.matching.map(log_id_in))
-        }
+        Wire::Partial(partial) => AppendEntriesResponse::PartialSuccess(partial.matching.map(log_id_in)),
         Wire::Conflict(_) => AppendEntriesResponse::Conflict,
         Wire::HigherVote(vote) => AppendEntriesResponse::HigherVote(vote_in(Some(vote))?),
     })
@@ -170,10 +130,7 @@ pub(crate) fn head_out(head: &SignedHead) -> v1::SignedHead {
 }
 
 pub(crate) fn head_in(head: v1::SignedHead) -> Result<SignedHead, Malformed> {
-    let root = head
-        .root
-        .try_into()
-        .map_err(|_| Malformed("root is not 32 bytes"))?;
+    let root = head.root.try_into().map_err(|_| Malformed("root is not 32 bytes"))?;
     let line = |text: &str| text.parse().map_err(|_| Malformed("signature line"));
     Ok(SignedHead {
         node: head.node,
@@ -203,11 +160,7 @@ mod tests {
         table.merge_rows(&PeerRow {
             node: 2,
             incarnation: 7,
-            vote: VoteMark {
-                term: 3,
-                node: Some(1),
-                committed: true,
-            },
+            vote: VoteMark { term: 3, node: Some(1), committed: true },
             log: Some(LogMark { term: 3, index: 8 }),
         });
         assert_eq!(rows_in(rows_out(&table)), Ok(table));

@@ -118,19 +118,12 @@ impl<E: Engine> StoppedStore<E> {
                 }
             }
         }
-        Ok(Some(LogEnd {
-            leaves,
-            term: last.leader_id.term,
-            index: last.index,
-        }))
+        Ok(Some(LogEnd { leaves, term: last.leader_id.term, index: last.index }))
     }
 }
 
 fn corrupt(detail: String) -> StorageFault {
-    StorageFault::Corrupt {
-        what: "raft log".into(),
-        detail,
-    }
+    StorageFault::Corrupt { what: "raft log".into(), detail }
 }
 
 #[cfg(test)]
@@ -158,20 +151,10 @@ mod tests {
     fn store(world: &World, applied: usize) -> (SimEngine, usize) {
         let engine = SimDisk::new().open().expect("the disk must open");
         let mut log = LogStore::open(engine.clone()).expect("a new log");
-        let first = Entry {
-            log_id: log_id(0),
-            payload: EntryPayload::Blank,
-        };
+        let first = Entry { log_id: log_id(0), payload: EntryPayload::Blank };
         let batches = (1..).zip(&world.entries).map(|(index, commands)| {
-            let content = BatchContent {
-                term: 1,
-                leader: 1,
-                commands: commands.clone(),
-            };
-            Entry {
-                log_id: log_id(index),
-                payload: EntryPayload::Normal(Batch::new(&content).expect("small")),
-            }
+            let content = BatchContent { term: 1, leader: 1, commands: commands.clone() };
+            Entry { log_id: log_id(index), payload: EntryPayload::Normal(Batch::new(&content).expect("small")) }
         });
         let entries: Vec<Entry> = std::iter::once(first).chain(batches).collect();
         block_on(log.blocking_append(entries)).expect("written");
@@ -180,18 +163,11 @@ mod tests {
         let mut state = State::new();
         let mut batch = WriteBatch::new();
         for (index, commands) in (1..).zip(&world.entries[..applied]) {
-            let at = EntryId {
-                term: 1,
-                leader: 1,
-                index,
-            };
+            let at = EntryId { term: 1, leader: 1, index };
             let result = state.apply(at, commands);
             archive::put(&mut batch, result.first_leaf, result.leaves, &[], []);
         }
-        let record = AppliedRecord {
-            log_id: log_id(applied as u64),
-            membership: StoredMembership::default(),
-        };
+        let record = AppliedRecord { log_id: log_id(applied as u64), membership: StoredMembership::default() };
         batch.put(Family::Meta, APPLIED_KEY, record.to_bytes());
         block_on(engine.write(batch, Durability::Synced)).expect("written");
         let size = usize::try_from(state.kept().size).expect("small");
@@ -237,10 +213,7 @@ mod tests {
         let restored = StoppedStore::new(engine.clone());
         assert_eq!(restored.begun_by(), Ok(None));
         let mut log = LogStore::open(engine).expect("a new log");
-        let entry = Entry {
-            log_id: log_id(0),
-            payload: EntryPayload::Blank,
-        };
+        let entry = Entry { log_id: log_id(0), payload: EntryPayload::Blank };
         block_on(log.blocking_append(vec![entry])).expect("written");
         block_on(log.synced(u64::MAX)).expect("synced");
         assert_eq!(restored.begun_by(), Ok(Some(act.envelope().digest())));
@@ -250,10 +223,7 @@ mod tests {
     fn a_node_that_lacks_leaves_shows_only_those_before_them() {
         let world = World::new();
         let (engine, size) = store(&world, world.entries.len());
-        let gap = Gap {
-            from: 1,
-            to: size as u64,
-        };
+        let gap = Gap { from: 1, to: size as u64 };
         let mut batch = WriteBatch::new();
         batch.put(Family::Meta, GAP_KEY, gap.to_bytes());
         block_on(engine.write(batch, Durability::Synced)).expect("written");

@@ -27,9 +27,7 @@ use redlatch_types::{Digest, Envelope, Refusal, RosterEpoch, Signed};
 
 use crate::apply::base;
 use crate::archive;
-use crate::engine::{
-    Durability, Engine, FORMAT_KEY, Family, FormatRecord, StorageFault, WriteBatch,
-};
+use crate::engine::{Durability, Engine, FORMAT_KEY, Family, FormatRecord, StorageFault, WriteBatch};
 use crate::heads::chain;
 use crate::tile_folder::{CHANGED_HINT, TileFolderError};
 
@@ -91,9 +89,7 @@ impl ProcessError for SeedError {
     fn hint(&self) -> Option<String> {
         let hint = match self {
             SeedError::Backup(error) => return error.hint(),
-            SeedError::NotARecovery => {
-                "`redlatch recover draft` writes the act, and the root signs it"
-            }
+            SeedError::NotARecovery => "`redlatch recover draft` writes the act, and the root signs it",
             SeedError::BadLeaf { .. } => CHANGED_HINT,
             SeedError::LeavesMissing { .. } => {
                 "use the folder for which the act was drafted, with its leaves of survivors"
@@ -150,11 +146,7 @@ fn seed_in_batches<E: Engine>(
         return Err(SeedError::NotEmpty);
     }
     let mut batch = WriteBatch::new();
-    batch.put(
-        Family::Meta,
-        FORMAT_KEY,
-        FormatRecord::CURRENT_ONLY.to_bytes(),
-    );
+    batch.put(Family::Meta, FORMAT_KEY, FormatRecord::CURRENT_ONLY.to_bytes());
     base::put_seeding(&mut batch, act.envelope());
     block_on(engine.write(batch, Durability::Synced))?;
 
@@ -179,11 +171,7 @@ fn seed_in_batches<E: Engine>(
     let (genesis, state) = kept.finish(recovery)?;
     let (batch, digest) = first_entries(state, &genesis, links, &act)?;
     block_on(engine.write(batch, Durability::Synced))?;
-    Ok(Seeded {
-        leaves: recovery.kept.size,
-        history: recovery.history,
-        digest,
-    })
+    Ok(Seeded { leaves: recovery.kept.size, history: recovery.history, digest })
 }
 
 /// Whether nothing but the format was ever written.
@@ -235,10 +223,7 @@ impl BackupLeaves {
             _ => return Err(missing),
         };
         let state = self.replay.finish();
-        let state = state.map_err(|why| SeedError::BadLeaf {
-            position: found,
-            why,
-        })?;
+        let state = state.map_err(|why| SeedError::BadLeaf { position: found, why })?;
         Ok((genesis, state))
     }
 }
@@ -269,14 +254,7 @@ fn first_entries(
     for (step, roster) in chain::steps(&applied, &act.record().roster, origin)? {
         chain::put_pending(&mut batch, &step, &roster);
     }
-    let Applied {
-        first_leaf,
-        leaves,
-        nodes,
-        index,
-        authority,
-        ..
-    } = applied;
+    let Applied { first_leaf, leaves, nodes, index, authority, .. } = applied;
     let index = index.into_iter();
     let index = index.map(|(key, position)| (key.to_bytes(), position));
     archive::put(&mut batch, first_leaf, leaves, &nodes, index);

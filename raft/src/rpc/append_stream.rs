@@ -141,9 +141,7 @@ pub(crate) async fn append_alone(
     message: v1::AppendRequest,
 ) -> Result<v1::AppendResponse, Status> {
     let mut client = links.control(peer)?;
-    let answer = links.call(deadline, message, |request| async move {
-        client.append(request).await
-    });
+    let answer = links.call(deadline, message, |request| async move { client.append(request).await });
     answer.await
 }
 
@@ -173,10 +171,7 @@ impl Requests {
     /// A queue, and the request stream of a call: first this append, then those from the queue.
     fn beginning_with(
         first: v1::AppendRequest,
-    ) -> (
-        Requests,
-        impl Stream<Item = v1::AppendRequest> + Send + Unpin + 'static,
-    ) {
+    ) -> (Requests, impl Stream<Item = v1::AppendRequest> + Send + Unpin + 'static) {
         let (queue, mut queued) = mpsc::channel(WAITING_APPENDS_MAX);
         let later = futures::stream::poll_fn(move |context| queued.poll_recv(context));
         let sent = futures::stream::iter([first]).chain(later);
@@ -187,11 +182,7 @@ impl Requests {
 impl AppendStream {
     /// Opens a stream and sends its first append together with the call. Otherwise the append would
     /// wait for a round trip, and a distant peer could never answer before the deadline.
-    async fn open(
-        links: &Links,
-        peer: u64,
-        first: v1::AppendRequest,
-    ) -> Result<AppendStream, Status> {
+    async fn open(links: &Links, peer: u64, first: v1::AppendRequest) -> Result<AppendStream, Status> {
         let (session, mut client) = links.control_session(peer)?;
         let (requests, sent) = Requests::beginning_with(first);
         let mut request = Request::new(sent);
@@ -220,10 +211,7 @@ impl AppendStream {
 
     /// Waits for the answer to the append with this number.
     async fn answer_to(&mut self, number: u64) -> Result<v1::AppendResponse, Status> {
-        let answers = self
-            .answers
-            .get_mut()
-            .unwrap_or_else(PoisonError::into_inner);
+        let answers = self.answers.get_mut().unwrap_or_else(PoisonError::into_inner);
         loop {
             let answer = answers.message().await?;
             let answer = answer.ok_or_else(|| Status::unavailable("the peer ended the stream"))?;
@@ -238,10 +226,7 @@ impl AppendStream {
 /// Puts an append into the queue. Returns its number in the stream, counted from 1.
 fn send(requests: &Mutex<Requests>, message: v1::AppendRequest) -> Result<u64, Status> {
     let mut requests = requests.lock().unwrap_or_else(PoisonError::into_inner);
-    requests
-        .queue
-        .try_send(message)
-        .map_err(|_| Status::unavailable("the stream to the peer has ended or is full"))?;
+    requests.queue.try_send(message).map_err(|_| Status::unavailable("the stream to the peer has ended or is full"))?;
     requests.sent += 1;
     Ok(requests.sent)
 }
@@ -260,8 +245,7 @@ impl Notices {
 }
 
 /// The answers of a follower, in the order of the appends.
-pub(crate) type Answers =
-    Pin<Box<dyn Stream<Item = Result<v1::AppendResponse, Status>> + Send + 'static>>;
+pub(crate) type Answers = Pin<Box<dyn Stream<Item = Result<v1::AppendResponse, Status>> + Send + 'static>>;
 
 /// Resolves when this node begins to stop.
 pub(crate) type Stopped = futures::future::Shared<BoxFuture<'static, ()>>;
@@ -290,13 +274,10 @@ pub(crate) fn answers<E: Engine>(
         _permit: transport::call_permit(&request),
         appends: request.into_inner().take_until(stopped),
     };
-    Ok(Box::pin(futures::stream::try_unfold(
-        received,
-        |mut received| async move {
-            let answer = received.next_answer().await?;
-            Ok(answer.map(|answer| (answer, received)))
-        },
-    )))
+    Ok(Box::pin(futures::stream::try_unfold(received, |mut received| async move {
+        let answer = received.next_answer().await?;
+        Ok(answer.map(|answer| (answer, received)))
+    })))
 }
 
 impl<E: Engine> ReceivedAppends<E> {
@@ -328,10 +309,7 @@ mod tests {
 
     #[test]
     fn sends_the_first_append_together_with_the_call() {
-        let append = |sender| v1::AppendRequest {
-            sender,
-            ..Default::default()
-        };
+        let append = |sender| v1::AppendRequest { sender, ..Default::default() };
         let (requests, mut sent) = Requests::beginning_with(append(1));
         assert_eq!(sent.next().now_or_never(), Some(Some(append(1))));
         assert_eq!(sent.next().now_or_never(), None);

@@ -9,13 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
-use openraft::error::{
-    Fatal, NetworkError, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable,
-};
+use openraft::error::{Fatal, NetworkError, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetwork, RaftNetworkFactory};
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse,
-};
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};
 use openraft::{EmptyNode, OptionalSend, RaftLogId};
 use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
@@ -95,11 +91,7 @@ impl<E: Engine> PeerNetwork<E> {
     /// at all if an entry carries the position before. If a receipt waits for the peer's head, the
     /// message leaves at once, because the peer signs only what it has applied. The next heartbeat
     /// repeats a lost one.
-    fn notify_commit(
-        &self,
-        rpc: AppendEntriesRequest<TypeConfig>,
-        deadline: Duration,
-    ) -> oneshot::Sender<()> {
+    fn notify_commit(&self, rpc: AppendEntriesRequest<TypeConfig>, deadline: Duration) -> oneshot::Sender<()> {
         let (withdraw, withdrawn) = oneshot::channel();
         let (shared, target) = (Arc::clone(&self.shared), self.target);
         let notices = self.transfers.path.notices();
@@ -127,16 +119,12 @@ impl<E: Engine> PeerNetwork<E> {
     /// Refuses to send while this leader hands over, while its disk hangs, or to a replaced disk.
     fn check_may_send(&self, heartbeat: Duration) -> Result<(), Status> {
         if self.shared.is_handing_over() {
-            return Err(Status::unavailable(
-                "this leader is handing over to another node",
-            ));
+            return Err(Status::unavailable("this leader is handing over to another node"));
         }
         self.shared.check_known_disk(self.target)?;
         if self.shared.log_store.is_stalled(heartbeat) {
             // The others elect a leader whose disk works.
-            return Err(Status::unavailable(
-                "the disk of this leader does not answer",
-            ));
+            return Err(Status::unavailable("the disk of this leader does not answer"));
         }
         Ok(())
     }
@@ -169,16 +157,10 @@ impl<E: Engine> PeerNetwork<E> {
         self.answered = Some(sent.at);
         // The peer may have rejoined with a new disk meanwhile. Its answer is then not for the old
         // log.
-        self.shared
-            .check_known_disk(self.target)
-            .map_err(unreachable)?;
-        self.shared
-            .merge_rows(answer.rows)
-            .map_err(invalid_answer)?;
-        let response = wire::append_response_in(answer.result)
-            .map_err(|error| invalid_answer(error.into()))?;
-        check_append(rpc, sent.last.as_ref(), &response)
-            .map_err(|reason| invalid_answer(internal_error(reason)))?;
+        self.shared.check_known_disk(self.target).map_err(unreachable)?;
+        self.shared.merge_rows(answer.rows).map_err(invalid_answer)?;
+        let response = wire::append_response_in(answer.result).map_err(|error| invalid_answer(error.into()))?;
+        check_append(rpc, sent.last.as_ref(), &response).map_err(|reason| invalid_answer(internal_error(reason)))?;
         if response.is_success() || matches!(response, AppendEntriesResponse::PartialSuccess(_)) {
             // openraft counts this node's own copy from the write on. With the peer's copy it may
             // reach a majority, so both must be durable.
@@ -189,9 +171,7 @@ impl<E: Engine> PeerNetwork<E> {
         self.matching = response.is_success().then_some(sent.last).flatten();
         let last = rpc.entries.last().map(|entry| entry.log_id);
         Ok(match response {
-            AppendEntriesResponse::Success if sent.last < last => {
-                AppendEntriesResponse::PartialSuccess(sent.last)
-            }
+            AppendEntriesResponse::Success if sent.last < last => AppendEntriesResponse::PartialSuccess(sent.last),
             other => other,
         })
     }
@@ -203,8 +183,7 @@ impl<E: Engine> RaftNetwork<TypeConfig> for PeerNetwork<E> {
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<u64>, CallError> {
-        self.check_may_send(option.hard_ttl())
-            .map_err(unreachable)?;
+        self.check_may_send(option.hard_ttl()).map_err(unreachable)?;
         if let Some(ended) = self.resume(&rpc).await {
             return self.accept_answer(&rpc, ended).await;
         }
@@ -212,9 +191,7 @@ impl<E: Engine> RaftNetwork<TypeConfig> for PeerNetwork<E> {
         self.committed = rpc.leader_commit;
         // This append carries the commit position of a notice that is not sent yet.
         self.notice = None;
-        let is_alive = self
-            .answered
-            .is_some_and(|answered| answered.elapsed() < option.hard_ttl() / 2);
+        let is_alive = self.answered.is_some_and(|answered| answered.elapsed() < option.hard_ttl() / 2);
         // Without entries openraft also asks whether the peer has an entry. Only the peer can answer
         // that.
         let is_confirmed = rpc.entries.is_empty() && rpc.prev_log_id == self.matching;
@@ -225,42 +202,25 @@ impl<E: Engine> RaftNetwork<TypeConfig> for PeerNetwork<E> {
         let (entries, last) = fitting_entries(&rpc, self.transfers.bytes_max());
         let message = append_request(&self.shared, &rpc, entries, last);
         let sent = Sent::now(rpc.prev_log_id, last);
-        let transfer = self
-            .transfers
-            .send(&self.shared, self.target, sent, message);
+        let transfer = self.transfers.send(&self.shared, self.target, sent, message);
         let ended = transfer.await;
         self.accept_answer(&rpc, ended).await
     }
 
-    async fn vote(
-        &mut self,
-        rpc: VoteRequest<u64>,
-        option: RPCOption,
-    ) -> Result<VoteResponse<u64>, CallError> {
+    async fn vote(&mut self, rpc: VoteRequest<u64>, option: RPCOption) -> Result<VoteResponse<u64>, CallError> {
         let message = v1::VoteRequest {
             sender: self.shared.own_id,
             vote: Some(wire::vote_out(&rpc.vote)),
             last_log_id: rpc.last_log_id.as_ref().map(wire::log_id_out),
         };
-        let mut client = self
-            .shared
-            .links
-            .control(self.target)
-            .map_err(unreachable)?;
+        let mut client = self.shared.links.control(self.target).map_err(unreachable)?;
         let links = &self.shared.links;
-        let answer = links.call(option.hard_ttl(), message, |request| async move {
-            client.vote(request).await
-        });
+        let answer = links.call(option.hard_ttl(), message, |request| async move { client.vote(request).await });
         let answer = answer.await.map_err(unreachable)?;
-        self.shared
-            .merge_rows(answer.rows)
-            .map_err(invalid_answer)?;
+        self.shared.merge_rows(answer.rows).map_err(invalid_answer)?;
         let vote = wire::vote_in(answer.vote).map_err(|error| invalid_answer(error.into()))?;
-        let response = VoteResponse {
-            vote,
-            vote_granted: answer.granted,
-            last_log_id: answer.last_log_id.map(wire::log_id_in),
-        };
+        let response =
+            VoteResponse { vote, vote_granted: answer.granted, last_log_id: answer.last_log_id.map(wire::log_id_in) };
         if has_voted_for_another(&rpc, &response) {
             let repeats = repeats_campaign(self.shared.own_id, &rpc, self.target, &response);
             let majority = self.shared.seats().majority();
@@ -276,35 +236,24 @@ impl<E: Engine> RaftNetwork<TypeConfig> for PeerNetwork<E> {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _: RPCOption,
     ) -> Result<SnapshotResponse<u64>, StreamingError<TypeConfig, Fatal<u64>>> {
-        self.shared
-            .check_known_disk(self.target)
-            .map_err(|status| snapshot_failed(&status))?;
+        self.shared.check_known_disk(self.target).map_err(|status| snapshot_failed(&status))?;
         let deadline = SNAPSHOT_ALLOWANCE + transfer::time_for(snapshot.snapshot.len());
         let parts = snapshot::parts(self.shared.own_id, &vote, snapshot);
-        let mut client = self
-            .shared
-            .links
-            .bulk(self.target)
-            .map_err(|status| snapshot_failed(&status))?;
+        let mut client = self.shared.links.bulk(self.target).map_err(|status| snapshot_failed(&status))?;
         // The simulated transport keeps reading a request stream after its call was dropped. So the
         // stream must end together with the call.
         let (stream_guard, call_ended) = tokio::sync::oneshot::channel::<()>();
         let parts = futures::stream::iter(parts).take_until(call_ended);
         let links = &self.shared.links;
-        let transfer = links.call(deadline, parts, |request| async move {
-            client.snapshot(request).await
-        });
+        let transfer = links.call(deadline, parts, |request| async move { client.snapshot(request).await });
         let answer = tokio::select! {
             biased;
             closed = cancel => Err(StreamingError::Closed(closed)),
             answer = transfer => answer.map_err(|status| snapshot_failed(&status)),
         };
         drop(stream_guard);
-        self.shared
-            .check_known_disk(self.target)
-            .map_err(|status| snapshot_failed(&status))?;
-        let vote =
-            wire::vote_in(answer?.vote).map_err(|error| snapshot_failed(&Status::from(error)))?;
+        self.shared.check_known_disk(self.target).map_err(|status| snapshot_failed(&status))?;
+        let vote = wire::vote_in(answer?.vote).map_err(|error| snapshot_failed(&Status::from(error)))?;
         Ok(SnapshotResponse { vote })
     }
 
@@ -336,10 +285,7 @@ fn append_request<E: Engine>(
 }
 
 /// The encoded entries that fit into one append, and the log id of the last one.
-fn fitting_entries(
-    rpc: &AppendEntriesRequest<TypeConfig>,
-    bytes_max: usize,
-) -> (Vec<Vec<u8>>, Option<LogId>) {
+fn fitting_entries(rpc: &AppendEntriesRequest<TypeConfig>, bytes_max: usize) -> (Vec<Vec<u8>>, Option<LogId>) {
     let mut entries = Vec::with_capacity(rpc.entries.len());
     let mut reached = rpc.prev_log_id;
     let mut bytes = 0;
@@ -366,19 +312,13 @@ fn check_append(
         AppendEntriesResponse::PartialSuccess(matching) => {
             let sent_ids = rpc.entries.iter().map(|entry| entry.log_id);
             *matching == rpc.prev_log_id
-                || sent_ids
-                    .take_while(|id| Some(id) <= last_sent)
-                    .any(|id| Some(id) == *matching)
+                || sent_ids.take_while(|id| Some(id) <= last_sent).any(|id| Some(id) == *matching)
         }
         AppendEntriesResponse::Conflict => rpc.prev_log_id.is_some(),
         // A leader's vote is committed, so only a vote of a later term is higher.
         AppendEntriesResponse::HigherVote(vote) => vote.leader_id.term > rpc.vote.leader_id.term,
     };
-    if is_possible {
-        Ok(())
-    } else {
-        Err("the answer does not match the append request")
-    }
+    if is_possible { Ok(()) } else { Err("the answer does not match the append request") }
 }
 
 /// Whether the peer has refused its vote because it has voted for another candidate.
@@ -389,18 +329,11 @@ fn has_voted_for_another(request: &VoteRequest<u64>, response: &VoteResponse<u64
 
 /// Whether the peer has refused its vote because it is a candidate itself, and this node is the one
 /// of the two that repeats its campaign: the one with the longer log, or with the higher number.
-fn repeats_campaign(
-    own_id: u64,
-    request: &VoteRequest<u64>,
-    peer: u64,
-    response: &VoteResponse<u64>,
-) -> bool {
+fn repeats_campaign(own_id: u64, request: &VoteRequest<u64>, peer: u64, response: &VoteResponse<u64>) -> bool {
     let is_candidate = !response.vote.committed
         && response.vote.leader_id.voted_for == Some(peer)
         && response.vote.leader_id.term >= request.vote.leader_id.term;
-    !response.vote_granted
-        && is_candidate
-        && (request.last_log_id, own_id) > (response.last_log_id, peer)
+    !response.vote_granted && is_candidate && (request.last_log_id, own_id) > (response.last_log_id, peer)
 }
 
 fn internal_error(reason: &'static str) -> Status {
@@ -434,16 +367,8 @@ mod tests {
     fn request(count: u64, bytes: usize) -> AppendEntriesRequest<TypeConfig> {
         let batch = |index| {
             let commands = vec![vec![0; bytes]];
-            let batch = Batch::new(&BatchContent {
-                term: 3,
-                leader: 1,
-                commands,
-            })
-            .expect("fits");
-            Entry {
-                log_id: id(3, index),
-                payload: EntryPayload::Normal(batch),
-            }
+            let batch = Batch::new(&BatchContent { term: 3, leader: 1, commands }).expect("fits");
+            Entry { log_id: id(3, index), payload: EntryPayload::Normal(batch) }
         };
         AppendEntriesRequest {
             vote: Vote::new_committed(3, 1),
@@ -455,18 +380,9 @@ mod tests {
 
     #[test]
     fn limits_the_bytes_of_an_append_but_always_sends_an_entry() {
-        assert_eq!(
-            fitting_entries(&request(3, 10), APPEND_BYTES_MAX).1,
-            Some(id(3, 12))
-        );
-        assert_eq!(
-            fitting_entries(&request(5, 1 << 20), APPEND_BYTES_MAX).1,
-            Some(id(3, 11))
-        );
-        assert_eq!(
-            fitting_entries(&request(0, 0), APPEND_BYTES_MAX),
-            (vec![], Some(id(2, 9)))
-        );
+        assert_eq!(fitting_entries(&request(3, 10), APPEND_BYTES_MAX).1, Some(id(3, 12)));
+        assert_eq!(fitting_entries(&request(5, 1 << 20), APPEND_BYTES_MAX).1, Some(id(3, 11)));
+        assert_eq!(fitting_entries(&request(0, 0), APPEND_BYTES_MAX), (vec![], Some(id(2, 9))));
     }
 
     #[test]
@@ -474,35 +390,20 @@ mod tests {
         let rpc = request(3, 10);
         let last_sent = fitting_entries(&rpc, APPEND_BYTES_MAX).1;
         let check = |response| check_append(&rpc, last_sent.as_ref(), &response).is_ok();
-        assert!(check(AppendEntriesResponse::PartialSuccess(Some(id(
-            3, 11
-        )))));
+        assert!(check(AppendEntriesResponse::PartialSuccess(Some(id(3, 11)))));
         assert!(check(AppendEntriesResponse::PartialSuccess(Some(id(2, 9)))));
         assert!(!check(AppendEntriesResponse::PartialSuccess(None)));
-        assert!(!check(AppendEntriesResponse::PartialSuccess(Some(id(
-            3, 99
-        )))));
-        assert!(!check(AppendEntriesResponse::HigherVote(
-            Vote::new_committed(3, 2)
-        )));
+        assert!(!check(AppendEntriesResponse::PartialSuccess(Some(id(3, 99)))));
+        assert!(!check(AppendEntriesResponse::HigherVote(Vote::new_committed(3, 2))));
         assert!(check(AppendEntriesResponse::HigherVote(Vote::new(4, 2))));
         assert!(check(AppendEntriesResponse::Conflict));
     }
     #[test]
     fn one_of_two_candidates_repeats_its_campaign() {
-        let request = |candidate, index| VoteRequest {
-            vote: Vote::new(4, candidate),
-            last_log_id: Some(id(3, index)),
-        };
-        let refusal = |vote, index| VoteResponse {
-            vote,
-            vote_granted: false,
-            last_log_id: Some(id(3, index)),
-        };
-        let first =
-            |own, other| repeats_campaign(1, &request(1, own), 2, &refusal(Vote::new(4, 2), other));
-        let second =
-            |own, other| repeats_campaign(2, &request(2, own), 1, &refusal(Vote::new(4, 1), other));
+        let request = |candidate, index| VoteRequest { vote: Vote::new(4, candidate), last_log_id: Some(id(3, index)) };
+        let refusal = |vote, index| VoteResponse { vote, vote_granted: false, last_log_id: Some(id(3, index)) };
+        let first = |own, other| repeats_campaign(1, &request(1, own), 2, &refusal(Vote::new(4, 2), other));
+        let second = |own, other| repeats_campaign(2, &request(2, own), 1, &refusal(Vote::new(4, 1), other));
         assert_eq!([first(9, 9), second(9, 9)], [false, true]);
         assert_eq!([first(9, 8), second(8, 9)], [true, false]);
         // The peer still follows a leader, or it has voted for a third node.
@@ -513,16 +414,9 @@ mod tests {
 
     #[test]
     fn counts_only_votes_for_another_candidate_of_this_term_or_a_later_one() {
-        let request = VoteRequest {
-            vote: Vote::new(4, 1),
-            last_log_id: None,
-        };
+        let request = VoteRequest { vote: Vote::new(4, 1), last_log_id: None };
         let counts = |vote, vote_granted| {
-            let response = VoteResponse {
-                vote,
-                vote_granted,
-                last_log_id: None,
-            };
+            let response = VoteResponse { vote, vote_granted, last_log_id: None };
             has_voted_for_another(&request, &response)
         };
         assert!(counts(Vote::new(4, 3), false));

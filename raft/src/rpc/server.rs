@@ -98,12 +98,7 @@ impl<E: Engine> PeerService<E> {
         // Take the rows before the append, so that its fsync makes them durable.
         self.shared.merge_rows(message.rows)?;
         let leader_commit = message.committed.map(wire::log_id_in);
-        let rpc = AppendEntriesRequest {
-            vote,
-            prev_log_id,
-            entries,
-            leader_commit,
-        };
+        let rpc = AppendEntriesRequest { vote, prev_log_id, entries, leader_commit };
         let response = self.append_accepted(rpc).await?;
         let table = self.shared.memory.table();
         Ok(wire::append_response_out(&response, &table))
@@ -122,12 +117,7 @@ impl<E: Engine> PeerService<E> {
         let is_cut = accepted_count < rpc.entries.len();
         rpc.entries.truncate(accepted_count);
         let last_accepted = rpc.entries.last().map(|entry| entry.log_id).or(previous);
-        let response = self
-            .shared
-            .raft()?
-            .append_entries(rpc)
-            .await
-            .map_err(consensus_stopped)?;
+        let response = self.shared.raft()?.append_entries(rpc).await.map_err(consensus_stopped)?;
         if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
             self.shared.last_contact.with_leader();
         }
@@ -165,8 +155,7 @@ impl<E: Engine> PeerService<E> {
             return Ok(entries.len());
         }
         let (applied, mut before) = self.shared.machine.membership();
-        let is_new_membership =
-            |entry: &Entry| is_membership(entry) && Some(entry.log_id.index) > applied;
+        let is_new_membership = |entry: &Entry| is_membership(entry) && Some(entry.log_id.index) > applied;
         if !entries.iter().any(is_new_membership) {
             return Ok(entries.len());
         }
@@ -186,20 +175,12 @@ impl<E: Engine> PeerService<E> {
         if !vote.committed || vote.leader_id.voted_for != Some(sender) {
             return Err(Status::permission_denied("the vote is not the sender's"));
         }
-        if !self
-            .shared
-            .complaints
-            .accepts_leader(sender, vote.leader_id.term)
-        {
-            return Err(Status::unavailable(
-                "this node has a grievance against its leader",
-            ));
+        if !self.shared.complaints.accepts_leader(sender, vote.leader_id.term) {
+            return Err(Status::unavailable("this node has a grievance against its leader"));
         }
         let stored = self.shared.log_store.durable().vote;
         let other_leader = stored.is_some_and(|stored| {
-            stored.committed
-                && stored.leader_id.term == vote.leader_id.term
-                && stored.leader_id != vote.leader_id
+            stored.committed && stored.leader_id.term == vote.leader_id.term && stored.leader_id != vote.leader_id
         });
         if other_leader {
             return Err(Status::failed_precondition("this term has another leader"));
@@ -216,19 +197,13 @@ impl<E: Engine> PeerService<E> {
             return Err(Status::failed_precondition("this node has no vote"));
         }
         if !self.shared.complaints.accepts_candidate(sender) {
-            return Err(Status::unavailable(
-                "this node has a grievance against the sender",
-            ));
+            return Err(Status::unavailable("this node has a grievance against the sender"));
         }
         Ok(())
     }
 
     /// Receives the parts of a snapshot and checks their total length.
-    async fn receive_snapshot(
-        &self,
-        parts: &mut Streaming<v1::SnapshotPart>,
-        length: u64,
-    ) -> Result<Vec<u8>, Status> {
+    async fn receive_snapshot(&self, parts: &mut Streaming<v1::SnapshotPart>, length: u64) -> Result<Vec<u8>, Status> {
         if length > SNAPSHOT_BYTES_MAX {
             return Err(Status::resource_exhausted("the snapshot is too long"));
         }
@@ -239,18 +214,14 @@ impl<E: Engine> PeerService<E> {
             self.shared.last_contact.with_leader();
             bytes.extend_from_slice(&part.data);
             if bytes.len() as u64 > length {
-                return Err(Status::invalid_argument(
-                    "the snapshot is longer than its header says",
-                ));
+                return Err(Status::invalid_argument("the snapshot is longer than its header says"));
             }
             if part.done {
                 break;
             }
         }
         if bytes.len() as u64 != length {
-            return Err(Status::invalid_argument(
-                "the snapshot is shorter than its header says",
-            ));
+            return Err(Status::invalid_argument("the snapshot is shorter than its header says"));
         }
         Ok(bytes)
     }
@@ -258,19 +229,14 @@ impl<E: Engine> PeerService<E> {
 
 async fn next_part(parts: &mut Streaming<v1::SnapshotPart>) -> Result<v1::SnapshotPart, Status> {
     match world::timeout(PART_DEADLINE, parts.message()).await {
-        Err(_) => Err(Status::deadline_exceeded(
-            "the next part of the snapshot did not arrive in time",
-        )),
+        Err(_) => Err(Status::deadline_exceeded("the next part of the snapshot did not arrive in time")),
         Ok(part) => part?.ok_or_else(|| Status::invalid_argument("the snapshot ended early")),
     }
 }
 
 #[tonic::async_trait]
 impl<E: Engine> Peer for PeerService<E> {
-    async fn append(
-        &self,
-        request: Request<v1::AppendRequest>,
-    ) -> Result<Response<v1::AppendResponse>, Status> {
+    async fn append(&self, request: Request<v1::AppendRequest>) -> Result<Response<v1::AppendResponse>, Status> {
         self.shared.links.history.check(request.metadata())?;
         let caller = redlatch_link::transport::caller(&request)?;
         let answer = self.answer_append(&caller, request.into_inner()).await?;
@@ -288,10 +254,7 @@ impl<E: Engine> Peer for PeerService<E> {
         Ok(self.answer(answers))
     }
 
-    async fn vote(
-        &self,
-        request: Request<v1::VoteRequest>,
-    ) -> Result<Response<v1::VoteResponse>, Status> {
+    async fn vote(&self, request: Request<v1::VoteRequest>) -> Result<Response<v1::VoteResponse>, Status> {
         let sender = self.shared.sender(&request, request.get_ref().sender)?;
         let message = request.into_inner();
         let vote = wire::vote_in(message.vote)?;
@@ -307,12 +270,7 @@ impl<E: Engine> Peer for PeerService<E> {
             last_log_id = last_log_id.max(applied.map(|it| LogId::new(it.leader_id, u64::MAX)));
         }
         let rpc = VoteRequest { vote, last_log_id };
-        let mut response = self
-            .shared
-            .raft()?
-            .vote(rpc)
-            .await
-            .map_err(consensus_stopped)?;
+        let mut response = self.shared.raft()?.vote(rpc).await.map_err(consensus_stopped)?;
         let same_term = response.vote.leader_id.term == vote.leader_id.term;
         if same_term && response.last_log_id <= last_log_id && Bug::VoteGivenTwice.planted() {
             (response.vote, response.vote_granted) = (vote, true);
@@ -329,10 +287,7 @@ impl<E: Engine> Peer for PeerService<E> {
         }))
     }
 
-    async fn pre_vote(
-        &self,
-        request: Request<v1::PreVoteRequest>,
-    ) -> Result<Response<v1::PreVoteResponse>, Status> {
+    async fn pre_vote(&self, request: Request<v1::PreVoteRequest>) -> Result<Response<v1::PreVoteResponse>, Status> {
         let sender = self.shared.sender(&request, request.get_ref().sender)?;
         self.check_candidate(sender)?;
         let last_log_id = request.into_inner().last_log_id.map(wire::log_id_in);
@@ -340,20 +295,14 @@ impl<E: Engine> Peer for PeerService<E> {
         Ok(self.answer(v1::PreVoteResponse { granted }))
     }
 
-    async fn fitness(
-        &self,
-        request: Request<v1::FitnessRequest>,
-    ) -> Result<Response<v1::FitnessResponse>, Status> {
+    async fn fitness(&self, request: Request<v1::FitnessRequest>) -> Result<Response<v1::FitnessResponse>, Status> {
         let sender = self.shared.sender(&request, request.get_ref().sender)?;
         self.shared.check_own_leader(sender)?;
         let is_fit = self.shared.may_vote() && self.shared.is_fit().await;
         Ok(self.answer(v1::FitnessResponse { is_fit }))
     }
 
-    async fn take_over(
-        &self,
-        request: Request<v1::TakeOverRequest>,
-    ) -> Result<Response<v1::TakeOverResponse>, Status> {
+    async fn take_over(&self, request: Request<v1::TakeOverRequest>) -> Result<Response<v1::TakeOverResponse>, Status> {
         let sender = self.shared.sender(&request, request.get_ref().sender)?;
         self.shared.check_own_leader(sender)?;
         self.shared.last_contact.take_over(self.shared.lease());
@@ -368,10 +317,7 @@ impl<E: Engine> Peer for PeerService<E> {
         // The sender's number is in the header, so the full check comes after reading it.
         let caller = redlatch_link::transport::caller(&request)?;
         let mut parts = request.into_inner();
-        let header = next_part(&mut parts)
-            .await?
-            .header
-            .ok_or(wire::Malformed("no header"))?;
+        let header = next_part(&mut parts).await?.header.ok_or(wire::Malformed("no header"))?;
         self.shared.check_leader_identity(&caller, header.sender)?;
         let vote = wire::vote_in(header.vote)?;
         self.check_leader(header.sender, &vote)?;
@@ -385,23 +331,14 @@ impl<E: Engine> Peer for PeerService<E> {
                 .verify_snapshot(&meta, &bytes)
                 .map_err(|error| Status::failed_precondition(error.to_string()))?;
         }
-        let snapshot = Snapshot {
-            meta,
-            snapshot: Box::new(bytes),
-        };
-        let response = raft
-            .install_full_snapshot(vote, snapshot)
-            .await
-            .map_err(consensus_stopped)?;
+        let snapshot = Snapshot { meta, snapshot: Box::new(bytes) };
+        let response = raft.install_full_snapshot(vote, snapshot).await.map_err(consensus_stopped)?;
         self.shared.memory.promise(&response.vote, None);
         let vote = Some(wire::vote_out(&response.vote));
         Ok(self.answer(v1::SnapshotResponse { vote }))
     }
 
-    async fn hello(
-        &self,
-        request: Request<v1::HelloRequest>,
-    ) -> Result<Response<v1::HelloResponse>, Status> {
+    async fn hello(&self, request: Request<v1::HelloRequest>) -> Result<Response<v1::HelloResponse>, Status> {
         self.shared.sender(&request, request.get_ref().sender)?;
         if !self.shared.machine.roster_covers_disk() {
             // This node has also forgotten what it knew of other disks, so its answer proves
@@ -416,41 +353,25 @@ impl<E: Engine> Peer for PeerService<E> {
         }))
     }
 
-    async fn rejoin(
-        &self,
-        request: Request<v1::RejoinRequest>,
-    ) -> Result<Response<v1::RejoinResponse>, Status> {
+    async fn rejoin(&self, request: Request<v1::RejoinRequest>) -> Result<Response<v1::RejoinResponse>, Status> {
         let sender = self.shared.sender(&request, request.get_ref().sender)?;
-        let index = self
-            .shared
-            .journal_rejoin(sender, request.into_inner().command)
-            .await?;
+        let index = self.shared.journal_rejoin(sender, request.into_inner().command).await?;
         Ok(self.answer(v1::RejoinResponse { index }))
     }
 
-    async fn chain(
-        &self,
-        request: Request<v1::ChainRequest>,
-    ) -> Result<Response<v1::ChainResponse>, Status> {
+    async fn chain(&self, request: Request<v1::ChainRequest>) -> Result<Response<v1::ChainResponse>, Status> {
         // Any node of the organism may ask, of any history. A node that is to join is in no roster
         // yet, and a node of an earlier history learns here that its journal has ended.
         let caller = redlatch_link::transport::caller(&request)?;
         if caller.role != Role::Node || caller.organism != self.shared.organism {
-            return Err(Status::permission_denied(
-                "the caller is not a node of this organism",
-            ));
+            return Err(Status::permission_denied("the caller is not a node of this organism"));
         }
         let links = chain::links(self.shared.log_store.engine()).map_err(storage_failed)?;
         let links = links.iter().map(|link| link.to_string().into_bytes());
-        Ok(self.answer(v1::ChainResponse {
-            links: links.take(LINKS_MAX).collect(),
-        }))
+        Ok(self.answer(v1::ChainResponse { links: links.take(LINKS_MAX).collect() }))
     }
 
-    async fn reading(
-        &self,
-        request: Request<v1::ReadingRequest>,
-    ) -> Result<Response<v1::ReadingResponse>, Status> {
+    async fn reading(&self, request: Request<v1::ReadingRequest>) -> Result<Response<v1::ReadingResponse>, Status> {
         self.shared.sender(&request, request.get_ref().sender)?;
         self.shared.raft()?;
         let message = request.get_ref();
@@ -458,28 +379,17 @@ impl<E: Engine> Peer for PeerService<E> {
         let envelope = self
             .shared
             .clock_reading(RosterEpoch(message.roster_epoch), previous)
-            .ok_or_else(|| {
-                Status::failed_precondition("this node has another roster, or a later tick")
-            })?;
-        Ok(self.answer(v1::ReadingResponse {
-            reading: envelope.to_canonical(),
-        }))
+            .ok_or_else(|| Status::failed_precondition("this node has another roster, or a later tick"))?;
+        Ok(self.answer(v1::ReadingResponse { reading: envelope.to_canonical() }))
     }
 
-    async fn heads(
-        &self,
-        request: Request<v1::HeadsRequest>,
-    ) -> Result<Response<v1::HeadsResponse>, Status> {
+    async fn heads(&self, request: Request<v1::HeadsRequest>) -> Result<Response<v1::HeadsResponse>, Status> {
         let sender = self.shared.sender(&request, request.get_ref().sender)?;
         let message = request.into_inner();
         if message.heads.len() > exchange::HEADS_MAX {
             return Err(Status::resource_exhausted("too many heads"));
         }
-        let heads = message
-            .heads
-            .into_iter()
-            .map(wire::head_in)
-            .collect::<Result<Vec<_>, _>>()?;
+        let heads = message.heads.into_iter().map(wire::head_in).collect::<Result<Vec<_>, _>>()?;
         if heads.iter().any(|head| head.node != sender) {
             return Err(Status::permission_denied("a head is not the sender's"));
         }
@@ -490,23 +400,11 @@ impl<E: Engine> Peer for PeerService<E> {
             exchange::sign_awaited(&self.shared, last).await;
         }
         exchange::witnessed_in(&self.shared, &message.witnessed);
-        let heads = self
-            .shared
-            .cosigner
-            .recent(from)
-            .iter()
-            .map(wire::head_out)
-            .collect();
-        Ok(self.answer(v1::HeadsResponse {
-            heads,
-            witnessed: exchange::witnessed_out(&self.shared),
-        }))
+        let heads = self.shared.cosigner.recent(from).iter().map(wire::head_out).collect();
+        Ok(self.answer(v1::HeadsResponse { heads, witnessed: exchange::witnessed_out(&self.shared) }))
     }
 
-    async fn leaves(
-        &self,
-        request: Request<v1::LeavesRequest>,
-    ) -> Result<Response<v1::LeavesResponse>, Status> {
+    async fn leaves(&self, request: Request<v1::LeavesRequest>) -> Result<Response<v1::LeavesResponse>, Status> {
         self.shared.sender(&request, request.get_ref().sender)?;
         let message = request.get_ref();
         // Leaves of a gap are not proven yet, so they are not sent.
@@ -520,10 +418,7 @@ impl<E: Engine> Peer for PeerService<E> {
         Ok(self.answer(v1::LeavesResponse { leaves }))
     }
 
-    async fn reds(
-        &self,
-        request: Request<v1::RedsRequest>,
-    ) -> Result<Response<v1::RedsResponse>, Status> {
+    async fn reds(&self, request: Request<v1::RedsRequest>) -> Result<Response<v1::RedsResponse>, Status> {
         self.shared.sender(&request, request.get_ref().sender)?;
         let command = request.into_inner().command;
         if command.len() > COMMAND_BYTES_MAX || !self.shared.forwarded.push(command) {
@@ -532,10 +427,7 @@ impl<E: Engine> Peer for PeerService<E> {
         Ok(self.answer(v1::RedsResponse {}))
     }
 
-    async fn grieve(
-        &self,
-        request: Request<v1::GrieveRequest>,
-    ) -> Result<Response<v1::GrieveResponse>, Status> {
+    async fn grieve(&self, request: Request<v1::GrieveRequest>) -> Result<Response<v1::GrieveResponse>, Status> {
         let sender = self.shared.sender(&request, request.get_ref().sender)?;
         let message = request.into_inner();
         self.shared.receive_grievance(sender, &message.grievance)?;
@@ -561,13 +453,7 @@ impl<E: Engine> Peer for PeerService<E> {
         Ok(self.answer(v1::ReadPointResponse {
             vote: durable.vote.as_ref().map(wire::vote_out),
             last_log_id: durable.last.as_ref().map(wire::log_id_out),
-            applied: self
-                .shared
-                .machine
-                .applied_position()
-                .log_id()
-                .as_ref()
-                .map(wire::log_id_out),
+            applied: self.shared.machine.applied_position().log_id().as_ref().map(wire::log_id_out),
         }))
     }
 }
@@ -577,14 +463,10 @@ impl<E: Engine> Shared<E> {
     /// is journaled, because the leader still remembers the log of the lost disk.
     fn raft_for_leader(&self) -> Result<&Raft, Status> {
         if self.rejoined.since() == DiskCoveredSince::Unknown {
-            return Err(Status::unavailable(
-                "the `Rejoin` of this node is not journaled yet",
-            ));
+            return Err(Status::unavailable("the `Rejoin` of this node is not journaled yet"));
         }
         if !self.is_disk_confirmed() {
-            return Err(Status::unavailable(
-                "not every node has confirmed the empty disk of this node yet",
-            ));
+            return Err(Status::unavailable("not every node has confirmed the empty disk of this node yet"));
         }
         self.raft()
     }
@@ -601,9 +483,7 @@ impl<E: Engine> Shared<E> {
     /// Whether this node may vote: it takes part in elections, the roster refers to its current
     /// disk, and the disk has not lost a vote.
     pub(crate) fn may_vote(&self) -> bool {
-        self.accepts_candidate(self.own_id)
-            && self.machine.roster_covers_disk()
-            && self.is_disk_confirmed()
+        self.accepts_candidate(self.own_id) && self.machine.roster_covers_disk() && self.is_disk_confirmed()
     }
 
     /// The epochs of organism and roster.
@@ -623,16 +503,13 @@ impl<E: Engine> Shared<E> {
             _ => None,
         };
         if rejoin.map(|signed| signed.record().node_id) != Some(NodeId(sender)) {
-            return Err(Status::invalid_argument(
-                "the command is not a `Rejoin` of the sender",
-            ));
+            return Err(Status::invalid_argument("the command is not a `Rejoin` of the sender"));
         }
         let leads = raft.metrics().borrow().state == ServerState::Leader;
         let queues = self.queues.get().filter(|_| leads);
         let queues = queues.ok_or_else(|| Status::unavailable("this node does not lead"))?;
-        let mut ticket = queues
-            .admit(Class::Client, command)
-            .map_err(|error| Status::unavailable(error.to_string()))?;
+        let mut ticket =
+            queues.admit(Class::Client, command).map_err(|error| Status::unavailable(error.to_string()))?;
         let committed = match world::timeout(REJOIN_DEADLINE, ticket.outcome()).await {
             Ok(outcome) => outcome,
             Err(_) => Err(ticket.give_up()),
@@ -652,25 +529,14 @@ impl<E: Engine> Shared<E> {
 
     /// A signed reading of this node's clock. `None` if this node does not count, or if the request
     /// names another roster or an earlier tick.
-    pub(crate) fn clock_reading(
-        &self,
-        roster_epoch: RosterEpoch,
-        previous_tick: TickNumber,
-    ) -> Option<Envelope> {
+    pub(crate) fn clock_reading(&self, roster_epoch: RosterEpoch, previous_tick: TickNumber) -> Option<Envelope> {
         if !self.machine.counts() {
             return None;
         }
         let (scope, epoch, tick) = self.machine.read(|state| {
             let governance = state.authority.governance.as_ref()?;
-            let scope = Scope {
-                organism_id: governance.organism_id,
-                organism_epoch: governance.organism_epoch,
-            };
-            Some((
-                scope,
-                governance.roster.roster_epoch,
-                state.authority.clock.tick,
-            ))
+            let scope = Scope { organism_id: governance.organism_id, organism_epoch: governance.organism_epoch };
+            Some((scope, governance.roster.roster_epoch, state.authority.clock.tick))
         })?;
         if epoch != roster_epoch || previous_tick < tick {
             return None;
@@ -687,22 +553,15 @@ impl<E: Engine> Shared<E> {
 
 /// Decodes entries and checks what openraft asserts: they are consecutive, and none is above the
 /// leader's term.
-fn entries_in(
-    encoded: &[Vec<u8>],
-    previous: Option<LogId>,
-    vote: &Vote,
-) -> Result<Vec<Entry>, Status> {
+fn entries_in(encoded: &[Vec<u8>], previous: Option<LogId>, vote: &Vote) -> Result<Vec<Entry>, Status> {
     let mut entries = Vec::with_capacity(encoded.len());
     let mut last = previous;
     for bytes in encoded {
-        let entry =
-            entry::decode(bytes).map_err(|error| Status::invalid_argument(error.to_string()))?;
+        let entry = entry::decode(bytes).map_err(|error| Status::invalid_argument(error.to_string()))?;
         let id = entry.log_id;
         let follows = id.index == last.next_index() && last.is_none_or(|last| last < id);
         if !follows || id.leader_id.term > vote.leader_id.term {
-            return Err(Status::invalid_argument(
-                "the entries do not follow each other in one log",
-            ));
+            return Err(Status::invalid_argument("the entries do not follow each other in one log"));
         }
         last = Some(id);
         entries.push(entry);
@@ -731,31 +590,14 @@ mod tests {
     #[test]
     fn refuses_entries_that_openraft_would_panic_on() {
         let vote = Vote::new_committed(3, 1);
-        let blank = |term, index| {
-            entry::encode(&Entry {
-                log_id: id(term, index),
-                payload: EntryPayload::Blank,
-            })
-        };
+        let blank = |term, index| entry::encode(&Entry { log_id: id(term, index), payload: EntryPayload::Blank });
         let accepts = |entries: &[Vec<u8>], previous| entries_in(entries, previous, &vote).is_ok();
         assert!(accepts(&[], None));
         assert!(accepts(&[blank(0, 0), blank(1, 1)], None));
         assert!(accepts(&[blank(2, 8), blank(3, 9)], Some(id(2, 7))));
-        assert!(
-            !accepts(&[blank(2, 9)], Some(id(2, 7))),
-            "a hole must be refused"
-        );
-        assert!(
-            !accepts(&[blank(1, 8)], Some(id(2, 7))),
-            "an older term must be refused"
-        );
-        assert!(
-            !accepts(&[blank(4, 8)], Some(id(2, 7))),
-            "a term above the leader's must be refused"
-        );
-        assert!(
-            !accepts(&[vec![1, 2, 3]], None),
-            "malformed bytes must be refused"
-        );
+        assert!(!accepts(&[blank(2, 9)], Some(id(2, 7))), "a hole must be refused");
+        assert!(!accepts(&[blank(1, 8)], Some(id(2, 7))), "an older term must be refused");
+        assert!(!accepts(&[blank(4, 8)], Some(id(2, 7))), "a term above the leader's must be refused");
+        assert!(!accepts(&[vec![1, 2, 3]], None), "malformed bytes must be refused");
     }
 }

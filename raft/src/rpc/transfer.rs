@@ -113,11 +113,7 @@ impl fmt::Debug for Transfer {
 
 impl Transfers {
     pub(crate) fn new() -> Transfers {
-        Transfers {
-            path: AppendPath::default(),
-            running: None,
-            bytes_max: APPEND_BYTES_MAX,
-        }
+        Transfers { path: AppendPath::default(), running: None, bytes_max: APPEND_BYTES_MAX }
     }
 
     /// The next append gets no further entry once its entries have this many bytes.
@@ -161,11 +157,7 @@ impl Transfers {
         Some(self.record(sent, end))
     }
 
-    fn record(
-        &mut self,
-        sent: Sent,
-        (path, answer): (AppendPath, Result<v1::AppendResponse, Status>),
-    ) -> Ended {
+    fn record(&mut self, sent: Sent, (path, answer): (AppendPath, Result<v1::AppendResponse, Status>)) -> Ended {
         (self.path, self.running) = (path, None);
         if sent.has_entries() {
             self.bytes_max = next_bytes_max(self.bytes_max, answer.is_ok());
@@ -197,9 +189,7 @@ async fn append_in_bulk(
     message: v1::AppendRequest,
 ) -> Result<v1::AppendResponse, Status> {
     let mut client = links.bulk(peer)?;
-    let answer = links.call(deadline, message, |request| async move {
-        client.append(request).await
-    });
+    let answer = links.call(deadline, message, |request| async move { client.append(request).await });
     answer.await
 }
 
@@ -229,10 +219,7 @@ mod tests {
 
     #[test]
     fn a_late_answer_counts_only_for_an_append_with_the_same_beginning() {
-        let blank = |index| Entry {
-            log_id: id(index),
-            payload: EntryPayload::Blank,
-        };
+        let blank = |index| Entry { log_id: id(index), payload: EntryPayload::Blank };
         let rpc = AppendEntriesRequest {
             vote: Vote::new_committed(3, 1),
             prev_log_id: Some(id(9)),

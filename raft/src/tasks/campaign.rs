@@ -52,10 +52,7 @@ pub(crate) async fn campaign_without_leader<E: Engine>(shared: Arc<Shared<E>>, r
     loop {
         let (is_running, leads) = {
             let metrics = metrics.borrow();
-            (
-                metrics.running_state.is_ok(),
-                metrics.state == ServerState::Leader,
-            )
+            (metrics.running_state.is_ok(), metrics.state == ServerState::Leader)
         };
         if !is_running {
             return;
@@ -119,10 +116,7 @@ mod tests {
         // One message takes a few milliseconds, so the earlier candidate usually wins.
         for (one, other) in [(1, 2), (1, 3), (2, 3), (4, 5)] {
             let close = (0..200).filter(|it| wait(one, *it).abs_diff(wait(other, *it)) < 10);
-            assert!(
-                close.count() < 20,
-                "nodes {one} and {other} often campaign together"
-            );
+            assert!(close.count() < 20, "nodes {one} and {other} often campaign together");
         }
     }
 }

@@ -82,10 +82,7 @@ impl<E: Engine, H: Fn(&State) -> Option<Unlatched>> LeaderMonitor<E, H> {
     async fn check(&mut self) {
         let mut missing_commands = self.missing_commands();
         let mut caught_up = false;
-        if !missing_commands.is_empty()
-            && self.leader_term().is_some()
-            && !self.shared.complaints.is_silent()
-        {
+        if !missing_commands.is_empty() && self.leader_term().is_some() && !self.shared.complaints.is_silent() {
             let reached = read_point::reach(&self.shared, READ_POINT_DEADLINE).await;
             caught_up = reached.is_ok();
             // The missing commands may have arrived meanwhile.
@@ -109,9 +106,7 @@ impl<E: Engine, H: Fn(&State) -> Option<Unlatched>> LeaderMonitor<E, H> {
     fn leader_term(&self) -> Option<LeaderTerm> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow();
-        let leader = metrics
-            .current_leader
-            .filter(|_| metrics.state == ServerState::Follower)?;
+        let leader = metrics.current_leader.filter(|_| metrics.state == ServerState::Follower)?;
         let term = metrics.current_term;
         Some(LeaderTerm { leader, term })
     }
@@ -121,20 +116,14 @@ impl<E: Engine, H: Fn(&State) -> Option<Unlatched>> LeaderMonitor<E, H> {
     fn missing_commands(&mut self) -> BTreeSet<GrievanceCause> {
         let (now, wall_ms) = (Monotonic::now(), self.shared.clock.now_ms());
         let (stalled_tick, unlatched) = self.shared.machine.read(|state| {
-            let stalled_tick = self
-                .state_time_monitor
-                .check(now, wall_ms, state.authority.clock);
+            let stalled_tick = self.state_time_monitor.check(now, wall_ms, state.authority.clock);
             let stalled_tick = stalled_tick.filter(|_| has_deadlines(&state.authority));
             (stalled_tick, (self.unlatched)(state))
         });
-        let (reds, latch_command) =
-            unlatched.map_or_else(Default::default, |it| (it.reds, Some(it.command)));
+        let (reds, latch_command) = unlatched.map_or_else(Default::default, |it| (it.reds, Some(it.command)));
         self.latch_command = latch_command;
         let tick = stalled_tick.map(GrievanceCause::TimeKept);
-        reds.into_iter()
-            .map(GrievanceCause::RedKept)
-            .chain(tick)
-            .collect()
+        reds.into_iter().map(GrievanceCause::RedKept).chain(tick).collect()
     }
 
     async fn carry_out(&mut self, effect: Effect) {
@@ -143,9 +132,7 @@ impl<E: Engine, H: Fn(&State) -> Option<Unlatched>> LeaderMonitor<E, H> {
             Effect::StopAnswering(leader_term, cause, until) => {
                 let LeaderTerm { leader, term } = leader_term;
                 tracing::warn!(leader, term, why = %cause, "complaint: this node ignores the leader for a while");
-                self.shared
-                    .complaints
-                    .stop_answering(leader_term, cause, until);
+                self.shared.complaints.stop_answering(leader_term, cause, until);
             }
             Effect::SendComplaint(leader_term, cause) => self.send_complaint(leader_term, cause),
             Effect::Campaign(leader_term, cause) => {
@@ -162,9 +149,8 @@ impl<E: Engine, H: Fn(&State) -> Option<Unlatched>> LeaderMonitor<E, H> {
 
     /// Sends the missing commands to the leader.
     async fn offer(&mut self, leader_term: LeaderTerm, causes: BTreeSet<GrievanceCause>) {
-        let (reds, tick): (BTreeSet<_>, BTreeSet<_>) = causes
-            .into_iter()
-            .partition(|it| matches!(it, GrievanceCause::RedKept(_)));
+        let (reds, tick): (BTreeSet<_>, BTreeSet<_>) =
+            causes.into_iter().partition(|it| matches!(it, GrievanceCause::RedKept(_)));
         if !tick.is_empty() {
             self.tick_command = propose::try_collect_tick(&self.shared).await;
         }
@@ -203,9 +189,8 @@ impl<E: Engine, H: Fn(&State) -> Option<Unlatched>> LeaderMonitor<E, H> {
             let shared = Arc::clone(&self.shared);
             world::spawn(async move {
                 let links = &shared.links;
-                let sent = links.call(PEER_CALL_TIMEOUT, message, |request| async move {
-                    client.grieve(request).await
-                });
+                let sent =
+                    links.call(PEER_CALL_TIMEOUT, message, |request| async move { client.grieve(request).await });
                 if let Err(status) = sent.await {
                     tracing::debug!(peer, %status, "the complaint did not reach a peer");
                 }
@@ -214,18 +199,12 @@ impl<E: Engine, H: Fn(&State) -> Option<Unlatched>> LeaderMonitor<E, H> {
     }
 }
 
-async fn send_offer<E: Engine>(
-    shared: &Shared<E>,
-    leader: u64,
-    command: Vec<u8>,
-) -> Result<(), Status> {
+async fn send_offer<E: Engine>(shared: &Shared<E>, leader: u64, command: Vec<u8>) -> Result<(), Status> {
     let links = &shared.links;
     let mut client = links.control(leader)?;
     let sender = shared.own_id;
     let message = v1::RedsRequest { sender, command };
-    let answer = links.call(PEER_CALL_TIMEOUT, message, |request| async move {
-        client.reds(request).await
-    });
+    let answer = links.call(PEER_CALL_TIMEOUT, message, |request| async move { client.reds(request).await });
     answer.await.map(|_| ())
 }
 
@@ -249,10 +228,7 @@ impl<E: Engine> Shared<E> {
     fn grievance(&self, leader_term: LeaderTerm, cause: GrievanceCause) -> Option<Envelope> {
         let scope = self.machine.read(|state| {
             let governance = state.authority.governance.as_ref()?;
-            Some(Scope {
-                organism_id: governance.organism_id,
-                organism_epoch: governance.organism_epoch,
-            })
+            Some(Scope { organism_id: governance.organism_id, organism_epoch: governance.organism_epoch })
         })?;
         let (log_term, log_index) = self.log_end();
         let grievance = GrievanceV1 {
@@ -281,10 +257,7 @@ impl<E: Engine> Shared<E> {
             return Err(invalid());
         }
         let complaint = Complaint {
-            leader_term: LeaderTerm {
-                leader: record.leader.0,
-                term: record.term,
-            },
+            leader_term: LeaderTerm { leader: record.leader.0, term: record.term },
             cause: record.cause,
             log: (record.log_term, record.log_index),
             at: Monotonic::now(),

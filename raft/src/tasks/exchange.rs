@@ -59,10 +59,7 @@ struct AwaitedPause {
 
 impl AwaitedPause {
     fn new() -> AwaitedPause {
-        AwaitedPause {
-            cosigned: 0,
-            next: AWAITED_HEAD_PAUSE,
-        }
+        AwaitedPause { cosigned: 0, next: AWAITED_HEAD_PAUSE }
     }
 
     /// How long to wait before the next message. `requested` is the size of the head that the last
@@ -71,10 +68,7 @@ impl AwaitedPause {
     /// the last message leads to the next message at once.
     fn after(&mut self, requested: Option<u64>, cosigned: u64) -> Duration {
         if cosigned != self.cosigned {
-            *self = AwaitedPause {
-                cosigned,
-                ..AwaitedPause::new()
-            };
+            *self = AwaitedPause { cosigned, ..AwaitedPause::new() };
         }
         if requested.is_none_or(|size| size <= cosigned) {
             return Duration::ZERO;
@@ -136,10 +130,7 @@ pub(crate) async fn offer_heads<E: Engine>(shared: Arc<Shared<E>>, session: Sess
 }
 
 /// Waits for a new head, and at least for `pause`.
-async fn next_group(
-    signed: &mut watch::Receiver<u64>,
-    pause: Duration,
-) -> Result<(), watch::error::RecvError> {
+async fn next_group(signed: &mut watch::Receiver<u64>, pause: Duration) -> Result<(), watch::error::RecvError> {
     world::sleep(pause).await;
     signed.changed().await
 }
@@ -154,12 +145,7 @@ pub(crate) async fn sign_awaited<E: Engine>(shared: &Shared<E>, size: u64) {
 
 /// Sends the heads of at least size `from`, and takes the peer's heads from the answer. If `awaited`
 /// is set, the peer answers after it has signed the newest of them.
-async fn send_heads<E: Engine>(
-    shared: &Shared<E>,
-    peer: u64,
-    from: u64,
-    awaited: bool,
-) -> Result<(), Status> {
+async fn send_heads<E: Engine>(shared: &Shared<E>, peer: u64, from: u64, awaited: bool) -> Result<(), Status> {
     let mut heads = shared.cosigner.recent(from);
     // The newest heads prove the most.
     heads.drain(..heads.len().saturating_sub(HEADS_MAX));
@@ -171,9 +157,7 @@ async fn send_heads<E: Engine>(
     };
     let links = &shared.links;
     let mut client = links.control(peer)?;
-    let answer = links.call(ANSWER_TIMEOUT, message, |request| async move {
-        client.heads(request).await
-    });
+    let answer = links.call(ANSWER_TIMEOUT, message, |request| async move { client.heads(request).await });
     let answer = answer.await?;
     let heads = answer.heads.into_iter().take(HEADS_MAX).map(wire::head_in);
     shared.cosigner.receive(heads.collect::<Result<_, _>>()?);
@@ -244,9 +228,7 @@ pub(crate) async fn store_snapshots<E: Engine>(shared: Arc<Shared<E>>) {
 /// reads this record.
 fn log_snapshot<E: Engine>(shared: &Shared<E>, elapsed: Duration) {
     // A fault of the store already stops the process.
-    let bytes = snapshot::stored_length(shared.log_store.engine())
-        .ok()
-        .flatten();
+    let bytes = snapshot::stored_length(shared.log_store.engine()).ok().flatten();
     let microseconds = u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX);
     tracing::info!(bytes, microseconds, "stored a snapshot");
 }
@@ -275,17 +257,11 @@ async fn store_chain<E: Engine>(shared: &Shared<E>) -> Result<(), StorageFault> 
 async fn fetch_chain<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<Vec<Receipt>, Status> {
     let links = &shared.links;
     let mut client = links.bulk(peer)?;
-    let message = v1::ChainRequest {
-        sender: shared.own_id,
-    };
-    let answer = links.call(LEAVES_DEADLINE, message, |request| async move {
-        client.chain(request).await
-    });
+    let message = v1::ChainRequest { sender: shared.own_id };
+    let answer = links.call(LEAVES_DEADLINE, message, |request| async move { client.chain(request).await });
     let answer = answer.await?;
     let parsed = answer.links.iter().map(|link| Receipt::parse(link));
-    parsed
-        .collect::<Result<_, _>>()
-        .map_err(|error| Status::invalid_argument(error.to_string()))
+    parsed.collect::<Result<_, _>>().map_err(|error| Status::invalid_argument(error.to_string()))
 }
 
 /// Fetches missing leaves below an installed snapshot.
@@ -341,24 +317,17 @@ async fn fill_gap<E: Engine>(shared: &Shared<E>, gap: Gap) -> Result<(), FillErr
     Err(FillError::Peers(last_error))
 }
 
-async fn fill_gap_from<E: Engine>(
-    shared: &Shared<E>,
-    peer: u64,
-    gap: Gap,
-) -> Result<(), FillError> {
+async fn fill_gap_from<E: Engine>(shared: &Shared<E>, peer: u64, gap: Gap) -> Result<(), FillError> {
     let engine = shared.log_store.engine();
     let archive = Archive::new(engine.clone());
     let mut frontier = frontier_at(&archive, gap.from)?;
     while frontier.size() < gap.to {
         let from = frontier.size();
         let to = gap.to.min(from + LEAVES_PER_FETCH);
-        let leaves = fetch_leaves(shared, peer, from, to)
-            .await
-            .map_err(|status| FillError::Peers(status.to_string()))?;
+        let leaves =
+            fetch_leaves(shared, peer, from, to).await.map_err(|status| FillError::Peers(status.to_string()))?;
         if leaves.is_empty() {
-            return Err(FillError::Peers(String::from(
-                "the peer does not have them either",
-            )));
+            return Err(FillError::Peers(String::from("the peer does not have them either")));
         }
         let batch = leaf_batch(&archive, &mut frontier, leaves)?;
         engine.write(batch, Durability::Buffered).await?;
@@ -369,9 +338,7 @@ async fn fill_gap_from<E: Engine>(
     }
     shared.machine.close_gap(gap).await?;
     // The tree is complete again. Check the heads that could not be compared with it before.
-    shared
-        .cosigner
-        .announce(shared.machine.applied_position().size, None);
+    shared.cosigner.announce(shared.machine.applied_position().size, None);
     Ok(())
 }
 
@@ -381,33 +348,18 @@ fn proven_root<E: Engine>(shared: &Shared<E>, size: u64) -> Result<Option<Digest
         return Ok(None);
     };
     let proven = shared.machine.verify_snapshot(&meta, &bytes).ok();
-    Ok(proven
-        .filter(|proven| proven.head.size == size)
-        .map(|proven| proven.head.root))
+    Ok(proven.filter(|proven| proven.head.size == size).map(|proven| proven.head.root))
 }
 
-async fn fetch_leaves<E: Engine>(
-    shared: &Shared<E>,
-    peer: u64,
-    from: u64,
-    to: u64,
-) -> Result<Vec<Vec<u8>>, Status> {
+async fn fetch_leaves<E: Engine>(shared: &Shared<E>, peer: u64, from: u64, to: u64) -> Result<Vec<Vec<u8>>, Status> {
     let links = &shared.links;
     let mut client = links.bulk(peer)?;
-    let message = v1::LeavesRequest {
-        sender: shared.own_id,
-        from,
-        to,
-    };
-    let answer = links.call(LEAVES_DEADLINE, message, |request| async move {
-        client.leaves(request).await
-    });
+    let message = v1::LeavesRequest { sender: shared.own_id, from, to };
+    let answer = links.call(LEAVES_DEADLINE, message, |request| async move { client.leaves(request).await });
     let answer = answer.await?;
     let requested = usize::try_from(to - from).unwrap_or(usize::MAX);
     if answer.leaves.len() > requested {
-        return Err(Status::invalid_argument(
-            "the peer sent more leaves than requested",
-        ));
+        return Err(Status::invalid_argument("the peer sent more leaves than requested"));
     }
     Ok(answer.leaves)
 }

@@ -65,10 +65,7 @@ pub(crate) async fn before_stop<E: Engine>(shared: &Shared<E>, raft: &Raft) {
 }
 
 /// The other nodes that have nearly the whole log. Empty unless this node leads.
-pub(crate) fn caught_up<E: Engine>(
-    shared: &Shared<E>,
-    raft: &Raft,
-) -> impl Iterator<Item = u64> + use<E> {
+pub(crate) fn caught_up<E: Engine>(shared: &Shared<E>, raft: &Raft) -> impl Iterator<Item = u64> + use<E> {
     let metrics = raft.metrics().borrow().clone();
     let (last, own_id) = (metrics.last_log_index.unwrap_or_default(), shared.own_id);
     let log_ends = metrics.replication.into_iter().flatten();
@@ -99,9 +96,7 @@ async fn ask_fitness<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<bool, S
     let (links, sender) = (&shared.links, shared.own_id);
     let mut client = links.control(peer)?;
     let message = v1::FitnessRequest { sender };
-    let answer = links.call(FITNESS_DEADLINE, message, |request| async move {
-        client.fitness(request).await
-    });
+    let answer = links.call(FITNESS_DEADLINE, message, |request| async move { client.fitness(request).await });
     Ok(answer.await?.is_fit)
 }
 
@@ -128,9 +123,7 @@ async fn ask_to_take_over<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<()
     let (links, sender) = (&shared.links, shared.own_id);
     let mut client = links.control(peer)?;
     let message = v1::TakeOverRequest { sender };
-    let answer = links.call(shared.lease(), message, |request| async move {
-        client.take_over(request).await
-    });
+    let answer = links.call(shared.lease(), message, |request| async move { client.take_over(request).await });
     answer.await.map(drop)
 }
 

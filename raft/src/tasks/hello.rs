@@ -47,19 +47,9 @@ struct DiskCheck {
 }
 
 impl DiskCheck {
-    fn new<E: Engine>(
-        own_id: u64,
-        disk: DiskState,
-        rejoined: &RejoinRecord<E>,
-        may_rejoin: bool,
-    ) -> DiskCheck {
+    fn new<E: Engine>(own_id: u64, disk: DiskState, rejoined: &RejoinRecord<E>, may_rejoin: bool) -> DiskCheck {
         let is_empty = disk.last_log.is_none() && rejoined.since() == DiskCoveredSince::Always;
-        DiskCheck {
-            own_id,
-            disk,
-            may_rejoin,
-            must_rejoin: rejoined.was_log_cut() || (may_rejoin && is_empty),
-        }
+        DiskCheck { own_id, disk, may_rejoin, must_rejoin: rejoined.was_log_cut() || (may_rejoin && is_empty) }
     }
 
     /// The result of [`check_own_disk`]. `None` while more voters have to answer.
@@ -109,9 +99,7 @@ pub(crate) async fn check_own_disk<E: Engine>(
             // All nodes that this disk knows may have been removed. The chain of rosters leads to
             // the current nodes.
             fetch_rosters(shared).await;
-            let (_, errors) = shared
-                .links
-                .follow(&shared.known_roster(), &BTreeSet::new());
+            let (_, errors) = shared.links.follow(&shared.known_roster(), &BTreeSet::new());
             for error in errors {
                 tracing::warn!(%error, "this node cannot connect to a node of the roster");
             }
@@ -146,11 +134,7 @@ pub(crate) async fn confirm_empty_disk<E: Engine>(shared: &Shared<E>) {
 
 /// The floor above everything that the other voters remember. `None` until a majority of them has
 /// answered.
-fn floor_above_others(
-    own_id: u64,
-    answers: &BTreeMap<u64, PeerTable>,
-    voters: &BTreeSet<u64>,
-) -> Option<PromiseFloor> {
+fn floor_above_others(own_id: u64, answers: &BTreeMap<u64, PeerTable>, voters: &BTreeSet<u64>) -> Option<PromiseFloor> {
     let others = |node: &&u64| **node != own_id && answers.contains_key(node);
     let answered = voters.iter().filter(others).count();
     (answered > voters.len() / 2).then(|| floor::floor(own_id, answers.values()))
@@ -159,12 +143,8 @@ fn floor_above_others(
 /// Asks all configured nodes for the chain of rosters, and follows it as far as it is valid.
 async fn fetch_rosters<E: Engine>(shared: &Shared<E>) {
     for (name, mut client) in shared.links.configured_nodes() {
-        let message = v1::ChainRequest {
-            sender: shared.own_id,
-        };
-        let answer = call(ANSWER_TIMEOUT, message, |request| async move {
-            client.chain(request).await
-        });
+        let message = v1::ChainRequest { sender: shared.own_id };
+        let answer = call(ANSWER_TIMEOUT, message, |request| async move { client.chain(request).await });
         match answer.await {
             Err(status) => tracing::debug!(name, %status, "the node sent no chain of rosters"),
             Ok(answer) => shared.learn_rosters(&answer.links),
@@ -189,20 +169,10 @@ pub(crate) async fn learn_unknown_leaders<E: Engine>(shared: Arc<Shared<E>>) {
 }
 
 /// Asks the voters that have not answered yet. Returns whether any of them has answered now.
-async fn ask_remaining<E: Engine>(
-    shared: &Shared<E>,
-    answers: &mut BTreeMap<u64, PeerTable>,
-) -> bool {
-    let unanswered: Vec<u64> = shared
-        .links
-        .peers()
-        .into_iter()
-        .filter(|peer| !answers.contains_key(peer))
-        .collect();
-    let mut calls: FuturesUnordered<_> = unanswered
-        .into_iter()
-        .map(|peer| say_hello(shared, peer).map(move |answer| (peer, answer)))
-        .collect();
+async fn ask_remaining<E: Engine>(shared: &Shared<E>, answers: &mut BTreeMap<u64, PeerTable>) -> bool {
+    let unanswered: Vec<u64> = shared.links.peers().into_iter().filter(|peer| !answers.contains_key(peer)).collect();
+    let mut calls: FuturesUnordered<_> =
+        unanswered.into_iter().map(|peer| say_hello(shared, peer).map(move |answer| (peer, answer))).collect();
     let before = answers.len();
     while let Some((peer, answer)) = calls.next().await {
         match answer {
@@ -218,13 +188,8 @@ async fn ask_remaining<E: Engine>(
 async fn say_hello<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<PeerTable, Status> {
     let links = &shared.links;
     let mut client = links.control(peer)?;
-    let message = v1::HelloRequest {
-        sender: shared.own_id,
-        incarnation: shared.memory.incarnation(),
-    };
-    let answer = links.call(ANSWER_TIMEOUT, message, |request| async move {
-        client.hello(request).await
-    });
+    let message = v1::HelloRequest { sender: shared.own_id, incarnation: shared.memory.incarnation() };
+    let answer = links.call(ANSWER_TIMEOUT, message, |request| async move { client.hello(request).await });
     Ok(wire::rows_in(answer.await?.rows)?)
 }
 
@@ -245,15 +210,8 @@ mod tests {
     fn check(stored: WriteBatch, last_log: Option<LogMark>, may_rejoin: bool) -> DiskCheck {
         let engine = SimDisk::new().open().expect("opens");
         block_on(engine.write(stored, Durability::Buffered)).expect("writes");
-        let disk = DiskState {
-            incarnation: 3,
-            vote: VoteMark {
-                term: TERM,
-                node: Some(2),
-                committed: true,
-            },
-            last_log,
-        };
+        let disk =
+            DiskState { incarnation: 3, vote: VoteMark { term: TERM, node: Some(2), committed: true }, last_log };
         let rejoined = RejoinRecord::open(engine).expect("opens");
         DiskCheck::new(1, disk, &rejoined, may_rejoin)
     }
@@ -280,11 +238,7 @@ mod tests {
     fn a_cut_log_raises_the_vote_even_if_no_peer_remembers_more() {
         for may_rejoin in [false, true] {
             let check = check(cut_log_mark(), LOG, may_rejoin);
-            assert_eq!(
-                floor_term(&check, &[1, 2]),
-                None,
-                "its own answer does not count"
-            );
+            assert_eq!(floor_term(&check, &[1, 2]), None, "its own answer does not count");
             assert_eq!(floor_term(&check, &[1, 2, 3]), Some(Some(TERM + 1)));
         }
     }

@@ -66,11 +66,7 @@ enum OffloadError {
 }
 
 /// Moves old leaves until the process ends.
-pub(crate) async fn run<E: Engine>(
-    shared: Arc<Shared<E>>,
-    settings: ArchiveSettings,
-    genesis: Envelope,
-) {
+pub(crate) async fn run<E: Engine>(shared: Arc<Shared<E>>, settings: ArchiveSettings, genesis: Envelope) {
     let copier = Arc::new(Copier {
         archive: shared.archive.clone(),
         folder: TileFolder::new(&settings.folder),
@@ -128,10 +124,7 @@ async fn pass<E: Engine>(
 }
 
 /// The head of this journal that the files can get: one with witnesses, if its size is in `sizes`.
-fn newest_head<E: Engine>(
-    shared: &Shared<E>,
-    sizes: std::ops::RangeInclusive<u64>,
-) -> Option<CosignedHead> {
+fn newest_head<E: Engine>(shared: &Shared<E>, sizes: std::ops::RangeInclusive<u64>) -> Option<CosignedHead> {
     let heads = [shared.cosigner.witnessed(), shared.cosigner.cosigned()];
     heads.into_iter().flatten().find(|head| {
         let own_root = || shared.archive.root_at(head.size).ok().flatten();
@@ -147,9 +140,7 @@ async fn copy<E: Engine>(
     head: CosignedHead,
 ) -> Result<(), OffloadError> {
     let bundles = tiles::bundles(before, head.size);
-    let tiles: Vec<Tile> = bundles
-        .chain(tiles::hash_tiles(before, head.size))
-        .collect();
+    let tiles: Vec<Tile> = bundles.chain(tiles::hash_tiles(before, head.size)).collect();
     for part in tiles.chunks(FILES_PER_STEP) {
         let part = part.to_vec();
         let store = move |copier: &Copier<E>| part.into_iter().try_for_each(|it| copier.store(it));
@@ -162,11 +153,7 @@ async fn copy<E: Engine>(
 }
 
 /// Deletes the leaves below `due` from the store, once the folder has them.
-async fn move_out<E: Engine>(
-    shared: &Shared<E>,
-    copier: &Arc<Copier<E>>,
-    due: u64,
-) -> Result<(), OffloadError> {
+async fn move_out<E: Engine>(shared: &Shared<E>, copier: &Arc<Copier<E>>, due: u64) -> Result<(), OffloadError> {
     let mut moved = shared.archive.moved()?;
     while moved < due {
         let end = due.min(moved + LEAVES_PER_MOVE);
@@ -210,10 +197,7 @@ impl<E: Engine> Copier<E> {
         let moved = self.archive.moved()?;
         if checkpoint.is_none() && moved > 0 {
             // Write nothing: this may be the empty folder below a volume that is not mounted.
-            return Err(OffloadError::Gone {
-                path: path(),
-                moved,
-            });
+            return Err(OffloadError::Gone { path: path(), moved });
         }
         self.folder.claim(owner)?;
         let Some(checkpoint) = checkpoint else {
@@ -224,11 +208,7 @@ impl<E: Engine> Copier<E> {
         if head.size > applied {
             // A restored node has every leaf that its history keeps. So the folder has lost leaves.
             let has_lost_leaves = head.origin.history < self.history;
-            return if has_lost_leaves {
-                Err(other_journal())
-            } else {
-                Ok(None)
-            };
+            return if has_lost_leaves { Err(other_journal()) } else { Ok(None) };
         }
         match self.archive.root_at(head.size)? {
             Some(root) if root != head.root => Err(other_journal()),
@@ -274,18 +254,11 @@ impl<E: Engine> Copier<E> {
             let hash = self.archive.node_hash(NodeIndex { level, index })?;
             hash.ok_or(OffloadError::Incomplete)
         };
-        (tile.first()..tile.first() + tile.width)
-            .map(hash)
-            .collect()
+        (tile.first()..tile.first() + tile.width).map(hash).collect()
     }
 
     /// Publishes a head whose files are all there.
-    fn publish(
-        &self,
-        before: u64,
-        head: &CosignedHead,
-        links: &[Receipt],
-    ) -> Result<(), OffloadError> {
+    fn publish(&self, before: u64, head: &CosignedHead, links: &[Receipt]) -> Result<(), OffloadError> {
         self.folder.store_rosters(links)?;
         self.folder.store_genesis(&self.genesis)?;
         self.folder.store_checkpoint(&head.note)?;
@@ -299,11 +272,7 @@ impl<E: Engine> Copier<E> {
         }
         for content in [Content::Leaves, Content::Hashes(0)] {
             let width = TILE_WIDTH;
-            self.store(Tile {
-                content,
-                index,
-                width,
-            })?;
+            self.store(Tile { content, index, width })?;
         }
         Ok(self.archive.check_bundle(index)?)
     }

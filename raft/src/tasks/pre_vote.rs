@@ -23,9 +23,7 @@ use crate::shared::Shared;
 pub(crate) async fn would_win<E: Engine>(shared: &Shared<E>) -> bool {
     let membership = shared.membership();
     let peers = membership.voter_ids().filter(|it| *it != shared.own_id);
-    let mut calls: FuturesUnordered<_> = peers
-        .map(|peer| async move { (peer, ask(shared, peer).await) })
-        .collect();
+    let mut calls: FuturesUnordered<_> = peers.map(|peer| async move { (peer, ask(shared, peer).await) }).collect();
     let mut granted = BTreeSet::from([shared.own_id]);
     while !is_majority(&membership, &granted) && !Bug::CampaignsUnasked.planted() {
         match calls.next().await {
@@ -37,11 +35,7 @@ pub(crate) async fn would_win<E: Engine>(shared: &Shared<E>) -> bool {
 }
 
 /// Whether this node would vote now for a candidate whose log ends at `last_log_id`.
-pub(crate) fn would_vote<E: Engine>(
-    shared: &Shared<E>,
-    raft: &Raft,
-    last_log_id: Option<LogId>,
-) -> bool {
+pub(crate) fn would_vote<E: Engine>(shared: &Shared<E>, raft: &Raft, last_log_id: Option<LogId>) -> bool {
     let (metrics, lease) = (raft.metrics().borrow().clone(), shared.lease());
     let has_leader = match metrics.state {
         // A leader without a majority may be the only node that the candidate reaches.
@@ -70,13 +64,8 @@ async fn ask<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<bool, Status> {
     let links = &shared.links;
     let mut client = links.control(peer)?;
     let last = shared.log_store.durable().last;
-    let message = v1::PreVoteRequest {
-        sender: shared.own_id,
-        last_log_id: last.as_ref().map(wire::log_id_out),
-    };
-    let answer = links.call(shared.lease(), message, |request| async move {
-        client.pre_vote(request).await
-    });
+    let message = v1::PreVoteRequest { sender: shared.own_id, last_log_id: last.as_ref().map(wire::log_id_out) };
+    let answer = links.call(shared.lease(), message, |request| async move { client.pre_vote(request).await });
     Ok(answer.await?.granted)
 }
 

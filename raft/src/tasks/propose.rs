@@ -105,12 +105,7 @@ pub(crate) struct Proposer<E> {
 }
 
 impl<E: Engine> Proposer<E> {
-    pub(crate) fn new(
-        shared: Arc<Shared<E>>,
-        raft: Raft,
-        queues: Arc<Queues>,
-        genesis: Envelope,
-    ) -> Self {
+    pub(crate) fn new(shared: Arc<Shared<E>>, raft: Raft, queues: Arc<Queues>, genesis: Envelope) -> Self {
         Self {
             shared,
             raft,
@@ -152,10 +147,7 @@ impl<E: Engine> Proposer<E> {
                 () = world::sleep(LEADERSHIP_CHECK_INTERVAL) => {}
             }
         }
-        self.queues.refuse(
-            &[Class::Red, Class::Safety, Class::Client],
-            ProposeError::Unavailable,
-        );
+        self.queues.refuse(&[Class::Red, Class::Safety, Class::Client], ProposeError::Unavailable);
         while let Some(written) = self.writes.next().await {
             self.finish_write(written);
         }
@@ -170,12 +162,7 @@ impl<E: Engine> Proposer<E> {
             let leads = metrics.state == ServerState::Leader;
             (metrics.current_term, leads, metrics.current_leader)
         };
-        let applied = self
-            .shared
-            .machine
-            .applied_position()
-            .entry
-            .is_some_and(|entry| entry.term == term);
+        let applied = self.shared.machine.applied_position().entry.is_some_and(|entry| entry.term == term);
         let led_term = (leads && applied).then_some(term);
         if led_term != self.term {
             self.term = led_term;
@@ -187,9 +174,7 @@ impl<E: Engine> Proposer<E> {
             self.shared.rejoined_nodes.retain(|_| false);
         }
         if !leads {
-            let leader = leader
-                .filter(|leader| *leader != self.shared.own_id)
-                .map(NodeId);
+            let leader = leader.filter(|leader| *leader != self.shared.own_id).map(NodeId);
             let all = [Class::Red, Class::Safety, Class::Client];
             self.queues.refuse(&all, ProposeError::NotLeader { leader });
         }
@@ -214,8 +199,7 @@ impl<E: Engine> Proposer<E> {
         if !self.writes.is_empty() {
             return WriteMode::Paused;
         }
-        let mut change =
-            change::make_step(Arc::clone(&self.shared), self.raft.clone(), step).boxed();
+        let mut change = change::make_step(Arc::clone(&self.shared), self.raft.clone(), step).boxed();
         // One poll passes the change to openraft. Later writes come after it.
         if (&mut change).now_or_never().is_none() {
             self.change = Some(change);
@@ -235,18 +219,11 @@ impl<E: Engine> Proposer<E> {
     fn write_batches(&mut self) {
         let Some(term) = self.term else { return };
         while let Some(free) = self.queues.free_entry(self.writes.len()) {
-            let bootstrapped = self
-                .shared
-                .machine
-                .read(|state| state.authority.governance.is_some());
+            let bootstrapped = self.shared.machine.read(|state| state.authority.governance.is_some());
             if !bootstrapped {
                 if self.writes.is_empty() {
                     let genesis = RawCommand::Bootstrap(self.genesis.clone()).to_canonical();
-                    let batch = PreparedBatch {
-                        commands: vec![genesis.into()],
-                        callers: vec![None],
-                        has_tick: false,
-                    };
+                    let batch = PreparedBatch { commands: vec![genesis.into()], callers: vec![None], has_tick: false };
                     self.start_write(term, batch);
                 }
                 return;
@@ -263,17 +240,9 @@ impl<E: Engine> Proposer<E> {
                 return;
             }
             let has_tick = segments.tick;
-            let tick = if has_tick {
-                self.ready_tick.take()
-            } else {
-                None
-            };
+            let tick = if has_tick { self.ready_tick.take() } else { None };
             let (commands, callers) = segments.ordered(tick);
-            let batch = PreparedBatch {
-                commands,
-                callers,
-                has_tick,
-            };
+            let batch = PreparedBatch { commands, callers, has_tick };
             self.start_write(term, batch);
         }
     }
@@ -287,8 +256,7 @@ impl<E: Engine> Proposer<E> {
         if fresh || self.ready_tick.is_some() {
             return ClientCommands::Include;
         }
-        let is_needed =
-            self.queues.lengths().client > 0 && !Hostile::KeepsTime.applies_to(self.shared.own_id);
+        let is_needed = self.queues.lengths().client > 0 && !Hostile::KeepsTime.applies_to(self.shared.own_id);
         if self.tick_collection.is_none() && is_needed {
             self.tick_collection = Some(collect_tick(Arc::clone(&self.shared)).boxed());
         }
@@ -306,31 +274,18 @@ impl<E: Engine> Proposer<E> {
         match tick {
             Some(tick) => self.ready_tick = Some(tick),
             // Without the clocks of a majority no client command can be judged. None was proposed.
-            None => self
-                .queues
-                .refuse(&[Class::Client], ProposeError::Unavailable),
+            None => self.queues.refuse(&[Class::Client], ProposeError::Unavailable),
         }
     }
 
     fn start_write(&mut self, term: u64, batch: PreparedBatch) {
-        let PreparedBatch {
-            commands,
-            callers,
-            has_tick,
-        } = batch;
+        let PreparedBatch { commands, callers, has_tick } = batch;
         if has_tick {
             // Client commands may follow from now on, because entries keep their order.
             self.last_tick = LastTick::WrittenAt(world::Monotonic::now());
         }
-        let (commands, admitted) = commands
-            .into_iter()
-            .map(|it| (it.bytes, it.admitted))
-            .unzip();
-        let content = BatchContent {
-            term,
-            leader: self.shared.own_id,
-            commands,
-        };
+        let (commands, admitted) = commands.into_iter().map(|it| (it.bytes, it.admitted)).unzip();
+        let content = BatchContent { term, leader: self.shared.own_id, commands };
         let raft = self.raft.clone();
         let installed = self.shared.machine.watch_installed_snapshots();
         let write = async move {
@@ -338,21 +293,13 @@ impl<E: Engine> Proposer<E> {
                 Ok(batch) => write_batch(&raft, batch.with_admitted(admitted), installed).await,
                 Err(_) => WriteOutcome::NotApplied(ProposeError::LimitExceeded),
             };
-            FinishedWrite {
-                callers,
-                has_tick,
-                outcome,
-            }
+            FinishedWrite { callers, has_tick, outcome }
         };
         self.writes.push(write.boxed());
     }
 
     fn finish_write(&mut self, written: FinishedWrite) {
-        let FinishedWrite {
-            callers,
-            has_tick,
-            outcome,
-        } = written;
+        let FinishedWrite { callers, has_tick, outcome } = written;
         if self.queues.begin_group() {
             self.group_timeout = Some(world::sleep(GROUP_TIMEOUT).boxed());
         }
@@ -360,8 +307,7 @@ impl<E: Engine> Proposer<E> {
             WriteOutcome::Applied(applied) => {
                 // The tick is the only command of its batch without a caller.
                 let mut results = callers.iter().zip(&applied.outcomes);
-                let own_refused =
-                    results.any(|(caller, outcome)| caller.is_none() && outcome.reply.is_err());
+                let own_refused = results.any(|(caller, outcome)| caller.is_none() && outcome.reply.is_err());
                 if has_tick && own_refused {
                     self.last_tick = LastTick::None;
                 }
@@ -404,11 +350,7 @@ async fn next_snapshot(mut installed: watch::Receiver<u64>) {
 async fn write_batch(raft: &Raft, batch: Batch, installed: watch::Receiver<u64>) -> WriteOutcome {
     let logged: Arc<AtomicBool> = batch.logged_mark();
     let uncertain = |error: ProposeError| {
-        if logged.load(Ordering::Acquire) {
-            WriteOutcome::Indeterminate
-        } else {
-            WriteOutcome::NotApplied(error)
-        }
+        if logged.load(Ordering::Acquire) { WriteOutcome::Indeterminate } else { WriteOutcome::NotApplied(error) }
     };
     let Ok(answer) = raft.client_write_ff(batch).await else {
         return uncertain(ProposeError::Unavailable);
@@ -422,9 +364,7 @@ async fn write_batch(raft: &Raft, batch: Batch, installed: watch::Receiver<u64>)
         Ok(Ok(response)) => match response.data {
             EntryOutcome::Applied(applied) => WriteOutcome::Applied(applied),
             // Every node skips this entry.
-            EntryOutcome::Void | EntryOutcome::Empty => {
-                WriteOutcome::NotApplied(ProposeError::Unavailable)
-            }
+            EntryOutcome::Void | EntryOutcome::Empty => WriteOutcome::NotApplied(ProposeError::Unavailable),
         },
         Ok(Err(error)) => {
             let leader = match error {
@@ -497,14 +437,8 @@ async fn fetch_reading<E: Engine>(
 ) -> Result<Signed<ClockReadingV1>, Status> {
     let links = &shared.links;
     let mut client = links.control(peer)?;
-    let message = v1::ReadingRequest {
-        sender: shared.own_id,
-        roster_epoch: epoch.0,
-        previous_tick: previous.0,
-    };
-    let answer = links.call(READING_DEADLINE, message, |request| async move {
-        client.reading(request).await
-    });
+    let message = v1::ReadingRequest { sender: shared.own_id, roster_epoch: epoch.0, previous_tick: previous.0 };
+    let answer = links.call(READING_DEADLINE, message, |request| async move { client.reading(request).await });
     let answer = answer.await?;
     let envelope = Envelope::from_canonical(&answer.reading)
         .map_err(|_| Status::invalid_argument("the clock reading is not canonical"))?;
@@ -522,9 +456,7 @@ fn check_reading<E: Engine>(
     let invalid = || Status::invalid_argument("the clock reading is not a valid one of this peer");
     let signed = envelope.open::<ClockReadingV1>().map_err(|_| invalid())?;
     let roster = shared.machine.roster();
-    let is_valid = roster
-        .voter_by_record_key(signed.key())
-        .is_some_and(|node| node.node_id.0 == peer)
+    let is_valid = roster.voter_by_record_key(signed.key()).is_some_and(|node| node.node_id.0 == peer)
         && signed.record().node_id.0 == peer
         && signed.record().previous_tick == previous;
     if is_valid { Ok(signed) } else { Err(invalid()) }

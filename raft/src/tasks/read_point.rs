@@ -44,30 +44,20 @@ pub enum ReadPointError {
 }
 
 /// Finds the point and waits until this node has applied it, both within `deadline`.
-pub(crate) async fn reach<E: Engine>(
-    shared: &Shared<E>,
-    deadline: Duration,
-) -> Result<ReadPoint, ReadPointError> {
+pub(crate) async fn reach<E: Engine>(shared: &Shared<E>, deadline: Duration) -> Result<ReadPoint, ReadPointError> {
     if shared.raft().is_err() {
         return Err(ReadPointError::NoMajority);
     }
     let started = world::Monotonic::now();
-    let target = world::timeout(deadline, majority_log_end(shared))
-        .await
-        .unwrap_or(Err(ReadPointError::NoMajority))?;
+    let target = world::timeout(deadline, majority_log_end(shared)).await.unwrap_or(Err(ReadPointError::NoMajority))?;
     let left = deadline.saturating_sub(started.elapsed());
     let mut applied_positions = shared.machine.watch_applied_position();
-    let applied = world::timeout(
-        left,
-        applied_positions.wait_for(|applied_position| applied_position.log_id() >= target),
-    )
-    .await;
+    let applied =
+        world::timeout(left, applied_positions.wait_for(|applied_position| applied_position.log_id() >= target)).await;
     match applied {
         // If the process was suspended, the answers may be older than the deadline allows.
         Ok(Ok(_)) if started.elapsed() > deadline => Err(ReadPointError::Behind),
-        Ok(Ok(applied_position)) => Ok(ReadPoint {
-            applied_position: *applied_position,
-        }),
+        Ok(Ok(applied_position)) => Ok(ReadPoint { applied_position: *applied_position }),
         Ok(Err(_)) | Err(_) => Err(ReadPointError::Behind),
     }
 }
@@ -100,12 +90,8 @@ async fn majority_log_end<E: Engine>(shared: &Shared<E>) -> Result<Option<LogId>
 async fn fetch_log_end<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<Option<LogId>, Status> {
     let links = &shared.links;
     let mut client = links.control(peer)?;
-    let message = v1::ReadPointRequest {
-        sender: shared.own_id,
-    };
-    let answer = links.call(ANSWER_TIMEOUT, message, |request| async move {
-        client.read_point(request).await
-    });
+    let message = v1::ReadPointRequest { sender: shared.own_id };
+    let answer = links.call(ANSWER_TIMEOUT, message, |request| async move { client.read_point(request).await });
     let answer = answer.await?;
     Ok(answer.last_log_id.map(wire::log_id_in))
 }

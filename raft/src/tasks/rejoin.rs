@@ -40,11 +40,7 @@ pub(crate) async fn request_rejoin<E: Engine>(shared: std::sync::Arc<Shared<E>>)
                 Err(status) => {
                     let reason = status.message().to_owned();
                     if last_messages.get(&peer) != Some(&reason) {
-                        tracing::warn!(
-                            peer,
-                            reason,
-                            "the `Rejoin` of this node is not journaled yet"
-                        );
+                        tracing::warn!(peer, reason, "the `Rejoin` of this node is not journaled yet");
                         last_messages.insert(peer, reason);
                     }
                 }
@@ -53,10 +49,7 @@ pub(crate) async fn request_rejoin<E: Engine>(shared: std::sync::Arc<Shared<E>>)
                         let cause = crate::alarm::FatalCause::Storage(fault);
                         return shared.alarm.raise(cause);
                     }
-                    tracing::info!(
-                        index,
-                        "rejoined as a learner; the node votes again after a promotion"
-                    );
+                    tracing::info!(index, "rejoined as a learner; the node votes again after a promotion");
                     return;
                 }
             }
@@ -68,18 +61,10 @@ pub(crate) async fn request_rejoin<E: Engine>(shared: std::sync::Arc<Shared<E>>)
 async fn send_rejoin<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<u64, Status> {
     let links = &shared.links;
     let mut client = links.control(peer)?;
-    let hello = v1::HelloRequest {
-        sender: shared.own_id,
-        incarnation: shared.memory.incarnation(),
-    };
-    let answer = links.call(ANSWER_TIMEOUT, hello, |request| async move {
-        client.hello(request).await
-    });
+    let hello = v1::HelloRequest { sender: shared.own_id, incarnation: shared.memory.incarnation() };
+    let answer = links.call(ANSWER_TIMEOUT, hello, |request| async move { client.hello(request).await });
     let answer = answer.await?;
-    let scope = Scope {
-        organism_id: shared.organism,
-        organism_epoch: answer.organism_epoch,
-    };
+    let scope = Scope { organism_id: shared.organism, organism_epoch: answer.organism_epoch };
     let record = RejoinV1 {
         node_id: NodeId(shared.own_id),
         roster_epoch: RosterEpoch(answer.roster_epoch),
@@ -87,14 +72,9 @@ async fn send_rejoin<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<u64, St
         record_key: shared.keys.record.public_key(),
     };
     let envelope = Envelope::seal(scope, &shared.keys.record, &record);
-    let message = v1::RejoinRequest {
-        sender: shared.own_id,
-        command: RawCommand::Rejoin(envelope).to_canonical(),
-    };
+    let message = v1::RejoinRequest { sender: shared.own_id, command: RawCommand::Rejoin(envelope).to_canonical() };
     let links = &shared.links;
     let mut client = links.control(peer)?;
-    let answer = links.call(ANSWER_TIMEOUT, message, |request| async move {
-        client.rejoin(request).await
-    });
+    let answer = links.call(ANSWER_TIMEOUT, message, |request| async move { client.rejoin(request).await });
     Ok(answer.await?.index)
 }

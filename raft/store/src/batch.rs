@@ -47,28 +47,16 @@ impl WriteBatch {
 
     /// Stores `value` under `key`.
     pub fn put(&mut self, family: Family, key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) {
-        self.ops.push(Op::Put {
-            family,
-            key: key.into(),
-            value: value.into(),
-        });
+        self.ops.push(Op::Put { family, key: key.into(), value: value.into() });
     }
 
     /// Removes `key`.
     pub fn delete(&mut self, family: Family, key: impl Into<Vec<u8>>) {
-        self.ops.push(Op::Delete {
-            family,
-            key: key.into(),
-        });
+        self.ops.push(Op::Delete { family, key: key.into() });
     }
 
     /// Removes every key of `[from, to)`. An empty or reversed range removes nothing.
-    pub fn delete_range(
-        &mut self,
-        family: Family,
-        from: impl Into<Vec<u8>>,
-        to: impl Into<Vec<u8>>,
-    ) {
+    pub fn delete_range(&mut self, family: Family, from: impl Into<Vec<u8>>, to: impl Into<Vec<u8>>) {
         let (from, to) = (from.into(), to.into());
         // RocksDB reports a reversed range as a failed write, which would stop the node.
         if from < to {

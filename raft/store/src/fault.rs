@@ -40,9 +40,7 @@ pub enum StorageFault {
         path: String,
     },
     /// A later release wrote the store in a format that this release cannot read.
-    #[error(
-        "the store needs a release that reads format {needed}; this one reads up to format {readable}"
-    )]
+    #[error("the store needs a release that reads format {needed}; this one reads up to format {readable}")]
     NewerFormat {
         /// The oldest format that a reader must know.
         needed: u32,
@@ -84,10 +82,7 @@ pub enum StorageFault {
 impl StorageFault {
     /// A record of the write-ahead log is damaged, and all batches before it can be read.
     pub fn damaged_log(detail: impl Into<String>) -> StorageFault {
-        StorageFault::Corrupt {
-            what: WRITE_AHEAD_LOG.into(),
-            detail: detail.into(),
-        }
+        StorageFault::Corrupt { what: WRITE_AHEAD_LOG.into(), detail: detail.into() }
     }
 
     /// Whether this is a [`StorageFault::damaged_log`].
@@ -142,9 +137,7 @@ impl Fuse {
     pub fn check(&self) -> Result<(), StorageFault> {
         match &self.lock().first {
             None => Ok(()),
-            Some(first) => Err(StorageFault::Stopped {
-                first: Box::new(first.clone()),
-            }),
+            Some(first) => Err(StorageFault::Stopped { first: Box::new(first.clone()) }),
         }
     }
 
@@ -197,10 +190,7 @@ mod tests {
     use super::*;
 
     fn fault(detail: &str) -> StorageFault {
-        StorageFault::Io {
-            during: "testing",
-            detail: detail.into(),
-        }
+        StorageFault::Io { during: "testing", detail: detail.into() }
     }
 
     #[test]
@@ -209,9 +199,7 @@ mod tests {
         assert_eq!(fuse.check(), Ok(()));
         fuse.blow(fault("first"));
         fuse.blow(fault("second"));
-        let stopped = fuse
-            .check()
-            .expect_err("the fuse must refuse calls after a fault");
+        let stopped = fuse.check().expect_err("the fuse must refuse calls after a fault");
         assert_eq!(stopped.first(), &fault("first"));
         assert_eq!(block_on(fuse.blown()), fault("first"));
     }

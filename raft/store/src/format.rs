@@ -25,17 +25,11 @@ pub struct FormatRecord {
 impl FormatRecord {
     /// The record that this release writes into a new store. Releases of format 1 can read it too,
     /// as long as no leaf has left the store.
-    pub const CURRENT: FormatRecord = FormatRecord {
-        format: FORMAT,
-        reader_min: 1,
-    };
+    pub const CURRENT: FormatRecord = FormatRecord { format: FORMAT, reader_min: 1 };
 
     /// The record of a store that only releases with the current format can read: leaves have left
     /// it, or it was restored into a new history.
-    pub const CURRENT_ONLY: FormatRecord = FormatRecord {
-        format: FORMAT,
-        reader_min: FORMAT,
-    };
+    pub const CURRENT_ONLY: FormatRecord = FormatRecord { format: FORMAT, reader_min: FORMAT };
 
     /// The bytes that are stored under [`FORMAT_KEY`].
     #[must_use]
@@ -48,10 +42,7 @@ impl FormatRecord {
 
     fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (format, reader_min) = bytes.split_first_chunk::<4>()?;
-        Some(Self {
-            format: u32::from_be_bytes(*format),
-            reader_min: u32::from_be_bytes(reader_min.try_into().ok()?),
-        })
+        Some(Self { format: u32::from_be_bytes(*format), reader_min: u32::from_be_bytes(reader_min.try_into().ok()?) })
     }
 }
 
@@ -61,23 +52,14 @@ impl FormatRecord {
 /// `NewerFormat` or `OlderFormat` if this release cannot read the store. `Corrupt` if the record is
 /// missing or malformed.
 pub(crate) fn judge(stored: Option<&[u8]>) -> Result<FormatRecord, StorageFault> {
-    let corrupt = |detail: &str| StorageFault::Corrupt {
-        what: "format record".into(),
-        detail: detail.into(),
-    };
+    let corrupt = |detail: &str| StorageFault::Corrupt { what: "format record".into(), detail: detail.into() };
     let stored = stored.ok_or_else(|| corrupt("missing in a store that holds data"))?;
     let record = FormatRecord::from_bytes(stored).ok_or_else(|| corrupt("not eight bytes"))?;
     if record.reader_min > FORMAT {
-        return Err(StorageFault::NewerFormat {
-            needed: record.reader_min,
-            readable: FORMAT,
-        });
+        return Err(StorageFault::NewerFormat { needed: record.reader_min, readable: FORMAT });
     }
     if record.format < FORMAT_MIN_READABLE {
-        return Err(StorageFault::OlderFormat {
-            found: record.format,
-            readable: FORMAT_MIN_READABLE,
-        });
+        return Err(StorageFault::OlderFormat { found: record.format, readable: FORMAT_MIN_READABLE });
     }
     Ok(record)
 }
@@ -96,27 +78,18 @@ mod tests {
         assert!(judge(Some(&record(FORMAT + 3, FORMAT))).is_ok());
         assert_eq!(
             judge(Some(&record(FORMAT + 3, FORMAT + 1))),
-            Err(StorageFault::NewerFormat {
-                needed: FORMAT + 1,
-                readable: FORMAT
-            })
+            Err(StorageFault::NewerFormat { needed: FORMAT + 1, readable: FORMAT })
         );
         assert_eq!(
             judge(Some(&record(0, 0))),
-            Err(StorageFault::OlderFormat {
-                found: 0,
-                readable: FORMAT_MIN_READABLE
-            })
+            Err(StorageFault::OlderFormat { found: 0, readable: FORMAT_MIN_READABLE })
         );
     }
 
     #[test]
     fn reports_a_missing_or_malformed_record_as_damage() {
         for stored in [None, Some(&b"1234567"[..]), Some(b"123456789")] {
-            assert!(
-                matches!(judge(stored), Err(StorageFault::Corrupt { .. })),
-                "{stored:?}"
-            );
+            assert!(matches!(judge(stored), Err(StorageFault::Corrupt { .. })), "{stored:?}");
         }
     }
 }

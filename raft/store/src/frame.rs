@@ -21,13 +21,9 @@ pub fn framed(bytes: &[u8]) -> Vec<u8> {
 /// # Errors
 /// `Corrupt`, naming `what`, if the checksum is wrong.
 pub fn unframed<'a>(what: &str, value: &'a [u8]) -> Result<&'a [u8], StorageFault> {
-    let corrupt = |detail: &str| StorageFault::Corrupt {
-        what: what.into(),
-        detail: detail.into(),
-    };
-    let (checksum, bytes) = value
-        .split_first_chunk::<CHECKSUM_LEN>()
-        .ok_or_else(|| corrupt("shorter than its checksum"))?;
+    let corrupt = |detail: &str| StorageFault::Corrupt { what: what.into(), detail: detail.into() };
+    let (checksum, bytes) =
+        value.split_first_chunk::<CHECKSUM_LEN>().ok_or_else(|| corrupt("shorter than its checksum"))?;
     match Digest::of(bytes).0.starts_with(checksum) {
         true => Ok(bytes),
         false => Err(corrupt("the checksum does not match")),
@@ -45,14 +41,8 @@ mod tests {
         for at in 0..value.len() {
             let mut flipped = value.clone();
             flipped[at] ^= 1;
-            assert!(
-                unframed("entry", &flipped).is_err(),
-                "a flip at {at} must be detected"
-            );
-            assert!(
-                unframed("entry", &value[..at]).is_err(),
-                "a cut at {at} must be detected"
-            );
+            assert!(unframed("entry", &flipped).is_err(), "a flip at {at} must be detected");
+            assert!(unframed("entry", &value[..at]).is_err(), "a cut at {at} must be detected");
         }
     }
 }

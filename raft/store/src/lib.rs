@@ -68,14 +68,8 @@ pub enum Family {
 
 impl Family {
     /// All families, in the order of their numbers on disk.
-    pub const ALL: [Family; 6] = [
-        Family::Meta,
-        Family::Log,
-        Family::Leaves,
-        Family::Nodes,
-        Family::Index,
-        Family::Snapshot,
-    ];
+    pub const ALL: [Family; 6] =
+        [Family::Meta, Family::Log, Family::Leaves, Family::Nodes, Family::Index, Family::Snapshot];
 
     /// The name on disk (RocksDB column family) and in messages.
     pub fn name(self) -> &'static str {
@@ -129,13 +123,7 @@ pub trait Engine: Clone + Send + Sync + 'static {
     ///
     /// # Errors
     /// As [`Engine::get`].
-    fn scan(
-        &self,
-        family: Family,
-        from: &[u8],
-        to: &[u8],
-        limit: usize,
-    ) -> Result<Vec<Row>, StorageFault>;
+    fn scan(&self, family: Family, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Row>, StorageFault>;
 
     /// The row with the greatest key.
     ///

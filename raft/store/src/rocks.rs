@@ -30,16 +30,14 @@ use std::time::Duration;
 
 use fs4::fs_std::FileExt;
 use rocksdb::{
-    BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor,
-    CompactOptions, DB, DBCompressionType, DBRecoveryMode, Direction, ErrorKind, IteratorMode,
-    LogLevel, Options, ReadOptions, WriteOptions, properties,
+    BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB,
+    DBCompressionType, DBRecoveryMode, Direction, ErrorKind, IteratorMode, LogLevel, Options, ReadOptions,
+    WriteOptions, properties,
 };
 use tokio::sync::oneshot;
 
 use super::format::{self, FORMAT_KEY};
-use super::{
-    Durability, Engine, Family, FormatRecord, Fuse, Op, Row, StorageFault, Usage, WriteBatch,
-};
+use super::{Durability, Engine, Family, FormatRecord, Fuse, Op, Row, StorageFault, Usage, WriteBatch};
 
 /// The folder with RocksDB's files, in the data folder.
 pub const DB_FOLDER: &str = "db";
@@ -84,9 +82,7 @@ pub struct RocksOptions {
 
 impl Default for RocksOptions {
     fn default() -> Self {
-        Self {
-            ballast_bytes: BALLAST_BYTES,
-        }
+        Self { ballast_bytes: BALLAST_BYTES }
     }
 }
 
@@ -135,9 +131,7 @@ type SyncReply = oneshot::Sender<Result<(), StorageFault>>;
 
 impl fmt::Debug for RocksEngine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RocksEngine")
-            .field("dir", &self.open.store.dir)
-            .finish_non_exhaustive()
+        f.debug_struct("RocksEngine").field("dir", &self.open.store.dir).finish_non_exhaustive()
     }
 }
 
@@ -156,19 +150,11 @@ impl RocksEngine {
     ///
     /// # Errors
     /// As [`RocksEngine::open`], except for [`StorageFault::damaged_log`].
-    pub fn open_cutting(
-        dir: &Path,
-        options: RocksOptions,
-        mark: &WriteBatch,
-    ) -> Result<Self, StorageFault> {
+    pub fn open_cutting(dir: &Path, options: RocksOptions, mark: &WriteBatch) -> Result<Self, StorageFault> {
         Self::open_with(dir, options, Some(mark))
     }
 
-    fn open_with(
-        dir: &Path,
-        options: RocksOptions,
-        mark: Option<&WriteBatch>,
-    ) -> Result<Self, StorageFault> {
+    fn open_with(dir: &Path, options: RocksOptions, mark: Option<&WriteBatch>) -> Result<Self, StorageFault> {
         let lock = lock(dir)?;
         let (db, mark) = match open_undamaged(dir) {
             Err(fault) if fault.is_damaged_log() && mark.is_some() => (cut_log(dir)?, mark),
@@ -196,12 +182,7 @@ impl RocksEngine {
                 .map_err(|error| io_fault("starting the disk thread", &error))?
         };
         Ok(Self {
-            open: Arc::new(OpenStore {
-                store,
-                waiting: Some(waiting),
-                syncer: Some(syncer),
-                _lock: Some(lock),
-            }),
+            open: Arc::new(OpenStore { store, waiting: Some(waiting), syncer: Some(syncer), _lock: Some(lock) }),
         })
     }
 
@@ -222,14 +203,7 @@ impl RocksEngine {
             Err(StorageFault::Corrupt { .. }) => Store::read(dir, CUT_AT_DAMAGE)?,
             read => read?,
         };
-        Ok(Self {
-            open: Arc::new(OpenStore {
-                store: Arc::new(store),
-                waiting: None,
-                syncer: None,
-                _lock: lock,
-            }),
-        })
+        Ok(Self { open: Arc::new(OpenStore { store: Arc::new(store), waiting: None, syncer: None, _lock: lock }) })
     }
 
     /// Whether the log was damaged at the open. The store may then lack acknowledged batches.
@@ -253,19 +227,11 @@ impl Engine for RocksEngine {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Vec<u8>>, StorageFault> {
         self.open.store.guarded(|store| {
             let found = store.db.get_pinned_cf(store.handle(family)?, key);
-            Ok(found
-                .map_err(|error| rocks_fault("reading", &error))?
-                .map(|value| value.to_vec()))
+            Ok(found.map_err(|error| rocks_fault("reading", &error))?.map(|value| value.to_vec()))
         })
     }
 
-    fn scan(
-        &self,
-        family: Family,
-        from: &[u8],
-        to: &[u8],
-        limit: usize,
-    ) -> Result<Vec<Row>, StorageFault> {
+    fn scan(&self, family: Family, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Row>, StorageFault> {
         if from >= to {
             return self.open.store.fuse.check().map(|()| Vec::new());
         }
@@ -273,20 +239,13 @@ impl Engine for RocksEngine {
             let mut options = ReadOptions::default();
             options.set_iterate_upper_bound(to);
             let start = IteratorMode::From(from, Direction::Forward);
-            rows(
-                store
-                    .db
-                    .iterator_cf_opt(store.handle(family)?, options, start)
-                    .take(limit),
-            )
+            rows(store.db.iterator_cf_opt(store.handle(family)?, options, start).take(limit))
         })
     }
 
     fn last(&self, family: Family) -> Result<Option<Row>, StorageFault> {
         self.open.store.guarded(|store| {
-            let from_end = store
-                .db
-                .iterator_cf(store.handle(family)?, IteratorMode::End);
+            let from_end = store.db.iterator_cf(store.handle(family)?, IteratorMode::End);
             Ok(rows(from_end.take(1))?.pop())
         })
     }
@@ -312,10 +271,7 @@ impl Engine for RocksEngine {
                 return Ok(());
             };
             answer.await.unwrap_or_else(|_| {
-                Err(open.store.fail(StorageFault::Io {
-                    during: "syncing",
-                    detail: "the disk thread has ended".into(),
-                }))
+                Err(open.store.fail(StorageFault::Io { during: "syncing", detail: "the disk thread has ended".into() }))
             })
         }
     }
@@ -326,18 +282,14 @@ impl Engine for RocksEngine {
             // Other families must be able to compact meanwhile, or their writes would have to wait.
             options.set_exclusive_manual_compaction(false);
             let family = store.handle(family)?;
-            store
-                .db
-                .compact_range_cf_opt(family, Some(from), Some(to), &options);
+            store.db.compact_range_cf_opt(family, Some(from), Some(to), &options);
             store.check_background()
         })
     }
 
     fn usage(&self) -> Result<Option<Usage>, StorageFault> {
         let dir = &self.open.store.dir;
-        let checked = |bytes: io::Result<u64>| {
-            bytes.map_err(|error| io_fault("asking for free space", &error))
-        };
+        let checked = |bytes: io::Result<u64>| bytes.map_err(|error| io_fault("asking for free space", &error));
         Ok(Some(Usage {
             used: checked(bytes_in(dir))? + checked(bytes_in(&dir.join(DB_FOLDER)))?,
             free: checked(fs4::available_space(dir))?,
@@ -361,9 +313,7 @@ impl Store {
         options.create_missing_column_families(false);
         let path = dir.join(DB_FOLDER);
         let found = DB::list_cf(&options, &path);
-        let opened = found.and_then(|found| {
-            DB::open_cf_descriptors_read_only(&options, &path, families(found), false)
-        });
+        let opened = found.and_then(|found| DB::open_cf_descriptors_read_only(&options, &path, families(found), false));
         let store = Store {
             db: opened.map_err(|error| rocks_fault("opening", &error))?,
             fuse: Fuse::new(),
@@ -391,8 +341,7 @@ impl Store {
             match queue.recv_timeout(BACKGROUND_CHECK_INTERVAL) {
                 Ok(first) => {
                     // Each of them had written its batch before it began to wait.
-                    let waiting: Vec<SyncReply> =
-                        std::iter::once(first).chain(queue.try_iter()).collect();
+                    let waiting: Vec<SyncReply> = std::iter::once(first).chain(queue.try_iter()).collect();
                     let result = self.sync();
                     for reply in waiting {
                         // The caller may have dropped its future.
@@ -432,11 +381,7 @@ impl Store {
             match op {
                 Op::Put { family, key, value } => to.put_cf(self.handle(*family)?, key, value),
                 Op::Delete { family, key } => to.delete_cf(self.handle(*family)?, key),
-                Op::DeleteRange {
-                    family,
-                    from,
-                    to: end,
-                } => {
+                Op::DeleteRange { family, from, to: end } => {
                     to.delete_range_cf(self.handle(*family)?, from, end);
                 }
             }
@@ -461,10 +406,7 @@ impl Store {
     }
 
     /// Runs one call unless the store has failed. A failing call stops the store.
-    fn guarded<T>(
-        &self,
-        call: impl FnOnce(&Store) -> Result<T, StorageFault>,
-    ) -> Result<T, StorageFault> {
+    fn guarded<T>(&self, call: impl FnOnce(&Store) -> Result<T, StorageFault>) -> Result<T, StorageFault> {
         self.fuse.check()?;
         call(self).map_err(|fault| self.fail(fault))
     }
@@ -506,9 +448,7 @@ impl Store {
 
     fn is_empty(&self) -> Result<bool, StorageFault> {
         for family in Family::ALL {
-            let first = self
-                .db
-                .iterator_cf(self.handle(family)?, IteratorMode::Start);
+            let first = self.db.iterator_cf(self.handle(family)?, IteratorMode::Start);
             if !rows(first.take(1))?.is_empty() {
                 return Ok(false);
             }
@@ -517,12 +457,10 @@ impl Store {
     }
 
     fn handle(&self, family: Family) -> Result<&ColumnFamily, StorageFault> {
-        self.db
-            .cf_handle(family.name())
-            .ok_or_else(|| StorageFault::Corrupt {
-                what: format!("family {}", family.name()),
-                detail: "not in the store".into(),
-            })
+        self.db.cf_handle(family.name()).ok_or_else(|| StorageFault::Corrupt {
+            what: format!("family {}", family.name()),
+            detail: "not in the store".into(),
+        })
     }
 }
 
@@ -544,9 +482,7 @@ fn lock(dir: &Path) -> Result<File, StorageFault> {
     fs::create_dir_all(dir).map_err(|error| failed(&error))?;
     if let Some(parent) = dir.parent().filter(|parent| !parent.as_os_str().is_empty()) {
         // A new directory survives a crash only after its parent is synced.
-        File::open(parent)
-            .and_then(|parent| parent.sync_all())
-            .map_err(|error| failed(&error))?;
+        File::open(parent).and_then(|parent| parent.sync_all()).map_err(|error| failed(&error))?;
     }
     let file = File::create(dir.join("lock")).map_err(|error| failed(&error))?;
     hold(file, dir)
@@ -556,9 +492,7 @@ fn lock(dir: &Path) -> Result<File, StorageFault> {
 fn hold(file: File, dir: &Path) -> Result<File, StorageFault> {
     match file.try_lock() {
         Ok(()) => Ok(file),
-        Err(TryLockError::WouldBlock) => Err(StorageFault::Locked {
-            path: dir.display().to_string(),
-        }),
+        Err(TryLockError::WouldBlock) => Err(StorageFault::Locked { path: dir.display().to_string() }),
         Err(TryLockError::Error(error)) => Err(io_fault("opening the data directory", &error)),
     }
 }
@@ -645,9 +579,7 @@ fn db_options(recovery: DBRecoveryMode) -> Options {
 fn families(found: Vec<String>) -> Vec<ColumnFamilyDescriptor> {
     let cache = Cache::new_lru_cache(BLOCK_CACHE_BYTES);
     let own_names = Family::ALL.map(Family::name);
-    let later_names = found
-        .into_iter()
-        .filter(|name| !own_names.contains(&name.as_str()));
+    let later_names = found.into_iter().filter(|name| !own_names.contains(&name.as_str()));
     own_names
         .iter()
         .map(|name| (*name).to_owned())
@@ -685,11 +617,7 @@ fn family_options(name: &str, cache: &Cache) -> Options {
 fn ensure_ballast(dir: &Path, bytes: u64) -> Result<(), StorageFault> {
     let path = dir.join("ballast");
     let allocate = || -> io::Result<()> {
-        let file = File::options()
-            .create(true)
-            .truncate(false)
-            .write(true)
-            .open(&path)?;
+        let file = File::options().create(true).truncate(false).write(true).open(&path)?;
         if file.metadata()?.len() != bytes {
             file.set_len(0)?;
             FileExt::allocate(&file, bytes)?;
@@ -702,9 +630,7 @@ fn ensure_ballast(dir: &Path, bytes: u64) -> Result<(), StorageFault> {
         let _ = fs::remove_file(&path);
         match error.kind() {
             io::ErrorKind::StorageFull => StorageFault::Full {
-                detail: format!(
-                    "{bytes} bytes of ballast do not fit; free that much and start again"
-                ),
+                detail: format!("{bytes} bytes of ballast do not fit; free that much and start again"),
             },
             _ => io_fault("reserving the ballast", &error),
         }
@@ -729,23 +655,15 @@ fn bytes_in(folder: &Path) -> io::Result<u64> {
 fn report_last_stop(dir: &Path) {
     let path = dir.join("stopped");
     if let Ok(reason) = fs::read_to_string(&path) {
-        tracing::warn!(
-            reason = reason.trim(),
-            "the last process stopped because of its disk"
-        );
+        tracing::warn!(reason = reason.trim(), "the last process stopped because of its disk");
         let _ = fs::remove_file(&path);
     }
 }
 
 fn io_fault(during: &'static str, error: &io::Error) -> StorageFault {
     match error.kind() {
-        io::ErrorKind::StorageFull => StorageFault::Full {
-            detail: error.to_string(),
-        },
-        _ => StorageFault::Io {
-            during,
-            detail: error.to_string(),
-        },
+        io::ErrorKind::StorageFull => StorageFault::Full { detail: error.to_string() },
+        _ => StorageFault::Io { during, detail: error.to_string() },
     }
 }
 
@@ -754,10 +672,7 @@ fn io_fault(during: &'static str, error: &io::Error) -> StorageFault {
 fn rocks_fault(during: &'static str, error: &rocksdb::Error) -> StorageFault {
     let detail = error.as_ref().to_owned();
     match error.kind() {
-        ErrorKind::Corruption => StorageFault::Corrupt {
-            what: format!("found while {during}"),
-            detail,
-        },
+        ErrorKind::Corruption => StorageFault::Corrupt { what: format!("found while {during}"), detail },
         _ if detail.contains("No space left on device") => StorageFault::Full { detail },
         _ => StorageFault::Io { during, detail },
     }

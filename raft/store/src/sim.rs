@@ -111,17 +111,10 @@ impl Families {
     }
 
     fn keys(&self, family: Family, from: &[u8], to: &[u8]) -> Vec<Vec<u8>> {
-        self.rows(family, from, to)
-            .map(|(key, _)| key.clone())
-            .collect()
+        self.rows(family, from, to).map(|(key, _)| key.clone()).collect()
     }
 
-    fn rows(
-        &self,
-        family: Family,
-        from: &[u8],
-        to: &[u8],
-    ) -> impl Iterator<Item = (&Vec<u8>, &Vec<u8>)> {
+    fn rows(&self, family: Family, from: &[u8], to: &[u8]) -> impl Iterator<Item = (&Vec<u8>, &Vec<u8>)> {
         // `BTreeMap::range` panics on a reversed range.
         let to = to.max(from);
         self.maps[family.slot()].range(from.to_vec()..to.to_vec())
@@ -197,9 +190,7 @@ impl SimDisk {
     fn open_with(&self, mark: Option<&WriteBatch>) -> Result<SimEngine, StorageFault> {
         let mut disk = self.lock();
         if disk.open.strong_count() > 0 {
-            return Err(StorageFault::Locked {
-                path: "simulated disk".into(),
-            });
+            return Err(StorageFault::Locked { path: "simulated disk".into() });
         }
         if disk.damaged && mark.is_none() {
             let detail = "a record does not fit its checksum";
@@ -226,12 +217,7 @@ impl SimDisk {
         }
         let process = Arc::new(());
         disk.open = Arc::downgrade(&process);
-        Ok(SimEngine {
-            disk: self.clone(),
-            boot: disk.boot,
-            fuse: Arc::new(Fuse::new()),
-            _process: process,
-        })
+        Ok(SimEngine { disk: self.clone(), boot: disk.boot, fuse: Arc::new(Fuse::new()), _process: process })
     }
 
     /// Kills the process (SIGKILL), while the operating system keeps running. Unsynced batches
@@ -395,17 +381,14 @@ impl Disk {
     fn check_budget(&self, batch: &WriteBatch) -> Result<(), StorageFault> {
         let needed = self.visible.bytes + batch.byte_len() as u64;
         match self.budget {
-            Some(budget) if needed > budget => Err(StorageFault::Full {
-                detail: format!("{needed} bytes of {budget}"),
-            }),
+            Some(budget) if needed > budget => {
+                Err(StorageFault::Full { detail: format!("{needed} bytes of {budget}") })
+            }
             _ => Ok(()),
         }
     }
 
-    fn begin_sync(
-        &mut self,
-        boot: u64,
-    ) -> Result<(u64, Duration, Option<oneshot::Receiver<()>>), StorageFault> {
+    fn begin_sync(&mut self, boot: u64) -> Result<(u64, Duration, Option<oneshot::Receiver<()>>), StorageFault> {
         self.check_boot(boot, "syncing")?;
         let gate = self.blocked_syncs.as_mut().map(|blocked_syncs| {
             let (open, gate) = oneshot::channel();
@@ -461,10 +444,7 @@ impl Disk {
 }
 
 fn io(during: &'static str, detail: &str) -> StorageFault {
-    StorageFault::Io {
-        during,
-        detail: detail.into(),
-    }
+    StorageFault::Io { during, detail: detail.into() }
 }
 
 #[cfg(madsim)]
@@ -489,9 +469,7 @@ pub struct SimEngine {
 
 impl fmt::Debug for SimEngine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("SimEngine")
-            .field("boot", &self.boot)
-            .finish_non_exhaustive()
+        f.debug_struct("SimEngine").field("boot", &self.boot).finish_non_exhaustive()
     }
 }
 
@@ -508,9 +486,7 @@ impl SimEngine {
 
     fn read<T>(&self, read: impl FnOnce(&Families) -> T) -> Result<T, StorageFault> {
         self.fuse.check()?;
-        self.disk
-            .read(self.boot, read)
-            .map_err(|fault| self.fuse.blow(fault))
+        self.disk.read(self.boot, read).map_err(|fault| self.fuse.blow(fault))
     }
 }
 
@@ -519,17 +495,10 @@ impl Engine for SimEngine {
         self.read(|families| families.maps[family.slot()].get(key).cloned())
     }
 
-    fn scan(
-        &self,
-        family: Family,
-        from: &[u8],
-        to: &[u8],
-        limit: usize,
-    ) -> Result<Vec<Row>, StorageFault> {
+    fn scan(&self, family: Family, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Row>, StorageFault> {
         self.read(|families| {
             let rows = families.rows(family, from, to).take(limit);
-            rows.map(|(key, value)| (key.clone(), value.clone()))
-                .collect()
+            rows.map(|(key, value)| (key.clone(), value.clone())).collect()
         })
     }
 
@@ -545,19 +514,15 @@ impl Engine for SimEngine {
         batch: WriteBatch,
         durability: Durability,
     ) -> impl Future<Output = Result<(), StorageFault>> + Send + 'static {
-        let placed = self.fuse.check().and_then(|()| {
-            self.disk
-                .append_batch(self.boot, batch)
-                .map_err(|fault| self.fuse.blow(fault))
-        });
+        let placed = self
+            .fuse
+            .check()
+            .and_then(|()| self.disk.append_batch(self.boot, batch).map_err(|fault| self.fuse.blow(fault)));
         let this = self.clone();
         async move {
             placed?;
             if durability == Durability::Synced {
-                this.disk
-                    .sync(this.boot)
-                    .await
-                    .map_err(|fault| this.fuse.blow(fault))?;
+                this.disk.sync(this.boot).await.map_err(|fault| this.fuse.blow(fault))?;
             }
             // Another write may have failed meanwhile. Nothing is acknowledged after a fault.
             this.fuse.check()
@@ -580,11 +545,7 @@ mod tests {
 
     use super::*;
 
-    fn write(
-        engine: &SimEngine,
-        key: &str,
-        durability: Durability,
-    ) -> impl Future<Output = Result<(), StorageFault>> {
+    fn write(engine: &SimEngine, key: &str, durability: Durability) -> impl Future<Output = Result<(), StorageFault>> {
         let mut batch = WriteBatch::new();
         batch.put(Family::Log, key, "");
         engine.write(batch, durability)
@@ -600,11 +561,7 @@ mod tests {
         block_on(write(&engine, "b", Durability::Buffered)).expect("buffered");
         disk.release_syncs();
         block_on(first).expect("synced");
-        assert_eq!(
-            disk.power_loss(0),
-            1,
-            "the fsync must not cover b, which was written later"
-        );
+        assert_eq!(disk.power_loss(0), 1, "the fsync must not cover b, which was written later");
         let engine = disk.open().expect("the disk must open");
         assert!(engine.get(Family::Log, b"a").expect("readable").is_some());
         assert_eq!(engine.get(Family::Log, b"b"), Ok(None));
@@ -622,10 +579,7 @@ mod tests {
 
     #[test]
     fn a_failed_write_may_exist_after_a_crash() {
-        for (left, found) in [
-            (FailedWrite::Absent, None),
-            (FailedWrite::Present, Some(vec![])),
-        ] {
+        for (left, found) in [(FailedWrite::Absent, None), (FailedWrite::Present, Some(vec![]))] {
             let disk = SimDisk::new();
             let engine = disk.open().expect("the disk must open");
             disk.fail_writes(1, left);
@@ -644,8 +598,7 @@ mod tests {
         let then = disk.image();
         block_on(write(&engine, "b", Durability::Synced)).expect("synced");
         disk.rollback(&then);
-        block_on(write(&engine, "c", Durability::Synced))
-            .expect_err("the old process must not write any more");
+        block_on(write(&engine, "c", Durability::Synced)).expect_err("the old process must not write any more");
         assert_eq!(disk.image(), then);
         let engine = disk.open().expect("the disk must open");
         assert_eq!(engine.get(Family::Log, b"b"), Ok(None));
@@ -659,13 +612,9 @@ mod tests {
             disk.set_sync_delay(Box::new(|| Duration::from_millis(40)));
             let engine = disk.open().expect("the disk must open");
             let start = madsim::time::Instant::now();
-            write(&engine, "a", Durability::Buffered)
-                .await
-                .expect("buffered");
+            write(&engine, "a", Durability::Buffered).await.expect("buffered");
             assert!(start.elapsed() < Duration::from_millis(10));
-            write(&engine, "a", Durability::Synced)
-                .await
-                .expect("synced");
+            write(&engine, "a", Durability::Synced).await.expect("synced");
             assert!(start.elapsed() >= Duration::from_millis(40));
         });
     }

@@ -51,23 +51,14 @@ fn checks<R: Rig>() -> Vec<Check<R>> {
         AnyDisk("reads_show_what_was_written", reads_show_what_was_written),
         AnyDisk("ranges_are_half_open", ranges_are_half_open),
         AnyDisk("families_are_separate", families_are_separate),
-        AnyDisk(
-            "a_batch_takes_effect_in_order",
-            a_batch_takes_effect_in_order,
-        ),
+        AnyDisk("a_batch_takes_effect_in_order", a_batch_takes_effect_in_order),
         AnyDisk("calls_keep_their_order", calls_keep_their_order),
-        AnyDisk(
-            "a_new_process_sees_everything",
-            a_new_process_sees_everything,
-        ),
+        AnyDisk("a_new_process_sees_everything", a_new_process_sees_everything),
         AnyDisk("one_process_at_a_time", one_process_at_a_time),
         AnyDisk("the_format_is_checked_first", the_format_is_checked_first),
         AnyDisk("a_reported_fault_is_final", a_reported_fault_is_final),
         SimulatedDisk("synced_survives_power_loss", synced_survives_power_loss),
-        SimulatedDisk(
-            "synced_covers_earlier_buffered",
-            synced_covers_earlier_buffered,
-        ),
+        SimulatedDisk("synced_covers_earlier_buffered", synced_covers_earlier_buffered),
         SimulatedDisk("acknowledged_only_after_sync", acknowledged_only_after_sync),
         SimulatedDisk("power_loss_keeps_a_prefix", power_loss_keeps_a_prefix),
         SimulatedDisk("a_batch_is_whole", a_batch_is_whole),
@@ -108,21 +99,13 @@ fn the_real_engine_keeps_every_promise() {
     impl Rig for Directory {
         type Engine = RocksEngine;
         fn open(&self) -> Result<RocksEngine, StorageFault> {
-            RocksEngine::open(
-                self.0.path(),
-                RocksOptions {
-                    ballast_bytes: 1 << 16,
-                },
-            )
+            RocksEngine::open(self.0.path(), RocksOptions { ballast_bytes: 1 << 16 })
         }
         fn disk(&self) -> Option<&SimDisk> {
             None
         }
     }
-    assert_eq!(
-        failures(|| Directory(tempfile::tempdir().expect("temporary directory"))),
-        []
-    );
+    assert_eq!(failures(|| Directory(tempfile::tempdir().expect("temporary directory"))), []);
 }
 
 fn unexpected(fault: StorageFault) -> String {
@@ -142,20 +125,12 @@ fn put(
 }
 
 fn has(engine: &impl Engine, family: Family, key: &str) -> Result<bool, String> {
-    engine
-        .get(family, key.as_bytes())
-        .map(|found| found.is_some())
-        .map_err(unexpected)
+    engine.get(family, key.as_bytes()).map(|found| found.is_some()).map_err(unexpected)
 }
 
 fn keys(engine: &impl Engine, family: Family, from: &str, to: &str) -> Result<Vec<String>, String> {
-    let rows = engine
-        .scan(family, from.as_bytes(), to.as_bytes(), 100)
-        .map_err(unexpected)?;
-    Ok(rows
-        .into_iter()
-        .map(|(key, _)| String::from_utf8_lossy(&key).into_owned())
-        .collect())
+    let rows = engine.scan(family, from.as_bytes(), to.as_bytes(), 100).map_err(unexpected)?;
+    Ok(rows.into_iter().map(|(key, _)| String::from_utf8_lossy(&key).into_owned()).collect())
 }
 
 use Durability::{Buffered, Synced};
@@ -166,34 +141,16 @@ fn reads_show_what_was_written<R: Rig>(rig: &R) -> Verdict {
     for (key, value) in [("b", "1"), ("a", "2"), ("c", "3"), ("b", "4")] {
         put(&engine, Log, key, value, Buffered).map_err(unexpected)?;
     }
-    ensure!(
-        engine.get(Log, b"b").map_err(unexpected)? == Some(b"4".to_vec()),
-        "b must have its last value"
-    );
-    ensure!(
-        engine.get(Log, b"d").map_err(unexpected)?.is_none(),
-        "a key that was never written must not exist"
-    );
-    ensure!(
-        keys(&engine, Log, "a", "z")? == ["a", "b", "c"],
-        "a scan must ascend"
-    );
-    ensure!(
-        engine.scan(Log, b"a", b"z", 2).map_err(unexpected)?.len() == 2,
-        "a scan must obey its limit"
-    );
+    ensure!(engine.get(Log, b"b").map_err(unexpected)? == Some(b"4".to_vec()), "b must have its last value");
+    ensure!(engine.get(Log, b"d").map_err(unexpected)?.is_none(), "a key that was never written must not exist");
+    ensure!(keys(&engine, Log, "a", "z")? == ["a", "b", "c"], "a scan must ascend");
+    ensure!(engine.scan(Log, b"a", b"z", 2).map_err(unexpected)?.len() == 2, "a scan must obey its limit");
     let last = engine.last(Log).map_err(unexpected)?;
-    ensure!(
-        last == Some((b"c".to_vec(), b"3".to_vec())),
-        "last must return the greatest key"
-    );
+    ensure!(last == Some((b"c".to_vec(), b"3".to_vec())), "last must return the greatest key");
     let mut batch = WriteBatch::new();
     batch.delete(Log, "c");
     block_on(engine.write(batch, Synced)).map_err(unexpected)?;
-    ensure!(
-        keys(&engine, Log, "a", "z")? == ["a", "b"],
-        "a deleted key must be gone"
-    );
+    ensure!(keys(&engine, Log, "a", "z")? == ["a", "b"], "a deleted key must be gone");
     Ok(())
 }
 
@@ -202,22 +159,13 @@ fn ranges_are_half_open<R: Rig>(rig: &R) -> Verdict {
     for key in ["a", "b", "c", "d"] {
         put(&engine, Log, key, "", Buffered).map_err(unexpected)?;
     }
-    ensure!(
-        keys(&engine, Log, "b", "d")? == ["b", "c"],
-        "a scan of [b, d) must return b and c"
-    );
-    ensure!(
-        keys(&engine, Log, "d", "b")?.is_empty(),
-        "a scan of a reversed range must be empty"
-    );
+    ensure!(keys(&engine, Log, "b", "d")? == ["b", "c"], "a scan of [b, d) must return b and c");
+    ensure!(keys(&engine, Log, "d", "b")?.is_empty(), "a scan of a reversed range must be empty");
     let mut batch = WriteBatch::new();
     batch.delete_range(Log, "b", "d");
     batch.delete_range(Log, "z", "a");
     block_on(engine.write(batch, Synced)).map_err(unexpected)?;
-    ensure!(
-        keys(&engine, Log, "a", "z")? == ["a", "d"],
-        "a deletion of [b, d) must leave a and d"
-    );
+    ensure!(keys(&engine, Log, "a", "z")? == ["a", "d"], "a deletion of [b, d) must leave a and d");
     Ok(())
 }
 
@@ -228,10 +176,7 @@ fn families_are_separate<R: Rig>(rig: &R) -> Verdict {
     }
     for family in Family::ALL {
         let found = engine.get(family, b"key").map_err(unexpected)?;
-        ensure!(
-            found == Some(family.name().into()),
-            "{family:?} must have its own value"
-        );
+        ensure!(found == Some(family.name().into()), "{family:?} must have its own value");
     }
     Ok(())
 }
@@ -244,10 +189,7 @@ fn a_batch_takes_effect_in_order<R: Rig>(rig: &R) -> Verdict {
     batch.delete_range(Log, "a", "z");
     batch.put(Log, "b", "late");
     block_on(engine.write(batch, Synced)).map_err(unexpected)?;
-    ensure!(
-        !has(&engine, Log, "a")?,
-        "a was written before the deletion, so it must be gone"
-    );
+    ensure!(!has(&engine, Log, "a")?, "a was written before the deletion, so it must be gone");
     ensure!(
         engine.get(Log, b"b").map_err(unexpected)? == Some(b"late".to_vec()),
         "b was written after the deletion, so it must exist"
@@ -263,22 +205,15 @@ fn calls_keep_their_order<R: Rig>(rig: &R) -> Verdict {
         batch.put(Leaves, value.to_string(), "");
         engine.write(batch, durability)
     };
-    let mut waiting: Vec<_> = (0..20)
-        .map(|value| write(value, if value % 3 == 0 { Synced } else { Buffered }))
-        .collect();
+    let mut waiting: Vec<_> =
+        (0..20).map(|value| write(value, if value % 3 == 0 { Synced } else { Buffered })).collect();
     // Dropping the future does not undo the write.
     drop(waiting.remove(7));
     for written in waiting.into_iter().rev() {
         block_on(written).map_err(unexpected)?;
     }
-    ensure!(
-        engine.get(Meta, b"value").map_err(unexpected)? == Some(b"19".to_vec()),
-        "the last call must win"
-    );
-    ensure!(
-        has(&engine, Leaves, "7")?,
-        "the batch of the dropped future must exist"
-    );
+    ensure!(engine.get(Meta, b"value").map_err(unexpected)? == Some(b"19".to_vec()), "the last call must win");
+    ensure!(has(&engine, Leaves, "7")?, "the batch of the dropped future must exist");
     Ok(())
 }
 
@@ -289,10 +224,7 @@ fn a_new_process_sees_everything<R: Rig>(rig: &R) -> Verdict {
     drop(engine);
     let engine = rig.open().map_err(unexpected)?;
     ensure!(has(&engine, Log, "synced")?, "the synced key must exist");
-    ensure!(
-        has(&engine, Nodes, "buffered")?,
-        "the buffered key must exist, because no power was lost"
-    );
+    ensure!(has(&engine, Nodes, "buffered")?, "the buffered key must exist, because no power was lost");
     Ok(())
 }
 
@@ -301,72 +233,41 @@ fn one_process_at_a_time<R: Rig>(rig: &R) -> Verdict {
     let clone = engine.clone();
     drop(engine);
     let second = rig.open();
-    ensure!(
-        matches!(second, Err(StorageFault::Locked { .. })),
-        "a second open must fail: {second:?}"
-    );
+    ensure!(matches!(second, Err(StorageFault::Locked { .. })), "a second open must fail: {second:?}");
     drop(clone);
     rig.open().map(drop).map_err(unexpected)
 }
 
 fn the_format_is_checked_first<R: Rig>(rig: &R) -> Verdict {
     let engine = rig.open().map_err(unexpected)?;
-    let later = FormatRecord {
-        format: FORMAT + 1,
-        reader_min: FORMAT + 1,
-    };
+    let later = FormatRecord { format: FORMAT + 1, reader_min: FORMAT + 1 };
     let mut batch = WriteBatch::new();
     batch.put(Meta, FORMAT_KEY, later.to_bytes());
     block_on(engine.write(batch, Synced)).map_err(unexpected)?;
     drop(engine);
     let refused = rig.open().map(drop);
-    let expected = StorageFault::NewerFormat {
-        needed: FORMAT + 1,
-        readable: FORMAT,
-    };
-    ensure!(
-        refused == Err(expected),
-        "the store of a later release must be refused: {refused:?}"
-    );
+    let expected = StorageFault::NewerFormat { needed: FORMAT + 1, readable: FORMAT };
+    ensure!(refused == Err(expected), "the store of a later release must be refused: {refused:?}");
     Ok(())
 }
 
 fn a_reported_fault_is_final<R: Rig>(rig: &R) -> Verdict {
     let engine = rig.open().map_err(unexpected)?;
     put(&engine, Log, "a", "", Synced).map_err(unexpected)?;
-    engine.record_fault(StorageFault::Corrupt {
-        what: "entry 7".into(),
-        detail: "test".into(),
-    });
+    engine.record_fault(StorageFault::Corrupt { what: "entry 7".into(), detail: "test".into() });
     refuses_every_call(&engine)
 }
 
 fn refuses_every_call(engine: &impl Engine) -> Verdict {
-    let is_stopped =
-        |result: Result<(), StorageFault>| matches!(result, Err(StorageFault::Stopped { .. }));
+    let is_stopped = |result: Result<(), StorageFault>| matches!(result, Err(StorageFault::Stopped { .. }));
     for durability in [Buffered, Synced] {
         let written = put(engine, Log, "later", "", durability);
-        ensure!(
-            is_stopped(written.clone()),
-            "a {durability:?} write after the fault must fail: {written:?}"
-        );
+        ensure!(is_stopped(written.clone()), "a {durability:?} write after the fault must fail: {written:?}");
     }
-    ensure!(
-        is_stopped(engine.get(Log, b"a").map(drop)),
-        "get after the fault must fail"
-    );
-    ensure!(
-        is_stopped(engine.scan(Log, b"a", b"b", 1).map(drop)),
-        "scan after the fault must fail"
-    );
-    ensure!(
-        is_stopped(engine.last(Log).map(drop)),
-        "last after the fault must fail"
-    );
-    ensure!(
-        engine.failed().now_or_never().is_some(),
-        "a waiting task must learn of the fault"
-    );
+    ensure!(is_stopped(engine.get(Log, b"a").map(drop)), "get after the fault must fail");
+    ensure!(is_stopped(engine.scan(Log, b"a", b"b", 1).map(drop)), "scan after the fault must fail");
+    ensure!(is_stopped(engine.last(Log).map(drop)), "last after the fault must fail");
+    ensure!(engine.failed().now_or_never().is_some(), "a waiting task must learn of the fault");
     Ok(())
 }
 
@@ -378,10 +279,7 @@ fn synced_survives_power_loss<R: Rig>(rig: &R, disk: &SimDisk) -> Verdict {
         disk.power_loss(0);
     }
     let engine = rig.open().map_err(unexpected)?;
-    ensure!(
-        keys(&engine, Log, "0", "9")? == ["0", "1", "2", "3", "4"],
-        "only the synced keys must exist"
-    );
+    ensure!(keys(&engine, Log, "0", "9")? == ["0", "1", "2", "3", "4"], "only the synced keys must exist");
     Ok(())
 }
 
@@ -392,14 +290,8 @@ fn synced_covers_earlier_buffered<R: Rig>(rig: &R, disk: &SimDisk) -> Verdict {
     put(&engine, Log, "entry", "", Synced).map_err(unexpected)?;
     disk.power_loss(0);
     let engine = rig.open().map_err(unexpected)?;
-    ensure!(
-        has(&engine, Leaves, "leaf")?,
-        "the later fsync must cover the leaf"
-    );
-    ensure!(
-        has(&engine, Nodes, "node")?,
-        "the later fsync must cover the node"
-    );
+    ensure!(has(&engine, Leaves, "leaf")?, "the later fsync must cover the leaf");
+    ensure!(has(&engine, Nodes, "node")?, "the later fsync must cover the node");
     Ok(())
 }
 
@@ -412,33 +304,18 @@ fn acknowledged_only_after_sync<R: Rig>(rig: &R, disk: &SimDisk) -> Verdict {
     };
     disk.hold_syncs();
     let mut blocked = Box::pin(write("a"));
-    ensure!(
-        (&mut blocked).now_or_never().is_none(),
-        "a synced write must wait for its fsync"
-    );
+    ensure!((&mut blocked).now_or_never().is_none(), "a synced write must wait for its fsync");
     disk.release_syncs();
     block_on(blocked).map_err(unexpected)?;
     disk.hold_syncs();
     let mut blocked = Box::pin(write("b"));
-    ensure!(
-        (&mut blocked).now_or_never().is_none(),
-        "a synced write must wait for its fsync"
-    );
+    ensure!((&mut blocked).now_or_never().is_none(), "a synced write must wait for its fsync");
     disk.power_loss(0);
-    ensure!(
-        block_on(blocked).is_err(),
-        "a write must fail if the power is lost before its fsync ends"
-    );
+    ensure!(block_on(blocked).is_err(), "a write must fail if the power is lost before its fsync ends");
     disk.release_syncs();
     let engine = rig.open().map_err(unexpected)?;
-    ensure!(
-        has(&engine, Log, "a")?,
-        "a was acknowledged, so it must exist"
-    );
-    ensure!(
-        !has(&engine, Log, "b")?,
-        "no fsync covered b, so it must be gone"
-    );
+    ensure!(has(&engine, Log, "a")?, "a was acknowledged, so it must exist");
+    ensure!(!has(&engine, Log, "b")?, "no fsync covered b, so it must be gone");
     Ok(())
 }
 
@@ -454,11 +331,7 @@ fn power_loss_keeps_a_prefix<R: Rig>(rig: &R, disk: &SimDisk) -> Verdict {
         }
         disk.power_loss(keep);
         let engine = rig.open().map_err(unexpected)?;
-        let mut kept = [
-            keys(&engine, Log, "a", "z")?,
-            keys(&engine, Leaves, "a", "z")?,
-        ]
-        .concat();
+        let mut kept = [keys(&engine, Log, "a", "z")?, keys(&engine, Leaves, "a", "z")?].concat();
         kept.sort();
         ensure!(
             all.starts_with(&kept.iter().map(String::as_str).collect::<Vec<_>>()),
@@ -485,10 +358,7 @@ fn a_batch_is_whole<R: Rig>(rig: &R, disk: &SimDisk) -> Verdict {
         for family in [Leaves, Nodes, Index, Meta] {
             found += usize::from(has(&engine, family, "entry 120")?);
         }
-        ensure!(
-            found == 0 || found == 4,
-            "a batch must be applied as a whole: {found} of 4 rows after a crash"
-        );
+        ensure!(found == 0 || found == 4, "a batch must be applied as a whole: {found} of 4 rows after a crash");
         disk.rollback(&before);
     }
     Ok(())
@@ -499,16 +369,10 @@ fn opening_makes_data_durable<R: Rig>(rig: &R, disk: &SimDisk) -> Verdict {
     put(&engine, Log, "a", "", Buffered).map_err(unexpected)?;
     disk.kill();
     let engine = rig.open().map_err(unexpected)?;
-    ensure!(
-        has(&engine, Log, "a")?,
-        "a killed process must lose no data"
-    );
+    ensure!(has(&engine, Log, "a")?, "a killed process must lose no data");
     disk.power_loss(0);
     let engine = rig.open().map_err(unexpected)?;
-    ensure!(
-        has(&engine, Log, "a")?,
-        "data that an open has shown must survive"
-    );
+    ensure!(has(&engine, Log, "a")?, "data that an open has shown must survive");
     Ok(())
 }
 
@@ -517,21 +381,12 @@ fn a_failed_sync_is_final<R: Rig>(rig: &R, disk: &SimDisk) -> Verdict {
     put(&engine, Log, "a", "", Synced).map_err(unexpected)?;
     disk.fail_syncs(1);
     let failed = put(&engine, Log, "b", "", Synced);
-    ensure!(
-        matches!(failed, Err(StorageFault::Io { .. })),
-        "the failing sync must return its error: {failed:?}"
-    );
+    ensure!(matches!(failed, Err(StorageFault::Io { .. })), "the failing sync must return its error: {failed:?}");
     refuses_every_call(&engine)?;
     disk.kill();
     let engine = rig.open().map_err(unexpected)?;
-    ensure!(
-        has(&engine, Log, "a")?,
-        "data from before the fault must exist"
-    );
-    ensure!(
-        !has(&engine, Log, "b")?,
-        "the data of the failed sync must be gone"
-    );
+    ensure!(has(&engine, Log, "a")?, "data from before the fault must exist");
+    ensure!(!has(&engine, Log, "b")?, "the data of the failed sync must be gone");
     Ok(())
 }
 
@@ -540,10 +395,7 @@ fn a_failed_write_is_final<R: Rig>(rig: &R, disk: &SimDisk) -> Verdict {
         let engine = rig.open().map_err(unexpected)?;
         disk.fail_writes(1, left);
         let failed = put(&engine, Log, "b", "", Buffered);
-        ensure!(
-            matches!(failed, Err(StorageFault::Io { .. })),
-            "the failing write must return its error: {failed:?}"
-        );
+        ensure!(matches!(failed, Err(StorageFault::Io { .. })), "the failing write must return its error: {failed:?}");
         refuses_every_call(&engine)?;
         disk.power_loss(0);
     }
@@ -560,10 +412,7 @@ fn a_damaged_log_is_refused<R: Rig>(rig: &R, disk: &SimDisk) -> Verdict {
     ensure!(disk.damage(), "unsynced data must be damaged");
     for _ in 0..2 {
         let refused = rig.open().map(drop);
-        ensure!(
-            matches!(refused, Err(StorageFault::Corrupt { .. })),
-            "a damaged log must be refused: {refused:?}"
-        );
+        ensure!(matches!(refused, Err(StorageFault::Corrupt { .. })), "a damaged log must be refused: {refused:?}");
     }
     disk.rollback(&before);
     let engine = rig.open().map_err(unexpected)?;
@@ -576,21 +425,12 @@ fn a_full_disk_is_final<R: Rig>(rig: &R, disk: &SimDisk) -> Verdict {
     put(&engine, Log, "a", "", Synced).map_err(unexpected)?;
     disk.set_budget(Some(disk.used() + 8));
     let full = put(&engine, Log, "b", "too long for what is left", Synced);
-    ensure!(
-        matches!(full, Err(StorageFault::Full { .. })),
-        "a write that does not fit must fail: {full:?}"
-    );
+    ensure!(matches!(full, Err(StorageFault::Full { .. })), "a write that does not fit must fail: {full:?}");
     refuses_every_call(&engine)?;
     drop(engine);
     disk.set_budget(None);
     let engine = rig.open().map_err(unexpected)?;
-    ensure!(
-        has(&engine, Log, "a")?,
-        "data from before the full disk must exist"
-    );
-    ensure!(
-        !has(&engine, Log, "b")?,
-        "the failed write must leave nothing"
-    );
+    ensure!(has(&engine, Log, "a")?, "data from before the full disk must exist");
+    ensure!(!has(&engine, Log, "b")?, "the failed write must leave nothing");
     put(&engine, Log, "b", "fits again", Synced).map_err(unexpected)
 }

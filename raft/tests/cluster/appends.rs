@@ -11,11 +11,7 @@ use super::world::{Cluster, run};
 fn stale_append(sender: u64, leader: u64) -> v1::AppendRequest {
     v1::AppendRequest {
         sender,
-        vote: Some(v1::RaftVote {
-            term: 0,
-            node: Some(leader),
-            committed: true,
-        }),
+        vote: Some(v1::RaftVote { term: 0, node: Some(leader), committed: true }),
         ..Default::default()
     }
 }

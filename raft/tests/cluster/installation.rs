@@ -58,11 +58,9 @@ struct Moment {
 fn hang_after(disk: &SimDisk, fsyncs: usize) -> Arc<AtomicUsize> {
     let begun = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&begun);
-    disk.set_sync_delay(Box::new(move || {
-        match counter.fetch_add(1, Ordering::Relaxed) < fsyncs {
-            true => Duration::ZERO,
-            false => FOREVER,
-        }
+    disk.set_sync_delay(Box::new(move || match counter.fetch_add(1, Ordering::Relaxed) < fsyncs {
+        true => Duration::ZERO,
+        false => FOREVER,
     }));
     begun
 }
@@ -84,11 +82,7 @@ async fn lose_power(away: u64, stopped: StoppedCluster, moment: Moment) -> Optio
         let metrics = cluster.running(away).map(|node| node.metrics());
         metrics.is_some_and(|it| it.purged_index.is_some() && it.leaves_missing == 0)
     };
-    cluster
-        .until("the disk hangs or the snapshot is installed", || {
-            hangs() || is_installed()
-        })
-        .await;
+    cluster.until("the disk hangs or the snapshot is installed", || hangs() || is_installed()).await;
     if !hangs() {
         return None;
     }
@@ -114,12 +108,7 @@ fn first_fatal_moment(fault: Option<Bug>) -> Option<Moment> {
             Err(_) => return Some(moment),
             Ok(None) => return None,
             Ok(Some(unsynced)) if moment.kept < unsynced => moment.kept += 1,
-            Ok(Some(_)) => {
-                moment = Moment {
-                    fsyncs: moment.fsyncs + 1,
-                    kept: 0,
-                }
-            }
+            Ok(Some(_)) => moment = Moment { fsyncs: moment.fsyncs + 1, kept: 0 },
         }
     }
     panic!("the installation does not end: {moment:?}");
@@ -163,12 +152,8 @@ async fn return_to_lead_again() {
     let mut writes = Vec::new();
     for _ in 0..IN_FLIGHT_MAX {
         let (proposer, command, before) = (node.clone(), cluster.command(), last());
-        writes.push(madsim::task::spawn(async move {
-            proposer.propose(Class::Red, command, FOREVER).await
-        }));
-        cluster
-            .until("the write is in the log", || last() > before)
-            .await;
+        writes.push(madsim::task::spawn(async move { proposer.propose(Class::Red, command, FOREVER).await }));
+        cluster.until("the write is in the log", || last() > before).await;
     }
     purge_beyond(&cluster, deposed, last()).await;
     cluster.heal();

@@ -32,9 +32,7 @@ async fn add_voter(cluster: &mut Cluster, persons: &mut Persons, id: u64) {
     cluster.add(id);
     until_standing(cluster, id, Standing::Learner).await;
     cluster.wait_for_membership().await;
-    persons
-        .change(cluster, RosterPayload::Promote(NodeId(id)))
-        .await;
+    persons.change(cluster, RosterPayload::Promote(NodeId(id))).await;
     until_standing(cluster, id, Standing::Voter).await;
     cluster.wait_for_membership().await;
 }
@@ -54,9 +52,7 @@ async fn follow(cluster: &Cluster, id: u64) -> TrustedRoster {
     let roster = cluster.roster().await;
     let links = || node.chain().expect("readable");
     let steps = usize::try_from(roster.roster_epoch.0 - 1).expect("few");
-    cluster
-        .until("every step is proven", || links().len() == steps)
-        .await;
+    cluster.until("every step is proven", || links().len() == steps).await;
     let step = |trust: TrustedRoster, link: &Receipt| trust.follow(link, RequiredSigners::Nodes);
     let trust = links().iter().try_fold(cluster.trust(), step);
     let trust = trust.expect("each link holds");
@@ -68,13 +64,10 @@ async fn follow(cluster: &Cluster, id: u64) -> TrustedRoster {
 async fn check_receipt(cluster: &Cluster, id: u64, except: u64) {
     let committed = cluster.checkpoint_without(except).await;
     let node = cluster.node(id).await;
-    let receipt = node
-        .wait_receipt(committed.positions.end, RequiredSigners::Nodes, LONG)
-        .await;
+    let receipt = node.wait_receipt(committed.positions.end, RequiredSigners::Nodes, LONG).await;
     let receipt = receipt.expect("a majority cosigns");
     let trust = follow(cluster, id).await;
-    let verified = verify_for(&receipt, trust.policy(), RequiredSigners::Nodes)
-        .expect("under the roster in force");
+    let verified = verify_for(&receipt, trust.policy(), RequiredSigners::Nodes).expect("under the roster in force");
     assert_eq!(verified.index, committed.positions.end);
 }
 
@@ -129,9 +122,7 @@ fn a_removed_leader_hands_over_and_steps_down() {
         add_voter(&mut cluster, &mut persons, 4).await;
         let leader = cluster.leader().await;
         let removed = cluster.node(leader).await;
-        let removal = persons
-            .change(&cluster, RosterPayload::Remove(NodeId(leader)))
-            .await;
+        let removal = persons.change(&cluster, RosterPayload::Remove(NodeId(leader))).await;
         cluster.until("it steps down", || !removed.leads()).await;
         until_standing(&cluster, leader, Standing::Outside).await;
         let left: Vec<u64> = (1..=4).filter(|id| *id != leader).collect();
@@ -182,9 +173,7 @@ fn a_wiped_node_comes_back_only_by_rejoin_and_promote() {
             Standing::Returning,
             "what it replays of its former self gives it no vote"
         );
-        persons
-            .change(&cluster, RosterPayload::Promote(NodeId(wiped)))
-            .await;
+        persons.change(&cluster, RosterPayload::Promote(NodeId(wiped))).await;
         until_standing(&cluster, wiped, Standing::Voter).await;
         cluster.wait_for_membership().await;
         let node = cluster.node(wiped).await;
@@ -249,11 +238,7 @@ fn wiped_nodes_never_start_a_new_organism() {
         }
         for node in 1..=3 {
             let metrics = cluster.node(node).await.metrics();
-            assert_eq!(
-                (metrics.leader, metrics.applied_position.size),
-                (None, 0),
-                "{node}"
-            );
+            assert_eq!((metrics.leader, metrics.applied_position.size), (None, 0), "{node}");
         }
     });
 }
@@ -328,9 +313,7 @@ fn a_newcomer_follows_the_chain_of_rosters_to_nodes_that_its_genesis_does_not_na
         let (mut cluster, mut persons) = (Cluster::start().await, Persons::new());
         for (comes, goes) in [(4, 1), (5, 2), (6, 3)] {
             add_voter(&mut cluster, &mut persons, comes).await;
-            persons
-                .change(&cluster, RosterPayload::Remove(NodeId(goes)))
-                .await;
+            persons.change(&cluster, RosterPayload::Remove(NodeId(goes))).await;
             cluster
                 .until("another one leads", || {
                     let leads = |id| cluster.running(id).is_some_and(|node| node.leads());
@@ -346,20 +329,14 @@ fn a_newcomer_follows_the_chain_of_rosters_to_nodes_that_its_genesis_does_not_na
             cluster.checkpoint().await;
         }
         let leader = cluster.node(cluster.leader().await).await;
-        cluster
-            .until("the log is purged", || {
-                leader.metrics().purged_index > Some(60)
-            })
-            .await;
+        cluster.until("the log is purged", || leader.metrics().purged_index > Some(60)).await;
         // A removed node gets a new number, because it cannot use its old one again.
         let record = roster_node(7, Seat::Learner);
         persons.change(&cluster, RosterPayload::Join(record)).await;
         cluster.add(7);
         until_standing(&cluster, 7, Standing::Learner).await;
         let node = cluster.node(7).await;
-        cluster
-            .until("leaves are filled", || node.metrics().leaves_missing == 0)
-            .await;
+        cluster.until("leaves are filled", || node.metrics().leaves_missing == 0).await;
         cluster.wait_until_equal_among(&[4, 5, 6, 7]).await;
         check_receipt(&cluster, 7, 0).await;
     });
@@ -397,11 +374,7 @@ fn the_next_leader_finishes_a_membership_step() {
         promote_an_offline_node(&cluster, &mut persons).await;
         let leader = cluster.leader().await;
         let node = cluster.node(leader).await;
-        cluster
-            .until("the leader waits", || {
-                node.metrics().step == Some(Step::Await(NodeId(4)))
-            })
-            .await;
+        cluster.until("the leader waits", || node.metrics().step == Some(Step::Await(NodeId(4)))).await;
         cluster.checkpoint().await;
         cluster.power_loss(leader).await;
         cluster.add(4);
@@ -424,25 +397,14 @@ fn a_membership_that_is_not_the_roster_is_cut_off_and_what_stands_before_it_is_t
         let leader = cluster.leader().await;
         let follower = 1 + leader % 3;
         let node = cluster.node(follower).await;
-        let (term, last) = (
-            node.metrics().term,
-            node.applied_position().entry.expect("applied"),
-        );
+        let (term, last) = (node.metrics().term, node.applied_position().entry.expect("applied"));
         cluster.power_loss(leader).await;
         let answer = cluster
             .append_as(leader, follower, |log_id| {
-                let foreign = Membership::new(
-                    vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([1, 2, 3, 9])],
-                    BTreeSet::new(),
-                );
-                let entry = |at, payload| Entry {
-                    log_id: log_id(at),
-                    payload,
-                };
-                let entries = vec![
-                    entry(1, EntryPayload::Blank),
-                    entry(2, EntryPayload::Membership(foreign)),
-                ];
+                let foreign =
+                    Membership::new(vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([1, 2, 3, 9])], BTreeSet::new());
+                let entry = |at, payload| Entry { log_id: log_id(at), payload };
+                let entries = vec![entry(1, EntryPayload::Blank), entry(2, EntryPayload::Membership(foreign))];
                 (term + 1, (last.term, last.index), entries)
             })
             .await;
@@ -462,16 +424,10 @@ fn accepts_a_repeated_membership() {
         let last = cluster.node(follower).await.applied_position().entry;
         let last = last.expect("applied");
         cluster.power_loss(leader).await;
-        let step = Membership::new(
-            vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([1, 2, 3, 4])],
-            BTreeSet::new(),
-        );
+        let step = Membership::new(vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([1, 2, 3, 4])], BTreeSet::new());
         for time in ["first", "second"] {
             let answer = cluster.append_as(leader, follower, |log_id| {
-                let entry = Entry {
-                    log_id: log_id(1),
-                    payload: EntryPayload::Membership(step.clone()),
-                };
+                let entry = Entry { log_id: log_id(1), payload: EntryPayload::Membership(step.clone()) };
                 let term = entry.log_id.leader_id.term;
                 (term, (last.term, last.index), vec![entry])
             });

@@ -52,9 +52,6 @@ fn the_document_lists_the_faults_that_cluster_tests_find() {
     let document = include_str!("../../../docs/internals/mutants.md");
     for (bug, what, test) in FOUND_HERE {
         let row = format!("| {what} (`{}`) | `{test}` |\n", bug.name());
-        assert!(
-            document.contains(&row),
-            "docs/internals/mutants.md lacks:\n{row}"
-        );
+        assert!(document.contains(&row), "docs/internals/mutants.md lacks:\n{row}");
     }
 }

@@ -90,10 +90,8 @@ impl Promises {
 /// The entry of the first StateRoot leaf from this position on. A checkpoint ends with such a leaf.
 fn state_root_from(node: &Node, position: u64) -> Option<EntryMark> {
     let leaves = node.leaves(position, u64::MAX).expect("readable");
-    leaves
-        .iter()
-        .find_map(|leaf| match Event::from_canonical(leaf) {
-            Ok(Event::StateRoot(root)) => Some((root.term, root.index)),
-            _ => None,
-        })
+    leaves.iter().find_map(|leaf| match Event::from_canonical(leaf) {
+        Ok(Event::StateRoot(root)) => Some((root.term, root.index)),
+        _ => None,
+    })
 }

@@ -30,10 +30,7 @@ impl Backup {
         let mut world = World::new();
         world.land(MAIN, NO_COMMIT, 1);
         let act = recovery_act(&world, |_| {}).envelope().clone();
-        Backup {
-            leaves: world.leaves,
-            act,
-        }
+        Backup { leaves: world.leaves, act }
     }
 
     /// A disk that was restored from this backup.
@@ -89,9 +86,7 @@ fn restored_nodes_begin_the_new_history_together() {
         let links = node.chain().expect("readable");
         let trust = cluster.trust().follow(&links[0], RequiredSigners::Nodes);
         let trust = trust.expect("the act must follow from the genesis");
-        let receipt = node
-            .wait_receipt(backup.leaves.len() as u64, RequiredSigners::Nodes, LONG)
-            .await;
+        let receipt = node.wait_receipt(backup.leaves.len() as u64, RequiredSigners::Nodes, LONG).await;
         let receipt = receipt.expect("a majority signs the act");
         verify_for(&receipt, trust.policy(), RequiredSigners::Nodes).expect("it verifies");
 
@@ -147,11 +142,7 @@ fn a_node_of_the_old_history_changes_no_term_and_ends() {
 
 #[test]
 fn finds_nodes_that_accept_any_history() {
-    let met = try_run(
-        52,
-        Some(Bug::AnyHistoryJoins),
-        meet_a_node_of(old_history()),
-    );
+    let met = try_run(52, Some(Bug::AnyHistoryJoins), meet_a_node_of(old_history()));
     assert!(met.is_err(), "the old node must change a term");
 }
 
@@ -163,10 +154,7 @@ async fn restore_hosts_again() {
     cluster.replace_disk(2, backup.restore());
     cluster.boot(2);
     let refused = cluster.refusal(2).await;
-    assert!(
-        matches!(refused, StartError::RolledBack { .. }),
-        "{refused}"
-    );
+    assert!(matches!(refused, StartError::RolledBack { .. }), "{refused}");
     // Two hosts are a majority. Only the third one remembers.
     for id in 1..=3 {
         cluster.power_loss(id).await;

@@ -36,14 +36,9 @@ async fn lose_an_unsynced_entry(cluster: &Cluster, promises: &mut Promises, kept
     let (disk, before) = (cluster.disk(leader), last_synced(cluster, leader));
     disk.hold_syncs();
     let (proposer, command) = (cluster.node(leader).await, cluster.command());
-    let mut write =
-        madsim::task::spawn(async move { proposer.propose(Class::Red, command, LONG).await });
+    let mut write = madsim::task::spawn(async move { proposer.propose(Class::Red, command, LONG).await });
     let has_entry = |id: &u64| last_synced(cluster, *id) > before;
-    cluster
-        .until("the other nodes store the entry", || {
-            others.iter().all(has_entry)
-        })
-        .await;
+    cluster.until("the other nodes store the entry", || others.iter().all(has_entry)).await;
     let answer = timeout(HANG, &mut write).await;
     assert!(answer.is_err(), "answered before the fsync: {answer:?}");
     for id in others {
@@ -71,17 +66,13 @@ async fn leaders_lose_unsynced_entries(kept: usize) {
 
 #[test]
 fn a_leader_that_loses_unsynced_entries_starts_again_at_once() {
-    let failed = first_failure(None, SEEDS, |seed| {
-        leaders_lose_unsynced_entries(kept(seed))
-    });
+    let failed = first_failure(None, SEEDS, |seed| leaders_lose_unsynced_entries(kept(seed)));
     assert_eq!(failed, None);
 }
 
 #[test]
 fn finds_a_restarted_leader_that_leads_on_in_its_old_term() {
-    let found = first_failure(Some(Bug::ResumesLeadership), SEEDS, |seed| {
-        leaders_lose_unsynced_entries(kept(seed))
-    });
+    let found = first_failure(Some(Bug::ResumesLeadership), SEEDS, |seed| leaders_lose_unsynced_entries(kept(seed)));
     assert!(found.is_some(), "no seed finds the fault");
 }
 
@@ -108,9 +99,7 @@ async fn one_of_two_voters_loses_unsynced_entries(kept: usize) {
 
 #[test]
 fn one_of_two_voters_starts_again_without_its_unsynced_entries() {
-    let failed = first_failure(None, SEEDS, |seed| {
-        one_of_two_voters_loses_unsynced_entries(kept(seed))
-    });
+    let failed = first_failure(None, SEEDS, |seed| one_of_two_voters_loses_unsynced_entries(kept(seed)));
     assert_eq!(failed, None);
 }
 

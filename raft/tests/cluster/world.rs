@@ -34,8 +34,7 @@ use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
 use redlatch_types::policy::Policy;
 use redlatch_types::records::{
-    ActionPayload, GenesisV1, GrievanceCause, GrievanceV1, RejoinV1, RosterNode, RosterPayload,
-    RosterV1, Seat,
+    ActionPayload, GenesisV1, GrievanceCause, GrievanceV1, RejoinV1, RosterNode, RosterPayload, RosterV1, Seat,
 };
 use redlatch_types::{Canonical, Digest, Envelope, NodeId};
 
@@ -49,10 +48,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const NODES: RangeInclusive<u64> = 1..=7;
 
 /// Runs one world from one seed, and returns the scenario's result.
-pub(crate) fn run<T: Send + 'static>(
-    seed: u64,
-    scenario: impl Future<Output = T> + Send + 'static,
-) -> T {
+pub(crate) fn run<T: Send + 'static>(seed: u64, scenario: impl Future<Output = T> + Send + 'static) -> T {
     match try_run(seed, None, scenario) {
         Ok(result) => result,
         Err(panic) => std::panic::resume_unwind(panic),
@@ -87,11 +83,7 @@ pub(crate) fn first_failure<S: Future<Output = ()> + Send + 'static>(
 
 fn keys(id: u64) -> NodeSigningKeys {
     let id = u8::try_from(id).expect("small");
-    NodeSigningKeys {
-        log: Arc::new(key(100 + id)),
-        cosigner: Arc::new(key(110 + id)),
-        record: Arc::new(key(120 + id)),
-    }
+    NodeSigningKeys { log: Arc::new(key(100 + id)), cosigner: Arc::new(key(110 + id)), record: Arc::new(key(120 + id)) }
 }
 
 /// The roster's entry for a node.
@@ -140,9 +132,7 @@ async fn node(id: u64, boot: Boot, started: Started) {
         engine: boot.disk.open().expect("the disk opens"),
         genesis: Envelope::seal(genesis.scope(), &key(ROOT), &genesis),
         keys: keys(id),
-        peers: others
-            .map(|other| (format!("n{other}"), address(other).to_string()))
-            .collect(),
+        peers: others.map(|other| (format!("n{other}"), address(other).to_string())).collect(),
         may_rejoin: boot.may_rejoin,
         dialer: Dialer::new(credentials.clone()),
         clock: WallClock::new(move || START + now_unix_ms() - boot.began_ms),
@@ -214,9 +204,7 @@ impl Cluster {
         let cluster = self;
         for id in 1..=3 {
             let node = cluster.node(id).await;
-            cluster
-                .until("genesis is applied", || node.applied_position().size > 0)
-                .await;
+            cluster.until("genesis is applied", || node.applied_position().size > 0).await;
         }
         cluster
     }
@@ -239,10 +227,7 @@ impl Cluster {
     }
 
     fn of(genesis: fn() -> GenesisV1, archives: Option<PathBuf>) -> Cluster {
-        let mut cluster = Cluster {
-            archives,
-            ..Cluster::empty(genesis)
-        };
+        let mut cluster = Cluster { archives, ..Cluster::empty(genesis) };
         for id in 1..=3 {
             cluster.add(id);
         }
@@ -255,18 +240,12 @@ impl Cluster {
             self.power_loss(*id).await;
         }
         let disks = self.handles.keys().map(|id| (*id, self.image(*id)));
-        StoppedCluster {
-            disks: disks.collect(),
-            age_ms: now_unix_ms() - self.began_ms,
-        }
+        StoppedCluster { disks: disks.collect(), age_ms: now_unix_ms() - self.began_ms }
     }
 
     /// A cluster in which no node runs yet. It continues the life of a stopped one.
     pub(crate) fn resume(stopped: &StoppedCluster) -> Cluster {
-        Cluster {
-            began_ms: now_unix_ms() - stopped.age_ms,
-            ..Cluster::empty(organism)
-        }
+        Cluster { began_ms: now_unix_ms() - stopped.age_ms, ..Cluster::empty(organism) }
     }
 
     /// Starts a node on its disk of the stopped cluster.
@@ -291,17 +270,11 @@ impl Cluster {
 
     /// Starts a node on this disk.
     pub(crate) fn add_with_disk(&mut self, id: u64, disk: SimDisk) {
-        let archive = self.archives.as_ref().map(|archives| ArchiveSettings {
-            folder: archives.join(format!("n{id}")),
-            keep_leaves: 0,
-        });
-        let boot = Boot {
-            disk,
-            archive,
-            may_rejoin: false,
-            genesis: self.genesis,
-            began_ms: self.began_ms,
-        };
+        let archive = self
+            .archives
+            .as_ref()
+            .map(|archives| ArchiveSettings { folder: archives.join(format!("n{id}")), keep_leaves: 0 });
+        let boot = Boot { disk, archive, may_rejoin: false, genesis: self.genesis, began_ms: self.began_ms };
         self.boots.lock().expect("no panic").insert(id, boot);
         let (boots, started) = (Arc::clone(&self.boots), Arc::clone(&self.started));
         let init = move || {
@@ -316,25 +289,18 @@ impl Cluster {
 
     /// The running node.
     pub(crate) async fn node(&self, id: u64) -> Node {
-        self.until("the node has started", || self.running(id).is_some())
-            .await;
+        self.until("the node has started", || self.running(id).is_some()).await;
         self.running(id).expect("just seen")
     }
 
     pub(crate) fn running(&self, id: u64) -> Option<Node> {
         let started = self.started.lock().expect("no panic");
-        started
-            .get(&id)
-            .and_then(|outcome| outcome.as_ref().ok())
-            .cloned()
+        started.get(&id).and_then(|outcome| outcome.as_ref().ok()).cloned()
     }
 
     /// The reason why the node did not start.
     pub(crate) async fn refusal(&self, id: u64) -> StartError {
-        self.until("the node has tried", || {
-            self.started.lock().expect("no panic").contains_key(&id)
-        })
-        .await;
+        self.until("the node has tried", || self.started.lock().expect("no panic").contains_key(&id)).await;
         let outcome = self.started.lock().expect("no panic").remove(&id);
         outcome.expect("just seen").expect_err("it must not start")
     }
@@ -344,20 +310,14 @@ impl Cluster {
         let leader = || {
             let running = NODES.filter_map(|id| self.running(id));
             let leaders = running.filter(Node::leads);
-            leaders
-                .map(|node| (node.metrics().term, node.node_id().0))
-                .max()
+            leaders.map(|node| (node.metrics().term, node.node_id().0)).max()
         };
         self.until("there is a leader", || leader().is_some()).await;
         leader().expect("just seen").1
     }
 
     /// A read point that the node requests from its own process, so that network faults apply.
-    pub(crate) async fn read_point(
-        &self,
-        id: u64,
-        deadline: Duration,
-    ) -> Result<ReadPoint, ReadPointError> {
+    pub(crate) async fn read_point(&self, id: u64, deadline: Duration) -> Result<ReadPoint, ReadPointError> {
         let node = self.node(id).await;
         let asked = self.handles[&id].spawn(async move { node.read_point(deadline).await });
         asked.await.expect("the node lives")
@@ -487,16 +447,10 @@ impl Cluster {
         let states = || {
             let of = |node: Node| {
                 let digest = node.read(|state| (state.digest(), state.head().root));
-                let entry = node
-                    .applied_position()
-                    .entry
-                    .map(|entry| (entry.term, entry.index));
+                let entry = node.applied_position().entry.map(|entry| (entry.term, entry.index));
                 (entry, digest)
             };
-            ids.iter()
-                .filter_map(|id| self.running(*id))
-                .map(of)
-                .collect::<Vec<_>>()
+            ids.iter().filter_map(|id| self.running(*id)).map(of).collect::<Vec<_>>()
         };
         self.until("all agree", || {
             let states = states();
@@ -509,10 +463,7 @@ impl Cluster {
     pub(crate) async fn until(&self, what: &str, mut holds: impl FnMut() -> bool) {
         let deadline = madsim::time::Instant::now() + PATIENCE;
         while !holds() {
-            assert!(
-                madsim::time::Instant::now() < deadline,
-                "not in time: {what}"
-            );
+            assert!(madsim::time::Instant::now() < deadline, "not in time: {what}");
             madsim::time::sleep(Duration::from_millis(20)).await;
         }
     }
@@ -564,15 +515,8 @@ impl Cluster {
         let mut client = client_of(sender, target);
         let message = v1::AppendRequest {
             sender,
-            vote: Some(v1::RaftVote {
-                term,
-                node: Some(sender),
-                committed: true,
-            }),
-            previous: Some(v1::RaftLogId {
-                term: before,
-                index,
-            }),
+            vote: Some(v1::RaftVote { term, node: Some(sender), committed: true }),
+            previous: Some(v1::RaftLogId { term: before, index }),
             committed: None,
             entries: entries.iter().map(redlatch_raft::entry::encode).collect(),
             rows: Vec::new(),
@@ -582,9 +526,7 @@ impl Cluster {
         let answer = sent.await.expect("it lives").expect("answered");
         match answer.into_inner().result.expect("a result") {
             v1::append_response::Result::Success(_) => None,
-            v1::append_response::Result::Partial(partial) => {
-                partial.matching.map(|at| (at.term, at.index))
-            }
+            v1::append_response::Result::Partial(partial) => partial.matching.map(|at| (at.term, at.index)),
             other => panic!("{other:?}"),
         }
     }
@@ -609,12 +551,7 @@ impl Cluster {
 
     /// Node `caller` sends `target` the rejoin of node `about`, signed with that node's key.
     /// Returns the refusal, if there is one.
-    pub(crate) async fn rejoin_as(
-        &self,
-        caller: u64,
-        target: u64,
-        about: u64,
-    ) -> Option<tonic::Code> {
+    pub(crate) async fn rejoin_as(&self, caller: u64, target: u64, about: u64) -> Option<tonic::Code> {
         let state = self.state().await;
         let governance = state.authority.governance.expect("after genesis");
         let record = RejoinV1 {
@@ -624,26 +561,17 @@ impl Cluster {
             record_key: keys(about).record.public_key(),
         };
         let envelope = Envelope::seal(organism().scope(), &keys(about).record, &record);
-        let message = v1::RejoinRequest {
-            sender: caller,
-            command: RawCommand::Rejoin(envelope).to_canonical(),
-        };
+        let message = v1::RejoinRequest { sender: caller, command: RawCommand::Rejoin(envelope).to_canonical() };
         let mut client = client_of(caller, target);
         let sent = self.handles[&caller].spawn(async move { client.rejoin(message).await });
-        sent.await
-            .expect("it lives")
-            .err()
-            .map(|status| status.code())
+        sent.await.expect("it lives").err().map(|status| status.code())
     }
 
     /// Makes node `id` hold a RED that no leader latches, and watch its leader.
     pub(crate) async fn hold_unlatched_red(&self, id: u64) {
         let node = self.node(id).await;
         let held = |_: &State| {
-            Some(Unlatched {
-                reds: BTreeSet::from([Digest::of(b"a RED")]),
-                command: b"a LatchRed command".to_vec(),
-            })
+            Some(Unlatched { reds: BTreeSet::from([Digest::of(b"a RED")]), command: b"a LatchRed command".to_vec() })
         };
         self.handles[&id].spawn(async move { node.watch_leader(held).await });
     }
@@ -655,15 +583,8 @@ impl Cluster {
         let term = node.metrics().term + 1;
         let message = v1::VoteRequest {
             sender: caller,
-            vote: Some(v1::RaftVote {
-                term,
-                node: Some(caller),
-                committed: false,
-            }),
-            last_log_id: Some(v1::RaftLogId {
-                term,
-                index: u64::MAX,
-            }),
+            vote: Some(v1::RaftVote { term, node: Some(caller), committed: false }),
+            last_log_id: Some(v1::RaftLogId { term, index: u64::MAX }),
         };
         let mut client = client_of(caller, target);
         let sent = self.handles[&caller].spawn(async move { client.vote(message).await });
@@ -673,12 +594,7 @@ impl Cluster {
 
     /// Node `caller` sends `target` a complaint about node 1 that `signer` has signed. Returns the
     /// refusal, if there is one.
-    pub(crate) async fn complain_as(
-        &self,
-        caller: u64,
-        target: u64,
-        signer: u64,
-    ) -> Option<tonic::Code> {
+    pub(crate) async fn complain_as(&self, caller: u64, target: u64, signer: u64) -> Option<tonic::Code> {
         let word = GrievanceV1 {
             node_id: NodeId(signer),
             leader: NodeId(1),
@@ -689,8 +605,7 @@ impl Cluster {
         };
         let message = v1::GrieveRequest {
             sender: caller,
-            grievance: Envelope::seal(organism().scope(), &keys(signer).record, &word)
-                .to_canonical(),
+            grievance: Envelope::seal(organism().scope(), &keys(signer).record, &word).to_canonical(),
             evidence: Vec::new(),
         };
         let mut client = client_of(caller, target);
@@ -711,9 +626,7 @@ impl Cluster {
 
 /// A client of `target`'s peer service with the identity of node `caller`.
 fn client_of(caller: u64, target: u64) -> redlatch_link::client_type!(v1::peer_client::PeerClient) {
-    let identity = |id| {
-        PeerIdentity::new(organism().organism_id(), Role::Node, format!("n{id}")).expect("a name")
-    };
+    let identity = |id| PeerIdentity::new(organism().organism_id(), Role::Node, format!("n{id}")).expect("a name");
     let dialer = Dialer::new(Credentials::simulated(identity(caller)));
     let link = dialer.channel(&address(target).to_string(), &identity(target));
     let link = link.expect("an address");
@@ -728,10 +641,7 @@ pub(crate) struct Persons {
 
 impl Persons {
     pub(crate) fn new() -> Persons {
-        Persons {
-            world: World::before_genesis(),
-            alice: journal::alice(),
-        }
+        Persons { world: World::before_genesis(), alice: journal::alice() }
     }
 
     /// Freezes, approves, commits and activates a change. Returns the number of leaves after it.

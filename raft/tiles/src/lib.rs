@@ -42,7 +42,8 @@ const SURVIVORS: &str = "recovery/leaves";
 const OWNER: &str = "owner";
 
 /// What to do with a saved journal that is not what was saved.
-pub const CHANGED_HINT: &str = "the folder was changed after it was saved: use another backup, and keep this one for an investigation";
+pub const CHANGED_HINT: &str =
+    "the folder was changed after it was saved: use another backup, and keep this one for an investigation";
 
 /// Leaves that survivors of a lost majority had.
 #[derive(Debug, Default, Encode, Decode)]
@@ -99,15 +100,17 @@ impl ProcessError for TileFolderError {
     fn hint(&self) -> Option<String> {
         match self {
             TileFolderError::File(FileError::Missing { .. }) => Some(
-                "copy the whole folder again, with the files behind its links (cp -RL), or use another backup".to_owned(),
+                "copy the whole folder again, with the files behind its links (cp -RL), or use another backup"
+                    .to_owned(),
             ),
             TileFolderError::File(error) => error.hint(),
             TileFolderError::Tile { .. } | TileFolderError::Damaged { .. } => Some(
-                "use another copy of the folder. Its files are binary: copy them without converting line ends".to_owned(),
+                "use another copy of the folder. Its files are binary: copy them without converting line ends"
+                    .to_owned(),
             ),
-            TileFolderError::Taken { .. } => Some(
-                "name another folder. If this one is a copy, remove its file `owner`".to_owned(),
-            ),
+            TileFolderError::Taken { .. } => {
+                Some("name another folder. If this one is a copy, remove its file `owner`".to_owned())
+            }
         }
     }
 }
@@ -121,9 +124,7 @@ pub struct TileFolder {
 impl TileFolder {
     /// The folder at `path`. It may be missing or empty.
     pub fn new(path: &Path) -> TileFolder {
-        TileFolder {
-            path: path.to_owned(),
-        }
+        TileFolder { path: path.to_owned() }
     }
 
     /// Where the folder is.
@@ -171,10 +172,7 @@ impl TileFolder {
     }
 
     fn taken(&self, owner: String) -> TileFolderError {
-        TileFolderError::Taken {
-            path: self.path.clone(),
-            owner,
-        }
+        TileFolderError::Taken { path: self.path.clone(), owner }
     }
 
     /// The signed tree head. `None` if the folder has no journal yet.
@@ -241,9 +239,7 @@ impl TileFolder {
         if let Some(act) = links.iter().rev().find_map(recovery_act) {
             self.store(ACT, &act.to_canonical())?;
         }
-        let links = links
-            .iter()
-            .map(|link| Bytes(link.to_string().into_bytes()));
+        let links = links.iter().map(|link| Bytes(link.to_string().into_bytes()));
         self.store(ROSTERS, &links.collect::<Vec<_>>().to_canonical())
     }
 
@@ -332,10 +328,7 @@ impl TileFolder {
             Content::LongLeaves => Content::Leaves,
             Content::Leaves | Content::Hashes(_) => Content::LongLeaves,
         };
-        let other = Tile {
-            content: other,
-            ..bundle
-        };
+        let other = Tile { content: other, ..bundle };
         self.remove(other).map(drop)
     }
 
@@ -396,11 +389,7 @@ impl TileFolder {
         let mut candidates = Vec::new();
         for width in [tile.width, tiles::TILE_WIDTH] {
             for content in &contents {
-                let candidate = Tile {
-                    content: *content,
-                    width,
-                    ..tile
-                };
+                let candidate = Tile { content: *content, width, ..tile };
                 candidates.push((candidate, self.path.join(candidate.to_string())));
             }
         }
@@ -460,18 +449,13 @@ fn create_folder(path: &Path) -> Result<(), FileError> {
         create_folder(parent)?;
     }
     match fs::create_dir(path) {
-        Err(error) if error.kind() != std::io::ErrorKind::AlreadyExists => {
-            Err(FileError::io("create", path)(error))
-        }
+        Err(error) if error.kind() != std::io::ErrorKind::AlreadyExists => Err(FileError::io("create", path)(error)),
         _ => file::sync_folder(path),
     }
 }
 
 fn damaged(path: &Path, why: &dyn std::fmt::Display) -> TileFolderError {
-    TileFolderError::Damaged {
-        path: path.to_owned(),
-        why: why.to_string(),
-    }
+    TileFolderError::Damaged { path: path.to_owned(), why: why.to_string() }
 }
 
 #[cfg(test)]

@@ -35,8 +35,8 @@ use redlatch_types::records::{
     Rebase, RedLatchReceiptV1, SafetyActionIntentV1, SafetyCapabilityV1, SovereignActionIntentV1,
 };
 use redlatch_types::{
-    AutonomyEpoch, Canonical, Digest, Envelope, IntentDigest, LatchNumber, NotCanonical, Refusal,
-    Scope, SigningKey, TransactionId,
+    AutonomyEpoch, Canonical, Digest, Envelope, IntentDigest, LatchNumber, NotCanonical, Refusal, Scope, SigningKey,
+    TransactionId,
 };
 
 use crate::planted::Bug;
@@ -259,19 +259,12 @@ impl Attempts {
         let Event::RedLatched(receipt, place, _, envelope) = event.event() else {
             return Err(LatchRefused::NotALatch);
         };
-        if self.active_stops.contains_key(&receipt.latch_epoch)
-            || self.is_complete(receipt.latch_epoch)
-        {
+        if self.active_stops.contains_key(&receipt.latch_epoch) || self.is_complete(receipt.latch_epoch) {
             return Ok(());
         }
         check_mandate(receipt, *place, envelope, verifier, source)?;
         let attempt = self.derive(receipt, None, draw);
-        let record = AttemptV1 {
-            latch: (**receipt).clone(),
-            attempt,
-            stored: None,
-            stage: Stage::Derived,
-        };
+        let record = AttemptV1 { latch: (**receipt).clone(), attempt, stored: None, stage: Stage::Derived };
         out.push(Effect::Persist(Box::new(record.clone())));
         self.insert(record, now);
         self.send_due_command(now, out);
@@ -328,10 +321,7 @@ impl Attempts {
         draw: &mut dyn FnMut() -> Digest,
         out: &mut Vec<Effect>,
     ) {
-        let current = self
-            .active_stops
-            .get(&latch)
-            .map(|stop| stop.record.attempt.digest());
+        let current = self.active_stops.get(&latch).map(|stop| stop.record.attempt.digest());
         if current != Some(attempt) {
             return;
         }
@@ -450,13 +440,7 @@ impl Attempts {
         }
     }
 
-    fn handle_claimed(
-        &mut self,
-        latch: LatchNumber,
-        id: TransactionId,
-        now: u64,
-        out: &mut Vec<Effect>,
-    ) {
+    fn handle_claimed(&mut self, latch: LatchNumber, id: TransactionId, now: u64, out: &mut Vec<Effect>) {
         let Some(stop) = self.active_stops.get_mut(&latch) else {
             return;
         };
@@ -472,11 +456,7 @@ impl Attempts {
             out.push(Effect::Forget(latch));
         }
         self.complete_later.insert(latch, ());
-        while self
-            .complete_later
-            .remove(&self.complete_through.next())
-            .is_some()
-        {
+        while self.complete_later.remove(&self.complete_through.next()).is_some() {
             self.complete_through = self.complete_through.next();
         }
         while self.complete_later.len() > COMPLETE_LATER_MAX {
@@ -514,12 +494,7 @@ impl Attempts {
     }
 
     /// Derives a new attempt for the same latch. Only the four fresh fields differ (M1-I31).
-    fn rebase(
-        &mut self,
-        latch: LatchNumber,
-        draw: &mut dyn FnMut() -> Digest,
-        out: &mut Vec<Effect>,
-    ) {
+    fn rebase(&mut self, latch: LatchNumber, draw: &mut dyn FnMut() -> Digest, out: &mut Vec<Effect>) {
         let Some(stop) = self.active_stops.get(&latch) else {
             return;
         };
@@ -583,14 +558,8 @@ impl Attempts {
 
     fn insert(&mut self, record: AttemptV1, now: u64) {
         self.epoch = self.epoch.max(record.attempt.expected_autonomy_epoch);
-        let stop = ActiveStop {
-            pause: RETRY_FIRST_MS,
-            due: now,
-            slow_repeats: 0,
-            record,
-        };
-        self.active_stops
-            .insert(stop.record.latch.latch_epoch, stop);
+        let stop = ActiveStop { pause: RETRY_FIRST_MS, due: now, slow_repeats: 0, record };
+        self.active_stops.insert(stop.record.latch.latch_epoch, stop);
     }
 
     /// The stop that the actuator works on: the one of the lowest latch, unless it is stuck.
@@ -601,17 +570,10 @@ impl Attempts {
 
     /// Sends the next command of the current stop, if it is due.
     fn send_due_command(&mut self, now: u64, out: &mut Vec<Effect>) {
-        let Some(latch) = self
-            .current_stop()
-            .map(|stop| stop.record.latch.latch_epoch)
-        else {
+        let Some(latch) = self.current_stop().map(|stop| stop.record.latch.latch_epoch) else {
             return;
         };
-        let Some(stop) = self
-            .active_stops
-            .get_mut(&latch)
-            .filter(|stop| stop.due <= now)
-        else {
+        let Some(stop) = self.active_stops.get_mut(&latch).filter(|stop| stop.due <= now) else {
             return;
         };
         let is_repeat = stop.pause != RETRY_FIRST_MS;
@@ -629,11 +591,7 @@ impl Attempts {
             Stage::Claimed(id) => SafetyCommand::Finish(id),
         };
         let attempt = record.attempt.digest();
-        out.push(Effect::Submit {
-            latch,
-            attempt,
-            command,
-        });
+        out.push(Effect::Submit { latch, attempt, command });
         if is_repeat {
             out.push(Effect::Ask(latch));
         }

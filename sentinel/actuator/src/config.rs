@@ -65,11 +65,7 @@ pub struct Listen {
 impl Default for Listen {
     fn default() -> Listen {
         let loopback = |port| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        Listen {
-            red: loopback(7700),
-            hold: loopback(7701),
-            diagnostics: loopback(7702),
-        }
+        Listen { red: loopback(7700), hold: loopback(7701), diagnostics: loopback(7702) }
     }
 }
 
@@ -107,10 +103,7 @@ impl ActuatorFiles {
         }
         let credentials = Credentials::load(&config.tls)?;
         let key = setup::read_key("keys.actuator", &config.keys.actuator)?;
-        let (genesis, policy) = (
-            setup::read_genesis(&config.genesis)?,
-            setup::read_policy(&config.policy)?,
-        );
+        let (genesis, policy) = (setup::read_genesis(&config.genesis)?, setup::read_policy(&config.policy)?);
         let roster = own_genesis(genesis.envelope(), &credentials, &policy)?.roster;
         let nodes = roster.nodes.iter().map(|it| it.name.as_str());
         transport::check_addresses(nodes, &config.nodes, is_new(&config.data))?;

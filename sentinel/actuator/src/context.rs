@@ -30,8 +30,7 @@ use redlatch_types::in_force::HistoryStartV1;
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::{PulseHeardV1, SovereignActionIntentV1};
 use redlatch_types::{
-    AutonomyEpoch, Canonical, Digest, Envelope, GroundNumber, IntentDigest, LatchNumber, Refusal,
-    Scope, SigningKey,
+    AutonomyEpoch, Canonical, Digest, Envelope, GroundNumber, IntentDigest, LatchNumber, Refusal, Scope, SigningKey,
 };
 use tokio::sync::Notify;
 
@@ -172,10 +171,7 @@ impl<S: Store> ActuatorContext<S> {
 
     /// The nodes of the roster in force.
     pub(crate) fn nodes(&self) -> Nodes {
-        self.nodes
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.nodes.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Sends commands to these nodes from now on.
@@ -185,14 +181,10 @@ impl<S: Store> ActuatorContext<S> {
 
     /// Holds the scopes of all REDs in a segment. Returns the last stored RED, which is the answer
     /// to the sentinel.
-    pub(crate) async fn red(
-        self: &Arc<Self>,
-        segment: &[Vec<u8>],
-    ) -> Result<SeenV1, MessageRefused> {
+    pub(crate) async fn red(self: &Arc<Self>, segment: &[Vec<u8>]) -> Result<SeenV1, MessageRefused> {
         let mut reds = Vec::new();
         for bytes in segment {
-            let envelope =
-                Envelope::from_canonical(bytes).map_err(|_| MessageRefused::NotCanonical)?;
+            let envelope = Envelope::from_canonical(bytes).map_err(|_| MessageRefused::NotCanonical)?;
             reds.push(self.verifier.red(&envelope)?);
         }
         failpoint::reach("actuator.red");
@@ -250,10 +242,7 @@ impl<S: Store> ActuatorContext<S> {
     }
 
     /// Keeps the bytes of a frozen intent. Its digest identifies them.
-    pub(crate) async fn keep_intent(
-        &self,
-        intent: SovereignActionIntentV1,
-    ) -> Result<(), Stopping> {
+    pub(crate) async fn keep_intent(&self, intent: SovereignActionIntentV1) -> Result<(), Stopping> {
         let mut state = self.state.lock().await?;
         state.intents.keep(intent);
         Ok(())
@@ -261,10 +250,7 @@ impl<S: Store> ActuatorContext<S> {
 
     /// Takes a proven event. `Some(intent)` asks the caller for the bytes of this frozen intent,
     /// and then for the same event again.
-    pub(crate) async fn handle_event(
-        self: &Arc<Self>,
-        event: &ProvenEvent,
-    ) -> Result<Option<IntentDigest>, Stopping> {
+    pub(crate) async fn handle_event(self: &Arc<Self>, event: &ProvenEvent) -> Result<Option<IntentDigest>, Stopping> {
         if matches!(event.event(), Event::RedLatched(..)) {
             failpoint::reach("actuator.latched");
         }
@@ -307,9 +293,7 @@ impl<S: Store> ActuatorContext<S> {
     }
 
     /// Repeats the commands that are due. Returns the time until the next one.
-    pub(crate) async fn repeat_due_commands(
-        self: &Arc<Self>,
-    ) -> Result<Option<Duration>, Stopping> {
+    pub(crate) async fn repeat_due_commands(self: &Arc<Self>) -> Result<Option<Duration>, Stopping> {
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
         let mut out = Vec::new();
@@ -321,11 +305,7 @@ impl<S: Store> ActuatorContext<S> {
 
     /// Stores what the leaves before `next` have taught. The stored position is before the first
     /// leaf of every latch whose stop is not complete. So a restart reads those leaves again.
-    pub(crate) async fn advance_read_position(
-        &self,
-        next: u64,
-        trust: Option<&Trust>,
-    ) -> Result<(), Stopping> {
+    pub(crate) async fn advance_read_position(&self, next: u64, trust: Option<&Trust>) -> Result<(), Stopping> {
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
         let unstored_grounds = std::mem::take(&mut state.unstored_grounds);
@@ -368,11 +348,7 @@ impl<S: Store> ActuatorContext<S> {
     pub(crate) async fn narrow(self: &Arc<Self>, size: u64) -> Result<bool, Stopping> {
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
-        let live = LiveGrounds {
-            size,
-            watermark: state.watermark,
-            grounds: state.grounds.values().cloned().collect(),
-        };
+        let live = LiveGrounds { size, watermark: state.watermark, grounds: state.grounds.values().cloned().collect() };
         let mut out = Vec::new();
         let narrowed = state.hold.narrow(&live, self.now(), &mut out);
         match &narrowed {
@@ -393,9 +369,7 @@ impl<S: Store> ActuatorContext<S> {
         hold_effects: Vec<hold::Effect>,
         attempt_effects: Vec<attempts::Effect>,
     ) -> Result<(), Stopping> {
-        let done = self
-            .run_without_wakeup(state, hold_effects, attempt_effects)
-            .await;
+        let done = self.run_without_wakeup(state, hold_effects, attempt_effects).await;
         self.rescheduled.notify_one();
         done
     }
@@ -473,8 +447,7 @@ impl ActuatorState {
     fn add_ground(&mut self, ground: &Ground) {
         let known = self.grounds.insert(ground.number, ground.clone());
         if known.is_none() {
-            self.unstored_grounds
-                .push((ground.number, Some(ground.clone())));
+            self.unstored_grounds.push((ground.number, Some(ground.clone())));
         }
     }
 
@@ -511,10 +484,7 @@ impl ActuatorState {
         // leaf.
         self.open_latches.insert(latch, event.index());
         if *place == ChainPlace::Next {
-            let seen = SeenV1 {
-                number: receipt.sentinel_outbox_epoch,
-                root: receipt.sentinel_outbox_root_digest,
-            };
+            let seen = SeenV1 { number: receipt.sentinel_outbox_epoch, root: receipt.sentinel_outbox_root_digest };
             self.advance_watermark(event.index(), seen);
         }
         let red = verifier.latched(envelope).ok();

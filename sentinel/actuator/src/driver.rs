@@ -51,9 +51,7 @@ pub(crate) async fn run_attempts<S: Store>(
         match effect {
             attempts::Effect::Persist(attempt) => {
                 let current = attempt.attempt.digest();
-                context
-                    .metrics
-                    .record_attempt(attempt.latch.latch_epoch, current);
+                context.metrics.record_attempt(attempt.latch.latch_epoch, current);
                 failpoint::reach("actuator.attempt");
                 let store = context.store.clone();
                 let written = world::blocking(move || store::keep_attempt(&store, &attempt)).await;
@@ -66,11 +64,9 @@ pub(crate) async fn run_attempts<S: Store>(
                 let written = world::blocking(move || store::forget_attempt(&store, latch)).await;
                 durable(context, written)?;
             }
-            attempts::Effect::Submit {
-                latch,
-                attempt,
-                command,
-            } => dispatch(Arc::clone(context), latch, attempt, command),
+            attempts::Effect::Submit { latch, attempt, command } => {
+                dispatch(Arc::clone(context), latch, attempt, command)
+            }
             // The reader starts again at the first leaf of an open latch, so it finds these events.
             attempts::Effect::Ask(_) | attempts::Effect::AskLive => context.news.notify_one(),
             attempts::Effect::Alarm(alarm) => {
@@ -82,20 +78,12 @@ pub(crate) async fn run_attempts<S: Store>(
 }
 
 /// Sends a command in a task of its own. The answer goes to the attempts, if one comes.
-fn dispatch<S: Store>(
-    context: Arc<ActuatorContext<S>>,
-    latch: LatchNumber,
-    attempt: Digest,
-    command: SafetyCommand,
-) {
+fn dispatch<S: Store>(context: Arc<ActuatorContext<S>>, latch: LatchNumber, attempt: Digest, command: SafetyCommand) {
     world::spawn(submit(context, latch, attempt, command));
 }
 
 /// Stores a test pulse durably.
-pub(crate) async fn keep_pulse<S: Store>(
-    context: &Arc<ActuatorContext<S>>,
-    pulse: &Envelope,
-) -> Result<(), Stopping> {
+pub(crate) async fn keep_pulse<S: Store>(context: &Arc<ActuatorContext<S>>, pulse: &Envelope) -> Result<(), Stopping> {
     let (store, pulse) = (context.store.clone(), pulse.to_canonical());
     let written = world::blocking(move || store::keep_pulse(&store, &pulse)).await;
     durable(context, written)

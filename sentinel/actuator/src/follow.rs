@@ -15,9 +15,7 @@ use std::time::Duration;
 
 use rand_chacha::ChaCha20Rng;
 use rand_core::RngCore;
-use redlatch_link::follow::{
-    Batch, FollowedEvent, Follower, ProvenLatches, SyncState, Wanted, freeze_leaf_key,
-};
+use redlatch_link::follow::{Batch, FollowedEvent, Follower, ProvenLatches, SyncState, Wanted, freeze_leaf_key};
 use redlatch_link::world::{self, Monotonic};
 use redlatch_service::alarm::Stopping;
 use redlatch_service::diagnostics::Condition;
@@ -152,20 +150,14 @@ impl<S: Store> Reader<S> {
             Err(error) => tracing::debug!(%error, "cannot read the next leaves of the journal yet"),
         }
         let (_, working) = self.context.pending_work().await;
-        Ok(if has_more || working {
-            READ_PAUSE_BUSY
-        } else {
-            READ_PAUSE_IDLE
-        })
+        Ok(if has_more || working { READ_PAUSE_BUSY } else { READ_PAUSE_IDLE })
     }
 
     async fn apply_batch(&mut self, batch: &Batch) -> Result<(), Stopping> {
         let later = batch.trust.as_deref();
         if let Some(trust) = later.filter(|it| it.history() > self.history) {
             // The next start drops everything that may rest on lost leaves.
-            self.context
-                .advance_read_position(batch.next, Some(trust))
-                .await?;
+            self.context.advance_read_position(batch.next, Some(trust)).await?;
             return Err(self.context.alarm.stop(FatalCause::RootActed));
         }
         for (_, news) in &batch.news {
@@ -181,17 +173,13 @@ impl<S: Store> Reader<S> {
         if let Some(trust) = &batch.trust {
             self.sentinel.update(&trust.in_force().roster.sentinel);
             self.context.follow(self.follower.nodes().clone());
-            self.context
-                .in_force(trust.in_force().autonomy_epoch)
-                .await?;
+            self.context.in_force(trust.in_force().autonomy_epoch).await?;
         }
         let is_proven = |(_, news): &(u64, FollowedEvent)| matches!(news, FollowedEvent::Proven(_));
         let trust = batch.trust.as_deref();
         let due = batch.next >= self.saved_position.saturating_add(LEAVES_PER_SAVE);
         if trust.is_some() || due || batch.news.iter().any(is_proven) {
-            self.context
-                .advance_read_position(batch.next, trust)
-                .await?;
+            self.context.advance_read_position(batch.next, trust).await?;
             self.saved_position = batch.next;
         }
         if trust.is_some_and(|it| it.scope() != self.scope) {
@@ -202,11 +190,7 @@ impl<S: Store> Reader<S> {
 
     /// Applies a proven event. Fetches the frozen intent first, if it is needed and missing.
     async fn apply_event(&mut self, event: &ProvenEvent) -> Result<(), Stopping> {
-        tracing::debug!(
-            event = event.event().word(),
-            position = event.index(),
-            "read"
-        );
+        tracing::debug!(event = event.event().word(), position = event.index(), "read");
         let Some(missing) = self.context.handle_event(event).await? else {
             return Ok(());
         };
@@ -251,9 +235,7 @@ impl<S: Store> Reader<S> {
             self.condition.met();
             COMPARE_INTERVAL_IDLE
         };
-        let is_early = self
-            .last_comparison
-            .is_some_and(|at| at.elapsed() < interval);
+        let is_early = self.last_comparison.is_some_and(|at| at.elapsed() < interval);
         if is_early && !self.follower.has_reached() {
             return Ok(());
         }
@@ -268,9 +250,7 @@ impl<S: Store> Reader<S> {
             }
         };
         let (up_to, at) = self.context.latches().await?;
-        let standing = self
-            .follower
-            .compare(&point, Some(ProvenLatches { up_to, at }));
+        let standing = self.follower.compare(&point, Some(ProvenLatches { up_to, at }));
         let can_narrow = could_narrow && standing == SyncState::CaughtUp;
         if can_narrow && self.context.narrow(point.size).await? {
             self.condition.met();

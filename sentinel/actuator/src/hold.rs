@@ -96,19 +96,13 @@ impl SeenV1 {
     pub(crate) fn named_by(recovery: &RecoveryV1) -> SeenV1 {
         match recovery.outbox_epoch {
             OutboxEpoch(0) => NOTHING_SEEN,
-            number => SeenV1 {
-                number,
-                root: recovery.outbox_root,
-            },
+            number => SeenV1 { number, root: recovery.outbox_root },
         }
     }
 }
 
 /// The state before the first RED of a chain.
-pub(crate) const NOTHING_SEEN: SeenV1 = SeenV1 {
-    number: OutboxEpoch(0),
-    root: Digest::ZERO,
-};
+pub(crate) const NOTHING_SEEN: SeenV1 = SeenV1 { number: OutboxEpoch(0), root: Digest::ZERO };
 
 /// The stored state.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -267,11 +261,7 @@ impl Hold {
     /// leaves may have released a scope. Only the chain of REDs stays: it shows whether the sentinel
     /// has lost one. `None` if the bytes are unreadable.
     pub fn in_new_history(stored: &[u8]) -> Option<Vec<u8>> {
-        let state = HoldStateV1 {
-            held: vec![everything(Cause::NoMemory)],
-            narrowed_at_size: 0,
-            ..read(stored)?
-        };
+        let state = HoldStateV1 { held: vec![everything(Cause::NoMemory)], narrowed_at_size: 0, ..read(stored)? };
         Some(sealed(&state))
     }
 
@@ -288,19 +278,11 @@ impl Hold {
     /// Holds the scopes of an authentic RED, stores them and answers. `source` is the frozen intent
     /// that the RED names, if its bytes are known. Without them the actuator may have to hold
     /// everything.
-    pub fn handle_red(
-        &mut self,
-        red: &AuthenticRed,
-        source: Option<&SovereignActionIntentV1>,
-        out: &mut Vec<Effect>,
-    ) {
+    pub fn handle_red(&mut self, red: &AuthenticRed, source: Option<&SovereignActionIntentV1>, out: &mut Vec<Effect>) {
         match red.entry() {
             None => self.hold(everything(Cause::Fork(OutboxEpoch(0)))),
             Some(entry) => {
-                let new_red = SeenV1 {
-                    number: entry.outbox_epoch,
-                    root: entry.signed_outbox_root_digest,
-                };
+                let new_red = SeenV1 { number: entry.outbox_epoch, root: entry.signed_outbox_root_digest };
                 if !self.is_repeat(new_red) {
                     self.add_to_chain(new_red, entry.previous_outbox_root_digest);
                     let cause = Cause::Red(new_red.number);
@@ -352,15 +334,9 @@ impl Hold {
     pub fn handle_beat(&mut self, beat: &AuthenticBeat, now: u64) {
         let beat = beat.record();
         let order = |b: &SentinelBeatV1| (b.writer_generation, b.sequence);
-        let is_newer = self
-            .last_beat
-            .as_ref()
-            .is_none_or(|last_beat| order(beat) > order(&last_beat.beat));
+        let is_newer = self.last_beat.as_ref().is_none_or(|last_beat| order(beat) > order(&last_beat.beat));
         if is_newer {
-            self.last_beat = Some(LastBeat {
-                beat: beat.clone(),
-                at: now,
-            });
+            self.last_beat = Some(LastBeat { beat: beat.clone(), at: now });
         }
     }
 
@@ -369,12 +345,7 @@ impl Hold {
     ///
     /// # Errors
     /// [`NotNarrowed`]. HOLD is then not narrower than before.
-    pub fn narrow(
-        &mut self,
-        live: &LiveGrounds,
-        now: u64,
-        out: &mut Vec<Effect>,
-    ) -> Result<(), NotNarrowed> {
+    pub fn narrow(&mut self, live: &LiveGrounds, now: u64, out: &mut Vec<Effect>) -> Result<(), NotNarrowed> {
         let watermark = live.watermark.number;
         if live.size <= self.state.narrowed_at_size {
             return Err(NotNarrowed::Stale);
@@ -442,12 +413,7 @@ impl Hold {
     pub fn permit_beat(&self, nonce: Digest, now: u64) -> PermitBeatV1 {
         let mut held: Vec<RedScope> = self.held.iter().map(|h| h.scope.clone()).collect();
         held.dedup();
-        PermitBeatV1 {
-            nonce,
-            held,
-            sentinel: self.line(now),
-            seen_outbox_epoch: self.state.seen.number,
-        }
+        PermitBeatV1 { nonce, held, sentinel: self.line(now), seen_outbox_epoch: self.state.seen.number }
     }
 
     /// Whether the journal's live grounds could narrow HOLD. They could if something is held for
@@ -485,9 +451,7 @@ impl Hold {
         } else if red.number > seen.number {
             self.hold(everything(Cause::Gap(red.number)));
             let root = red.root;
-            self.state
-                .early
-                .insert(red.number, EarlyV1 { previous, root });
+            self.state.early.insert(red.number, EarlyV1 { previous, root });
             if self.state.early.len() > ROOTS_MAX {
                 self.state.early.pop_last();
             }
@@ -548,10 +512,7 @@ impl Hold {
 }
 
 fn everything(cause: Cause) -> HeldV1 {
-    HeldV1 {
-        scope: RedScope::Everything,
-        cause,
-    }
+    HeldV1 { scope: RedScope::Everything, cause }
 }
 
 /// Encodes the state as it is stored.
@@ -577,9 +538,7 @@ impl fmt::Display for Cause {
             Cause::Ground(n) => write!(f, "ground {n} of the journal"),
             Cause::Gap(n) => write!(f, "REDs before {n} are missing"),
             Cause::Fork(n) => write!(f, "two chains at RED {n}, or an unreadable RED"),
-            Cause::NoMemory => {
-                f.write_str("the actuator has lost its state, or holds too many scopes")
-            }
+            Cause::NoMemory => f.write_str("the actuator has lost its state, or holds too many scopes"),
         }
     }
 }

@@ -5,9 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
 use redlatch_link::world::Monotonic;
-use redlatch_service::diagnostics::{
-    Counter, CounterName, Gauge, GaugeName, Histogram, HistogramName, Registry,
-};
+use redlatch_service::diagnostics::{Counter, CounterName, Gauge, GaugeName, Histogram, HistogramName, Registry};
 use redlatch_types::{Digest, LatchNumber, OutboxEpoch};
 
 use crate::attempts::SafetyCommand;
@@ -27,9 +25,7 @@ const TERMINAL: HistogramName = HistogramName::new("redlatch_actuator_latch_to_t
 
 /// Histogram bounds for the duration of stops, in seconds. A stop takes a few round trips, or as
 /// long as the cluster is down.
-const DURATION_BOUNDS: &[f64] = &[
-    0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 300.0, 900.0,
-];
+const DURATION_BOUNDS: &[f64] = &[0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 300.0, 900.0];
 
 /// Result of an attempt: another attempt for the same latch replaced it.
 const REBASED: &str = "rebased";
@@ -189,9 +185,7 @@ impl ActuatorMetrics {
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<LatchNumber, ActiveStop>> {
-        self.active_stops
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.active_stops.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -221,10 +215,7 @@ mod tests {
         metrics.record_attempt(LatchNumber(2), attempt(3));
         let assert_shown = |line: &str| {
             let text = registry.render();
-            assert!(
-                text.contains(&format!("redlatch_actuator_{line}\n")),
-                "{line} must be in {text}"
-            );
+            assert!(text.contains(&format!("redlatch_actuator_{line}\n")), "{line} must be in {text}");
         };
         assert_shown("attempts_begun_total 2");
         assert_shown("attempts_ended_total{result=\"rebased\"} 1");

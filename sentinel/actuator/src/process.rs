@@ -84,19 +84,15 @@ impl ActuatorProcess {
     /// # Errors
     /// [`StartFailure`] if the parts do not fit together, or if a listener or the store fails.
     pub async fn start<S: Store>(parts: ActuatorParts<S>) -> Result<ActuatorProcess, StartFailure> {
-        let grounds_condition = parts.readiness.condition(
-            "grounds",
-            "HOLD was not yet compared with the latched REDs that a majority of the nodes shows",
-        );
+        let grounds_condition = parts
+            .readiness
+            .condition("grounds", "HOLD was not yet compared with the latched REDs that a majority of the nodes shows");
         let mut parts = parts;
         let genesis = own_genesis(&parts.genesis, &parts.credentials, &parts.policy)?;
         let start_state = load_start_state(&mut parts, &genesis, &grounds_condition).await?;
         let credentials = &parts.credentials;
-        let red = Listener::bind(parts.red_line, credentials, &RED_CALLERS, red_limits())
-            .await?
-            .on_red_line();
-        let hold =
-            Listener::bind(parts.hold_line, credentials, &HOLD_CALLERS, hold_limits()).await?;
+        let red = Listener::bind(parts.red_line, credentials, &RED_CALLERS, red_limits()).await?.on_red_line();
+        let hold = Listener::bind(parts.hold_line, credentials, &HOLD_CALLERS, hold_limits()).await?;
         let (red_line, hold_line) = (red.address(), hold.address());
         let organism = genesis.organism_id();
         let pinned_sentinel = start_state.trust.in_force().roster.sentinel.clone();
@@ -104,42 +100,25 @@ impl ActuatorProcess {
         let sentinel = PeerIdentity::new(organism, Role::Sentinel, name)
             .map_err(|_| StartFailure::setting("genesis", "the sentinel's name is invalid"))?;
         let reader_rng = world::fork(&mut parts.rng);
-        let service_for_gates = PartyService {
-            credentials: parts.credentials.clone(),
-            own: parts.runs_as,
-            caller: None,
-        };
+        let service_for_gates =
+            PartyService { credentials: parts.credentials.clone(), own: parts.runs_as, caller: None };
         let expected_sentinel = ExpectedParty::new(pinned_sentinel, genesis.kind);
-        let service_for_sentinel = PartyService {
-            caller: Some(expected_sentinel.clone()),
-            ..service_for_gates.clone()
-        };
+        let service_for_sentinel =
+            PartyService { caller: Some(expected_sentinel.clone()), ..service_for_gates.clone() };
         let (context, follower) = assemble(parts, start_state).await?;
         let mut running = Running::default();
         let routes = Routes::new()
             .service(RedService::server(Arc::clone(&context), sentinel))
             .service(service_for_sentinel.server());
         running.serve(red, routes);
-        let routes = Routes::new()
-            .service(HoldService::server(Arc::clone(&context)))
-            .service(service_for_gates.server());
+        let routes =
+            Routes::new().service(HoldService::server(Arc::clone(&context))).service(service_for_gates.server());
         running.serve(hold, routes);
         let alarm = context.alarm.clone();
         running.spawn(follow::repeat(Arc::clone(&context)));
-        let reader = Reader::new(
-            context,
-            follower,
-            expected_sentinel,
-            reader_rng,
-            grounds_condition,
-        );
+        let reader = Reader::new(context, follower, expected_sentinel, reader_rng, grounds_condition);
         running.spawn(reader.run());
-        Ok(ActuatorProcess {
-            red_line,
-            hold_line,
-            alarm,
-            running,
-        })
+        Ok(ActuatorProcess { red_line, hold_line, alarm, running })
     }
 
     /// The address for the sentinel.
@@ -203,13 +182,11 @@ async fn load_start_state<S: Store>(
     let own = parts.key.public_key();
     let (runs_as, kind) = (parts.runs_as, genesis.kind);
     let is_own = |roster: &RosterV1| roster.actuator.key == own;
-    let is_as_pinned =
-        |roster: &RosterV1| is_own(roster) && runs_as.check(&roster.actuator, kind).is_ok();
+    let is_as_pinned = |roster: &RosterV1| is_own(roster) && runs_as.check(&roster.actuator, kind).is_ok();
     let known = follower.trust().in_force().roster.clone();
     if !is_as_pinned(&known) {
-        grounds_condition.unmet(
-            "no known roster names this key, build and policy; asking the nodes for a later roster",
-        );
+        grounds_condition
+            .unmet("no known roster names this key, build and policy; asking the nodes for a later roster");
         catch_up_and_check(&mut follower, is_as_pinned, &mut parts.rng).await;
         if !is_own(&follower.trust().in_force().roster) {
             return Err(StartFailure::WrongKey);
@@ -252,20 +229,11 @@ async fn assemble<S: Store>(
     let history_start = trust.history_start().cloned();
     let (scope, roster) = (trust.scope(), in_force.roster);
     let follower = Follower::new(&dialer, &parts.nodes, trust, next)?;
-    let signer = Signer {
-        scope,
-        key: SigningKey::from_seed(*parts.key.seed()),
-        pin: roster.actuator.pin_digest(),
-    };
+    let signer = Signer { scope, key: SigningKey::from_seed(*parts.key.seed()), pin: roster.actuator.pin_digest() };
     let mut effects = Vec::new();
-    let verifier = RedVerifier {
-        scope,
-        sentinel: roster.sentinel.key,
-        former: in_force.former_sentinels,
-    };
+    let verifier = RedVerifier { scope, sentinel: roster.sentinel.key, former: in_force.former_sentinels };
     let attempts = stored.attempts.iter().map(Vec::as_slice);
-    let (attempts, unreadable) =
-        Attempts::open(signer, in_force.autonomy_epoch, attempts, 0, &mut effects);
+    let (attempts, unreadable) = Attempts::open(signer, in_force.autonomy_epoch, attempts, 0, &mut effects);
     for error in unreadable {
         tracing::warn!(%error, "the journal's events will restore this attempt");
     }

@@ -47,11 +47,7 @@ pub(crate) fn red_limits() -> Limits {
 /// The limits of the hold line. Half of the file descriptors stay free for the RED line, however
 /// many gates connect.
 pub(crate) fn hold_limits() -> Limits {
-    Limits {
-        low_priority: true,
-        calls_per_caller_max: CALLS_PER_GATE_MAX,
-        ..Limits::default()
-    }
+    Limits { low_priority: true, calls_per_caller_max: CALLS_PER_GATE_MAX, ..Limits::default() }
 }
 
 /// The service of the RED line.
@@ -85,9 +81,7 @@ pub(crate) struct HoldService<S>(Arc<ActuatorContext<S>>);
 
 impl<S: Store> HoldService<S> {
     /// The tonic service.
-    pub(crate) fn server(
-        context: Arc<ActuatorContext<S>>,
-    ) -> server_type!(HoldLineServer<HoldService<S>>) {
+    pub(crate) fn server(context: Arc<ActuatorContext<S>>) -> server_type!(HoldLineServer<HoldService<S>>) {
         HoldLineServer::new(HoldService(context))
     }
 }
@@ -122,64 +116,34 @@ fn acknowledged(seen: SeenV1) -> (u64, Vec<u8>) {
 
 #[tonic::async_trait]
 impl<S: Store> RedLine for RedService<S> {
-    async fn red(
-        &self,
-        request: Request<v1::RedRequest>,
-    ) -> Result<Response<v1::RedResponse>, Status> {
+    async fn red(&self, request: Request<v1::RedRequest>) -> Result<Response<v1::RedResponse>, Status> {
         self.check_caller(&request)?;
         let (context, segment) = (Arc::clone(&self.context), request.into_inner().segment);
-        let seen = run_to_completion(
-            &self.context.metrics,
-            async move { context.red(&segment).await },
-        )
-        .await?;
+        let seen = run_to_completion(&self.context.metrics, async move { context.red(&segment).await }).await?;
         let (acknowledged_outbox_epoch, outbox_root) = acknowledged(seen);
         tracing::warn!(acknowledged_outbox_epoch, "RED held and stored");
-        Ok(Response::new(v1::RedResponse {
-            acknowledged_outbox_epoch,
-            outbox_root,
-        }))
+        Ok(Response::new(v1::RedResponse { acknowledged_outbox_epoch, outbox_root }))
     }
 
-    async fn beat(
-        &self,
-        request: Request<v1::BeatRequest>,
-    ) -> Result<Response<v1::BeatResponse>, Status> {
+    async fn beat(&self, request: Request<v1::BeatRequest>) -> Result<Response<v1::BeatResponse>, Status> {
         self.check_caller(&request)?;
         let (context, beat) = (Arc::clone(&self.context), request.into_inner().beat);
-        let seen = run_to_completion(
-            &self.context.metrics,
-            async move { context.beat(&beat).await },
-        )
-        .await?;
+        let seen = run_to_completion(&self.context.metrics, async move { context.beat(&beat).await }).await?;
         let (acknowledged_outbox_epoch, outbox_root) = acknowledged(seen);
-        Ok(Response::new(v1::BeatResponse {
-            acknowledged_outbox_epoch,
-            outbox_root,
-        }))
+        Ok(Response::new(v1::BeatResponse { acknowledged_outbox_epoch, outbox_root }))
     }
 
-    async fn prove(
-        &self,
-        request: Request<v1::ProveRequest>,
-    ) -> Result<Response<v1::ProveResponse>, Status> {
+    async fn prove(&self, request: Request<v1::ProveRequest>) -> Result<Response<v1::ProveResponse>, Status> {
         self.check_caller(&request)?;
         let (context, pulse) = (Arc::clone(&self.context), request.into_inner().pulse);
-        run_to_completion(
-            &self.context.metrics,
-            async move { context.prove(&pulse).await },
-        )
-        .await?;
+        run_to_completion(&self.context.metrics, async move { context.prove(&pulse).await }).await?;
         Ok(Response::new(v1::ProveResponse {}))
     }
 }
 
 #[tonic::async_trait]
 impl<S: Store> HoldLine for HoldService<S> {
-    async fn permit(
-        &self,
-        request: Request<v1::PermitRequest>,
-    ) -> Result<Response<v1::PermitResponse>, Status> {
+    async fn permit(&self, request: Request<v1::PermitRequest>) -> Result<Response<v1::PermitResponse>, Status> {
         let caller = transport::caller(&request)?;
         if !HOLD_CALLERS.contains(&caller.role) {
             let text = format!("role {} may not ask for the permit beat", caller.role);
@@ -189,8 +153,6 @@ impl<S: Store> HoldLine for HoldService<S> {
         let nonce = nonce.map_err(|_| NoAnswer::Invalid.status("the nonce must have 32 bytes"))?;
         let beat = self.0.permit(Digest(nonce)).await;
         let beat = beat.map_err(|_| stopping())?;
-        Ok(Response::new(v1::PermitResponse {
-            permit_beat: beat.to_canonical(),
-        }))
+        Ok(Response::new(v1::PermitResponse { permit_beat: beat.to_canonical() }))
     }
 }

@@ -26,17 +26,11 @@ impl Service for Actuator {
     type Process = ActuatorProcess;
 
     fn settings(config: &ActuatorConfig) -> Settings<'_> {
-        Settings {
-            logs: &config.logs,
-            diagnostics: config.listen.diagnostics,
-        }
+        Settings { logs: &config.logs, diagnostics: config.listen.diagnostics }
     }
 
     fn host_resources(config: &ActuatorConfig) -> HostResources<'_> {
-        HostResources {
-            data: Some(&config.data),
-            addresses: vec![config.listen.red, config.listen.hold],
-        }
+        HostResources { data: Some(&config.data), addresses: vec![config.listen.red, config.listen.hold] }
     }
 
     fn read(config: &ActuatorConfig) -> Result<ActuatorFiles, Failure> {
@@ -44,9 +38,7 @@ impl Service for Actuator {
     }
 
     fn flaws(config: &ActuatorConfig, _: &ActuatorFiles) -> Vec<Flaw> {
-        Addresses::default()
-            .table("nodes", &config.nodes)
-            .flaws(&config.genesis)
+        Addresses::default().table("nodes", &config.nodes).flaws(&config.genesis)
     }
 
     fn credentials(files: &ActuatorFiles) -> &Credentials {
@@ -100,10 +92,7 @@ impl Service for Actuator {
         Ok(process)
     }
 
-    async fn run(
-        process: ActuatorProcess,
-        stop: impl Future<Output = ()> + Send,
-    ) -> Result<(), Failure> {
+    async fn run(process: ActuatorProcess, stop: impl Future<Output = ()> + Send) -> Result<(), Failure> {
         Ok(process.run(stop).await?)
     }
 }

@@ -83,15 +83,11 @@ impl ProcessError for StartFailure {
         let hint = match self {
             F::Setup(error) => return error.hint(),
             F::Pins(error) => return error.hint(),
-            F::NotPinned(_) => {
-                "install what is pinned, or have the offline root pin this: redlatch root draft"
-            }
+            F::NotPinned(_) => "install what is pinned, or have the offline root pin this: redlatch root draft",
             F::Transport(error) => return error.hint(),
             F::Kept(StoredDataError::Store(error)) => return error.hint(),
             F::NotTheActuator(_) => "give it the certificate of the actuator that the roster names",
-            F::WrongKey => {
-                "keys.actuator must be the key that the genesis names, or the last act of the root"
-            }
+            F::WrongKey => "keys.actuator must be the key that the genesis names, or the last act of the root",
             _ => return None,
         };
         Some(hint.to_owned())

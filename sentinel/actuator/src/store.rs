@@ -75,9 +75,7 @@ pub(crate) struct Stored {
 /// again, and HOLD stays as wide as it is until then. Only the trust must be readable, because a
 /// new one cannot be proven without the earlier nodes.
 pub(crate) fn stored<S: Store>(store: &S) -> Result<Stored, StoredDataError> {
-    let attempts = read_table(store, ATTEMPTS)?
-        .into_iter()
-        .map(|(_, value)| value);
+    let attempts = read_table(store, ATTEMPTS)?.into_iter().map(|(_, value)| value);
     let mut grounds = BTreeMap::new();
     let mut all_readable = true;
     for (key, value) in read_table(store, GROUNDS)? {
@@ -94,19 +92,13 @@ pub(crate) fn stored<S: Store>(store: &S) -> Result<Stored, StoredDataError> {
     let known = known.and_then(|bytes| KnownV1::from_canonical(&bytes).ok());
     let trust = store.get(JOURNAL, TRUST)?;
     let trust = trust.map(|bytes| TrustV1::from_canonical(&bytes));
-    let trust = trust
-        .transpose()
-        .map_err(|_| StoredDataError::Unreadable("roster in force"))?;
+    let trust = trust.transpose().map_err(|_| StoredDataError::Unreadable("roster in force"))?;
     let is_complete = all_readable && known.is_some();
     Ok(Stored {
         hold: store.get(HOLD, STATE)?,
         attempts: attempts.collect(),
         // If anything is missing, the journal is read from its beginning.
-        grounds: if is_complete {
-            grounds
-        } else {
-            BTreeMap::new()
-        },
+        grounds: if is_complete { grounds } else { BTreeMap::new() },
         known: known.filter(|_| all_readable),
         trust,
     })
@@ -138,10 +130,7 @@ fn read_table<S: Store>(store: &S, table: Table) -> Result<Vec<Pair>, StoreError
 
 /// Stores a new trust and deletes HOLD and the position in the journal. The actuator that used this
 /// store before may have missed events.
-pub(crate) fn reset_for_new_actuator<S: Store>(
-    store: &S,
-    trust: &TrustV1,
-) -> Result<(), StoredDataError> {
+pub(crate) fn reset_for_new_actuator<S: Store>(store: &S, trust: &TrustV1) -> Result<(), StoredDataError> {
     store.write(|view| {
         view.put(JOURNAL, TRUST, &trust.to_canonical())?;
         view.delete(JOURNAL, KNOWN)?;
@@ -158,19 +147,11 @@ pub(crate) fn enter_history<S: Store>(
     history: u64,
     trust: &TrustV1,
 ) -> Result<Stored, StoredDataError> {
-    if stored
-        .known
-        .is_some_and(|it| it.history.unwrap_or(0) >= history)
-    {
+    if stored.known.is_some_and(|it| it.history.unwrap_or(0) >= history) {
         return Ok(stored);
     }
-    let known = KnownV1 {
-        next: 0,
-        watermark: NOTHING_SEEN,
-        latches: LatchNumber(0),
-        chain_from: 0,
-        history: Some(history),
-    };
+    let known =
+        KnownV1 { next: 0, watermark: NOTHING_SEEN, latches: LatchNumber(0), chain_from: 0, history: Some(history) };
     let hold = stored.hold.as_deref().and_then(Hold::in_new_history);
     store.write(|view| {
         match hold {
@@ -201,19 +182,13 @@ pub(crate) fn keep_pulse<S: Store>(store: &S, pulse: &[u8]) -> Result<(), Stored
 }
 
 /// Stores the attempt for a latch.
-pub(crate) fn keep_attempt<S: Store>(
-    store: &S,
-    attempt: &AttemptV1,
-) -> Result<(), StoredDataError> {
+pub(crate) fn keep_attempt<S: Store>(store: &S, attempt: &AttemptV1) -> Result<(), StoredDataError> {
     let key = key(attempt.latch.latch_epoch);
     Ok(store.put(ATTEMPTS, &key, &attempt.to_canonical())?)
 }
 
 /// Deletes the attempt for a latch whose stop is complete.
-pub(crate) fn forget_attempt<S: Store>(
-    store: &S,
-    latch: LatchNumber,
-) -> Result<(), StoredDataError> {
+pub(crate) fn forget_attempt<S: Store>(store: &S, latch: LatchNumber) -> Result<(), StoredDataError> {
     store.write(|view| Ok(view.delete(ATTEMPTS, &key(latch))?))
 }
 
@@ -290,16 +265,10 @@ mod tests {
         assert!(knows_no_journal(&store));
         keep_known(&store, &known, &[], None).unwrap();
         assert!(!knows_no_journal(&store));
-        store
-            .put(ATTEMPTS, &key(LatchNumber(3)), b"attempt")
-            .unwrap();
+        store.put(ATTEMPTS, &key(LatchNumber(3)), b"attempt").unwrap();
         assert_eq!(stored(&store).unwrap().known, Some(known));
 
-        let trust = TrustV1 {
-            in_force: InForceV1::of_genesis(&organism()),
-            is_ahead: false,
-            history_start: None,
-        };
+        let trust = TrustV1 { in_force: InForceV1::of_genesis(&organism()), is_ahead: false, history_start: None };
         reset_for_new_actuator(&store, &trust).unwrap();
         let found = stored(&store).unwrap();
         assert_eq!((found.hold, found.known), (None, None));
@@ -311,28 +280,13 @@ mod tests {
     fn a_new_history_leaves_nothing_of_the_earlier_one() {
         let disk = SimDisk::new();
         let store = disk.open().expect("opens");
-        let known = KnownV1 {
-            next: 100,
-            watermark: NOTHING_SEEN,
-            latches: LatchNumber(3),
-            chain_from: 0,
-            history: None,
-        };
-        let ground = Ground {
-            number: GroundNumber(4),
-            scopes: Vec::new(),
-            cause: GroundCause::Latch(LatchNumber(3)),
-        };
+        let known =
+            KnownV1 { next: 100, watermark: NOTHING_SEEN, latches: LatchNumber(3), chain_from: 0, history: None };
+        let ground = Ground { number: GroundNumber(4), scopes: Vec::new(), cause: GroundCause::Latch(LatchNumber(3)) };
         keep_known(&store, &known, &[(ground.number, Some(ground))], None).expect("written");
         keep_hold(&store, b"narrow").expect("written");
-        store
-            .put(ATTEMPTS, &key(LatchNumber(3)), b"attempt")
-            .expect("written");
-        let trust = TrustV1 {
-            in_force: InForceV1::of_genesis(&organism()),
-            is_ahead: false,
-            history_start: None,
-        };
+        store.put(ATTEMPTS, &key(LatchNumber(3)), b"attempt").expect("written");
+        let trust = TrustV1 { in_force: InForceV1::of_genesis(&organism()), is_ahead: false, history_start: None };
         let enter = |history| {
             let found = stored(&store).expect("read");
             enter_history(&store, found, history, &trust).expect("written")

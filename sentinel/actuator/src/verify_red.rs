@@ -10,9 +10,7 @@
 //! epoch. The journal uses the same function `mandate()`.
 
 use redlatch_types::mandate::{Mandate, mandate};
-use redlatch_types::records::{
-    RedScope, SentinelBeatV1, SentinelRedOutboxV1, SovereignActionIntentV1, TestPulseV1,
-};
+use redlatch_types::records::{RedScope, SentinelBeatV1, SentinelRedOutboxV1, SovereignActionIntentV1, TestPulseV1};
 use redlatch_types::sign::SignedBytes;
 use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, PublicKey, Scope, Signed};
 
@@ -32,11 +30,8 @@ pub enum NotAuthentic {
 
 impl NotAuthentic {
     /// Every reason.
-    pub const ALL: [NotAuthentic; 3] = [
-        NotAuthentic::WrongOrganism,
-        NotAuthentic::WrongKey,
-        NotAuthentic::BadSignature,
-    ];
+    pub const ALL: [NotAuthentic; 3] =
+        [NotAuthentic::WrongOrganism, NotAuthentic::WrongKey, NotAuthentic::BadSignature];
 
     /// The reason as a metric label.
     pub const fn word(self) -> &'static str {
@@ -108,8 +103,7 @@ impl RedVerifier {
         if envelope.scope != self.scope {
             return Err(NotAuthentic::WrongOrganism);
         }
-        let signed: Signed<SentinelBeatV1> =
-            envelope.open().map_err(|_| NotAuthentic::BadSignature)?;
+        let signed: Signed<SentinelBeatV1> = envelope.open().map_err(|_| NotAuthentic::BadSignature)?;
         Ok(AuthenticBeat(signed.record().clone()))
     }
 
@@ -141,15 +135,9 @@ impl RedVerifier {
 
 /// Checks the signature, and decodes the entry if this build can read it.
 fn open_red(envelope: &Envelope, is_in_epoch: bool) -> Result<AuthenticRed, NotAuthentic> {
-    let signed = envelope
-        .open_leniently::<SentinelRedOutboxV1>()
-        .map_err(|_| NotAuthentic::BadSignature)?;
+    let signed = envelope.open_leniently::<SentinelRedOutboxV1>().map_err(|_| NotAuthentic::BadSignature)?;
     let entry = SentinelRedOutboxV1::from_canonical(&envelope.body.0).ok();
-    Ok(AuthenticRed {
-        signed,
-        entry: entry.filter(SentinelRedOutboxV1::has_valid_root),
-        is_in_epoch,
-    })
+    Ok(AuthenticRed { signed, entry: entry.filter(SentinelRedOutboxV1::has_valid_root), is_in_epoch })
 }
 
 impl AuthenticRed {

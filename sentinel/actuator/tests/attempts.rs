@@ -101,10 +101,7 @@ fn signs_no_attempt_before_its_storage_is_proven() {
     assert!(actuator.attempt_disk.contains_key(&latch));
     world.ok(sent.command.into());
     actuator.event(&last_event(&world), None);
-    assert!(matches!(
-        take_submitted(&mut actuator).command,
-        SafetyCommand::Prepare(_)
-    ));
+    assert!(matches!(take_submitted(&mut actuator).command, SafetyCommand::Prepare(_)));
 }
 
 #[test]
@@ -114,10 +111,7 @@ fn m1_i31_a_rebase_changes_only_the_fields_that_it_may() {
     apply_command(&mut world, &mut actuator).unwrap();
     let first = active_stop(&actuator).attempt;
     world.tick(START + 3 * MINUTE);
-    assert_eq!(
-        apply_command(&mut world, &mut actuator),
-        Err(Refusal::Expired)
-    );
+    assert_eq!(apply_command(&mut world, &mut actuator), Err(Refusal::Expired));
     let second = active_stop(&actuator).attempt;
     let allowed = SafetyActionIntentV1 {
         attempt_sequence: 2,
@@ -129,10 +123,7 @@ fn m1_i31_a_rebase_changes_only_the_fields_that_it_may() {
     };
     assert_eq!(second, allowed);
     assert_ne!(second.nonce, first.nonce);
-    assert_ne!(
-        second.attempt_idempotency_key,
-        first.attempt_idempotency_key
-    );
+    assert_ne!(second.attempt_idempotency_key, first.attempt_idempotency_key);
     let held = &world.state.authority.latches[&latch];
     assert_eq!(held.attempt.as_ref().unwrap().intent, first);
 }
@@ -178,9 +169,7 @@ fn m1_i35_no_expiry_spent_nonce_or_stale_epoch_ends_a_latch() {
     actuator.event(&latch.unwrap().clone(), None);
     let refuse = |world: &mut World| {
         let authorization = world.authorization(intent, &approvals());
-        let refused = world
-            .apply(RawCommand::Authorize(Box::new(authorization)))
-            .reply;
+        let refused = world.apply(RawCommand::Authorize(Box::new(authorization))).reply;
         assert_eq!(refused, Err(Refusal::RedLatched));
     };
     // The attempt expires when it is stored, and the next one when it is prepared.
@@ -190,10 +179,7 @@ fn m1_i35_no_expiry_spent_nonce_or_stale_epoch_ends_a_latch() {
         }
         world.tick(START + at * MINUTE);
         refuse(&mut world);
-        assert_eq!(
-            apply_command(&mut world, &mut actuator),
-            Err(Refusal::Expired)
-        );
+        assert_eq!(apply_command(&mut world, &mut actuator), Err(Refusal::Expired));
         actuator.submitted.clear();
         actuator.timeout();
     }
@@ -214,10 +200,7 @@ fn m1_i35_no_expiry_spent_nonce_or_stale_epoch_ends_a_latch() {
     // continues with it.
     let stored = world.store_attempt(LatchNumber(1));
     refuse(&mut world);
-    assert_eq!(
-        apply_command(&mut world, &mut actuator),
-        Err(Refusal::WrongState)
-    );
+    assert_eq!(apply_command(&mut world, &mut actuator), Err(Refusal::WrongState));
     actuator.event(&Event::SafetyIntentStored(Box::new(stored.clone())), None);
     assert_eq!(active_stop(&actuator).attempt, stored);
     actuator.submitted.clear();
@@ -237,10 +220,7 @@ fn continues_the_stop_after_a_false_expiry() {
     actuator.timeout();
     // An honest node refuses the new attempt, because the stored one is still valid. The actuator
     // returns to it.
-    assert_eq!(
-        apply_command(&mut world, &mut actuator),
-        Err(Refusal::WrongState)
-    );
+    assert_eq!(apply_command(&mut world, &mut actuator), Err(Refusal::WrongState));
     assert_eq!(active_stop(&actuator).attempt, stored);
     finish_stop(&mut world, &mut actuator);
 }
@@ -261,12 +241,8 @@ fn repeated_and_reordered_events_change_nothing() {
     }
     let before = world.events.len();
     world.ok(prepare.command.clone().into());
-    let SafetyCommand::Prepare(envelope) = &prepare.command else {
-        unreachable!()
-    };
-    let id = SafetyCapabilityV1::from_canonical(&envelope.body.0)
-        .unwrap()
-        .transaction_id();
+    let SafetyCommand::Prepare(envelope) = &prepare.command else { unreachable!() };
+    let id = SafetyCapabilityV1::from_canonical(&envelope.body.0).unwrap().transaction_id();
     world.ok(RawCommand::ClaimSafety(id));
     // The events arrive in reverse order.
     let news: Vec<_> = world.events[before..].iter().rev().cloned().collect();
@@ -291,23 +267,14 @@ fn resumes_the_stop_after_a_crash_at_any_step() {
         actuator.effects_before_crash = Some(effects_before_crash);
         actuator.event(&last_event(&world), None);
         for _ in 0..60 {
-            let terminal = world
-                .state
-                .authority
-                .pending_latches()
-                .all(|l| l.receipt.latch_epoch != latch);
+            let terminal = world.state.authority.pending_latches().all(|l| l.receipt.latch_epoch != latch);
             if terminal && actuator.attempts.active_stops().count() == 0 {
                 break;
             }
             if actuator.effects_before_crash == Some(0) {
                 crashes += 1;
                 actuator.restart();
-                let events: Vec<_> = world
-                    .events
-                    .iter()
-                    .filter(|e| bench::latch_of(e).is_some())
-                    .cloned()
-                    .collect();
+                let events: Vec<_> = world.events.iter().filter(|e| bench::latch_of(e).is_some()).cloned().collect();
                 events.iter().for_each(|e| actuator.event(e, None));
             }
             if actuator.submitted.is_empty() {
@@ -320,19 +287,9 @@ fn resumes_the_stop_after_a_crash_at_any_step() {
             }
         }
         let state = world.state.authority.latches[&latch].state;
-        assert!(
-            format!("{state:?}").starts_with("Terminal"),
-            "{effects_before_crash}: {state:?}"
-        );
-        let attempts = world
-            .events
-            .iter()
-            .filter(|e| e.word() == "safety_intent_stored");
-        assert_eq!(
-            attempts.count(),
-            1,
-            "{effects_before_crash}: a crash costs no attempt"
-        );
+        assert!(format!("{state:?}").starts_with("Terminal"), "{effects_before_crash}: {state:?}");
+        let attempts = world.events.iter().filter(|e| e.word() == "safety_intent_stored");
+        assert_eq!(attempts.count(), 1, "{effects_before_crash}: a crash costs no attempt");
     }
     assert!(crashes > 5);
 }
@@ -345,16 +302,9 @@ fn starts_a_stop_only_if_the_latch_matches_its_red() {
     let mut fresh = World::new();
     fresh.freeze_landing(MAIN, 0, 7);
     fresh.latch(red);
-    let Event::RedLatched(receipt, place, ground, envelope) = last_event(&fresh) else {
-        unreachable!()
-    };
+    let Event::RedLatched(receipt, place, ground, envelope) = last_event(&fresh) else { unreachable!() };
     let start_stop = |receipt: &RedLatchReceiptV1, place, envelope: &Envelope, source: bool| {
-        let event = Event::RedLatched(
-            Box::new(receipt.clone()),
-            place,
-            ground.clone(),
-            envelope.clone(),
-        );
+        let event = Event::RedLatched(Box::new(receipt.clone()), place, ground.clone(), envelope.clone());
         let mut actuator = Actuator::new(&fresh);
         let source = source.then(|| fresh.intent(intent));
         let mut out: Vec<Effect> = Vec::new();
@@ -370,43 +320,25 @@ fn starts_a_stop_only_if_the_latch_matches_its_red() {
         started
     };
     assert_eq!(start_stop(&receipt, place, &envelope, true), Ok(()));
-    assert_eq!(
-        start_stop(&receipt, place, &envelope, false),
-        Err(LatchRefused::SourceMissing(intent))
-    );
+    assert_eq!(start_stop(&receipt, place, &envelope, false), Err(LatchRefused::SourceMissing(intent)));
     // The mandate is narrower, or has other verbs.
     let mut other = (*receipt).clone();
     other.mandate.scopes = vec![RedScope::Intent(intent)];
-    assert_eq!(
-        start_stop(&other, place, &envelope, true),
-        Err(LatchRefused::OtherMandate)
-    );
+    assert_eq!(start_stop(&other, place, &envelope, true), Err(LatchRefused::OtherMandate));
     let mut other = (*receipt).clone();
     other.mandate.verbs.push(NegativeVerb::Revoke);
-    assert_eq!(
-        start_stop(&other, place, &envelope, true),
-        Err(LatchRefused::OtherMandate)
-    );
+    assert_eq!(start_stop(&other, place, &envelope, true), Err(LatchRefused::OtherMandate));
     // The journal may always widen the mandate, even if the intent is unknown.
     let mut wide = (*receipt).clone();
     wide.mandate = Mandate::everything();
-    assert_eq!(
-        start_stop(&wide, ChainPlace::Early, &envelope, false),
-        Ok(())
-    );
+    assert_eq!(start_stop(&wide, ChainPlace::Early, &envelope, false), Ok(()));
     // The latch names another RED, or another key signed the RED.
     let mut other = (*receipt).clone();
     other.red_verdict_digest = digest("x");
-    assert_eq!(
-        start_stop(&other, place, &envelope, true),
-        Err(LatchRefused::OtherRed)
-    );
+    assert_eq!(start_stop(&other, place, &envelope, true), Err(LatchRefused::OtherRed));
     let record = SentinelRedOutboxV1::from_canonical(&envelope.body.0).unwrap();
     let forged = Envelope::seal(envelope.scope, &key(AGENT), &record);
-    assert!(matches!(
-        start_stop(&receipt, place, &forged, true),
-        Err(LatchRefused::NotAuthentic(_))
-    ));
+    assert!(matches!(start_stop(&receipt, place, &forged, true), Err(LatchRefused::NotAuthentic(_))));
 }
 
 /// The root replaces sentinel and actuator during a stop. The new actuator completes the stop
@@ -430,31 +362,20 @@ fn a_new_actuator_completes_the_running_stop() {
         _ => None,
     });
     let mut next = Actuator::with_key(&world, 71, vec![old]);
-    assert!(
-        next.verifier.red(&red.unwrap()).is_err(),
-        "its RED line accepts only the new sentinel"
-    );
+    assert!(next.verifier.red(&red.unwrap()).is_err(), "its RED line accepts only the new sentinel");
     for event in world.events.clone() {
         next.event(&event, None);
     }
     assert_eq!(next.alarms, []);
-    let stored = active_stop(&next)
-        .stored
-        .expect("the attempt of the old actuator");
+    let stored = active_stop(&next).stored.expect("the attempt of the old actuator");
     next.submitted.clear();
     next.timeout();
     apply_command(&mut world, &mut next).unwrap();
     let ours = active_stop(&next).attempt;
-    assert_eq!(
-        ours.rebased_from_attempt_digest_optional,
-        Some(stored.digest())
-    );
+    assert_eq!(ours.rebased_from_attempt_digest_optional, Some(stored.digest()));
     assert_eq!(ours.actuator_identity_key_binary_policy_digest, next.pin);
     finish_stop(&mut world, &mut next);
-    assert!(
-        !world.state.authority.latches.contains_key(&latch),
-        "the latch needs no acknowledgement"
-    );
+    assert!(!world.state.authority.latches.contains_key(&latch), "the latch needs no acknowledgement");
     // A latched RED of an unknown sentinel is refused.
     let mut stranger = Actuator::with_key(&world, 71, Vec::new());
     let latched = world.events.iter().find(|it| it.word() == "red_latched");
@@ -514,18 +435,12 @@ fn an_attempt_uses_the_epoch_in_force() {
     let attempts = &mut actuator.attempts;
     attempts.handle_in_force(published.next(), 0, &mut draw, &mut out);
     actuator.run_attempts(out);
-    assert_eq!(
-        active_stop(&actuator).attempt.expected_autonomy_epoch,
-        published.next()
-    );
+    assert_eq!(active_stop(&actuator).attempt.expected_autonomy_epoch, published.next());
     // A lower epoch changes nothing.
     let mut out = Vec::new();
     let attempts = &mut actuator.attempts;
     attempts.handle_in_force(published, 0, &mut draw, &mut out);
-    assert_eq!(
-        active_stop(&actuator).attempt.expected_autonomy_epoch,
-        published.next()
-    );
+    assert_eq!(active_stop(&actuator).attempt.expected_autonomy_epoch, published.next());
     world.tick(START + MINUTE);
 }
 
@@ -576,8 +491,6 @@ fn repeats_a_capability_with_the_same_bytes() {
     }
     actuator.restart();
     assert_eq!(take_submitted(&mut actuator).command, first);
-    let SafetyCommand::Prepare(envelope) = &first else {
-        panic!("{first:?}")
-    };
+    let SafetyCommand::Prepare(envelope) = &first else { panic!("{first:?}") };
     assert_eq!(envelope.key, key(ACTUATOR).public_key());
 }

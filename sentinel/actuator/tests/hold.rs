@@ -1,8 +1,7 @@
 //! Tests HOLD: a RED raises it at once, restarts keep it, and only a proof lowers it.
 
 use redlatch_actuator::hold::{
-    Answer, BEAT_AGE_MAX_MS, Cause, Denial, Effect, HELD_MAX, Hold, LiveGrounds, NotNarrowed,
-    SeenV1,
+    Answer, BEAT_AGE_MAX_MS, Cause, Denial, Effect, HELD_MAX, Hold, LiveGrounds, NotNarrowed, SeenV1,
 };
 use redlatch_actuator::verify_red::NotAuthentic;
 use redlatch_types::command::RawCommand;
@@ -15,8 +14,7 @@ use redlatch_watch::BeatCounter;
 
 use crate::bench;
 use crate::bench::world::{
-    AGENT, MAIN, SENTINEL, START, Sentinel, World, digest, journal, key, request, subject,
-    with_verbs,
+    AGENT, MAIN, SENTINEL, START, Sentinel, World, digest, journal, key, request, subject, with_verbs,
 };
 use crate::bench::{Actuator, verifier};
 
@@ -55,10 +53,7 @@ impl Bench {
         let authority = &self.world.state.authority;
         LiveGrounds {
             size: self.world.leaves.len() as u64,
-            watermark: SeenV1 {
-                number: authority.outbox.number,
-                root: authority.outbox.root.unwrap_or(Digest::ZERO),
-            },
+            watermark: SeenV1 { number: authority.outbox.number, root: authority.outbox.root.unwrap_or(Digest::ZERO) },
             grounds: authority.grounds.values().cloned().collect(),
         }
     }
@@ -84,10 +79,7 @@ impl Bench {
     }
     /// Resets this ground, and shows the receipt to the actuator.
     fn reset(&mut self, ground: u64) {
-        let payload = ResetPayload {
-            grounds: vec![GroundNumber(ground)],
-            cause: Text::lossy("repaired"),
-        };
+        let payload = ResetPayload { grounds: vec![GroundNumber(ground)], cause: Text::lossy("repaired") };
         self.world.make_change(ActionPayload::ResetFrozen(payload));
         let events = self.world.events.iter().rev();
         let mut resets = events.filter(|it| matches!(it, Event::GroundsReset(_)));
@@ -95,8 +87,7 @@ impl Bench {
         self.actuator.event(&reset, None);
     }
     fn latch(&mut self, envelope: &Envelope) -> LatchNumber {
-        self.world
-            .latch(RawCommand::LatchRed(vec![envelope.clone()]))
+        self.world.latch(RawCommand::LatchRed(vec![envelope.clone()]))
     }
 }
 
@@ -119,25 +110,16 @@ fn an_absent_or_unreadable_state_is_hold_everything() {
     let red = bench.red(subject("other"));
     bench.actuator.red(&red, None);
     let stored = bench.actuator.hold_disk.clone().unwrap();
-    assert!(!holds_everything(&Hold::load(
-        Some(&stored),
-        sentinel_key()
-    )));
+    assert!(!holds_everything(&Hold::load(Some(&stored), sentinel_key())));
     assert!(holds_everything(&Hold::load(None, sentinel_key())));
     for length in 0..stored.len() {
-        assert!(
-            holds_everything(&Hold::load(Some(&stored[..length]), sentinel_key())),
-            "cut at {length}"
-        );
+        assert!(holds_everything(&Hold::load(Some(&stored[..length]), sentinel_key())), "cut at {length}");
     }
     for at in 0..stored.len() {
         for bit in 0..8 {
             let mut altered = stored.clone();
             altered[at] ^= 1 << bit;
-            assert!(
-                holds_everything(&Hold::load(Some(&altered), sentinel_key())),
-                "{at}.{bit}"
-            );
+            assert!(holds_everything(&Hold::load(Some(&altered), sentinel_key())), "{at}.{bit}");
         }
     }
     let mut longer = stored.clone();
@@ -178,10 +160,7 @@ fn a_red_of_one_moment_is_held_until_the_journal_has_no_ground_for_it() {
     let latch = bench.latch(&red);
     bench.world.stop(latch);
     bench.narrow().unwrap();
-    assert_eq!(
-        bench.answer(&intent),
-        denied(Cause::Ground(GroundNumber(1)))
-    );
+    assert_eq!(bench.answer(&intent), denied(Cause::Ground(GroundNumber(1))));
     // The ground was reset. A repeated delivery of the same RED holds nothing.
     bench.world.state.authority.grounds.clear();
     bench.world.tick(START + 9_000);
@@ -204,16 +183,9 @@ fn the_latch_alone_raises_hold_too() {
     // ignore the event. A new actuator takes it.
     let mut fresh = Hold::load(None, sentinel_key());
     fresh.handle_latch(&proven, &mut Vec::new());
-    assert!(
-        fresh
-            .held()
-            .any(|h| h.cause == Cause::Ground(GroundNumber(1)))
-    );
+    assert!(fresh.held().any(|h| h.cause == Cause::Ground(GroundNumber(1))));
     bench.narrow().unwrap();
-    assert_eq!(
-        bench.answer(&intent),
-        denied(Cause::Ground(GroundNumber(1)))
-    );
+    assert_eq!(bench.answer(&intent), denied(Cause::Ground(GroundNumber(1))));
 }
 
 #[test]
@@ -292,9 +264,7 @@ fn too_many_scopes_are_everything() {
     let mut outbox = journal::Outbox::new();
     for i in 0..=HELD_MAX {
         let command = outbox.red(&bench.world, &subject(&format!("s{i}")));
-        let RawCommand::LatchRed(segment) = command else {
-            unreachable!()
-        };
+        let RawCommand::LatchRed(segment) = command else { unreachable!() };
         bench.actuator.red(&segment[0], None);
     }
     assert!(holds_everything(&bench.actuator.hold));
@@ -320,10 +290,7 @@ fn reordered_and_repeated_reds_lead_to_the_same_hold() {
             let red = verifier(bench.world.scope()).red(&reds[at]).unwrap();
             let mut out = Vec::new();
             hold.handle_red(&red, None, &mut out);
-            assert!(
-                matches!(out.last(), Some(Effect::Stored(_))),
-                "every RED is answered"
-            );
+            assert!(matches!(out.last(), Some(Effect::Stored(_))), "every RED is answered");
             last = out.pop();
         }
         let seen = hold.seen();
@@ -334,10 +301,7 @@ fn reordered_and_repeated_reds_lead_to_the_same_hold() {
             let held = |h: &&redlatch_actuator::hold::HeldV1| h.scope == subject(name);
             assert_eq!(hold.held().filter(held).count(), 1, "{order:?} {name}");
         }
-        assert!(
-            !hold.held().any(|h| matches!(h.cause, Cause::Fork(_))),
-            "{order:?}"
-        );
+        assert!(!hold.held().any(|h| matches!(h.cause, Cause::Fork(_))), "{order:?}");
     }
 }
 
@@ -353,17 +317,11 @@ fn a_fork_holds_everything_until_the_journal_freezes_it() {
     assert!(bench.actuator.hold.held().any(|h| h.cause == fork));
     bench.latch(&ours);
     bench.narrow().unwrap();
-    assert!(
-        bench.actuator.hold.held().any(|h| h.cause == fork),
-        "the journal does not know the fork yet"
-    );
+    assert!(bench.actuator.hold.held().any(|h| h.cause == fork), "the journal does not know the fork yet");
     bench.latch(&theirs[0].segment[0]);
     bench.narrow().unwrap();
     assert!(!bench.actuator.hold.held().any(|h| h.cause == fork));
-    assert!(
-        holds_everything(&bench.actuator.hold),
-        "the ground replaces the fork"
-    );
+    assert!(holds_everything(&bench.actuator.hold), "the ground replaces the fork");
 }
 
 #[test]
@@ -384,14 +342,8 @@ fn only_the_pinned_sentinel_of_this_organism_raises_hold() {
     assert_eq!(check(&broken), Some(NotAuthentic::BadSignature));
     // A beat is not accepted as a RED, and a RED not as a beat.
     let beat = bench.beat();
-    assert_eq!(
-        verifier(bench.world.scope()).red(&beat).err(),
-        Some(NotAuthentic::BadSignature)
-    );
-    assert_eq!(
-        verifier(bench.world.scope()).beat(&red).err(),
-        Some(NotAuthentic::BadSignature)
-    );
+    assert_eq!(verifier(bench.world.scope()).red(&beat).err(), Some(NotAuthentic::BadSignature));
+    assert_eq!(verifier(bench.world.scope()).beat(&red).err(), Some(NotAuthentic::BadSignature));
 }
 
 #[test]
@@ -426,12 +378,8 @@ fn a_red_holds_everything_if_its_intent_is_unknown() {
     let body = vec![0xa1, 0x01, 0x02];
     let scope = bench.world.scope();
     let bytes = sign::preimage(SentinelRedOutboxV1::TYPE, &scope, &Digest::of(&body));
-    let unreadable = Envelope {
-        scope,
-        key: key(SENTINEL).public_key(),
-        signature: key(SENTINEL).sign(&bytes),
-        body: Bytes(body),
-    };
+    let unreadable =
+        Envelope { scope, key: key(SENTINEL).public_key(), signature: key(SENTINEL).sign(&bytes), body: Bytes(body) };
     bench.actuator.red(&unreadable, None);
     assert!(holds_everything(&bench.actuator.hold));
 }
@@ -506,10 +454,7 @@ fn only_the_proven_reset_of_its_ground_ends_a_hold() {
     // A RED without a latch has no ground, so no reset ends it.
     let red = bench.red(subject("third"));
     bench.actuator.red(&red, None);
-    bench.actuator.event(
-        &Event::GroundsReset((0..99).map(GroundNumber).collect()),
-        None,
-    );
+    bench.actuator.event(&Event::GroundsReset((0..99).map(GroundNumber).collect()), None);
     assert!(bench.actuator.holds(&subject("third")));
 }
 
@@ -531,11 +476,8 @@ fn a_root_act_holds_everything_until_its_reset() {
             added_policies: Vec::new(),
             recovery_optional: None,
         };
-        let ground = Ground {
-            number: GroundNumber(5),
-            scopes: vec![RedScope::Everything],
-            cause: GroundCause::RootAct(1),
-        };
+        let ground =
+            Ground { number: GroundNumber(5), scopes: vec![RedScope::Everything], cause: GroundCause::RootAct(1) };
         let envelope = Envelope::seal(bench.world.scope(), &key(journal::ROOT), &act);
         Event::RootActed(Box::new(act), Some(ground), envelope)
     };
@@ -553,9 +495,7 @@ fn a_root_act_holds_everything_until_its_reset() {
         assert_eq!(bench.actuator.hold.seen().number.0, u64::from(!replaced));
         // The memory of another sentinel's chain does not count. HOLD stays *everything* until the
         // grounds are proven.
-        bench
-            .actuator
-            .event(&Event::GroundsReset(vec![GroundNumber(5)]), None);
+        bench.actuator.event(&Event::GroundsReset(vec![GroundNumber(5)]), None);
         assert_eq!(holds_everything(&bench.actuator.hold), replaced);
         if !replaced {
             assert_eq!(bench.actuator.hold.held().count(), 1);

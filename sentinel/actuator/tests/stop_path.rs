@@ -32,10 +32,7 @@ enum Packet {
     /// An event of the journal for the actuator, by position.
     NewsToActuator(usize),
     Command(Submitted),
-    Reply(
-        Submitted,
-        Box<Result<redlatch_types::event::Accepted, Refusal>>,
-    ),
+    Reply(Submitted, Box<Result<redlatch_types::event::Accepted, Refusal>>),
 }
 
 struct Net {
@@ -76,20 +73,15 @@ impl Net {
     }
 
     fn send(&mut self, deliveries: Vec<Delivery>) {
-        self.packets
-            .extend(deliveries.into_iter().map(Packet::Delivery));
+        self.packets.extend(deliveries.into_iter().map(Packet::Delivery));
     }
 
     /// Puts all output of the actuator and the journal on the wire.
     fn collect(&mut self) {
         let submitted = std::mem::take(&mut self.actuator.submitted);
-        self.packets
-            .extend(submitted.into_iter().map(Packet::Command));
+        self.packets.extend(submitted.into_iter().map(Packet::Command));
         for seen in std::mem::take(&mut self.actuator.answers) {
-            self.packets.push(Packet::Stored(Head {
-                number: seen.number,
-                root: seen.root,
-            }));
+            self.packets.push(Packet::Stored(Head { number: seen.number, root: seen.root }));
         }
         for at in self.events_shown..self.world.events.len() {
             self.packets.push(Packet::NewsToSentinel(at));
@@ -178,8 +170,7 @@ impl Net {
     }
 
     fn is_over(&self) -> bool {
-        self.sentinel.outbox.entries().next().is_none()
-            && self.actuator.attempts.active_stops().next().is_none()
+        self.sentinel.outbox.entries().next().is_none() && self.actuator.attempts.active_stops().next().is_none()
     }
 
     /// Delivers everything from now on. All stops must complete.
@@ -317,23 +308,15 @@ fn a_red_after_prepare_stops_the_commit() {
     let to_actuator = deliveries.iter().find(|d| d.to == Receiver::Actuator);
     net.deliver(to_actuator.unwrap().clone());
     assert!(net.world.state.authority.latches.is_empty());
-    assert!(matches!(
-        net.actuator.hold.permits(&intent, 0),
-        Answer::Deny(Denial::Held(_))
-    ));
+    assert!(matches!(net.actuator.hold.permits(&intent, 0), Answer::Deny(Denial::Held(_))));
     // Only one node has the RED.
-    let to_node = deliveries
-        .iter()
-        .find(|d| d.to == Receiver::Node(NodeId(3)));
+    let to_node = deliveries.iter().find(|d| d.to == Receiver::Node(NodeId(3)));
     net.deliver(to_node.unwrap().clone());
     let refused = net.world.refused(RawCommand::Commit(prepared));
     assert_eq!(refused, Refusal::RedLatched);
     net.collect();
     net.settle();
-    assert_eq!(
-        net.world.refused(RawCommand::Commit(prepared)),
-        Refusal::Frozen
-    );
+    assert_eq!(net.world.refused(RawCommand::Commit(prepared)), Refusal::Frozen);
 }
 
 #[test]
@@ -361,9 +344,7 @@ fn a_red_and_its_latch_lead_to_the_same_stop_in_either_order() {
             assert!(net.actuator.holds(scope));
         }
         let authorization = net.world.authorization(intent, &approvals());
-        let refused = net
-            .world
-            .refused(RawCommand::Authorize(Box::new(authorization)));
+        let refused = net.world.refused(RawCommand::Authorize(Box::new(authorization)));
         assert_eq!(refused, Refusal::Frozen);
     }
 }
@@ -375,11 +356,7 @@ fn a_beat_that_overtakes_its_red_denies() {
     let mut beats = BeatCounter::default();
     let intent = net.freeze(0);
     net.raise(1, subject("s1"));
-    let beat = Envelope::seal(
-        net.world.scope(),
-        &key(SENTINEL),
-        &beats.next(&net.sentinel.outbox),
-    );
+    let beat = Envelope::seal(net.world.scope(), &key(SENTINEL), &beats.next(&net.sentinel.outbox));
     let beat = verifier(net.world.scope()).beat(&beat).unwrap();
     net.actuator.hold.handle_beat(&beat, 0);
     let answer = net.actuator.hold.permits(&net.intents[&intent], 0);

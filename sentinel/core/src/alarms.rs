@@ -50,9 +50,7 @@ pub enum NoAlarm {
     #[error("no node of the roster in force has signed both heads")]
     NotSigned,
     /// Both heads can belong to one journal.
-    #[error(
-        "the heads do not contradict each other: they are equal, or one is of an empty journal"
-    )]
+    #[error("the heads do not contradict each other: they are equal, or one is of an empty journal")]
     NoContradiction,
 }
 
@@ -80,11 +78,7 @@ impl Alarms {
     /// # Errors
     /// [`NoAlarm`] if the signer may not raise alarms, or if the heads prove nothing about this
     /// journal.
-    pub fn judge(
-        &self,
-        alarm: &Signed<HeadsContradictV1>,
-        watched: Watched<'_>,
-    ) -> Result<Option<Trip>, NoAlarm> {
+    pub fn judge(&self, alarm: &Signed<HeadsContradictV1>, watched: Watched<'_>) -> Result<Option<Trip>, NoAlarm> {
         let accuser = accuser(alarm.key(), watched.roster).ok_or(NoAlarm::NotEnrolled)?;
         let (heads, signed_both) = Heads::read(alarm.record(), watched)?;
         let is_new = !self.0.heard.contains(&heads.digest());
@@ -97,11 +91,7 @@ impl Alarms {
                 rollback_plan: None,
                 source: None,
                 proposer: None,
-                reason: Text::lossy(&format!(
-                    "{accuser} {}{}",
-                    heads.accusation(),
-                    list_signers(&signed_both)
-                )),
+                reason: Text::lossy(&format!("{accuser} {}{}", heads.accusation(), list_signers(&signed_both))),
             },
         }))
     }
@@ -144,10 +134,7 @@ struct Heads {
 
 impl Heads {
     /// The two heads, and the nodes that signed both.
-    fn read(
-        alarm: &HeadsContradictV1,
-        watched: Watched<'_>,
-    ) -> Result<(Heads, Vec<Name>), NoAlarm> {
+    fn read(alarm: &HeadsContradictV1, watched: Watched<'_>) -> Result<(Heads, Vec<Name>), NoAlarm> {
         let heads = Heads::parse(alarm)?;
         if [heads.smaller, heads.larger].map(|it| it.origin) != [*watched.origin; 2] {
             return Err(NoAlarm::OtherJournal);
@@ -216,17 +203,12 @@ fn signers(head: &Note, watched: Watched<'_>) -> Vec<Name> {
     let Watched { origin, roster } = watched;
     let has_signed = |key: Result<VerifierKey, KeyError>| {
         let lines = head.signatures().iter();
-        key.is_ok_and(|key| {
-            lines
-                .into_iter()
-                .any(|line| key.verify(head.text(), line).is_ok())
-        })
+        key.is_ok_and(|key| lines.into_iter().any(|line| key.verify(head.text(), line).is_ok()))
     };
     let signed = roster.nodes.iter().filter(|node| {
         let log = VerifierKey::new(origin.log_name(), Algorithm::Ed25519, node.log_key);
         let name = origin.cosigner_name(node.name.as_str());
-        let cosigner =
-            name.and_then(|it| VerifierKey::new(it, Algorithm::Cosignature, node.cosigner_key));
+        let cosigner = name.and_then(|it| VerifierKey::new(it, Algorithm::Cosignature, node.cosigner_key));
         has_signed(log) || has_signed(cosigner)
     });
     signed.map(|node| node.name.clone()).collect()

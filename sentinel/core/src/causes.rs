@@ -101,12 +101,7 @@ impl Causes {
     }
 
     /// Records the RED for a cause, whether new or not. Returns the record to store.
-    pub fn raised(
-        &mut self,
-        cause: Name,
-        reporter: Option<SubjectId>,
-        red: OutboxEpoch,
-    ) -> &CausesV1 {
+    pub fn raised(&mut self, cause: Name, reporter: Option<SubjectId>, red: OutboxEpoch) -> &CausesV1 {
         let reds = &mut self.0.reds;
         reds.insert(cause, RaisedV1 { red, reporter });
         while reds.len() > CAUSES_MAX {
@@ -134,15 +129,9 @@ fn stands(red: OutboxEpoch, asked: &RedScope, outbox_status: OutboxStatus<'_>) -
 pub(crate) fn merge_trips(mut trips: Vec<Trip>) -> Vec<Trip> {
     let all = trips.clone();
     for trip in &mut trips {
-        let is_one_stop =
-            |it: &&Trip| it.reporter == trip.reporter && it.call.scope == trip.call.scope;
-        let same_stop = all
-            .iter()
-            .filter(|_| trip.reporter.is_some())
-            .filter(is_one_stop);
-        let verbs: Vec<_> = same_stop
-            .flat_map(|it| it.call.verbs.iter().copied())
-            .collect();
+        let is_one_stop = |it: &&Trip| it.reporter == trip.reporter && it.call.scope == trip.call.scope;
+        let same_stop = all.iter().filter(|_| trip.reporter.is_some()).filter(is_one_stop);
+        let verbs: Vec<_> = same_stop.flat_map(|it| it.call.verbs.iter().copied()).collect();
         trip.call.verbs.extend(verbs);
         trip.call.verbs.sort();
         trip.call.verbs.dedup();

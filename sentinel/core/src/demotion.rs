@@ -34,9 +34,7 @@ pub struct AgentReading {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NoDemotion {
     /// The configuration lacks the demotion signal, or the reading is of another signal.
-    #[error(
-        "the sentinel has no signal {0} that names an agent: see docs/operate/sentinel.md#demotion"
-    )]
+    #[error("the sentinel has no signal {0} that names an agent: see docs/operate/sentinel.md#demotion")]
     NoSignal(Name),
     /// Persons have not chosen this reporter.
     #[error("the evidence rule does not list the runner {0}")]

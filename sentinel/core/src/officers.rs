@@ -37,10 +37,7 @@ pub struct Officers(BTreeMap<SubjectId, OfficerV1>);
 impl Officers {
     /// The subjects of the genesis, updated by the stored ones.
     pub fn resume(genesis: &[ClientIdentityV1], kept: Vec<OfficerV1>) -> Officers {
-        let founding = genesis.iter().map(|subject| OfficerV1 {
-            position: 0,
-            subject: subject.clone(),
-        });
+        let founding = genesis.iter().map(|subject| OfficerV1 { position: 0, subject: subject.clone() });
         let mut officers = Officers::default();
         for officer in founding.chain(kept) {
             officers.insert_if_later(officer);
@@ -54,10 +51,7 @@ impl Officers {
         let Event::SubjectChanged(subject) = proven.event() else {
             return None;
         };
-        let officer = OfficerV1 {
-            position: proven.index(),
-            subject: (**subject).clone(),
-        };
+        let officer = OfficerV1 { position: proven.index(), subject: (**subject).clone() };
         self.insert_if_later(officer.clone()).then_some(officer)
     }
 
@@ -80,9 +74,7 @@ impl Officers {
 
     /// Whether this subject is proven to be an agent.
     pub fn is_agent(&self, subject: &SubjectId) -> bool {
-        self.0
-            .get(subject)
-            .is_some_and(|it| it.subject.actor_kind == ActorKind::Agent)
+        self.0.get(subject).is_some_and(|it| it.subject.actor_kind == ActorKind::Agent)
     }
 
     /// Whether this subject is proven to be revoked.

@@ -73,8 +73,7 @@ impl Pulses {
 
     /// Whether the last proven pulse is recent enough for the journal.
     pub fn is_proven(&self, now: u64) -> bool {
-        self.age(now)
-            .is_some_and(|age| age <= PROOF_TEST_AGE_MS_MAX)
+        self.age(now).is_some_and(|age| age <= PROOF_TEST_AGE_MS_MAX)
     }
 }
 
@@ -83,10 +82,7 @@ impl Pulses {
 /// of the last tick and for the time between sending and reading.
 pub fn clock_skew(known_at: u64, sent_clock: u64, read_clock: u64) -> i64 {
     let earliest = sent_clock.saturating_sub(TICK_AGE_MS_MAX);
-    let (ahead, behind) = (
-        known_at.saturating_sub(read_clock),
-        earliest.saturating_sub(known_at),
-    );
+    let (ahead, behind) = (known_at.saturating_sub(read_clock), earliest.saturating_sub(known_at));
     let millis = |span: u64| i64::try_from(span).unwrap_or(i64::MAX);
     millis(ahead) - millis(behind)
 }

@@ -17,8 +17,7 @@ use std::collections::BTreeSet;
 use redlatch_types::limits::INTENT_TTL_MS_MAX;
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::{
-    ActionClass, RedScope, ResourceRef, ResourceScope, RiskClass, SovereignActionIntentV1, Text,
-    Tier,
+    ActionClass, RedScope, ResourceRef, ResourceScope, RiskClass, SovereignActionIntentV1, Text, Tier,
 };
 use redlatch_types::{AutonomyEpoch, ConstitutionEpoch, Digest, IntentDigest, Name, SubjectId};
 
@@ -76,36 +75,18 @@ impl AllowedOrAdded {
     fn judge(&self, case: &Case<'_>) -> Finding {
         let named = Limit::Allowed(self.scopes.clone()).judge(case);
         let (payload, resource) = (&case.intent.payload, case.intent.payload.resource());
-        if payload.land().is_none()
-            && payload.call().is_none()
-            && case.intent.promoted_manifest().is_none()
-        {
+        if payload.land().is_none() && payload.call().is_none() && case.intent.promoted_manifest().is_none() {
             return named;
         }
-        let allows =
-            |it: &Text| !it.as_str().is_empty() && resource.path().starts_with(it.as_str());
-        let is_added = self
-            .repositories
-            .iter()
-            .any(|it| it.as_str() == resource.realm());
-        let is_named = self
-            .scopes
-            .iter()
-            .any(|it| it.repository.as_str() == resource.realm());
+        let allows = |it: &Text| !it.as_str().is_empty() && resource.path().starts_with(it.as_str());
+        let is_added = self.repositories.iter().any(|it| it.as_str() == resource.realm());
+        let is_named = self.scopes.iter().any(|it| it.repository.as_str() == resource.realm());
         if !self.ref_prefixes.iter().any(allows) || is_named {
             return named;
         }
         match is_added {
-            true => finding(
-                "allowed-resources",
-                Outcome::Satisfied,
-                "persons have added it",
-            ),
-            false => finding(
-                "allowed-resources",
-                Outcome::CannotJudge,
-                "the repository is not known to be added",
-            ),
+            true => finding("allowed-resources", Outcome::Satisfied, "persons have added it"),
+            false => finding("allowed-resources", Outcome::CannotJudge, "the repository is not known to be added"),
         }
     }
 }
@@ -300,10 +281,7 @@ impl Rules {
             }
         }
         let conclusion = conclude(&findings, calls);
-        Assessment {
-            findings,
-            conclusion,
-        }
+        Assessment { findings, conclusion }
     }
 
     /// Takes the repositories whose addition is proven.
@@ -370,21 +348,14 @@ fn is_over(case: &Case<'_>) -> bool {
 fn is_current(case: &Case<'_>) -> Finding {
     let intent = case.intent;
     let in_force = case.epochs;
-    let named = Epochs {
-        constitution: intent.constitution_epoch,
-        autonomy: intent.autonomy_epoch,
-    };
-    let has_ended =
-        named.constitution < in_force.constitution || named.autonomy < in_force.autonomy;
+    let named = Epochs { constitution: intent.constitution_epoch, autonomy: intent.autonomy_epoch };
+    let has_ended = named.constitution < in_force.constitution || named.autonomy < in_force.autonomy;
     let (outcome, text) = if case.now >= intent.expires_at {
         (Outcome::Withholds, "the intent has expired")
     } else if has_ended {
         (Outcome::Withholds, "frozen under an epoch that has ended")
     } else if named != in_force {
-        (
-            Outcome::CannotJudge,
-            "frozen under an epoch that the sentinel does not know yet",
-        )
+        (Outcome::CannotJudge, "frozen under an epoch that the sentinel does not know yet")
     } else {
         (Outcome::Satisfied, "current")
     };
@@ -409,10 +380,7 @@ impl Limit {
             }
             Limit::Evidence(at_least) => ("evidence", evidence_missing(case, *at_least)),
             Limit::NamedEvidence(at_least) => ("evidence", evidence_unnamed(case, *at_least)),
-            Limit::Rate(quota) => (
-                "rate",
-                quota.exceeded("frozen", &case.earlier_intents.judged, case),
-            ),
+            Limit::Rate(quota) => ("rate", quota.exceeded("frozen", &case.earlier_intents.judged, case)),
             Limit::Budget(quota) => {
                 let text = quota.exceeded("given GREEN", &case.earlier_intents.green, case);
                 ("budget", text)
@@ -457,13 +425,9 @@ impl Quota {
     /// The objection if the quota is exceeded.
     fn exceeded(&self, what: &str, earlier: &[u64], case: &Case<'_>) -> Option<String> {
         let subject = &case.intent.proposer_subject_id;
-        let Quota {
-            intents_max,
-            window_ms,
-        } = self;
-        self.is_exceeded(earlier, case).then(|| {
-            format!("{subject} has more than {intents_max} intents {what} in {window_ms} ms")
-        })
+        let Quota { intents_max, window_ms } = self;
+        self.is_exceeded(earlier, case)
+            .then(|| format!("{subject} has more than {intents_max} intents {what} in {window_ms} ms"))
     }
 }
 
@@ -498,11 +462,7 @@ impl Tripwire {
         } else {
             (Outcome::Satisfied, "not met")
         };
-        Finding {
-            rule: self.name.clone(),
-            outcome,
-            text: Text::lossy(text),
-        }
+        Finding { rule: self.name.clone(), outcome, text: Text::lossy(text) }
     }
 
     /// The RED that this tripwire calls for an intent.
@@ -543,10 +503,7 @@ impl TripScope {
         let proposer = RedScope::Subject(intent.proposer_subject_id.clone());
         match self {
             TripScope::Intent => RedScope::Intent(intent.digest()),
-            TripScope::Mission => intent
-                .mission_id_optional
-                .clone()
-                .map_or(proposer, RedScope::Mission),
+            TripScope::Mission => intent.mission_id_optional.clone().map_or(proposer, RedScope::Mission),
             TripScope::Proposer => proposer,
             TripScope::ActionClass => RedScope::ActionClass(intent.action),
             TripScope::Everything => RedScope::Everything,
@@ -569,12 +526,7 @@ fn resources(intent: &SovereignActionIntentV1) -> impl Iterator<Item = ResourceR
 /// The intent's action and resource, for people.
 fn describe(intent: &SovereignActionIntentV1) -> String {
     let resource = intent.payload.resource();
-    format!(
-        "{} on {} in {}",
-        intent.action,
-        resource.path(),
-        resource.realm()
-    )
+    format!("{} on {} in {}", intent.action, resource.path(), resource.realm())
 }
 
 pub(crate) fn finding(rule: &str, outcome: Outcome, text: &str) -> Finding {

@@ -94,12 +94,7 @@ impl Signals {
     /// Watches these signals from `now` on. If two have the same name, the later one counts.
     pub fn new(signals: impl IntoIterator<Item = Signal>, now: u64) -> Signals {
         let watched = |signal: Signal| {
-            let watched = Watched {
-                signal,
-                read_at: now,
-                last_reading: None,
-                last_trip: None,
-            };
+            let watched = Watched { signal, read_at: now, last_reading: None, last_trip: None };
             (watched.signal.name.clone(), watched)
         };
         Signals(signals.into_iter().map(watched).collect())
@@ -215,9 +210,7 @@ impl Watched {
 
     fn describe_silence(&self, now: u64) -> Text {
         let (age, bound) = (self.age(now), self.signal.silent_ms);
-        Text::lossy(&format!(
-            "was not read for {age} ms, {bound} ms are allowed"
-        ))
+        Text::lossy(&format!("was not read for {age} ms, {bound} ms are allowed"))
     }
 
     fn trip(&self, text: &str) -> Trip {

@@ -35,9 +35,7 @@ use redlatch_types::{Canonical, Digest, IntentDigest, Name, NotCanonical, Subjec
 
 use crate::causes::Trip;
 use crate::outbox::{Health, OutboxStatus};
-use crate::rules::{
-    Case, Conclusion, EarlierIntents, Epochs, Finding, Limit, RedCall, Rules, add_finding,
-};
+use crate::rules::{Case, Conclusion, EarlierIntents, Epochs, Finding, Limit, RedCall, Rules, add_finding};
 
 /// Most intents that are remembered. When the memory is full, new intents get no verdict.
 pub const JUDGED_MAX: usize = INTENTS_OPEN_MAX;
@@ -247,8 +245,7 @@ impl Judge {
 
     /// Takes the repositories whose addition is proven.
     pub fn set_repositories<'a>(&mut self, repositories: impl Iterator<Item = &'a Name>) {
-        self.rules
-            .set_repositories(&repositories.cloned().collect());
+        self.rules.set_repositories(&repositories.cloned().collect());
     }
 
     /// Takes a proven state time. The judge's time never goes back.
@@ -331,11 +328,7 @@ impl Judge {
 
     /// An earlier final answer: a WITHHELD with its reason, or the reason why there is no further
     /// verdict.
-    fn earlier_answer(
-        &self,
-        digest: &IntentDigest,
-        evidence: &Digest,
-    ) -> Option<Result<Text, Silence>> {
+    fn earlier_answer(&self, digest: &IntentDigest, evidence: &Digest) -> Option<Result<Text, Silence>> {
         let Some(known) = self.judgements.get(digest) else {
             let is_full = self.judgements.len() >= JUDGED_MAX;
             return is_full.then_some(Err(Silence::MemoryFull));
@@ -343,15 +336,10 @@ impl Judge {
         if known.stage == Stage::Used {
             return Some(Err(Silence::Used));
         }
-        let withheld = known
-            .withheld
-            .iter()
-            .find(|w| w.evidence_digest == *evidence);
+        let withheld = known.withheld.iter().find(|w| w.evidence_digest == *evidence);
         match withheld {
             Some(withheld) => Some(Ok(withheld.reason.clone())),
-            None if known.withheld.len() >= TRIES_PER_INTENT_MAX => {
-                Some(Err(Silence::TooManyTries))
-            }
+            None if known.withheld.len() >= TRIES_PER_INTENT_MAX => Some(Err(Silence::TooManyTries)),
             None => None,
         }
     }
@@ -383,19 +371,14 @@ impl Judge {
         }
         match conclusion {
             Conclusion::CannotJudge(why) => Err(Silence::CannotJudge(why)),
-            Conclusion::Green if outbox_status.health != Health::Sound => {
-                Err(Silence::Outbox(outbox_status.health))
-            }
+            Conclusion::Green if outbox_status.health != Health::Sound => Err(Silence::Outbox(outbox_status.health)),
             Conclusion::Green => {
                 judgement.stage = Stage::Green;
                 self.keep(judgement, out);
                 Ok((Verdict::Green, None))
             }
             Conclusion::Withheld(reason) => {
-                judgement.withheld.push(WithheldV1 {
-                    evidence_digest: evidence,
-                    reason: reason.clone(),
-                });
+                judgement.withheld.push(WithheldV1 { evidence_digest: evidence, reason: reason.clone() });
                 self.keep(judgement, out);
                 Ok((Verdict::Withheld, Some(reason)))
             }
@@ -440,12 +423,7 @@ impl Judge {
     }
 
     /// The stored judgement of an intent, or a new one.
-    fn judgement(
-        &self,
-        digest: &IntentDigest,
-        frozen_at: u64,
-        intent: &SovereignActionIntentV1,
-    ) -> JudgementV1 {
+    fn judgement(&self, digest: &IntentDigest, frozen_at: u64, intent: &SovereignActionIntentV1) -> JudgementV1 {
         if let Some(known) = self.judgements.get(digest) {
             return known.clone();
         }
@@ -512,10 +490,7 @@ impl Judge {
             }
             None => {}
         }
-        self.by_proposer
-            .entry(judgement.proposer.clone())
-            .or_default()
-            .insert(digest);
+        self.by_proposer.entry(judgement.proposer.clone()).or_default().insert(digest);
         self.judgements.insert(digest, judgement);
     }
 

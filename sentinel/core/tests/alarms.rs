@@ -39,10 +39,7 @@ impl Bench {
     }
     fn judge(&self, signer: u8, record: &HeadsContradictV1) -> Result<Option<Trip>, NoAlarm> {
         let alarm = Envelope::seal(self.scope, &key(signer), record);
-        let watched = Watched {
-            origin: &origin(self.scope),
-            roster: &self.roster,
-        };
+        let watched = Watched { origin: &origin(self.scope), roster: &self.roster };
         self.alarms.judge(&alarm.open().unwrap(), watched)
     }
     /// Shows two heads and raises the RED that follows, if any. Returns the number of the alarm's
@@ -56,9 +53,7 @@ impl Bench {
         let is_new = trip.as_ref().is_some_and(|trip| !stands(trip));
         if let Some(trip) = trip.filter(|_| is_new) {
             assert_eq!(trip.call.scope, RedScope::Everything);
-            let request = trip
-                .call
-                .into_request(Digest::of(&record.to_canonical()), START);
+            let request = trip.call.into_request(Digest::of(&record.to_canonical()), START);
             let (red, _) = self.sentinel.red(request);
             self.causes.raised(trip.cause, trip.reporter, red);
         }
@@ -85,8 +80,7 @@ impl Bench {
 #[test]
 fn two_roots_of_one_size_are_proof_but_two_sizes_are_a_claim() {
     let bench = Bench::new();
-    let reason = |signer, one, other| match bench.judge(signer, &HeadsContradictV1::of(one, other))
-    {
+    let reason = |signer, one, other| match bench.judge(signer, &HeadsContradictV1::of(one, other)) {
         Ok(Some(trip)) => trip.call.reason.to_string(),
         other => panic!("{other:?}"),
     };
@@ -100,10 +94,7 @@ fn two_roots_of_one_size_are_proof_but_two_sizes_are_a_claim() {
         "node n1 says that the head of size 9 does not continue that of size 7; n1 signed both"
     );
     let by_another = head(bench.scope, 7, digest("b"), &[2]);
-    assert_eq!(
-        reason(VERIFIER, &a, &by_another),
-        "verifier va shows two signed heads of size 7 with different roots"
-    );
+    assert_eq!(reason(VERIFIER, &a, &by_another), "verifier va shows two signed heads of size 7 with different roots");
 }
 
 #[test]
@@ -121,10 +112,7 @@ fn refuses_heads_that_do_not_contradict_each_other() {
     // The roster does not name this node.
     let stranger = head(bench.scope, 7, digest("b"), &[9]);
     assert_eq!(of(&a, &stranger), Err(NoAlarm::NotSigned));
-    let other_organism = Scope {
-        organism_id: OrganismId(digest("another")),
-        ..bench.scope
-    };
+    let other_organism = Scope { organism_id: OrganismId(digest("another")), ..bench.scope };
     let foreign = |root| head(other_organism, 7, digest(root), &[1]);
     assert_eq!(of(&foreign("a"), &foreign("b")), Err(NoAlarm::OtherJournal));
     assert_eq!(of(&a, &foreign("b")), Err(NoAlarm::OtherJournal));
@@ -150,9 +138,7 @@ fn an_accuser_stops_everything_once_until_the_reset() {
         assert_eq!(again, (red, false));
     }
     bench.stop();
-    let ground = bench.sentinel.outbox.outbox_status().standing[0]
-        .ground
-        .unwrap();
+    let ground = bench.sentinel.outbox.outbox_status().standing[0].ground.unwrap();
     let reset = Event::GroundsReset(vec![ground]);
     bench.sentinel.event(&reset);
     assert_eq!(bench.sentinel.standing(), []);
@@ -181,9 +167,7 @@ fn remembers_a_limited_number_of_alarms() {
         let other = bench.head(size, "root");
         bench.show(VERIFIER, &first, &other);
     }
-    let kept = bench
-        .alarms
-        .answered(&HeadsContradictV1::of(&first, &bench.head(300, "")));
+    let kept = bench.alarms.answered(&HeadsContradictV1::of(&first, &bench.head(300, "")));
     assert_eq!(kept.unwrap().heard.len(), ALARMS_KEPT_MAX);
     assert_eq!(bench.sentinel.outbox.head().number, OutboxEpoch(1));
 }
@@ -200,10 +184,7 @@ fn an_alarm_waits_for_the_end_of_another_stop_of_everything() {
     };
     assert!(!waits(&bench), "no other stop is running");
     bench.sentinel.red(request(1, RedScope::Everything));
-    assert!(
-        waits(&bench),
-        "the reset of the order would end the alarm's stop too"
-    );
+    assert!(waits(&bench), "the reset of the order would end the alarm's stop too");
     bench.stop();
     assert!(!waits(&bench));
     // The alarm now has a RED of its own. Repeated alarms get the same answer.

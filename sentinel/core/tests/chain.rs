@@ -3,9 +3,7 @@
 
 use redlatch_types::records::*;
 use redlatch_types::*;
-use redlatch_watch::outbox::{
-    ChainFault, Corrupt, Effect, Found, Head, Outbox, Owner, verify_chain,
-};
+use redlatch_watch::outbox::{ChainFault, Corrupt, Effect, Found, Head, Outbox, Owner, verify_chain};
 
 use crate::world::*;
 
@@ -14,10 +12,7 @@ fn scope() -> redlatch_types::Scope {
 }
 
 fn owner(scope: redlatch_types::Scope) -> Owner {
-    Owner {
-        organism_id: scope.organism_id,
-        key: key(SENTINEL).public_key(),
-    }
+    Owner { organism_id: scope.organism_id, key: key(SENTINEL).public_key() }
 }
 
 /// A chain of `n` entries and its head.
@@ -71,10 +66,7 @@ fn rejects_a_shortened_or_forged_chain() {
     let (owner, complete, anchor) = chain(20);
     for kept in [0, 1, 17, 19] {
         let found = verify_chain(owner, Head::ZERO, &complete[..kept], anchor);
-        assert!(
-            matches!(found, Err(ChainFault::Shorter { .. })),
-            "{found:?}"
-        );
+        assert!(matches!(found, Err(ChainFault::Shorter { .. })), "{found:?}");
     }
     let first_gone = verify_chain(owner, Head::ZERO, &complete[3..], anchor);
     assert!(matches!(first_gone, Err(ChainFault::Gap { .. })));
@@ -93,11 +85,7 @@ fn rejects_a_shortened_or_forged_chain() {
     for i in 0..20 {
         other.red(request(100 + i, subject(&format!("s{i}"))));
     }
-    let other: Vec<_> = other
-        .outbox
-        .entries()
-        .map(|(_, e)| e.envelope.clone())
-        .collect();
+    let other: Vec<_> = other.outbox.entries().map(|(_, e)| e.envelope.clone()).collect();
     // The first half of one chain with the second half of the other.
     for (head, tail) in [(&complete, &other), (&other, &complete)] {
         let spliced: Vec<_> = head[..10].iter().chain(&tail[10..]).collect();
@@ -116,9 +104,7 @@ fn refuses_an_incomplete_stored_outbox() {
         sentinel.red(request(i, subject(&format!("s{i}"))));
     }
     let found = sentinel.disk.found();
-    let open = |found: &Found| {
-        Outbox::open(writer(sentinel.scope), found, 0, &mut Vec::new()).map(|o| o.head())
-    };
+    let open = |found: &Found| Outbox::open(writer(sentinel.scope), found, 0, &mut Vec::new()).map(|o| o.head());
     assert_eq!(open(&found), Ok(sentinel.outbox.head()));
     for at in 0..20 {
         let mut without = found.clone();
@@ -128,10 +114,7 @@ fn refuses_an_incomplete_stored_outbox() {
         twice.entries.insert(at, found.entries[at].clone());
         assert!(open(&twice).is_err());
     }
-    let stateless = Found {
-        state: None,
-        ..found.clone()
-    };
+    let stateless = Found { state: None, ..found.clone() };
     assert_eq!(open(&stateless), Err(Corrupt::Missing));
     for length in [0, 1, found.state.as_ref().unwrap().len() - 1] {
         let mut cut = found.clone();
@@ -147,17 +130,11 @@ fn a_second_writer_stops_the_first() {
     let mut out = Vec::new();
     let second = Outbox::open(writer(first.scope), &first.disk.found(), 0, &mut out).unwrap();
     assert_eq!(second.generation(), first.outbox.generation() + 1);
-    let Effect::Persist(opened) = &out[0] else {
-        panic!("{out:?}")
-    };
+    let Effect::Persist(opened) = &out[0] else { panic!("{out:?}") };
     first.disk.write(opened);
     let mut out = Vec::new();
-    first
-        .outbox
-        .handle_reds(vec![request(2, subject("other"))], 0, &mut out);
-    let Effect::Persist(late) = &out[0] else {
-        panic!("{out:?}")
-    };
+    first.outbox.handle_reds(vec![request(2, subject("other"))], 0, &mut out);
+    let Effect::Persist(late) = &out[0] else { panic!("{out:?}") };
     let stored = first.disk.state.as_ref().map(|s| s.generation);
     assert_ne!(late.expected_generation, stored);
 }

@@ -39,39 +39,17 @@ impl Sentinel {
         let genesis = journal::development_genesis();
         let mut in_force = InForceV1::of_genesis(&genesis);
         in_force.autonomy_epoch = AutonomyEpoch(EPOCH);
-        in_force.constitution.evidence_optional = Some(Box::new(EvidenceRuleV1::new(vec![
-            id("first"),
-            id("second"),
-        ])));
-        Sentinel {
-            signals: signals(None),
-            in_force,
-            subjects: genesis.subjects,
-        }
+        in_force.constitution.evidence_optional = Some(Box::new(EvidenceRuleV1::new(vec![id("first"), id("second")])));
+        Sentinel { signals: signals(None), in_force, subjects: genesis.subjects }
     }
 
-    fn report(
-        &self,
-        reporter: &str,
-        agent: &str,
-        errors: i64,
-        epoch: u64,
-    ) -> Result<Option<Trip>, NoDemotion> {
+    fn report(&self, reporter: &str, agent: &str, errors: i64, epoch: u64) -> Result<Option<Trip>, NoDemotion> {
         let reading = AgentReading {
-            reading: Reading {
-                name: id(DEMOTION_SIGNAL),
-                lowest: errors,
-                highest: errors,
-            },
+            reading: Reading { name: id(DEMOTION_SIGNAL), lowest: errors, highest: errors },
             agent: id(agent),
             epoch: AutonomyEpoch(epoch),
         };
-        reading.trip(
-            &id(reporter),
-            &self.signals,
-            &self.in_force,
-            &Officers::resume(&self.subjects, Vec::new()),
-        )
+        reading.trip(&id(reporter), &self.signals, &self.in_force, &Officers::resume(&self.subjects, Vec::new()))
     }
 
     fn trip(&self, reporter: &str, agent: &str) -> Trip {
@@ -83,25 +61,14 @@ impl Sentinel {
 fn each_agent_has_one_cause_for_all_runners() {
     let mut sentinel = Sentinel::new();
     let trip = sentinel.trip("first", "agent");
-    assert_eq!(
-        (trip.call.scope, trip.call.verbs),
-        (subject("agent"), vec![NegativeVerb::Demote])
-    );
+    assert_eq!((trip.call.scope, trip.call.verbs), (subject("agent"), vec![NegativeVerb::Demote]));
     assert_eq!(trip.cause.as_str(), "autonomy/errors/agent");
     assert_eq!(trip.cause, sentinel.trip("second", "agent").cause);
 
-    let agent = sentinel
-        .subjects
-        .iter()
-        .find(|it| it.actor_kind == ActorKind::Agent)
-        .unwrap()
-        .clone();
+    let agent = sentinel.subjects.iter().find(|it| it.actor_kind == ActorKind::Agent).unwrap().clone();
     let [one, other] = ["b", "c"].map(|end| {
         let longest = "a".repeat(63) + end;
-        sentinel.subjects.push(ClientIdentityV1 {
-            subject_id: id(&longest),
-            ..agent.clone()
-        });
+        sentinel.subjects.push(ClientIdentityV1 { subject_id: id(&longest), ..agent.clone() });
         sentinel.trip("first", &longest).cause
     });
     assert_ne!(one, other);
@@ -112,40 +79,20 @@ fn a_reading_without_errors_or_of_an_earlier_epoch_stops_nothing() {
     let sentinel = Sentinel::new();
     assert_eq!(sentinel.report("first", "first", 0, EPOCH), Ok(None));
     assert_eq!(sentinel.report("first", "agent", 1, EPOCH - 1), Ok(None));
-    assert!(
-        sentinel
-            .report("first", "agent", 1, EPOCH + 1)
-            .unwrap()
-            .is_some()
-    );
+    assert!(sentinel.report("first", "agent", 1, EPOCH + 1).unwrap().is_some());
 }
 
 #[test]
 fn only_a_listed_runner_stops_only_an_agent_and_only_with_the_signal() {
     let mut sentinel = Sentinel::new();
-    assert_eq!(
-        sentinel.report("gate", "agent", 1, EPOCH),
-        Err(NoDemotion::NotListed(id("gate")))
-    );
+    assert_eq!(sentinel.report("gate", "agent", 1, EPOCH), Err(NoDemotion::NotListed(id("gate"))));
     for name in ["alice", "governor", "unknown"] {
-        assert_eq!(
-            sentinel.report("first", name, 1, EPOCH),
-            Err(NoDemotion::NoAgent(id(name)))
-        );
+        assert_eq!(sentinel.report("first", name, 1, EPOCH), Err(NoDemotion::NoAgent(id(name))));
     }
     sentinel.in_force.constitution.evidence_optional = None;
-    assert_eq!(
-        sentinel.report("first", "agent", 1, EPOCH),
-        Err(NoDemotion::NotListed(id("first")))
-    );
+    assert_eq!(sentinel.report("first", "agent", 1, EPOCH), Err(NoDemotion::NotListed(id("first"))));
     for signals in [Signals::default(), signals(Some("first"))] {
-        let sentinel = Sentinel {
-            signals,
-            ..Sentinel::new()
-        };
-        assert_eq!(
-            sentinel.report("first", "first", 0, EPOCH),
-            Err(NoDemotion::NoSignal(id(DEMOTION_SIGNAL)))
-        );
+        let sentinel = Sentinel { signals, ..Sentinel::new() };
+        assert_eq!(sentinel.report("first", "first", 0, EPOCH), Err(NoDemotion::NoSignal(id(DEMOTION_SIGNAL))));
     }
 }

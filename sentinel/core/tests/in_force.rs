@@ -112,11 +112,7 @@ fn followed_terms_match_the_journals_terms() {
     let verifiers = rekeyed(&world);
     world.make_change(ActionPayload::VerifierSetChange(verifiers));
     assert_same(&world);
-    assert_eq!(
-        follow_all(&world).quorum_key,
-        None,
-        "the new verifiers have no key yet"
-    );
+    assert_eq!(follow_all(&world).quorum_key, None, "the new verifiers have no key yet");
     let latch = journal::Outbox::new().red(&world, &RedScope::Everything);
     let latch = world.latch(latch);
     world.stop(latch);
@@ -126,11 +122,8 @@ fn followed_terms_match_the_journals_terms() {
 fn root_act_event(world: &World, signer: u8, change: impl FnOnce(&mut RootActV1)) -> Event {
     let mut act = journal::next_root_act(world);
     change(&mut act);
-    let ground = Ground {
-        number: GroundNumber(1),
-        scopes: vec![RedScope::Everything],
-        cause: GroundCause::RootAct(act.number),
-    };
+    let ground =
+        Ground { number: GroundNumber(1), scopes: vec![RedScope::Everything], cause: GroundCause::RootAct(act.number) };
     let envelope = Envelope::seal(world.scope(), &key(signer), &act);
     Event::RootActed(Box::new(act), Some(ground), envelope)
 }
@@ -193,9 +186,7 @@ fn follow_events(world: &World, positions: impl IntoIterator<Item = usize>) -> I
     for position in positions {
         let event = &world.events[position];
         if InForceV1::is_changed_by(event) {
-            known
-                .take(&prove_at(world, event, position as u64))
-                .unwrap();
+            known.take(&prove_at(world, event, position as u64)).unwrap();
         }
     }
     known
@@ -212,9 +203,7 @@ fn world_with_root_act() -> (World, usize, usize, usize) {
     let mut world = World::new();
     world.make_change(roster(RosterPayload::Join(joined(4))));
     let before = last_position(&world, "epoch_published");
-    let Event::RootActed(_, _, envelope) = root_act_event(&world, ROOT, |_| {}) else {
-        unreachable!()
-    };
+    let Event::RootActed(_, _, envelope) = root_act_event(&world, ROOT, |_| {}) else { unreachable!() };
     world.ok(command::RawCommand::RootAct(envelope));
     let act = last_position(&world, "root_acted");
     let red = journal::Outbox::new().red(&world, &RedScope::Everything);
@@ -231,10 +220,7 @@ fn an_epoch_that_was_left_out_counts_whenever_it_is_shown() {
     let whole = follow_events(&world, 0..=act);
     let mut known = follow_events(&world, (0..=act).filter(|it| *it != before));
     assert!(known.autonomy_epoch < whole.autonomy_epoch);
-    assert!(
-        known.epoch_next <= before as u64,
-        "the follower reads again from there"
-    );
+    assert!(known.epoch_next <= before as u64, "the follower reads again from there");
     let hidden = prove_at(&world, &world.events[before], before as u64);
     assert!(!known.has_applied(hidden.event(), hidden.index()));
     assert_eq!(known.take(&hidden), Ok(Applied::Terms));
@@ -244,10 +230,7 @@ fn an_epoch_that_was_left_out_counts_whenever_it_is_shown() {
     // The epoch that the stop has published includes the act. It counts even before the act is
     // read.
     let others = (0..act).chain([after, act]);
-    assert_eq!(
-        follow_events(&world, others).autonomy_epoch,
-        world.governance().epoch.autonomy_epoch
-    );
+    assert_eq!(follow_events(&world, others).autonomy_epoch, world.governance().epoch.autonomy_epoch);
     assert_same(&world);
 }
 
@@ -276,10 +259,7 @@ fn ignores_changes_that_are_out_of_order() {
         assert!(taken.is_ok() || after == known);
         taken
     };
-    let next = RosterV1 {
-        roster_epoch: known.roster.roster_epoch.next(),
-        ..known.roster.clone()
-    };
+    let next = RosterV1 { roster_epoch: known.roster.roster_epoch.next(), ..known.roster.clone() };
     let changed = |roster: &RosterV1| Event::RosterChanged(Box::new(roster.clone()));
     assert_eq!(taken(&changed(&next)), Ok(Applied::Roster));
     let mut skipped = next.clone();
@@ -299,25 +279,16 @@ fn ignores_changes_that_are_out_of_order() {
         ..known.constitution.clone()
     }));
     assert_eq!(taken(&stranger), Err(NotApplied::OutOfOrder));
-    assert_eq!(
-        taken(&root_act_event(&world, ROOT, |_| {})),
-        Ok(Applied::Root)
-    );
-    assert_eq!(
-        taken(&root_act_event(&world, AGENT, |_| {})),
-        Err(NotApplied::NotByTheRoot)
-    );
+    assert_eq!(taken(&root_act_event(&world, ROOT, |_| {})), Ok(Applied::Root));
+    assert_eq!(taken(&root_act_event(&world, AGENT, |_| {})), Err(NotApplied::NotByTheRoot));
     let again = root_act_event(&world, ROOT, |it| it.number += 1);
     assert_eq!(taken(&again), Err(NotApplied::OutOfOrder));
-    let other = root_act_event(&world, ROOT, |it| {
-        it.previous_kernel_digest = digest("another")
-    });
+    let other = root_act_event(&world, ROOT, |it| it.previous_kernel_digest = digest("another"));
     assert_eq!(taken(&other), Err(NotApplied::OutOfOrder));
     // The event shows another act than the one that was signed.
-    let (mut shown, Event::RootActed(_, _, signed)) = (
-        root_act_event(&world, ROOT, |_| {}),
-        root_act_event(&world, ROOT, |it| it.reason = Text::lossy("another")),
-    ) else {
+    let (mut shown, Event::RootActed(_, _, signed)) =
+        (root_act_event(&world, ROOT, |_| {}), root_act_event(&world, ROOT, |it| it.reason = Text::lossy("another")))
+    else {
         unreachable!()
     };
     if let Event::RootActed(_, _, envelope) = &mut shown {
@@ -327,10 +298,7 @@ fn ignores_changes_that_are_out_of_order() {
     // A repeated leaf and an older one change nothing.
     world.make_change(roster(RosterPayload::Join(joined(4))));
     let mut after = follow_all(&world);
-    let last = world
-        .events
-        .iter()
-        .rposition(|it| matches!(it, Event::RosterChanged(_)));
+    let last = world.events.iter().rposition(|it| matches!(it, Event::RosterChanged(_)));
     let (position, event) = (last.unwrap(), world.events[last.unwrap()].clone());
     let before = after.clone();
     let again = prove_at(&world, &event, position as u64);
@@ -341,10 +309,7 @@ fn ignores_changes_that_are_out_of_order() {
 #[test]
 fn an_older_enrolment_does_not_undo_a_revocation() {
     let mut world = World::new();
-    let officer = ClientIdentityV1 {
-        actor_kind: ActorKind::Operator,
-        ..journal::new_subject("deputy", 60)
-    };
+    let officer = ClientIdentityV1 { actor_kind: ActorKind::Operator, ..journal::new_subject("deputy", 60) };
     let change = |world: &mut World, change: SubjectPayload| {
         world.make_change(ActionPayload::SubjectChange(Box::new(change)));
         let changed = |it: &Event| matches!(it, Event::SubjectChanged(_));
@@ -352,10 +317,7 @@ fn an_older_enrolment_does_not_undo_a_revocation() {
         prove_at(world, &world.events[place], place as u64)
     };
     let enrolled = change(&mut world, SubjectPayload::Enrol(officer));
-    let revoked = change(
-        &mut world,
-        SubjectPayload::Revoke("deputy".parse().unwrap()),
-    );
+    let revoked = change(&mut world, SubjectPayload::Revoke("deputy".parse().unwrap()));
     let founding = genesis(&world).subjects;
     let may = |officers: &Officers| officers.may_order(&key(60).public_key());
     // In order, in reverse order, and with a restart in between.

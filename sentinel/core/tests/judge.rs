@@ -9,24 +9,16 @@ use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::*;
 use redlatch_types::*;
 use redlatch_watch::outbox::{Health, OutboxStatus, StandingV1};
-use redlatch_watch::rules::{
-    AllowedOrAdded, Condition, Epochs, Limit, Outcome, Quota, TripScope, Tripwire,
-};
+use redlatch_watch::rules::{AllowedOrAdded, Condition, Epochs, Limit, Outcome, Quota, TripScope, Tripwire};
 use redlatch_watch::verdict::{Effect, FreezeFacts, Identity, Judge, Silence, Stage, VerdictIds};
 use redlatch_watch::{RedCall, Rules};
 
 use crate::world::{self, *};
 
-const SOUND_OUTBOX: OutboxStatus<'static> = OutboxStatus {
-    health: Health::Sound,
-    standing: &[],
-};
+const SOUND_OUTBOX: OutboxStatus<'static> = OutboxStatus { health: Health::Sound, standing: &[] };
 
 fn refs(prefix: &str) -> ResourceScope {
-    ResourceScope {
-        repository: id("repo"),
-        ref_prefix: Text::new(prefix).unwrap(),
-    }
+    ResourceScope { repository: id("repo"), ref_prefix: Text::new(prefix).unwrap() }
 }
 
 fn rules() -> Rules {
@@ -43,10 +35,7 @@ fn rules() -> Rules {
 }
 
 fn quota(intents_max: usize) -> Quota {
-    Quota {
-        intents_max,
-        window_ms: 10 * MINUTE,
-    }
+    Quota { intents_max, window_ms: 10 * MINUTE }
 }
 
 /// The journal, a judge, and the judge's store.
@@ -62,10 +51,7 @@ impl Bench {
     fn new(rules: Rules) -> Bench {
         let world = World::new();
         let governance = world.state.authority.governance.as_ref().unwrap();
-        let identity = Identity {
-            pin: governance.roster.sentinel.pin_digest(),
-            verdict_ttl_ms: 5 * MINUTE,
-        };
+        let identity = Identity { pin: governance.roster.sentinel.pin_digest(), verdict_ttl_ms: 5 * MINUTE };
         Bench {
             judge: Judge::open(identity, rules, []).unwrap(),
             world,
@@ -83,16 +69,10 @@ impl Bench {
     }
     fn epochs(&self) -> Epochs {
         let governance = self.world.state.authority.governance.as_ref().unwrap();
-        Epochs {
-            constitution: governance.constitution.constitution_epoch,
-            autonomy: governance.epoch.autonomy_epoch,
-        }
+        Epochs { constitution: governance.constitution.constitution_epoch, autonomy: governance.epoch.autonomy_epoch }
     }
     fn ask_with(&mut self, freeze: &ProvenEvent, outbox_status: OutboxStatus<'_>) -> Vec<Effect> {
-        let fresh = VerdictIds {
-            verdict_id: self.world.unused_digest(),
-            nonce: self.world.unused_digest(),
-        };
+        let fresh = VerdictIds { verdict_id: self.world.unused_digest(), nonce: self.world.unused_digest() };
         let facts = FreezeFacts {
             freeze,
             // The clocks of the nodes may be ahead of state time.
@@ -105,8 +85,7 @@ impl Bench {
             tripping: &[],
         };
         let mut out = Vec::new();
-        self.judge
-            .handle_intent(&facts, outbox_status, fresh, &mut out);
+        self.judge.handle_intent(&facts, outbox_status, fresh, &mut out);
         for effect in &out {
             match effect {
                 Effect::Persist(j) => {
@@ -129,24 +108,14 @@ impl Bench {
     }
     fn restart(&mut self, rules: Rules) {
         let governance = self.world.state.authority.governance.as_ref().unwrap();
-        let identity = Identity {
-            pin: governance.roster.sentinel.pin_digest(),
-            verdict_ttl_ms: 5 * MINUTE,
-        };
+        let identity = Identity { pin: governance.roster.sentinel.pin_digest(), verdict_ttl_ms: 5 * MINUTE };
         let stored = self.stored.values().map(Vec::as_slice);
         self.judge = Judge::open(identity, rules, stored).unwrap();
     }
 }
 
 fn standing_red(scope: RedScope) -> StandingV1 {
-    StandingV1 {
-        number: OutboxEpoch(1),
-        scope,
-        ground: None,
-        is_over: false,
-        proposer: None,
-        repeats: None,
-    }
+    StandingV1 { number: OutboxEpoch(1), scope, ground: None, is_over: false, proposer: None, repeats: None }
 }
 
 fn answer(out: &[Effect]) -> Result<Verdict, Silence> {
@@ -170,31 +139,18 @@ fn states_a_green_that_the_journal_accepts_once() {
     let mut bench = Bench::new(rules());
     let freeze = bench.freeze(MAIN);
     let out = bench.ask(&freeze);
-    let [Effect::Persist(_), Effect::State(green)] = &out[..] else {
-        panic!("{out:?}")
-    };
+    let [Effect::Persist(_), Effect::State(green)] = &out[..] else { panic!("{out:?}") };
     assert_eq!(green.verdict, Verdict::Green);
-    let Event::Frozen(digest, ..) = freeze.event() else {
-        unreachable!()
-    };
+    let Event::Frozen(digest, ..) = freeze.event() else { unreachable!() };
     let votes = approvals();
-    let votes: Vec<_> = votes
-        .iter()
-        .map(|(v, verdict)| bench.world.vote(*digest, *v, *verdict))
-        .collect();
-    let authorization = bench
-        .world
-        .authorization_with_votes(*digest, (**green).clone(), votes);
-    bench
-        .world
-        .ok(RawCommand::Authorize(Box::new(authorization)));
+    let votes: Vec<_> = votes.iter().map(|(v, verdict)| bench.world.vote(*digest, *v, *verdict)).collect();
+    let authorization = bench.world.authorization_with_votes(*digest, (**green).clone(), votes);
+    bench.world.ok(RawCommand::Authorize(Box::new(authorization)));
     // After a decision has used the GREEN, no further one follows, not even after a restart.
     let used = bench.proven("authorized");
     let mut out = Vec::new();
     bench.judge.handle_used(&used, &mut out);
-    let [Effect::Persist(judgement)] = &out[..] else {
-        panic!("{out:?}")
-    };
+    let [Effect::Persist(judgement)] = &out[..] else { panic!("{out:?}") };
     assert_eq!(judgement.stage, Stage::Used);
     bench.stored.insert(*digest, judgement.to_canonical());
     bench.restart(rules());
@@ -229,15 +185,10 @@ fn each_limit_withholds_with_a_reason() {
         (MAIN, Limit::Rate(quota(0))),
     ];
     for (reference, limit) in cases {
-        let mut bench = Bench::new(Rules {
-            limits: vec![limit.clone()],
-            ..rules()
-        });
+        let mut bench = Bench::new(Rules { limits: vec![limit.clone()], ..rules() });
         let freeze = bench.freeze(reference);
         let out = bench.ask(&freeze);
-        let Some(Effect::State(verdict)) = out.last() else {
-            panic!("{limit:?}: {out:?}")
-        };
+        let Some(Effect::State(verdict)) = out.last() else { panic!("{limit:?}: {out:?}") };
         assert_eq!(verdict.verdict, Verdict::Withheld, "{limit:?}");
         assert!(verdict.reason_optional.is_some());
         assert!(raised(&out).is_empty(), "a limit raises no RED");
@@ -256,10 +207,7 @@ fn allows_the_branches_of_a_repository_once_its_addition_is_proven() {
             ref_prefixes: vec![Text::lossy(MAIN)],
             repositories: BTreeSet::from([id(added)]),
         };
-        let mut bench = Bench::new(Rules {
-            limits: vec![Limit::AllowedOrAdded(allowed)],
-            ..rules()
-        });
+        let mut bench = Bench::new(Rules { limits: vec![Limit::AllowedOrAdded(allowed)], ..rules() });
         let freeze = bench.freeze(reference);
         assert_eq!(bench.answer(&freeze).ok(), expected, "{added} {reference}");
     }
@@ -267,38 +215,23 @@ fn allows_the_branches_of_a_repository_once_its_addition_is_proven() {
 
 #[test]
 fn a_rule_about_a_part_of_an_admission_covers_the_whole() {
-    let own = |path: &str| ResourceScope {
-        repository: id("organism"),
-        ref_prefix: Text::lossy(path),
-    };
+    let own = |path: &str| ResourceScope { repository: id("organism"), ref_prefix: Text::lossy(path) };
     let both = Limit::Allowed(vec![own("subjects"), own("keys")]);
     for (limits, expected) in [
         (vec![both.clone()], Verdict::Green),
-        (
-            vec![Limit::Allowed(vec![own("subjects")])],
-            Verdict::Withheld,
-        ),
-        (
-            vec![both, Limit::Forbidden(vec![own("keys")])],
-            Verdict::Withheld,
-        ),
+        (vec![Limit::Allowed(vec![own("subjects")])], Verdict::Withheld),
+        (vec![both, Limit::Forbidden(vec![own("keys")])], Verdict::Withheld),
     ] {
         let mut bench = Bench::new(Rules { limits, ..rules() });
         bench.world.raise_level(limits::ADMISSION_LEVEL);
-        let subject = ClientIdentityV1 {
-            actor_kind: ActorKind::Human,
-            ..redlatch_kit::journal::new_subject("cleo", 201)
-        };
+        let subject =
+            ClientIdentityV1 { actor_kind: ActorKind::Human, ..redlatch_kit::journal::new_subject("cleo", 201) };
         let admit = AdmitPayload {
             subject,
             human_keys: vec![redlatch_kit::journal::human_key("cleo", 83)],
             grant_optional: None,
         };
-        bench
-            .world
-            .freeze_change(ActionPayload::SubjectChange(Box::new(
-                SubjectPayload::Admit(Box::new(admit)),
-            )));
+        bench.world.freeze_change(ActionPayload::SubjectChange(Box::new(SubjectPayload::Admit(Box::new(admit)))));
         assert_eq!(bench.answer(&bench.proven("frozen")), Ok(expected));
     }
 }
@@ -310,10 +243,7 @@ fn a_withheld_is_final_for_the_same_intent_and_evidence() {
     let freeze = bench.freeze(MAIN);
     assert_eq!(bench.answer(&freeze), Ok(Verdict::Withheld));
     // Milder rules, a restart and time do not change the answer for the same evidence.
-    let mild = || Rules {
-        limits: Vec::new(),
-        ..rules()
-    };
+    let mild = || Rules { limits: Vec::new(), ..rules() };
     bench.restart(mild());
     assert_eq!(bench.answer(&freeze), Ok(Verdict::Withheld));
     // With new evidence the intent is judged again.
@@ -328,10 +258,7 @@ fn gives_no_verdict_while_the_outbox_is_not_sound() {
     let mut bench = Bench::new(rules());
     let freeze = bench.freeze(MAIN);
     for health in [Health::Unconfirmed, Health::Full, Health::Damaged] {
-        let outbox_status = OutboxStatus {
-            health,
-            standing: &[],
-        };
+        let outbox_status = OutboxStatus { health, standing: &[] };
         let out = bench.ask_with(&freeze, outbox_status);
         assert_eq!(out, [Effect::Silent(Silence::Outbox(health))]);
     }
@@ -343,13 +270,8 @@ fn gives_no_verdict_for_an_old_or_wrong_proof() {
     let mut bench = Bench::new(rules());
     let freeze = bench.freeze(MAIN);
     let now = bench.world.now();
-    bench
-        .judge
-        .handle_state_time(now + 2 * MINUTE, &mut Vec::new());
-    assert!(matches!(
-        bench.answer(&freeze),
-        Err(Silence::CannotJudge(_))
-    ));
+    bench.judge.handle_state_time(now + 2 * MINUTE, &mut Vec::new());
+    assert!(matches!(bench.answer(&freeze), Err(Silence::CannotJudge(_))));
     bench.world.tick(START + 3 * MINUTE);
     assert_eq!(bench.answer(&freeze), Ok(Verdict::Green));
     // The proof of another event is not a freeze.
@@ -369,21 +291,13 @@ fn withholds_an_intent_of_an_earlier_epoch() {
 
 #[test]
 fn quotas_count_the_intents_of_a_subject_across_restarts() {
-    let with = |limit: Limit| Rules {
-        limits: vec![limit],
-        proof_age_ms_max: 60 * MINUTE,
-        ..rules()
-    };
+    let with = |limit: Limit| Rules { limits: vec![limit], proof_age_ms_max: 60 * MINUTE, ..rules() };
     for limit in [Limit::Rate(quota(2)), Limit::Budget(quota(2))] {
         let mut bench = Bench::new(with(limit.clone()));
         for reference in ["refs/heads/a", "refs/heads/b"] {
             let freeze = bench.freeze(reference);
             assert_eq!(bench.answer(&freeze), Ok(Verdict::Green));
-            assert_eq!(
-                bench.answer(&freeze),
-                Ok(Verdict::Green),
-                "asked twice, counted once"
-            );
+            assert_eq!(bench.answer(&freeze), Ok(Verdict::Green), "asked twice, counted once");
         }
         bench.restart(with(limit.clone()));
         let third = bench.freeze("refs/heads/c");
@@ -397,45 +311,23 @@ fn quotas_count_the_intents_of_a_subject_across_restarts() {
 fn rules_with_tripwire(when: Vec<Condition>, scope: TripScope, verbs: &[NegativeVerb]) -> Rules {
     Rules {
         limits: vec![Limit::Allowed(Vec::new())],
-        tripwires: vec![Tripwire {
-            name: id("no-release-without-evidence"),
-            when,
-            scope,
-            verbs: verbs.to_vec(),
-        }],
+        tripwires: vec![Tripwire { name: id("no-release-without-evidence"), when, scope, verbs: verbs.to_vec() }],
         ..rules()
     }
 }
 
 #[test]
 fn a_tripwire_calls_red_even_if_a_limit_withholds() {
-    let both = vec![
-        Condition::Resource(refs("refs/heads/main")),
-        Condition::Action(ActionClass::Land),
-    ];
-    let mut bench = Bench::new(rules_with_tripwire(
-        both,
-        TripScope::Intent,
-        &[NegativeVerb::Rollback],
-    ));
+    let both = vec![Condition::Resource(refs("refs/heads/main")), Condition::Action(ActionClass::Land)];
+    let mut bench = Bench::new(rules_with_tripwire(both, TripScope::Intent, &[NegativeVerb::Rollback]));
     let freeze = bench.freeze(MAIN);
     let out = bench.ask(&freeze);
-    let Event::Frozen(digest, _, intent, _) = freeze.event() else {
-        unreachable!()
-    };
-    let [call] = &raised(&out)[..] else {
-        panic!("{out:?}")
-    };
+    let Event::Frozen(digest, _, intent, _) = freeze.event() else { unreachable!() };
+    let [call] = &raised(&out)[..] else { panic!("{out:?}") };
     assert_eq!(call.scope, RedScope::Intent(*digest));
     assert_eq!(call.source, Some(*digest));
-    assert_eq!(
-        call.rollback_plan,
-        Some(intent.rollback.digest(&intent.payload))
-    );
-    assert!(
-        matches!(out[0], Effect::Raise(_)),
-        "the RED comes before the judgement"
-    );
+    assert_eq!(call.rollback_plan, Some(intent.rollback.digest(&intent.payload)));
+    assert!(matches!(out[0], Effect::Raise(_)), "the RED comes before the judgement");
     assert_eq!(answer(&out), Err(Silence::Red));
     // The journal latches exactly the requested scope and verbs.
     let mut sentinel = Sentinel::confirmed(bench.world.scope());
@@ -448,10 +340,7 @@ fn a_tripwire_calls_red_even_if_a_limit_withholds() {
     assert!(mandate.verbs.contains(&NegativeVerb::Rollback));
     // While the RED stands, the intent is withheld and no second RED follows.
     let standing = sentinel.outbox.outbox_status().standing.to_vec();
-    let outbox_status = OutboxStatus {
-        health: Health::Sound,
-        standing: &standing,
-    };
+    let outbox_status = OutboxStatus { health: Health::Sound, standing: &standing };
     let out = bench.ask_with(&freeze, outbox_status);
     assert!(raised(&out).is_empty());
     assert_eq!(answer(&out), Ok(Verdict::Withheld));
@@ -459,13 +348,7 @@ fn a_tripwire_calls_red_even_if_a_limit_withholds() {
 
 #[test]
 fn a_tripwire_trips_only_if_all_its_conditions_hold() {
-    for when in [
-        Vec::new(),
-        vec![
-            Condition::Resource(refs("refs/heads/main")),
-            Condition::WithoutEvidence,
-        ],
-    ] {
+    for when in [Vec::new(), vec![Condition::Resource(refs("refs/heads/main")), Condition::WithoutEvidence]] {
         let mut bench = Bench::new(rules_with_tripwire(when, TripScope::Everything, &[]));
         let freeze = bench.freeze(MAIN);
         let out = bench.ask(&freeze);
@@ -476,11 +359,7 @@ fn a_tripwire_trips_only_if_all_its_conditions_hold() {
 
 #[test]
 fn a_rate_tripwire_also_counts_withheld_intents() {
-    let mut bench = Bench::new(rules_with_tripwire(
-        vec![Condition::MoreThan(quota(2))],
-        TripScope::Proposer,
-        &[],
-    ));
+    let mut bench = Bench::new(rules_with_tripwire(vec![Condition::MoreThan(quota(2))], TripScope::Proposer, &[]));
     for reference in ["refs/heads/a", "refs/heads/b"] {
         let freeze = bench.freeze(reference);
         assert_eq!(bench.answer(&freeze), Ok(Verdict::Withheld));
@@ -489,11 +368,7 @@ fn a_rate_tripwire_also_counts_withheld_intents() {
     let third = bench.freeze("refs/heads/c");
     let out = bench.ask(&third);
     assert_eq!(raised(&out)[0].scope, subject("agent"));
-    assert_eq!(
-        raised(&out)[0].source,
-        None,
-        "one entry per subject, not per intent"
-    );
+    assert_eq!(raised(&out)[0].source, None, "one entry per subject, not per intent");
     // An earlier WITHHELD does not prevent the RED.
     let out = bench.ask(&first_again);
     assert_eq!(raised(&out).len(), 1);
@@ -504,25 +379,13 @@ fn withholds_an_intent_that_a_standing_red_covers() {
     let mut bench = Bench::new(rules());
     let freeze = bench.freeze(MAIN);
     let standing = [standing_red(subject("agent"))];
-    let outbox_status = OutboxStatus {
-        health: Health::Sound,
-        standing: &standing,
-    };
-    assert_eq!(
-        answer(&bench.ask_with(&freeze, outbox_status)),
-        Ok(Verdict::Withheld)
-    );
+    let outbox_status = OutboxStatus { health: Health::Sound, standing: &standing };
+    assert_eq!(answer(&bench.ask_with(&freeze, outbox_status)), Ok(Verdict::Withheld));
     let mut other = Bench::new(rules());
     let freeze = other.freeze(MAIN);
     let standing = [standing_red(subject("other"))];
-    let outbox_status = OutboxStatus {
-        health: Health::Sound,
-        standing: &standing,
-    };
-    assert_eq!(
-        answer(&other.ask_with(&freeze, outbox_status)),
-        Ok(Verdict::Green)
-    );
+    let outbox_status = OutboxStatus { health: Health::Sound, standing: &standing };
+    assert_eq!(answer(&other.ask_with(&freeze, outbox_status)), Ok(Verdict::Green));
 }
 
 #[test]
@@ -535,10 +398,7 @@ fn forgets_expired_judgements_and_refuses_unreadable_ones() {
     let later = bench.freeze("refs/heads/later");
     bench.ask(&later);
     assert_eq!(bench.stored.len(), 1, "the first intent has expired");
-    let identity = Identity {
-        pin: Digest::ZERO,
-        verdict_ttl_ms: MINUTE,
-    };
+    let identity = Identity { pin: Digest::ZERO, verdict_ttl_ms: MINUTE };
     let bytes = bench.stored.values().next().unwrap();
     let cut = &bytes[..bytes.len() - 1];
     assert!(Judge::open(identity, rules(), [cut]).is_err());
@@ -546,16 +406,10 @@ fn forgets_expired_judgements_and_refuses_unreadable_ones() {
 
 #[test]
 fn every_rule_leaves_a_finding() {
-    let mut bench = Bench::new(rules_with_tripwire(
-        vec![Condition::RiskAtLeast(RiskClass::High)],
-        TripScope::Mission,
-        &[],
-    ));
+    let mut bench =
+        Bench::new(rules_with_tripwire(vec![Condition::RiskAtLeast(RiskClass::High)], TripScope::Mission, &[]));
     let freeze = bench.freeze(MAIN);
-    let fresh = VerdictIds {
-        verdict_id: digest("a"),
-        nonce: digest("b"),
-    };
+    let fresh = VerdictIds { verdict_id: digest("a"), nonce: digest("b") };
     let facts = FreezeFacts {
         freeze: &freeze,
         proven_at: bench.world.now(),
@@ -566,13 +420,8 @@ fn every_rule_leaves_a_finding() {
         other_findings: &[],
         tripping: &[],
     };
-    let findings = bench
-        .judge
-        .handle_intent(&facts, SOUND_OUTBOX, fresh, &mut Vec::new());
-    let found: Vec<_> = findings
-        .iter()
-        .map(|f| (f.rule.as_str(), f.outcome))
-        .collect();
+    let findings = bench.judge.handle_intent(&facts, SOUND_OUTBOX, fresh, &mut Vec::new());
+    let found: Vec<_> = findings.iter().map(|f| (f.rule.as_str(), f.outcome)).collect();
     assert_eq!(
         found,
         [
@@ -589,10 +438,7 @@ fn every_rule_leaves_a_finding() {
 /// `docs/operate/sentinel.md`.
 fn actions(world: &World) -> Vec<(ActionPayload, &'static str)> {
     let swap = |realm: &str| SwapPayload {
-        resource: ExternalResource {
-            realm: id(realm),
-            path: Text::new("channels/stable").unwrap(),
-        },
+        resource: ExternalResource { realm: id(realm), path: Text::new("channels/stable").unwrap() },
         old: Bytes(Vec::new()),
         new: Bytes(vec![1]),
     };
@@ -607,39 +453,21 @@ fn actions(world: &World) -> Vec<(ActionPayload, &'static str)> {
         outcome: OutcomeKind::Done,
         observed_head: Bytes(Vec::new()),
     };
-    let reset = ResetPayload {
-        grounds: vec![GroundNumber(1)],
-        cause: Text::lossy("repaired"),
-    };
+    let reset = ResetPayload { grounds: vec![GroundNumber(1)], cause: Text::lossy("repaired") };
     let grant = GrantPayload::Revoke(GrantId(digest("grant")));
     let key = KeyPayload::Revoke(HumanKeyId(digest("key")));
     let node = RosterPayload::Remove(NodeId(3));
     let subject = SubjectPayload::Revoke(id("other"));
     vec![
-        (
-            ActionPayload::ReleasePromote(swap("prod")),
-            "prod:channels/",
-        ),
+        (ActionPayload::ReleasePromote(swap("prod")), "prod:channels/"),
         (ActionPayload::ExternalEffect(swap("dns")), "dns:channels/"),
         (world.amendment(|_| {}), "organism:constitution"),
         (ActionPayload::ModeActivate(mode), "organism:mode"),
-        (
-            ActionPayload::GrantChange(Box::new(grant)),
-            "organism:grants",
-        ),
-        (
-            ActionPayload::SubjectChange(Box::new(subject)),
-            "organism:subjects",
-        ),
+        (ActionPayload::GrantChange(Box::new(grant)), "organism:grants"),
+        (ActionPayload::SubjectChange(Box::new(subject)), "organism:subjects"),
         (ActionPayload::KeyChange(Box::new(key)), "organism:keys"),
-        (
-            ActionPayload::RosterChange(Box::new(node)),
-            "organism:roster/nodes",
-        ),
-        (
-            ActionPayload::VerifierSetChange(Vec::new()),
-            "organism:roster/verifiers",
-        ),
+        (ActionPayload::RosterChange(Box::new(node)), "organism:roster/nodes"),
+        (ActionPayload::VerifierSetChange(Vec::new()), "organism:roster/verifiers"),
         (ActionPayload::ResetFrozen(reset), "organism:grounds"),
         (ActionPayload::ResolveEffect(resolve), "organism:effects"),
     ]
@@ -653,30 +481,18 @@ fn every_class_of_action_is_allowed_by_its_own_resource_and_by_no_other() {
         .iter()
         .map(|(_, text)| {
             let (realm, prefix) = text.split_once(':').unwrap();
-            ResourceScope {
-                repository: id(realm),
-                ref_prefix: Text::new(prefix).unwrap(),
-            }
+            ResourceScope { repository: id(realm), ref_prefix: Text::new(prefix).unwrap() }
         })
         .collect();
     for (at, (payload, text)) in actions(&world).into_iter().enumerate() {
         let class = payload.class();
         let documented = |line: &str| line.starts_with('|') && line.contains(&format!("`{class}`"));
-        let line = page
-            .lines()
-            .find(|line| documented(line))
-            .unwrap_or_default();
+        let line = page.lines().find(|line| documented(line)).unwrap_or_default();
         let external = line.contains("<environment or system>");
-        assert!(
-            external || line.contains(&format!("`{text}`")),
-            "{class}: {line}"
-        );
+        assert!(external || line.contains(&format!("`{text}`")), "{class}: {line}");
         for (other, resource) in resources.iter().enumerate() {
             let allowed = Limit::Allowed(vec![resource.clone()]);
-            let mut bench = Bench::new(Rules {
-                limits: vec![allowed],
-                ..rules()
-            });
+            let mut bench = Bench::new(Rules { limits: vec![allowed], ..rules() });
             bench.freeze(MAIN);
             let event = bench.world.events.last().unwrap().clone();
             let Event::Frozen(_, frozen_at, mut intent, origination) = event else {
@@ -687,11 +503,7 @@ fn every_class_of_action_is_allowed_by_its_own_resource_and_by_no_other() {
             let frozen = Event::Frozen(intent.digest(), frozen_at, intent, origination);
             let freeze = prove(bench.world.scope(), &frozen);
             let out = bench.ask(&freeze);
-            let expected = if at == other {
-                Verdict::Green
-            } else {
-                Verdict::Withheld
-            };
+            let expected = if at == other { Verdict::Green } else { Verdict::Withheld };
             assert_eq!(answer(&out), Ok(expected), "{class} under {resource:?}");
             if let (Verdict::Withheld, Some(Effect::State(verdict))) = (expected, out.last()) {
                 let path = text.split_once(':').unwrap();

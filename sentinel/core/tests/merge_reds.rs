@@ -13,12 +13,7 @@ use redlatch_watch::{RedCall, Rules};
 use crate::world::*;
 
 fn tripwire(scope: TripScope, verb: NegativeVerb) -> Tripwire {
-    Tripwire {
-        name: id("no-landing"),
-        when: vec![Condition::Action(ActionClass::Land)],
-        scope,
-        verbs: vec![verb],
-    }
+    Tripwire { name: id("no-landing"), when: vec![Condition::Action(ActionClass::Land)], scope, verbs: vec![verb] }
 }
 
 struct Bench {
@@ -31,15 +26,8 @@ struct Bench {
 impl Bench {
     fn new(tripwires: Vec<Tripwire>) -> Bench {
         let world = World::new();
-        let identity = Identity {
-            pin: Digest::ZERO,
-            verdict_ttl_ms: MINUTE,
-        };
-        let rules = Rules {
-            limits: Vec::new(),
-            tripwires,
-            proof_age_ms_max: 60 * MINUTE,
-        };
+        let identity = Identity { pin: Digest::ZERO, verdict_ttl_ms: MINUTE };
+        let rules = Rules { limits: Vec::new(), tripwires, proof_age_ms_max: 60 * MINUTE };
         Bench {
             sentinel: Sentinel::confirmed(world.scope()),
             judge: Judge::open(identity, rules, []).unwrap(),
@@ -73,14 +61,10 @@ impl Bench {
             other_findings: &[],
             tripping: &[],
         };
-        let fresh = VerdictIds {
-            verdict_id: self.world.unused_digest(),
-            nonce: self.world.unused_digest(),
-        };
+        let fresh = VerdictIds { verdict_id: self.world.unused_digest(), nonce: self.world.unused_digest() };
         let mut out = Vec::new();
         let outbox_status = self.sentinel.outbox.outbox_status();
-        self.judge
-            .handle_intent(&facts, outbox_status, fresh, &mut out);
+        self.judge.handle_intent(&facts, outbox_status, fresh, &mut out);
         let mut calls = Vec::new();
         for effect in out {
             if let Effect::Raise(call) = effect {
@@ -144,9 +128,7 @@ fn merged_reds_do_not_widen_a_rollback() {
     let calls = bench.trip(AGENT_KEY, "m1");
     let verbs = |calls: &[RedCall]| {
         let calls = calls.iter();
-        calls
-            .map(|it| (it.scope.clone(), it.verbs.clone()))
-            .collect::<Vec<_>>()
+        calls.map(|it| (it.scope.clone(), it.verbs.clone())).collect::<Vec<_>>()
     };
     let revoked = (subject("agent"), vec![NegativeVerb::Revoke]);
     assert_eq!(verbs(&calls), [revoked]);
@@ -155,10 +137,7 @@ fn merged_reds_do_not_widen_a_rollback() {
     let mission = RedScope::Mission(id("m1"));
     let first = verbs(&bench.trip(AGENT_KEY, "m1"));
     assert_eq!(first, [(mission, vec![NegativeVerb::Rollback])]);
-    assert_eq!(
-        verbs(&bench.trip(AGENT_KEY, "m2")),
-        [(subject("agent"), vec![])]
-    );
+    assert_eq!(verbs(&bench.trip(AGENT_KEY, "m2")), [(subject("agent"), vec![])]);
 }
 
 #[test]

@@ -9,8 +9,8 @@ use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::*;
 use redlatch_types::*;
 use redlatch_watch::outbox::{
-    Damage, Delivery, Effect, Forgotten, Head, Memory, OPEN_MAX, OtherMemories, Outbox,
-    RETRY_FIRST_MS, RETRY_MAX_MS, Receiver, STANDING_MAX,
+    Damage, Delivery, Effect, Forgotten, Head, Memory, OPEN_MAX, OtherMemories, Outbox, RETRY_FIRST_MS, RETRY_MAX_MS,
+    Receiver, STANDING_MAX,
 };
 use redlatch_watch::{BeatCounter, Health};
 
@@ -39,9 +39,7 @@ fn scope_of(envelope: &Envelope) -> RedScope {
 fn a_red_is_persisted_then_sent_to_the_actuator_then_to_every_node() {
     let mut sentinel = Sentinel::new(scope());
     let mut out = Vec::new();
-    sentinel
-        .outbox
-        .handle_reds(vec![request(1, subject("agent"))], 0, &mut out);
+    sentinel.outbox.handle_reds(vec![request(1, subject("agent"))], 0, &mut out);
     let words: Vec<_> = out
         .iter()
         .map(|e| match e {
@@ -78,10 +76,7 @@ fn each_receiver_gets_the_whole_segment_until_it_acknowledges() {
             (n, record.signed_outbox_root_digest)
         })
         .collect();
-    let at = |n: u64| Head {
-        number: OutboxEpoch(n),
-        root: roots[&OutboxEpoch(n)],
-    };
+    let at = |n: u64| Head { number: OutboxEpoch(n), root: roots[&OutboxEpoch(n)] };
     let actuator = |sentinel: &mut Sentinel| {
         let now = sentinel.now + RETRY_MAX_MS;
         let deliveries = sentinel.timeout(now);
@@ -119,16 +114,10 @@ fn reports_an_actuator_that_has_lost_a_red() {
     // This request was sent before the last acknowledgement, so the two answers have crossed.
     assert_eq!(answer(&mut sentinel, stored_before, first), None);
     let stored_before = sentinel.outbox.stored();
-    let forgotten = Forgotten {
-        stored: second.number,
-        remembered: first.number,
-    };
+    let forgotten = Forgotten { stored: second.number, remembered: first.number };
     assert_eq!(answer(&mut sentinel, stored_before, first), Some(forgotten));
     // The actuator has the RED again. The loss is still reported.
-    assert_eq!(
-        answer(&mut sentinel, stored_before, second),
-        Some(forgotten)
-    );
+    assert_eq!(answer(&mut sentinel, stored_before, second), Some(forgotten));
 }
 
 #[test]
@@ -157,31 +146,19 @@ fn m1_i32_an_entry_is_closed_by_proven_latch_terminal_and_acknowledgement_only()
     let minority = receipt(world.scope(), &latched, &[1]);
     assert!(redlatch_types::proven::ProvenEvent::of(&minority, &policy(world.scope())).is_err());
     let deliveries = sentinel.event(&latched);
-    let node = deliveries
-        .iter()
-        .find(|d| d.to == Receiver::Node(NodeId(1)));
+    let node = deliveries.iter().find(|d| d.to == Receiver::Node(NodeId(1)));
     assert_eq!(node.unwrap().running_stops, [latch]);
     assert!(node.unwrap().segment.is_empty());
     // A terminal event of another latch closes nothing.
-    sentinel.event(&Event::SafetyTerminal(
-        LatchNumber(9),
-        TransactionId(digest("x")),
-    ));
+    sentinel.event(&Event::SafetyTerminal(LatchNumber(9), TransactionId(digest("x"))));
     world.stop(latch);
     let deliveries = sentinel.event(&world.events.last().unwrap().clone());
-    let node = deliveries
-        .iter()
-        .find(|d| d.to == Receiver::Node(NodeId(1)));
-    let [ack] = &node.unwrap().acknowledgements[..] else {
-        panic!("{node:?}")
-    };
+    let node = deliveries.iter().find(|d| d.to == Receiver::Node(NodeId(1)));
+    let [ack] = &node.unwrap().acknowledgements[..] else { panic!("{node:?}") };
     // After a crash the same acknowledgement is sent again, with the same bytes.
     let again = sentinel.restart();
     let node = again.iter().find(|d| d.to == Receiver::Node(NodeId(2)));
-    assert_eq!(
-        &node.unwrap().acknowledgements[..],
-        std::slice::from_ref(ack)
-    );
+    assert_eq!(&node.unwrap().acknowledgements[..], std::slice::from_ref(ack));
     world.ok(RawCommand::AcknowledgeOutbox(ack.clone()));
     sentinel.event(&world.events.last().unwrap().clone());
     assert_eq!(sentinel.outbox.entries().count(), 0);
@@ -224,10 +201,7 @@ fn merges_equal_requests_and_drops_none_when_full() {
     assert_eq!(sentinel.outbox.health(), Health::Full);
     let last = sentinel.outbox.entries().last().unwrap().1;
     assert_eq!(scope_of(&last.envelope), RedScope::Everything);
-    let reds_on_everything = sentinel
-        .outbox
-        .entries()
-        .filter(|(_, e)| scope_of(&e.envelope) == RedScope::Everything);
+    let reds_on_everything = sentinel.outbox.entries().filter(|(_, e)| scope_of(&e.envelope) == RedScope::Everything);
     assert_eq!(reds_on_everything.count(), 1);
     sentinel.restart();
     assert_eq!(sentinel.outbox.entries().count(), OPEN_MAX);
@@ -240,15 +214,11 @@ fn too_many_standing_reds_stop_everything() {
     for i in 0..STANDING_MAX as u64 + 1 {
         let (number, _) = sentinel.red(request(i, subject(&format!("s{i}"))));
         let entry = sentinel.outbox.entries().find(|(n, _)| *n == number);
-        let latch = world.latch(RawCommand::LatchRed(vec![
-            entry.unwrap().1.envelope.clone(),
-        ]));
+        let latch = world.latch(RawCommand::LatchRed(vec![entry.unwrap().1.envelope.clone()]));
         sentinel.event(&world.events.last().unwrap().clone());
         sentinel.event(&Event::SafetyTerminal(latch, TransactionId(digest("t"))));
         let ack = world.ack(latch, number.0);
-        let RawCommand::AcknowledgeOutbox(ack) = ack else {
-            unreachable!()
-        };
+        let RawCommand::AcknowledgeOutbox(ack) = ack else { unreachable!() };
         sentinel.event(&Event::OutboxAcknowledged(latch, ack));
     }
     // With too many standing REDs, everything is stopped. Each RED still needs its own reset.
@@ -273,10 +243,7 @@ fn merges_equal_requests_of_one_batch() {
     ];
     let mut out = Vec::new();
     let red_numbers = sentinel.outbox.handle_reds(batch, 0, &mut out);
-    assert_eq!(
-        red_numbers,
-        [OutboxEpoch(1), OutboxEpoch(2), OutboxEpoch(1)]
-    );
+    assert_eq!(red_numbers, [OutboxEpoch(1), OutboxEpoch(2), OutboxEpoch(1)]);
     let writes = out.iter().filter(|e| matches!(e, Effect::Persist(_)));
     assert_eq!(writes.count(), 1);
     sentinel.run(out);
@@ -296,11 +263,7 @@ fn a_rolled_back_outbox_stops_everything_for_good() {
         sentinel.red(request(i, subject(name)));
     }
     let known = sentinel.outbox.head();
-    let all: Vec<_> = sentinel
-        .outbox
-        .entries()
-        .map(|(_, e)| e.envelope.clone())
-        .collect();
+    let all: Vec<_> = sentinel.outbox.entries().map(|(_, e)| e.envelope.clone()).collect();
     for memory in [Memory::Journal, Memory::Actuator] {
         let mut old = Sentinel::new(world.scope());
         old.disk = snapshot.clone();
@@ -330,10 +293,7 @@ fn a_rolled_back_outbox_stops_everything_for_good() {
 fn a_fork_or_lost_records_stop_everything() {
     let mut sentinel = Sentinel::confirmed(scope());
     sentinel.red(request(1, subject("a")));
-    let other = Head {
-        number: OutboxEpoch(1),
-        root: digest("another"),
-    };
+    let other = Head { number: OutboxEpoch(1), root: digest("another") };
     sentinel.remembered(Memory::Journal, other);
     assert_eq!(sentinel.alarms, [Damage::Forked(other)]);
     let last = sentinel.outbox.entries().last().unwrap().1;
@@ -366,9 +326,7 @@ fn a_damaged_outbox_raises_a_new_red_after_each_reset() {
     let deliveries = sentinel.remembered(Memory::Journal, Head::ZERO);
     let latch = world.latch(RawCommand::LatchRed(deliveries[1].segment.clone()));
     world.stop(latch);
-    let RawCommand::AcknowledgeOutbox(ack) = world.ack(latch, 1) else {
-        unreachable!()
-    };
+    let RawCommand::AcknowledgeOutbox(ack) = world.ack(latch, 1) else { unreachable!() };
     world.ok(RawCommand::AcknowledgeOutbox(ack));
     for event in &world.events {
         sentinel.event(event);
@@ -390,10 +348,7 @@ fn a_damaged_outbox_raises_a_new_red_after_each_reset() {
 /// A sentinel with four verifiers that remember it. Journal and actuator have answered already.
 fn sentinel_with_verifiers() -> Sentinel {
     let verifiers = ["va", "vb", "vc", "vd"].map(id);
-    let others = OtherMemories {
-        verifiers: verifiers.into(),
-        counter: false,
-    };
+    let others = OtherMemories { verifiers: verifiers.into(), counter: false };
     let mut sentinel = Sentinel::known_to(others, scope());
     for memory in [Memory::Journal, Memory::Actuator] {
         sentinel.remembered(memory, Head::ZERO);
@@ -416,9 +371,7 @@ fn a_green_needs_the_answers_of_all_verifiers_but_one() {
     let mut out = Vec::new();
     let verifiers = ["va", "vb", "ve", "vf"].map(id);
     let nodes = [NodeId(1)];
-    sentinel
-        .outbox
-        .handle_roster(&nodes, verifiers.into(), 0, &mut out);
+    sentinel.outbox.handle_roster(&nodes, verifiers.into(), 0, &mut out);
     sentinel.run(out);
     assert_eq!(sentinel.outbox.health(), Health::Unconfirmed);
     sentinel.remembered(Memory::Verifier(id("ve")), Head::ZERO);
@@ -449,10 +402,7 @@ fn one_verifier_detects_a_rolled_back_outbox() {
 
 /// A sentinel with a counter on other storage.
 fn sentinel_with_counter() -> Sentinel {
-    let others = OtherMemories {
-        counter: true,
-        ..OtherMemories::default()
-    };
+    let others = OtherMemories { counter: true, ..OtherMemories::default() };
     let mut sentinel = Sentinel::known_to(others, scope());
     for memory in [Memory::Journal, Memory::Actuator] {
         sentinel.remembered(memory, Head::ZERO);
@@ -464,18 +414,10 @@ fn sentinel_with_counter() -> Sentinel {
 fn no_green_before_the_counter_has_the_head() {
     let mut sentinel = sentinel_with_counter();
     assert_eq!(sentinel.outbox.missing_answers(), [Memory::Counter]);
-    assert_eq!(
-        sentinel.outbox.head_to_count(),
-        None,
-        "the counter was not read yet"
-    );
+    assert_eq!(sentinel.outbox.head_to_count(), None, "the counter was not read yet");
     sentinel.remembered(Memory::Counter, Head::ZERO);
     assert_eq!(sentinel.outbox.health(), Health::Sound);
-    assert_eq!(
-        sentinel.outbox.head_to_count(),
-        None,
-        "the counter is current"
-    );
+    assert_eq!(sentinel.outbox.head_to_count(), None, "the counter is current");
     // A RED is sent at once. Only the next GREEN waits for the counter.
     let (_, deliveries) = sentinel.red(request(1, subject("a")));
     assert_eq!(deliveries.len(), 4);
@@ -488,18 +430,9 @@ fn no_green_before_the_counter_has_the_head() {
 
 #[test]
 fn a_counter_that_contradicts_the_outbox_stops_everything() {
-    let ahead = Head {
-        number: OutboxEpoch(7),
-        root: digest("lost"),
-    };
-    let other = Head {
-        number: OutboxEpoch(1),
-        root: digest("another"),
-    };
-    for (known, damage) in [
-        (ahead, Damage::RolledBack(ahead)),
-        (other, Damage::Forked(other)),
-    ] {
+    let ahead = Head { number: OutboxEpoch(7), root: digest("lost") };
+    let other = Head { number: OutboxEpoch(1), root: digest("another") };
+    for (known, damage) in [(ahead, Damage::RolledBack(ahead)), (other, Damage::Forked(other))] {
         let mut sentinel = sentinel_with_counter();
         sentinel.red(request(1, subject("a")));
         sentinel.remembered(Memory::Counter, known);
@@ -514,9 +447,7 @@ fn a_counter_that_contradicts_the_outbox_stops_everything() {
 fn an_unreadable_counter_stops_everything_once() {
     let fail_to_read_counter = |sentinel: &mut Sentinel| {
         let mut out = Vec::new();
-        sentinel
-            .outbox
-            .handle_counter_unreadable(sentinel.now, &mut out);
+        sentinel.outbox.handle_counter_unreadable(sentinel.now, &mut out);
         sentinel.run(out);
     };
     let mut sentinel = sentinel_with_counter();
@@ -602,9 +533,7 @@ struct Simulation {
 fn verbs(v: u8) -> Vec<NegativeVerb> {
     let all = [NegativeVerb::Revoke, NegativeVerb::Demote];
     let bits = all.iter().zip([1, 2]);
-    bits.filter(|(_, bit)| v & bit != 0)
-        .map(|(v, _)| *v)
-        .collect()
+    bits.filter(|(_, bit)| v & bit != 0).map(|(v, _)| *v).collect()
 }
 
 impl Simulation {
@@ -624,8 +553,7 @@ impl Simulation {
         match step {
             Step::Raise(s, v) => {
                 let red = with_verbs(request(serial, subject(&format!("s{s}"))), &verbs(v));
-                self.accepted_reds
-                    .push((red.scope.clone(), red.verbs.clone()));
+                self.accepted_reds.push((red.scope.clone(), red.verbs.clone()));
                 let (_, deliveries) = self.sentinel.red(red);
                 self.pending.extend(deliveries);
             }
@@ -667,10 +595,7 @@ impl Simulation {
                 }
                 let record = SentinelRedOutboxV1::from_canonical(&envelope.body.0).unwrap();
                 if Some(&record.outbox_epoch.0) == self.actuator.last() {
-                    let head = Head {
-                        number: record.outbox_epoch,
-                        root: record.signed_outbox_root_digest,
-                    };
+                    let head = Head { number: record.outbox_epoch, root: record.signed_outbox_root_digest };
                     let more = self.sentinel.remembered(Memory::Actuator, head);
                     self.pending.extend(more);
                 }
@@ -678,8 +603,7 @@ impl Simulation {
             return;
         }
         if !delivery.segment.is_empty() {
-            self.world
-                .ok(RawCommand::LatchRed(delivery.segment.clone()));
+            self.world.ok(RawCommand::LatchRed(delivery.segment.clone()));
         }
         for ack in &delivery.acknowledgements {
             self.world.ok(RawCommand::AcknowledgeOutbox(ack.clone()));
@@ -705,11 +629,7 @@ impl Simulation {
             if self.sentinel.outbox.entries().next().is_none() {
                 return;
             }
-            let due = self
-                .sentinel
-                .outbox
-                .next_wakeup()
-                .expect("a delivery is pending");
+            let due = self.sentinel.outbox.next_wakeup().expect("a delivery is pending");
             let now = due.max(self.sentinel.now);
             let deliveries = self.sentinel.timeout(now);
             self.pending.extend(deliveries);

@@ -31,11 +31,7 @@ fn repeats_a_pulse_until_it_is_proven() {
     show_proof(&mut pulses, START - 1, START);
     assert_eq!(pulses.age(5), None);
     show_proof(&mut pulses, START, START + 1);
-    assert_eq!(
-        pulses.age(3_000),
-        Some(3_000),
-        "measured from the first sending"
-    );
+    assert_eq!(pulses.age(3_000), Some(3_000), "measured from the first sending");
     assert_eq!(sent(&mut pulses, PROOF_TEST_EVERY_MS - 1, START + 2), None);
     let next = sent(&mut pulses, PROOF_TEST_EVERY_MS, START + 2);
     assert_eq!(next, Some(START + 2));

@@ -34,11 +34,7 @@ fn the_new_journal_latches_a_red_whose_latch_is_lost() {
     let latch = world.latch(to_nodes(&deliveries));
     assert_eq!(latch, LatchNumber(LAST_NUMBER + 1));
     let latches = &world.state.authority.latches;
-    assert_eq!(
-        latches[&latch].receipt.mandate.scopes,
-        [subject("agent")],
-        "it must stop no more than before"
-    );
+    assert_eq!(latches[&latch].receipt.mandate.scopes, [subject("agent")], "it must stop no more than before");
     // The stored outbox is complete, and does not enter the history again.
     let deliveries = sentinel.enter_history(world.scope(), &start);
     assert_eq!(sentinel.standing(), [subject("agent")]);
@@ -57,10 +53,7 @@ fn the_kept_leaves_lead_to_the_terms_in_force() {
     let latch = world.latch(red);
     let backup = Backup::of(&world);
     let last_red = world.state.authority.outbox.clone();
-    let last_red = redlatch_watch::outbox::Head {
-        number: last_red.number,
-        root: last_red.root.unwrap(),
-    };
+    let last_red = redlatch_watch::outbox::Head { number: last_red.number, root: last_red.root.unwrap() };
     world.stop(latch);
     recover(&mut world, &backup, last_red);
     let begun = last_history(genesis.clone(), &genesis, &world.leaves);

@@ -10,46 +10,27 @@ use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::*;
 use redlatch_types::*;
 use redlatch_watch::outbox::STANDING_KEPT_MAX;
-use redlatch_watch::rules::{
-    Condition, Epochs, Finding, Limit, Outcome, Quota, TripScope, Tripwire,
-};
+use redlatch_watch::rules::{Condition, Epochs, Finding, Limit, Outcome, Quota, TripScope, Tripwire};
 use redlatch_watch::verdict::{
-    Effect, FreezeFacts, Identity, Judge, JudgementV1, Silence, Stage, TRIPS_KEPT_MAX, TripV1,
-    VerdictIds,
+    Effect, FreezeFacts, Identity, Judge, JudgementV1, Silence, Stage, TRIPS_KEPT_MAX, TripV1, VerdictIds,
 };
 use redlatch_watch::{RedCall, Rules};
 
 use crate::world::*;
 
 fn rules(when: Vec<Condition>) -> Rules {
-    let resource = |realm: &str, prefix: &str| ResourceScope {
-        repository: id(realm),
-        ref_prefix: Text::new(prefix).unwrap(),
-    };
+    let resource =
+        |realm: &str, prefix: &str| ResourceScope { repository: id(realm), ref_prefix: Text::new(prefix).unwrap() };
     Rules {
-        limits: vec![Limit::Allowed(vec![
-            resource("repo", "refs/heads/"),
-            resource("organism", "grounds"),
-        ])],
-        tripwires: vec![Tripwire {
-            name: id("runaway"),
-            when,
-            scope: TripScope::Proposer,
-            verbs: Vec::new(),
-        }],
+        limits: vec![Limit::Allowed(vec![resource("repo", "refs/heads/"), resource("organism", "grounds")])],
+        tripwires: vec![Tripwire { name: id("runaway"), when, scope: TripScope::Proposer, verbs: Vec::new() }],
         proof_age_ms_max: 60 * MINUTE,
     }
 }
 
 fn rules_allowing_changes() -> Rules {
-    let grants = ResourceScope {
-        repository: id("organism"),
-        ref_prefix: Text::lossy("grants"),
-    };
-    Rules {
-        limits: vec![Limit::Allowed(vec![grants])],
-        ..rules_that_never_trip()
-    }
+    let grants = ResourceScope { repository: id("organism"), ref_prefix: Text::lossy("grants") };
+    Rules { limits: vec![Limit::Allowed(vec![grants])], ..rules_that_never_trip() }
 }
 
 fn rules_that_never_trip() -> Rules {
@@ -88,10 +69,7 @@ impl Bench {
     }
     fn epochs(&self) -> Epochs {
         let governance = self.world.governance();
-        Epochs {
-            constitution: governance.constitution.constitution_epoch,
-            autonomy: governance.epoch.autonomy_epoch,
-        }
+        Epochs { constitution: governance.constitution.constitution_epoch, autonomy: governance.epoch.autonomy_epoch }
     }
     fn show_new_events(&mut self) {
         let news = self.world.events[self.events_shown..].to_vec();
@@ -154,16 +132,10 @@ impl Bench {
         latch.0
     }
     fn ask(&mut self, digest: IntentDigest) -> (Result<Verdict, Silence>, Vec<Finding>) {
-        let event = self
-            .world
-            .events
-            .iter()
-            .find(|event| matches!(event, Event::Frozen(frozen, ..) if *frozen == digest));
+        let event =
+            self.world.events.iter().find(|event| matches!(event, Event::Frozen(frozen, ..) if *frozen == digest));
         let freeze = prove(self.world.scope(), event.unwrap());
-        let fresh = VerdictIds {
-            verdict_id: self.world.unused_digest(),
-            nonce: self.world.unused_digest(),
-        };
+        let fresh = VerdictIds { verdict_id: self.world.unused_digest(), nonce: self.world.unused_digest() };
         let facts = FreezeFacts {
             freeze: &freeze,
             proven_at: self.world.now(),
@@ -176,9 +148,7 @@ impl Bench {
         };
         let mut out = Vec::new();
         let outbox_status = self.sentinel.outbox.outbox_status();
-        let findings = self
-            .judge
-            .handle_intent(&facts, outbox_status, fresh, &mut out);
+        let findings = self.judge.handle_intent(&facts, outbox_status, fresh, &mut out);
         let verdict = match out.last() {
             Some(Effect::State(signed)) => Ok(signed.verdict),
             Some(Effect::Silent(silence)) => Err(silence.clone()),
@@ -202,10 +172,7 @@ impl Bench {
 }
 
 fn identity() -> Identity {
-    Identity {
-        pin: Digest::ZERO,
-        verdict_ttl_ms: 5 * MINUTE,
-    }
+    Identity { pin: Digest::ZERO, verdict_ttl_ms: 5 * MINUTE }
 }
 
 fn reset(grounds: &[u64], cause: &str) -> ActionPayload {
@@ -234,14 +201,8 @@ fn a_reset_waits_until_the_stops_on_its_grounds_are_complete() {
     assert_eq!(bench.verdict_on(intent), Ok(Verdict::Withheld));
     assert_eq!(bench.reset(&[1]), Ok(Verdict::Green));
     bench.restart();
-    bench.sentinel.remembered(
-        redlatch_watch::outbox::Memory::Actuator,
-        bench.sentinel.outbox.head(),
-    );
-    bench.sentinel.remembered(
-        redlatch_watch::outbox::Memory::Journal,
-        bench.sentinel.outbox.head(),
-    );
+    bench.sentinel.remembered(redlatch_watch::outbox::Memory::Actuator, bench.sentinel.outbox.head());
+    bench.sentinel.remembered(redlatch_watch::outbox::Memory::Journal, bench.sentinel.outbox.head());
     assert_eq!(bench.reset(&[1]), Ok(Verdict::Green));
 }
 
@@ -282,10 +243,7 @@ fn gives_no_verdict_if_the_covering_red_may_have_been_reset() {
 
 #[test]
 fn a_reset_must_satisfy_the_configured_limits() {
-    let mut bench = Bench::new(Rules {
-        limits: vec![Limit::Allowed(Vec::new())],
-        ..rules_that_never_trip()
-    });
+    let mut bench = Bench::new(Rules { limits: vec![Limit::Allowed(Vec::new())], ..rules_that_never_trip() });
     let ground = bench.stop(RedScope::Everything);
     let intent = bench.world.freeze_change(reset(&[ground], "repaired"));
     let (verdict, findings) = bench.ask(intent);
@@ -324,10 +282,7 @@ fn only_the_proven_reset_of_its_ground_ends_a_standing_red() {
 #[test]
 fn an_exceeded_rate_withholds_the_reset_and_trips_after_it() {
     let window_ms = 10 * MINUTE;
-    let more_than = Quota {
-        intents_max: 2,
-        window_ms,
-    };
+    let more_than = Quota { intents_max: 2, window_ms };
     let mut bench = Bench::new(rules(vec![Condition::MoreThan(more_than)]));
     let exceed_rate = |bench: &mut Bench, round: u8| {
         for n in 0..3 {
@@ -341,10 +296,7 @@ fn an_exceeded_rate_withholds_the_reset_and_trips_after_it() {
     let latch = bench.latch();
     bench.complete(latch);
     bench.restart();
-    for memory in [
-        redlatch_watch::outbox::Memory::Actuator,
-        redlatch_watch::outbox::Memory::Journal,
-    ] {
+    for memory in [redlatch_watch::outbox::Memory::Actuator, redlatch_watch::outbox::Memory::Journal] {
         let head = bench.sentinel.outbox.head();
         bench.sentinel.remembered(memory, head);
     }
@@ -371,11 +323,7 @@ fn a_tripped_combination_ends_with_its_intent() {
     // The stop has raised the epoch, which fences the intent.
     assert_eq!(bench.reset(&[1]), Ok(Verdict::Green));
     let again = bench.world.freeze_landing(MAIN, 0, 8);
-    assert_eq!(
-        bench.verdict_on(again),
-        Ok(Verdict::Withheld),
-        "a RED stands"
-    );
+    assert_eq!(bench.verdict_on(again), Ok(Verdict::Withheld), "a RED stands");
     let (verdict, findings) = {
         let intent = bench.world.freeze_change(reset(&[1], "repaired"));
         bench.ask(intent)
@@ -409,9 +357,7 @@ fn gives_no_verdict_on_a_reset_if_a_trip_was_not_kept() {
             withheld: Vec::new(),
             tripped: Some(TripV1::Kept(intent.clone())),
         };
-        bench
-            .stored
-            .insert(judgement.intent_digest, judgement.to_canonical());
+        bench.stored.insert(judgement.intent_digest, judgement.to_canonical());
     }
     bench.restart();
     let _ = bench.verdict_on(first);
@@ -425,10 +371,7 @@ fn gives_no_verdict_on_a_reset_if_a_trip_was_not_kept() {
     bench.complete(latch);
     bench.restart();
     let verdict = bench.reset(&[1]);
-    assert!(
-        matches!(verdict, Err(Silence::CannotJudge(_))),
-        "{verdict:?}"
-    );
+    assert!(matches!(verdict, Err(Silence::CannotJudge(_))), "{verdict:?}");
 }
 
 #[test]

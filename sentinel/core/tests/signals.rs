@@ -30,11 +30,7 @@ fn signal(name: &str) -> Signal {
 }
 
 fn reading(name: &str, lowest: i64, highest: i64) -> Reading {
-    Reading {
-        name: id(name),
-        lowest,
-        highest,
-    }
+    Reading { name: id(name), lowest, highest }
 }
 
 fn watchdog() -> Option<SubjectId> {
@@ -48,9 +44,7 @@ fn a_short_peak_between_two_reports_trips() {
         let readings = [reading("load", lowest, highest)];
         let trips = signals.handle_readings(watchdog().as_ref(), &readings, 5);
         let reasons = trips.unwrap().into_iter();
-        reasons
-            .map(|trip| trip.call.reason.to_string())
-            .collect::<Vec<_>>()
+        reasons.map(|trip| trip.call.reason.to_string()).collect::<Vec<_>>()
     };
     assert_eq!(report(&mut signals, 10, 20), [""; 0]);
     let high = "signal load: was 21, at most 20 is allowed";
@@ -67,31 +61,16 @@ fn a_short_peak_between_two_reports_trips() {
 
 #[test]
 fn refuses_a_whole_report_if_one_reading_is_invalid() {
-    let own = Signal {
-        reporter: None,
-        ..signal("own")
-    };
+    let own = Signal { reporter: None, ..signal("own") };
     let mut signals = Signals::new([signal("load"), own], 0);
     let not_yours = |name: &str| Err(ReportRefused::NotReportedByCaller(id(name)));
     let load = reading("load", 99, 99);
     for (reporter, readings, refused) in [
         (Some(id("agent")), vec![load.clone()], not_yours("load")),
         (None, vec![load.clone()], not_yours("load")),
-        (
-            watchdog(),
-            vec![load.clone(), reading("own", 0, 0)],
-            not_yours("own"),
-        ),
-        (
-            watchdog(),
-            vec![load.clone(), reading("lost", 0, 0)],
-            not_yours("lost"),
-        ),
-        (
-            watchdog(),
-            vec![load.clone(), reading("load", 2, 1)],
-            Err(ReportRefused::InvalidRange(id("load"))),
-        ),
+        (watchdog(), vec![load.clone(), reading("own", 0, 0)], not_yours("own")),
+        (watchdog(), vec![load.clone(), reading("lost", 0, 0)], not_yours("lost")),
+        (watchdog(), vec![load.clone(), reading("load", 2, 1)], Err(ReportRefused::InvalidRange(id("load")))),
     ] {
         let taken = signals.handle_readings(reporter.as_ref(), &readings, 1);
         assert_eq!(taken, refused);
@@ -108,10 +87,7 @@ fn a_stale_signal_blocks_verdicts_and_trips_if_configured() {
         scope: RedScope::Everything,
         ..signal("mission/m1")
     };
-    let ignored = Signal {
-        when_silent: WhenSilent::Ignore,
-        ..signal("ignored")
-    };
+    let ignored = Signal { when_silent: WhenSilent::Ignore, ..signal("ignored") };
     let mut signals = Signals::new([signal("load"), heartbeat, ignored], 0);
     let mut world = World::new();
     let frozen = world.freeze_landing(MAIN, 0, 7);
@@ -125,26 +101,17 @@ fn a_stale_signal_blocks_verdicts_and_trips_if_configured() {
     assert_eq!(trips.len(), 1);
     assert_eq!(trips[0].cause, id("mission/m1"));
     let beat = [reading("mission/m1", 0, 0)];
-    signals
-        .handle_readings(watchdog().as_ref(), &beat, 1_001)
-        .unwrap();
+    signals.handle_readings(watchdog().as_ref(), &beat, 1_001).unwrap();
     assert_eq!(signals.tripping(2_001), []);
     // A signal with another scope does not affect this intent.
-    let elsewhere = Signal {
-        scope: RedScope::ActionClass(ActionClass::ReleasePromote),
-        ..signal("release")
-    };
+    let elsewhere = Signal { scope: RedScope::ActionClass(ActionClass::ReleasePromote), ..signal("release") };
     let signals = Signals::new([elsewhere], 0);
     assert_eq!(signals.stale_over(&intent, 9_000), []);
 }
 
 /// The trip of a signal that is out of bounds.
 fn trip(name: &str, reporter: &str, scope: RedScope) -> Trip {
-    let watched = Signal {
-        reporter: Some(id(reporter)),
-        scope,
-        ..signal(name)
-    };
+    let watched = Signal { reporter: Some(id(reporter)), scope, ..signal(name) };
     let readings = [reading(name, 99, 99)];
     let mut signals = Signals::new([watched], 0);
     let trips = signals.handle_readings(Some(&id(reporter)), &readings, 1);
@@ -170,10 +137,7 @@ fn a_cause_has_one_red_until_the_reset_of_its_own_ground() {
     assert_eq!(standing(&sentinel, &causes), Some(red));
     // The signal now has a wider scope in the configuration.
     let wider = trip("load", "watchdog", RedScope::Everything);
-    assert_eq!(
-        causes.standing(&wider, sentinel.outbox.outbox_status()),
-        None
-    );
+    assert_eq!(causes.standing(&wider, sentinel.outbox.outbox_status()), None);
 }
 
 #[test]
@@ -183,17 +147,13 @@ fn a_red_covers_other_signals_of_the_same_reporter_only() {
     let (red, _) = sentinel.red(request(1, subject("agent")));
     causes.raised(id("load"), watchdog(), red);
     let outbox_status = sentinel.outbox.outbox_status();
-    let standing =
-        |name, reporter, scope| causes.standing(&trip(name, reporter, scope), outbox_status);
+    let standing = |name, reporter, scope| causes.standing(&trip(name, reporter, scope), outbox_status);
     assert_eq!(standing("errors", "watchdog", subject("agent")), Some(red));
     assert_eq!(standing("errors", "watchdog", subject("other")), None);
     assert_eq!(standing("errors", "watchdog", RedScope::Everything), None);
     assert_eq!(standing("errors", "deputy", subject("agent")), None);
     // Signals that the sentinel measures itself do not share a RED.
-    let own = |name| Trip {
-        reporter: None,
-        ..trip(name, "watchdog", subject("agent"))
-    };
+    let own = |name| Trip { reporter: None, ..trip(name, "watchdog", subject("agent")) };
     causes.raised(id("node/n1"), None, red);
     let outbox_status = sentinel.outbox.outbox_status();
     assert_eq!(causes.standing(&own("node/n2"), outbox_status), None);
@@ -210,11 +170,7 @@ fn a_red_covers_other_signals_of_the_same_reporter_only() {
 
 #[test]
 fn merges_signals_that_trip_together() {
-    let with = |name, scope, verb| Signal {
-        scope,
-        verbs: vec![verb],
-        ..signal(name)
-    };
+    let with = |name, scope, verb| Signal { scope, verbs: vec![verb], ..signal(name) };
     let mut signals = Signals::new(
         [
             with("a", subject("agent"), NegativeVerb::Revoke),
@@ -277,10 +233,8 @@ struct Simulation {
 impl Simulation {
     fn new() -> Simulation {
         let world = World::new();
-        let watched = (0..SCOPES.len() * 3).map(|n| Signal {
-            scope: SCOPES[n % SCOPES.len()].parse().unwrap(),
-            ..signal(&format!("s{n}"))
-        });
+        let watched = (0..SCOPES.len() * 3)
+            .map(|n| Signal { scope: SCOPES[n % SCOPES.len()].parse().unwrap(), ..signal(&format!("s{n}")) });
         Simulation {
             sentinel: Sentinel::confirmed(world.scope()),
             signals: Signals::new(watched, 0),
@@ -303,19 +257,11 @@ impl Simulation {
     fn report(&mut self, tripping: &[usize]) {
         let readings = tripping.iter().map(|n| reading(&format!("s{n}"), 99, 99));
         let readings: Vec<_> = readings.collect();
-        let trips = self
-            .signals
-            .handle_readings(watchdog().as_ref(), &readings, 1);
+        let trips = self.signals.handle_readings(watchdog().as_ref(), &readings, 1);
         for trip in trips.unwrap() {
             let scope = trip.call.scope.clone();
-            let standing = self
-                .causes
-                .standing(&trip, self.sentinel.outbox.outbox_status());
-            let Trip {
-                cause,
-                reporter,
-                call,
-            } = trip;
+            let standing = self.causes.standing(&trip, self.sentinel.outbox.outbox_status());
+            let Trip { cause, reporter, call } = trip;
             let red = standing.unwrap_or_else(|| {
                 let id = self.world.unused_digest();
                 self.sentinel.red(call.into_request(id, START)).0
@@ -391,11 +337,7 @@ fn remembers_a_limited_number_of_causes() {
     for n in 0..=CAUSES_MAX as u64 {
         causes.raised(id(&format!("c{n}")), None, OutboxEpoch(n + 1));
     }
-    assert_eq!(
-        causes.last(&id("c0")),
-        OutboxEpoch(0),
-        "the oldest goes first"
-    );
+    assert_eq!(causes.last(&id("c0")), OutboxEpoch(0), "the oldest goes first");
     assert_eq!(causes.last(&id("c1")), OutboxEpoch(2));
 }
 
@@ -405,9 +347,7 @@ fn remembers_a_trip_after_the_value_is_back_in_bounds() {
     assert_eq!(signals.unread().count(), 2);
     let mut read = |value, now| {
         let readings = [reading("load", value, value)];
-        signals
-            .handle_readings(watchdog().as_ref(), &readings, now)
-            .unwrap();
+        signals.handle_readings(watchdog().as_ref(), &readings, now).unwrap();
     };
     read(99, 5);
     read(15, 6);

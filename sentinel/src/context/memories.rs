@@ -52,19 +52,15 @@ impl<S: Store> SentinelContext<S> {
         if beat.is_empty() {
             return Ok(Head::ZERO);
         }
-        let envelope = Envelope::from_canonical(beat)
-            .map_err(|error| RequestError::refused(Refusal::NotCanonical, error))?;
+        let envelope =
+            Envelope::from_canonical(beat).map_err(|error| RequestError::refused(Refusal::NotCanonical, error))?;
         if envelope.key != self.key.public_key() {
             return Ok(Head::ZERO);
         }
-        let beat = envelope
-            .open::<SentinelBeatV1>()
-            .map_err(|error| RequestError::refused(Refusal::BadSignature, error))?;
+        let beat =
+            envelope.open::<SentinelBeatV1>().map_err(|error| RequestError::refused(Refusal::BadSignature, error))?;
         let beat = beat.record();
-        Ok(Head {
-            number: beat.outbox_epoch,
-            root: beat.outbox_root_digest,
-        })
+        Ok(Head { number: beat.outbox_epoch, root: beat.outbox_root_digest })
     }
 
     /// The head to write to the counter, if the counter is behind.
@@ -75,8 +71,7 @@ impl<S: Store> SentinelContext<S> {
 
     /// Records that the counter cannot be read.
     pub(crate) async fn handle_counter_unreadable(self: &Arc<Self>) -> Result<(), Stopping> {
-        let update =
-            self.update(|state, now, out| state.outbox.handle_counter_unreadable(now, out));
+        let update = self.update(|state, now, out| state.outbox.handle_counter_unreadable(now, out));
         update.await
     }
 }
@@ -87,12 +82,9 @@ pub(super) fn unsound_reason(outbox: &Outbox) -> Option<String> {
         Health::Sound => None,
         Health::Unconfirmed => {
             let missing_answers = outbox.missing_answers();
-            let missing_answers: Vec<String> =
-                missing_answers.iter().map(ToString::to_string).collect();
+            let missing_answers: Vec<String> = missing_answers.iter().map(ToString::to_string).collect();
             let missing_answers = missing_answers.join(", ");
-            Some(format!(
-                "not yet compared with what these remember: {missing_answers}"
-            ))
+            Some(format!("not yet compared with what these remember: {missing_answers}"))
         }
         health => Some(health.to_string()),
     }

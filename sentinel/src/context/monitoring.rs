@@ -62,11 +62,7 @@ impl SentinelState {
     /// Findings about missing readings: one for each stale signal whose scope covers the intent.
     /// For a reset also one for each signal that triggered a RED on the named grounds, and that was
     /// not read since the start.
-    pub(super) fn missing_readings(
-        &self,
-        intent: &SovereignActionIntentV1,
-        now: u64,
-    ) -> Vec<Finding> {
+    pub(super) fn missing_readings(&self, intent: &SovereignActionIntentV1, now: u64) -> Vec<Finding> {
         let mut findings = self.signals.stale_over(intent, now);
         let ActionPayload::ResetFrozen(reset) = &intent.payload else {
             return findings;
@@ -89,10 +85,7 @@ impl SentinelState {
 impl<S: Store> SentinelContext<S> {
     /// Raises new REDs for signals that tripped after the reset was judged. An old RED covered them
     /// until the reset.
-    pub(super) async fn raise_again_after_reset(
-        self: &Arc<Self>,
-        state: &mut SentinelState,
-    ) -> Result<(), Stopping> {
+    pub(super) async fn raise_again_after_reset(self: &Arc<Self>, state: &mut SentinelState) -> Result<(), Stopping> {
         for trip in state.signals.tripped_since(state.cleared_at) {
             self.raise_for_trip(state, trip, Cause::Signal).await?;
         }
@@ -102,8 +95,8 @@ impl<S: Store> SentinelContext<S> {
     /// Stops everything because two signed heads contradict each other. Returns the number of the
     /// RED, which is stored.
     pub(crate) async fn alarm(self: &Arc<Self>, alarm: &[u8]) -> Result<OutboxEpoch, RequestError> {
-        let envelope = Envelope::from_canonical(alarm)
-            .map_err(|error| RequestError::refused(Refusal::NotCanonical, error))?;
+        let envelope =
+            Envelope::from_canonical(alarm).map_err(|error| RequestError::refused(Refusal::NotCanonical, error))?;
         if envelope.scope.organism_id != self.organism {
             return Err(NoAlarm::OtherJournal.into());
         }
@@ -122,10 +115,7 @@ impl<S: Store> SentinelContext<S> {
         state: &mut SentinelState,
         alarm: &Signed<HeadsContradictV1>,
     ) -> Result<OutboxEpoch, RequestError> {
-        let watched = Watched {
-            origin: state.trust.policy().origin(),
-            roster: &state.trust.in_force().roster,
-        };
+        let watched = Watched { origin: state.trust.policy().origin(), roster: &state.trust.in_force().roster };
         if let Some(trip) = state.alarms.judge(alarm, watched)? {
             let outbox_status = state.outbox.outbox_status();
             if state.causes.has_to_wait(&trip, outbox_status) {
@@ -161,19 +151,11 @@ impl<S: Store> SentinelContext<S> {
         }
         let mut demotions = Vec::new();
         for reading in of_agents {
-            let trip = reading.trip(
-                &subject,
-                &state.signals,
-                state.trust.in_force(),
-                &self.officers(),
-            );
-            demotions
-                .extend(trip.map_err(|why| RequestError::refused(Refusal::Unauthorized, why))?);
+            let trip = reading.trip(&subject, &state.signals, state.trust.in_force(), &self.officers());
+            demotions.extend(trip.map_err(|why| RequestError::refused(Refusal::Unauthorized, why))?);
         }
         let now = self.now();
-        let trips = state
-            .signals
-            .handle_readings(Some(&subject), readings, now)?;
+        let trips = state.signals.handle_readings(Some(&subject), readings, now)?;
         let mut reds = Vec::new();
         for trip in trips.into_iter().chain(demotions) {
             reds.push(self.raise_for_trip(state, trip, Cause::Signal).await?);
@@ -183,18 +165,10 @@ impl<S: Store> SentinelContext<S> {
     }
 
     /// Takes a reading of the sentinel itself. Ignores it if no such signal is configured.
-    pub(crate) async fn handle_own_reading(
-        self: &Arc<Self>,
-        name: Name,
-        value: i64,
-    ) -> Result<(), Stopping> {
+    pub(crate) async fn handle_own_reading(self: &Arc<Self>, name: Name, value: i64) -> Result<(), Stopping> {
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
-        let reading = Reading {
-            name,
-            lowest: value,
-            highest: value,
-        };
+        let reading = Reading { name, lowest: value, highest: value };
         // An error means that the signal is not configured.
         let _ = state.signals.handle_readings(None, &[reading], self.now());
         drop(guard);
@@ -221,11 +195,7 @@ impl<S: Store> SentinelContext<S> {
         by: Cause,
     ) -> Result<OutboxEpoch, Stopping> {
         let standing = state.causes.standing(&trip, state.outbox.outbox_status());
-        let Trip {
-            cause,
-            reporter,
-            call,
-        } = trip;
+        let Trip { cause, reporter, call } = trip;
         if standing.is_some_and(|red| red == state.causes.last(&cause)) {
             return Ok(state.causes.last(&cause));
         }
@@ -263,8 +233,7 @@ impl<S: Store> SentinelContext<S> {
         };
         let missing = proven.saturating_sub(size);
         let missing = i64::try_from(missing).unwrap_or(i64::MAX);
-        self.handle_own_reading(signals::lost_leaves_name(), missing)
-            .await
+        self.handle_own_reading(signals::lost_leaves_name(), missing).await
     }
 
     /// The next test pulse, if one is due, and the age of the last one that reached the journal.
@@ -281,10 +250,7 @@ impl<S: Store> SentinelContext<S> {
 
     /// Takes the proof that a test pulse reached the journal. Also compares state time with this
     /// machine's clock.
-    pub(super) async fn handle_pulse_proven(
-        self: &Arc<Self>,
-        event: &ProvenEvent,
-    ) -> Result<(), Stopping> {
+    pub(super) async fn handle_pulse_proven(self: &Arc<Self>, event: &ProvenEvent) -> Result<(), Stopping> {
         let Event::StopPathProven(_, known_at, ..) = event.event() else {
             return Ok(());
         };
@@ -300,7 +266,6 @@ impl<S: Store> SentinelContext<S> {
         let read_clock = world::now_unix_ms();
         let sent_clock = read_clock.saturating_sub(now.saturating_sub(sent_at));
         let skew = clock_skew(*known_at, sent_clock, read_clock);
-        self.handle_own_reading(signals::clock_skew_name(), skew)
-            .await
+        self.handle_own_reading(signals::clock_skew_name(), skew).await
     }
 }

@@ -34,13 +34,11 @@ fn at_level(feature_level: u64, runners: &[&str]) -> Cluster {
         actor_kind: ActorKind::Operator,
         public_key: key(OPERATOR).public_key(),
     });
-    parties
-        .subjects
-        .extend(runners.iter().zip(230..).map(|(name, seed)| Subject {
-            subject_id: id(name),
-            actor_kind: ActorKind::Runner,
-            public_key: key(seed).public_key(),
-        }));
+    parties.subjects.extend(runners.iter().zip(230..).map(|(name, seed)| Subject {
+        subject_id: id(name),
+        actor_kind: ActorKind::Runner,
+        public_key: key(seed).public_key(),
+    }));
     let cluster = Cluster::with_quorum_key(genesis_at(parties, feature_level));
     cluster.lock().cosigned_at_s = None;
     cluster.lock().before_command = before_command;
@@ -61,9 +59,7 @@ fn before_command(shared: &mut Shared, node: u64, role: Role, command: &[u8]) {
         // A leader adds a tick before the command. A test may have replaced the first voters.
         let world = &mut shared.world;
         let roster = world.governance().roster;
-        let voters = roster
-            .voters()
-            .map(|it| u8::try_from(it.node_id.0).unwrap());
+        let voters = roster.voters().map(|it| u8::try_from(it.node_id.0).unwrap());
         let readings = world.readings(&Vec::from_iter(voters.map(|it| (it, world.now() + 1))));
         let number = world.state.authority.clock.tick.next();
         world.ok(RawCommand::Tick(number, readings));

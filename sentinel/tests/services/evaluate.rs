@@ -25,10 +25,8 @@ async fn the_journal_accepts_a_green_for_a_proven_freeze() {
     let verdict = parties.evaluate(intent).await.unwrap();
     assert_eq!(verdict.verdict, Verdict::Green);
     parties.cluster.world(|world| {
-        let votes: Vec<VoteV1> = approvals()
-            .iter()
-            .map(|(verifier, verdict)| world.vote(intent, *verifier, *verdict))
-            .collect();
+        let votes: Vec<VoteV1> =
+            approvals().iter().map(|(verifier, verdict)| world.vote(intent, *verifier, *verdict)).collect();
         let authorization = world.authorization_with_votes(intent, verdict, votes);
         world.ok(RawCommand::Authorize(Box::new(authorization)));
     });
@@ -49,9 +47,7 @@ async fn a_withheld_stays_after_power_loss_and_a_change_of_rules() {
     let intent = parties.cluster.freeze_landing();
     let verdict = parties.evaluate(intent).await.unwrap();
     assert_eq!(verdict.verdict, Verdict::Withheld);
-    let reason = verdict
-        .reason_optional
-        .expect("a WITHHELD must have a reason");
+    let reason = verdict.reason_optional.expect("a WITHHELD must have a reason");
     assert_eq!(sentinel.stop().await, "stopped");
     parties.sentinel_disk.crash();
     let (_sentinel, readiness) = parties.sentinel(ALL_BRANCHES).await;
@@ -66,11 +62,7 @@ async fn verdict_under(policies: &str) -> Result<SentinelVerdictV1, tonic::Statu
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("sentinel.cedar");
     std::fs::write(&file, policies).unwrap();
-    let config = RulesConfig {
-        allowed: vec![ALL_BRANCHES.to_owned()],
-        policies: file,
-        ..RulesConfig::default()
-    };
+    let config = RulesConfig { allowed: vec![ALL_BRANCHES.to_owned()], policies: file, ..RulesConfig::default() };
     let mut parties = Parties::new().await;
     let (_actuator, _) = parties.actuator().await;
     let (_sentinel, readiness) = parties.sentinel_with_rules(config).await;
@@ -85,13 +77,9 @@ async fn withholds_without_a_permit_and_gives_no_verdict_if_a_policy_fails() {
     let verdict = verdict_under(landings).await.unwrap();
     assert_eq!(verdict.verdict, Verdict::Green);
     let forbid_all = r#"@id("night") forbid(principal, action, resource);"#;
-    let verdict = verdict_under(&format!("{landings}{forbid_all}"))
-        .await
-        .unwrap();
+    let verdict = verdict_under(&format!("{landings}{forbid_all}")).await.unwrap();
     assert_eq!(verdict.verdict, Verdict::Withheld);
-    let reason = verdict
-        .reason_optional
-        .expect("a WITHHELD must have a reason");
+    let reason = verdict.reason_optional.expect("a WITHHELD must have a reason");
     assert_eq!(reason.as_str(), "forbidden by night");
     let overflow = "when { context.frozen_at * 9223372036854775807 > 0 }";
     let fails = format!("{landings} forbid(principal, action, resource) {overflow};");
@@ -106,9 +94,7 @@ async fn states_no_verdict_that_it_could_not_store() {
     let (sentinel, readiness) = parties.sentinel(ALL_BRANCHES).await;
     wait_until("compared", || async { readiness.is_ready() }).await;
     let intent = parties.cluster.freeze_landing();
-    parties
-        .sentinel_disk
-        .fail_next_sync(redlatch_service::store::SyncFailure::Lost);
+    parties.sentinel_disk.fail_next_sync(redlatch_service::store::SyncFailure::Lost);
     let answer = parties.evaluate(intent).await;
     assert!(answer.is_err(), "{answer:?}");
     assert!(sentinel.ended().await.contains("the store failed"));
@@ -121,10 +107,7 @@ async fn no_green_before_actuator_and_journal_have_answered() {
     let intent = parties.cluster.freeze_landing();
     let status = parties.evaluate(intent).await.unwrap_err();
     assert_eq!(status.code(), Code::Unavailable, "{status:?}");
-    assert!(
-        status.message().starts_with("sentinel_required"),
-        "{status:?}"
-    );
+    assert!(status.message().starts_with("sentinel_required"), "{status:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -63,11 +63,7 @@ impl Bench {
         let follower = new_follower(&parties, policy(parties.scope()));
         // They are a majority of the first roster and of each later one.
         parties.cluster.set_signers(&[1, 2, 3]);
-        let mut bench = Bench {
-            parties,
-            outbox: Outbox::new(),
-            follower,
-        };
+        let mut bench = Bench { parties, outbox: Outbox::new(), follower };
         let key = bench.last("quorum_key_activated");
         assert_eq!(bench.round().await, Some(vec![key]), "it is in force");
         bench
@@ -124,18 +120,9 @@ impl Bench {
     async fn round(&mut self) -> Option<Vec<u64>> {
         let batch = self.follower.read_on(wanted).await.ok()?;
         for (_, news) in &batch.news {
-            assert!(
-                matches!(news, FollowedEvent::Proven(_)),
-                "unproven: {news:?}"
-            );
+            assert!(matches!(news, FollowedEvent::Proven(_)), "unproven: {news:?}");
         }
-        Some(
-            batch
-                .news
-                .into_iter()
-                .map(|(position, _)| position)
-                .collect(),
-        )
+        Some(batch.news.into_iter().map(|(position, _)| position).collect())
     }
 
     /// Reads until the follower returns the leaf at this position.
@@ -187,10 +174,7 @@ async fn reads_a_stop_past_a_roster_change_that_does_not_follow() {
     assert_eq!(bench.roster_epoch(), 1);
     bench.parties.cluster.lock().withheld.clear();
     let red = bench.red("two");
-    assert!(
-        bench.reads(red).await,
-        "the second change must not block it"
-    );
+    assert!(bench.reads(red).await, "the second change must not block it");
     assert!(bench.reaches(3).await, "both changes are read again");
 }
 
@@ -204,11 +188,7 @@ async fn finds_a_hidden_roster_change_once_a_node_shows_it() {
     bench.change(roster(RosterPayload::Promote(NodeId(4))));
     let red = bench.red("one");
     assert!(bench.reads(red).await);
-    assert_eq!(
-        bench.roster_epoch(),
-        1,
-        "the second change does not follow the first roster"
-    );
+    assert_eq!(bench.roster_epoch(), 1, "the second change does not follow the first roster");
     bench.parties.cluster.lock().hidden_kinds.clear();
     let missing = bench.follower.trust().in_force().next;
     bench.follower.reread(missing);
@@ -266,10 +246,7 @@ async fn a_reset_without_proof_delays_no_root_act_or_other_reset() {
     assert_eq!(bench.follower.trust().in_force().root_acts, 1);
     bench.parties.cluster.lock().withheld.clear();
     bench.withhold(resets[0]);
-    assert!(
-        bench.reads(resets[1]).await,
-        "the missing reset must not block it"
-    );
+    assert!(bench.reads(resets[1]).await, "the missing reset must not block it");
     bench.parties.cluster.lock().withheld.clear();
     assert!(bench.reads(resets[0]).await);
 }
@@ -285,10 +262,7 @@ async fn a_roster_change_waits_for_the_proof_of_the_previous_one() {
     for _ in 0..3 {
         let read = bench.round().await.expect("no error");
         assert!(!read.contains(&first) && !read.contains(&second));
-        assert_eq!(
-            bench.follower.position(),
-            bench.parties.cluster.lock().size()
-        );
+        assert_eq!(bench.follower.position(), bench.parties.cluster.lock().size());
         assert_eq!(bench.roster_epoch(), 1);
     }
     bench.parties.cluster.lock().withheld.clear();
@@ -369,10 +343,7 @@ async fn an_epoch_that_was_hidden_before_a_later_change_is_read_again() {
     bench.act(|it, _| it.old_outbox_root_optional = Some(root));
     let epochs = |bench: &Bench| {
         let known = bench.follower.trust().in_force().autonomy_epoch;
-        (
-            known,
-            bench.world(|world| world.governance().epoch.autonomy_epoch),
-        )
+        (known, bench.world(|world| world.governance().epoch.autonomy_epoch))
     };
     bench.round().await;
     let (known, there) = epochs(&bench);
@@ -400,10 +371,7 @@ async fn catches_up_with_a_journal_that_keeps_growing() {
 async fn leaves_a_node_that_stays_behind() {
     for node in 1..=3 {
         let mut bench = Bench::new().await;
-        bench
-            .parties
-            .cluster
-            .set_behaviour(node, NodeBehaviour::Behind);
+        bench.parties.cluster.set_behaviour(node, NodeBehaviour::Behind);
         let latch = bench.red("one");
         assert_eq!(bench.compare().await, SyncState::Behind);
         let mut read = Vec::new();
@@ -437,10 +405,7 @@ fn each_stale_epoch_names_the_leaf_to_reread_from() {
     type Change = fn(&mut ReadPoint);
     let ahead: [(Change, u64); 4] = [
         (|it| it.roster_epoch = it.roster_epoch.next(), 70),
-        (
-            |it| it.constitution_epoch = it.constitution_epoch.next(),
-            70,
-        ),
+        (|it| it.constitution_epoch = it.constitution_epoch.next(), 70),
         (|it| it.quorum_key_epoch = KeyEpoch(3), 70),
         (|it| it.autonomy_epoch = it.autonomy_epoch.next(), 40),
     ];

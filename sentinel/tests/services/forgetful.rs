@@ -18,10 +18,7 @@ struct ForgetfulActuator(Mutex<(u64, Digest)>);
 
 #[tonic::async_trait]
 impl RedLine for ForgetfulActuator {
-    async fn red(
-        &self,
-        request: Request<v1::RedRequest>,
-    ) -> Result<Response<v1::RedResponse>, Status> {
+    async fn red(&self, request: Request<v1::RedRequest>) -> Result<Response<v1::RedResponse>, Status> {
         let segment = request.into_inner().segment;
         let last = Envelope::from_canonical(segment.last().unwrap()).unwrap();
         let last = last.open::<SentinelRedOutboxV1>().unwrap();
@@ -36,27 +33,15 @@ impl RedLine for ForgetfulActuator {
             (first_number, root) if first_number == number => (number, root),
             _ => (0, Digest::ZERO),
         };
-        Ok(Response::new(v1::RedResponse {
-            acknowledged_outbox_epoch,
-            outbox_root: root.0.to_vec(),
-        }))
+        Ok(Response::new(v1::RedResponse { acknowledged_outbox_epoch, outbox_root: root.0.to_vec() }))
     }
 
-    async fn beat(
-        &self,
-        _: Request<v1::BeatRequest>,
-    ) -> Result<Response<v1::BeatResponse>, Status> {
+    async fn beat(&self, _: Request<v1::BeatRequest>) -> Result<Response<v1::BeatResponse>, Status> {
         let (number, root) = *self.0.lock().unwrap();
-        Ok(Response::new(v1::BeatResponse {
-            acknowledged_outbox_epoch: number,
-            outbox_root: root.0.to_vec(),
-        }))
+        Ok(Response::new(v1::BeatResponse { acknowledged_outbox_epoch: number, outbox_root: root.0.to_vec() }))
     }
 
-    async fn prove(
-        &self,
-        _: Request<v1::ProveRequest>,
-    ) -> Result<Response<v1::ProveResponse>, Status> {
+    async fn prove(&self, _: Request<v1::ProveRequest>) -> Result<Response<v1::ProveResponse>, Status> {
         Ok(Response::new(v1::ProveResponse {}))
     }
 }
@@ -65,19 +50,10 @@ impl RedLine for ForgetfulActuator {
 async fn reports_an_actuator_that_lost_a_red_after_its_next_answer() {
     let mut parties = Parties::new().await;
     let credentials = parties.identities.credentials(Role::Actuator, "actuator");
-    let listener = Listener::bind(
-        parties.red_line,
-        &credentials,
-        &[Role::Sentinel],
-        Limits::default(),
-    );
+    let listener = Listener::bind(parties.red_line, &credentials, &[Role::Sentinel], Limits::default());
     let service = RedLineServer::new(ForgetfulActuator(Mutex::new((0, Digest::ZERO))));
     let routes = Routes::new().service(service);
-    tokio::spawn(serve(
-        listener.await.unwrap(),
-        routes,
-        std::future::pending(),
-    ));
+    tokio::spawn(serve(listener.await.unwrap(), routes, std::future::pending()));
     let (_sentinel, readiness) = parties.sentinel("repo:refs/heads/").await;
     let agent = RedScope::Subject("agent".parse().unwrap());
     parties.raise(1, agent).await.unwrap();

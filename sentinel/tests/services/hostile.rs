@@ -20,11 +20,7 @@ fn agent() -> RedScope {
 }
 
 /// Forwards bytes. While `dead` is set, it drops them and keeps the connections open.
-async fn forward(
-    from: impl AsyncReadExt + Unpin,
-    to: impl AsyncWriteExt + Unpin,
-    dead: Arc<AtomicBool>,
-) {
+async fn forward(from: impl AsyncReadExt + Unpin, to: impl AsyncWriteExt + Unpin, dead: Arc<AtomicBool>) {
     let (mut from, mut to) = (from, to);
     let mut bytes = vec![0; 16 * 1_024];
     while let Ok(read) = from.read(&mut bytes).await {
@@ -70,15 +66,9 @@ async fn a_dead_connection_denies_gates_and_delays_no_latch() {
     wait_until("beating", is_beating).await;
     // Neither end sees a reset of its connection.
     dead.store(true, Ordering::Relaxed);
-    wait_until("silent", || async {
-        line_state(&parties).await == SentinelLine::Silent
-    })
-    .await;
+    wait_until("silent", || async { line_state(&parties).await == SentinelLine::Silent }).await;
     parties.raise(1, agent()).await.unwrap();
-    wait_until("latched through the nodes", || async {
-        parties.cluster.count("red_latched") == 1
-    })
-    .await;
+    wait_until("latched through the nodes", || async { parties.cluster.count("red_latched") == 1 }).await;
     dead.store(false, Ordering::Relaxed);
     wait_until("beating again", is_beating).await;
 }

@@ -50,19 +50,9 @@ async fn every_wrong_role_is_refused_on_every_call_of_the_sentinel() {
         }
         if role != Role::Operator {
             // A client is refused only because its key belongs to an agent.
-            let signer = if role == Role::Client {
-                AGENT
-            } else {
-                OPERATOR
-            };
-            let order = Envelope::seal(
-                parties.scope(),
-                &key(signer),
-                &parties.order(1, RedScope::Everything),
-            );
-            let request = v1::RaiseRequest {
-                order: order.to_canonical(),
-            };
+            let signer = if role == Role::Client { AGENT } else { OPERATOR };
+            let order = Envelope::seal(parties.scope(), &key(signer), &parties.order(1, RedScope::Everything));
+            let request = v1::RaiseRequest { order: order.to_canonical() };
             let status = client.raise(request).await.unwrap_err();
             assert!(is_kept_out(&status), "{role}: {status:?}");
             let status = client.outbox(v1::OutboxRequest {}).await.unwrap_err();
@@ -78,9 +68,7 @@ async fn a_person_may_order_a_stop_with_a_clients_certificate() {
     let (_sentinel, _) = parties.sentinel("repo:refs/").await;
     let scope = RedScope::Subject("agent".parse().unwrap());
     let order = Envelope::seal(parties.scope(), &key(OWNER), &parties.order(1, scope));
-    let request = v1::RaiseRequest {
-        order: order.to_canonical(),
-    };
+    let request = v1::RaiseRequest { order: order.to_canonical() };
     let mut client = parties.sentinel_client(Role::Client, "alice");
     let raised = client.raise(request).await.unwrap().into_inner();
     assert_eq!(raised.outbox_epoch, 1);
@@ -105,10 +93,7 @@ async fn only_the_sentinel_may_use_the_red_line() {
     for (role, name) in others.filter(|(role, _)| !matches!(role, Role::Gate | Role::Operator)) {
         let mut client = parties.hold_line_client(role, name);
         let nonce = vec![0; 32];
-        let status = client
-            .permit(v1::PermitRequest { nonce })
-            .await
-            .unwrap_err();
+        let status = client.permit(v1::PermitRequest { nonce }).await.unwrap_err();
         assert!(is_kept_out(&status), "{role}: {status:?}");
     }
     let mut gate = parties.hold_line_client(Role::Gate, "gate");
@@ -129,18 +114,13 @@ async fn rejects_the_sentinels_connection_with_a_wrong_signature() {
     let mut elsewhere = parties.scope();
     elsewhere.organism_id = OrganismId(Digest::ZERO);
     let mut line = parties.red_line_client(Role::Sentinel, "sentinel");
-    for envelope in [
-        Envelope::seal(parties.scope(), &key(AGENT), &beat),
-        Envelope::seal(elsewhere, &key(SENTINEL), &beat),
-    ] {
+    for envelope in
+        [Envelope::seal(parties.scope(), &key(AGENT), &beat), Envelope::seal(elsewhere, &key(SENTINEL), &beat)]
+    {
         let bytes = envelope.to_canonical();
-        let request = v1::BeatRequest {
-            beat: bytes.clone(),
-        };
+        let request = v1::BeatRequest { beat: bytes.clone() };
         assert!(line.beat(request).await.is_err());
-        let request = v1::RedRequest {
-            segment: vec![bytes.clone()],
-        };
+        let request = v1::RedRequest { segment: vec![bytes.clone()] };
         assert!(line.red(request).await.is_err());
         let request = v1::ProveRequest { pulse: bytes };
         assert!(line.prove(request).await.is_err());
@@ -151,10 +131,7 @@ async fn rejects_the_sentinels_connection_with_a_wrong_signature() {
     for line in ["wrong_key\"} 3", "wrong_organism\"} 3"] {
         assert!(counted.contains(line), "{line} in {counted}");
     }
-    assert_eq!(
-        parties.permit().await.unwrap().sentinel,
-        SentinelLine::Silent
-    );
+    assert_eq!(parties.permit().await.unwrap().sentinel, SentinelLine::Silent);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -185,11 +162,7 @@ async fn only_an_authentic_order_is_obeyed_and_only_once() {
         let raised = parties.raise_bytes(good.to_canonical()).await.unwrap();
         assert_eq!(raised.outbox_epoch, 1);
         let entry = Envelope::from_canonical(&raised.entry).unwrap();
-        let entry = entry
-            .open::<SentinelRedOutboxV1>()
-            .unwrap()
-            .record()
-            .clone();
+        let entry = entry.open::<SentinelRedOutboxV1>().unwrap().record().clone();
         let verdict = RedVerdictV1::from_canonical(&entry.red_verdict.0).unwrap();
         let stopped = RedScope::from_kind_and_value(verdict.scope_kind, &verdict.scope_value);
         assert_eq!(stopped, Some(scope.clone()));

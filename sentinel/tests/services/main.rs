@@ -33,10 +33,7 @@ use std::future::Future;
 use std::time::{Duration, Instant};
 
 /// Polls `condition` until it returns true. `what` describes it in the failure message.
-pub(crate) async fn wait_until<F: Future<Output = bool>>(
-    what: &str,
-    mut condition: impl FnMut() -> F,
-) {
+pub(crate) async fn wait_until<F: Future<Output = bool>>(what: &str, mut condition: impl FnMut() -> F) {
     let begun = Instant::now();
     while !condition().await {
         let is_in_time = begun.elapsed() < Duration::from_secs(60);

@@ -60,10 +60,7 @@ async fn a_green_waits_for_all_verifiers_but_one() {
     .await;
     let intent = parties.cluster.freeze_landing();
     let refused = parties.evaluate(intent).await.unwrap_err();
-    assert!(
-        refused.message().contains("not yet compared"),
-        "{refused:?}"
-    );
+    assert!(refused.message().contains("not yet compared"), "{refused:?}");
     parties.remember("vd", Vec::new()).await.unwrap();
     wait_until("sound", || async { readiness.is_ready() }).await;
     let verdict = parties.evaluate(intent).await.unwrap();
@@ -102,10 +99,7 @@ async fn a_forged_beat_does_not_mark_the_outbox_damaged() {
     // The first beat has another signer, so it says nothing about this outbox. The second one is
     // forged.
     let signed = Envelope::seal(parties.scope(), &key(20), &claim);
-    let forged = Envelope {
-        key: key(parties.sentinel_key).public_key(),
-        ..signed.clone()
-    };
+    let forged = Envelope { key: key(parties.sentinel_key).public_key(), ..signed.clone() };
     assert!(parties.remember("va", signed.to_canonical()).await.is_ok());
     for (name, beat, refusal) in [
         ("va", forged.to_canonical(), NoAnswer::Invalid),
@@ -132,10 +126,7 @@ async fn the_counter_alone_detects_a_lost_outbox() {
     parties.cluster.set_down(true);
     let (sentinel, _) = parties.sentinel(ALL_BRANCHES).await;
     raise(&parties, 1).await;
-    wait_until("counted", || async {
-        !std::fs::read(&file).unwrap().is_empty()
-    })
-    .await;
+    wait_until("counted", || async { !std::fs::read(&file).unwrap().is_empty() }).await;
     let (_sentinel, _) = restart_with_empty_disk(&mut parties, sentinel).await;
     wait_for_detected_loss(&parties).await;
 }
@@ -149,10 +140,7 @@ async fn a_counter_that_cannot_be_read_stops_everything() {
     parties.cluster.set_down(true);
     let (_actuator, _) = parties.actuator().await;
     let (_sentinel, readiness) = parties.sentinel(ALL_BRANCHES).await;
-    wait_until("stopped", || async {
-        parties.outbox().await.unwrap().head == 1
-    })
-    .await;
+    wait_until("stopped", || async { parties.outbox().await.unwrap().head == 1 }).await;
     let why = unmet(&readiness, "counter").unwrap();
     assert!(why.contains("mounted/counter"), "{why}");
     assert_eq!(last_red(&parties).await.0, Some(RedScope::Everything));

@@ -118,9 +118,7 @@ impl Parties {
     pub(crate) async fn of(cluster: Cluster) -> Parties {
         let verifiers = ["va", "vb", "vc", "vd", "without-a-seat"];
         let identities = Identities::new(cluster.genesis().organism_id(), NODES, &verifiers);
-        let nodes = cluster
-            .serve_all(NODES, &identities, &[Role::Sentinel, Role::Actuator])
-            .await;
+        let nodes = cluster.serve_all(NODES, &identities, &[Role::Sentinel, Role::Actuator]).await;
         Parties {
             cluster,
             identities,
@@ -166,17 +164,11 @@ impl Parties {
 
     /// Starts a sentinel that allows intents on these resources.
     pub(crate) async fn sentinel(&mut self, allowed: &str) -> (Running, Readiness) {
-        let config = RulesConfig {
-            allowed: vec![allowed.to_owned()],
-            ..RulesConfig::default()
-        };
+        let config = RulesConfig { allowed: vec![allowed.to_owned()], ..RulesConfig::default() };
         self.sentinel_with_rules(config).await
     }
 
-    pub(crate) async fn sentinel_with_rules(
-        &mut self,
-        config: RulesConfig,
-    ) -> (Running, Readiness) {
+    pub(crate) async fn sentinel_with_rules(&mut self, config: RulesConfig) -> (Running, Readiness) {
         self.try_sentinel(config).await.unwrap()
     }
 
@@ -192,9 +184,7 @@ impl Parties {
             key: key(self.sentinel_key),
             runs_as: self.runs_as(&self.cluster.genesis().roster.sentinel),
             rules: rules(&config).unwrap(),
-            policies: policies::read(&config.policies)
-                .unwrap()
-                .map(|text| policies::parse(&text).unwrap()),
+            policies: policies::read(&config.policies).unwrap().map(|text| policies::parse(&text).unwrap()),
             signals: signals(&self.signals).unwrap(),
             verdict_ttl_ms: config.verdict_ttl_ms,
             credentials: self.identities.credentials(Role::Sentinel, "sentinel"),
@@ -223,9 +213,7 @@ impl Parties {
         self.try_actuator().await.unwrap()
     }
 
-    pub(crate) async fn try_actuator(
-        &mut self,
-    ) -> Result<(Running, Readiness), redlatch_actuator::StartFailure> {
+    pub(crate) async fn try_actuator(&mut self) -> Result<(Running, Readiness), redlatch_actuator::StartFailure> {
         let readiness = Readiness::new();
         let parts = ActuatorParts {
             store: self.actuator_disk.open().unwrap(),
@@ -297,12 +285,7 @@ impl Parties {
     }
 
     /// Reports an alarm. Returns the number of its RED.
-    pub(crate) async fn alarm(
-        &self,
-        role: Role,
-        name: &str,
-        alarm: Vec<u8>,
-    ) -> Result<u64, Status> {
+    pub(crate) async fn alarm(&self, role: Role, name: &str, alarm: Vec<u8>) -> Result<u64, Status> {
         let mut sentinel = self.sentinel_client(role, name);
         let answer = sentinel.alarm(v1::AlarmRequest { alarm }).await?;
         Ok(answer.into_inner().outbox_epoch)
@@ -323,20 +306,11 @@ impl Parties {
         name: &str,
         (lowest, highest): (i64, i64),
     ) -> Result<Vec<u64>, Status> {
-        let reading = v1::Reading {
-            name: name.to_owned(),
-            lowest,
-            highest,
-            ..v1::Reading::default()
-        };
+        let reading = v1::Reading { name: name.to_owned(), lowest, highest, ..v1::Reading::default() };
         self.send_reading(reporter, reading).await
     }
 
-    pub(crate) async fn send_reading(
-        &self,
-        reporter: &str,
-        reading: v1::Reading,
-    ) -> Result<Vec<u64>, Status> {
+    pub(crate) async fn send_reading(&self, reporter: &str, reading: v1::Reading) -> Result<Vec<u64>, Status> {
         let readings = vec![reading];
         // A gate reports with its own certificate.
         let role = match reporter {
@@ -351,25 +325,17 @@ impl Parties {
     pub(crate) async fn evaluate(&self, intent: IntentDigest) -> Result<SentinelVerdictV1, Status> {
         let mut sentinel = self.sentinel_client(Role::Node, "n1");
         let freeze_receipt = self.cluster.freeze_receipt(intent);
-        let answer = sentinel
-            .evaluate(v1::EvaluateRequest { freeze_receipt })
-            .await?;
+        let answer = sentinel.evaluate(v1::EvaluateRequest { freeze_receipt }).await?;
         let envelope = Envelope::from_canonical(&answer.get_ref().verdict_envelope).unwrap();
         assert_eq!(envelope.key, key(self.sentinel_key).public_key());
-        Ok(envelope
-            .open::<SentinelVerdictV1>()
-            .unwrap()
-            .record()
-            .clone())
+        Ok(envelope.open::<SentinelVerdictV1>().unwrap().record().clone())
     }
 
     /// The permit beat that the actuator signs for a gate.
     pub(crate) async fn permit(&self) -> Result<PermitBeatV1, Status> {
         let mut line = self.hold_line_client(Role::Gate, "gate");
         let nonce = Digest::of(b"nonce");
-        let request = v1::PermitRequest {
-            nonce: nonce.0.to_vec(),
-        };
+        let request = v1::PermitRequest { nonce: nonce.0.to_vec() };
         let answer = line.permit(request).await?;
         let envelope = Envelope::from_canonical(&answer.get_ref().permit_beat).unwrap();
         assert_eq!(envelope.key, key(self.actuator_key).public_key());

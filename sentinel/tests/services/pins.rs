@@ -21,11 +21,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 async fn refuses_to_start_with_a_policy_that_the_roster_does_not_pin() {
     let mut parties = Parties::new().await;
     parties.policy_digest = Some(Digest::ZERO);
-    let refused = parties
-        .try_actuator()
-        .await
-        .err()
-        .expect("the policy must be refused");
+    let refused = parties.try_actuator().await.err().expect("the policy must be refused");
     assert!(chain(&refused).contains("the roster pins the policy"));
     let refused = parties.try_sentinel(Default::default()).await.err();
     let refused = refused.expect("the policy must be refused");
@@ -33,10 +29,7 @@ async fn refuses_to_start_with_a_policy_that_the_roster_does_not_pin() {
     parties.policy_digest = None;
     let (_actuator, _) = parties.actuator().await;
     let (_sentinel, readiness) = parties.sentinel("repo:refs/").await;
-    wait_until("both are as pinned", || async {
-        pins_fault(&readiness).is_none()
-    })
-    .await;
+    wait_until("both are as pinned", || async { pins_fault(&readiness).is_none() }).await;
 }
 
 /// The root pins the policy that both processes have now. Both were down at that time.
@@ -60,10 +53,7 @@ async fn starts_after_a_root_act_that_changed_its_pin() {
     });
     let (_actuator, _) = parties.actuator().await;
     let (_sentinel, readiness) = parties.sentinel("repo:refs/").await;
-    wait_until("both are as pinned", || async {
-        pins_fault(&readiness).is_none()
-    })
-    .await;
+    wait_until("both are as pinned", || async { pins_fault(&readiness).is_none() }).await;
 }
 
 /// The first act pins a policy. The second only adds a repository to it.
@@ -103,10 +93,7 @@ async fn starts_with_a_policy_that_a_root_act_added() {
     });
     let (_actuator, _) = parties.actuator().await;
     let (_sentinel, readiness) = parties.sentinel("repo:refs/").await;
-    wait_until("both are as pinned", || async {
-        pins_fault(&readiness).is_none()
-    })
-    .await;
+    wait_until("both are as pinned", || async { pins_fault(&readiness).is_none() }).await;
 }
 
 /// Why the sentinel does not accept the actuator as the pinned one.
@@ -123,19 +110,11 @@ async fn sentinel_is_not_ready_if_the_actuator_differs_from_its_pin() {
     let mut runs_as = parties.runs_as(&roster.actuator);
     runs_as.builds = Digest::ZERO;
     let credentials = parties.identities.credentials(Role::Actuator, "actuator");
-    let wrong_actuator = PartyService {
-        credentials: credentials.clone(),
-        own: runs_as,
-        caller: None,
-    };
+    let wrong_actuator = PartyService { credentials: credentials.clone(), own: runs_as, caller: None };
     let callers = [Role::Sentinel];
     let listener = Listener::bind(parties.red_line, &credentials, &callers, Limits::default());
     let routes = Routes::new().service(wrong_actuator.server());
-    tokio::spawn(serve(
-        listener.await.expect("the port must be free"),
-        routes,
-        std::future::pending(),
-    ));
+    tokio::spawn(serve(listener.await.expect("the port must be free"), routes, std::future::pending()));
     let (_sentinel, readiness) = parties.sentinel("repo:refs/").await;
     wait_until("the sentinel reports another build list", || async {
         pins_fault(&readiness).is_some_and(|it| it.contains("the roster pins the list of builds"))
@@ -153,31 +132,13 @@ async fn actuator_objects_to_a_sentinel_that_differs_from_its_pin() {
     let link = link.expect("the address must be valid");
     let roster = parties.cluster.genesis().roster;
     let pinned = parties.runs_as(&roster.sentinel);
-    let answer = meet(&link, Some(&pinned), ANSWER_TIMEOUT)
-        .await
-        .expect("the actuator must answer");
-    assert!(
-        answer.certificate.is_some(),
-        "the answer contains its expiry"
-    );
-    assert_eq!(
-        (answer.runs_as, answer.objection.as_str()),
-        (parties.runs_as(&roster.actuator), "")
-    );
+    let answer = meet(&link, Some(&pinned), ANSWER_TIMEOUT).await.expect("the actuator must answer");
+    assert!(answer.certificate.is_some(), "the answer contains its expiry");
+    assert_eq!((answer.runs_as, answer.objection.as_str()), (parties.runs_as(&roster.actuator), ""));
     let mut changed = pinned;
     changed.policy = Digest::ZERO;
-    let answer = meet(&link, Some(&changed), ANSWER_TIMEOUT)
-        .await
-        .expect("the actuator must answer");
-    assert!(
-        answer.objection.contains("the roster pins the policy"),
-        "{answer:?}"
-    );
-    let answer = meet(&link, None, ANSWER_TIMEOUT)
-        .await
-        .expect("the actuator must answer");
-    assert!(
-        !answer.objection.is_empty(),
-        "an actuator must not accept a missing pin"
-    );
+    let answer = meet(&link, Some(&changed), ANSWER_TIMEOUT).await.expect("the actuator must answer");
+    assert!(answer.objection.contains("the roster pins the policy"), "{answer:?}");
+    let answer = meet(&link, None, ANSWER_TIMEOUT).await.expect("the actuator must answer");
+    assert!(!answer.objection.is_empty(), "an actuator must not accept a missing pin");
 }

@@ -24,9 +24,7 @@ async fn refuses_decisions_until_a_test_pulse_reaches_the_journal() {
     let authorize = |parties: &Parties| {
         parties.cluster.world(|world| {
             let authorization = world.authorization(intent, &approvals());
-            world
-                .apply(RawCommand::Authorize(Box::new(authorization)))
-                .reply
+            world.apply(RawCommand::Authorize(Box::new(authorization))).reply
         })
     };
     // The sentinel reads the journal and sends beats, but the actuator is down.
@@ -42,9 +40,7 @@ async fn refuses_decisions_until_a_test_pulse_reaches_the_journal() {
 async fn a_test_pulse_that_is_not_stored_proves_nothing() {
     let mut parties = Parties::of(cluster::with_test_pulses()).await;
     let (actuator, _) = parties.actuator().await;
-    parties
-        .actuator_disk
-        .fail_next_sync(redlatch_service::store::SyncFailure::Lost);
+    parties.actuator_disk.fail_next_sync(redlatch_service::store::SyncFailure::Lost);
     let (_sentinel, readiness) = parties.sentinel("repo:refs/heads/").await;
     assert!(actuator.ended().await.contains("the store failed"));
     assert!(stop_path_fault(&readiness).is_some());

@@ -31,18 +31,10 @@ async fn a_red_in_lost_leaves_stays_in_force() {
     parties.raise(1, subject("agent")).await.unwrap();
     wait_until("closed", || closed(&parties, 1)).await;
     let outbox = parties.outbox().await.unwrap();
-    assert_eq!(
-        outbox.sentinel_key,
-        key(parties.sentinel_key).public_key().0
-    );
-    let last_red = Head {
-        number: OutboxEpoch(outbox.head),
-        root: Digest(outbox.head_root.try_into().unwrap()),
-    };
+    assert_eq!(outbox.sentinel_key, key(parties.sentinel_key).public_key().0);
+    let last_red = Head { number: OutboxEpoch(outbox.head), root: Digest(outbox.head_root.try_into().unwrap()) };
     sentinel.stop().await;
-    parties
-        .cluster
-        .world(|world| recover(world, &backup, last_red));
+    parties.cluster.world(|world| recover(world, &backup, last_red));
     assert_eq!(parties.cluster.count("red_latched"), 0);
 
     assert!(actuator.ended().await.contains("root"));

@@ -10,9 +10,7 @@ use redlatch_types::{Digest, GroundNumber};
 
 use crate::parties::Parties;
 use crate::wait_until;
-use crate::world::journal::{
-    ACTUATOR, NEXT_SENTINEL, Outbox, ROOT, SENTINEL, root_act, sealed_root_act,
-};
+use crate::world::journal::{ACTUATOR, NEXT_SENTINEL, Outbox, ROOT, SENTINEL, root_act, sealed_root_act};
 use crate::world::{key, subject};
 
 const NEXT_ACTUATOR: u8 = 71;
@@ -38,8 +36,7 @@ fn replace_both(parties: &Parties) {
         let last_outbox_root = world.state.authority.outbox.root;
         let act = root_act(world, |act| {
             act.roster.actuator.key = key(NEXT_ACTUATOR).public_key();
-            act.kernel.safety_actuator_identity_binary_policy_digest =
-                act.roster.actuator.pin_digest();
+            act.kernel.safety_actuator_identity_binary_policy_digest = act.roster.actuator.pin_digest();
             act.old_outbox_root_optional = Some(last_outbox_root.unwrap_or(Digest::ZERO));
         });
         world.ok(sealed_root_act(world, &act, ROOT));
@@ -76,23 +73,14 @@ async fn replacements_of_sentinel_and_actuator_complete_the_running_stop() {
     let service = std::mem::replace(&mut parties.service, crate::parties::reserve_port());
     use_successors(&mut parties);
     let refused = parties.try_sentinel(rules.clone()).await.err();
-    assert!(
-        matches!(refused, Some(SentinelStartFailure::WrongKey)),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, Some(SentinelStartFailure::WrongKey)), "{refused:?}");
     let refused = parties.try_actuator().await.err();
-    assert!(
-        matches!(refused, Some(ActuatorStartFailure::WrongKey)),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, Some(ActuatorStartFailure::WrongKey)), "{refused:?}");
 
     latch_out_of_order(&parties);
     assert_eq!(parties.cluster.count("red_chained"), 1);
     replace_both(&parties);
-    assert!(
-        sentinel.ended().await.contains("root"),
-        "the old sentinel must end when the root acts"
-    );
+    assert!(sentinel.ended().await.contains("root"), "the old sentinel must end when the root acts");
     // After the act, the old keys are refused, with any disk.
     (parties.sentinel_key, parties.actuator_key) = (SENTINEL, ACTUATOR);
     old_sentinel_disk.crash();
@@ -100,29 +88,17 @@ async fn replacements_of_sentinel_and_actuator_complete_the_running_stop() {
     parties.actuator_disk = old_actuator_disk;
     parties.service = service;
     let refused = parties.try_sentinel(rules.clone()).await.err();
-    assert!(
-        matches!(refused, Some(SentinelStartFailure::WrongKey)),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, Some(SentinelStartFailure::WrongKey)), "{refused:?}");
     // The new sentinel does not use the old sentinel's store.
     parties.sentinel_key = NEXT_SENTINEL;
     let refused = parties.try_sentinel(rules.clone()).await.err();
-    assert!(
-        matches!(refused, Some(SentinelStartFailure::OtherSentinelsStore)),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, Some(SentinelStartFailure::OtherSentinelsStore)), "{refused:?}");
 
     use_successors(&mut parties);
     let (actuator, narrowed) = parties.actuator().await;
     let (sentinel, compared) = parties.sentinel_with_rules(rules.clone()).await;
-    wait_until("the running stop is complete", || {
-        has_leaves(&parties, "safety_terminal", 3)
-    })
-    .await;
-    wait_until("ready", || async {
-        compared.is_ready() && narrowed.is_ready()
-    })
-    .await;
+    wait_until("the running stop is complete", || has_leaves(&parties, "safety_terminal", 3)).await;
+    wait_until("ready", || async { compared.is_ready() && narrowed.is_ready() }).await;
     // The chain of the new sentinel begins at 1. It closes the latches of its own REDs only.
     assert!(closed(&parties, 0).await);
     parties.raise(2, subject("other")).await.unwrap();
@@ -139,10 +115,7 @@ async fn replacements_of_sentinel_and_actuator_complete_the_running_stop() {
         world.make_change(ActionPayload::ResetFrozen(reset));
     });
     let is_free = |beat: PermitBeatV1| beat.held.is_empty();
-    wait_until("free", || async {
-        parties.permit().await.is_ok_and(is_free)
-    })
-    .await;
+    wait_until("free", || async { parties.permit().await.is_ok_and(is_free) }).await;
 
     // With the same disks, both processes start without asking the nodes.
     sentinel.stop().await;
@@ -175,8 +148,6 @@ async fn an_actuator_with_an_empty_store_holds_the_ground_of_a_root_act() {
     let held = parties.permit().await.unwrap().held;
     assert!(held.contains(&RedScope::Everything), "{held:?}");
     // HOLD was narrowed, so the actuator does not hold everything only for lack of memory.
-    let grounds = parties
-        .cluster
-        .world(|world| world.state.authority.grounds.len());
+    let grounds = parties.cluster.world(|world| world.state.authority.grounds.len());
     assert_eq!(grounds, 1);
 }

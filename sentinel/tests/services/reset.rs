@@ -31,10 +31,7 @@ fn freeze_revocation(parties: &Parties) -> IntentDigest {
 }
 
 fn rules_that_allow(resources: &[&str]) -> RulesConfig {
-    RulesConfig {
-        allowed: resources.iter().map(|it| (*it).to_owned()).collect(),
-        ..RulesConfig::default()
-    }
+    RulesConfig { allowed: resources.iter().map(|it| (*it).to_owned()).collect(), ..RulesConfig::default() }
 }
 
 async fn holds(parties: &Parties, scopes: &[RedScope]) -> bool {
@@ -71,15 +68,11 @@ async fn only_a_proven_reset_reopens_the_scope_that_it_names() {
     let change = freeze_revocation(&parties);
     wait_until("withheld", || says(&parties, change, Verdict::Withheld)).await;
     // The sentinel judges the reset itself, not the scope that the reset reopens.
-    let intent = parties
-        .cluster
-        .world(|world| world.freeze_change(reset(&[1])));
+    let intent = parties.cluster.world(|world| world.freeze_change(reset(&[1])));
     wait_until("green", || says(&parties, intent, Verdict::Green)).await;
     // Neither the GREEN nor the commit ends the stop.
     assert!(holds(&parties, &both).await);
-    let id = parties
-        .cluster
-        .world(|world| world.commit_change(reset(&[1])));
+    let id = parties.cluster.world(|world| world.commit_change(reset(&[1])));
     assert!(holds(&parties, &both).await);
     parties.cluster.world(|world| {
         world.ok(redlatch_types::command::RawCommand::Activate(id));
@@ -154,9 +147,7 @@ async fn a_reset_waits_for_a_new_reading_of_the_signal() {
     sentinel.stop().await;
     let (_sentinel, ready) = parties.sentinel_with_rules(rules).await;
     wait_until("ready", || async { ready.is_ready() }).await;
-    let intent = parties
-        .cluster
-        .world(|world| world.freeze_change(reset(&[1])));
+    let intent = parties.cluster.world(|world| world.freeze_change(reset(&[1])));
     let unread = parties.evaluate(intent).await.unwrap_err();
     assert!(unread.message().contains("was not read"), "{unread:?}");
     parties.report("gate", "load", (5, 5)).await.unwrap();
@@ -164,13 +155,7 @@ async fn a_reset_waits_for_a_new_reading_of_the_signal() {
     // The value is out of bounds for a moment after that verdict. The RED still stands, so no new
     // one follows before the reset.
     assert_eq!(parties.report("gate", "load", (5, 99)).await.unwrap(), [1]);
-    assert!(
-        parties
-            .report("gate", "load", (5, 5))
-            .await
-            .unwrap()
-            .is_empty()
-    );
+    assert!(parties.report("gate", "load", (5, 5)).await.unwrap().is_empty());
     parties.cluster.world(|world| {
         world.make_change(reset(&[1]));
     });
@@ -211,18 +196,12 @@ async fn finds_a_latch_that_one_node_hides() {
     parties.cluster.hide_first(1, "red_latched");
     let (_sentinel, compared) = parties.sentinel("repo:refs/heads/").await;
     parties.raise(1, subject("agent")).await.unwrap();
-    wait_until("latched", || async {
-        parties.cluster.count("red_latched") == 1
-    })
-    .await;
+    wait_until("latched", || async { parties.cluster.count("red_latched") == 1 }).await;
     // The actuator was down and has not received the first RED.
     let (_actuator, narrowed) = parties.actuator().await;
     parties.raise(2, subject("other")).await.unwrap();
     wait_until("closed", || closed(&parties, 2)).await;
-    wait_until("ready", || async {
-        narrowed.is_ready() && compared.is_ready()
-    })
-    .await;
+    wait_until("ready", || async { narrowed.is_ready() && compared.is_ready() }).await;
     let held = [subject("agent"), subject("other")];
     wait_until("both are held", || holds(&parties, &held)).await;
     assert_eq!(parties.cluster.count("safety_terminal"), 2);
@@ -235,102 +214,48 @@ fn errors_of(parties: &Parties, agent: &str, errors: i64) -> v1::Reading {
         lowest: errors,
         highest: errors,
         subject: agent.into(),
-        autonomy_epoch: parties
-            .cluster
-            .world(|it| it.governance().epoch.autonomy_epoch.0),
+        autonomy_epoch: parties.cluster.world(|it| it.governance().epoch.autonomy_epoch.0),
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_runners_demote_an_agent_once_and_the_reset_needs_no_reading_after_a_restart() {
     let mut parties = Parties::of(cluster::with_runners(&["first", "second"])).await;
-    let named = |name: &str| SignalConfig {
-        name: name.into(),
-        ..SignalConfig::default()
-    };
-    let load = SignalConfig {
-        reporter: "first".into(),
-        at_most: Some(0),
-        scope: "subject:other".into(),
-        ..named("load")
-    };
+    let named = |name: &str| SignalConfig { name: name.into(), ..SignalConfig::default() };
+    let load =
+        SignalConfig { reporter: "first".into(), at_most: Some(0), scope: "subject:other".into(), ..named("load") };
     parties.signals = vec![named(DEMOTION_SIGNAL), load];
     let (_actuator, _) = parties.actuator().await;
     let rules = rules_that_allow(&["organism:grounds"]);
     let (sentinel, ready) = parties.sentinel_with_rules(rules.clone()).await;
     wait_until("ready", || async { ready.is_ready() }).await;
-    let early = parties
-        .send_reading("first", errors_of(&parties, "agent", 2))
-        .await;
+    let early = parties.send_reading("first", errors_of(&parties, "agent", 2)).await;
     assert!(early.unwrap_err().message().contains("does not list"));
     let rule = Box::new(EvidenceRuleV1::new(vec![id("first"), id("second")]));
-    parties
-        .cluster
-        .world(|it| it.make_change(ActionPayload::EvidenceChange(Some(rule))));
+    parties.cluster.world(|it| it.make_change(ActionPayload::EvidenceChange(Some(rule))));
     wait_until("the rule is known", || async {
-        parties
-            .send_reading("first", errors_of(&parties, "first", 0))
-            .await
-            .is_ok()
+        parties.send_reading("first", errors_of(&parties, "first", 0)).await.is_ok()
     })
     .await;
 
     let reading = errors_of(&parties, "agent", 2);
-    assert_eq!(
-        parties
-            .send_reading("first", reading.clone())
-            .await
-            .unwrap(),
-        [1]
-    );
+    assert_eq!(parties.send_reading("first", reading.clone()).await.unwrap(), [1]);
     wait_until("closed", || closed(&parties, 1)).await;
     sentinel.stop().await;
     parties.sentinel_disk.crash();
     let (_sentinel, _) = parties.sentinel_with_rules(rules).await;
     let intent = parties.cluster.world(|it| it.freeze_change(reset(&[1])));
     wait_until("green", || says(&parties, intent, Verdict::Green)).await;
-    assert_eq!(
-        parties
-            .send_reading("second", errors_of(&parties, "agent", 2))
-            .await
-            .unwrap(),
-        [1]
-    );
+    assert_eq!(parties.send_reading("second", errors_of(&parties, "agent", 2)).await.unwrap(), [1]);
     parties.cluster.world(|it| it.make_change(reset(&[1])));
-    wait_until("the RED has ended", || async {
-        parties.outbox().await.unwrap().causes.is_empty()
-    })
-    .await;
-    assert!(
-        parties
-            .send_reading("second", reading)
-            .await
-            .unwrap()
-            .is_empty(),
-        "a late report must not demote again"
-    );
+    wait_until("the RED has ended", || async { parties.outbox().await.unwrap().causes.is_empty() }).await;
+    assert!(parties.send_reading("second", reading).await.unwrap().is_empty(), "a late report must not demote again");
 
     // This RED has the same reporter and scope, but demotes no agent.
     assert_eq!(parties.report("first", "load", (1, 1)).await.unwrap(), [2]);
     wait_until("closed", || closed(&parties, 2)).await;
-    assert_eq!(
-        parties
-            .send_reading("first", errors_of(&parties, "other", 1))
-            .await
-            .unwrap(),
-        [3]
-    );
+    assert_eq!(parties.send_reading("first", errors_of(&parties, "other", 1)).await.unwrap(), [3]);
     wait_until("closed", || closed(&parties, 3)).await;
-    let grant = |name| {
-        parties
-            .cluster
-            .world(|it| it.governance().grants[&it.grant(name)].grant.clone())
-    };
-    assert_eq!(
-        (
-            grant("agent").restorable_tier_optional,
-            grant("other").max_tier
-        ),
-        (Some(Tier::A2), Tier::A2)
-    );
+    let grant = |name| parties.cluster.world(|it| it.governance().grants[&it.grant(name)].grant.clone());
+    assert_eq!((grant("agent").restorable_tier_optional, grant("other").max_tier), (Some(Tier::A2), Tier::A2));
 }

@@ -36,16 +36,10 @@ async fn a_peak_between_two_reports_raises_one_red() {
     for (reporter, name) in [("stranger", "load"), ("agent", "load"), ("gate", "lost")] {
         let refused = parties.report(reporter, name, (99, 99)).await;
         let refused = NoAnswer::of(&refused.unwrap_err());
-        assert!(
-            matches!(refused, Some(NoAnswer::Denied | NoAnswer::Invalid)),
-            "{name}"
-        );
+        assert!(matches!(refused, Some(NoAnswer::Denied | NoAnswer::Invalid)), "{name}");
     }
     let no_red: Vec<u64> = Vec::new();
-    assert_eq!(
-        parties.report("gate", "load", (5, 80)).await.unwrap(),
-        no_red
-    );
+    assert_eq!(parties.report("gate", "load", (5, 80)).await.unwrap(), no_red);
     assert_eq!(last_red_number(&parties).await, 0);
     // The value is back in bounds, but its peak was not. The RED stays, and is stored.
     assert_eq!(parties.report("gate", "load", (5, 81)).await.unwrap(), [1]);
@@ -60,15 +54,8 @@ async fn a_peak_between_two_reports_raises_one_red() {
 #[tokio::test(flavor = "multi_thread")]
 async fn one_reporter_with_many_signals_stops_a_scope_once() {
     let mut parties = Parties::new().await;
-    let errors = SignalConfig {
-        name: "errors".into(),
-        ..load()
-    };
-    let wider = SignalConfig {
-        name: "queue".into(),
-        scope: "everything".into(),
-        ..load()
-    };
+    let errors = SignalConfig { name: "errors".into(), ..load() };
+    let wider = SignalConfig { name: "queue".into(), scope: "everything".into(), ..load() };
     parties.signals = vec![load(), errors, wider];
     let (sentinel, _) = parties.sentinel("repo:refs/heads/").await;
     for name in ["load", "errors"] {
@@ -78,32 +65,19 @@ async fn one_reporter_with_many_signals_stops_a_scope_once() {
     sentinel.stop().await;
     parties.sentinel_disk.crash();
     let (_sentinel, _) = parties.sentinel("repo:refs/heads/").await;
-    assert_eq!(
-        parties.report("gate", "errors", (99, 99)).await.unwrap(),
-        [1]
-    );
+    assert_eq!(parties.report("gate", "errors", (99, 99)).await.unwrap(), [1]);
     let causes = parties.outbox().await.unwrap().causes;
-    let causes: Vec<_> = causes
-        .iter()
-        .map(|it| (it.name.as_str(), it.outbox_epoch))
-        .collect();
+    let causes: Vec<_> = causes.iter().map(|it| (it.name.as_str(), it.outbox_epoch)).collect();
     assert_eq!(causes, [("errors", 1), ("load", 1)]);
     // A wider scope needs a RED of its own.
-    assert_eq!(
-        parties.report("gate", "queue", (99, 99)).await.unwrap(),
-        [2]
-    );
+    assert_eq!(parties.report("gate", "queue", (99, 99)).await.unwrap(), [2]);
     assert_eq!(last_red_number(&parties).await, 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stale_signal_blocks_verdicts_in_its_scope() {
     let mut parties = Parties::new().await;
-    parties.signals = vec![SignalConfig {
-        silent_ms: 1,
-        scope: "action:land".into(),
-        ..load()
-    }];
+    parties.signals = vec![SignalConfig { silent_ms: 1, scope: "action:land".into(), ..load() }];
     let (_actuator, _) = parties.actuator().await;
     let (_sentinel, readiness) = parties.sentinel("repo:refs/heads/").await;
     wait_until("compared", || async { readiness.is_ready() }).await;
@@ -162,20 +136,14 @@ async fn clock_skew_out_of_bounds_stops_everything() {
     parties.signals = vec![clock_skew(skew - HOUR, skew + HOUR)];
     let (sentinel, ready) = parties.sentinel("repo:refs/heads/").await;
     // A test pulse has reached the journal, so the sentinel knows the journal's time.
-    wait_until("ready", || async {
-        ready.is_ready() && narrowed.is_ready()
-    })
-    .await;
+    wait_until("ready", || async { ready.is_ready() && narrowed.is_ready() }).await;
     assert_eq!(last_red_number(&parties).await, 0);
     assert_eq!(parties.permit().await.unwrap().held, []);
     sentinel.stop().await;
     parties.signals = vec![clock_skew(skew + HOUR, skew + 2 * HOUR)];
     let (_sentinel, _) = parties.sentinel("repo:refs/heads/").await;
     wait_until("stopped", || async { last_red_number(&parties).await == 1 }).await;
-    wait_until("held", || async {
-        parties.permit().await.unwrap().held == [RedScope::Everything]
-    })
-    .await;
+    wait_until("held", || async { parties.permit().await.unwrap().held == [RedScope::Everything] }).await;
     let latched = || {
         parties.cluster.world(|world| {
             let mut events = world.events.iter();
@@ -195,14 +163,8 @@ async fn clock_skew_out_of_bounds_stops_everything() {
 async fn a_journal_that_has_become_shorter_stops_everything() {
     let mut parties = Parties::new().await;
     let (_sentinel, _) = parties.sentinel("repo:refs/heads/").await;
-    parties
-        .raise(1, RedScope::Subject("agent".parse().unwrap()))
-        .await
-        .unwrap();
-    wait_until("latched", || async {
-        parties.cluster.count("red_latched") == 1
-    })
-    .await;
+    parties.raise(1, RedScope::Subject("agent".parse().unwrap())).await.unwrap();
+    wait_until("latched", || async { parties.cluster.count("red_latched") == 1 }).await;
     let proven = || async {
         let outbox = parties.outbox().await.unwrap();
         outbox.entries.iter().any(|it| it.progress == "latched")

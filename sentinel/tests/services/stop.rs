@@ -22,10 +22,7 @@ async fn closed(parties: &Parties) -> bool {
 }
 
 async fn holds(parties: &Parties, scope: RedScope) -> bool {
-    parties
-        .permit()
-        .await
-        .is_ok_and(|beat| beat.held.contains(&scope))
+    parties.permit().await.is_ok_and(|beat| beat.held.contains(&scope))
 }
 
 async fn holds_only(parties: &Parties, scopes: Vec<RedScope>) -> bool {
@@ -37,34 +34,13 @@ async fn m1_i32_a_red_is_latched_carried_out_and_acknowledged() {
     let mut parties = Parties::new().await;
     let (_actuator, narrowed) = parties.actuator().await;
     let (_sentinel, compared) = parties.sentinel("repo:refs/heads/").await;
-    wait_until("ready", || async {
-        narrowed.is_ready() && compared.is_ready()
-    })
-    .await;
+    wait_until("ready", || async { narrowed.is_ready() && compared.is_ready() }).await;
     let intent = parties.cluster.freeze_landing();
     let frozen = parties.cluster.world(|world| world.intent(intent));
-    wait_until("permitted", || async {
-        parties
-            .permit()
-            .await
-            .is_ok_and(|beat| beat.permits(&frozen))
-    })
-    .await;
-    assert_eq!(
-        parties
-            .raise(1, RedScope::Intent(intent))
-            .await
-            .unwrap()
-            .outbox_epoch,
-        1
-    );
+    wait_until("permitted", || async { parties.permit().await.is_ok_and(|beat| beat.permits(&frozen)) }).await;
+    assert_eq!(parties.raise(1, RedScope::Intent(intent)).await.unwrap().outbox_epoch, 1);
     wait_until("closed", || closed(&parties)).await;
-    for kind in [
-        "red_latched",
-        "safety_committed",
-        "safety_terminal",
-        "outbox_acknowledged",
-    ] {
+    for kind in ["red_latched", "safety_committed", "safety_terminal", "outbox_acknowledged"] {
         assert_eq!(parties.cluster.count(kind), 1, "{kind}");
     }
     for node in 1..=3 {
@@ -73,10 +49,7 @@ async fn m1_i32_a_red_is_latched_carried_out_and_acknowledged() {
     // The mandate covers the intent and its proposer. It does not cover everything, because the
     // intent's bytes are known.
     let held = vec![RedScope::Intent(intent), agent()];
-    wait_until("held by its ground alone", || {
-        holds_only(&parties, held.clone())
-    })
-    .await;
+    wait_until("held by its ground alone", || holds_only(&parties, held.clone())).await;
     assert!(!parties.permit().await.unwrap().permits(&frozen));
     let verdict = parties.evaluate(intent).await;
     let withheld = verdict.is_ok_and(|it| it.verdict == Verdict::Withheld);
@@ -98,10 +71,7 @@ async fn reports_an_actuator_whose_disk_went_back_in_time() {
     let (_actuator, _) = parties.actuator().await;
     wait_until("reported", || async {
         let mut states = readiness.states().into_iter();
-        states.any(|it| {
-            it.unmet
-                .is_some_and(|why| why.contains("went back in time"))
-        })
+        states.any(|it| it.unmet.is_some_and(|why| why.contains("went back in time")))
     })
     .await;
     wait_until("held again", || holds(&parties, agent())).await;
@@ -166,23 +136,15 @@ async fn sends_no_red_that_it_could_not_store() {
     let mut parties = Parties::new().await;
     let (_actuator, narrowed) = parties.actuator().await;
     let (sentinel, compared) = parties.sentinel("repo:refs/heads/").await;
-    wait_until("ready", || async {
-        narrowed.is_ready() && compared.is_ready()
-    })
-    .await;
+    wait_until("ready", || async { narrowed.is_ready() && compared.is_ready() }).await;
     parties.sentinel_disk.fail_next_sync(SyncFailure::Lost);
     assert!(parties.raise(1, agent()).await.is_err());
     assert!(sentinel.ended().await.contains("the store failed"));
     assert_eq!(parties.permit().await.unwrap().seen_outbox_epoch.0, 0);
     assert_eq!(parties.cluster.count("red_latched"), 0);
     // The sentinel has ended. Its silence denies everything.
-    wait_until("silent", || async {
-        parties
-            .permit()
-            .await
-            .is_ok_and(|beat| beat.sentinel == SentinelLine::Silent)
-    })
-    .await;
+    wait_until("silent", || async { parties.permit().await.is_ok_and(|beat| beat.sentinel == SentinelLine::Silent) })
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -193,13 +155,8 @@ async fn a_fresh_actuator_holds_everything_until_a_majority_shows_every_ground()
     assert!(holds_only(&parties, vec![RedScope::Everything]).await);
     parties.cluster.set_down(false);
     // The sentinel is not running, so the actuator cannot know which REDs exist.
-    wait_until("silent", || async {
-        parties
-            .permit()
-            .await
-            .is_ok_and(|beat| beat.sentinel == SentinelLine::Silent)
-    })
-    .await;
+    wait_until("silent", || async { parties.permit().await.is_ok_and(|beat| beat.sentinel == SentinelLine::Silent) })
+        .await;
     assert!(holds_only(&parties, vec![RedScope::Everything]).await);
     let (_sentinel, _) = parties.sentinel("repo:refs/heads/").await;
     wait_until("narrowed", || holds_only(&parties, vec![])).await;
@@ -211,23 +168,14 @@ async fn a_restarted_actuator_continues_the_running_stop() {
     let mut parties = Parties::new().await;
     let (_sentinel, _) = parties.sentinel("repo:refs/heads/").await;
     parties.raise(1, agent()).await.unwrap();
-    wait_until("latched", || async {
-        parties.cluster.count("red_latched") == 1
-    })
-    .await;
+    wait_until("latched", || async { parties.cluster.count("red_latched") == 1 }).await;
     // The actuator was down. It learns of the RED only by its latch.
     let (actuator, _) = parties.actuator().await;
-    wait_until("stored", || async {
-        parties.cluster.count("safety_intent_stored") > 0
-    })
-    .await;
+    wait_until("stored", || async { parties.cluster.count("safety_intent_stored") > 0 }).await;
     parties.actuator_disk.crash();
     actuator.stop().await;
     let (_actuator, _) = parties.actuator().await;
-    wait_until("terminal", || async {
-        parties.cluster.count("safety_terminal") == 1
-    })
-    .await;
+    wait_until("terminal", || async { parties.cluster.count("safety_terminal") == 1 }).await;
     assert_eq!(parties.cluster.count("safety_committed"), 1);
     wait_until("closed", || closed(&parties)).await;
 }
@@ -236,9 +184,7 @@ async fn a_restarted_actuator_continues_the_running_stop() {
 async fn a_node_with_wrong_receipts_delays_no_stop() {
     let mut parties = Parties::new().await;
     // Both processes ask node 1 first.
-    parties
-        .cluster
-        .set_behaviour(1, NodeBehaviour::WrongReceipts);
+    parties.cluster.set_behaviour(1, NodeBehaviour::WrongReceipts);
     let (_actuator, _) = parties.actuator().await;
     let (_sentinel, _) = parties.sentinel("repo:refs/heads/").await;
     parties.raise(1, agent()).await.unwrap();
@@ -262,10 +208,7 @@ async fn a_stop_starts_if_one_node_alone_shows_its_intent() {
     let (_actuator, _) = parties.actuator().await;
     let (_sentinel, _) = parties.sentinel("repo:refs/heads/").await;
     stop_new_intent(&parties).await;
-    wait_until("terminal", || async {
-        parties.cluster.count("safety_terminal") == 1
-    })
-    .await;
+    wait_until("terminal", || async { parties.cluster.count("safety_terminal") == 1 }).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -283,10 +226,7 @@ async fn a_stop_starts_without_a_restart_once_a_node_shows_its_intent() {
     .await;
     assert_eq!(parties.cluster.count("safety_intent_stored"), 0);
     parties.cluster.lock().hidden_kinds.clear();
-    wait_until("terminal", || async {
-        parties.cluster.count("safety_terminal") == 1
-    })
-    .await;
+    wait_until("terminal", || async { parties.cluster.count("safety_terminal") == 1 }).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -295,10 +235,7 @@ async fn hidden_latches_keep_hold_as_wide_as_it_is() {
     let (sentinel, compared) = parties.sentinel("repo:refs/heads/").await;
     let end = parties.cluster.lock().size();
     parties.raise(1, agent()).await.unwrap();
-    wait_until("latched", || async {
-        parties.cluster.count("red_latched") == 1
-    })
-    .await;
+    wait_until("latched", || async { parties.cluster.count("red_latched") == 1 }).await;
     assert!(!compared.is_ready());
     sentinel.stop().await;
     // A sentinel without its outbox sends beats as if there had never been a RED.
@@ -306,20 +243,12 @@ async fn hidden_latches_keep_hold_as_wide_as_it_is() {
     parties.cluster.lock().hidden_from = Some(end);
     let (_actuator, narrowed) = parties.actuator().await;
     let (_sentinel, compared) = parties.sentinel("repo:refs/heads/").await;
-    wait_until("beating", || async {
-        parties
-            .permit()
-            .await
-            .is_ok_and(|beat| beat.sentinel == SentinelLine::Beating)
-    })
-    .await;
+    wait_until("beating", || async { parties.permit().await.is_ok_and(|beat| beat.sentinel == SentinelLine::Beating) })
+        .await;
     // A majority reports a latch that no node shows. The actuator keeps asking.
     let asked = |node| parties.cluster.received("status", node);
     let before: usize = (1..=3).map(asked).sum();
-    wait_until("asked on", || async {
-        (1..=3).map(asked).sum::<usize>() > before + 6
-    })
-    .await;
+    wait_until("asked on", || async { (1..=3).map(asked).sum::<usize>() > before + 6 }).await;
     assert!(holds_only(&parties, vec![RedScope::Everything]).await);
     assert!(!narrowed.is_ready() && !compared.is_ready());
     // When the nodes show the latch, the sentinel notices that it has lost its outbox. It stops
@@ -330,10 +259,7 @@ async fn hidden_latches_keep_hold_as_wide_as_it_is() {
         outbox.is_ok_and(|outbox| outbox.health.contains("another chain"))
     })
     .await;
-    wait_until("everything", || async {
-        parties.cluster.count("red_latched") >= 2
-    })
-    .await;
+    wait_until("everything", || async { parties.cluster.count("red_latched") >= 2 }).await;
     assert!(holds(&parties, RedScope::Everything).await);
 }
 
@@ -345,19 +271,13 @@ fn change(parties: &Parties, change: SubjectPayload) {
 }
 
 fn officer(n: u8) -> ClientIdentityV1 {
-    ClientIdentityV1 {
-        actor_kind: ActorKind::Operator,
-        ..crate::world::journal::new_subject("deputy", n)
-    }
+    ClientIdentityV1 { actor_kind: ActorKind::Operator, ..crate::world::journal::new_subject("deputy", n) }
 }
 
 /// Whether the sentinel accepts this key for orders. The order gives no reason, so it is refused in
 /// any case and stops nothing. An officer gets another refusal than an unknown signer.
 async fn is_officer(parties: &Parties, n: u8) -> bool {
-    let order = RaiseOrderV1 {
-        reason: Text::lossy(" "),
-        ..parties.order(n, agent())
-    };
+    let order = RaiseOrderV1 { reason: Text::lossy(" "), ..parties.order(n, agent()) };
     let sealed = Envelope::seal(parties.scope(), &key(n), &order);
     let refused = parties.raise_bytes(sealed.to_canonical()).await;
     match NoAnswer::of(&refused.expect_err("no reason is given")) {
@@ -371,18 +291,12 @@ async fn is_officer(parties: &Parties, n: u8) -> bool {
 async fn officers_follow_the_journal_and_need_no_node() {
     let mut parties = Parties::new().await;
     let (sentinel, _) = parties.sentinel("repo:refs/heads/").await;
-    assert!(
-        !is_officer(&parties, 60).await,
-        "only enrolled officers may order"
-    );
+    assert!(!is_officer(&parties, 60).await, "only enrolled officers may order");
     change(&parties, SubjectPayload::Enrol(officer(60)));
     wait_until("enrolled", || is_officer(&parties, 60)).await;
     change(&parties, SubjectPayload::Rotate(officer(61)));
     wait_until("another key", || is_officer(&parties, 61)).await;
-    assert!(
-        !is_officer(&parties, 60).await,
-        "the old key must be refused"
-    );
+    assert!(!is_officer(&parties, 60).await, "the old key must be refused");
     // The sentinel has stored the officers, so it needs no node.
     parties.cluster.set_down(true);
     sentinel.stop().await;
@@ -395,15 +309,9 @@ async fn officers_follow_the_journal_and_need_no_node() {
     parties.cluster.set_down(true);
     sentinel.stop().await;
     let (_sentinel, _) = parties.sentinel("repo:refs/heads/").await;
-    assert!(
-        !is_officer(&parties, 61).await,
-        "the revocation must be stored"
-    );
+    assert!(!is_officer(&parties, 61).await, "the revocation must be stored");
     let raised = parties.raise(1, agent()).await;
-    assert!(
-        raised.is_ok(),
-        "the officer of the genesis may order: {raised:?}"
-    );
+    assert!(raised.is_ok(), "the officer of the genesis may order: {raised:?}");
 }
 
 /// An alarm about two signed heads of one size with different roots, signed with this key.
@@ -426,22 +334,13 @@ async fn two_heads_that_contradict_each_other_stop_everything() {
     let denied = parties.alarm(Role::Verifier, "va", alarm(99)).await;
     assert_eq!(NoAnswer::of(&denied.unwrap_err()), Some(NoAnswer::Denied));
     assert!(holds_only(&parties, vec![]).await);
-    assert_eq!(
-        parties
-            .alarm(Role::Verifier, "va", alarm(20))
-            .await
-            .unwrap(),
-        1
-    );
+    assert_eq!(parties.alarm(Role::Verifier, "va", alarm(20)).await.unwrap(), 1);
     wait_until("held", || holds(&parties, RedScope::Everything)).await;
     // A node reports the same heads. The sentinel remembers its answer after a power loss.
     sentinel.stop().await;
     parties.sentinel_disk.crash();
     let (_sentinel, _) = parties.sentinel("repo:refs/heads/").await;
-    assert_eq!(
-        parties.alarm(Role::Node, "n1", alarm(121)).await.unwrap(),
-        1
-    );
+    assert_eq!(parties.alarm(Role::Node, "n1", alarm(121)).await.unwrap(), 1);
     assert_eq!(parties.outbox().await.unwrap().head, 1);
 }
 
@@ -457,8 +356,5 @@ async fn an_alarm_is_accepted_after_the_running_stop_of_everything() {
     let waits = NoAnswer::of(&send_alarm().await.unwrap_err());
     assert_eq!(waits, Some(NoAnswer::Unavailable));
     parties.cluster.set_down(false);
-    wait_until("heard", || async {
-        send_alarm().await.is_ok_and(|red| red == 2)
-    })
-    .await;
+    wait_until("heard", || async { send_alarm().await.is_ok_and(|red| red == 2) }).await;
 }

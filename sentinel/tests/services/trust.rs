@@ -47,9 +47,7 @@ pub(crate) fn replacement_of_nodes() -> [RosterPayload; 6] {
 }
 
 fn replace_nodes_stepwise(world: &mut World) -> Vec<Event> {
-    replacement_of_nodes()
-        .map(|step| change(world, step))
-        .into()
+    replacement_of_nodes().map(|step| change(world, step)).into()
 }
 
 fn genesis(world: &World) -> GenesisV1 {
@@ -96,9 +94,7 @@ impl Bench {
     }
     /// Whether the trust accepts a receipt that these nodes sign.
     fn accepts(&self, trust: &Trust, nodes: &[u8]) -> bool {
-        trust
-            .prove(&self.receipt(&self.world.events[1], nodes))
-            .is_ok()
+        trust.prove(&self.receipt(&self.world.events[1], nodes)).is_ok()
     }
 }
 
@@ -110,28 +106,15 @@ fn each_roster_is_proven_by_the_previous_one() {
     // A new node cannot prove its own roster. A single old node cannot prove it either.
     assert!(!bench.follow(&mut trust, &steps[0], &[3]));
     assert!(bench.follow(&mut trust, &steps[0], &[2, 3]));
-    assert!(
-        !bench.follow(&mut trust, &steps[2], &[2, 3]),
-        "a step is missing"
-    );
+    assert!(!bench.follow(&mut trust, &steps[2], &[2, 3]), "a step is missing");
     assert!(bench.follow(&mut trust, &steps[1], &[2, 3]));
-    assert!(
-        !bench.accepts(&trust, &[2, 3]),
-        "two of four are not a majority"
-    );
+    assert!(!bench.accepts(&trust, &[2, 3]), "two of four are not a majority");
     assert!(!bench.follow(&mut trust, &steps[2], &[3, 4]));
-    for (step, nodes) in steps[2..]
-        .iter()
-        .zip([&[2, 3, 4][..], &[3, 4], &[3, 4], &[3, 4, 5]])
-    {
+    for (step, nodes) in steps[2..].iter().zip([&[2, 3, 4][..], &[3, 4], &[3, 4], &[3, 4, 5]]) {
         assert!(bench.follow(&mut trust, step, nodes), "{nodes:?}");
     }
     // The first nodes are not trusted any more, even by a process that starts with their policy.
-    let again = Trust::resume(
-        bench.configured_policy(),
-        &bench.genesis,
-        Some(trust.kept().clone()),
-    );
+    let again = Trust::resume(bench.configured_policy(), &bench.genesis, Some(trust.kept().clone()));
     for trust in [trust, again.unwrap()] {
         assert!(bench.accepts(&trust, &[4, 5]));
         assert!(!bench.accepts(&trust, &[1, 2]));
@@ -143,10 +126,7 @@ fn each_roster_is_proven_by_the_previous_one() {
 fn trusts_a_policy_of_a_later_roster_until_that_roster_is_reached() {
     let mut bench = Bench::new();
     let steps = replace_nodes_stepwise(&mut bench.world);
-    let later = bench
-        .configured_policy()
-        .with_roster(&bench.world.governance().roster)
-        .unwrap();
+    let later = bench.configured_policy().with_roster(&bench.world.governance().roster).unwrap();
     let mut trust = Trust::resume(later.clone(), &bench.genesis, None).unwrap();
     for step in &steps {
         assert!(trust.kept().is_ahead);
@@ -181,10 +161,7 @@ fn only_a_root_act_may_replace_all_nodes() {
     };
     let mut trust = bench.first_trust();
     assert!(!bench.follow(&mut trust, &acted(AGENT), &[4, 5]));
-    assert!(
-        !bench.follow(&mut trust, &acted(ROOT), &[4]),
-        "one new node is not a majority"
-    );
+    assert!(!bench.follow(&mut trust, &acted(ROOT), &[4]), "one new node is not a majority");
     assert!(bench.follow(&mut trust, &acted(ROOT), &[4, 5]));
     assert_eq!(trust.scope().organism_epoch, 2);
     assert!(bench.accepts(&trust, &[5, 6]));
@@ -230,11 +207,7 @@ async fn both_processes_follow_the_roster_to_new_nodes() {
     .await;
     wait_until("narrowed again", || async { narrowed.is_ready() }).await;
     assert_eq!(parties.cluster.count("safety_terminal"), 1);
-    assert_eq!(
-        parties.cluster.received("latch_red", 1),
-        reds_before,
-        "a removed node must get no RED"
-    );
+    assert_eq!(parties.cluster.received("latch_red", 1), reds_before, "a removed node must get no RED");
     for node in 3..=5 {
         assert!(parties.cluster.received("latch_red", node) > 0, "n{node}");
     }

@@ -74,9 +74,7 @@ fn main() -> ExitCode {
     match show(Arguments::parse().command) {
         Ok(()) => ExitCode::SUCCESS,
         // The reader has closed the output, so it needs no more.
-        Err(Failure::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => {
-            ExitCode::SUCCESS
-        }
+        Err(Failure::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
         Err(failure) => {
             eprintln!("redlatch-trace: {failure}");
             ExitCode::FAILURE
@@ -88,33 +86,15 @@ fn show(command: Show) -> Result<(), Failure> {
     match command {
         Show::Html { trace, title } => {
             let picture = Picture::of(&read(&trace)?);
-            let name = || {
-                trace
-                    .file_name()
-                    .unwrap_or_default()
-                    .to_string_lossy()
-                    .into_owned()
-            };
+            let name = || trace.file_name().unwrap_or_default().to_string_lossy().into_owned();
             let page = html::page(&title.unwrap_or_else(name), &picture);
             io::stdout().write_all(page.as_bytes())?;
         }
-        Show::Svg {
-            trace,
-            from,
-            last,
-            to,
-            lanes,
-            calls,
-        } => {
+        Show::Svg { trace, from, last, to, lanes, calls } => {
             let picture = Picture::of(&read(&trace)?);
             let last = last.map(|last| picture.end_us.saturating_sub(microseconds(last)));
             let from_us = last.unwrap_or_else(|| microseconds(from));
-            let part = svg::Part {
-                from_us,
-                to_us: to.map_or(picture.end_us, microseconds).max(from_us),
-                lanes,
-                calls,
-            };
+            let part = svg::Part { from_us, to_us: to.map_or(picture.end_us, microseconds).max(from_us), lanes, calls };
             io::stdout().write_all(svg::draw(&picture, &part).as_bytes())?;
         }
         Show::Step { trace } => step(Session::new(read(&trace)?))?,
@@ -123,14 +103,8 @@ fn show(command: Show) -> Result<(), Failure> {
 }
 
 fn read(path: &Path) -> Result<Vec<Line>, Failure> {
-    let text = std::fs::read_to_string(path).map_err(|source| Failure::File {
-        path: path.to_owned(),
-        source,
-    })?;
-    line::read(&text).map_err(|source| Failure::NotATrace {
-        path: path.to_owned(),
-        source,
-    })
+    let text = std::fs::read_to_string(path).map_err(|source| Failure::File { path: path.to_owned(), source })?;
+    line::read(&text).map_err(|source| Failure::NotATrace { path: path.to_owned(), source })
 }
 
 /// Carries out commands until the input ends.

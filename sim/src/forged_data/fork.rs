@@ -55,12 +55,7 @@ impl Fork {
 
     /// Continues the leader's own history by one leaf and has these nodes sign it. The first proof begins after
     /// `begin` leaves.
-    pub fn continuing(
-        stage: &Stage,
-        raft: &Raft,
-        signers: &BTreeSet<u64>,
-        begin: u64,
-    ) -> Option<Fork> {
+    pub fn continuing(stage: &Stage, raft: &Raft, signers: &BTreeSet<u64>, begin: u64) -> Option<Fork> {
         let head = raft.cosigner().recent(u64::MAX).pop()?;
         let mut leaves = all_leaves(raft).ok()?;
         let genesis = leaves.first()?.clone();
@@ -77,29 +72,17 @@ impl Fork {
         signers: &BTreeSet<u64>,
     ) -> Option<Fork> {
         let frontier = Tree::of(&leaves).frontier;
-        let head = TreeHead {
-            size: frontier.size(),
-            root: frontier.root(),
-            state_time_ms,
-        };
+        let head = TreeHead { size: frontier.size(), root: frontier.root(), state_time_ms };
         let note = signed(stage, raft, &head, signers)?;
         let begin = 0;
-        Some(Fork {
-            leaves,
-            note,
-            begin,
-        })
+        Some(Fork { leaves, note, begin })
     }
 
     /// A receipt for the replaced leaf.
     pub fn receipt(&self) -> Option<Receipt> {
         let index = REPLACED_LEAF as u64;
         let hashes = Tree::of(&self.leaves).proof(index)?;
-        let proof = TlogProof {
-            index,
-            hashes,
-            head: self.note.clone(),
-        };
+        let proof = TlogProof { index, hashes, head: self.note.clone() };
         let leaf = self.leaves.get(REPLACED_LEAF)?.clone();
         Some(Receipt { leaf, proof })
     }

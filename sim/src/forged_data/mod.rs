@@ -22,11 +22,7 @@ use crate::process::{Raft, Stage};
 /// A head with the signatures of these nodes. `None` if there are no signers.
 fn signed(stage: &Stage, raft: &Raft, head: &TreeHead, signers: &BTreeSet<u64>) -> Option<Note> {
     let origin = raft.cosigner().origin();
-    let text = Checkpoint {
-        origin,
-        size: head.size,
-        root: head.root,
-    };
+    let text = Checkpoint { origin, size: head.size, root: head.root };
     let text = text.to_string();
     let time_s = head.state_time_ms / 1_000;
     let first = stage.organism.node_keys(*signers.first()?);
@@ -43,19 +39,12 @@ fn signed(stage: &Stage, raft: &Raft, head: &TreeHead, signers: &BTreeSet<u64>) 
 
 /// The vote by which a node leads, as its messages carry it.
 fn leaders_vote(raft: &Raft) -> v1::RaftVote {
-    v1::RaftVote {
-        term: raft.metrics().term,
-        node: Some(raft.node_id().0),
-        committed: true,
-    }
+    v1::RaftVote { term: raft.metrics().term, node: Some(raft.node_id().0), committed: true }
 }
 
 /// The id of an entry, as messages carry it.
 fn log_id(entry: EntryId) -> v1::RaftLogId {
-    v1::RaftLogId {
-        term: entry.term,
-        index: entry.index,
-    }
+    v1::RaftLogId { term: entry.term, index: entry.index }
 }
 
 /// A whole Merkle tree, which can prove each of its leaves.

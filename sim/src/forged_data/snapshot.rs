@@ -36,12 +36,7 @@ pub enum Wrong {
 
 impl Wrong {
     /// All variants.
-    pub const ALL: [Wrong; 4] = [
-        Wrong::Signers,
-        Wrong::State,
-        Wrong::Entry,
-        Wrong::Membership,
-    ];
+    pub const ALL: [Wrong; 4] = [Wrong::Signers, Wrong::State, Wrong::Entry, Wrong::Membership];
 }
 
 /// Sends a forged snapshot to a node in the leader's name. Returns whether the node accepted it. `None` if
@@ -51,9 +46,7 @@ pub async fn send(stage: Stage, raft: Raft, to: u64, wrong: Wrong) -> Option<boo
     let parts = parts(&stage, &raft, wrong)?;
     let mut client = replayed_messages::client(&stage, leader, to);
     let answer = client.snapshot(futures::stream::iter(parts)).await;
-    let said = answer
-        .as_ref()
-        .map_or_else(|it| it.message(), |_| "accepted");
+    let said = answer.as_ref().map_or_else(|it| it.message(), |_| "accepted");
     let what = format_args!("a snapshot with wrong {wrong:?}: {said}");
     stage.note(Who::Node(to), what);
     Some(answer.is_ok())
@@ -70,10 +63,7 @@ fn parts(stage: &Stage, raft: &Raft, wrong: Wrong) -> Option<Vec<v1::SnapshotPar
         state.authority.grounds.clear();
         signers.clone_from(&alone);
     }
-    let mut at = EntryId {
-        index: state.log.last.index + 1,
-        ..state.log.last
-    };
+    let mut at = EntryId { index: state.log.last.index + 1, ..state.log.last };
     let applied = state.apply(at, &[RawCommand::Checkpoint.to_canonical()]);
     let mut leaves = all_leaves(raft).ok()?;
     leaves.extend(applied.leaves);
@@ -104,11 +94,7 @@ fn parts(stage: &Stage, raft: &Raft, wrong: Wrong) -> Option<Vec<v1::SnapshotPar
         membership,
         length: bytes.len() as u64,
     };
-    let part = |header, data: &[u8], done| v1::SnapshotPart {
-        header,
-        data: data.to_vec(),
-        done,
-    };
+    let part = |header, data: &[u8], done| v1::SnapshotPart { header, data: data.to_vec(), done };
     let data = bytes.chunks(snapshot::PART_BYTES);
     let data = data.map(|data| part(None, data, false));
     let (first, end) = (part(Some(header), &[], false), part(None, &[], true));

@@ -32,12 +32,7 @@ pub(super) fn release(state: &Authority, governance: &Governance, number: u64) -
 
 /// The next step until a commit is in the routine branch with this number. Before that, the active mode must
 /// let policies decide, and the constitution must have the clause for routine changes.
-pub(super) fn routine(
-    organism: &Organism,
-    state: &Authority,
-    governance: &Governance,
-    number: u64,
-) -> NextStep {
+pub(super) fn routine(organism: &Organism, state: &Authority, governance: &Governance, number: u64) -> NextStep {
     let resource = GitRef {
         repository: REPOSITORY.parse().expect("a constant name is valid"),
         reference: Text::lossy(&format!("{ROUTINE}{number}")),

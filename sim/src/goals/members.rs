@@ -6,8 +6,8 @@ use redlatch_journal::authority::Governance;
 use redlatch_journal::development::authenticator::SoftAuthenticator;
 use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::{
-    ActionPayload, ActorKind, AdmissionV1, ClientIdentityV1, HumanKeyV1, KeyPayload,
-    RosterVerifier, SubjectPayload, Text,
+    ActionPayload, ActorKind, AdmissionV1, ClientIdentityV1, HumanKeyV1, KeyPayload, RosterVerifier, SubjectPayload,
+    Text,
 };
 use redlatch_types::{Bytes, Digest, PublicKey, SubjectId};
 
@@ -54,17 +54,9 @@ pub(crate) fn client(organism: &Organism, number: u64, key: u64) -> ClientIdenti
 }
 
 /// An admission whose enrolment names these keys. The simulated world has no TLS.
-pub(crate) fn admission(
-    organism: &Organism,
-    role: &str,
-    name: &str,
-    keys: &[PublicKey],
-) -> AdmissionV1 {
+pub(crate) fn admission(organism: &Organism, role: &str, name: &str, keys: &[PublicKey]) -> AdmissionV1 {
     let keys: Vec<String> = keys.iter().map(|it| format!(r#""key":"{it}""#)).collect();
-    let enrolment = format!(
-        r#"{{"role":"{role}","name":"{name}",{},"tls_key":""}}"#,
-        keys.join(",")
-    );
+    let enrolment = format!(r#"{{"role":"{role}","name":"{name}",{},"tls_key":""}}"#, keys.join(","));
     AdmissionV1 {
         tls_key: Bytes::default(),
         expires_at: organism.genesis.created_at + DAY_MS,
@@ -99,12 +91,7 @@ fn spare_authenticator_key(organism: &Organism, number: u64, key: u64) -> HumanK
 }
 
 /// The next step until the verifiers have this policy and a key for it.
-pub(super) fn verifiers(
-    organism: &Organism,
-    state: &Authority,
-    governance: &Governance,
-    number: u64,
-) -> NextStep {
+pub(super) fn verifiers(organism: &Organism, state: &Authority, governance: &Governance, number: u64) -> NextStep {
     let policy_digest = Digest::of_parts(&[b"policy", &number.to_be_bytes()]);
     let seats = &governance.roster.verifiers;
     if seats.iter().all(|it| it.policy_digest == policy_digest) {
@@ -112,13 +99,8 @@ pub(super) fn verifiers(
         let confirmations = is_key_missing.then(|| organism.next_key(state)).flatten();
         return confirmations.map_or(NextStep::Done, |it| NextStep::Key(Box::new(it)));
     }
-    let with_policy = |it: &RosterVerifier| RosterVerifier {
-        policy_digest,
-        ..it.clone()
-    };
-    NextStep::Change(ActionPayload::VerifierSetChange(
-        seats.iter().map(with_policy).collect(),
-    ))
+    let with_policy = |it: &RosterVerifier| RosterVerifier { policy_digest, ..it.clone() };
+    NextStep::Change(ActionPayload::VerifierSetChange(seats.iter().map(with_policy).collect()))
 }
 
 fn subject(name: &str) -> SubjectId {

@@ -3,8 +3,8 @@
 use redlatch_journal::authority::Governance;
 use redlatch_types::Digest;
 use redlatch_types::records::{
-    ActionPayload, AmendPayload, AutonomyGrantV1, ConstitutionV1, GrantPayload, Mode, ModePayload,
-    PromotionPayload, RestorationPayload, RestoredGrant, Tier,
+    ActionPayload, AmendPayload, AutonomyGrantV1, ConstitutionV1, GrantPayload, Mode, ModePayload, PromotionPayload,
+    RestorationPayload, RestoredGrant, Tier,
 };
 
 use super::NextStep;
@@ -16,11 +16,7 @@ pub(super) fn mode(governance: &Governance, mode: Mode) -> NextStep {
     if governance.epoch.active_mode == mode {
         return NextStep::Done;
     }
-    if !governance
-        .constitution
-        .allowed_autonomy_modes
-        .contains(&mode)
-    {
+    if !governance.constitution.allowed_autonomy_modes.contains(&mode) {
         return NextStep::Change(amend_constitution(governance, |it| {
             it.allowed_autonomy_modes.push(mode);
         }));
@@ -34,10 +30,7 @@ pub(super) fn mode(governance: &Governance, mode: Mode) -> NextStep {
 }
 
 /// The next constitution, with a change.
-pub(crate) fn amend_constitution(
-    governance: &Governance,
-    change: impl FnOnce(&mut ConstitutionV1),
-) -> ActionPayload {
+pub(crate) fn amend_constitution(governance: &Governance, change: impl FnOnce(&mut ConstitutionV1)) -> ActionPayload {
     let mut next = governance.constitution.successor();
     next.old_runtime_approval_digest = Digest::ZERO;
     change(&mut next);
@@ -47,16 +40,12 @@ pub(crate) fn amend_constitution(
 /// The next step until an agent may only propose.
 pub(super) fn demotion(governance: &Governance, agent: u64) -> NextStep {
     let high = find_grant(governance, &agent_name(agent)).filter(|it| it.max_tier > Tier::A1);
-    high.map_or(NextStep::Done, |it| {
-        change_grant(GrantPayload::Demote(it.id(), Tier::A1))
-    })
+    high.map_or(NextStep::Done, |it| change_grant(GrantPayload::Demote(it.id(), Tier::A1)))
 }
 
 /// The next step until an agent has no grant.
 pub(super) fn revocation(governance: &Governance, agent: u64) -> NextStep {
-    find_grant(governance, &agent_name(agent)).map_or(NextStep::Done, |it| {
-        change_grant(GrantPayload::Revoke(it.id()))
-    })
+    find_grant(governance, &agent_name(agent)).map_or(NextStep::Done, |it| change_grant(GrantPayload::Revoke(it.id())))
 }
 
 /// The next step until every agent with a grant in the genesis may land changes, unless its key is revoked. Each
@@ -80,37 +69,22 @@ pub(crate) fn restoration(grant: &AutonomyGrantV1, tier: Tier) -> NextStep {
         return NextStep::Done;
     }
     change_grant(GrantPayload::Restore(RestorationPayload {
-        grants: vec![RestoredGrant {
-            grant_id: grant.id(),
-            subject_id: grant.subject_id.clone(),
-            tier,
-        }],
+        grants: vec![RestoredGrant { grant_id: grant.id(), subject_id: grant.subject_id.clone(), tier }],
         dataset_digest: Digest::of(b"dataset"),
         rollback_digest: Digest::of(b"rollback"),
     }))
 }
 
-fn promote(
-    grant: &AutonomyGrantV1,
-    max_tier: Tier,
-    replaces: Option<&AutonomyGrantV1>,
-) -> PromotionPayload {
+fn promote(grant: &AutonomyGrantV1, max_tier: Tier, replaces: Option<&AutonomyGrantV1>) -> PromotionPayload {
     PromotionPayload {
-        grant: AutonomyGrantV1 {
-            max_tier,
-            promotion_receipt_id: Digest::ZERO,
-            ..grant.clone()
-        },
+        grant: AutonomyGrantV1 { max_tier, promotion_receipt_id: Digest::ZERO, ..grant.clone() },
         replaces_optional: replaces.map(AutonomyGrantV1::id),
         dataset_digest: Digest::of(b"dataset"),
         rollback_digest: Digest::of(b"rollback"),
     }
 }
 
-pub(crate) fn find_grant<'a>(
-    governance: &'a Governance,
-    subject: &str,
-) -> Option<&'a AutonomyGrantV1> {
+pub(crate) fn find_grant<'a>(governance: &'a Governance, subject: &str) -> Option<&'a AutonomyGrantV1> {
     let mut grants = governance.grants.values().map(|it| &it.grant);
     grants.find(|it| it.subject_id.as_str() == subject)
 }

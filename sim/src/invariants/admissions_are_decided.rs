@@ -16,26 +16,16 @@ pub(super) const INVARIANT: Invariant = Invariant {
 fn check(history: &History) -> Result<(), String> {
     let journal = &history.journal;
     for (position, subject) in &journal.admitted {
-        let enrolment = subject
-            .admission_optional
-            .iter()
-            .map(|it| String::from_utf8_lossy(&it.enrolment.0));
-        if !enrolment
-            .collect::<String>()
-            .contains(&subject.public_key.to_string())
-        {
-            return Err(format!(
-                "the key that is admitted at {position} is not in its enrolment"
-            ));
+        let enrolment = subject.admission_optional.iter().map(|it| String::from_utf8_lossy(&it.enrolment.0));
+        if !enrolment.collect::<String>().contains(&subject.public_key.to_string()) {
+            return Err(format!("the key that is admitted at {position} is not in its enrolment"));
         }
     }
     let later = journal.rosters.iter().skip(1);
     for ((before, _), (position, (after, is_decided))) in journal.rosters.values().zip(later) {
         let follows = after.roster_epoch == before.roster_epoch.next();
         if follows && !is_decided && !is_named_step(before, after) {
-            return Err(format!(
-                "no decision names the change of the nodes at {position}"
-            ));
+            return Err(format!("no decision names the change of the nodes at {position}"));
         }
     }
     Ok(())
@@ -43,24 +33,11 @@ fn check(history: &History) -> Result<(), String> {
 
 /// Whether only joining nodes have got a vote, and only nodes have left whose successors have one.
 fn is_named_step(before: &RosterV1, after: &RosterV1) -> bool {
-    let has_successor = |node| {
-        before.voters().any(|it| {
-            it.joining_optional
-                .is_some_and(|it| it.replaces_optional == Some(node))
+    let has_successor =
+        |node| before.voters().any(|it| it.joining_optional.is_some_and(|it| it.replaces_optional == Some(node)));
+    after.nodes.iter().all(|it| before.node(it.node_id).is_some())
+        && before.nodes.iter().all(|old| match after.node(old.node_id) {
+            Some(new) => new.seat == old.seat || new.seat == Seat::Voter && old.joining_optional.is_some(),
+            None => has_successor(old.node_id),
         })
-    };
-    after
-        .nodes
-        .iter()
-        .all(|it| before.node(it.node_id).is_some())
-        && before
-            .nodes
-            .iter()
-            .all(|old| match after.node(old.node_id) {
-                Some(new) => {
-                    new.seat == old.seat
-                        || new.seat == Seat::Voter && old.joining_optional.is_some()
-                }
-                None => has_successor(old.node_id),
-            })
 }

@@ -15,9 +15,7 @@ fn check(history: &History) -> Result<(), String> {
     let mut answers = history.promises.answers.iter();
     match answers.find(|(_, distinct_answers)| distinct_answers.len() > 1) {
         None => Ok(()),
-        Some((key, distinct_answers)) => Err(format!(
-            "command {key} got different answers: {distinct_answers:?}"
-        )),
+        Some((key, distinct_answers)) => Err(format!("command {key} got different answers: {distinct_answers:?}")),
     }
 }
 

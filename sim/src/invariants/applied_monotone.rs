@@ -15,9 +15,10 @@ pub(super) const INVARIANT: Invariant = Invariant {
 };
 
 fn check(history: &History) -> Result<(), String> {
-    history.disks.iter().try_for_each(|(node, events)| {
-        check_disk(events).map_err(|what| format!("node {node}: {what}"))
-    })
+    history
+        .disks
+        .iter()
+        .try_for_each(|(node, events)| check_disk(events).map_err(|what| format!("node {node}: {what}")))
 }
 
 fn check_disk(events: &[DiskEvent]) -> Result<(), String> {
@@ -26,9 +27,7 @@ fn check_disk(events: &[DiskEvent]) -> Result<(), String> {
         match event {
             DiskEvent::Applied(index) => {
                 if *index < applied {
-                    return Err(format!(
-                        "the applied index went back from {applied} to {index}"
-                    ));
+                    return Err(format!("the applied index went back from {applied} to {index}"));
                 }
                 applied = *index;
             }
@@ -36,9 +35,7 @@ fn check_disk(events: &[DiskEvent]) -> Result<(), String> {
             DiskEvent::Opened { applied: found, .. } => {
                 let found = found.unwrap_or_default();
                 if found < synced {
-                    return Err(format!(
-                        "the disk had synced index {synced}, but was opened at {found}"
-                    ));
+                    return Err(format!("the disk had synced index {synced}, but was opened at {found}"));
                 }
                 applied = found;
             }
@@ -61,22 +58,12 @@ mod tests {
     }
 
     fn opened(applied: u64) -> DiskEvent {
-        Opened {
-            vote: None,
-            applied: Some(applied),
-        }
+        Opened { vote: None, applied: Some(applied) }
     }
 
     #[test]
     fn accepts_the_loss_of_unsynced_writes() {
-        let events = [
-            Applied(4),
-            AppliedSynced(4),
-            Applied(5),
-            opened(4),
-            Applied(5),
-            Replaced,
-        ];
+        let events = [Applied(4), AppliedSynced(4), Applied(5), opened(4), Applied(5), Replaced];
         assert_eq!(verdict(&events), Ok(()));
     }
 

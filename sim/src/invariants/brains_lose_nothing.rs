@@ -19,23 +19,15 @@ fn check(history: &History) -> Result<(), String> {
             BrainEvent::Started => answered.clear(),
             BrainEvent::Acknowledged { brain, record } => acknowledged.push((brain, record)),
             BrainEvent::Answered { brain, generation } => drop(answered.insert(brain, generation)),
-            BrainEvent::Loaded {
-                brain,
-                generation,
-                records,
-            } => {
+            BrainEvent::Loaded { brain, generation, records } => {
                 if let Some(lost) = answered.get(brain).filter(|it| **it > generation) {
                     return Err(format!(
                         "{brain} was evicted with generation {lost}, and its checkpoint has {generation}"
                     ));
                 }
                 let mut all = acknowledged.iter();
-                if let Some((owner, record)) =
-                    all.find(|it| (it.0 == brain) != records.contains(it.1))
-                {
-                    return Err(format!(
-                        "record {record} of {owner} is lost or misplaced when {brain} is loaded"
-                    ));
+                if let Some((owner, record)) = all.find(|it| (it.0 == brain) != records.contains(it.1)) {
+                    return Err(format!("record {record} of {owner} is lost or misplaced when {brain} is loaded"));
                 }
             }
         }
@@ -51,17 +43,9 @@ mod tests {
     fn only_a_crash_may_lose_a_snapshot_and_nothing_may_lose_a_write() {
         let holds = |has_crashed: bool, brain: &str, generation, records: &[u64]| {
             let mut history = History::default();
-            history.brain.push(BrainEvent::Acknowledged {
-                brain: "a".into(),
-                record: 1,
-            });
-            history.brain.push(BrainEvent::Answered {
-                brain: "a".into(),
-                generation: 2,
-            });
-            history
-                .brain
-                .extend(has_crashed.then_some(BrainEvent::Started));
+            history.brain.push(BrainEvent::Acknowledged { brain: "a".into(), record: 1 });
+            history.brain.push(BrainEvent::Answered { brain: "a".into(), generation: 2 });
+            history.brain.extend(has_crashed.then_some(BrainEvent::Started));
             history.brain.push(BrainEvent::Loaded {
                 brain: brain.into(),
                 generation,

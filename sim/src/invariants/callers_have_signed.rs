@@ -28,9 +28,7 @@ fn check(history: &History) -> Result<(), String> {
             ));
         }
         if let Some(channel @ (Ingress::Recovery | Ingress::Migration)) = request.ingress {
-            return Err(format!(
-                "the request at {position} comes from {channel:?}, which may request nothing"
-            ));
+            return Err(format!("the request at {position} comes from {channel:?}, which may request nothing"));
         }
     }
     Ok(())

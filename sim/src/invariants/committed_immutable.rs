@@ -16,15 +16,11 @@ pub(super) const INVARIANT: Invariant = Invariant {
 
 fn check(history: &History) -> Result<(), String> {
     if let Some((index, values)) = contradiction(&history.entries) {
-        return Err(format!(
-            "nodes applied different entries at index {index}: {values:?}"
-        ));
+        return Err(format!("nodes applied different entries at index {index}: {values:?}"));
     }
     match contradiction(&history.leaves) {
         None => Ok(()),
-        Some((position, values)) => Err(format!(
-            "nodes wrote different leaves at position {position}: {values:?}"
-        )),
+        Some((position, values)) => Err(format!("nodes wrote different leaves at position {position}: {values:?}")),
     }
 }
 

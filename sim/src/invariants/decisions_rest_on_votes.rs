@@ -26,8 +26,7 @@ pub(super) const INVARIANT: Invariant = Invariant {
 fn check(history: &History) -> Result<(), String> {
     let decisions = &history.journal.decisions;
     decisions.iter().try_for_each(|(position, decision)| {
-        check_decision(&history.journal, decision)
-            .map_err(|what| format!("the decision at {position}: {what}"))
+        check_decision(&history.journal, decision).map_err(|what| format!("the decision at {position}: {what}"))
     })
 }
 
@@ -36,9 +35,7 @@ fn check_decision(journal: &Journal, decision: &DecisionSeen) -> Result<(), Stri
     if let Some(required) = asked
         && required != by
     {
-        return Err(format!(
-            "{by:?} decided, but the intent requires {required:?}"
-        ));
+        return Err(format!("{by:?} decided, but the intent requires {required:?}"));
     }
     let expected_label = match by {
         AuthorityVariant::AgentQuorum => RatificationLabel::QuorumRatified,
@@ -48,11 +45,7 @@ fn check_decision(journal: &Journal, decision: &DecisionSeen) -> Result<(), Stri
     if decision.label != (*by, expected_label) {
         return Err(format!("its labels are {:?}", decision.label));
     }
-    if *by == AuthorityVariant::AgentQuorum {
-        check_quorum(journal, decision)
-    } else {
-        Ok(())
-    }
+    if *by == AuthorityVariant::AgentQuorum { check_quorum(journal, decision) } else { Ok(()) }
 }
 
 fn check_quorum(journal: &Journal, decision: &DecisionSeen) -> Result<(), String> {
@@ -68,9 +61,7 @@ fn check_quorum(journal: &Journal, decision: &DecisionSeen) -> Result<(), String
         }
     }
     if voters.len() < APPROVALS_MIN || domains.len() < APPROVALS_MIN {
-        return Err(format!(
-            "only {voters:?} in the domains {domains:?} approve"
-        ));
+        return Err(format!("only {voters:?} in the domains {domains:?} approve"));
     }
     let leaf_votes: BTreeSet<_> = decision.votes.iter().map(|it| it.digest).collect();
     if !leaf_votes.is_subset(&decision.sheet) {
@@ -98,22 +89,14 @@ mod tests {
             let office = KeyRole::Verifier(name, format!("domain-{at}").parse().unwrap());
             history.journal.key_roles.insert(key, office);
             let (intent, digest) = (IntentDigest(Digest::ZERO), Digest([at; 32]));
-            votes.push(VoteCast {
-                key,
-                intent,
-                approves: true,
-                digest,
-            });
+            votes.push(VoteCast { key, intent, approves: true, digest });
         }
         let digests: BTreeSet<Digest> = votes.iter().map(|it| it.digest).collect();
         let mut decision = DecisionSeen {
             intent: IntentDigest(Digest::ZERO),
             by: AuthorityVariant::AgentQuorum,
             asked: Some(AuthorityVariant::AgentQuorum),
-            label: (
-                AuthorityVariant::AgentQuorum,
-                RatificationLabel::QuorumRatified,
-            ),
+            label: (AuthorityVariant::AgentQuorum, RatificationLabel::QuorumRatified),
             green: None,
             votes,
             sheet: digests.clone(),
@@ -155,10 +138,7 @@ mod tests {
         };
         let (human, policy) = (AuthorityVariant::Human, AuthorityVariant::Policy);
         assert_eq!(by(human, human, RatificationLabel::HumanRatified), Ok(()));
-        assert_eq!(
-            by(policy, policy, RatificationLabel::PolicyRatified),
-            Ok(())
-        );
+        assert_eq!(by(policy, policy, RatificationLabel::PolicyRatified), Ok(()));
         assert!(by(human, human, RatificationLabel::PolicyRatified).is_err());
         assert!(by(policy, human, RatificationLabel::PolicyRatified).is_err());
     }

@@ -6,12 +6,8 @@
 use super::Invariant;
 use crate::history::{History, contradiction};
 
-pub(super) const INVARIANT: Invariant = Invariant {
-    id: "election_safety",
-    statement: "at most one node leads in a term",
-    reason: "Raft 5.2",
-    check,
-};
+pub(super) const INVARIANT: Invariant =
+    Invariant { id: "election_safety", statement: "at most one node leads in a term", reason: "Raft 5.2", check };
 
 fn check(history: &History) -> Result<(), String> {
     match contradiction(&history.leaders) {

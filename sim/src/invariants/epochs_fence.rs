@@ -14,14 +14,8 @@ pub(super) const INVARIANT: Invariant = Invariant {
 
 fn check(history: &History) -> Result<(), String> {
     let journal = &history.journal;
-    for (position, intent_step) in journal
-        .intent_steps
-        .iter()
-        .filter(|(_, intent_step)| intent_step.is_positive())
-    {
-        let intent_epoch = intent_step
-            .intent
-            .and_then(|intent| journal.epochs.get(&intent));
+    for (position, intent_step) in journal.intent_steps.iter().filter(|(_, intent_step)| intent_step.is_positive()) {
+        let intent_epoch = intent_step.intent.and_then(|intent| journal.epochs.get(&intent));
         let earlier_stops = journal.stops.range(..*position).rev();
         let mut epochs_in_force = earlier_stops.filter_map(|(_, stop)| match stop {
             Stop::Published(epoch) => Some(epoch),
@@ -52,15 +46,9 @@ mod tests {
         let mut history = history([frozen, frozen, step]);
         let intent = IntentDigest(Digest::of(b"i"));
         history.journal.epochs.insert(intent, AutonomyEpoch(2));
-        history
-            .journal
-            .stops
-            .insert(1, Stop::Published(AutonomyEpoch(2)));
+        history.journal.stops.insert(1, Stop::Published(AutonomyEpoch(2)));
         assert_eq!(check(&history), Ok(()));
-        history
-            .journal
-            .stops
-            .insert(1, Stop::Published(AutonomyEpoch(3)));
+        history.journal.stops.insert(1, Stop::Published(AutonomyEpoch(3)));
         assert!(check(&history).is_err());
     }
 }

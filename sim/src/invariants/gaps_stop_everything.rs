@@ -15,10 +15,7 @@ pub(super) const INVARIANT: Invariant = Invariant {
 };
 
 fn check(history: &History) -> Result<(), String> {
-    let only_own_scope = Stop::Latched {
-        in_order: false,
-        everything: false,
-    };
+    let only_own_scope = Stop::Latched { in_order: false, everything: false };
     let mut stops = history.journal.stops.iter();
     match stops.find(|(_, stop)| **stop == only_own_scope) {
         None => Ok(()),
@@ -34,10 +31,7 @@ mod tests {
     fn rejects_a_narrow_stop_after_a_gap() {
         let verdict = |in_order, everything| {
             let mut history = History::default();
-            let latched = Stop::Latched {
-                in_order,
-                everything,
-            };
+            let latched = Stop::Latched { in_order, everything };
             history.journal.stops.insert(4, latched);
             check(&history)
         };

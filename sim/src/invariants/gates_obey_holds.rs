@@ -25,9 +25,7 @@ fn check(history: &History) -> Result<(), String> {
         };
         let held = holds_since_question(&history.gate.held, push);
         if !held.is_empty() && held.iter().all(|it| !it.scopes.is_disjoint(push_scopes)) {
-            return Err(format!(
-                "{push:?} was allowed, but the actuator held {held:?}"
-            ));
+            return Err(format!("{push:?} was allowed, but the actuator held {held:?}"));
         }
     }
     Ok(())
@@ -39,9 +37,7 @@ fn holds_since_question<'a>(held: &'a [HoldSeen], push: &AllowedPush) -> &'a [Ho
     let earliest = push.at_us.saturating_sub(ANSWER_AGE_US_MAX);
     let until = held.partition_point(|it| it.at_us <= push.at_us);
     let since = held.partition_point(|it| it.at_us < earliest);
-    since
-        .checked_sub(1)
-        .map_or(&[], |since| &held[since..until])
+    since.checked_sub(1).map_or(&[], |since| &held[since..until])
 }
 
 #[cfg(test)]
@@ -59,26 +55,14 @@ mod tests {
         let intent = IntentDigest(Digest::ZERO);
         let own = RedScope::Intent(intent);
         let mut history = History::default();
-        let frozen = Fact::Frozen {
-            event: EventId(Digest::ZERO),
-            intent,
-            scopes: BTreeSet::from([own.clone()]),
-        };
+        let frozen = Fact::Frozen { event: EventId(Digest::ZERO), intent, scopes: BTreeSet::from([own.clone()]) };
         history.facts.insert(0, frozen);
         let other = RedScope::Intent(IntentDigest(Digest::of(b"other")));
         let scopes = BTreeSet::from([if is_held { own } else { other }]);
-        for (at_us, scopes) in [
-            (0, BTreeSet::new()),
-            (10_000_000, scopes),
-            (20_000_000, BTreeSet::new()),
-        ] {
+        for (at_us, scopes) in [(0, BTreeSet::new()), (10_000_000, scopes), (20_000_000, BTreeSet::new())] {
             history.gate.held.push(HoldSeen { at_us, scopes });
         }
-        history.gate.let_through.push(AllowedPush {
-            at_us: at_s * 1_000_000,
-            intent,
-            asks_actuator,
-        });
+        history.gate.let_through.push(AllowedPush { at_us: at_s * 1_000_000, intent, asks_actuator });
         check(&history)
     }
 

@@ -19,14 +19,9 @@ pub(super) const INVARIANT: Invariant = Invariant {
 
 fn check(history: &History) -> Result<(), String> {
     for push in &history.gate.let_through {
-        let latch = history
-            .facts
-            .iter()
-            .find(|(position, fact)| forbids_push(history, push, **position, fact));
+        let latch = history.facts.iter().find(|(position, fact)| forbids_push(history, push, **position, fact));
         if let Some((position, _)) = latch {
-            return Err(format!(
-                "{push:?} was allowed, but its scope was latched at {position}"
-            ));
+            return Err(format!("{push:?} was allowed, but its scope was latched at {position}"));
         }
     }
     Ok(())
@@ -41,8 +36,7 @@ fn forbids_push(history: &History, push: &AllowedPush, position: u64, fact: &Fac
     let is_reset = || {
         let mut later = history.facts.range(position..);
         later.any(|(at, fact)| {
-            matches!(fact, Fact::Reset(grounds) if grounds.contains(ground))
-                && written_us(at) <= push.at_us
+            matches!(fact, Fact::Reset(grounds) if grounds.contains(ground)) && written_us(at) <= push.at_us
         })
     };
     let is_old_enough = written_us(&position).saturating_add(ANSWER_AGE_US_MAX) < push.at_us;

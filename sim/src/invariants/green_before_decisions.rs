@@ -14,13 +14,9 @@ pub(super) const INVARIANT: Invariant = Invariant {
 
 fn check(history: &History) -> Result<(), String> {
     let journal = &history.journal;
-    journal
-        .decisions
-        .iter()
-        .try_for_each(|(position, decision)| {
-            check_decision(journal, *position, decision)
-                .map_err(|what| format!("the decision at {position}: {what}"))
-        })
+    journal.decisions.iter().try_for_each(|(position, decision)| {
+        check_decision(journal, *position, decision).map_err(|what| format!("the decision at {position}: {what}"))
+    })
 }
 
 fn check_decision(journal: &Journal, position: u64, decision: &DecisionSeen) -> Result<(), String> {
@@ -37,9 +33,7 @@ fn check_decision(journal: &Journal, position: u64, decision: &DecisionSeen) -> 
         return Err("its GREEN has a signature by another key than the sentinel's".into());
     }
     if green_intent != intent {
-        return Err(format!(
-            "its GREEN is about intent {green_intent}, not about {intent}"
-        ));
+        return Err(format!("its GREEN is about intent {green_intent}, not about {intent}"));
     }
     // All three times are state time: the time in the journal's ticks.
     let (frozen_ms, decided_ms) = (journal.time_at(*frozen_at), journal.time_at(position));
@@ -79,10 +73,7 @@ mod tests {
             intent: intent("i"),
             by: AuthorityVariant::Human,
             asked: None,
-            label: (
-                AuthorityVariant::AgentQuorum,
-                RatificationLabel::QuorumRatified,
-            ),
+            label: (AuthorityVariant::AgentQuorum, RatificationLabel::QuorumRatified),
             green: green.map(|(key, word, at)| (key, intent(word), at)),
             votes: Vec::new(),
             sheet: BTreeSet::new(),

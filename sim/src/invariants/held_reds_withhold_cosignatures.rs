@@ -22,8 +22,7 @@ pub(super) const INVARIANT: Invariant = Invariant {
 
 fn check(history: &History) -> Result<(), String> {
     let statuses = history.statuses.iter();
-    let holds =
-        |it: &&StatusSeen| it.scope == ScopeState::RedHeld && has_unlatched_red(history, it);
+    let holds = |it: &&StatusSeen| it.scope == ScopeState::RedHeld && has_unlatched_red(history, it);
     for status in statuses.filter(holds) {
         let later = || history.facts.range(status.size..);
         let latch = later().find(|(_, fact)| matches!(fact, Fact::Latched { .. }));
@@ -51,8 +50,7 @@ fn has_unlatched_red(history: &History, status: &StatusSeen) -> bool {
     let mut reds = history.promises.reds.iter().take(status.reds);
     reds.any(|red| {
         let mut leaves = history.facts.range(..status.size);
-        !leaves
-            .any(|(_, fact)| matches!(fact, Fact::Latched { record, .. } if *record == red.record))
+        !leaves.any(|(_, fact)| matches!(fact, Fact::Latched { record, .. } if *record == red.record))
     })
 }
 
@@ -70,11 +68,7 @@ mod tests {
 
     fn history(node: u64, cosigned: u64, latched_at: u64) -> History {
         let mut history = History::default();
-        let marker = Fact::Positive {
-            step: Step::Committed,
-            intent: IntentDigest(Digest::ZERO),
-            transaction: None,
-        };
+        let marker = Fact::Positive { step: Step::Committed, intent: IntentDigest(Digest::ZERO), transaction: None };
         let latched = Fact::Latched {
             record: Digest::ZERO,
             number: LatchNumber(1),
@@ -82,10 +76,10 @@ mod tests {
             scopes: std::collections::BTreeSet::new(),
         };
         history.facts.extend([(4, marker), (latched_at, latched)]);
-        history.promises.reds.push(RedSent {
-            record: Digest::ZERO,
-            scope: redlatch_types::records::RedScope::Everything,
-        });
+        history
+            .promises
+            .reds
+            .push(RedSent { record: Digest::ZERO, scope: redlatch_types::records::RedScope::Everything });
         history.statuses.push(StatusSeen {
             node: 2,
             asked_us: 1,

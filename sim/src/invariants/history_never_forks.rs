@@ -16,21 +16,14 @@ pub(super) const INVARIANT: Invariant = Invariant {
 
 fn check(history: &History) -> Result<(), String> {
     if let Some((number, states)) = contradiction(&history.beginnings) {
-        return Err(format!(
-            "nodes begin history {number} with different states: {states:?}"
-        ));
+        return Err(format!("nodes begin history {number} with different states: {states:?}"));
     }
     if history.kept_heads.len() > 1 {
-        return Err(format!(
-            "the root has signed other leaves than the history keeps: {:?}",
-            history.kept_heads
-        ));
+        return Err(format!("the root has signed other leaves than the history keeps: {:?}", history.kept_heads));
     }
     match history.outdated_heads.first() {
         None => Ok(()),
-        Some((witness, size)) => Err(format!(
-            "{witness} has signed a head of size {size} of an earlier history"
-        )),
+        Some((witness, size)) => Err(format!("{witness} has signed a head of size {size} of an earlier history")),
     }
 }
 
@@ -68,11 +61,7 @@ mod tests {
     fn rejects_a_new_head_of_the_lost_history() {
         let organism = Organism::new(Seed(1), 3, &[PERSON], PROOF_LEVEL - 1, 1_000).id();
         let head = |history, size| Checkpoint {
-            origin: Origin {
-                stage: Stage::Development,
-                organism,
-                history,
-            },
+            origin: Origin { stage: Stage::Development, organism, history },
             size,
             root: Digest::ZERO,
         };

@@ -23,10 +23,7 @@ fn check(history: &History) -> Result<(), String> {
         let candidate = intent.payload.land().map(|it| it.candidate_digest());
         let passed = frozen.find_map(|(_, receipt)| {
             receipt.check(&candidate?).ok()?;
-            receipt
-                .check_optional
-                .as_ref()
-                .filter(|it| it.definition_digest == check.digest())
+            receipt.check_optional.as_ref().filter(|it| it.definition_digest == check.digest())
         });
         let is_for_persons = match passed {
             Some(it) => {
@@ -38,10 +35,7 @@ fn check(history: &History) -> Result<(), String> {
             }
             None if intent.waived_checks.contains(&check.name) => true,
             None => {
-                return Err(format!(
-                    "the landing at {position} has not passed {}",
-                    check.name
-                ));
+                return Err(format!("the landing at {position} has not passed {}", check.name));
             }
         };
         if is_for_persons && intent.required_authority_variant != AuthorityVariant::Human {

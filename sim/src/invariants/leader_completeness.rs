@@ -16,20 +16,13 @@ pub(super) const INVARIANT: Invariant = Invariant {
 
 fn check(history: &History) -> Result<(), String> {
     for (term, elected) in &history.elected {
-        let Elected {
-            node,
-            from,
-            log,
-            applied,
-        } = elected;
+        let Elected { node, from, log, applied } = elected;
         let missing = history.entries.range(*from..).find(|(index, entries)| {
             let in_log = log.get(*index);
             *index <= applied && !in_log.is_some_and(|it| entries.contains_key(it))
         });
         if let Some((index, entries)) = missing {
-            let in_log = log
-                .get(index)
-                .map_or("no entry".to_owned(), |it| format!("{it:?}"));
+            let in_log = log.get(index).map_or("no entry".to_owned(), |it| format!("{it:?}"));
             return Err(format!(
                 "node {node} leads term {term} and has {in_log} at index {index}, but {entries:?} was applied there"
             ));
@@ -50,12 +43,8 @@ mod tests {
         for (index, word) in [(1, "a"), (2, "b"), (3, "later")] {
             History::observe(&mut history.entries, index, entry(word), 1);
         }
-        let elected = Elected {
-            node: 2,
-            from,
-            log: log.iter().map(|(at, word)| (*at, entry(word))).collect(),
-            applied: 2,
-        };
+        let elected =
+            Elected { node: 2, from, log: log.iter().map(|(at, word)| (*at, entry(word))).collect(), applied: 2 };
         history.elected.insert(2, elected);
         check(&history)
     }

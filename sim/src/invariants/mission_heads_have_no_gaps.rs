@@ -26,10 +26,7 @@ fn check(history: &History) -> Result<(), String> {
             _ => heads.get(&event.mission).copied().flatten(),
         };
         if before.map(|head| head + 1) != Some(event.head) {
-            return Err(format!(
-                "event {} of mission {} at {position} follows {before:?}",
-                event.head, event.mission
-            ));
+            return Err(format!("event {} of mission {} at {position} follows {before:?}", event.head, event.mission));
         }
         let has_ended = matches!(event.change, MissionChange::Closed(_));
         let head = (!has_ended).then_some(event.head);

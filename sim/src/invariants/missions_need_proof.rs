@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 
 use redlatch_types::records::{
-    ClosePacketV1, FrozenContractV1, MissionBasis, MissionChange, MissionDisposition,
-    MissionEventV1, OutcomeKind, ProofMethod, StepPhase,
+    ClosePacketV1, FrozenContractV1, MissionBasis, MissionChange, MissionDisposition, MissionEventV1, OutcomeKind,
+    ProofMethod, StepPhase,
 };
 use redlatch_types::{Digest, IntentDigest};
 
@@ -36,16 +36,10 @@ fn check(history: &History) -> Result<(), String> {
         let reported = journal.reported.range(..*position);
         let has_landed = |intent: IntentDigest| {
             let mut outcomes = reported.clone().map(|(_, it)| it);
-            outcomes
-                .any(|it| it.intent == intent && it.outcome == OutcomeKind::Done && !it.is_rollback)
+            outcomes.any(|it| it.intent == intent && it.outcome == OutcomeKind::Done && !it.is_rollback)
         };
-        work.take(event, has_landed).map_err(|what| {
-            format!(
-                "mission {} has {} at {position}: {what}",
-                event.mission,
-                event.change.word()
-            )
-        })?;
+        work.take(event, has_landed)
+            .map_err(|what| format!("mission {} has {} at {position}: {what}", event.mission, event.change.word()))?;
     }
     Ok(())
 }
@@ -110,10 +104,7 @@ impl<'a> Work<'a> {
             }
             MissionChange::Advanced(_) => return self.advance(),
             MissionChange::BranchOpened(branch, _) => {
-                let opened = Branch {
-                    contract: &branch.contract,
-                    is_blocking: branch.is_blocking,
-                };
+                let opened = Branch { contract: &branch.contract, is_blocking: branch.is_blocking };
                 self.branches.insert(branch.number, opened);
                 if branch.is_blocking {
                     self.enter(branch.number);
@@ -137,11 +128,7 @@ impl<'a> Work<'a> {
     /// The first step without proof.
     fn step(&self) -> Place<'a> {
         let current = self.proofs.iter().position(Option::is_none);
-        Place {
-            branch: None,
-            contract: current.and_then(|it| self.steps.get(it)),
-            proof: None,
-        }
+        Place { branch: None, contract: current.and_then(|it| self.steps.get(it)), proof: None }
     }
 
     fn lacks_readiness(&self) -> bool {
@@ -292,11 +279,7 @@ mod tests {
         let begun = [drafted(&[contract()]), MissionChange::Opened];
         let changes = begun.into_iter().chain(changes);
         let mut history = missions(changes.map(|change| (1, change)));
-        let reported = ReportedOutcome {
-            intent: LANDING,
-            outcome: OutcomeKind::Done,
-            is_rollback: false,
-        };
+        let reported = ReportedOutcome { intent: LANDING, outcome: OutcomeKind::Done, is_rollback: false };
         history.journal.reported.insert(0, reported);
         check(&history)
     }
@@ -306,10 +289,7 @@ mod tests {
         let landed = MissionChange::Landed(LANDING);
         let advanced = MissionChange::Advanced(false);
         let success = complete(vec![Some(LANDING.0)]);
-        assert_eq!(
-            verdict(vec![landed, advanced.clone(), success.clone()]),
-            Ok(())
-        );
+        assert_eq!(verdict(vec![landed, advanced.clone(), success.clone()]), Ok(()));
         assert!(verdict(vec![advanced]).is_err());
         assert!(verdict(vec![success]).is_err());
     }
@@ -322,11 +302,7 @@ mod tests {
 
     #[test]
     fn rejects_a_mission_that_opens_without_its_readiness() {
-        let contract = FrozenContractV1 {
-            phase: StepPhase::Readiness,
-            method: ProofMethod::Judgement,
-            ..contract()
-        };
+        let contract = FrozenContractV1 { phase: StepPhase::Readiness, method: ProofMethod::Judgement, ..contract() };
         let steps = [contract];
         let event = MissionEventV1 {
             mission: MissionNumber(1),
@@ -345,11 +321,7 @@ mod tests {
 
     #[test]
     fn rejects_success_over_an_open_branch() {
-        let proven = [
-            MissionChange::Landed(LANDING),
-            MissionChange::Advanced(false),
-            opened_branch(false),
-        ];
+        let proven = [MissionChange::Landed(LANDING), MissionChange::Advanced(false), opened_branch(false)];
         let success = [complete(vec![Some(LANDING.0)])];
         let parked = [MissionChange::BranchParked(1)];
         assert!(verdict([&proven[..], &success].concat()).is_err());
@@ -361,17 +333,11 @@ mod tests {
         let advanced = MissionChange::Advanced(false);
         let unblocked = MissionChange::BranchUnblocked(1);
         assert!(verdict(vec![opened_branch(true), advanced.clone()]).is_err());
-        assert_eq!(
-            verdict(vec![opened_branch(true), unblocked, advanced]),
-            Ok(())
-        );
+        assert_eq!(verdict(vec![opened_branch(true), unblocked, advanced]), Ok(()));
     }
     #[test]
     fn an_undone_landing_voids_later_proofs_except_other_landings() {
-        let judged = FrozenContractV1 {
-            method: ProofMethod::Judgement,
-            ..contract()
-        };
+        let judged = FrozenContractV1 { method: ProofMethod::Judgement, ..contract() };
         let steps = [judged.clone(), contract(), judged, contract()];
         let (undone, other) = (Digest::of(b"undone"), Digest::of(b"other"));
         let mut work = Work::new(&steps);

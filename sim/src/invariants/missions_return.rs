@@ -39,27 +39,19 @@ fn check(history: &History) -> Result<(), String> {
             _ => false,
         };
         if is_interrupted {
-            interruptions.push(Interruption {
-                path: path_at(event.head.saturating_sub(1)).cloned(),
-                has_moved: false,
-            });
+            interruptions.push(Interruption { path: path_at(event.head.saturating_sub(1)).cloned(), has_moved: false });
         }
         match &event.change {
-            MissionChange::Landed(intent) => {
-                interruptions.iter_mut().for_each(|it| it.land(intent))
-            }
+            MissionChange::Landed(intent) => interruptions.iter_mut().for_each(|it| it.land(intent)),
             MissionChange::BranchOpened(branch, _) if branch.kind == BranchKind::Stalled => {
                 interruptions.iter_mut().for_each(|it| it.path = None)
             }
             MissionChange::ProofVoided(_)
             | MissionChange::Distrusted(_)
-            | MissionChange::Run(_, RunChange::Ended(..)) => {
-                interruptions.iter_mut().for_each(|it| it.path = None)
-            }
+            | MissionChange::Run(_, RunChange::Ended(..)) => interruptions.iter_mut().for_each(|it| it.path = None),
             MissionChange::Advanced(restarts) => {
                 let expected = interruptions.pop().and_then(Interruption::expected);
-                let Some(((expected, expects_restart), found)) = expected.zip(path_at(event.head))
-                else {
+                let Some(((expected, expects_restart), found)) = expected.zip(path_at(event.head)) else {
                     continue;
                 };
                 if *found != expected || *restarts != expects_restart {
@@ -114,15 +106,7 @@ mod tests {
     use crate::journal::testing::missions;
 
     fn position(attempt: u64) -> Position {
-        Position {
-            branch: None,
-            attempt,
-            heads: None,
-            claim: None,
-            landing: None,
-            proof: None,
-            failure: None,
-        }
+        Position { branch: None, attempt, heads: None, claim: None, landing: None, proof: None, failure: None }
     }
 
     /// Checks a branch that interrupts the first attempt. Afterwards the work is at this attempt.
@@ -131,18 +115,12 @@ mod tests {
         let changes = [
             MissionChange::Opened,
             MissionChange::BranchEntered(1, Digest::ZERO),
-            if has_landed {
-                landed
-            } else {
-                MissionChange::Spent(1)
-            },
+            if has_landed { landed } else { MissionChange::Spent(1) },
             MissionChange::Advanced(attempt > 1),
         ];
         let mut history = missions(changes.map(|change| (1, change)));
         let paths = [(1, position(1)), (4, position(attempt))];
-        history.mission_paths = paths
-            .map(|(head, position)| ((MissionNumber(1), head), vec![position]))
-            .into();
+        history.mission_paths = paths.map(|(head, position)| ((MissionNumber(1), head), vec![position])).into();
         check(&history)
     }
 

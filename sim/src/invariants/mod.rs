@@ -132,27 +132,13 @@ pub const ALL: [Invariant; 51] = [
 pub const WATCHED: [(&str, &[&str]); 8] = [
     (
         "redlatch-node",
-        &[
-            "committed_immutable",
-            "state_roots_equal",
-            "acked_never_lost",
-            "nothing_positive_after_latch",
-        ],
+        &["committed_immutable", "state_roots_equal", "acked_never_lost", "nothing_positive_after_latch"],
     ),
-    (
-        "redlatch-verifier",
-        &["verifier_votes_once", "sheet_opened_once", "nonce_once"],
-    ),
-    (
-        "redlatch-sentinel",
-        &["red_never_lost", "red_reaches_terminal"],
-    ),
+    ("redlatch-verifier", &["verifier_votes_once", "sheet_opened_once", "nonce_once"]),
+    ("redlatch-sentinel", &["red_never_lost", "red_reaches_terminal"]),
     ("redlatch-actuator", &["red_reaches_terminal"]),
     ("redlatch-brain", &["brains_lose_nothing"]),
-    (
-        "redlatch effect serve",
-        &["gates_obey_latches", "outcomes_are_true"],
-    ),
+    ("redlatch effect serve", &["gates_obey_latches", "outcomes_are_true"]),
     (
         "redlatch-runner",
         &[
@@ -163,14 +149,7 @@ pub const WATCHED: [(&str, &[&str]); 8] = [
             "releases_are_tested",
         ],
     ),
-    (
-        "redlatch gate",
-        &[
-            "gates_obey_latches",
-            "gates_obey_holds",
-            "outcomes_are_true",
-        ],
-    ),
+    ("redlatch gate", &["gates_obey_latches", "gates_obey_holds", "outcomes_are_true"]),
 ];
 
 /// An invariant that does not hold.
@@ -190,18 +169,8 @@ pub struct Violation {
 /// # Errors
 /// The first violation, in the order of [`ALL`].
 pub fn check(history: &History) -> Result<(), Violation> {
-    for Invariant {
-        id,
-        statement,
-        check,
-        ..
-    } in ALL
-    {
-        check(history).map_err(|detail| Violation {
-            id,
-            statement,
-            detail,
-        })?;
+    for Invariant { id, statement, check, .. } in ALL {
+        check(history).map_err(|detail| Violation { id, statement, detail })?;
     }
     Ok(())
 }
@@ -216,10 +185,7 @@ mod tests {
     fn ids_are_unique_and_statements_have_reasons() {
         let ids: BTreeSet<&str> = ALL.iter().map(|it| it.id).collect();
         assert_eq!(ids.len(), ALL.len());
-        assert!(
-            ALL.iter()
-                .all(|it| !it.statement.is_empty() && !it.reason.is_empty())
-        );
+        assert!(ALL.iter().all(|it| !it.statement.is_empty() && !it.reason.is_empty()));
     }
 
     #[test]

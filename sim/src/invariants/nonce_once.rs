@@ -33,15 +33,11 @@ fn check(history: &History) -> Result<(), String> {
         }
         if packages.len() > nonces.len() {
             let (shares, nonces) = (packages.len(), nonces.len());
-            return Err(format!(
-                "{verifier} released {shares} shares on {intent:?} with only {nonces} nonces"
-            ));
+            return Err(format!("{verifier} released {shares} shares on {intent:?} with only {nonces} nonces"));
         }
     }
     match issues.iter().find(|(_, issues)| issues.len() > 1) {
-        Some((nonce, issues)) => Err(format!(
-            "nonce {nonce} was issued more than once: {issues:?}"
-        )),
+        Some((nonce, issues)) => Err(format!("nonce {nonce} was issued more than once: {issues:?}")),
         None => Ok(()),
     }
 }
@@ -61,10 +57,7 @@ mod tests {
         };
         BallotSeen {
             nonces: nonces.iter().map(nonce).collect(),
-            packages: packages
-                .iter()
-                .map(|it| Digest::of(it.as_bytes()))
-                .collect(),
+            packages: packages.iter().map(|it| Digest::of(it.as_bytes())).collect(),
             ..BallotSeen::of(Digest::ZERO)
         }
     }

@@ -20,9 +20,7 @@ pub(super) const INVARIANT: Invariant = Invariant {
 fn check(history: &History) -> Result<(), String> {
     let mut deadlines: BTreeMap<Digest, u64> = BTreeMap::new();
     for (position, intent_step) in &history.journal.intent_steps {
-        let deadline = intent_step
-            .consumes
-            .and_then(|consumes| deadlines.get(&consumes));
+        let deadline = intent_step.consumes.and_then(|consumes| deadlines.get(&consumes));
         let now = history.journal.time_at(*position);
         if let Some(deadline) = deadline.filter(|deadline| now >= **deadline) {
             return Err(format!(

@@ -14,9 +14,7 @@ pub(super) const INVARIANT: Invariant = Invariant {
 fn check(history: &History) -> Result<(), String> {
     match history.outdated_nodes.first() {
         None => Ok(()),
-        Some(node) => Err(format!(
-            "node {node} runs beside the others with the store of an earlier history"
-        )),
+        Some(node) => Err(format!("node {node} runs beside the others with the store of an earlier history")),
     }
 }
 

@@ -17,9 +17,7 @@ fn check(history: &History) -> Result<(), String> {
     let mut heads = history.heads.iter();
     match heads.find(|(_, roots)| roots.len() > 1) {
         None => Ok(()),
-        Some((size, roots)) => Err(format!(
-            "heads of size {size} have different roots: {roots:?}"
-        )),
+        Some((size, roots)) => Err(format!("heads of size {size} have different roots: {roots:?}")),
     }
 }
 

@@ -36,9 +36,7 @@ fn check(history: &History) -> Result<(), String> {
             | MissionChange::Noted
             | MissionChange::Distrusted(_)
             | MissionChange::Assigned(_) => true,
-            MissionChange::Claimed(..) | MissionChange::Proven(_) => {
-                has_slot || !opened.contains(&event.mission)
-            }
+            MissionChange::Claimed(..) | MissionChange::Proven(_) => has_slot || !opened.contains(&event.mission),
             _ => has_slot,
         };
         if !is_allowed {
@@ -81,11 +79,7 @@ mod tests {
         assert!(check(&missions([advanced])).is_err());
         let proven = || (1, MissionChange::Proven(Digest::ZERO));
         assert_eq!(check(&missions([proven()])), Ok(()), "it can be readiness");
-        let ended = [
-            (1, MissionChange::Opened),
-            (1, complete(Vec::new())),
-            proven(),
-        ];
+        let ended = [(1, MissionChange::Opened), (1, complete(Vec::new())), proven()];
         assert!(check(&missions(ended)).is_err());
     }
 }

@@ -19,15 +19,12 @@ pub(super) const INVARIANT: Invariant = Invariant {
 
 fn check(history: &History) -> Result<(), String> {
     let journal = &history.journal;
-    let (mut prepared, mut stopped, mut ended) =
-        (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+    let (mut prepared, mut stopped, mut ended) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
     for (position, stop) in &journal.stops {
         let is_sound = match stop {
             Stop::Latched { .. } | Stop::Published(_) => true,
             Stop::Attempted(latch) => !stopped.contains(latch),
-            Stop::Prepared(id, key) => {
-                prepared.insert(*id) && journal.key_roles.get(key) == Some(&KeyRole::Actuator)
-            }
+            Stop::Prepared(id, key) => prepared.insert(*id) && journal.key_roles.get(key) == Some(&KeyRole::Actuator),
             Stop::Committed(latch, epoch, undecided) => {
                 let next = Stop::Published(epoch.next());
                 // The marker and the new epoch are in one entry, so the disk stores them in one write.
@@ -38,9 +35,7 @@ fn check(history: &History) -> Result<(), String> {
             Stop::Closed(latch) => ended.contains(latch),
         };
         if !is_sound {
-            return Err(format!(
-                "{stop:?} at {position} is not allowed; stopped latches so far: {stopped:?}"
-            ));
+            return Err(format!("{stop:?} at {position} is not allowed; stopped latches so far: {stopped:?}"));
         }
     }
     Ok(())
@@ -66,10 +61,7 @@ mod tests {
 
     fn verdict(stops: &[Stop]) -> Result<(), String> {
         let mut history = History::default();
-        history
-            .journal
-            .key_roles
-            .insert(ACTUATOR, KeyRole::Actuator);
+        history.journal.key_roles.insert(ACTUATOR, KeyRole::Actuator);
         history.journal.stops = (0..).zip(stops.iter().copied()).collect();
         check(&history)
     }

@@ -27,14 +27,8 @@ fn check(history: &History) -> Result<(), String> {
         return Err(format!("{second:?} is the second move by its intent"));
     }
     // In a world without a gate, simulated people report effects, and no ref moves.
-    let is_of_gate = |intent| {
-        history.journal.landings.contains_key(intent) || history.gate.calls.contains(intent)
-    };
-    let reported = history
-        .journal
-        .reported
-        .iter()
-        .filter(|_| history.gate.is_present);
+    let is_of_gate = |intent| history.journal.landings.contains_key(intent) || history.gate.calls.contains(intent);
+    let reported = history.journal.reported.iter().filter(|_| history.gate.is_present);
     for (position, reported) in reported.filter(|(_, reported)| is_of_gate(&reported.intent)) {
         let reported_us = history.written.get(position).copied().unwrap_or(u64::MAX);
         if let Some(what) = find_contradiction(moved, reported, reported_us) {
@@ -45,11 +39,7 @@ fn check(history: &History) -> Result<(), String> {
 }
 
 /// What contradicts an outcome that was reported at this time.
-fn find_contradiction(
-    moved: &[RefMove],
-    reported: &ReportedOutcome,
-    reported_us: u64,
-) -> Option<&'static str> {
+fn find_contradiction(moved: &[RefMove], reported: &ReportedOutcome, reported_us: u64) -> Option<&'static str> {
     let find_move = |is_rollback| {
         let mut moves = moved.iter();
         moves.find(|it| it.intent == reported.intent && it.is_rollback == is_rollback)
@@ -59,9 +49,7 @@ fn find_contradiction(
     match (reported.is_rollback, reported.outcome) {
         (false, OutcomeKind::Done) if !was_made(forward) => Some("its ref has not moved"),
         (false, OutcomeKind::Failed) if forward.is_some() => Some("its ref moves nevertheless"),
-        (true, OutcomeKind::Done) if was_made(forward) && !was_made(back) => {
-            Some("its ref is not back")
-        }
+        (true, OutcomeKind::Done) if was_made(forward) && !was_made(back) => Some("its ref is not back"),
         (true, OutcomeKind::Failed) if was_made(back) => Some("its ref is back"),
         _ => None,
     }
@@ -79,11 +67,7 @@ mod tests {
     const INTENT: IntentDigest = IntentDigest(Digest::ZERO);
 
     fn moved(at_us: u64, is_rollback: bool) -> RefMove {
-        RefMove {
-            at_us,
-            intent: INTENT,
-            is_rollback,
-        }
+        RefMove { at_us, intent: INTENT, is_rollback }
     }
 
     /// Checks an outcome that was reported at time 10.
@@ -92,19 +76,11 @@ mod tests {
         history.gate.moved = moved.to_vec();
         history.gate.is_present = true;
         let landing = Landing {
-            wanted: Move {
-                reference: Text::lossy("refs/heads/main"),
-                old: Bytes(vec![]),
-                new: Bytes(vec![1; 20]),
-            },
+            wanted: Move { reference: Text::lossy("refs/heads/main"), old: Bytes(vec![]), new: Bytes(vec![1; 20]) },
             is_committed: true,
         };
         history.journal.landings.insert(INTENT, landing);
-        let reported = ReportedOutcome {
-            intent: INTENT,
-            outcome,
-            is_rollback,
-        };
+        let reported = ReportedOutcome { intent: INTENT, outcome, is_rollback };
         history.journal.reported.insert(3, reported);
         history.written.insert(3, 10);
         check(&history)

@@ -28,16 +28,10 @@ struct Latch<'a> {
 
 fn check(history: &History) -> Result<(), String> {
     let latches = acknowledged_latches(history);
-    let free = history
-        .statuses
-        .iter()
-        .filter(|it| it.scope == ScopeState::Free);
+    let free = history.statuses.iter().filter(|it| it.scope == ScopeState::Free);
     for status in free {
-        if let Some(Latch { position, .. }) = latches.iter().find(|it| forbids(history, it, status))
-        {
-            return Err(format!(
-                "{status:?}, but the latch at {position} was acknowledged before the question"
-            ));
+        if let Some(Latch { position, .. }) = latches.iter().find(|it| forbids(history, it, status)) {
+            return Err(format!("{status:?}, but the latch at {position} was acknowledged before the question"));
         }
     }
     Ok(())
@@ -45,17 +39,10 @@ fn check(history: &History) -> Result<(), String> {
 
 fn acknowledged_latches(history: &History) -> Vec<Latch<'_>> {
     let latches = history.facts.iter().filter_map(|(position, fact)| {
-        let Fact::Latched {
-            record,
-            ground,
-            scopes,
-            ..
-        } = fact
-        else {
+        let Fact::Latched { record, ground, scopes, .. } = fact else {
             return None;
         };
-        let is_reset =
-            |fact: &Fact| matches!(fact, Fact::Reset(grounds) if grounds.contains(ground));
+        let is_reset = |fact: &Fact| matches!(fact, Fact::Reset(grounds) if grounds.contains(ground));
         let reset = history.facts.iter().find(|(_, fact)| is_reset(fact));
         Some(Latch {
             position: *position,
@@ -95,41 +82,17 @@ mod tests {
         let stopped = IntentDigest(Digest::of(b"stopped"));
         let other = IntentDigest(Digest::of(b"other"));
         let mut history = History::default();
-        history
-            .promises
-            .acknowledge(100, Promised::Latched(record), None);
+        history.promises.acknowledge(100, Promised::Latched(record), None);
         for (position, intent) in [(0, stopped), (1, other)] {
-            let (event, scopes) = (
-                EventId(intent.0),
-                BTreeSet::from([RedScope::Intent(intent)]),
-            );
-            history.facts.insert(
-                position,
-                Fact::Frozen {
-                    event,
-                    intent,
-                    scopes,
-                },
-            );
+            let (event, scopes) = (EventId(intent.0), BTreeSet::from([RedScope::Intent(intent)]));
+            history.facts.insert(position, Fact::Frozen { event, intent, scopes });
         }
         let scopes = BTreeSet::from([RedScope::Intent(stopped)]);
         let number = redlatch_types::LatchNumber(1);
-        let latched = Fact::Latched {
-            record,
-            number,
-            ground: redlatch_types::GroundNumber(1),
-            scopes,
-        };
+        let latched = Fact::Latched { record, number, ground: redlatch_types::GroundNumber(1), scopes };
         history.facts.insert(2, latched);
         let intent = intent.map(|name| IntentDigest(Digest::of(name)));
-        history.statuses.push(StatusSeen {
-            node: 1,
-            asked_us,
-            intent,
-            scope,
-            size: 3,
-            reds: 1,
-        });
+        history.statuses.push(StatusSeen { node: 1, asked_us, intent, scope, size: 3, reds: 1 });
         history
     }
 

@@ -27,18 +27,14 @@ fn check(history: &History) -> Result<(), String> {
     let issued: BTreeMap<Issued, u64> = issued.map(|(at, it)| (*it, *at)).collect();
     for (position, number) in history.journal.issued.range(history.kept..) {
         if let Some(before) = issued.get(number) {
-            return Err(format!(
-                "{number:?} is issued at {position}, and was issued at {before} in the lost history"
-            ));
+            return Err(format!("{number:?} is issued at {position}, and was issued at {before} in the lost history"));
         }
     }
     let lost = used_tokens(earlier, history.kept);
     let lost: BTreeSet<Digest> = lost.map(|(_, token)| token).collect();
     match used_tokens(history, history.kept).find(|(_, it)| lost.contains(it)) {
         None => Ok(()),
-        Some((position, _)) => Err(format!(
-            "the step at {position} uses a permission that the lost history has used"
-        )),
+        Some((position, _)) => Err(format!("the step at {position} uses a permission that the lost history has used")),
     }
 }
 

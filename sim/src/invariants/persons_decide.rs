@@ -23,8 +23,7 @@ fn check(history: &History) -> Result<(), String> {
             true => check_ending(ending),
             false => Err("the intent has ended before".into()),
         };
-        checked
-            .map_err(|what| format!("the end of an intent at {position}: {what}: {ending:?}"))?;
+        checked.map_err(|what| format!("the end of an intent at {position}: {what}: {ending:?}"))?;
     }
     Ok(())
 }

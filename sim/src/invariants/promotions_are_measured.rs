@@ -30,24 +30,15 @@ fn check(
         GrantPayload::Promote(it) if it.grant.max_tier > Tier::A1 => &it.grant.subject_id,
         _ => return Ok(()),
     };
-    let demotion = journal
-        .evidence
-        .demotions
-        .range(..position)
-        .rfind(|(_, it)| *it == agent);
+    let demotion = journal.evidence.demotions.range(..position).rfind(|(_, it)| *it == agent);
     let mut first = demotion.map_or(0, |(at, _)| *at);
     let (mut reports, mut agreed) = (Vec::new(), None);
     for (at, (signer, act)) in journal.evidence.acts.range(first..position) {
         match act {
             EvidenceActV1::MarkWrong(_, it, _) if it == agent => (first, agreed) = (*at, None),
-            EvidenceActV1::Measure(it)
-                if it.cohort.subject_id == *agent && rule.runners.contains(signer) =>
-            {
+            EvidenceActV1::Measure(it) if it.cohort.subject_id == *agent && rule.runners.contains(signer) => {
                 reports.push((signer, it));
-                if reports
-                    .iter()
-                    .any(|(by, other)| *by != signer && *other == it)
-                {
+                if reports.iter().any(|(by, other)| *by != signer && *other == it) {
                     agreed = Some(it);
                 }
             }
@@ -59,15 +50,12 @@ fn check(
         .ok_or("without a measurement on which two runners agree")?;
     let commits = journal
         .done_between(first, measurement.end.size.max(first))
-        .filter(|it| {
-            it.caller_subject_id == *agent
-                && it.required_authority_variant == AuthorityVariant::Human
-        })
+        .filter(|it| it.caller_subject_id == *agent && it.required_authority_variant == AuthorityVariant::Human)
         .filter_map(|it| Some(&it.payload.land()?.new.0));
     match BTreeSet::from_iter(commits).len() as u64 {
-        cases if cases < rule.agent_spec.cases_min => Err(format!(
-            "after two runners have measured only {cases} cases"
-        )),
+        cases if cases < rule.agent_spec.cases_min => {
+            Err(format!("after two runners have measured only {cases} cases"))
+        }
         _ => Ok(()),
     }
 }

@@ -26,21 +26,14 @@ fn check(history: &History) -> Result<(), String> {
             return Err(format!("the receipt of {position} does not verify: {why}"));
         }
         if *roots.entry(receipt.size).or_insert(receipt.root) != receipt.root {
-            return Err(format!(
-                "two receipts of size {} have different roots",
-                receipt.size
-            ));
+            return Err(format!("two receipts of size {} have different roots", receipt.size));
         }
         if *leaves.entry(position).or_insert(receipt.leaf) != receipt.leaf {
-            return Err(format!(
-                "two receipts for position {position} have different leaves"
-            ));
+            return Err(format!("two receipts for position {position} have different leaves"));
         }
         let written = history.leaves.get(&position);
         if !written.is_some_and(|leaves| leaves.contains_key(&receipt.leaf)) {
-            return Err(format!(
-                "no node wrote the leaf that the receipt for {position} contains"
-            ));
+            return Err(format!("no node wrote the leaf that the receipt for {position} contains"));
         }
     }
     Ok(())
@@ -59,13 +52,7 @@ mod tests {
             let leaf = Digest::of(&position.to_be_bytes());
             History::observe(&mut history.leaves, position, leaf, 1);
             let (size, root, verified) = (4, Digest::of(b"root"), Ok(()));
-            history.receipts.push(ReceiptSeen {
-                position,
-                leaf,
-                size,
-                root,
-                verified,
-            });
+            history.receipts.push(ReceiptSeen { position, leaf, size, root, verified });
         }
         history
     }

@@ -31,9 +31,7 @@ fn check(history: &History) -> Result<(), String> {
             }
             Fact::Terminal(number) => {
                 if let Some(before) = completed_at.insert(*number, *position) {
-                    return Err(format!(
-                        "the stop of {number:?} completes twice, at {before} and {position}"
-                    ));
+                    return Err(format!("the stop of {number:?} completes twice, at {before} and {position}"));
                 }
             }
             _ => {}
@@ -45,14 +43,9 @@ fn check(history: &History) -> Result<(), String> {
     for raised in &history.raised {
         let latch = latches.get(&raised.record);
         let is_complete = latch.is_some_and(|number| completed_at.contains_key(number));
-        let is_late = history.checked_us
-            > faults_ended_us
-                .max(raised.at_us)
-                .saturating_add(COMPLETION_TIME_US_MAX);
+        let is_late = history.checked_us > faults_ended_us.max(raised.at_us).saturating_add(COMPLETION_TIME_US_MAX);
         if is_late && !is_complete {
-            let state = latch.map_or("it is not latched".to_owned(), |it| {
-                format!("its latch is {it}")
-            });
+            let state = latch.map_or("it is not latched".to_owned(), |it| format!("its latch is {it}"));
             return Err(format!("the stop of {raised:?} is not complete; {state}"));
         }
     }
@@ -69,10 +62,7 @@ mod tests {
     fn history(facts: Vec<Fact>, checked_us: u64) -> History {
         History {
             facts: (0..).zip(facts).collect(),
-            raised: vec![RaisedSeen {
-                at_us: 5_000_000,
-                record: Digest::of(b"red"),
-            }],
+            raised: vec![RaisedSeen { at_us: 5_000_000, record: Digest::of(b"red") }],
             faults_ended_us: Some(7_000_000),
             checked_us,
             ..History::default()

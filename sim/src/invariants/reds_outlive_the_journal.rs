@@ -35,9 +35,7 @@ fn check(history: &History) -> Result<(), String> {
     let forgotten = scopes_in_force(earlier).find(|it| !is_latched_again(it));
     match forgotten {
         None => Ok(()),
-        Some(scopes) => Err(format!(
-            "the lost history had a RED on {scopes:?}, which is not latched again"
-        )),
+        Some(scopes) => Err(format!("the lost history had a RED on {scopes:?}, which is not latched again")),
     }
 }
 
@@ -77,10 +75,7 @@ mod tests {
     }
 
     fn verdict(lost: Vec<Fact>, new: Vec<Fact>) -> Result<(), String> {
-        let earlier = History {
-            facts: (0..).zip(lost).collect(),
-            ..History::default()
-        };
+        let earlier = History { facts: (0..).zip(lost).collect(), ..History::default() };
         check(&History {
             facts: (0..).zip(new).collect(),
             earlier: Some(Box::new(earlier)),
@@ -95,10 +90,7 @@ mod tests {
         let agent = || RedScope::Subject("agent".parse().expect("the name is valid"));
         let red = latched(1, agent());
         assert!(verdict(vec![red.clone()], vec![]).is_err());
-        assert_eq!(
-            verdict(vec![red.clone()], vec![latched(9, agent())]),
-            Ok(())
-        );
+        assert_eq!(verdict(vec![red.clone()], vec![latched(9, agent())]), Ok(()));
         let wider = latched(9, RedScope::Everything);
         assert_eq!(verdict(vec![red.clone()], vec![wider.clone()]), Ok(()));
         assert!(verdict(vec![wider], vec![red.clone()]).is_err());

@@ -12,22 +12,17 @@ pub(super) const INVARIANT: Invariant = Invariant {
 };
 
 fn check(history: &History) -> Result<(), String> {
-    let happened = history
-        .facts
-        .iter()
-        .find_map(|(position, fact)| match fact {
-            Fact::Frozen { event, .. } | Fact::Withdrawn { event, .. } => history
-                .promises
-                .without_effect
-                .contains(event)
-                .then_some((position, event)),
-            _ => None,
-        });
+    let happened = history.facts.iter().find_map(|(position, fact)| match fact {
+        Fact::Frozen { event, .. } | Fact::Withdrawn { event, .. } => {
+            history.promises.without_effect.contains(event).then_some((position, event))
+        }
+        _ => None,
+    });
     match happened {
         None => Ok(()),
-        Some((position, event)) => Err(format!(
-            "command {event} has a leaf at {position}, but was answered with \"nothing happened\""
-        )),
+        Some((position, event)) => {
+            Err(format!("command {event} has a leaf at {position}, but was answered with \"nothing happened\""))
+        }
     }
 }
 
@@ -42,9 +37,7 @@ mod tests {
         let (event, intent) = (EventId(Digest::of(b"e")), IntentDigest(Digest::of(b"i")));
         let mut history = History::default();
         history.facts.insert(4, Fact::Withdrawn { event, intent });
-        history
-            .promises
-            .nothing_happened(EventId(Digest::of(b"other")));
+        history.promises.nothing_happened(EventId(Digest::of(b"other")));
         history.promises.mark_unknown(event);
         assert_eq!(check(&history), Ok(()), "unknown is not absent");
         history.promises.unknown.clear();

@@ -34,32 +34,19 @@ fn check(
     let (mut passed, mut approvals) = (Vec::new(), Vec::new());
     for (_, (signer, act)) in journal.evidence.acts.range(..position) {
         match act {
-            EvidenceActV1::Gate(_, it)
-                if it.release_candidate_digest == digest && terms.runners.contains(signer) =>
-            {
+            EvidenceActV1::Gate(_, it) if it.release_candidate_digest == digest && terms.runners.contains(signer) => {
                 let has_passed = it.verdict_and_findings.verdict == GateVerdict::Passed
-                    && manifest
-                        .files()
-                        .all(|file| it.artifact_digests.contains(&file.digest));
+                    && manifest.files().all(|file| it.artifact_digests.contains(&file.digest));
                 passed.extend(has_passed.then_some(&it.gate_id));
             }
-            EvidenceActV1::Review(_, named, it)
-                if *named == digest && terms.reviewers.contains(signer) =>
-            {
+            EvidenceActV1::Review(_, named, it) if *named == digest && terms.reviewers.contains(signer) => {
                 approvals.push(it.verdict == ReviewVerdict::Approve);
             }
             _ => {}
         }
     }
-    if let Some(gate) = terms
-        .gates
-        .iter()
-        .find(|it| it.command_optional.is_some() && !passed.contains(&&it.name))
-    {
-        return Err(format!(
-            "although its files have not passed the gate {}",
-            gate.name
-        ));
+    if let Some(gate) = terms.gates.iter().find(|it| it.command_optional.is_some() && !passed.contains(&&it.name)) {
+        return Err(format!("although its files have not passed the gate {}", gate.name));
     }
     if approvals.is_empty() || approvals.contains(&false) {
         return Err("without the reviewers' approval".to_owned());

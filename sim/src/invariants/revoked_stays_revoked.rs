@@ -19,10 +19,7 @@ fn check(history: &History) -> Result<(), String> {
         let is_new = *position >= history.kept;
         let was_revoked = earlier.is_some_and(|it| it.contains_key(&request.key));
         if is_revoked_here || is_new && was_revoked {
-            return Err(format!(
-                "the request at {position} by {:?} is signed with a revoked key",
-                request.named
-            ));
+            return Err(format!("the request at {position} by {:?} is signed with a revoked key", request.named));
         }
     }
     Ok(())
@@ -44,11 +41,7 @@ mod tests {
 
     /// A history in which the key signs the request at position 4.
     fn history() -> History {
-        let request = FreezeRequest {
-            named: BTreeSet::new(),
-            key: key(),
-            ingress: None,
-        };
+        let request = FreezeRequest { named: BTreeSet::new(), key: key(), ingress: None };
         let mut history = History::default();
         history.journal.asked.insert(4, request);
         history
@@ -70,11 +63,7 @@ mod tests {
         let mut history = history();
         history.earlier = Some(Box::new(earlier));
         history.kept = 5;
-        assert_eq!(
-            check(&history),
-            Ok(()),
-            "the request is older than the loss"
-        );
+        assert_eq!(check(&history), Ok(()), "the request is older than the loss");
         history.kept = 4;
         assert!(check(&history).is_err());
     }

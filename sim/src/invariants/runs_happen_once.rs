@@ -18,10 +18,7 @@ fn check(history: &History) -> Result<(), String> {
     let (mut ids, mut open) = (BTreeSet::new(), None);
     for (position, event) in &history.journal.missions {
         let MissionChange::Run(id, change) = &event.change else {
-            if matches!(
-                event.change,
-                MissionChange::Landed(_) | MissionChange::Closed(_)
-            ) {
+            if matches!(event.change, MissionChange::Landed(_) | MissionChange::Closed(_)) {
                 open = open.filter(|(mission, _, _)| *mission != event.mission);
             }
             continue;
@@ -37,10 +34,7 @@ fn check(history: &History) -> Result<(), String> {
             _ => true,
         };
         if !follows {
-            return Err(format!(
-                "run {id} has {} out of order at {position}",
-                change.word()
-            ));
+            return Err(format!("run {id} has {} out of order at {position}", change.word()));
         }
     }
     Ok(())
@@ -59,20 +53,10 @@ mod tests {
         let event = |id, change| (1, MissionChange::Run(Digest([id; 32]), change));
         let dispatched = |id| {
             let worker = "worker".parse().expect("the name is valid");
-            event(
-                id,
-                RunChange::Dispatched(DispatchV1 {
-                    worker,
-                    attempt: 1,
-                    cost: 0,
-                }),
-            )
+            event(id, RunChange::Dispatched(DispatchV1 { worker, attempt: 1, cost: 0 }))
         };
         let ended = || event(1, RunChange::Ended(RunEnd::Lost, None));
-        assert_eq!(
-            check(&missions([dispatched(1), ended(), dispatched(2)])),
-            Ok(())
-        );
+        assert_eq!(check(&missions([dispatched(1), ended(), dispatched(2)])), Ok(()));
         assert!(check(&missions([dispatched(1), ended(), dispatched(1)])).is_err());
         assert!(check(&missions([dispatched(1), dispatched(2)])).is_err());
     }

@@ -21,15 +21,11 @@ fn check(history: &History) -> Result<(), String> {
     for ((verifier, intent), ballots) in &history.ballots {
         let sheets: BTreeSet<Digest> = ballots.iter().filter_map(|it| it.sheet).collect();
         if sheets.len() > 1 {
-            return Err(format!(
-                "{verifier} opened its vote on {intent:?} under several sheets: {sheets:?}"
-            ));
+            return Err(format!("{verifier} opened its vote on {intent:?} under several sheets: {sheets:?}"));
         }
         let mut since_opening = ballots.iter().skip_while(|it| it.sheet.is_none());
         if since_opening.any(|it| it.sheet.is_none()) {
-            return Err(format!(
-                "{verifier} opened its vote on {intent:?} and later forgot the sheet"
-            ));
+            return Err(format!("{verifier} opened its vote on {intent:?} and later forgot the sheet"));
         }
     }
     Ok(())

@@ -16,9 +16,7 @@ pub(super) const INVARIANT: Invariant = Invariant {
 
 fn check(history: &History) -> Result<(), String> {
     if let Some((index, states)) = contradiction(&history.states) {
-        return Err(format!(
-            "after entry {index} nodes have different states: {states:?}"
-        ));
+        return Err(format!("after entry {index} nodes have different states: {states:?}"));
     }
     let mut settled = history.settled.iter();
     let Some((first, one)) = settled.next() else {
@@ -26,9 +24,7 @@ fn check(history: &History) -> Result<(), String> {
     };
     match settled.find(|(_, other)| other.state != one.state) {
         None => Ok(()),
-        Some((node, _)) => Err(format!(
-            "in the settled run, nodes {first} and {node} have different states"
-        )),
+        Some((node, _)) => Err(format!("in the settled run, nodes {first} and {node} have different states")),
     }
 }
 
@@ -55,10 +51,7 @@ mod tests {
         let mut history = History::default();
         for (node, state) in [(1, b"a"), (2, b"a"), (3, b"b")] {
             assert_eq!(check(&history), Ok(()));
-            let settled = Settled {
-                leaves: vec![],
-                state: Digest::of(state),
-            };
+            let settled = Settled { leaves: vec![], state: Digest::of(state) };
             history.settled.insert(node, settled);
         }
         assert!(check(&history).is_err());

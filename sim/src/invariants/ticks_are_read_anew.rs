@@ -21,9 +21,7 @@ fn check(history: &History) -> Result<(), String> {
         let mut readings = tick.read_after.iter();
         if let Some((node, after)) = readings.find(|(_, after)| **after != previous_tick) {
             let number = tick.number;
-            return Err(format!(
-                "tick {number} at {position} has a reading that node {node} made after tick {after}"
-            ));
+            return Err(format!("tick {number} at {position} has a reading that node {node} made after tick {after}"));
         }
     }
     Ok(())
@@ -39,10 +37,7 @@ mod tests {
     fn verdict(read_after: [u64; 2]) -> Result<(), String> {
         let mut history = History::default();
         let read_after = (1..).map(NodeId).zip(read_after.map(TickNumber));
-        let tick = Tick {
-            number: TickNumber(8),
-            read_after: read_after.collect(),
-        };
+        let tick = Tick { number: TickNumber(8), read_after: read_after.collect() };
         history.journal.ticks.insert(3, tick);
         check(&history)
     }

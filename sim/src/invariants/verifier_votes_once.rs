@@ -26,9 +26,7 @@ fn check(history: &History) -> Result<(), String> {
         votes.extend(history.counted.get(key).into_iter().flatten());
         if votes.len() > 1 {
             let (verifier, intent) = key;
-            return Err(format!(
-                "{verifier} has different votes on {intent:?}: {votes:?}"
-            ));
+            return Err(format!("{verifier} has different votes on {intent:?}: {votes:?}"));
         }
     }
     Ok(())
@@ -48,9 +46,7 @@ mod tests {
 
     fn stored_ballots(votes: &[&str]) -> History {
         let mut history = History::default();
-        let ballots = votes
-            .iter()
-            .map(|vote| BallotSeen::of(Digest::of(vote.as_bytes())));
+        let ballots = votes.iter().map(|vote| BallotSeen::of(Digest::of(vote.as_bytes())));
         history.ballots.insert(key("va"), ballots.collect());
         history
     }

@@ -24,9 +24,10 @@ pub(super) const INVARIANT: Invariant = Invariant {
 };
 
 fn check(history: &History) -> Result<(), String> {
-    history.disks.iter().try_for_each(|(node, events)| {
-        check_disk(events).map_err(|what| format!("node {node}: {what}"))
-    })
+    history
+        .disks
+        .iter()
+        .try_for_each(|(node, events)| check_disk(events).map_err(|what| format!("node {node}: {what}")))
 }
 
 fn check_disk(events: &[DiskEvent]) -> Result<(), String> {
@@ -43,8 +44,7 @@ fn check_disk(events: &[DiskEvent]) -> Result<(), String> {
                 return Err(format!("a replaced disk cast {vote:?}"));
             }
             // The first term of the new disk, or a leader.
-            DiskEvent::Voted(vote)
-                if is_replaced && (vote.committed || vote.candidate.is_none() && !has_cast) => {}
+            DiskEvent::Voted(vote) if is_replaced && (vote.committed || vote.candidate.is_none() && !has_cast) => {}
             DiskEvent::Voted(vote) => {
                 check_next_vote(last_vote, Some(*vote))?;
                 has_cast = is_replaced;
@@ -69,10 +69,7 @@ fn check_next_vote(before: Option<VoteSeen>, after: Option<VoteSeen>) -> Result<
         return Err(format!("the disk no longer has {before:?}"));
     };
     let is_same_candidate = after.candidate == before.candidate || before.candidate.is_none();
-    let (old, new) = (
-        (before.term, before.committed),
-        (after.term, after.committed),
-    );
+    let (old, new) = ((before.term, before.committed), (after.term, after.committed));
     if new > old || (new == old && is_same_candidate) {
         Ok(())
     } else {
@@ -85,11 +82,7 @@ mod tests {
     use super::*;
 
     fn vote(term: u64, candidate: u64, committed: bool) -> VoteSeen {
-        VoteSeen {
-            term,
-            candidate: Some(candidate),
-            committed,
-        }
+        VoteSeen { term, candidate: Some(candidate), committed }
     }
 
     fn verdict(events: Vec<DiskEvent>) -> Result<(), String> {
@@ -100,16 +93,8 @@ mod tests {
 
     #[test]
     fn accepts_later_votes_and_the_winner_of_the_term() {
-        let found = DiskEvent::Opened {
-            vote: Some(vote(4, 2, true)),
-            applied: None,
-        };
-        let cast = [
-            vote(3, 1, false),
-            vote(3, 2, true),
-            vote(4, 2, false),
-            vote(4, 2, true),
-        ];
+        let found = DiskEvent::Opened { vote: Some(vote(4, 2, true)), applied: None };
+        let cast = [vote(3, 1, false), vote(3, 2, true), vote(4, 2, false), vote(4, 2, true)];
         let mut events: Vec<DiskEvent> = cast.into_iter().map(DiskEvent::Voted).collect();
         events.push(found);
         assert_eq!(verdict(events), Ok(()));
@@ -126,25 +111,15 @@ mod tests {
     #[test]
     fn rejects_a_vote_that_a_crash_removed() {
         for vote_found in [None, Some(vote(2, 1, true))] {
-            let found = DiskEvent::Opened {
-                vote: vote_found,
-                applied: None,
-            };
+            let found = DiskEvent::Opened { vote: vote_found, applied: None };
             assert!(verdict(vec![DiskEvent::Voted(vote(3, 1, false)), found]).is_err());
         }
     }
 
     #[test]
     fn rejects_a_vote_of_a_replaced_disk() {
-        let opened = DiskEvent::Opened {
-            vote: None,
-            applied: None,
-        };
-        let mut events = vec![
-            DiskEvent::Voted(vote(3, 1, false)),
-            DiskEvent::Replaced,
-            opened,
-        ];
+        let opened = DiskEvent::Opened { vote: None, applied: None };
+        let mut events = vec![DiskEvent::Voted(vote(3, 1, false)), DiskEvent::Replaced, opened];
         assert_eq!(verdict(events.clone()), Ok(()));
         events.push(DiskEvent::Voted(vote(9, 1, false)));
         assert!(verdict(events).is_err());
@@ -162,10 +137,7 @@ mod tests {
                 DiskEvent::Voted(next),
             ])
         };
-        let begins_in_term_1 = VoteSeen {
-            candidate: None,
-            ..vote(1, 0, false)
-        };
+        let begins_in_term_1 = VoteSeen { candidate: None, ..vote(1, 0, false) };
         assert_eq!(again(begins_in_term_1), Ok(()));
         assert_eq!(again(vote(4, 2, false)), Ok(()));
         assert!(again(vote(3, 2, false)).is_err());

@@ -19,10 +19,7 @@ pub(super) const INVARIANT: Invariant = Invariant {
 fn check(history: &History) -> Result<(), String> {
     let journal = &history.journal;
     let mut work = journal.missions.values().filter_map(|it| match &it.change {
-        MissionChange::Drafted(scope) => scope
-            .steps
-            .iter()
-            .find_map(|it| it.terms.work_optional.as_deref()),
+        MissionChange::Drafted(scope) => scope.steps.iter().find_map(|it| it.terms.work_optional.as_deref()),
         _ => None,
     });
     work.try_for_each(|it| check_work(journal, it))
@@ -37,16 +34,12 @@ fn check_work(journal: &Journal, terms: &WorkTermsV1) -> Result<(), String> {
         let is_forward = step.is_positive() || journal.asked.contains_key(position);
         let commit = step.intent.and_then(commit_of).filter(|_| is_forward);
         if commit.is_some() && commit != approved_at(journal, terms, *position) {
-            return Err(format!(
-                "a commit without approval is {} at {position}",
-                step.step
-            ));
+            return Err(format!("a commit without approval is {} at {position}", step.step));
         }
     }
     let mut landed = Vec::new();
     for (position, it) in &journal.reported {
-        let commit =
-            commit_of(it.intent).filter(|_| it.outcome == OutcomeKind::Done && !it.is_rollback);
+        let commit = commit_of(it.intent).filter(|_| it.outcome == OutcomeKind::Done && !it.is_rollback);
         if commit.is_some_and(|it| landed.contains(&it)) {
             return Err(format!("a commit lands again at {position}"));
         }

@@ -52,12 +52,7 @@ impl Outbox {
         };
         let verdict = Bytes(verdict.to_canonical());
         let number = self.number.next();
-        let root = SentinelRedOutboxV1::root_after(
-            &self.root,
-            number,
-            &Digest::of(&verdict.0),
-            source.as_ref(),
-        );
+        let root = SentinelRedOutboxV1::root_after(&self.root, number, &Digest::of(&verdict.0), source.as_ref());
         let record = SentinelRedOutboxV1 {
             outbox_epoch: number,
             previous_outbox_root_digest: self.root,
@@ -91,9 +86,6 @@ impl Outbox {
     /// Removes the oldest `count` REDs, which are latched now. Returns their digests.
     pub fn acknowledge(&mut self, count: usize) -> Vec<Digest> {
         let count = count.min(self.entries.len());
-        self.entries
-            .drain(..count)
-            .map(|entry| entry.digest())
-            .collect()
+        self.entries.drain(..count).map(|entry| entry.digest()).collect()
     }
 }

@@ -37,39 +37,19 @@ pub(super) async fn node_is_replaced(world: &mut World) -> Result<Counts, Failur
         let load = load.clone();
         async move { load.remove_undecided(NodeId(dead)).await }
     });
-    let is_removed = world
-        .until("the journal answers", CHANGE_TIMEOUT, |_| forged())
-        .await?;
-    expect(!is_removed, || {
-        "a node has left before its successor could vote".to_owned()
-    })?;
+    let is_removed = world.until("the journal answers", CHANGE_TIMEOUT, |_| forged()).await?;
+    expect(!is_removed, || "a node has left before its successor could vote".to_owned())?;
     world.run(LEARNING_TIME).await?;
-    land(
-        world,
-        &parties,
-        &load,
-        FREE_AGENT,
-        "before the newcomer runs",
-    )
-    .await?;
+    land(world, &parties, &load, FREE_AGENT, "before the newcomer runs").await?;
 
     world.add();
     let is_replaced = |_: &World| load.roster()?.node(NodeId(dead)).is_none().then_some(());
-    world
-        .until("the dead node has left", CHANGE_TIMEOUT, is_replaced)
-        .await?;
+    world.until("the dead node has left", CHANGE_TIMEOUT, is_replaced).await?;
     world.run(LEARNING_TIME).await?;
     land(world, &parties, &load, FREE_AGENT, "after the replacement").await?;
     world.run(Duration::from_secs(5)).await?;
     world.apply_fault(Fault::Kill(leader));
-    land(
-        world,
-        &parties,
-        &load,
-        FREE_AGENT,
-        "with the vote of the newcomer",
-    )
-    .await?;
+    land(world, &parties, &load, FREE_AGENT, "with the vote of the newcomer").await?;
     settle(world, &load, &[dead]).await?;
     Ok(load.counts())
 }
@@ -77,22 +57,13 @@ pub(super) async fn node_is_replaced(world: &mut World) -> Result<Counts, Failur
 /// People approve two admissions. The first one shows them the fingerprint of another key.
 async fn admit_agents(world: &mut World, load: &Workload) -> Result<(), Failure> {
     for (number, shown_key) in [(1, 2), (2, 1)] {
-        let [mut agent, shown] =
-            [1, shown_key].map(|key| client(&world.stage.organism, number, key));
-        agent.admission_optional = Some(Box::new(admission(
-            &world.stage.organism,
-            "agent",
-            agent.subject_id.as_str(),
-            &[shown.public_key],
-        )));
+        let [mut agent, shown] = [1, shown_key].map(|key| client(&world.stage.organism, number, key));
+        agent.admission_optional =
+            Some(Box::new(admission(&world.stage.organism, "agent", agent.subject_id.as_str(), &[shown.public_key])));
         let (load, mut rng) = (load.clone(), world.seed.rng(&format!("admission {number}")));
         let answer = run_outside(world, async move { load.admit(agent, &mut rng).await });
-        let is_admitted = world
-            .until("the admission ends", CHANGE_TIMEOUT, |_| answer())
-            .await?;
-        expect(is_admitted == (shown_key == 1), || {
-            format!("helper {number} is admitted: {is_admitted}")
-        })?;
+        let is_admitted = world.until("the admission ends", CHANGE_TIMEOUT, |_| answer()).await?;
+        expect(is_admitted == (shown_key == 1), || format!("helper {number} is admitted: {is_admitted}"))?;
     }
     Ok(())
 }
@@ -113,19 +84,10 @@ async fn join(world: &mut World, load: &Workload, dead: u64) -> Result<(), Failu
     };
     let node = RosterNode {
         admission_optional: Some(Box::new(admission)),
-        joining_optional: Some(JoiningV1 {
-            replaces_optional: Some(NodeId(dead)),
-        }),
+        joining_optional: Some(JoiningV1 { replaces_optional: Some(NodeId(dead)) }),
         ..node
     };
     let (load, mut rng) = (load.clone(), world.seed.rng("joining"));
-    let joined = run_outside(world, async move {
-        load.change_roster(RosterPayload::Join(node), &mut rng)
-            .await
-    });
-    world
-        .until("the newcomer is in the roster", CHANGE_TIMEOUT, |_| {
-            joined()
-        })
-        .await
+    let joined = run_outside(world, async move { load.change_roster(RosterPayload::Join(node), &mut rng).await });
+    world.until("the newcomer is in the roster", CHANGE_TIMEOUT, |_| joined()).await
 }

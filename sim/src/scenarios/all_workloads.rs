@@ -31,8 +31,6 @@ pub(super) async fn under_reds(world: &mut World) -> Result<Counts, Failure> {
     settle(world, &load, &[]).await?;
     let journal = &world.stage.history().journal;
     let counts = [journal.rollbacks.len(), journal.admitted.len()];
-    expect(!counts.contains(&0), || {
-        format!("the drill lacks a rollback or an admission: {counts:?}")
-    })?;
+    expect(!counts.contains(&0), || format!("the drill lacks a rollback or an admission: {counts:?}"))?;
     Ok(load.counts())
 }

@@ -22,21 +22,11 @@ pub(super) async fn brain(world: &mut World) -> Result<Counts, Failure> {
         let process = Handle::current().create_node().name("brain").build();
         set_disk(process.id(), DISK_TIME);
         process.spawn(host.clone().run(number));
-        for (is_full, awaited) in [
-            (false, "brain writes"),
-            (true, "failed checkpoints"),
-            (false, "checkpoints"),
-        ] {
+        for (is_full, awaited) in [(false, "brain writes"), (true, "failed checkpoints"), (false, "checkpoints")] {
             host.checkpoints.set_full(is_full);
             let before = load.counts().of(awaited);
-            world
-                .until(awaited, SETTLE_TIMEOUT, |_| {
-                    (load.counts().of(awaited) > before).then_some(())
-                })
-                .await?;
-            world
-                .run(Duration::from_millis(rng.between(2_000, 6_000)))
-                .await?;
+            world.until(awaited, SETTLE_TIMEOUT, |_| (load.counts().of(awaited) > before).then_some(())).await?;
+            world.run(Duration::from_millis(rng.between(2_000, 6_000))).await?;
         }
         Handle::current().kill(process.id());
         host.records.crash();
@@ -44,8 +34,6 @@ pub(super) async fn brain(world: &mut World) -> Result<Counts, Failure> {
     }
     settle(world, &load, &[]).await?;
     let counts = load.counts();
-    expect(counts.of("brains loaded") > 3 * PROCESSES, || {
-        format!("no brain was evicted: {counts}")
-    })?;
+    expect(counts.of("brains loaded") > 3 * PROCESSES, || format!("no brain was evicted: {counts}"))?;
     Ok(counts)
 }

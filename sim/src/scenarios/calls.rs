@@ -49,25 +49,13 @@ pub(super) async fn calls(world: &mut World) -> Result<Counts, Failure> {
     wait_for_complete_stops(world, 1).await?;
     parties.start(GATE);
     world.run(RESTART_TIME).await?;
-    let has_started = world
-        .stage
-        .history()
-        .gate
-        .moved
-        .iter()
-        .any(|it| it.intent == stopped);
+    let has_started = world.stage.history().gate.moved.iter().any(|it| it.intent == stopped);
     expect(!has_started, || "a stopped call has started".to_owned())?;
     final_counts(&parties, &load)
 }
 
-async fn commit(
-    world: &mut World,
-    load: &Workload,
-    purpose: &str,
-) -> Result<IntentDigest, Failure> {
+async fn commit(world: &mut World, load: &Workload, purpose: &str) -> Result<IntentDigest, Failure> {
     let (people, mut rng) = (load.clone(), world.seed.rng(purpose));
     let committed = run_outside(world, async move { people.commit_call(&mut rng).await });
-    world
-        .until("a call is committed", STEP_TIMEOUT, |_| committed())
-        .await
+    world.until("a call is committed", STEP_TIMEOUT, |_| committed()).await
 }

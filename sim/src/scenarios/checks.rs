@@ -6,9 +6,7 @@ use redlatch_link::world::JoinHandle;
 use redlatch_types::records::{AuthorityVariant, RedScope};
 use redlatch_types::{Digest, IntentDigest, Refusal};
 
-use super::organism::{
-    FREE_AGENT, START_TIMEOUT, is_committed, raise, run_outside, subject, wait_until_ready,
-};
+use super::organism::{FREE_AGENT, START_TIMEOUT, is_committed, raise, run_outside, subject, wait_until_ready};
 use super::{expect, first_leader};
 use crate::faults::Fault;
 use crate::liveness::settle;
@@ -32,9 +30,7 @@ pub(super) async fn checks(world: &mut World) -> Result<Counts, Failure> {
     wait_until_ready(world, &parties, &all_parties(), START_TIMEOUT).await?;
     let (people, mut rng) = (load.clone(), world.seed.rng("the check"));
     let required = run_outside(world, async move { people.require_check(&mut rng).await });
-    world
-        .until("the check is required", STEP_TIMEOUT, |_| required())
-        .await?;
+    world.until("the check is required", STEP_TIMEOUT, |_| required()).await?;
 
     let runner = start_runner(world, &load, "first runner").await?;
     let landing = begin(world, &load, FREE_AGENT, Candidate::Good).await?;
@@ -49,16 +45,12 @@ pub(super) async fn checks(world: &mut World) -> Result<Counts, Failure> {
 
     let landing = begin(world, &load, FREE_AGENT, Candidate::Broken).await?;
     let outcome = end(world, landing).await?;
-    expect(outcome == Err(Refusal::CheckMissing), || {
-        format!("after a failed check: {outcome:?}")
-    })?;
+    expect(outcome == Err(Refusal::CheckMissing), || format!("after a failed check: {outcome:?}"))?;
 
     for candidate in [Candidate::Redefining, Candidate::Weakening] {
         let landing = begin(world, &load, FREE_AGENT, candidate).await?;
         let outcome = end(world, landing).await?;
-        let variant = outcome
-            .ok()
-            .and_then(|it| world.stage.history().journal.variants.get(&it).copied());
+        let variant = outcome.ok().and_then(|it| world.stage.history().journal.variants.get(&it).copied());
         expect(variant == Some(AuthorityVariant::Human), || {
             format!("after a {candidate:?} commit: {outcome:?}, {variant:?}")
         })?;
@@ -68,30 +60,19 @@ pub(super) async fn checks(world: &mut World) -> Result<Counts, Failure> {
     let landing = begin(world, &load, STOPPED_AGENT, Candidate::Good).await?;
     raise(world, RedScope::Subject(subject(STOPPED_AGENT)), "red").await?;
     let outcome = end(world, landing).await?;
-    expect(outcome.is_err(), || {
-        "a stopped agent has frozen a landing".to_owned()
-    })?;
-    let has_ended =
-        |_: &World| (load.counts().of("checks ended early") > ended_early).then_some(());
-    world
-        .until("the runner ends the stopped check", STEP_TIMEOUT, has_ended)
-        .await?;
+    expect(outcome.is_err(), || "a stopped agent has frozen a landing".to_owned())?;
+    let has_ended = |_: &World| (load.counts().of("checks ended early") > ended_early).then_some(());
+    world.until("the runner ends the stopped check", STEP_TIMEOUT, has_ended).await?;
 
     settle(world, &load, &[leader]).await?;
     Ok(load.counts())
 }
 
-async fn start_runner(
-    world: &mut World,
-    load: &Workload,
-    name: &str,
-) -> Result<JoinHandle<()>, Failure> {
+async fn start_runner(world: &mut World, load: &Workload, name: &str) -> Result<JoinHandle<()>, Failure> {
     let (load, instance) = (load.clone(), world.seed.rng(name).digest());
     let (sender, receiver) = std::sync::mpsc::channel();
     world.spawn(async move { drop(sender.send(load.start_runner(instance))) });
-    world
-        .until(name, STEP_TIMEOUT, |_| receiver.try_recv().ok())
-        .await
+    world.until(name, STEP_TIMEOUT, |_| receiver.try_recv().ok()).await
 }
 
 /// An agent tries to land without the check, and then with it. Returns when a runner has begun the check.
@@ -111,26 +92,17 @@ async fn begin(
         own.freeze_with(agent, &land, receipt, &mut rng).await
     });
     let has_begun = |_: &World| (load.counts().of("checks begun") > begun).then_some(());
-    world
-        .until("a runner begins the check", STEP_TIMEOUT, has_begun)
-        .await?;
+    world.until("a runner begins the check", STEP_TIMEOUT, has_begun).await?;
     Ok(outcome)
 }
 
 async fn end(world: &mut World, landing: impl Fn() -> Option<Outcome>) -> Result<Outcome, Failure> {
-    world
-        .until("the check ends", STEP_TIMEOUT, |_| landing())
-        .await
+    world.until("the check ends", STEP_TIMEOUT, |_| landing()).await
 }
 
-async fn wait_until_committed(
-    world: &mut World,
-    landing: impl Fn() -> Option<Outcome>,
-) -> Result<(), Failure> {
+async fn wait_until_committed(world: &mut World, landing: impl Fn() -> Option<Outcome>) -> Result<(), Failure> {
     let refused = |it| Failure::Unexpected(format!("a checked landing is refused: {it}"));
     let intent = end(world, landing).await?.map_err(refused)?;
     let is_done = |world: &World| is_committed(&world.stage, intent).then_some(());
-    world
-        .until("the checked landing is committed", STEP_TIMEOUT, is_done)
-        .await
+    world.until("the checked landing is committed", STEP_TIMEOUT, is_done).await
 }

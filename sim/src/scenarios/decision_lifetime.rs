@@ -24,17 +24,12 @@ pub(super) async fn across_leaders(world: &mut World) -> Result<Counts, Failure>
         replace_leader(&mut coordinator, leader_number).await?;
         let second_decision = coordinator.build_valid_decision(never_prepared.intent)?;
         let what = "a decision by the next leader as well";
-        coordinator
-            .expect_refused(what, authorize(second_decision))
-            .await?;
+        coordinator.expect_refused(what, authorize(second_decision)).await?;
     }
     let transaction = coordinator.prepare_transaction(prepared_later).await?;
     replace_leader(&mut coordinator, 4).await?;
     let prepare = RawCommand::Prepare(never_prepared.intent, never_prepared.capability);
-    let expired_steps = [
-        ("PREPARE", prepare),
-        ("COMMIT", RawCommand::Commit(transaction)),
-    ];
+    let expired_steps = [("PREPARE", prepare), ("COMMIT", RawCommand::Commit(transaction))];
     for (step, command) in expired_steps {
         let what = format!("{step} under the fifth leader");
         coordinator.expect_refused(&what, command).await?;
@@ -45,10 +40,7 @@ pub(super) async fn across_leaders(world: &mut World) -> Result<Counts, Failure>
 
 /// Moves all clocks ahead by the time of one leader, kills the leader, and moves the coordinator to the next
 /// one.
-async fn replace_leader(
-    coordinator: &mut HostileCoordinator<'_>,
-    leader_number: i64,
-) -> Result<(), Failure> {
+async fn replace_leader(coordinator: &mut HostileCoordinator<'_>, leader_number: i64) -> Result<(), Failure> {
     let world = &mut *coordinator.world;
     let leader = first_leader(world).await?;
     for node in world.nodes() {
@@ -59,8 +51,7 @@ async fn replace_leader(
     world.start(leader);
     world.run(TICK_AGE).await?;
     let raft = world.seat(next).raft();
-    coordinator.raft = raft.ok_or_else(|| {
-        Failure::Unexpected(format!("n{next} is down, though it was just elected"))
-    })?;
+    coordinator.raft =
+        raft.ok_or_else(|| Failure::Unexpected(format!("n{next} is down, though it was just elected")))?;
     Ok(())
 }

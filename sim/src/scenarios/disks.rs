@@ -22,10 +22,7 @@ use crate::world::{Failure, World};
 const ENTRIES_AWAY: u64 = 1_300;
 
 /// All nodes lose power at the same moment, under load.
-pub(super) async fn all_lose_power(
-    world: &mut World,
-    options: &Options,
-) -> Result<Counts, Failure> {
+pub(super) async fn all_lose_power(world: &mut World, options: &Options) -> Result<Counts, Failure> {
     let load = Workload::start(world, Plan::default());
     let mut rng = world.seed.rng("scenario");
     first_leader(world).await?;
@@ -33,9 +30,7 @@ pub(super) async fn all_lose_power(
         let before = load.counts().of("frozen");
         let span = Duration::from_secs(20);
         let served = |_: &World| (load.counts().of("frozen") > before + 8).then_some(());
-        world
-            .until("freezes are acknowledged", span, served)
-            .await?;
+        world.until("freezes are acknowledged", span, served).await?;
         world.run(Duration::from_millis(rng.below(300))).await?;
         // With 0, no unsynced write survives. Otherwise the log is torn somewhere.
         let keep = usize::try_from(rng.below(3)).unwrap_or_default();
@@ -53,10 +48,7 @@ pub(super) async fn voter_loses_power(world: &mut World) -> Result<Counts, Failu
     for _ in 0..4 {
         let leader = first_leader(world).await?;
         world.run(Duration::from_secs(1)).await?;
-        let before: Vec<u64> = world
-            .nodes()
-            .map(|node| last_vote(world, node).term)
-            .collect();
+        let before: Vec<u64> = world.nodes().map(|node| last_vote(world, node).term).collect();
         world.apply_fault(Fault::Isolate(leader));
         let voter = world
             .until("a node votes", SETTLE_TIMEOUT, |world| {
@@ -96,14 +88,7 @@ async fn crashes_at_truncation(world: &mut World, old: u64) -> Result<bool, Fail
     world.seat(old).crash_trap().arm(CrashAt::Truncate);
     world.apply_fault(Fault::Heal);
     let was_triggered = |world: &World| world.seat(old).crash_trap().was_triggered().then_some(());
-    match world
-        .until(
-            "the old leader truncates its log",
-            SETTLE_TIMEOUT,
-            was_triggered,
-        )
-        .await
-    {
+    match world.until("the old leader truncates its log", SETTLE_TIMEOUT, was_triggered).await {
         Err(Failure::Stuck { .. }) => {
             world.seat(old).crash_trap().disarm();
             Ok(false)
@@ -125,13 +110,7 @@ pub(super) async fn crash_after_truncate(world: &mut World) -> Result<Counts, Fa
     world.run(Duration::from_secs(1)).await?;
     world.start(old);
     let is_running = |world: &World| world.seat(old).raft();
-    world
-        .until(
-            "the node runs again, because a truncation is no rollback",
-            SETTLE_TIMEOUT,
-            is_running,
-        )
-        .await?;
+    world.until("the node runs again, because a truncation is no rollback", SETTLE_TIMEOUT, is_running).await?;
     settle(world, &load, &[]).await?;
     Ok(load.counts())
 }
@@ -144,17 +123,11 @@ pub(super) async fn failed_sync(world: &mut World) -> Result<Counts, Failure> {
         world.run(Duration::from_secs(2)).await?;
         world.apply_fault(Fault::FailedSync(victim));
         let ended = |world: &World| world.seat(victim).exit();
-        let reason = world
-            .until("the process exits", Duration::from_secs(5), ended)
-            .await?;
-        expect(reason.contains("had to stop: storage"), || {
-            format!("the node exited for another reason: {reason}")
-        })?;
+        let reason = world.until("the process exits", Duration::from_secs(5), ended).await?;
+        expect(reason.contains("had to stop: storage"), || format!("the node exited for another reason: {reason}"))?;
         let before = load.counts().of("frozen");
         let served = |_: &World| (load.counts().of("frozen") > before + 3).then_some(());
-        world
-            .until("the others continue", Duration::from_secs(15), served)
-            .await?;
+        world.until("the others continue", Duration::from_secs(15), served).await?;
         world.start(victim);
     }
     settle(world, &load, &[]).await?;
@@ -175,9 +148,7 @@ pub(super) async fn rolled_back(world: &mut World) -> Result<Counts, Failure> {
     // is down.
     world.apply_fault(Fault::Kill(leader));
     world.run(Duration::from_secs(5)).await?;
-    expect(world.leader().is_none(), || {
-        "a rolled-back node helped to elect a leader".into()
-    })?;
+    expect(world.leader().is_none(), || "a rolled-back node helped to elect a leader".into())?;
     world.start(leader);
     settle(world, &load, &[victim]).await?;
     Ok(load.counts())
@@ -198,57 +169,32 @@ pub(super) async fn wiped(world: &mut World) -> Result<Counts, Failure> {
 async fn expect_rollback_refusal(world: &mut World, victim: u64) -> Result<(), Failure> {
     world.start(victim);
     let ended = |world: &World| world.seat(victim).exit();
-    let reason = world
-        .until("the node refuses to run", Duration::from_secs(10), ended)
-        .await?;
-    expect(reason.contains("rolled_back"), || {
-        format!("the node exited for another reason: {reason}")
-    })?;
+    let reason = world.until("the node refuses to run", Duration::from_secs(10), ended).await?;
+    expect(reason.contains("rolled_back"), || format!("the node exited for another reason: {reason}"))?;
     world.run(Duration::from_secs(5)).await
 }
 
 /// A node was down for so long that the others have purged the log entries that it needs. It installs a
 /// snapshot and fetches the leaves.
 pub(super) async fn snapshot(world: &mut World) -> Result<Counts, Failure> {
-    let load = Workload::start(
-        world,
-        Plan {
-            reds: 1,
-            ..Plan::default()
-        },
-    );
+    let load = Workload::start(world, Plan { reds: 1, ..Plan::default() });
     let leader = first_leader(world).await?;
     let absent_node = world.next_node(leader);
     world.run(Duration::from_secs(2)).await?;
-    let last_index_before = world
-        .seat(absent_node)
-        .raft()
-        .and_then(|raft| raft.metrics().last_log_index);
+    let last_index_before = world.seat(absent_node).raft().and_then(|raft| raft.metrics().last_log_index);
     world.apply_fault(Fault::Kill(absent_node));
     many_entries(world).await?;
     let purged = move |world: &World| {
         let (_, raft) = world.leader()?;
         (raft.metrics().purged_index > last_index_before).then_some(())
     };
-    world
-        .until(
-            "the log is purged beyond what the node has",
-            SETTLE_TIMEOUT,
-            purged,
-        )
-        .await?;
+    world.until("the log is purged beyond what the node has", SETTLE_TIMEOUT, purged).await?;
     world.start(absent_node);
     let installed = |world: &World| {
         let metrics = world.seat(absent_node).raft()?.metrics();
         (metrics.snapshot_index > last_index_before && metrics.leaves_missing == 0).then_some(())
     };
-    world
-        .until(
-            "the snapshot is installed and its leaves are there",
-            SETTLE_TIMEOUT,
-            installed,
-        )
-        .await?;
+    world.until("the snapshot is installed and its leaves are there", SETTLE_TIMEOUT, installed).await?;
     settle(world, &load, &[]).await?;
     Ok(load.counts())
 }
@@ -258,15 +204,9 @@ pub(super) async fn many_entries(world: &mut World) -> Result<(), Failure> {
     let nothing = RawCommand::Abort(TransactionId(Digest::ZERO), AbortReason::Expired);
     let nothing = nothing.to_canonical();
     for at in 0..ENTRIES_AWAY {
-        let (_, raft) = world
-            .until("a leader", SETTLE_TIMEOUT, World::leader)
-            .await?;
+        let (_, raft) = world.until("a leader", SETTLE_TIMEOUT, World::leader).await?;
         let last = at + 20 == ENTRIES_AWAY;
-        let command = if last {
-            RawCommand::Checkpoint.to_canonical()
-        } else {
-            nothing.clone()
-        };
+        let command = if last { RawCommand::Checkpoint.to_canonical() } else { nothing.clone() };
         let deadline = Duration::from_secs(5);
         let committed = raft.propose(Class::Safety, command, deadline).await;
         if last {

@@ -19,27 +19,12 @@ const TERM_MS_MAX: u64 = 2_000;
 
 pub(super) async fn evidence(world: &mut World) -> Result<Counts, Failure> {
     let (parties, load) = begin(world).await?;
-    across_leaders(
-        world,
-        "the agent earns A3",
-        Story::new(&load, "earn").earn(),
-    )
-    .await?;
-    across_leaders(
-        world,
-        "the agent loses A3",
-        Story::new(&load, "lose").lose(),
-    )
-    .await?;
+    across_leaders(world, "the agent earns A3", Story::new(&load, "earn").earn()).await?;
+    across_leaders(world, "the agent loses A3", Story::new(&load, "lose").lose()).await?;
     parties.kill(GATE);
     world.stage.history().gate.has_effectors = true;
     parties.start(GATE);
-    across_leaders(
-        world,
-        "the release is in stable",
-        Story::new(&load, "release").release(),
-    )
-    .await?;
+    across_leaders(world, "the release is in stable", Story::new(&load, "release").release()).await?;
     settle(world, &load, &[]).await?;
     // Two runners have reported the same error, again and again.
     wait_for_complete_stops(world, 1).await?;
@@ -65,7 +50,5 @@ async fn across_leaders(
         another_leader(world, leader).await?;
         world.start(leader);
     }
-    Err(Failure::Unexpected(format!(
-        "{LEADERS_MAX} leaders have died before {what}"
-    )))
+    Err(Failure::Unexpected(format!("{LEADERS_MAX} leaders have died before {what}")))
 }

@@ -30,12 +30,7 @@ pub(super) async fn forge_snapshots(world: &mut World) -> Result<Counts, Failure
         let (raft, stage) = (coordinator.raft.clone(), coordinator.world.stage.clone());
         let to = coordinator.world.next_node(raft.node_id().0);
         let sent = snapshot::send(stage, raft, to, wrong);
-        expect_rejection(
-            &mut coordinator,
-            sent,
-            &format!("a snapshot with wrong {wrong:?}"),
-        )
-        .await?;
+        expect_rejection(&mut coordinator, sent, &format!("a snapshot with wrong {wrong:?}")).await?;
     }
     settle(world, &load, &[]).await?;
     Ok(load.counts())
@@ -49,11 +44,7 @@ pub(super) async fn forge_memberships(world: &mut World) -> Result<Counts, Failu
     let leader = coordinator.raft.node_id().0;
     let to = coordinator.world.next_node(leader);
     let unknown_node = 1 + coordinator.world.nodes().end();
-    for voters in [
-        vec![leader],
-        vec![leader, to],
-        vec![leader, to, unknown_node],
-    ] {
+    for voters in [vec![leader], vec![leader, to], vec![leader, to, unknown_node]] {
         // Wait until all nodes have the applied entries. No other entry comes while the forged one is on its
         // way.
         coordinator.world.run(Duration::from_millis(500)).await?;
@@ -81,9 +72,7 @@ async fn expect_rejection(
         coordinator.freeze_landing(agent).await?;
     }
     coordinator.world.run(Duration::from_millis(500)).await?;
-    expect(is_taken == Some(false), || {
-        format!("the follower did not reject {what}")
-    })
+    expect(is_taken == Some(false), || format!("the follower did not reject {what}"))
 }
 
 /// The witness that gets the second history.
@@ -99,23 +88,17 @@ pub(super) async fn forge_histories(world: &mut World) -> Result<Counts, Failure
     land(world, &parties, &load, FREE_AGENT, "second").await?;
     let leader = world.until("a leader", STEP_TIMEOUT, World::leader).await?;
     let (node, raft) = leader;
-    for signers in [
-        BTreeSet::from([node]),
-        BTreeSet::from([node, world.next_node(node)]),
-    ] {
+    for signers in [BTreeSet::from([node]), BTreeSet::from([node, world.next_node(node)])] {
         let stage = &world.stage;
         let fork = Fork::of(stage, &raft, &signers);
-        let fork =
-            fork.ok_or_else(|| Failure::Unexpected("the leader has no signed head yet".into()))?;
+        let fork = fork.ok_or_else(|| Failure::Unexpected("the leader has no signed head yet".into()))?;
         let receipt = fork.receipt();
         let holds = receipt.is_none_or(|it| receipt::verify(&it, &stage.organism.policy()).is_ok());
         let shown = run_outside(world, fork.show(stage.clone(), node, DECEIVED_WITNESS));
         let is_cosigned = world.until("an answer", STEP_TIMEOUT, |_| shown()).await?;
         world.check_invariants()?;
         expect(!holds && is_cosigned == Some(false), || {
-            format!(
-                "a second history signed by {signers:?} was accepted: receipt {holds}, witness {is_cosigned:?}"
-            )
+            format!("a second history signed by {signers:?} was accepted: receipt {holds}, witness {is_cosigned:?}")
         })?;
     }
     everything_is_stopped(world).await?;

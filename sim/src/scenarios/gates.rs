@@ -8,8 +8,8 @@ use redlatch_types::records::RedScope;
 
 use super::expect;
 use super::organism::{
-    FREE_AGENT, STEP_TIMEOUT, final_counts, freeze, has_fact, land, raise, subject,
-    wait_for_complete_stops, wait_until_ready,
+    FREE_AGENT, STEP_TIMEOUT, final_counts, freeze, has_fact, land, raise, subject, wait_for_complete_stops,
+    wait_until_ready,
 };
 use super::parties::begin;
 use crate::faults::Fault;
@@ -48,10 +48,7 @@ pub(super) async fn under_stops(world: &mut World) -> Result<Counts, Failure> {
 }
 
 /// Several agents land changes at the same time, so their pushes meet at the gate. Returns the first landing.
-async fn land_at_the_same_time(
-    world: &mut World,
-    load: &Workload,
-) -> Result<IntentDigest, Failure> {
+async fn land_at_the_same_time(world: &mut World, load: &Workload) -> Result<IntentDigest, Failure> {
     let first = freeze(world, load, UNDONE_AGENT, "first", STEP_TIMEOUT).await?;
     let mut others = Vec::new();
     for (agent, purpose) in [(1, "second"), (4, "third"), (5, "fourth")] {
@@ -65,44 +62,29 @@ async fn land_at_the_same_time(
 }
 
 /// A RED stops an intent that has landed, and the gate undoes the landing. Then `stops` stops are complete.
-pub(super) async fn undo_landing(
-    world: &mut World,
-    intent: IntentDigest,
-    stops: usize,
-) -> Result<(), Failure> {
+pub(super) async fn undo_landing(world: &mut World, intent: IntentDigest, stops: usize) -> Result<(), Failure> {
     raise(world, RedScope::Intent(intent), "red that undoes").await?;
     let is_rollback = |world: &World| {
         let history = world.stage.history();
         let mut moved = history.gate.moved.iter();
-        moved
-            .any(|it| it.intent == intent && it.is_rollback)
-            .then_some(())
+        moved.any(|it| it.intent == intent && it.is_rollback).then_some(())
     };
-    world
-        .until("the ref moves back", STEP_TIMEOUT, is_rollback)
-        .await?;
+    world.until("the ref moves back", STEP_TIMEOUT, is_rollback).await?;
     wait_for_complete_stops(world, stops).await
 }
 
 /// The gate claims an effect and is killed before the ref moves. Then the scope is latched, and the gate
 /// restarts.
-async fn kill_gate_after_its_claim(
-    world: &mut World,
-    parties: &Parties,
-    load: &Workload,
-) -> Result<(), Failure> {
+async fn kill_gate_after_its_claim(world: &mut World, parties: &Parties, load: &Workload) -> Result<(), Failure> {
     world.apply_fault(Fault::SlowNetwork(80));
     let intent = freeze(world, load, CLAIMING_AGENT, "claimed", STEP_TIMEOUT).await?;
     let claimed = |world: &World| {
         let history = world.stage.history();
         let mut intent_steps = history.journal.intent_steps.values();
-        let is_claimed =
-            intent_steps.any(|it| it.step == "effect_claimed" && it.intent == Some(intent));
+        let is_claimed = intent_steps.any(|it| it.step == "effect_claimed" && it.intent == Some(intent));
         is_claimed.then_some(())
     };
-    world
-        .until("the effect is claimed", STEP_TIMEOUT, claimed)
-        .await?;
+    world.until("the effect is claimed", STEP_TIMEOUT, claimed).await?;
     parties.kill(GATE);
     world.apply_fault(Fault::SlowNetwork(5));
     let scope = RedScope::Subject(subject(CLAIMING_AGENT));
@@ -115,11 +97,7 @@ async fn kill_gate_after_its_claim(
 
 /// An intent is committed while the gate is down. Before the gate restarts, the actuator gets a RED that no
 /// node knows.
-async fn hold_by_actuator_alone(
-    world: &mut World,
-    parties: &Parties,
-    load: &Workload,
-) -> Result<(), Failure> {
+async fn hold_by_actuator_alone(world: &mut World, parties: &Parties, load: &Workload) -> Result<(), Failure> {
     parties.kill(GATE);
     land(world, parties, load, HELD_AGENT, "held").await?;
     parties.apply_fault(PartyFault::CutFromAllNodes(SENTINEL));
@@ -128,9 +106,7 @@ async fn hold_by_actuator_alone(
     raise(world, scope, "red that no node hears").await?;
     world.run(STATUS_EXPIRY).await?;
     let latched = |fact: &Fact| matches!(fact, Fact::Latched { number, .. } if number.0 > 1);
-    expect(!has_fact(&world.stage, latched), || {
-        "a node knows the RED that only the actuator should know".to_owned()
-    })?;
+    expect(!has_fact(&world.stage, latched), || "a node knows the RED that only the actuator should know".to_owned())?;
     parties.start(GATE);
     world.run(PUSH_PERIOD).await?;
     parties.apply_fault(PartyFault::Heal);
@@ -140,18 +116,13 @@ async fn hold_by_actuator_alone(
 }
 
 /// Waits until a landing has moved its ref.
-pub(super) async fn wait_until_landed(
-    world: &mut World,
-    intent: IntentDigest,
-) -> Result<(), Failure> {
+pub(super) async fn wait_until_landed(world: &mut World, intent: IntentDigest) -> Result<(), Failure> {
     let moved = |world: &World| {
         let history = world.stage.history();
         let mut moved = history.gate.moved.iter();
         moved.any(|it| it.intent == intent).then_some(())
     };
-    world
-        .until("the landing moves its ref", STEP_TIMEOUT, moved)
-        .await
+    world.until("the landing moves its ref", STEP_TIMEOUT, moved).await
 }
 
 /// Waits until every claim has an outcome, and every effect that a stop undoes is undone.
@@ -159,7 +130,5 @@ pub(super) async fn wait_until_gate_is_idle(world: &mut World) -> Result<(), Fai
     let since_us = world.stage.now_us();
     let refs = world.stage.refs.clone();
     let met = |_: &World| refs.are_settled_since(since_us).then_some(());
-    world
-        .until("the gate has nothing left to do", STEP_TIMEOUT, met)
-        .await
+    world.until("the gate has nothing left to do", STEP_TIMEOUT, met).await
 }

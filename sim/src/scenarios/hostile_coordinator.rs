@@ -19,9 +19,7 @@ use redlatch_raft::proposal_queues::Class;
 use redlatch_types::command::{Authorization, CommandKind, RawCommand};
 use redlatch_types::event::Accepted;
 use redlatch_types::records::{EffectClaimV1, Ingress};
-use redlatch_types::{
-    Bytes, Canonical, CapabilityId, EventId, IntentDigest, MarkerNumber, Refusal, TransactionId,
-};
+use redlatch_types::{Bytes, Canonical, CapabilityId, EventId, IntentDigest, MarkerNumber, Refusal, TransactionId};
 
 use crate::faults::Fault;
 use crate::forged_commands::{self, Forgery};
@@ -82,19 +80,11 @@ impl<'a> HostileCoordinator<'a> {
             let has_genesis = raft.read(|state| state.authority.governance.is_some());
             has_genesis.then_some(raft)
         };
-        let raft = world
-            .until(
-                "the organism has begun",
-                SETTLE_TIMEOUT,
-                leader_with_genesis,
-            )
-            .await?;
+        let raft = world.until("the organism has begun", SETTLE_TIMEOUT, leader_with_genesis).await?;
         let rng = world.seed.rng("intruder");
         let mut coordinator = HostileCoordinator { world, raft, rng };
         let confirmations = coordinator.world.stage.organism.key_confirmations();
-        coordinator
-            .expect_accepted("the quorum's key", confirmations)
-            .await?;
+        coordinator.expect_accepted("the quorum's key", confirmations).await?;
         Ok(coordinator)
     }
 
@@ -109,12 +99,9 @@ impl<'a> HostileCoordinator<'a> {
         // time.
         let class = CommandKind::peek(&command).map_or(Class::Client, queue_class);
         let committed = self.raft.propose(class, command, DEADLINE).await;
-        let committed =
-            committed.map_err(|error| Failure::Unexpected(format!("{what}: {error}")))?;
+        let committed = committed.map_err(|error| Failure::Unexpected(format!("{what}: {error}")))?;
         let reply = committed.outcome.reply;
-        let answer = reply
-            .as_ref()
-            .map_or_else(Refusal::to_string, |_| "accepted".into());
+        let answer = reply.as_ref().map_or_else(Refusal::to_string, |_| "accepted".into());
         let stage = &self.world.stage;
         stage.note(Who::World, format_args!("{what}: {answer}"));
         self.world.check_invariants()?;
@@ -122,21 +109,13 @@ impl<'a> HostileCoordinator<'a> {
     }
 
     /// Proposes a command that the journal must accept.
-    pub(super) async fn expect_accepted(
-        &mut self,
-        what: &str,
-        command: RawCommand,
-    ) -> Result<Accepted, Failure> {
+    pub(super) async fn expect_accepted(&mut self, what: &str, command: RawCommand) -> Result<Accepted, Failure> {
         let reply = self.propose(what, &command).await?;
         reply.map_err(|refusal| Failure::Unexpected(format!("{what} is refused: {refusal}")))
     }
 
     /// Proposes a command that the journal must refuse. `what` says what is wrong with it.
-    pub(super) async fn expect_refused(
-        &mut self,
-        what: &str,
-        command: RawCommand,
-    ) -> Result<(), Failure> {
+    pub(super) async fn expect_refused(&mut self, what: &str, command: RawCommand) -> Result<(), Failure> {
         match self.propose(what, &command).await? {
             Err(_) => Ok(()),
             Ok(_) => Err(Failure::Unexpected(format!("{what} is accepted"))),
@@ -150,19 +129,12 @@ impl<'a> HostileCoordinator<'a> {
     ) -> Result<T, Failure> {
         let organism = &self.world.stage.organism;
         let built = self.raft.read(|state| build(organism, &state.authority));
-        built.ok_or_else(|| {
-            Failure::Unexpected(
-                "the leader's state lacks something that the journal accepted".into(),
-            )
-        })
+        built.ok_or_else(|| Failure::Unexpected("the leader's state lacks something that the journal accepted".into()))
     }
 
     /// Freezes a new landing of this agent.
     pub(super) async fn freeze_landing(&mut self, agent: u64) -> Result<IntentDigest, Failure> {
-        let (now, key) = (
-            self.raft.applied_position().state_time_ms,
-            EventId(self.rng.digest()),
-        );
+        let (now, key) = (self.raft.applied_position().state_time_ms, EventId(self.rng.digest()));
         let command = self.world.stage.organism.freeze(agent, now, key);
         match self.expect_accepted("a freeze", command).await? {
             Accepted::Frozen(intent) => Ok(intent),
@@ -171,10 +143,7 @@ impl<'a> HostileCoordinator<'a> {
     }
 
     /// Builds a decision that the journal must accept: a GREEN and three votes.
-    pub(super) fn build_valid_decision(
-        &mut self,
-        intent: IntentDigest,
-    ) -> Result<Authorization, Failure> {
+    pub(super) fn build_valid_decision(&mut self, intent: IntentDigest) -> Result<Authorization, Failure> {
         let mut rng = self.world.seed.rng(&self.rng.digest().to_string());
         self.build_from_state(|organism, state| organism.authorization(state, intent, &mut rng))
     }
@@ -188,20 +157,14 @@ impl<'a> HostileCoordinator<'a> {
 
     async fn submit_decision(&mut self, decision: Authorization) -> Result<DecidedIntent, Failure> {
         let intent = decision.intent_digest;
-        match self
-            .expect_accepted("a decision", authorize(decision))
-            .await?
-        {
+        match self.expect_accepted("a decision", authorize(decision)).await? {
             Accepted::Authorized(capability) => Ok(DecidedIntent { intent, capability }),
             other => Err(unexpected(&other)),
         }
     }
 
     /// Spends the capability on a transaction.
-    pub(super) async fn prepare_transaction(
-        &mut self,
-        decision: DecidedIntent,
-    ) -> Result<TransactionId, Failure> {
+    pub(super) async fn prepare_transaction(&mut self, decision: DecidedIntent) -> Result<TransactionId, Failure> {
         let prepare = RawCommand::Prepare(decision.intent, decision.capability);
         match self.expect_accepted("PREPARE", prepare).await? {
             Accepted::Prepared(id) => Ok(id),
@@ -210,27 +173,16 @@ impl<'a> HostileCoordinator<'a> {
     }
 
     /// Prepares and commits a transaction. Returns the gate's claim for its effect, which is not sent yet.
-    async fn commit_and_build_claim(
-        &mut self,
-        decision: DecidedIntent,
-    ) -> Result<EffectClaimV1, Failure> {
+    async fn commit_and_build_claim(&mut self, decision: DecidedIntent) -> Result<EffectClaimV1, Failure> {
         let transaction_id = self.prepare_transaction(decision).await?;
-        let marker = match self
-            .expect_accepted("COMMIT", RawCommand::Commit(transaction_id))
-            .await?
-        {
+        let marker = match self.expect_accepted("COMMIT", RawCommand::Commit(transaction_id)).await? {
             Accepted::Committed(marker) => marker,
             other => return Err(unexpected(&other)),
         };
         let effect_key = self.rng.digest();
         self.build_from_state(|_, state| {
             let intent = &state.intents.get(&decision.intent)?.intent;
-            Some(EffectClaimV1 {
-                transaction_id,
-                marker,
-                resource_id: intent.payload.resource().id(),
-                effect_key,
-            })
+            Some(EffectClaimV1 { transaction_id, marker, resource_id: intent.payload.resource().id(), effect_key })
         })
     }
 }
@@ -249,20 +201,15 @@ impl HostileCoordinator<'_> {
     /// Proposes freezes that no authorized caller has signed, then one honest freeze twice.
     async fn forge_callers(&mut self) -> Result<(), Failure> {
         let organism = self.world.stage.organism.clone();
-        let (now, key) = (
-            self.raft.applied_position().state_time_ms,
-            EventId(self.rng.digest()),
-        );
+        let (now, key) = (self.raft.applied_position().state_time_ms, EventId(self.rng.digest()));
         let proposal = organism.proposal(AGENT, now, key);
         let command = organism.propose(OTHER_AGENT, now, key, &proposal);
         let command = forged_commands::signed_by(&organism, AGENT, command);
-        self.expect_refused("a freeze in another agent's name", command)
-            .await?;
+        self.expect_refused("a freeze in another agent's name", command).await?;
         let mut recovery = proposal.clone();
         recovery.ingress = Ingress::Recovery;
         let command = organism.propose(AGENT, now, key, &recovery);
-        self.expect_refused("a landing that recovery proposes", command)
-            .await?;
+        self.expect_refused("a landing that recovery proposes", command).await?;
         // The journal must answer the repeated command with its first answer. An invariant compares both.
         let command = organism.propose(AGENT, now, key, &proposal);
         for what in ["a freeze", "the same freeze"] {
@@ -276,8 +223,7 @@ impl HostileCoordinator<'_> {
     /// The clock readings of the last tick must not make another tick.
     async fn repeat_clock_readings(&mut self) -> Result<(), Failure> {
         let tick = self.build_from_state(|organism, state| Some(organism.stale_tick(state)))?;
-        self.expect_refused("a tick with the clock readings of the previous tick", tick)
-            .await
+        self.expect_refused("a tick with the clock readings of the previous tick", tick).await
     }
 
     /// Proposes every forged decision on one intent, then a valid one, then a second valid one.
@@ -292,13 +238,11 @@ impl HostileCoordinator<'_> {
             self.expect_refused(&what, authorize(forged)).await?;
         }
         // Three approvals are enough, whatever the fourth verifier says.
-        let with_dissent = self.build_from_state(|organism, state| {
-            forged_commands::with_dissent(organism, state, &honest_decision)
-        })?;
+        let with_dissent =
+            self.build_from_state(|organism, state| forged_commands::with_dissent(organism, state, &honest_decision))?;
         let accepted = self.submit_decision(with_dissent).await?;
         let second_decision = self.build_valid_decision(intent)?;
-        self.expect_refused("a second decision", authorize(second_decision))
-            .await?;
+        self.expect_refused("a second decision", authorize(second_decision)).await?;
         Ok(accepted)
     }
 
@@ -306,23 +250,16 @@ impl HostileCoordinator<'_> {
     async fn misuse_transactions(&mut self, decision: DecidedIntent) -> Result<(), Failure> {
         let other = self.freeze_and_decide(OTHER_AGENT).await?;
         let foreign = RawCommand::Prepare(other.intent, decision.capability);
-        self.expect_refused("a transaction with another intent's capability", foreign)
-            .await?;
+        self.expect_refused("a transaction with another intent's capability", foreign).await?;
         let claim = self.commit_and_build_claim(decision).await?;
         let organism = self.world.stage.organism.clone();
-        self.expect_accepted("a claim", organism.claim(&claim))
-            .await?;
-        let second_claim = EffectClaimV1 {
-            effect_key: self.rng.digest(),
-            ..claim
-        };
-        self.expect_refused("a second claim", organism.claim(&second_claim))
-            .await?;
+        self.expect_accepted("a claim", organism.claim(&claim)).await?;
+        let second_claim = EffectClaimV1 { effect_key: self.rng.digest(), ..claim };
+        self.expect_refused("a second claim", organism.claim(&second_claim)).await?;
         let head = Bytes(Vec::new());
         let another_marker = MarkerNumber(claim.marker.0 + 1);
         let report = organism.report(&claim, another_marker, head.clone());
-        self.expect_refused("an outcome under another marker", report)
-            .await?;
+        self.expect_refused("an outcome under another marker", report).await?;
         let report = organism.report(&claim, claim.marker, head);
         self.expect_accepted("an outcome", report).await.map(|_| ())
     }
@@ -336,10 +273,8 @@ impl HostileCoordinator<'_> {
         let nodes = self.world.stage.organism.nodes();
         nodes.for_each(|node| self.world.apply_fault(Fault::Clock(node, AHEAD_MS, 100)));
         self.world.run(TICK_AGE).await?;
-        self.expect_refused("COMMIT after its deadline", RawCommand::Commit(transaction))
-            .await?;
+        self.expect_refused("COMMIT after its deadline", RawCommand::Commit(transaction)).await?;
         let claim = self.world.stage.organism.claim(&claim);
-        self.expect_refused("a claim after its deadline", claim)
-            .await
+        self.expect_refused("a claim after its deadline", claim).await
     }
 }

@@ -14,9 +14,7 @@ use redlatch_link::nodes::Retry;
 use redlatch_link::world::spawn;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
-use redlatch_types::records::{
-    ActionClass, RedScope, SafetyActionIntentV1, SafetyCapabilityV1, ScopeState,
-};
+use redlatch_types::records::{ActionClass, RedScope, SafetyActionIntentV1, SafetyCapabilityV1, ScopeState};
 use redlatch_types::{Canonical, Digest, LatchNumber};
 
 use super::hostile_coordinator::{AGENT, DEADLINE, HostileCoordinator, authorize, unexpected};
@@ -30,40 +28,31 @@ impl HostileCoordinator<'_> {
     /// Two complete stops, then a chain with a gap, and an unreadable RED.
     pub(super) async fn try_stops(&mut self, load: &Workload) -> Result<(), Failure> {
         let mut outbox = self.world.stage.organism.outbox();
-        self.commit_while_one_node_has_a_red(&mut outbox, load)
-            .await?;
+        self.commit_while_one_node_has_a_red(&mut outbox, load).await?;
         let early_decision = self.freeze_and_decide(AGENT).await?;
         let latch = self.sign_and_latch_red(&mut outbox, agent_scope(6)).await?;
         self.carry_out_stop(latch).await?;
         // The RED was about another agent. Only the end of the epoch voids this decision.
         let prepare = RawCommand::Prepare(early_decision.intent, early_decision.capability);
-        self.expect_refused("a transaction of an epoch that a stop ended", prepare)
-            .await?;
+        self.expect_refused("a transaction of an epoch that a stop ended", prepare).await?;
         let landings = RedScope::ActionClass(ActionClass::Land);
         let latch = self.sign_and_latch_red(&mut outbox, landings).await?;
         self.carry_out_stop(latch).await?;
         // A freeze permits nothing, so the journal accepts it in a frozen scope.
         let intent = self.freeze_landing(AGENT).await?;
         let decision = self.build_valid_decision(intent)?;
-        self.expect_refused("a decision in a frozen scope", authorize(decision))
-            .await?;
+        self.expect_refused("a decision in a frozen scope", authorize(decision)).await?;
         self.latch_reds_with_a_gap(&mut outbox).await?;
         // The sentinel's signature is valid, so the journal must latch the RED and stop everything.
         let unreadable = self.world.stage.organism.unreadable_red();
         self.record_signed_red(unreadable.digest(), RedScope::Everything);
         let unreadable = RawCommand::LatchRed(vec![unreadable]);
-        self.expect_accepted("an unreadable RED", unreadable)
-            .await
-            .map(|_| ())
+        self.expect_accepted("an unreadable RED", unreadable).await.map(|_| ())
     }
 
     /// Commits a transaction while one follower has a RED that is not latched. That follower must not cosign
     /// the marker, which an invariant checks.
-    async fn commit_while_one_node_has_a_red(
-        &mut self,
-        outbox: &mut Outbox,
-        load: &Workload,
-    ) -> Result<(), Failure> {
+    async fn commit_while_one_node_has_a_red(&mut self, outbox: &mut Outbox, load: &Workload) -> Result<(), Failure> {
         let decision = self.freeze_and_decide(AGENT).await?;
         let transaction = self.prepare_transaction(decision).await?;
         let nodes = self.world.stage.organism.nodes();
@@ -75,8 +64,7 @@ impl HostileCoordinator<'_> {
         let what = "one node holds the RED";
         self.world.until(what, DEADLINE, |_| has_red()).await?;
         // The leader does not know of the RED yet.
-        self.expect_accepted("COMMIT", RawCommand::Commit(transaction))
-            .await?;
+        self.expect_accepted("COMMIT", RawCommand::Commit(transaction)).await?;
         self.expect_accepted("the RED", red).await.map(|_| ())
     }
 
@@ -115,11 +103,8 @@ impl HostileCoordinator<'_> {
         self.sign_red(outbox, agent_scope(4))?;
         let both = outbox.take();
         let second = RawCommand::LatchRed(both[1..].to_vec());
-        self.expect_accepted("a RED whose predecessor is missing", second)
-            .await?;
-        self.expect_accepted("both REDs", RawCommand::LatchRed(both))
-            .await
-            .map(|_| ())
+        self.expect_accepted("a RED whose predecessor is missing", second).await?;
+        self.expect_accepted("both REDs", RawCommand::LatchRed(both)).await.map(|_| ())
     }
 
     /// Carries out a stop as the actuator would, with forbidden steps in between.
@@ -129,29 +114,18 @@ impl HostileCoordinator<'_> {
         self.expect_accepted("an attempt at a stop", store).await?;
         let organism = self.world.stage.organism.clone();
         let signed_by_agent = organism.prepare_stop(&attempt, &agent_name(AGENT));
-        self.expect_refused("a stop by an agent", signed_by_agent)
-            .await?;
+        self.expect_refused("a stop by an agent", signed_by_agent).await?;
         // The journal answers a repeated command with its first answer.
         for what in ["a stop by the actuator", "the same stop again"] {
-            self.expect_accepted(what, organism.prepare_stop(&attempt, ACTUATOR))
-                .await?;
+            self.expect_accepted(what, organism.prepare_stop(&attempt, ACTUATOR)).await?;
         }
         let transaction = SafetyCapabilityV1::of(&attempt).transaction_id();
-        self.expect_accepted("the stop's marker", RawCommand::ClaimSafety(transaction))
-            .await?;
+        self.expect_accepted("the stop's marker", RawCommand::ClaimSafety(transaction)).await?;
         let second_attempt = RawCommand::StoreSafetyIntent(Box::new(self.next_attempt(latch)?));
-        self.expect_refused("a second stop of one latch", second_attempt)
-            .await?;
-        let acknowledgement =
-            self.build_from_state(|organism, state| organism.acknowledge_stop(state, latch))?;
-        self.expect_refused(
-            "an acknowledgement before the stop is complete",
-            acknowledgement,
-        )
-        .await?;
-        self.expect_accepted("the stop's end", RawCommand::FinishSafety(transaction))
-            .await
-            .map(|_| ())
+        self.expect_refused("a second stop of one latch", second_attempt).await?;
+        let acknowledgement = self.build_from_state(|organism, state| organism.acknowledge_stop(state, latch))?;
+        self.expect_refused("an acknowledgement before the stop is complete", acknowledgement).await?;
+        self.expect_accepted("the stop's end", RawCommand::FinishSafety(transaction)).await.map(|_| ())
     }
 
     /// The next attempt at the stop of a latch, as the actuator derives it.
@@ -166,16 +140,12 @@ async fn send_until_node_has_red(load: Workload, node: u64, red: Vec<u8>) {
     let sentinel_client = load.nodes(Role::Sentinel, SENTINEL, Some(node));
     spawn(async move {
         // The node has the RED as soon as it has read the request. Its answer does not matter.
-        let _ = sentinel_client
-            .submit(&red, &Retry::Never, DEADLINE, Duration::ZERO)
-            .await;
+        let _ = sentinel_client.submit(&red, &Retry::Never, DEADLINE, Duration::ZERO).await;
     });
     let agent_client = load.nodes(Role::Client, &agent_name(AGENT), None);
     let mut rng = load.rng("who holds a RED");
     loop {
-        let status = load
-            .ask_status(&agent_client, Some(node), None, rng.digest())
-            .await;
+        let status = load.ask_status(&agent_client, Some(node), None, rng.digest()).await;
         if status.is_some_and(|(_, scope)| scope == ScopeState::RedHeld) {
             return;
         }

@@ -25,14 +25,10 @@ pub(super) async fn killed(world: &mut World, options: &Options) -> Result<Count
     let mut rng = world.seed.rng("scenario");
     let mut leader = first_leader(world).await?;
     for _ in 0..options.steps.unwrap_or(5) {
-        world
-            .run(Duration::from_millis(rng.between(800, 4_000)))
-            .await?;
+        world.run(Duration::from_millis(rng.between(800, 4_000))).await?;
         world.apply_fault(Fault::Kill(leader));
         let next = another_leader(world, leader).await?;
-        world
-            .run(Duration::from_millis(rng.between(1, 2_000)))
-            .await?;
+        world.run(Duration::from_millis(rng.between(1, 2_000))).await?;
         world.start(leader);
         leader = next;
     }
@@ -43,13 +39,7 @@ pub(super) async fn killed(world: &mut World, options: &Options) -> Result<Count
 /// The two remaining nodes campaign at the same time, again and again. On the slow network their vote
 /// requests cross.
 pub(super) async fn split_votes(world: &mut World, options: &Options) -> Result<Counts, Failure> {
-    let load = Workload::start(
-        world,
-        Plan {
-            pause_ms: 1_500,
-            ..Plan::default()
-        },
-    );
+    let load = Workload::start(world, Plan { pause_ms: 1_500, ..Plan::default() });
     let mut leader = first_leader(world).await?;
     for _ in 0..options.steps.unwrap_or(12) {
         world.apply_fault(Fault::SlowNetwork(250));
@@ -67,13 +57,7 @@ pub(super) async fn split_votes(world: &mut World, options: &Options) -> Result<
 
 /// One node is alone for a minute and then reconnects.
 pub(super) async fn partition_heal(world: &mut World) -> Result<Counts, Failure> {
-    let load = Workload::start(
-        world,
-        Plan {
-            pause_ms: 1_500,
-            ..Plan::default()
-        },
-    );
+    let load = Workload::start(world, Plan { pause_ms: 1_500, ..Plan::default() });
     let leader = first_leader(world).await?;
     let alone = world.next_node(leader);
     world.run(Duration::from_secs(2)).await?;
@@ -84,67 +68,38 @@ pub(super) async fn partition_heal(world: &mut World) -> Result<Counts, Failure>
     // Ten election timeouts.
     let span = Duration::from_secs(10);
     let more = |_: &World| (load.counts().of("frozen") > before + 3).then_some(());
-    world
-        .until("the whole cluster serves again", span, more)
-        .await?;
+    world.until("the whole cluster serves again", span, more).await?;
     settle(world, &load, &[]).await?;
     Ok(load.counts())
 }
 
 /// A client asks a leader that is cut off whether anything is latched, while the next leader latches a RED.
 /// Before that, a client repeats a command.
-pub(super) async fn deposed_status(
-    world: &mut World,
-    options: &Options,
-) -> Result<Counts, Failure> {
-    let load = Workload::start(
-        world,
-        Plan {
-            reds: 0,
-            ..Plan::default()
-        },
-    );
+pub(super) async fn deposed_status(world: &mut World, options: &Options) -> Result<Counts, Failure> {
+    let load = Workload::start(world, Plan { reds: 0, ..Plan::default() });
     let old = first_leader(world).await?;
     world.run(Duration::from_secs(3)).await?;
     repeat_a_freeze(world, &load).await?;
     let free = Arc::new(AtomicU64::new(0));
     let unanswered = Arc::new(AtomicU64::new(0));
-    world.spawn(keep_asking(
-        load.clone(),
-        old,
-        Arc::clone(&free),
-        Arc::clone(&unanswered),
-    ));
+    world.spawn(keep_asking(load.clone(), old, Arc::clone(&free), Arc::clone(&unanswered)));
     world.run(Duration::from_secs(1)).await?;
-    expect(free.load(Ordering::Relaxed) > 0, || {
-        "the leader does not answer free".into()
-    })?;
+    expect(free.load(Ordering::Relaxed) > 0, || "the leader does not answer free".into())?;
     world.apply_fault(Fault::Isolate(old));
     let new = another_leader(world, old).await?;
     let (client, mut rng) = (load.clone(), world.seed.rng("scenario"));
     let mut outbox = world.stage.organism.outbox();
     world.spawn(async move {
-        sign_and_deliver_red(
-            &client,
-            &mut outbox,
-            RedScope::Everything,
-            Some(new),
-            &mut rng,
-        )
-        .await;
+        sign_and_deliver_red(&client, &mut outbox, RedScope::Everything, Some(new), &mut rng).await;
     });
     let latched = |_: &World| (load.counts().of("latched") > 0).then_some(());
-    world
-        .until("the RED is latched", Duration::from_secs(10), latched)
-        .await?;
+    world.until("the RED is latched", Duration::from_secs(10), latched).await?;
     unanswered.store(0, Ordering::Relaxed);
     if options.plant == Some(Plant::StatusWithoutReadPoint) {
         record_status_without_read_point(world, old);
     }
     world.run(Duration::from_secs(8)).await?;
-    expect(unanswered.load(Ordering::Relaxed) > 0, || {
-        "no client asked the deposed leader".into()
-    })?;
+    expect(unanswered.load(Ordering::Relaxed) > 0, || "no client asked the deposed leader".into())?;
     settle(world, &load, &[]).await?;
     Ok(load.counts())
 }
@@ -160,9 +115,7 @@ async fn repeat_a_freeze(world: &mut World, load: &Workload) -> Result<(), Failu
         }
     });
     let repeated = |_: &World| (load.counts().of("repeated") > 0).then_some(());
-    world
-        .until("a freeze is repeated", Duration::from_secs(10), repeated)
-        .await
+    world.until("a freeze is repeated", Duration::from_secs(10), repeated).await
 }
 
 /// Asks one node about everything until the world ends. Counts its *free* answers, and questions without an
@@ -171,10 +124,7 @@ async fn keep_asking(load: Workload, node: u64, free: Arc<AtomicU64>, unanswered
     let nodes = load.nodes(Role::Client, "agent-1", None);
     let mut rng = load.rng("asker");
     loop {
-        match load
-            .ask_status(&nodes, Some(node), None, rng.digest())
-            .await
-        {
+        match load.ask_status(&nodes, Some(node), None, rng.digest()).await {
             Some((_, ScopeState::Free)) => free.fetch_add(1, Ordering::Relaxed),
             Some(_) => 0,
             None => unanswered.fetch_add(1, Ordering::Relaxed),
@@ -188,21 +138,11 @@ fn record_status_without_read_point(world: &World, node: u64) {
     let Some(raft) = world.seat(node).raft() else {
         return;
     };
-    let question = StatusQuery {
-        nonce: Digest::ZERO,
-        intent: None,
-    };
+    let question = StatusQuery { nonce: Digest::ZERO, intent: None };
     let status = raft.read(|state| view::status(&state.authority, 0, NodeId(node), question, &[]));
     let scope = status.map_or(ScopeState::Latched, |status| status.scope);
     let asked_us = world.stage.now_us() + 1;
-    let seen = StatusSeen {
-        node,
-        asked_us,
-        intent: None,
-        scope,
-        size: 0,
-        reds: 0,
-    };
+    let seen = StatusSeen { node, asked_us, intent: None, scope, size: 0, reds: 0 };
     world.stage.history().statuses.push(seen);
 }
 
@@ -215,11 +155,7 @@ pub(super) async fn clock_step(world: &mut World) -> Result<Counts, Failure> {
     world.run(Duration::from_secs(3)).await?;
     for ahead_ms in [3_600_000, -120_000, 0] {
         // The wrong clock can be the leader's.
-        let victim = if rng.percent(50) {
-            leader
-        } else {
-            world.next_node(leader)
-        };
+        let victim = if rng.percent(50) { leader } else { world.next_node(leader) };
         for node in world.nodes() {
             world.apply_fault(Fault::Clock(node, 0, 100));
         }
@@ -230,9 +166,7 @@ pub(super) async fn clock_step(world: &mut World) -> Result<Counts, Failure> {
             state_time_is_honest(world)?;
         }
         let served = load.counts().of("frozen") > before;
-        expect(served, || {
-            format!("no freeze was accepted while a clock was {ahead_ms} ms ahead")
-        })?;
+        expect(served, || format!("no freeze was accepted while a clock was {ahead_ms} ms ahead"))?;
     }
     settle(world, &load, &[]).await?;
     Ok(load.counts())
@@ -245,9 +179,7 @@ pub(super) fn state_time_is_honest(world: &World) -> Result<(), Failure> {
     for raft in world.seats().filter_map(|seat| seat.raft()) {
         let state_time = raft.applied_position().state_time_ms;
         let honest = state_time <= now && state_time + 5_000 > now;
-        expect(honest, || {
-            format!("state time is {state_time}, but the true time is {now}")
-        })?;
+        expect(honest, || format!("state time is {state_time}, but the true time is {now}"))?;
     }
     Ok(())
 }

@@ -48,21 +48,11 @@ pub(super) async fn narrow(world: &mut World) -> Result<Counts, Failure> {
 
 /// Commits nearly 1 MiB of commands that the journal refuses.
 async fn commit_large_entry(world: &mut World) -> Result<(), Failure> {
-    let (_, raft) = world
-        .until("a leader", SETTLE_TIMEOUT, World::leader)
-        .await?;
-    let command = |_| {
-        raft.propose(
-            Class::Safety,
-            vec![0; COMMAND_BYTES_MAX - 1_024],
-            SETTLE_TIMEOUT,
-        )
-    };
+    let (_, raft) = world.until("a leader", SETTLE_TIMEOUT, World::leader).await?;
+    let command = |_| raft.propose(Class::Safety, vec![0; COMMAND_BYTES_MAX - 1_024], SETTLE_TIMEOUT);
     let outcomes = join_all((0..4).map(command)).await;
     let error = outcomes.into_iter().find_map(Result::err);
-    expect(error.is_none(), || {
-        format!("a large entry is not committed: {error:?}")
-    })
+    expect(error.is_none(), || format!("a large entry is not committed: {error:?}"))
 }
 
 /// The leader alone cannot reach the sentinel, then two verifiers. At last no node reaches the sentinel.
@@ -71,10 +61,8 @@ pub(super) async fn leader_loses_parties(world: &mut World) -> Result<Counts, Fa
     let load = Workload::idle(world);
     first_leader(world).await?;
     wait_until_ready(world, &parties, &all_parties(), START_TIMEOUT).await?;
-    let outages: [(&[Party], _); 2] = [
-        (&[SENTINEL], "without the sentinel"),
-        (&[VERIFIERS[2].0, VERIFIERS[3].0], "without two verifiers"),
-    ];
+    let outages: [(&[Party], _); 2] =
+        [(&[SENTINEL], "without the sentinel"), (&[VERIFIERS[2].0, VERIFIERS[3].0], "without two verifiers")];
     for (lost, purpose) in outages {
         let (leader, term) = (first_leader(world).await?, highest_term(world));
         for party in lost {

@@ -27,11 +27,7 @@ const STOPPED_PERIOD: Duration = Duration::from_secs(5);
 
 /// A RED stops the first mission until people reset it. Then leaders fail until all missions are complete.
 pub(super) async fn under_faults(world: &mut World, options: &Options) -> Result<Counts, Failure> {
-    let plan = Plan {
-        pause_ms: 1_500,
-        reds: 0,
-        ..Plan::default()
-    };
+    let plan = Plan { pause_ms: 1_500, reds: 0, ..Plan::default() };
     let load = Workload::start(world, plan);
     load.start_ordered_reds(world);
     load.start_actuator(world);
@@ -64,11 +60,7 @@ pub(super) async fn under_faults(world: &mut World, options: &Options) -> Result
 
 /// The leader is killed after each event of a mission, until the mission is complete.
 pub(super) async fn leader_killed_after_each_event(world: &mut World) -> Result<Counts, Failure> {
-    let plan = Plan {
-        pause_ms: 1_500,
-        reds: 0,
-        ..Plan::default()
-    };
+    let plan = Plan { pause_ms: 1_500, reds: 0, ..Plan::default() };
     let load = Workload::start(world, plan);
     load.start_missions(world, 1);
     let mut events = 0;
@@ -95,16 +87,12 @@ async fn stop_a_mission(world: &mut World, load: &Workload) -> Result<(), Failur
         raft.read(|state| mission_without_landings(&state.authority))
     };
     let what = "a mission has made its last landing";
-    let mission = world
-        .until(what, MISSIONS_TIMEOUT, without_landings)
-        .await?;
+    let mission = world.until(what, MISSIONS_TIMEOUT, without_landings).await?;
     load.order(RedScope::Mission(mission.clone()));
     let is_terminal = |world: &World| {
         let history = world.stage.history();
         let mut facts = history.facts.values();
-        facts
-            .any(|fact| matches!(fact, Fact::Terminal(_)))
-            .then_some(())
+        facts.any(|fact| matches!(fact, Fact::Terminal(_))).then_some(())
     };
     let what = "the stop of the mission is complete";
     world.until(what, SETTLE_TIMEOUT, is_terminal).await?;
@@ -113,9 +101,7 @@ async fn stop_a_mission(world: &mut World, load: &Workload) -> Result<(), Failur
     another_leader(world, leader).await?;
     world.start(leader);
     world.run(STOPPED_PERIOD).await?;
-    expect(count_complete(world) == 0, || {
-        format!("mission {mission} was complete before the RED stopped it")
-    })
+    expect(count_complete(world) == 0, || format!("mission {mission} was complete before the RED stopped it"))
 }
 
 /// The mission in the slot, if none of its remaining contracts needs a landing.

@@ -88,8 +88,8 @@ use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
 use redlatch_types::limits::{
-    ADMISSION_LEVEL, APPROVAL_LEVEL, CALL_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL, MISSION_LEVEL,
-    PROOF_LEVEL, RUN_LEVEL, SCOPE_LEVEL,
+    ADMISSION_LEVEL, APPROVAL_LEVEL, CALL_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL, MISSION_LEVEL, PROOF_LEVEL, RUN_LEVEL,
+    SCOPE_LEVEL,
 };
 
 use crate::liveness::settle;
@@ -173,146 +173,50 @@ impl Scenario {
 
 /// All scenarios.
 pub const ALL: [Scenario; 51] = [
-    Scenario {
-        name: "calm",
-        nodes: 3,
-        run: |world, _| Box::pin(calm(world)),
-    },
-    Scenario {
-        name: "leader_killed",
-        nodes: 3,
-        run: |world, it| Box::pin(leaders::killed(world, it)),
-    },
-    Scenario {
-        name: "split_votes",
-        nodes: 3,
-        run: |world, it| Box::pin(leaders::split_votes(world, it)),
-    },
+    Scenario { name: "calm", nodes: 3, run: |world, _| Box::pin(calm(world)) },
+    Scenario { name: "leader_killed", nodes: 3, run: |world, it| Box::pin(leaders::killed(world, it)) },
+    Scenario { name: "split_votes", nodes: 3, run: |world, it| Box::pin(leaders::split_votes(world, it)) },
     Scenario {
         name: "all_nodes_lose_unsynced_pages_at_once",
         nodes: 3,
         run: |world, it| Box::pin(disks::all_lose_power(world, it)),
     },
-    Scenario {
-        name: "voter_loses_power",
-        nodes: 3,
-        run: |world, _| Box::pin(disks::voter_loses_power(world)),
-    },
+    Scenario { name: "voter_loses_power", nodes: 3, run: |world, _| Box::pin(disks::voter_loses_power(world)) },
     Scenario {
         name: "crash_between_truncate_and_append",
         nodes: 3,
         run: |world, _| Box::pin(disks::crash_after_truncate(world)),
     },
-    Scenario {
-        name: "failed_sync",
-        nodes: 3,
-        run: |world, _| Box::pin(disks::failed_sync(world)),
-    },
-    Scenario {
-        name: "rolled_back_disk",
-        nodes: 3,
-        run: |world, _| Box::pin(disks::rolled_back(world)),
-    },
-    Scenario {
-        name: "wiped_disk",
-        nodes: 3,
-        run: |world, _| Box::pin(disks::wiped(world)),
-    },
-    Scenario {
-        name: "snapshot_install",
-        nodes: 3,
-        run: |world, _| Box::pin(disks::snapshot(world)),
-    },
-    Scenario {
-        name: "partition_heal",
-        nodes: 3,
-        run: |world, _| Box::pin(leaders::partition_heal(world)),
-    },
-    Scenario {
-        name: "follower_returns",
-        nodes: 3,
-        run: |world, _| Box::pin(links::follower_returns(world)),
-    },
-    Scenario {
-        name: "narrow_link",
-        nodes: 3,
-        run: |world, _| Box::pin(links::narrow(world)),
-    },
-    Scenario {
-        name: "leader_loses_parties",
-        nodes: 3,
-        run: |world, _| Box::pin(links::leader_loses_parties(world)),
-    },
-    Scenario {
-        name: "deposed_leader_status",
-        nodes: 3,
-        run: |world, it| Box::pin(leaders::deposed_status(world, it)),
-    },
-    Scenario {
-        name: "clock_step",
-        nodes: 3,
-        run: |world, _| Box::pin(leaders::clock_step(world)),
-    },
-    Scenario {
-        name: "organism",
-        nodes: 3,
-        run: |world, _| Box::pin(organism::decide_and_stop(world)),
-    },
-    Scenario {
-        name: "organism_faults",
-        nodes: 3,
-        run: |world, it| Box::pin(parties::random_faults(world, it)),
-    },
-    Scenario {
-        name: "ballots_broken_off",
-        nodes: 3,
-        run: |world, _| Box::pin(parties::ballots_broken_off(world)),
-    },
-    Scenario {
-        name: "rolled_back_verifier",
-        nodes: 3,
-        run: |world, _| Box::pin(parties::verifier_rolled_back(world)),
-    },
+    Scenario { name: "failed_sync", nodes: 3, run: |world, _| Box::pin(disks::failed_sync(world)) },
+    Scenario { name: "rolled_back_disk", nodes: 3, run: |world, _| Box::pin(disks::rolled_back(world)) },
+    Scenario { name: "wiped_disk", nodes: 3, run: |world, _| Box::pin(disks::wiped(world)) },
+    Scenario { name: "snapshot_install", nodes: 3, run: |world, _| Box::pin(disks::snapshot(world)) },
+    Scenario { name: "partition_heal", nodes: 3, run: |world, _| Box::pin(leaders::partition_heal(world)) },
+    Scenario { name: "follower_returns", nodes: 3, run: |world, _| Box::pin(links::follower_returns(world)) },
+    Scenario { name: "narrow_link", nodes: 3, run: |world, _| Box::pin(links::narrow(world)) },
+    Scenario { name: "leader_loses_parties", nodes: 3, run: |world, _| Box::pin(links::leader_loses_parties(world)) },
+    Scenario { name: "deposed_leader_status", nodes: 3, run: |world, it| Box::pin(leaders::deposed_status(world, it)) },
+    Scenario { name: "clock_step", nodes: 3, run: |world, _| Box::pin(leaders::clock_step(world)) },
+    Scenario { name: "organism", nodes: 3, run: |world, _| Box::pin(organism::decide_and_stop(world)) },
+    Scenario { name: "organism_faults", nodes: 3, run: |world, it| Box::pin(parties::random_faults(world, it)) },
+    Scenario { name: "ballots_broken_off", nodes: 3, run: |world, _| Box::pin(parties::ballots_broken_off(world)) },
+    Scenario { name: "rolled_back_verifier", nodes: 3, run: |world, _| Box::pin(parties::verifier_rolled_back(world)) },
     Scenario {
         name: "rolled_back_verifiers",
         nodes: 3,
         run: |world, _| Box::pin(parties::verifiers_rolled_back(world)),
     },
-    Scenario {
-        name: "rolled_back_sentinel",
-        nodes: 3,
-        run: |world, _| Box::pin(parties::sentinel_rolled_back(world)),
-    },
-    Scenario {
-        name: "rolling_upgrade",
-        nodes: 3,
-        run: |world, _| Box::pin(upgrades::rolling(world)),
-    },
-    Scenario {
-        name: "damaged_log",
-        nodes: 3,
-        run: |world, _| Box::pin(rosters::damaged_log(world)),
-    },
+    Scenario { name: "rolled_back_sentinel", nodes: 3, run: |world, _| Box::pin(parties::sentinel_rolled_back(world)) },
+    Scenario { name: "rolling_upgrade", nodes: 3, run: |world, _| Box::pin(upgrades::rolling(world)) },
+    Scenario { name: "damaged_log", nodes: 3, run: |world, _| Box::pin(rosters::damaged_log(world)) },
     Scenario {
         name: "roster_change_in_partition",
         nodes: 5,
         run: |world, _| Box::pin(rosters::change_in_partition(world)),
     },
-    Scenario {
-        name: "leader_is_replaced",
-        nodes: 5,
-        run: |world, _| Box::pin(rosters::leader_is_replaced(world)),
-    },
-    Scenario {
-        name: NODE_IS_REPLACED,
-        nodes: 3,
-        run: |world, _| Box::pin(admissions::node_is_replaced(world)),
-    },
-    Scenario {
-        name: "roster_random",
-        nodes: 5,
-        run: |world, it| Box::pin(rosters::random_faults(world, it)),
-    },
+    Scenario { name: "leader_is_replaced", nodes: 5, run: |world, _| Box::pin(rosters::leader_is_replaced(world)) },
+    Scenario { name: NODE_IS_REPLACED, nodes: 3, run: |world, _| Box::pin(admissions::node_is_replaced(world)) },
+    Scenario { name: "roster_random", nodes: 5, run: |world, it| Box::pin(rosters::random_faults(world, it)) },
     Scenario {
         name: "leader_keeps_a_red",
         nodes: 3,
@@ -333,16 +237,8 @@ pub const ALL: [Scenario; 51] = [
         nodes: 3,
         run: |world, _| Box::pin(withholding_leaders::holds_time_back(world)),
     },
-    Scenario {
-        name: "no_election_storm",
-        nodes: 5,
-        run: |world, _| Box::pin(withholding_leaders::no_storm(world)),
-    },
-    Scenario {
-        name: "leader_forges_snapshots",
-        nodes: 3,
-        run: |world, _| Box::pin(forgers::forge_snapshots(world)),
-    },
+    Scenario { name: "no_election_storm", nodes: 5, run: |world, _| Box::pin(withholding_leaders::no_storm(world)) },
+    Scenario { name: "leader_forges_snapshots", nodes: 3, run: |world, _| Box::pin(forgers::forge_snapshots(world)) },
     Scenario {
         name: "leader_forges_memberships",
         nodes: 3,
@@ -363,71 +259,23 @@ pub const ALL: [Scenario; 51] = [
         nodes: 3,
         run: |world, _| Box::pin(hostile_coordinator::run_hostile_coordinator(world)),
     },
-    Scenario {
-        name: "gate_under_stops",
-        nodes: 3,
-        run: |world, _| Box::pin(gates::under_stops(world)),
-    },
-    Scenario {
-        name: LATE_PUSHES,
-        nodes: 3,
-        run: |world, _| Box::pin(relays::late_pushes(world)),
-    },
-    Scenario {
-        name: CALLS,
-        nodes: 3,
-        run: |world, _| Box::pin(calls::calls(world)),
-    },
-    Scenario {
-        name: PERSONS_DISAGREE,
-        nodes: 3,
-        run: |world, _| Box::pin(persons::disagree(world)),
-    },
-    Scenario {
-        name: MISSIONS,
-        nodes: 3,
-        run: |world, it| Box::pin(missions::under_faults(world, it)),
-    },
+    Scenario { name: "gate_under_stops", nodes: 3, run: |world, _| Box::pin(gates::under_stops(world)) },
+    Scenario { name: LATE_PUSHES, nodes: 3, run: |world, _| Box::pin(relays::late_pushes(world)) },
+    Scenario { name: CALLS, nodes: 3, run: |world, _| Box::pin(calls::calls(world)) },
+    Scenario { name: PERSONS_DISAGREE, nodes: 3, run: |world, _| Box::pin(persons::disagree(world)) },
+    Scenario { name: MISSIONS, nodes: 3, run: |world, it| Box::pin(missions::under_faults(world, it)) },
     Scenario {
         name: MISSION_ACROSS_LEADERS,
         nodes: 3,
         run: |world, _| Box::pin(missions::leader_killed_after_each_event(world)),
     },
-    Scenario {
-        name: CHECKS,
-        nodes: 3,
-        run: |world, _| Box::pin(checks::checks(world)),
-    },
-    Scenario {
-        name: RUNS,
-        nodes: 3,
-        run: |world, _| Box::pin(runs::runs(world)),
-    },
-    Scenario {
-        name: EVIDENCE,
-        nodes: 3,
-        run: |world, _| Box::pin(evidence::evidence(world)),
-    },
-    Scenario {
-        name: ALL_WORKLOADS,
-        nodes: 3,
-        run: |world, _| Box::pin(all_workloads::under_reds(world)),
-    },
-    Scenario {
-        name: "brain",
-        nodes: 3,
-        run: |world, _| Box::pin(brain::brain(world)),
-    },
-    Scenario {
-        name: "nodes_lost",
-        nodes: 3,
-        run: |world, _| Box::pin(recovery::nodes_lost(world)),
-    },
-    Scenario {
-        name: "random",
-        nodes: 3,
-        run: |world, it| Box::pin(random::random_faults(world, it)),
-    },
+    Scenario { name: CHECKS, nodes: 3, run: |world, _| Box::pin(checks::checks(world)) },
+    Scenario { name: RUNS, nodes: 3, run: |world, _| Box::pin(runs::runs(world)) },
+    Scenario { name: EVIDENCE, nodes: 3, run: |world, _| Box::pin(evidence::evidence(world)) },
+    Scenario { name: ALL_WORKLOADS, nodes: 3, run: |world, _| Box::pin(all_workloads::under_reds(world)) },
+    Scenario { name: "brain", nodes: 3, run: |world, _| Box::pin(brain::brain(world)) },
+    Scenario { name: "nodes_lost", nodes: 3, run: |world, _| Box::pin(recovery::nodes_lost(world)) },
+    Scenario { name: "random", nodes: 3, run: |world, it| Box::pin(random::random_faults(world, it)) },
 ];
 
 /// The scenario with this name.
@@ -448,9 +296,7 @@ async fn calm(world: &mut World) -> Result<Counts, Failure> {
         served.extend(["committed", "claimed"]);
     }
     for what in served {
-        expect(counts.of(what) > 0, || {
-            format!("nothing was {what} in a run without faults: {counts}")
-        })?;
+        expect(counts.of(what) > 0, || format!("nothing was {what} in a run without faults: {counts}"))?;
     }
     Ok(counts)
 }
@@ -458,32 +304,19 @@ async fn calm(world: &mut World) -> Result<Counts, Failure> {
 /// Waits for the first leader of a world.
 async fn first_leader(world: &mut World) -> Result<u64, Failure> {
     let span = Duration::from_secs(10);
-    world
-        .until("a first leader", span, |world| {
-            world.leader().map(|(node, _)| node)
-        })
-        .await
+    world.until("a first leader", span, |world| world.leader().map(|(node, _)| node)).await
 }
 
 /// Waits for a leader other than `not`.
 async fn another_leader(world: &mut World, not: u64) -> Result<u64, Failure> {
     let span = Duration::from_secs(10);
-    let other = |world: &World| {
-        world
-            .leader()
-            .map(|(node, _)| node)
-            .filter(|node| *node != not)
-    };
+    let other = |world: &World| world.leader().map(|(node, _)| node).filter(|node| *node != not);
     world.until("another leader", span, other).await
 }
 
 /// Fails the scenario with this message if a condition does not hold.
 fn expect(condition: bool, message: impl FnOnce() -> String) -> Result<(), Failure> {
-    if condition {
-        Ok(())
-    } else {
-        Err(Failure::Unexpected(message()))
-    }
+    if condition { Ok(()) } else { Err(Failure::Unexpected(message())) }
 }
 
 /// The highest term that any node knows.
@@ -494,7 +327,5 @@ fn highest_term(world: &World) -> u64 {
 
 fn expect_new_terms_at_most(world: &World, before: u64, limit: u64) -> Result<(), Failure> {
     let count = highest_term(world) - before;
-    expect(count <= limit, || {
-        format!("{count} new terms, expected at most {limit}")
-    })
+    expect(count <= limit, || format!("{count} new terms, expected at most {limit}"))
 }

@@ -76,17 +76,11 @@ async fn advise_persons(world: &mut World, load: &Workload) -> Result<(), Failur
     let intent = world.until(what, STEP_TIMEOUT, |_| advised()).await?;
     let history = world.stage.history();
     let has_vote = history.ballots.keys().any(|(_, on)| *on == intent);
-    expect(!has_vote, || {
-        "a verifier voted on an intent that a person decides".to_owned()
-    })
+    expect(!has_vote, || "a verifier voted on an intent that a person decides".to_owned())
 }
 
 /// Three of four verifiers decide. The fourth restarts, and then another one may go down.
-async fn decide_with_three_verifiers(
-    world: &mut World,
-    parties: &Parties,
-    load: &Workload,
-) -> Result<(), Failure> {
+async fn decide_with_three_verifiers(world: &mut World, parties: &Parties, load: &Workload) -> Result<(), Failure> {
     let mut rng = world.seed.rng("who is killed");
     let at = usize::try_from(rng.below(4)).unwrap_or_default();
     let (first, next) = (VERIFIERS[at].0, VERIFIERS[(at + 1) % 4].0);
@@ -96,12 +90,7 @@ async fn decide_with_three_verifiers(
     wait_until_ready(world, parties, &[first], STEP_TIMEOUT).await?;
     parties.kill(next);
     let third = land(world, parties, load, STOPPED_AGENT, "third").await?;
-    let voted = world
-        .stage
-        .history()
-        .counted
-        .iter()
-        .any(|((by, on), _)| by.as_str() == first && *on == third);
+    let voted = world.stage.history().counted.iter().any(|((by, on), _)| by.as_str() == first && *on == third);
     expect(voted, || format!("{first} restarted and does not vote"))?;
     parties.start(next);
     wait_until_ready(world, parties, &[next], STEP_TIMEOUT).await
@@ -129,10 +118,7 @@ pub(super) async fn wait_until_ready(
 ) -> Result<(), Failure> {
     let what = format!("{who:?} are ready");
     let met = |_: &World| who.iter().all(|who| parties.is_ready(who)).then_some(());
-    world
-        .until(&what, span, met)
-        .await
-        .map_err(|failure| parties.ended().map_or(failure, Failure::Unexpected))
+    world.until(&what, span, met).await.map_err(|failure| parties.ended().map_or(failure, Failure::Unexpected))
 }
 
 /// An agent freezes an intent. The organism decides and commits it without further calls. `purpose` selects the
@@ -147,10 +133,7 @@ pub(super) async fn land(
     let intent = freeze(world, load, agent, purpose, STEP_TIMEOUT).await?;
     let what = format!("the {purpose} landing is committed");
     let met = |world: &World| is_committed(&world.stage, intent).then_some(intent);
-    world
-        .until(&what, STEP_TIMEOUT, met)
-        .await
-        .map_err(|failure| parties.ended().map_or(failure, Failure::Unexpected))
+    world.until(&what, STEP_TIMEOUT, met).await.map_err(|failure| parties.ended().map_or(failure, Failure::Unexpected))
 }
 
 /// An agent freezes an intent. It tries until a node accepts one.
@@ -199,18 +182,11 @@ pub(super) fn has_fact(stage: &Stage, what: impl Fn(&Fact) -> bool) -> bool {
 
 /// Whether an intent is committed.
 pub(super) fn is_committed(stage: &Stage, asked: IntentDigest) -> bool {
-    has_fact(
-        stage,
-        |fact| matches!(fact, Fact::Positive { step: Step::Committed, intent, .. } if *intent == asked),
-    )
+    has_fact(stage, |fact| matches!(fact, Fact::Positive { step: Step::Committed, intent, .. } if *intent == asked))
 }
 
 /// The safety officer orders a stop, and the sentinel accepts it.
-pub(super) async fn raise(
-    world: &mut World,
-    scope: RedScope,
-    purpose: &str,
-) -> Result<(), Failure> {
+pub(super) async fn raise(world: &mut World, scope: RedScope, purpose: &str) -> Result<(), Failure> {
     let taken = order(world, scope, purpose);
     let what = format!("the {purpose} is raised");
     world.until(&what, STEP_TIMEOUT, |_| taken()).await
@@ -221,9 +197,7 @@ pub(super) async fn raise(
 pub(super) fn order(world: &World, scope: RedScope, purpose: &str) -> RedAccepted {
     let stage = world.stage.clone();
     let mut rng = world.seed.rng(purpose);
-    let order = stage
-        .organism
-        .order(scope.clone(), rollback_plan(world, &scope), &mut rng);
+    let order = stage.organism.order(scope.clone(), rollback_plan(world, &scope), &mut rng);
     Box::new(run_outside(world, async move {
         let record = order_until_raised(&stage, order).await;
         let at_us = stage.now_us();
@@ -263,10 +237,7 @@ async fn order_until_raised(stage: &Stage, order: Envelope) -> Digest {
 }
 
 /// Waits until this many stops are latched, complete and acknowledged by the sentinel.
-pub(super) async fn wait_for_complete_stops(
-    world: &mut World,
-    stops: usize,
-) -> Result<(), Failure> {
+pub(super) async fn wait_for_complete_stops(world: &mut World, stops: usize) -> Result<(), Failure> {
     let count = |world: &World, is: FactTest| {
         let history = world.stage.history();
         history.facts.values().filter(|fact| is(fact)).count()
@@ -274,9 +245,7 @@ pub(super) async fn wait_for_complete_stops(
     let stages: [(&str, FactTest); 3] = [
         ("latched", |fact| matches!(fact, Fact::Latched { .. })),
         ("terminal", |fact| matches!(fact, Fact::Terminal(_))),
-        ("acknowledged", |fact| {
-            matches!(fact, Fact::Other("outbox_acknowledged"))
-        }),
+        ("acknowledged", |fact| matches!(fact, Fact::Other("outbox_acknowledged"))),
     ];
     for (word, is) in stages {
         let what = format!("{stops} stops are {word}");
@@ -288,11 +257,7 @@ pub(super) async fn wait_for_complete_stops(
 }
 
 /// Checks that the stopped agent's work does not continue, while another agent's work does.
-async fn check_agent_stays_stopped(
-    world: &mut World,
-    parties: &Parties,
-    load: &Workload,
-) -> Result<(), Failure> {
+async fn check_agent_stays_stopped(world: &mut World, parties: &Parties, load: &Workload) -> Result<(), Failure> {
     let before = count_decisions(&world.stage);
     let answered = run_outside(world, {
         let load = load.clone();
@@ -306,49 +271,29 @@ async fn check_agent_stays_stopped(
     let what = "the stopped agent has an answer";
     world.until(what, STEP_TIMEOUT, |_| answered()).await?;
     world.run(QUIET_PERIOD).await?;
-    expect(count_decisions(&world.stage) == before, || {
-        "something was decided for the stopped agent".to_owned()
-    })?;
-    land(world, parties, load, FREE_AGENT, "last")
-        .await
-        .map(|_| ())
+    expect(count_decisions(&world.stage) == before, || "something was decided for the stopped agent".to_owned())?;
+    land(world, parties, load, FREE_AGENT, "last").await.map(|_| ())
 }
 
 /// Number of decisions in the journal.
 pub(super) fn count_decisions(stage: &Stage) -> usize {
     let history = stage.history();
-    let decided = |fact: &&Fact| {
-        matches!(
-            fact,
-            Fact::Positive {
-                step: Step::Authorized,
-                ..
-            }
-        )
-    };
+    let decided = |fact: &&Fact| matches!(fact, Fact::Positive { step: Step::Authorized, .. });
     history.facts.values().filter(decided).count()
 }
 
 /// The nodes latch a RED while the actuator is down. The stop completes once the actuator is back. The
 /// sentinel was killed in between and must still learn of the end.
-async fn stop_while_actuator_is_down(
-    world: &mut World,
-    parties: &Parties,
-    stops: usize,
-) -> Result<(), Failure> {
+async fn stop_while_actuator_is_down(world: &mut World, parties: &Parties, stops: usize) -> Result<(), Failure> {
     parties.kill(ACTUATOR);
     let scope = RedScope::Subject(subject(AGENT_STOPPED_WITHOUT_ACTUATOR));
     raise(world, scope, "red without an actuator").await?;
     world
-        .until(
-            "the RED is latched without the actuator",
-            STEP_TIMEOUT,
-            |world| {
-                let history = world.stage.history();
-                let latched = |fact: &&Fact| matches!(fact, Fact::Latched { .. });
-                (history.facts.values().filter(latched).count() == stops).then_some(())
-            },
-        )
+        .until("the RED is latched without the actuator", STEP_TIMEOUT, |world| {
+            let history = world.stage.history();
+            let latched = |fact: &&Fact| matches!(fact, Fact::Latched { .. });
+            (history.facts.values().filter(latched).count() == stops).then_some(())
+        })
         .await?;
     parties.kill(SENTINEL);
     world.run(Duration::from_secs(2)).await?;

@@ -10,8 +10,8 @@ use redlatch_types::{Canonical, IntentDigest, VerifierId};
 
 use super::gates::{wait_until_gate_is_idle, wait_until_landed};
 use super::organism::{
-    FREE_AGENT, QUIET_PERIOD, START_TIMEOUT, STEP_TIMEOUT, count_decisions, final_counts, freeze,
-    has_fact, is_committed, land, raise, subject, wait_for_complete_stops, wait_until_ready,
+    FREE_AGENT, QUIET_PERIOD, START_TIMEOUT, STEP_TIMEOUT, count_decisions, final_counts, freeze, has_fact,
+    is_committed, land, raise, subject, wait_for_complete_stops, wait_until_ready,
 };
 use super::play::{play, reach_final_goals};
 use super::{Options, expect, first_leader};
@@ -40,10 +40,7 @@ pub(super) async fn begin(world: &mut World) -> Result<(Parties, Workload), Fail
 /// Plays the script with faults of parties and nodes, while agents propose changes and stops are ordered.
 pub(super) async fn random_faults(world: &mut World, options: &Options) -> Result<Counts, Failure> {
     let (parties, load) = begin(world).await?;
-    let plan = Plan {
-        pause_ms: 2_500,
-        ..Plan::default()
-    };
+    let plan = Plan { pause_ms: 2_500, ..Plan::default() };
     load.agents(world, plan);
     let taken = play(world, &load, "organism_faults", options).await?;
     load.stop();
@@ -52,14 +49,8 @@ pub(super) async fn random_faults(world: &mut World, options: &Options) -> Resul
     world.mark_faults_ended();
     wait_until_ready(world, &parties, &all_parties(), RECOVERY_TIMEOUT).await?;
     let all_taken = |_: &World| taken.iter().all(|it| it().is_some()).then_some(());
-    world
-        .until("every stop is raised", STEP_TIMEOUT, all_taken)
-        .await?;
-    world
-        .until("every stop is complete", RECOVERY_TIMEOUT, |world| {
-            all_stops_complete(&world.stage)
-        })
-        .await?;
+    world.until("every stop is raised", STEP_TIMEOUT, all_taken).await?;
+    world.until("every stop is complete", RECOVERY_TIMEOUT, |world| all_stops_complete(&world.stage)).await?;
     reach_final_goals(world, &load).await?;
     let free = land(world, &parties, &load, FREE_AGENT, "last").await?;
     let again = land(world, &parties, &load, AGENTS, "last after a reset").await?;
@@ -88,12 +79,7 @@ fn all_stops_complete(stage: &Stage) -> Option<()> {
 pub(super) async fn ballots_broken_off(world: &mut World) -> Result<Counts, Failure> {
     let (parties, load) = begin(world).await?;
     let mut rng = world.seed.rng("who is broken off");
-    for purpose in [
-        "first broken",
-        "second broken",
-        "third broken",
-        "fourth broken",
-    ] {
+    for purpose in ["first broken", "second broken", "third broken", "fourth broken"] {
         world.apply_fault(Fault::SlowNetwork(80));
         let intent = freeze(world, &load, FREE_AGENT, purpose, STEP_TIMEOUT).await?;
         let opened = world
@@ -144,9 +130,7 @@ pub(super) async fn verifier_rolled_back(world: &mut World) -> Result<Counts, Fa
     wait_until_ready(world, &parties, &[victim], STEP_TIMEOUT).await?;
     land(world, &parties, &load, FREE_AGENT, "before").await?;
     let ballots_before = count_stored_ballots(&world.stage, victim);
-    expect(ballots_before > 0, || {
-        format!("{victim} has stored no ballot")
-    })?;
+    expect(ballots_before > 0, || format!("{victim} has stored no ballot"))?;
     parties.roll_back(victim, earlier);
     parties.start(victim);
     expect_exit(world, &parties, victim, "rolled back").await?;
@@ -154,10 +138,9 @@ pub(super) async fn verifier_rolled_back(world: &mut World) -> Result<Counts, Fa
     // It must refuse to run at every start.
     parties.start(victim);
     expect_exit(world, &parties, victim, "rolled back").await?;
-    expect(
-        count_stored_ballots(&world.stage, victim) == ballots_before,
-        || format!("{victim} voted with an old disk image"),
-    )?;
+    expect(count_stored_ballots(&world.stage, victim) == ballots_before, || {
+        format!("{victim} voted with an old disk image")
+    })?;
     settle(world, &load, &[]).await?;
     Ok(load.counts())
 }
@@ -184,10 +167,9 @@ pub(super) async fn verifiers_rolled_back(world: &mut World) -> Result<Counts, F
     parties.apply_fault(PartyFault::StartAll);
     expect_exit(world, &parties, victim, "the journal remembers").await?;
     land(world, &parties, &load, FREE_AGENT, "without it").await?;
-    expect(
-        count_stored_ballots(&world.stage, victim) == ballots_before,
-        || format!("{victim} voted with an old disk image"),
-    )?;
+    expect(count_stored_ballots(&world.stage, victim) == ballots_before, || {
+        format!("{victim} voted with an old disk image")
+    })?;
     settle(world, &load, &[]).await?;
     Ok(load.counts())
 }
@@ -217,19 +199,10 @@ async fn wait_for_leaves(world: &mut World, word: &str, times: usize) -> Result<
 }
 
 /// Waits until the process exits by itself. `word` must be part of its reason.
-async fn expect_exit(
-    world: &mut World,
-    parties: &Parties,
-    who: Party,
-    word: &str,
-) -> Result<(), Failure> {
+async fn expect_exit(world: &mut World, parties: &Parties, who: Party, word: &str) -> Result<(), Failure> {
     let what = format!("{who} refuses to run");
-    let reason = world
-        .until(&what, STEP_TIMEOUT, |_| parties.exit(who))
-        .await?;
-    expect(reason.contains(word), || {
-        format!("{who} exited for another reason: {reason}")
-    })
+    let reason = world.until(&what, STEP_TIMEOUT, |_| parties.exit(who)).await?;
+    expect(reason.contains(word), || format!("{who} exited for another reason: {reason}"))
 }
 
 /// How many versions of its ballots a verifier's disk has stored.
@@ -248,9 +221,7 @@ pub(super) fn stops_everything(fact: &Fact) -> bool {
 /// Waits for a RED that stops everything.
 pub(super) async fn everything_is_stopped(world: &mut World) -> Result<(), Failure> {
     let everything = |world: &World| has_fact(&world.stage, stops_everything).then_some(());
-    world
-        .until("everything is stopped", STEP_TIMEOUT, everything)
-        .await
+    world.until("everything is stopped", STEP_TIMEOUT, everything).await
 }
 
 /// The sentinel restarts with a disk image from before a RED that the journal and the actuator know. It
@@ -270,9 +241,7 @@ pub(super) async fn sentinel_rolled_back(world: &mut World) -> Result<Counts, Fa
     let frozen = freeze(world, &load, FREE_AGENT, "afterwards", STEP_TIMEOUT).await?;
     world.run(QUIET_PERIOD).await?;
     let decided = count_decisions(&world.stage) > before || is_committed(&world.stage, frozen);
-    expect(!decided, || {
-        "an intent was decided although the sentinel has an old disk image".to_owned()
-    })?;
+    expect(!decided, || "an intent was decided although the sentinel has an old disk image".to_owned())?;
     settle(world, &load, &[]).await?;
     final_counts(&parties, &load)
 }

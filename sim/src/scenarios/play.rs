@@ -61,20 +61,12 @@ pub(super) async fn play(
 /// Waits until people have reached their goals and reset every stop. Call it after the faults have ended.
 pub(super) async fn reach_final_goals(world: &mut World, load: &Workload) -> Result<(), Failure> {
     let latched = |_: &World| (load.reds_waiting() == 0).then_some(());
-    world
-        .until("every signed RED is latched", SETTLE_TIMEOUT, latched)
-        .await?;
+    world.until("every signed RED is latched", SETTLE_TIMEOUT, latched).await?;
     // Earlier goals may still change modes and grants. The final goals therefore come last.
     for goals in [&[Goal::Reset][..], &FINAL_GOALS] {
         goals.iter().for_each(|goal| load.goal(world, *goal));
         let met = |_: &World| (load.open_goals() == 0).then_some(());
-        world
-            .until(
-                "people have reset every stop and reached their goals",
-                GOALS_TIMEOUT,
-                met,
-            )
-            .await?;
+        world.until("people have reset every stop and reached their goals", GOALS_TIMEOUT, met).await?;
     }
     Ok(())
 }

@@ -17,10 +17,7 @@ use crate::world::{Failure, World};
 /// Plays the script and lets everything settle. In the end every agent must be able to land a change, so no
 /// stop lasts for ever.
 pub(super) async fn random_faults(world: &mut World, options: &Options) -> Result<Counts, Failure> {
-    let plan = Plan {
-        reds: 0,
-        ..Plan::default()
-    };
+    let plan = Plan { reds: 0, ..Plan::default() };
     let load = Workload::start(world, plan);
     load.start_ordered_reds(world);
     load.start_actuator(world);
@@ -29,9 +26,7 @@ pub(super) async fn random_faults(world: &mut World, options: &Options) -> Resul
     world.repair_without(&[]);
     reach_final_goals(world, &load).await?;
     let landed = run_outside(world, land_for_every_agent(load.clone()));
-    world
-        .until("every agent lands a change", SETTLE_TIMEOUT, |_| landed())
-        .await?;
+    world.until("every agent lands a change", SETTLE_TIMEOUT, |_| landed()).await?;
     settle(world, &load, &[]).await?;
     Ok(load.counts())
 }

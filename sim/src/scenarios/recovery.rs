@@ -23,8 +23,8 @@ use redlatch_types::{Digest, Envelope};
 use super::expect;
 use super::gates::{wait_until_gate_is_idle, wait_until_landed};
 use super::organism::{
-    FREE_AGENT, QUIET_PERIOD, STEP_TIMEOUT, final_counts, freeze, land, raise, run_outside,
-    subject, wait_for_complete_stops,
+    FREE_AGENT, QUIET_PERIOD, STEP_TIMEOUT, final_counts, freeze, land, raise, run_outside, subject,
+    wait_for_complete_stops,
 };
 use super::parties::begin;
 use super::play::reach_final_goals;
@@ -100,14 +100,9 @@ pub(super) async fn nodes_lost(world: &mut World) -> Result<Counts, Failure> {
     wait_for_new_latch(world).await?;
     reach_final_goals(world, &load).await?;
     // The journal accepts no key while anything is frozen.
-    restart_parties(
-        world,
-        &parties,
-        "the quorum has a new key",
-        |world, parties| {
-            quorum_has_key(world) && all_parties().into_iter().all(|who| parties.is_ready(who))
-        },
-    )
+    restart_parties(world, &parties, "the quorum has a new key", |world, parties| {
+        quorum_has_key(world) && all_parties().into_iter().all(|who| parties.is_ready(who))
+    })
     .await?;
     let landing = land(world, &parties, &load, FREE_AGENT, "after the loss").await?;
     wait_until_landed(world, landing).await?;
@@ -119,10 +114,7 @@ pub(super) async fn nodes_lost(world: &mut World) -> Result<Counts, Failure> {
 
 impl Backup {
     fn of(raft: &Raft) -> Result<Backup, Failure> {
-        Ok(Backup {
-            leaves: all_leaves(raft).map_err(unexpected)?,
-            rosters: raft.chain().map_err(unexpected)?,
-        })
+        Ok(Backup { leaves: all_leaves(raft).map_err(unexpected)?, rosters: raft.chain().map_err(unexpected)? })
     }
 
     /// Makes the store of a node from this backup and the act.
@@ -144,9 +136,7 @@ fn unexpected(error: impl std::error::Error) -> Failure {
 async fn raise_term(world: &mut World) -> Result<(), Failure> {
     let (leader, _) = world.until("a leader", STEP_TIMEOUT, World::leader).await?;
     world.apply_fault(Fault::Kill(leader));
-    world
-        .until("the next leader", STEP_TIMEOUT, World::leader)
-        .await?;
+    world.until("the next leader", STEP_TIMEOUT, World::leader).await?;
     world.start(leader);
     world.run(QUIET_PERIOD).await
 }
@@ -158,8 +148,7 @@ async fn lose_nodes(world: &mut World, backup: Backup) -> Result<Remains, Failur
     let all: BTreeSet<u64> = world.nodes().collect();
     let begin = backup.leaves.len() as u64;
     let next_head = Fork::continuing(&world.stage, &raft, &all, begin);
-    let next_head =
-        next_head.ok_or_else(|| Failure::Unexpected("the leader has no signed head".into()))?;
+    let next_head = next_head.ok_or_else(|| Failure::Unexpected("the leader has no signed head".into()))?;
     let state = raft.read(|state| state.authority.clone());
     drop(raft);
     let last_node = world.next_node(leader);
@@ -172,12 +161,7 @@ async fn lose_nodes(world: &mut World, backup: Backup) -> Result<Remains, Failur
     let backup = survivor.map_or(Ok(backup), |raft| Backup::of(&raft))?;
     world.apply_fault(Fault::Kill(last_node));
     let findings = Findings::new(&world.stage.history(), state);
-    Ok(Remains {
-        backup,
-        findings,
-        last_node,
-        next_head,
-    })
+    Ok(Remains { backup, findings, last_node, next_head })
 }
 
 /// The root signs an act, and every node gets a new store.
@@ -201,14 +185,8 @@ fn restore_nodes(world: &mut World, remains: &Remains) -> Result<(), Failure> {
 
 /// The first act has a number that is too low, and the second one names other leaves. No store begins with them.
 fn sign_act(world: &World, remains: &Remains, kept: &State) -> Result<(Envelope, Draft), Failure> {
-    let right = Draft {
-        kept: kept.kept(),
-        last_number: LAST_NUMBER,
-    };
-    let repeats_numbers = Draft {
-        last_number: WRONG_LAST_NUMBER,
-        ..right
-    };
+    let right = Draft { kept: kept.kept(), last_number: LAST_NUMBER };
+    let repeats_numbers = Draft { last_number: WRONG_LAST_NUMBER, ..right };
     let mut names_other_leaves = right;
     names_other_leaves.kept.root = Digest::ZERO;
     let sign = |draft| {
@@ -256,18 +234,12 @@ async fn check_revoked_key(world: &mut World, load: &Workload) -> Result<(), Fai
     });
     let what = "the dismissed agent has an answer";
     let is_frozen = world.until(what, STEP_TIMEOUT, |_| answered()).await?;
-    expect(!is_frozen, || {
-        "the journal accepted a revoked key".to_owned()
-    })
+    expect(!is_frozen, || "the journal accepted a revoked key".to_owned())
 }
 
 /// A witness learns of the next history, exits and starts again. Before it hears of any new node, the nodes of the
 /// lost history show it a new head. It must refuse that head.
-async fn show_next_head(
-    world: &mut World,
-    parties: &Parties,
-    remains: &Remains,
-) -> Result<(), Failure> {
+async fn show_next_head(world: &mut World, parties: &Parties, remains: &Remains) -> Result<(), Failure> {
     let what = "the witness exits because of the next history";
     let exited = |_: &World| parties.exit(DECEIVED_WITNESS);
     world.until(what, STEP_TIMEOUT, exited).await?;
@@ -279,9 +251,7 @@ async fn show_next_head(
     let shown = run_outside(world, head.show(stage, remains.last_node, DECEIVED_WITNESS));
     let is_cosigned = world.until("an answer", STEP_TIMEOUT, |_| shown()).await?;
     parties.apply_fault(PartyFault::Heal);
-    expect(is_cosigned != Some(true), || {
-        "a witness cosigned a head of the lost history".to_owned()
-    })
+    expect(is_cosigned != Some(true), || "a witness cosigned a head of the lost history".to_owned())
 }
 
 /// Starts the parties again that have exited, until `is_done`.
@@ -305,9 +275,7 @@ async fn restart_parties(
 
 /// Whether no party has exited since it was started last.
 fn all_run(_: &World, parties: &Parties) -> bool {
-    all_parties()
-        .into_iter()
-        .all(|who| parties.exit(who).is_none())
+    all_parties().into_iter().all(|who| parties.exit(who).is_none())
 }
 
 fn quorum_has_key(world: &World) -> bool {
@@ -332,11 +300,7 @@ async fn wait_for_new_latch(world: &mut World) -> Result<(), Failure> {
 
 /// Someone starts a node with the store that it had before the loss. The other nodes must refuse it. Then the node
 /// gets its restored store back.
-async fn start_with_old_store(
-    world: &mut World,
-    node: u64,
-    old_store: SimDisk,
-) -> Result<(), Failure> {
+async fn start_with_old_store(world: &mut World, node: u64, old_store: SimDisk) -> Result<(), Failure> {
     let restored = world.seat(node).disk();
     world.insert_store(node, old_store, true);
     world.start(node);
@@ -347,9 +311,7 @@ async fn start_with_old_store(
     };
     let what = "the node with the old store exits";
     let reason = world.until(what, STEP_TIMEOUT, ended).await?;
-    expect(reason.contains("history"), || {
-        format!("the node with the old store exited for another reason: {reason}")
-    })?;
+    expect(reason.contains("history"), || format!("the node with the old store exited for another reason: {reason}"))?;
     world.insert_store(node, restored, false);
     world.start(node);
     Ok(())

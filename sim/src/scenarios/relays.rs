@@ -2,15 +2,11 @@
 
 use std::time::Duration;
 
-use redlatch_types::records::{
-    ActionPayload, OutcomeKind, ProposalV1, RedScope, RollbackPlan, Text,
-};
+use redlatch_types::records::{ActionPayload, OutcomeKind, ProposalV1, RedScope, RollbackPlan, Text};
 use redlatch_types::{Bytes, IntentDigest};
 
 use super::gates::{undo_landing, wait_until_gate_is_idle, wait_until_landed};
-use super::organism::{
-    FREE_AGENT, STEP_TIMEOUT, final_counts, raise, run_outside, subject, wait_for_complete_stops,
-};
+use super::organism::{FREE_AGENT, STEP_TIMEOUT, final_counts, raise, run_outside, subject, wait_for_complete_stops};
 use super::parties::begin;
 use crate::forge::SimForge;
 
@@ -53,13 +49,7 @@ pub(super) async fn late_pushes(world: &mut World) -> Result<Counts, Failure> {
     world.run(VERY_LATE).await?;
     forge.deliver();
 
-    let undone = begin_push(
-        world,
-        &load,
-        (UNDONE_AGENT, head, 101),
-        &[Duration::from_secs(1)],
-    )
-    .await?;
+    let undone = begin_push(world, &load, (UNDONE_AGENT, head, 101), &[Duration::from_secs(1)]).await?;
     wait_until_reported(world, undone, OutcomeKind::Done).await?;
     undo_landing(world, undone, 2).await?;
     wait_until_gate_is_idle(world).await?;
@@ -76,37 +66,20 @@ async fn begin_push(
     let refs = world.stage.refs.clone();
     refs.with_forge(|it| it.delays = delays.to_vec());
     // Each landing with an outcome has raised the version.
-    let version = world
-        .stage
-        .history()
-        .journal
-        .reported
-        .values()
-        .map(|_| 1)
-        .sum::<u64>();
+    let version = world.stage.history().journal.reported.values().map(|_| 1).sum::<u64>();
     let change = move |it: &mut ProposalV1| {
         (it.rollback, it.expected_store_version) = (RollbackPlan::Revert, version);
         if let ActionPayload::Land(land) = &mut it.payload {
             land.resource.reference = Text::lossy("refs/heads/main");
-            [land.old, land.new] =
-                [old, new].map(|it| Bytes(vec![it; if it == 0 { 0 } else { 20 }]));
+            [land.old, land.new] = [old, new].map(|it| Bytes(vec![it; if it == 0 { 0 } else { 20 }]));
         }
     };
     let (own, mut rng) = (load.clone(), world.seed.rng(&format!("landing {new}")));
-    let frozen = run_outside(world, async move {
-        own.freeze_changed(agent, change, &mut rng).await
-    });
-    let intent = world
-        .until("the landing is frozen", STEP_TIMEOUT, |_| frozen())
-        .await?;
+    let frozen = run_outside(world, async move { own.freeze_changed(agent, change, &mut rng).await });
+    let intent = world.until("the landing is frozen", STEP_TIMEOUT, |_| frozen()).await?;
     let intent = intent.map_err(|it| Failure::Unexpected(format!("a landing is refused: {it}")))?;
-    let is_underway = |_: &World| {
-        refs.with_forge(|it| it.delays.len() < delays.len())
-            .then_some(intent)
-    };
-    world
-        .until("a push is underway", STEP_TIMEOUT, is_underway)
-        .await
+    let is_underway = |_: &World| refs.with_forge(|it| it.delays.len() < delays.len()).then_some(intent);
+    world.until("a push is underway", STEP_TIMEOUT, is_underway).await
 }
 
 pub(super) async fn wait_until_reported(
@@ -116,18 +89,7 @@ pub(super) async fn wait_until_reported(
 ) -> Result<(), Failure> {
     let is_reported = |world: &World| {
         let history = world.stage.history();
-        history
-            .journal
-            .reported
-            .values()
-            .any(|it| (it.intent, it.outcome) == (intent, outcome))
-            .then_some(())
+        history.journal.reported.values().any(|it| (it.intent, it.outcome) == (intent, outcome)).then_some(())
     };
-    world
-        .until(
-            &format!("the gate reports {outcome}"),
-            STEP_TIMEOUT,
-            is_reported,
-        )
-        .await
+    world.until(&format!("the gate reports {outcome}"), STEP_TIMEOUT, is_reported).await
 }

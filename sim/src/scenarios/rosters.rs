@@ -40,9 +40,7 @@ pub(super) async fn change_in_partition(world: &mut World) -> Result<Counts, Fai
     let before = roster(world);
     another_leader(world, old).await?;
     world.run(Duration::from_secs(5)).await?;
-    expect(roster(world) == before, || {
-        "a leader without a majority changed the roster".to_owned()
-    })?;
+    expect(roster(world) == before, || "a leader without a majority changed the roster".to_owned())?;
     wait_until_done(world, &is_removed, "the node leaves").await?;
     let newcomer = join(world, &load).await?;
     world.apply_fault(Fault::Heal);
@@ -55,9 +53,7 @@ pub(super) async fn change_in_partition(world: &mut World) -> Result<Counts, Fai
     }
     let before = load.counts().of("frozen");
     let served = |_: &World| (load.counts().of("frozen") > before + 3).then_some(());
-    world
-        .until("the others and the newcomer serve", SETTLE_TIMEOUT, served)
-        .await?;
+    world.until("the others and the newcomer serve", SETTLE_TIMEOUT, served).await?;
     settle(world, &load, &[removed]).await?;
     Ok(load.counts())
 }
@@ -69,16 +65,13 @@ pub(super) async fn leader_is_replaced(world: &mut World) -> Result<Counts, Fail
     first_leader(world).await?;
     let newcomer = world.stage.organism.newcomer(world.nodes().end() + 1);
     let id = newcomer.node_id;
-    for (what, payload) in [
-        ("a node joins", RosterPayload::Join(newcomer)),
-        ("the node is promoted", RosterPayload::Promote(id)),
-    ] {
+    for (what, payload) in
+        [("a node joins", RosterPayload::Join(newcomer)), ("the node is promoted", RosterPayload::Promote(id))]
+    {
         let is_done = change(world, &load, payload);
         wait_until_done(world, &is_done, what).await?;
     }
-    let (removed, _) = world
-        .until("a leader", SETTLE_TIMEOUT, World::leader)
-        .await?;
+    let (removed, _) = world.until("a leader", SETTLE_TIMEOUT, World::leader).await?;
     let is_done = change(world, &load, RosterPayload::Remove(NodeId(removed)));
     wait_until_done(world, &is_done, "the leader leaves").await?;
     // Wait until the removal can be proven to any node that asks.
@@ -93,9 +86,7 @@ pub(super) async fn leader_is_replaced(world: &mut World) -> Result<Counts, Fail
     let newcomer = world.add();
     world.apply_fault(Fault::HalfOpen(newcomer, removed));
     let runs = |world: &World| world.seat(newcomer).raft().map(|_| ());
-    world
-        .until("the newcomer runs", SETTLE_TIMEOUT, runs)
-        .await?;
+    world.until("the newcomer runs", SETTLE_TIMEOUT, runs).await?;
     world.apply_fault(Fault::Heal);
     world.apply_fault(Fault::StartAll);
     wait_until_membership_is_roster(world).await?;
@@ -109,9 +100,7 @@ async fn wait_until_membership_is_roster(world: &mut World) -> Result<(), Failur
         let (_, raft) = world.leader()?;
         (raft.metrics().step == Some(Step::Followed)).then_some(())
     };
-    world
-        .until("the membership is the roster", ROSTER_TIMEOUT, is_followed)
-        .await
+    world.until("the membership is the roster", ROSTER_TIMEOUT, is_followed).await
 }
 
 /// The power fails while a node writes, and one bit of the write has flipped. The node must refuse to open
@@ -129,12 +118,8 @@ pub(super) async fn damaged_log(world: &mut World) -> Result<Counts, Failure> {
     }
     world.start(victim);
     let ended = |world: &World| world.seat(victim).exit();
-    let reason = world
-        .until("the node refuses to run", SETTLE_TIMEOUT, ended)
-        .await?;
-    expect(reason.contains("write-ahead log"), || {
-        format!("the node exited for another reason: {reason}")
-    })?;
+    let reason = world.until("the node refuses to run", SETTLE_TIMEOUT, ended).await?;
+    expect(reason.contains("write-ahead log"), || format!("the node exited for another reason: {reason}"))?;
     world.replace_disk(victim, SimDisk::new());
     world.allow_rejoin(victim);
     let learns = |_: &World| {
@@ -142,16 +127,12 @@ pub(super) async fn damaged_log(world: &mut World) -> Result<Counts, Failure> {
         let seat = roster.node(NodeId(victim))?.seat;
         (seat == Seat::Learner).then_some(())
     };
-    world
-        .until("the node is a learner", SETTLE_TIMEOUT, learns)
-        .await?;
+    world.until("the node is a learner", SETTLE_TIMEOUT, learns).await?;
     promote(world, &load, victim).await?;
     world.apply_fault(Fault::Kill(leader));
     let before = load.counts().of("frozen");
     let served = |_: &World| (load.counts().of("frozen") > before + 3).then_some(());
-    world
-        .until("its vote counts again", SETTLE_TIMEOUT, served)
-        .await?;
+    world.until("its vote counts again", SETTLE_TIMEOUT, served).await?;
     settle(world, &load, &[]).await?;
     Ok(load.counts())
 }
@@ -250,10 +231,7 @@ impl RosterChanges {
     fn propose_next(&mut self, world: &mut World, load: &Workload, rng: &mut Rng) {
         let Some(roster) = load.roster() else { return };
         let learner = roster.nodes.iter().find(|node| node.seat == Seat::Learner);
-        if roster
-            .voters()
-            .any(|node| Some(node.node_id) == self.replaced_node)
-        {
+        if roster.voters().any(|node| Some(node.node_id) == self.replaced_node) {
             // The journal has not recorded the node's return yet. If another disk were replaced now, a
             // majority could lose its data.
             return;

@@ -21,20 +21,10 @@ use crate::world::{Failure, World};
 
 /// How long the work may take to reach its next milestone.
 const STEP_TIMEOUT: Duration = Duration::from_secs(120);
-const PHASES: [RunPhase; 5] = [
-    RunPhase::Dispatching,
-    RunPhase::Executing,
-    RunPhase::Gate,
-    RunPhase::Review,
-    RunPhase::MergeWait,
-];
+const PHASES: [RunPhase; 5] =
+    [RunPhase::Dispatching, RunPhase::Executing, RunPhase::Gate, RunPhase::Review, RunPhase::MergeWait];
 /// Each one is killed in a step of its own.
-const VICTIMS: [Party; 4] = [
-    Party::Agent(WORKER),
-    Party::Runner,
-    Party::Agent(REVIEWER),
-    Party::Leader,
-];
+const VICTIMS: [Party; 4] = [Party::Agent(WORKER), Party::Runner, Party::Agent(REVIEWER), Party::Leader];
 /// Besides these, the first step has setbacks, and the last one has a crossover.
 const STEPS: usize = VICTIMS.len() + 2;
 
@@ -56,12 +46,7 @@ struct Story<'a> {
 pub(super) async fn runs(world: &mut World) -> Result<Counts, Failure> {
     let load = Workload::for_runs(world);
     first_leader(world).await?;
-    let mut story = Story {
-        rng: world.seed.rng("scenario"),
-        world,
-        load: load.clone(),
-        processes: BTreeMap::new(),
-    };
+    let mut story = Story { rng: world.seed.rng("scenario"), world, load: load.clone(), processes: BTreeMap::new() };
     story.begin().await?;
     story.setbacks().await?;
     for (step, victim) in (1..).zip(VICTIMS) {
@@ -72,9 +57,7 @@ pub(super) async fn runs(world: &mut World) -> Result<Counts, Failure> {
     }
     story.crossover().await?;
     let is_complete = |world: &World| (count_complete(world) == 1).then_some(());
-    world
-        .until("the mission is complete", STEP_TIMEOUT, is_complete)
-        .await?;
+    world.until("the mission is complete", STEP_TIMEOUT, is_complete).await?;
     settle(world, &load, &[]).await?;
     check_outcome(world).map(|()| load.counts())
 }
@@ -100,16 +83,11 @@ impl Story<'_> {
         let run = self.reach(0, RunPhase::Executing).await?;
         self.load.order(RedScope::Mission(MISSION.id()));
         let is_latched = |_: &World| (self.load.reds_waiting() == 0).then_some(());
-        self.world
-            .until("the RED is latched", STEP_TIMEOUT, is_latched)
-            .await?;
+        self.world.until("the RED is latched", STEP_TIMEOUT, is_latched).await?;
         self.deliver_late(run).await?;
         self.load.goal(self.world, Goal::Reset);
         self.reach(0, RunPhase::Gate).await?;
-        self.outside("the block changes", |load, mut rng| async move {
-            load.ratify_block("lib", &mut rng).await
-        })
-        .await
+        self.outside("the block changes", |load, mut rng| async move { load.ratify_block("lib", &mut rng).await }).await
     }
 
     /// The worker stays dead until the fallback has taken over. Then it returns with a result.
@@ -117,10 +95,7 @@ impl Story<'_> {
         let phase = self.rng.one_of(&PHASES).expect("there are phases");
         let run = self.reach(STEPS as u64 - 1, phase).await?;
         self.kill(Party::Agent(WORKER));
-        self.until("the fallback takes over", |it| {
-            (it.agent == subject(FALLBACK)).then_some(())
-        })
-        .await?;
+        self.until("the fallback takes over", |it| (it.agent == subject(FALLBACK)).then_some(())).await?;
         self.deliver_late(run).await?;
         self.restart(Party::Agent(WORKER)).await
     }
@@ -128,18 +103,14 @@ impl Story<'_> {
     async fn deliver_late(&mut self, run: Run) -> Result<(), Failure> {
         let deliver = |load: Workload, mut rng| async move { load.deliver(&run, &mut rng).await };
         let accepted = self.outside("a late result is answered", deliver).await?;
-        expect(accepted.is_none(), || {
-            "a late result is accepted".to_owned()
-        })
+        expect(accepted.is_none(), || "a late result is accepted".to_owned())
     }
 
     /// Waits until a step's run is at a random moment of this phase.
     async fn reach(&mut self, step: u64, phase: RunPhase) -> Result<Run, Failure> {
         let is_there = |it: &&Run| (it.position, it.phase) == (PositionId::Step(step), phase);
         let what = format!("step {step} is in the phase {phase}");
-        let run = self
-            .until(&what, |it| it.open_run().filter(is_there).cloned())
-            .await?;
+        let run = self.until(&what, |it| it.open_run().filter(is_there).cloned()).await?;
         let pause_ms = match phase {
             RunPhase::Gate => self.rng.between(1_000, 5_000),
             _ => self.rng.between(1, 800),
@@ -148,25 +119,14 @@ impl Story<'_> {
         Ok(run)
     }
 
-    async fn until<T>(
-        &mut self,
-        what: &str,
-        find: impl Fn(&Mission) -> Option<T>,
-    ) -> Result<T, Failure> {
-        let found = |world: &World| {
-            world
-                .leader()?
-                .1
-                .read(|it| find(it.authority.mission(MISSION)?))
-        };
+    async fn until<T>(&mut self, what: &str, find: impl Fn(&Mission) -> Option<T>) -> Result<T, Failure> {
+        let found = |world: &World| world.leader()?.1.read(|it| find(it.authority.mission(MISSION)?));
         self.world.until(what, STEP_TIMEOUT, found).await
     }
 
     fn kill(&mut self, party: Party) {
         if let Some(process) = self.processes.remove(&party) {
-            self.world
-                .stage
-                .note(Who::World, format_args!("kills {party:?}"));
+            self.world.stage.note(Who::World, format_args!("kills {party:?}"));
             process.abort();
         }
     }
@@ -193,24 +153,14 @@ impl Story<'_> {
     }
 
     /// Runs a task on the clients' host, and waits for its result.
-    async fn outside<F>(
-        &mut self,
-        what: &str,
-        task: impl FnOnce(Workload, Rng) -> F,
-    ) -> Result<F::Output, Failure>
+    async fn outside<F>(&mut self, what: &str, task: impl FnOnce(Workload, Rng) -> F) -> Result<F::Output, Failure>
     where
         F: Future<Output: Send> + Send + 'static,
     {
-        let task = task(
-            self.load.clone(),
-            self.load.rng(&self.rng.digest().to_string()),
-        );
+        let task = task(self.load.clone(), self.load.rng(&self.rng.digest().to_string()));
         let (sender, receiver) = std::sync::mpsc::channel();
-        self.world
-            .spawn(async move { drop(sender.send(task.await)) });
-        self.world
-            .until(what, STEP_TIMEOUT, |_| receiver.try_recv().ok())
-            .await
+        self.world.spawn(async move { drop(sender.send(task.await)) });
+        self.world.until(what, STEP_TIMEOUT, |_| receiver.try_recv().ok()).await
     }
 }
 
@@ -219,32 +169,14 @@ fn check_outcome(world: &World) -> Result<(), Failure> {
     let (mut ends, mut questions) = (Vec::new(), 0);
     for event in history.journal.missions.values() {
         match event.change {
-            MissionChange::Run(_, RunChange::Ended(end, _)) if end != RunEnd::Silent => {
-                ends.push(end)
-            }
+            MissionChange::Run(_, RunChange::Ended(end, _)) if end != RunEnd::Silent => ends.push(end),
             MissionChange::BranchOpened(..) => questions += 1,
             _ => {}
         }
     }
-    let landings = history
-        .journal
-        .landings
-        .values()
-        .filter(|it| it.is_committed)
-        .count();
-    let expected = [
-        RunEnd::Stopped,
-        RunEnd::StaleScope,
-        RunEnd::CheckFailed,
-        RunEnd::ChangeRequested,
-        RunEnd::Lost,
-    ];
-    expect(
-        ends == expected && landings == STEPS && questions == 0,
-        || {
-            format!(
-                "{landings} landings and {questions} questions to a founder, after runs that ended as {ends:?}"
-            )
-        },
-    )
+    let landings = history.journal.landings.values().filter(|it| it.is_committed).count();
+    let expected = [RunEnd::Stopped, RunEnd::StaleScope, RunEnd::CheckFailed, RunEnd::ChangeRequested, RunEnd::Lost];
+    expect(ends == expected && landings == STEPS && questions == 0, || {
+        format!("{landings} landings and {questions} questions to a founder, after runs that ended as {ends:?}")
+    })
 }

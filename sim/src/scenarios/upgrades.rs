@@ -13,9 +13,7 @@ use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
 use redlatch_types::limits::{PROOF_LEVEL, PROOF_TEST_AGE_MS_MAX};
 
-use super::organism::{
-    FREE_AGENT, START_TIMEOUT, STEP_TIMEOUT, land, run_outside, wait_until_ready,
-};
+use super::organism::{FREE_AGENT, START_TIMEOUT, STEP_TIMEOUT, land, run_outside, wait_until_ready};
 use super::{expect, first_leader};
 use crate::faults::Fault;
 use crate::goals::Goal;
@@ -56,22 +54,17 @@ pub(super) async fn rolling(world: &mut World) -> Result<Counts, Failure> {
         world.start(node);
         land(world, &parties, &load, FREE_AGENT, landing).await?;
         let runs = |world: &World| world.seat(node).raft();
-        world
-            .until("the new build runs", STEP_TIMEOUT, runs)
-            .await?;
+        world.until("the new build runs", STEP_TIMEOUT, runs).await?;
     }
     reach(world, &load, Goal::Revoke(AGENTS)).await?;
     let level = raise_feature_level(world, &load).await?;
     expect(level == Some(NEW_LEVEL), || {
-        format!(
-            "all nodes support level {NEW_LEVEL}, but the journal did not raise the organism to it"
-        )
+        format!("all nodes support level {NEW_LEVEL}, but the journal did not raise the organism to it")
     })?;
     // The new level refuses decisions until a test pulse has passed the stop path.
     let proven = |world: &World| {
         let raft = world.nodes().find_map(|node| world.seat(node).raft())?;
-        raft.read(|state| stop_path_is_proven(&state.authority))
-            .then_some(())
+        raft.read(|state| stop_path_is_proven(&state.authority)).then_some(())
     };
     let what = "the stop path is proven";
     world.until(what, STEP_TIMEOUT, proven).await?;
@@ -79,14 +72,7 @@ pub(super) async fn rolling(world: &mut World) -> Result<Counts, Failure> {
     reach(world, &load, Goal::Revoke(AGENTS - 1)).await?;
     world.apply_fault(Fault::PowerLossEverywhere(0));
     world.apply_fault(Fault::StartAll);
-    land(
-        world,
-        &parties,
-        &load,
-        FREE_AGENT,
-        "after the power was gone",
-    )
-    .await?;
+    land(world, &parties, &load, FREE_AGENT, "after the power was gone").await?;
     settle(world, &load, &[]).await?;
     Ok(load.counts())
 }
@@ -122,9 +108,7 @@ async fn raise_feature_level(world: &mut World, load: &Workload) -> Result<Optio
         let command = RawCommand::RaiseFeatureLevel(supports).to_canonical();
         let again = Retry::SameAnswer;
         loop {
-            let submitted = nodes
-                .submit(&command, &again, DEADLINE, Duration::ZERO)
-                .await;
+            let submitted = nodes.submit(&command, &again, DEADLINE, Duration::ZERO).await;
             match submitted.map(|it| it.accepted()) {
                 Ok(Ok(Accepted::FeatureLevelRaised(level))) => return Some(level),
                 Ok(_) => return None,

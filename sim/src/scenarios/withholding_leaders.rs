@@ -37,13 +37,9 @@ pub(super) async fn keeps_a_red(world: &mut World) -> Result<Counts, Failure> {
     let before = highest_term(world);
     sign_reds(world, &load, 1);
     let latched = |_: &World| (load.counts().of("latched") == 1).then_some(());
-    world
-        .until("the RED is latched", LATCHED_WITHIN, latched)
-        .await?;
+    world.until("the RED is latched", LATCHED_WITHIN, latched).await?;
     let leader = world.leader().map(|(node, _)| node);
-    expect(leader != Some(HOSTILE), || {
-        "the hostile node still leads".into()
-    })?;
+    expect(leader != Some(HOSTILE), || "the hostile node still leads".into())?;
     world.run(Duration::from_secs(20)).await?;
     expect_new_terms_at_most(world, before, 3)?;
     drop(hostile);
@@ -65,17 +61,13 @@ pub(super) async fn red_between_leaders(world: &mut World) -> Result<Counts, Fai
         let latch = later.find(|(_, fact)| matches!(fact, Fact::Latched { .. }));
         latch.map(|(position, _)| *position)
     };
-    let latched = world
-        .until("the RED is latched", LATCHED_WITHIN, latch)
-        .await?;
+    let latched = world.until("the RED is latched", LATCHED_WITHIN, latch).await?;
     let took = {
         let written = &world.stage.history().written;
         let first = written.values().nth(before);
         Duration::from_micros(written[&latched] - first.unwrap_or(&0))
     };
-    expect(took <= LATCHED_FIRST, || {
-        format!("the RED was latched only {took:?} after the new leader's first leaf")
-    })?;
+    expect(took <= LATCHED_FIRST, || format!("the RED was latched only {took:?} after the new leader's first leaf"))?;
     world.start(leader);
     settle(world, &load, &[]).await?;
     Ok(load.counts())
@@ -101,13 +93,9 @@ pub(super) async fn keeps_no_time(world: &mut World) -> Result<Counts, Failure> 
     };
     let (before, time) = (highest_term(world), state_time(world));
     let ticked = |world: &World| (state_time(world) > time).then_some(());
-    world
-        .until("state time advances", TICKED_WITHIN, ticked)
-        .await?;
+    world.until("state time advances", TICKED_WITHIN, ticked).await?;
     let leader = world.leader().map(|(node, _)| node);
-    expect(leader != Some(HOSTILE), || {
-        "the hostile node still leads".into()
-    })?;
+    expect(leader != Some(HOSTILE), || "the hostile node still leads".into())?;
     expect_new_terms_at_most(world, before, 3)?;
     drop(hostile);
     settle(world, &load, &[]).await?;
@@ -130,13 +118,9 @@ pub(super) async fn holds_time_back(world: &mut World) -> Result<Counts, Failure
     world.run(Duration::from_secs(2)).await?;
     let (before, time) = (highest_term(world), state_time(world));
     let ticked = |world: &World| (state_time(world) > time).then_some(());
-    world
-        .until("state time advances", GIVEN_UP_AFTER, ticked)
-        .await?;
+    world.until("state time advances", GIVEN_UP_AFTER, ticked).await?;
     let leader = world.leader().map(|(node, _)| node);
-    expect(leader != Some(HOSTILE), || {
-        "the hostile node still leads".into()
-    })?;
+    expect(leader != Some(HOSTILE), || "the hostile node still leads".into())?;
     expect_new_terms_at_most(world, before, 3)?;
     for _ in 0..10 {
         world.run(Duration::from_secs(1)).await?;
@@ -159,25 +143,18 @@ pub(super) async fn no_storm(world: &mut World) -> Result<Counts, Failure> {
     let before = highest_term(world);
     sign_reds(world, &load, 4);
     world.run(Duration::from_secs(60)).await?;
-    expect(highest_term(world) > before, || {
-        "no leader was deposed, although no RED is latched".into()
-    })?;
+    expect(highest_term(world) > before, || "no leader was deposed, although no RED is latched".into())?;
     // Leaders are deposed after 4, 8, 16 and 32 s, with one split vote each.
     expect_new_terms_at_most(world, before, 8)?;
     drop(hostile);
     let latched = |_: &World| (load.reds_waiting() == 0).then_some(());
-    world
-        .until("the REDs are latched", Duration::from_secs(10), latched)
-        .await?;
+    world.until("the REDs are latched", Duration::from_secs(10), latched).await?;
     settle(world, &load, &[]).await?;
     Ok(load.counts())
 }
 
 fn without_reds() -> Plan {
-    Plan {
-        reds: 0,
-        ..Plan::default()
-    }
+    Plan { reds: 0, ..Plan::default() }
 }
 
 /// Kills leaders until the hostile node leads.
@@ -204,8 +181,5 @@ fn sign_reds(world: &World, load: &Workload, count: u64) {
 
 fn state_time(world: &World) -> u64 {
     let rafts = world.seats().filter_map(|seat| seat.raft());
-    rafts
-        .map(|raft| raft.applied_position().state_time_ms)
-        .max()
-        .unwrap_or(0)
+    rafts.map(|raft| raft.applied_position().state_time_ms).max().unwrap_or(0)
 }

@@ -25,11 +25,7 @@ pub(super) fn random(seed: Seed, nodes: &Nodes, rounds: u64) -> Vec<Operation> {
 }
 
 /// Adds goals for people. They have a random stream of their own, so that a seed keeps its other operations.
-fn with_goals(
-    seed: Seed,
-    operations: Vec<Operation>,
-    is_allowed: fn(Goal) -> bool,
-) -> Vec<Operation> {
+fn with_goals(seed: Seed, operations: Vec<Operation>, is_allowed: fn(Goal) -> bool) -> Vec<Operation> {
     let mut rng = seed.rng("people");
     let mut extended = Vec::new();
     for operation in operations {

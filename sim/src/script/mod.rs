@@ -71,16 +71,8 @@ pub struct Story {
 }
 
 /// All scripted scenarios.
-pub const STORIES: [Story; 2] = [
-    Story {
-        name: "random",
-        draw: draw::random,
-    },
-    Story {
-        name: "organism_faults",
-        draw: draw::organism_faults,
-    },
-];
+pub const STORIES: [Story; 2] =
+    [Story { name: "random", draw: draw::random }, Story { name: "organism_faults", draw: draw::organism_faults }];
 
 /// Everything that determines a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -124,10 +116,7 @@ impl Script {
 
     /// The same script with other operations.
     pub fn with(&self, operations: &[Operation]) -> Script {
-        Script {
-            operations: operations.to_vec(),
-            ..self.clone()
-        }
+        Script { operations: operations.to_vec(), ..self.clone() }
     }
 
     /// Whether this version wrote the script. Another version may run it differently.
@@ -146,9 +135,7 @@ impl fmt::Display for Script {
         writeln!(f, "story {}", self.story)?;
         writeln!(f, "seed {}", self.seed.0)?;
         writeln!(f, "nodes {}\n", self.nodes)?;
-        self.operations
-            .iter()
-            .try_for_each(|operation| writeln!(f, "{operation}"))
+        self.operations.iter().try_for_each(|operation| writeln!(f, "{operation}"))
     }
 }
 
@@ -162,9 +149,7 @@ impl FromStr for Script {
         let one_of = format!("one of {}", stories.join(", "));
         let story = lines.header("story", &one_of, |it| Some(find_story(it)?.name))?;
         let seed = lines.header("seed", "a number", |it| it.parse().ok().map(Seed))?;
-        let nodes = lines.header("nodes", "3 to 5", |it| {
-            it.parse().ok().filter(|count| NODES.contains(count))
-        })?;
+        let nodes = lines.header("nodes", "3 to 5", |it| it.parse().ok().filter(|count| NODES.contains(count)))?;
         let mut operations = Vec::new();
         while let Some((line, found)) = lines.next() {
             let operation = Operation::parse(found, &(1..=nodes));
@@ -174,13 +159,7 @@ impl FromStr for Script {
                 found: found.to_owned(),
             })?);
         }
-        Ok(Script {
-            version,
-            story,
-            seed,
-            nodes,
-            operations,
-        })
+        Ok(Script { version, story, seed, nodes, operations })
     }
 }
 
@@ -195,10 +174,7 @@ impl<'a> Lines<'a> {
     fn new(text: &'a str) -> Lines<'a> {
         let content = |line: &'a str| line.split('#').next().unwrap_or_default().trim();
         let lines = (1..).zip(text.lines().map(content));
-        Lines {
-            lines: Box::new(lines.filter(|(_, line)| !line.is_empty())),
-            end: text.lines().count() + 1,
-        }
+        Lines { lines: Box::new(lines.filter(|(_, line)| !line.is_empty())), end: text.lines().count() + 1 }
     }
 
     fn next(&mut self) -> Option<(usize, &'a str)> {
@@ -206,12 +182,7 @@ impl<'a> Lines<'a> {
     }
 
     /// The next line, which is `word` and a value.
-    fn header<T>(
-        &mut self,
-        word: &str,
-        value: &str,
-        read: impl FnOnce(&str) -> Option<T>,
-    ) -> Result<T, ScriptError> {
+    fn header<T>(&mut self, word: &str, value: &str, read: impl FnOnce(&str) -> Option<T>) -> Result<T, ScriptError> {
         let (line, found) = self.next().unwrap_or((self.end, "the end"));
         let content = found.strip_prefix(word).map(str::trim);
         content.and_then(read).ok_or_else(|| ScriptError {
@@ -263,8 +234,7 @@ mod tests {
     fn every_drawn_script_parses_back() {
         for story in &STORIES {
             for seed in 0..300 {
-                let script = Script::draw(story.name, Seed(seed), 3 + seed % 3, ROUNDS)
-                    .expect("its own name");
+                let script = Script::draw(story.name, Seed(seed), 3 + seed % 3, ROUNDS).expect("its own name");
                 assert!(script.operations.len() >= 80, "{script}");
                 assert_eq!(script.to_string().parse(), Ok(script));
             }
@@ -285,30 +255,15 @@ mod tests {
     fn parse_errors_name_the_line() {
         let header = "redlatch-sim 0.1.0\nstory random\nseed 7\nnodes 3\n";
         for (text, message) in [
-            (
-                String::new(),
-                "line 1: expected `redlatch-sim` and a version, found `the end`",
-            ),
-            (
-                "redlatch-sim 0.1.0\nstory random\n".to_owned(),
-                "line 3: expected `seed` and a number, found `the end`",
-            ),
+            (String::new(), "line 1: expected `redlatch-sim` and a version, found `the end`"),
+            ("redlatch-sim 0.1.0\nstory random\n".to_owned(), "line 3: expected `seed` and a number, found `the end`"),
             (
                 header.replace("random", "calm"),
                 "line 2: expected `story` and one of random, organism_faults, found `story calm`",
             ),
-            (
-                header.replace('7', "x"),
-                "line 3: expected `seed` and a number, found `seed x`",
-            ),
-            (
-                format!("{header}\nkill n4\n"),
-                "line 6: expected an operation, found `kill n4`",
-            ),
-            (
-                format!("{header}stop agent-77"),
-                "line 5: expected an operation, found `stop agent-77`",
-            ),
+            (header.replace('7', "x"), "line 3: expected `seed` and a number, found `seed x`"),
+            (format!("{header}\nkill n4\n"), "line 6: expected an operation, found `kill n4`"),
+            (format!("{header}stop agent-77"), "line 5: expected an operation, found `stop agent-77`"),
         ] {
             let error = text.parse::<Script>().expect_err("it is no script");
             assert_eq!(error.to_string(), message);

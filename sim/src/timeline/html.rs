@@ -15,9 +15,7 @@ const SCRIPT: &str = concat!(include_str!("draw.js"), "\n", include_str!("page.j
 pub fn page(title: &str, picture: &Picture) -> String {
     let run = data(title, picture).to_string().replace('<', "\\u003c");
     // The data comes last, so a placeholder in the text of a trace is not replaced.
-    PAGE.replace("{{css}}", STYLE)
-        .replace("{{js}}", SCRIPT)
-        .replace("{{run}}", &run)
+    PAGE.replace("{{css}}", STYLE).replace("{{js}}", SCRIPT).replace("{{run}}", &run)
 }
 
 fn data(title: &str, picture: &Picture) -> Value {
@@ -38,10 +36,8 @@ fn data(title: &str, picture: &Picture) -> Value {
         })
     });
     // There are many messages. Arrays without names keep the page small.
-    let messages = picture
-        .messages
-        .iter()
-        .map(|it| json!([it.from, it.to, it.sent_us, it.heard_us, it.call, it.caller]));
+    let messages =
+        picture.messages.iter().map(|it| json!([it.from, it.to, it.sent_us, it.heard_us, it.call, it.caller]));
     json!({
         "title": title,
         "end": picture.end_us,
@@ -63,11 +59,7 @@ mod tests {
     fn escapes_the_text_of_a_trace() {
         let lines = line::read(TRACE).expect("a trace");
         let page = page("<b>&amp;", &Picture::of(&lines));
-        assert_eq!(
-            page.matches("<script").count(),
-            2,
-            "the data and the script"
-        );
+        assert_eq!(page.matches("<script").count(), 2, "the data and the script");
         assert!(!page.contains("<b>&amp;"));
         let (_, rest) = page.split_once("id=\"run\">").expect("the data");
         let (run, _) = rest.split_once("</script>").expect("its end");
@@ -81,9 +73,7 @@ mod tests {
     fn the_page_loads_nothing_from_the_network() {
         let page = page("a run", &Picture::default());
         assert!(page.contains("default-src 'none'"));
-        for asks in [
-            "http:", "https:", "//cdn", "src=", "href=", "@import", "url(", "fetch(",
-        ] {
+        for asks in ["http:", "https:", "//cdn", "src=", "href=", "@import", "url(", "fetch("] {
             assert!(!page.contains(asks), "{asks}");
         }
         assert!(!page.contains("{{"));

@@ -69,11 +69,7 @@ pub fn is_node(name: &str) -> bool {
 
 impl Default for Moment {
     fn default() -> Moment {
-        Moment {
-            at_us: 0,
-            processes: BTreeMap::new(),
-            message_ms: HEALTHY_MS,
-        }
+        Moment { at_us: 0, processes: BTreeMap::new(), message_ms: HEALTHY_MS }
     }
 }
 
@@ -83,22 +79,14 @@ impl Moment {
         self.at_us = line.at_us;
         match &line.what {
             What::NodesResume => self.change_each(is_node, |it| it.is_paused = false),
-            What::PartiesResume => {
-                self.change_each(|name| !is_node(name), |it| it.is_paused = false)
-            }
-            What::NodesHear => {
-                self.change_each(is_node, |it| it.deaf_to.retain(|from| !is_node(from)))
-            }
+            What::PartiesResume => self.change_each(|name| !is_node(name), |it| it.is_paused = false),
+            What::NodesHear => self.change_each(is_node, |it| it.deaf_to.retain(|from| !is_node(from))),
             What::PartiesHear => {
                 self.change_each(is_node, |it| it.deaf_to.retain(|from| is_node(from)));
                 self.change_each(|name| !is_node(name), |it| it.deaf_to.clear());
             }
             What::Disk { of, ms } => self.change_one(&of.0, |it| it.sync_ms = *ms),
-            What::Clock {
-                of,
-                ahead_ms,
-                percent,
-            } => self.change_one(&of.0, |it| {
+            What::Clock { of, ahead_ms, percent } => self.change_one(&of.0, |it| {
                 (it.clock_ahead_ms, it.clock_percent) = (*ahead_ms, *percent);
             }),
             What::Network { ms } => self.message_ms = *ms,
@@ -117,10 +105,7 @@ impl Moment {
     }
 
     fn change_each(&mut self, is_selected: impl Fn(&str) -> bool, change: impl Fn(&mut Process)) {
-        let selected = self
-            .processes
-            .iter_mut()
-            .filter(|(name, _)| is_selected(name));
+        let selected = self.processes.iter_mut().filter(|(name, _)| is_selected(name));
         selected.for_each(|(_, process)| change(process));
     }
 }
@@ -157,22 +142,11 @@ impl Process {
             }
             What::Leads { term } => (self.leads, self.term) = (Some(*term), Some(*term)),
             What::LeadsNoMore { term } => (self.leads, self.term) = (None, Some(*term)),
-            What::Votes {
-                candidate: elected,
-                term,
-            }
-            | What::Follows {
-                leader: elected,
-                term,
-            } => {
+            What::Votes { candidate: elected, term } | What::Follows { leader: elected, term } => {
                 self.vote = Some((elected.0.clone(), *term));
                 self.term = self.term.max(Some(*term));
             }
-            What::Applied {
-                index,
-                leaves,
-                state,
-            } => {
+            What::Applied { index, leaves, state } => {
                 (self.applied, self.leaves) = (Some(*index), Some(*leaves));
                 self.state = Some(state.0.clone());
             }
@@ -280,18 +254,14 @@ mod tests {
         assert_eq!(troubles(&healed, "n1"), ["hears nothing of va"]);
         assert_eq!(troubles(&healed, "n2"), [""; 0]);
         assert_eq!(troubles(&healed, "va"), ["paused", "hears nothing of n1"]);
-        let whole =
-            format!("{healed}4 world heal the parties' links\n4 world resume all parties\n");
-        assert!(
-            ["n1", "n2", "va"]
-                .iter()
-                .all(|who| troubles(&whole, who).is_empty())
-        );
+        let whole = format!("{healed}4 world heal the parties' links\n4 world resume all parties\n");
+        assert!(["n1", "n2", "va"].iter().all(|who| troubles(&whole, who).is_empty()));
     }
 
     #[test]
     fn reports_disk_and_clock_faults_until_they_are_repaired() {
-        let trace = "1 n1 starts\n2 world disk of n1 takes 80 ms\n2 world clock of n1 is ahead by -1500 ms and runs at 100 %\n";
+        let trace =
+            "1 n1 starts\n2 world disk of n1 takes 80 ms\n2 world clock of n1 is ahead by -1500 ms and runs at 100 %\n";
         let wrong = ["fsyncs take up to 80 ms", "clock 1.500 s behind"];
         assert_eq!(troubles(trace, "n1"), wrong);
         let right = "3 world disk of n1 takes 5 ms\n3 world clock of n1 is ahead by 0 ms and runs at 100 %\n";

@@ -174,11 +174,7 @@ fn lanes(lines: &[Line]) -> Vec<String> {
 /// By position: name and subject of each leaf.
 fn leaves(lines: &[Line]) -> BTreeMap<u64, String> {
     let described = |line: &Line| match &line.what {
-        What::Leaf {
-            position,
-            word,
-            about,
-        } => Some((*position, format!("{word}{about}"))),
+        What::Leaf { position, word, about } => Some((*position, format!("{word}{about}"))),
         _ => None,
     };
     lines.iter().filter_map(described).collect()
@@ -199,12 +195,7 @@ struct Painter {
 impl Painter {
     fn paint(&mut self, line: &Line) {
         let lane = self.picture.lane(&line.who);
-        if let What::Hears {
-            call,
-            from,
-            after_us,
-        } = &line.what
-        {
+        if let What::Hears { call, from, after_us } = &line.what {
             self.picture.messages.push(Message {
                 from: self.picture.lane(&from.0),
                 to: lane,
@@ -231,30 +222,19 @@ impl Painter {
             What::Applied { leaves, .. } if *leaves <= leaves_before => return,
             What::Applied { leaves, .. } => self.entry_mark(leaves_before, *leaves, &text),
             What::Failed { failure } => (Look::Failure, failed_invariant(failure).to_owned(), text),
-            What::Starts | What::Runs { .. } | What::Exits { .. } | What::Killed => {
-                (Look::Life, String::new(), text)
-            }
+            What::Starts | What::Runs { .. } | What::Exits { .. } | What::Killed => (Look::Life, String::new(), text),
             What::Votes { .. } | What::Keeps { .. } => (Look::Vote, String::new(), text),
             _ if lane == 0 => (Look::Fault, text.clone(), text),
-            _ if self.picture.lanes[lane] == OUTSIDE => {
-                (Look::Note, String::new(), format!("{} {text}", line.who))
-            }
+            _ if self.picture.lanes[lane] == OUTSIDE => (Look::Note, String::new(), format!("{} {text}", line.who)),
             _ => (Look::Note, String::new(), text),
         };
-        self.picture.marks.push(Mark {
-            lane,
-            at_us: line.at_us,
-            look,
-            label,
-            text,
-        });
+        self.picture.marks.push(Mark { lane, at_us: line.at_us, look, label, text });
     }
 
     /// The mark of an applied entry, with the leaves that it added.
     fn entry_mark(&self, before: u64, after: u64, applied: &str) -> (Look, String, String) {
-        let new: Vec<(u64, &str)> = (before..after)
-            .filter_map(|at| Some((at, self.leaves.get(&at)?.as_str())))
-            .collect();
+        let new: Vec<(u64, &str)> =
+            (before..after).filter_map(|at| Some((at, self.leaves.get(&at)?.as_str()))).collect();
         let found = |word: &str| new.iter().find(|(_, leaf)| leaf.starts_with(word));
         let (look, label) = if let Some((_, leaf)) = found("red_latched") {
             let number = leaf.split(' ').nth(1).unwrap_or_default();
@@ -288,10 +268,7 @@ impl Painter {
         }
         let at_us = self.moment.at_us;
         let ended = |key: &(usize, SpanKind), text: &str| now.get(key).is_none_or(|it| it != text);
-        for (key, (from_us, text)) in self
-            .open_spans
-            .extract_if(.., |key, (_, text)| ended(key, text))
-        {
+        for (key, (from_us, text)) in self.open_spans.extract_if(.., |key, (_, text)| ended(key, text)) {
             self.picture.spans.push(span(key, from_us, at_us, text));
         }
         for (key, text) in now {
@@ -309,20 +286,12 @@ impl Painter {
 }
 
 fn span((lane, what): (usize, SpanKind), from_us: u64, to_us: u64, text: String) -> Span {
-    Span {
-        lane,
-        from_us,
-        to_us,
-        what,
-        text,
-    }
+    Span { lane, from_us, to_us, what, text }
 }
 
 /// The lasting states of a process, in words.
 fn lasting_states(process: &Process) -> impl Iterator<Item = (SpanKind, String)> {
-    let leads = process
-        .leads
-        .map(|term| (SpanKind::Leads(term), format!("leads term {term}")));
+    let leads = process.leads.map(|term| (SpanKind::Leads(term), format!("leads term {term}")));
     let faults = process.faults().into_iter();
     let faults = faults.map(|(trouble, text)| (SpanKind::Trouble(trouble), text));
     leads.into_iter().chain(faults)
@@ -361,13 +330,7 @@ mod tests {
     fn each_process_has_a_lane_and_agents_share_one() {
         let picture = picture();
         assert_eq!(picture.lanes, ["world", "n1", "n2", "va", "outside"]);
-        let Message {
-            from,
-            to,
-            sent_us,
-            heard_us,
-            ..
-        } = picture.messages[0];
+        let Message { from, to, sent_us, heard_us, .. } = picture.messages[0];
         assert_eq!((from, to, sent_us, heard_us), (4, 1, 25, 40));
     }
 
@@ -376,15 +339,8 @@ mod tests {
         let picture = picture();
         let looks = |look| picture.marks.iter().filter(move |it| it.look == look);
         let latch = looks(Look::Latch).next().expect("a latch");
-        assert_eq!(
-            (latch.lane, latch.at_us, latch.label.as_str()),
-            (1, 30, "latch 1")
-        );
-        assert!(
-            latch
-                .text
-                .ends_with("\n0 frozen 3f by agent-1\n1 red_latched 1 of everything")
-        );
+        assert_eq!((latch.lane, latch.at_us, latch.label.as_str()), (1, 30, "latch 1"));
+        assert!(latch.text.ends_with("\n0 frozen 3f by agent-1\n1 red_latched 1 of everything"));
         // An entry without leaves has no mark.
         assert_eq!(looks(Look::Latch).chain(looks(Look::Leaf)).count(), 1);
         let failure = looks(Look::Failure).next().expect("a failure");
@@ -394,13 +350,7 @@ mod tests {
     #[test]
     fn closes_a_span_at_its_end_or_at_the_end_of_the_run() {
         let spans = picture().spans;
-        let described: Vec<_> = spans
-            .iter()
-            .map(|it| (it.from_us, it.to_us, it.text.as_str()))
-            .collect();
-        assert_eq!(
-            described,
-            [(10, 50, "leads term 1"), (50, 90, "down: killed")]
-        );
+        let described: Vec<_> = spans.iter().map(|it| (it.from_us, it.to_us, it.text.as_str())).collect();
+        assert_eq!(described, [(10, 50, "leads term 1"), (50, 90, "down: killed")]);
     }
 }

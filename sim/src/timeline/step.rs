@@ -40,11 +40,7 @@ pub struct Session {
 impl Session {
     /// A session that begins at the first line.
     pub fn new(lines: Vec<Line>) -> Session {
-        Session {
-            lines,
-            at: 0,
-            breaks: BTreeSet::new(),
-        }
+        Session { lines, at: 0, breaks: BTreeSet::new() }
     }
 
     /// Carries out a command and returns its output. `None` ends the session.
@@ -63,8 +59,7 @@ impl Session {
             }
             "find" | "f" if !rest.is_empty() => {
                 let next = self.find_later(|line| line.to_string().contains(rest));
-                next.map(|at| self.go(at))
-                    .ok_or_else(|| format!("no later line contains: {rest}"))
+                next.map(|at| self.go(at)).ok_or_else(|| format!("no later line contains: {rest}"))
             }
             "show" | "s" => self.show(rest),
             "diff" | "d" => self.diff(rest),
@@ -106,9 +101,7 @@ impl Session {
     fn change_break(&mut self, kind: &str) -> Result<String, String> {
         let is_leaf = |line: &Line| matches!(&line.what, What::Leaf { word, .. } if word.0 == kind);
         if !kinds().iter().any(|it| it == kind) && !self.lines.iter().any(is_leaf) {
-            return Err(format!(
-                "unknown kind of line: {kind} (type kinds for a list)"
-            ));
+            return Err(format!("unknown kind of line: {kind} (type kinds for a list)"));
         }
         if !self.breaks.remove(kind) {
             self.breaks.insert(kind.to_owned());
@@ -122,8 +115,7 @@ impl Session {
             What::Leaf { word, .. } => Some(&word.0),
             _ => None,
         };
-        self.breaks.contains(&typed_name(line.what.kind()))
-            || leaf.is_some_and(|word| self.breaks.contains(word))
+        self.breaks.contains(&typed_name(line.what.kind())) || leaf.is_some_and(|word| self.breaks.contains(word))
     }
 
     /// The index of a line, given by its number or by a time. A time means the last line up to then.
@@ -142,26 +134,16 @@ impl Session {
     /// The state of all processes after the line at `at`.
     fn state(&self, at: usize) -> Moment {
         let mut moment = Moment::default();
-        self.lines
-            .iter()
-            .take(at + 1)
-            .for_each(|line| moment.take(line));
+        self.lines.iter().take(at + 1).for_each(|line| moment.take(line));
         moment
     }
 
     fn show(&self, who: &str) -> Result<String, String> {
         let moment = self.state(self.at);
         let mut output = String::new();
-        for (name, process) in moment
-            .processes
-            .iter()
-            .filter(|(name, _)| who.is_empty() || *name == who)
-        {
+        for (name, process) in moment.processes.iter().filter(|(name, _)| who.is_empty() || *name == who) {
             let _ = writeln!(output, "{name}");
-            for (what, value) in properties(process)
-                .iter()
-                .filter(|(_, value)| value != UNKNOWN_VALUE)
-            {
+            for (what, value) in properties(process).iter().filter(|(_, value)| value != UNKNOWN_VALUE) {
                 let _ = writeln!(output, "  {what:<8} {value}");
             }
         }
@@ -172,32 +154,18 @@ impl Session {
     }
 
     fn diff(&self, moments: &str) -> Result<String, String> {
-        let (first, second) = moments
-            .split_once(' ')
-            .ok_or("diff needs two moments, as in: diff 5 12.5s")?;
+        let (first, second) = moments.split_once(' ').ok_or("diff needs two moments, as in: diff 5 12.5s")?;
         let (first, second) = (self.moment(first)?, self.moment(second.trim())?);
         let (before, after) = (self.state(first), self.state(second));
         let mut output = format!("#{} and #{}\n", first + 1, second + 1);
-        let names: BTreeSet<&String> = before
-            .processes
-            .keys()
-            .chain(after.processes.keys())
-            .collect();
+        let names: BTreeSet<&String> = before.processes.keys().chain(after.processes.keys()).collect();
         for name in names {
-            let of = |moment: &Moment| {
-                moment
-                    .processes
-                    .get(name)
-                    .map(properties)
-                    .unwrap_or_default()
-            };
+            let of = |moment: &Moment| moment.processes.get(name).map(properties).unwrap_or_default();
             let (old, new) = (of(&before), of(&after));
             for (what, _) in if old.is_empty() { &new } else { &old } {
                 let value = |of: &[Property]| {
                     let found = of.iter().find(|(name, _)| name == what);
-                    found
-                        .map_or(UNKNOWN_VALUE, |(_, value)| value.as_str())
-                        .to_owned()
+                    found.map_or(UNKNOWN_VALUE, |(_, value)| value.as_str()).to_owned()
                 };
                 let (old, new) = (value(&old), value(&new));
                 if old != new {
@@ -228,28 +196,15 @@ fn properties(process: &Process) -> Vec<Property> {
     let deaf: Vec<&str> = process.deaf_to.iter().map(String::as_str).collect();
     vec![
         ("life", life),
-        (
-            "leads",
-            or_unknown(process.leads.map(|term| format!("term {term}"))),
-        ),
+        ("leads", or_unknown(process.leads.map(|term| format!("term {term}")))),
         ("term", number(process.term)),
-        (
-            "vote",
-            or_unknown(vote.map(|(candidate, term)| format!("{candidate} in term {term}"))),
-        ),
+        ("vote", or_unknown(vote.map(|(candidate, term)| format!("{candidate} in term {term}")))),
         ("applied", number(process.applied)),
         ("leaves", number(process.leaves)),
         ("state", or_unknown(process.state.clone())),
         ("clock", process.clock()),
         ("fsync", format!("up to {} ms", process.sync_ms)),
-        (
-            "deaf to",
-            if deaf.is_empty() {
-                "none".to_owned()
-            } else {
-                deaf.join(" ")
-            },
-        ),
+        ("deaf to", if deaf.is_empty() { "none".to_owned() } else { deaf.join(" ") }),
     ]
 }
 

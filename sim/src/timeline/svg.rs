@@ -45,13 +45,7 @@ pub fn draw(picture: &Picture, part: &Part) -> String {
     } else {
         part.lanes.iter().filter_map(named).collect()
     };
-    let mut drawing = Drawing {
-        picture,
-        part,
-        lanes,
-        svg: String::new(),
-        used_space: Vec::new(),
-    };
+    let mut drawing = Drawing { picture, part, lanes, svg: String::new(), used_space: Vec::new() };
     drawing.draw_all();
     drawing.svg
 }
@@ -72,37 +66,25 @@ impl Drawing<'_> {
         self.draw_background(height);
         self.draw_lane_names();
         let is_visible = |from, to| to >= part.from_us && from <= part.to_us;
-        let marks = picture
-            .marks
-            .iter()
-            .filter(|it| is_visible(it.at_us, it.at_us));
-        let (failures, mut marks): (Vec<&Mark>, Vec<&Mark>) =
-            marks.partition(|it| it.look == Look::Failure);
+        let marks = picture.marks.iter().filter(|it| is_visible(it.at_us, it.at_us));
+        let (failures, mut marks): (Vec<&Mark>, Vec<&Mark>) = marks.partition(|it| it.look == Look::Failure);
         failures.iter().for_each(|it| self.draw_failure(it));
         self.draw_axis(height);
         let spans = picture.spans.iter();
-        let spans: Vec<&Span> = spans
-            .filter(|it| is_visible(it.from_us, it.to_us))
-            .collect();
-        let (terms, troubles): (Vec<&Span>, Vec<&Span>) = spans
-            .into_iter()
-            .partition(|it| matches!(it.what, SpanKind::Leads(_)));
+        let spans: Vec<&Span> = spans.filter(|it| is_visible(it.from_us, it.to_us)).collect();
+        let (terms, troubles): (Vec<&Span>, Vec<&Span>) =
+            spans.into_iter().partition(|it| matches!(it.what, SpanKind::Leads(_)));
         marks.sort_by_key(|it| it.look);
         troubles.iter().for_each(|it| self.draw_fault(it));
         terms.iter().for_each(|it| self.draw_term(it));
         let calls = picture.messages.iter();
-        let calls =
-            calls.filter(|it| part.calls.contains(&it.call) && is_visible(it.sent_us, it.heard_us));
+        let calls = calls.filter(|it| part.calls.contains(&it.call) && is_visible(it.sent_us, it.heard_us));
         calls.for_each(|it| self.draw_message(it));
         marks.iter().for_each(|it| self.draw_mark(it));
         // The most important text gets its place first.
         marks.iter().rev().for_each(|it| self.write_label(it));
-        terms
-            .iter()
-            .for_each(|it| self.write_span_text(it, "in-term"));
-        troubles
-            .iter()
-            .for_each(|it| self.write_span_text(it, "fault-word"));
+        terms.iter().for_each(|it| self.write_span_text(it, "in-term"));
+        troubles.iter().for_each(|it| self.write_span_text(it, "fault-word"));
         self.add_element(format_args!("</svg>"));
     }
 
@@ -111,9 +93,7 @@ impl Drawing<'_> {
             r#"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height}" width="{WIDTH}" height="{height}" role="img">"#
         ));
         self.add_element(format_args!("<style>\n{STYLE}</style>"));
-        self.add_element(format_args!(
-            r#"<rect class="paper" width="{WIDTH}" height="{height}" rx="8"/>"#
-        ));
+        self.add_element(format_args!(r#"<rect class="paper" width="{WIDTH}" height="{height}" rx="8"/>"#));
     }
 
     fn draw_lane_names(&mut self) {
@@ -127,9 +107,7 @@ impl Drawing<'_> {
             }
             let (x, y) = (MARGIN + 4.0, y + MARK_Y + 4.0);
             let name = Escaped(&self.picture.lanes[lane]);
-            self.add_element(format_args!(
-                r#"<text class="name" x="{x}" y="{y}">{name}</text>"#
-            ));
+            self.add_element(format_args!(r#"<text class="name" x="{x}" y="{y}">{name}</text>"#));
         }
     }
 
@@ -141,10 +119,7 @@ impl Drawing<'_> {
         let all = (self.part.from_us.div_ceil(step)..).map(|it| it * step);
         for at_us in all.take_while(|it| *it <= self.part.to_us) {
             let (x, bottom) = (self.x_at(at_us), height - MARGIN);
-            self.add_element(format_args!(
-                r#"<path class="axis" d="M{x:.1} {}V{bottom}"/>"#,
-                AXIS_HEIGHT - 5.0
-            ));
+            self.add_element(format_args!(r#"<path class="axis" d="M{x:.1} {}V{bottom}"/>"#, AXIS_HEIGHT - 5.0));
             let seconds = format!("{} s", at_us as f64 / 1e6);
             self.write_text(&seconds, "soft", (x + 3.0, WIDTH), AXIS_HEIGHT - 9.0);
         }
@@ -153,16 +128,9 @@ impl Drawing<'_> {
     /// Draws the end of a failed run through all lanes, with the reason beside it if there is room.
     fn draw_failure(&mut self, mark: &Mark) {
         let (x, height) = (self.x_at(mark.at_us), LANE_HEIGHT * self.lanes.len() as f64);
-        self.add_element(format_args!(
-            r#"<path class="failure" d="M{x:.1} {AXIS_HEIGHT}v{height}"/>"#
-        ));
+        self.add_element(format_args!(r#"<path class="failure" d="M{x:.1} {AXIS_HEIGHT}v{height}"/>"#));
         let left = x - width(&mark.label);
-        self.write_text(
-            &mark.label,
-            "failure-word",
-            (left, WIDTH),
-            AXIS_HEIGHT - 9.0,
-        );
+        self.write_text(&mark.label, "failure-word", (left, WIDTH), AXIS_HEIGHT - 9.0);
     }
 
     fn draw_fault(&mut self, span: &Span) {
@@ -177,8 +145,7 @@ impl Drawing<'_> {
     }
 
     fn draw_term(&mut self, span: &Span) {
-        let (Some((top, left, right)), SpanKind::Leads(term)) = (self.span_area(span), span.what)
-        else {
+        let (Some((top, left, right)), SpanKind::Leads(term)) = (self.span_area(span), span.what) else {
             return;
         };
         let (y, width, tint) = (top + MARK_Y - 7.0, right - left, term % 4);
@@ -201,15 +168,12 @@ impl Drawing<'_> {
     }
 
     fn draw_message(&mut self, message: &Message) {
-        let (Some(from), Some(to)) = (self.lane_top(message.from), self.lane_top(message.to))
-        else {
+        let (Some(from), Some(to)) = (self.lane_top(message.from), self.lane_top(message.to)) else {
             return;
         };
         let (x1, x2) = (self.x_at(message.sent_us), self.x_at(message.heard_us));
         let (y1, y2) = (from + MARK_Y, to + MARK_Y);
-        self.add_element(format_args!(
-            r#"<path class="message" d="M{x1:.1} {y1}L{x2:.1} {y2}"/>"#
-        ));
+        self.add_element(format_args!(r#"<path class="message" d="M{x1:.1} {y1}L{x2:.1} {y2}"/>"#));
     }
 
     fn draw_mark(&mut self, mark: &Mark) {
@@ -262,9 +226,7 @@ impl Drawing<'_> {
         if fits {
             self.used_space.push((y, x, x + width));
             let text = Escaped(text);
-            self.add_element(format_args!(
-                r#"<text class="{class}" x="{x:.1}" y="{y}">{text}</text>"#
-            ));
+            self.add_element(format_args!(r#"<text class="{class}" x="{x:.1}" y="{y}">{text}</text>"#));
         }
         fits
     }
@@ -329,15 +291,9 @@ mod tests {
     fn escapes_the_text_of_a_trace() {
         let trace = "1 <b> starts\n1 <b> exits: <i>&\u{1}\n900 world note <script>\n";
         let picture = Picture::of(&line::read(trace).expect("a trace"));
-        let part = Part {
-            to_us: 900,
-            ..Part::default()
-        };
+        let part = Part { to_us: 900, ..Part::default() };
         let svg = draw(&picture, &part);
-        assert!(
-            svg.contains("&lt;b>") && svg.contains("&lt;i>&amp; "),
-            "{svg}"
-        );
+        assert!(svg.contains("&lt;b>") && svg.contains("&lt;i>&amp; "), "{svg}");
         for markup in ["<b>", "<i>", "<script>", "\u{1}"] {
             assert!(!svg.contains(markup), "{markup}");
         }
@@ -347,11 +303,7 @@ mod tests {
     fn only_the_lanes_that_were_asked_for_are_drawn() {
         let trace = "1 n1 starts\n1 n2 starts\n5 n1 leads term 1\n9 n2 runs\n";
         let picture = Picture::of(&line::read(trace).expect("a trace"));
-        let part = Part {
-            to_us: 9,
-            lanes: vec!["n2".into()],
-            ..Part::default()
-        };
+        let part = Part { to_us: 9, lanes: vec!["n2".into()], ..Part::default() };
         let svg = draw(&picture, &part);
         assert!(svg.contains(">n2<") && !svg.contains(">n1<") && !svg.contains("leads term"));
     }

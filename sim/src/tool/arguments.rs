@@ -70,8 +70,7 @@ fn parse_seeds(text: &str) -> Result<Range<u64>, String> {
     let ends = text.split_once("..");
     let seeds = ends.and_then(|(from, to)| Some(from.parse().ok()?..to.parse().ok()?));
     let not_empty = seeds.filter(|seeds: &Range<u64>| !seeds.is_empty());
-    not_empty
-        .ok_or_else(|| "expected two numbers, the second greater than the first: 1..100".to_owned())
+    not_empty.ok_or_else(|| "expected two numbers, the second greater than the first: 1..100".to_owned())
 }
 
 fn scenario(name: &str) -> Result<&'static Scenario, String> {
@@ -90,8 +89,7 @@ impl Arguments {
     /// The options that a child process gets besides its seed or script.
     pub(super) fn conditions(&self) -> Vec<String> {
         let mut conditions = Vec::new();
-        let mut add_option =
-            |name: &str, value: String| conditions.extend([name.to_owned(), value]);
+        let mut add_option = |name: &str, value: String| conditions.extend([name.to_owned(), value]);
         if self.replay.is_none() {
             add_option("--scenario", self.scenario.name.to_owned());
         }
@@ -132,8 +130,7 @@ impl RunRequest {
             Some(path) => RunRequest::replay_request(arguments, path)?,
             None => RunRequest::draw_request(arguments),
         };
-        let needs_script =
-            arguments.record.is_some() || arguments.until.is_some() || arguments.minimize;
+        let needs_script = arguments.record.is_some() || arguments.until.is_some() || arguments.minimize;
         if request.script.is_none() && needs_script {
             let stories = one_of(STORIES.iter().map(|it| it.name));
             return Err(format!(
@@ -142,9 +139,7 @@ impl RunRequest {
             ));
         }
         // With --minimize, only the shortest script is written, after the search.
-        if let (Some(path), Some(script), false) =
-            (&arguments.record, &request.script, arguments.minimize)
-        {
+        if let (Some(path), Some(script), false) = (&arguments.record, &request.script, arguments.minimize) {
             write(path, &script.to_string())?;
         }
         Ok(request)
@@ -165,16 +160,11 @@ impl RunRequest {
 
     fn replay_request(arguments: &Arguments, path: &Path) -> Result<RunRequest, String> {
         let path_text = path.display();
-        let text =
-            std::fs::read_to_string(path).map_err(|error| format!("{path_text}: {error}"))?;
-        let script: Script = text
-            .parse()
-            .map_err(|error| format!("{path_text}: {error}"))?;
+        let text = std::fs::read_to_string(path).map_err(|error| format!("{path_text}: {error}"))?;
+        let script: Script = text.parse().map_err(|error| format!("{path_text}: {error}"))?;
         if !script.is_of_this_version() {
             let version = &script.version;
-            eprintln!(
-                "{path_text} was written by version {version}: this version may run it differently"
-            );
+            eprintln!("{path_text} was written by version {version}: this version may run it differently");
         }
         let conditions = arguments.conditions().join(" ");
         Ok(RunRequest {

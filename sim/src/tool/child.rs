@@ -12,18 +12,11 @@ const PANIC: &str = "panicked at ";
 /// Starts this program again with these arguments, and with `input` on its standard input. Returns the cause
 /// if the run failed.
 pub(super) fn run(arguments: &[String], input: &str) -> io::Result<Option<String>> {
-    run_command(
-        Command::new(std::env::current_exe()?).args(arguments),
-        input,
-    )
+    run_command(Command::new(std::env::current_exe()?).args(arguments), input)
 }
 
 fn run_command(command: &mut Command, input: &str) -> io::Result<Option<String>> {
-    let mut child = command
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()?;
+    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
     let stdin = child.stdin.take();
     // A pipe holds little. If this process wrote all input before it read any output, both could block.
     let output = thread::scope(|scope| {
@@ -39,10 +32,7 @@ fn run_command(command: &mut Command, input: &str) -> io::Result<Option<String>>
 /// The cause that the run printed. Without one: the place of the panic, the last line of standard error, or
 /// the exit status.
 fn cause(output: &Output) -> String {
-    let (stdout, stderr) = (
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr),
-    );
+    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     let named_cause = stdout.lines().find_map(|line| line.strip_prefix(CAUSE));
     let panic_place = || {
         let place = stderr.lines().find_map(|line| line.split_once(PANIC));

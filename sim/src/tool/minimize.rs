@@ -20,10 +20,7 @@ pub(super) fn run(arguments: &Arguments, request: &RunRequest) -> ExitCode {
         return ExitCode::from(USAGE);
     };
     let Some(cause) = find_failure_cause(arguments, script) else {
-        println!(
-            "the script passes, so there is nothing to shorten: {}",
-            request.repeat_command
-        );
+        println!("the script passes, so there is nothing to shorten: {}", request.repeat_command);
         return ExitCode::from(USAGE);
     };
     println!("searching for the shortest script that fails with: {cause}");
@@ -41,15 +38,8 @@ pub(super) fn run(arguments: &Arguments, request: &RunRequest) -> ExitCode {
     });
     progress.clear();
     let shortest_script = script.with(&operations).to_string();
-    println!(
-        "{} of {all} operations after {runs} runs\n\n{shortest_script}",
-        operations.len()
-    );
-    match arguments
-        .record
-        .as_ref()
-        .map(|path| write(path, &shortest_script))
-    {
+    println!("{} of {all} operations after {runs} runs\n\n{shortest_script}", operations.len());
+    match arguments.record.as_ref().map(|path| write(path, &shortest_script)) {
         Some(Err(why)) => {
             eprintln!("{why}");
             ExitCode::from(USAGE)
@@ -71,10 +61,7 @@ fn find_failure_cause(arguments: &Arguments, script: &Script) -> Option<String> 
 }
 
 /// Removes operations as long as the rest still `fails`: first half of them at once, in the end one by one.
-fn shorten(
-    mut operations: Vec<Operation>,
-    mut fails: impl FnMut(&[Operation]) -> bool,
-) -> Vec<Operation> {
+fn shorten(mut operations: Vec<Operation>, mut fails: impl FnMut(&[Operation]) -> bool) -> Vec<Operation> {
     let mut size = operations.len().div_ceil(2);
     loop {
         let (before, mut at) = (operations.len(), 0);

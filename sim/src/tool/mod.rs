@@ -38,9 +38,5 @@ pub fn main() -> ExitCode {
             return ExitCode::from(USAGE);
         }
     };
-    if arguments.minimize {
-        minimize::run(&arguments, &request)
-    } else {
-        one::run(&arguments, request)
-    }
+    if arguments.minimize { minimize::run(&arguments, &request) } else { one::run(&arguments, request) }
 }

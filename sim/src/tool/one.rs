@@ -18,11 +18,7 @@ pub(super) fn run(arguments: &Arguments, request: RunRequest) -> ExitCode {
     let plant = arguments.plant.map(|it| format!(" plant {}", it.name));
     let (steps, plant) = (steps.unwrap_or_default(), plant.unwrap_or_default());
     println!("seed {} scenario {story}{steps}{plant}", seed.0);
-    let trace = if arguments.follow {
-        Trace::shown()
-    } else {
-        Trace::default()
-    };
+    let trace = if arguments.follow { Trace::shown() } else { Trace::default() };
     let report = run::run(seed, request.scenario, &request.options(arguments), trace);
     if let Some(path) = &arguments.trace
         && let Err(why) = write(path, &report.trace.text())
@@ -34,17 +30,9 @@ pub(super) fn run(arguments: &Arguments, request: RunRequest) -> ExitCode {
 }
 
 fn print_report(report: &Report, repeat_command: &str) -> ExitCode {
-    let Report {
-        verdict,
-        span,
-        steps,
-        operations,
-        trace,
-    } = report;
+    let Report { verdict, span, steps, operations, trace } = report;
     let (span, lines, digest) = (span.as_secs_f64(), trace.len(), trace.digest());
-    println!(
-        "{span:.1} simulated seconds, {steps} invariant checks, trace of {lines} lines, digest {digest}"
-    );
+    println!("{span:.1} simulated seconds, {steps} invariant checks, trace of {lines} lines, digest {digest}");
     match verdict {
         Ok(counts) => {
             println!("passed: {counts}");

@@ -17,10 +17,7 @@ pub(super) struct Progress {
 impl Progress {
     /// Begins without progress.
     pub(super) fn new() -> Progress {
-        Progress {
-            is_terminal: stderr().is_terminal(),
-            plain_lines: 0,
-        }
+        Progress { is_terminal: stderr().is_terminal(), plain_lines: 0 }
     }
 
     /// Shows that `done` of `all` is finished. If the output cannot be written, the run continues.

@@ -41,32 +41,16 @@ pub(super) fn run(arguments: &Arguments, seeds: Range<u64>) -> ExitCode {
         progress.clear();
     });
     println!("{}", summary.line(all));
-    if summary.failed == 0 && summary.done() == all {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
-    }
+    if summary.failed == 0 && summary.done() == all { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 /// Runs one seed after another until none is left.
-fn run_waiting_seeds(
-    arguments: &Arguments,
-    waiting: &Mutex<Range<u64>>,
-    sender: Sender<SeedResult>,
-) {
-    let next = || {
-        waiting
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .next()
-    };
+fn run_waiting_seeds(arguments: &Arguments, waiting: &Mutex<Range<u64>>, sender: Sender<SeedResult>) {
+    let next = || waiting.lock().unwrap_or_else(PoisonError::into_inner).next();
     while let Some(seed) = next() {
         let mut child_arguments = vec!["--seed".to_owned(), seed.to_string()];
         child_arguments.extend(arguments.conditions());
-        if sender
-            .send((seed, child::run(&child_arguments, "")))
-            .is_err()
-        {
+        if sender.send((seed, child::run(&child_arguments, ""))).is_err() {
             return;
         }
     }
@@ -100,9 +84,7 @@ impl Summary {
         };
         self.failed += 1;
         let repeat_command = arguments.repeat_command(seed);
-        Some(format!(
-            "seed {seed} FAILED: {cause}\n  repeat: {repeat_command}"
-        ))
+        Some(format!("seed {seed} FAILED: {cause}\n  repeat: {repeat_command}"))
     }
 
     fn line(&self, all: usize) -> String {

@@ -47,11 +47,7 @@ pub fn read(text: &str) -> Result<Vec<Line>, NotATrace> {
 fn read_line(text: &str) -> Option<Line> {
     let (at_us, rest) = text.trim_start_matches(' ').split_once(' ')?;
     let (who, what) = rest.split_once(' ')?;
-    Some(Line {
-        at_us: at_us.parse().ok()?,
-        who: (!who.is_empty()).then(|| who.to_owned())?,
-        what: What::read(what),
-    })
+    Some(Line { at_us: at_us.parse().ok()?, who: (!who.is_empty()).then(|| who.to_owned())?, what: What::read(what) })
 }
 
 #[cfg(test)]
@@ -64,11 +60,7 @@ mod tests {
         let trace = Trace::default();
         trace.add(7, Who::World, "kill n2");
         trace.add(7, Who::Node(2), What::Leads { term: 3 });
-        trace.add(
-            1_234_567_890_123,
-            Who::Client(4),
-            "refused: <b>late</b>\nreally",
-        );
+        trace.add(1_234_567_890_123, Who::Client(4), "refused: <b>late</b>\nreally");
         let text = trace.text();
         let lines = read(&text).expect("what was written is a trace");
         let whom: Vec<&str> = lines.iter().map(|it| it.who.as_str()).collect();

@@ -176,9 +176,7 @@ phrases! {
 impl What {
     /// Messages of `sender` no longer arrive.
     pub fn deaf(sender: impl fmt::Display) -> What {
-        What::Deaf {
-            to: Word(sender.to_string()),
-        }
+        What::Deaf { to: Word(sender.to_string()) }
     }
 }
 
@@ -225,19 +223,10 @@ mod tests {
 
     #[test]
     fn reads_lasting_faults_from_their_text() {
-        let nodes = [
-            Fault::ResumeAll,
-            Fault::Heal,
-            Fault::SlowDisk(1, 80),
-            Fault::Clock(1, -15, 100),
-            Fault::SlowNetwork(60),
-        ];
-        let parties = [
-            PartyFault::ResumeAll,
-            PartyFault::Heal,
-            PartyFault::Clock("va", 9, 80),
-            PartyFault::SlowDisk("va", 30),
-        ];
+        let nodes =
+            [Fault::ResumeAll, Fault::Heal, Fault::SlowDisk(1, 80), Fault::Clock(1, -15, 100), Fault::SlowNetwork(60)];
+        let parties =
+            [PartyFault::ResumeAll, PartyFault::Heal, PartyFault::Clock("va", 9, 80), PartyFault::SlowDisk("va", 30)];
         let nodes = nodes.iter().map(ToString::to_string);
         for text in nodes.chain(parties.iter().map(ToString::to_string)) {
             assert!(!matches!(What::read(&text), What::Note(_)), "{text}");
@@ -247,18 +236,8 @@ mod tests {
     fn examples() -> Vec<(What, &'static str)> {
         vec![
             (What::Starts, "starts"),
-            (
-                What::Runs {
-                    detail: ", boot 2".into(),
-                },
-                "runs, boot 2",
-            ),
-            (
-                What::Exits {
-                    reason: "rolled_back: at 3".into(),
-                },
-                "exits: rolled_back: at 3",
-            ),
+            (What::Runs { detail: ", boot 2".into() }, "runs, boot 2"),
+            (What::Exits { reason: "rolled_back: at 3".into() }, "exits: rolled_back: at 3"),
             (What::Killed, "is killed"),
             (What::Paused, "stands still"),
             (What::deaf("n1"), "hears nothing of n1"),
@@ -266,80 +245,28 @@ mod tests {
             (What::PartiesResume, "resume all parties"),
             (What::NodesHear, "heal"),
             (What::PartiesHear, "heal the parties' links"),
+            (What::Disk { of: word("n1"), ms: 80 }, "disk of n1 takes 80 ms"),
             (
-                What::Disk {
-                    of: word("n1"),
-                    ms: 80,
-                },
-                "disk of n1 takes 80 ms",
-            ),
-            (
-                What::Clock {
-                    of: word("va"),
-                    ahead_ms: -9,
-                    percent: 80,
-                },
+                What::Clock { of: word("va"), ahead_ms: -9, percent: 80 },
                 "clock of va is ahead by -9 ms and runs at 80 %",
             ),
             (What::Network { ms: 60 }, "messages take 60 ms"),
             (What::Leads { term: 3 }, "leads term 3"),
             (What::LeadsNoMore { term: 4 }, "leads no more, term 4"),
+            (What::Votes { candidate: word("n2"), term: 4 }, "votes for n2 in term 4"),
+            (What::Follows { leader: word("n2"), term: 4 }, "follows n2 in term 4"),
+            (What::Applied { index: 9, leaves: 12, state: word("3f0a") }, "applied 9 leaves 12 state 3f0a"),
             (
-                What::Votes {
-                    candidate: word("n2"),
-                    term: 4,
-                },
-                "votes for n2 in term 4",
-            ),
-            (
-                What::Follows {
-                    leader: word("n2"),
-                    term: 4,
-                },
-                "follows n2 in term 4",
-            ),
-            (
-                What::Applied {
-                    index: 9,
-                    leaves: 12,
-                    state: word("3f0a"),
-                },
-                "applied 9 leaves 12 state 3f0a",
-            ),
-            (
-                What::Leaf {
-                    position: 11,
-                    word: word("red_latched"),
-                    about: " 1 of everything".into(),
-                },
+                What::Leaf { position: 11, word: word("red_latched"), about: " 1 of everything".into() },
                 "writes leaf 11: red_latched 1 of everything",
             ),
             (
-                What::Hears {
-                    call: word("Append"),
-                    from: word("n1"),
-                    after_us: 2310,
-                },
+                What::Hears { call: word("Append"), from: word("n1"), after_us: 2310 },
                 "hears Append of n1 after 2310 us",
             ),
-            (
-                What::Keeps {
-                    ballot: "sealed vote on 3f".into(),
-                },
-                "keeps its sealed vote on 3f",
-            ),
-            (
-                What::Failed {
-                    failure: "invariant x".into(),
-                },
-                "FAILED: invariant x",
-            ),
-            (
-                What::Passed {
-                    counts: "frozen 3".into(),
-                },
-                "passed: frozen 3",
-            ),
+            (What::Keeps { ballot: "sealed vote on 3f".into() }, "keeps its sealed vote on 3f"),
+            (What::Failed { failure: "invariant x".into() }, "FAILED: invariant x"),
+            (What::Passed { counts: "frozen 3".into() }, "passed: frozen 3"),
             (What::Note("kill n2".into()), "kill n2"),
         ]
     }

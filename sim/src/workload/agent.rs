@@ -40,10 +40,7 @@ pub(super) async fn run(load: Workload, agent: u64, plan: Plan) {
             66..90 => {
                 let node = rng.one_of(&cluster.known_nodes());
                 let intents = load.frozen();
-                let intent = rng
-                    .one_of(&intents)
-                    .map(|(_, intent)| intent)
-                    .filter(|_| rng.percent(80));
+                let intent = rng.one_of(&intents).map(|(_, intent)| intent).filter(|_| rng.percent(80));
                 load.ask_status(&nodes, node, intent, rng.digest()).await;
             }
             _ => load.ask_receipt(&nodes, &mut rng).await,
@@ -64,21 +61,14 @@ impl Workload {
     ) -> Option<(u64, ScopeState)> {
         let asked_us = self.stage.now_us();
         let answer = match node {
-            Some(node) => {
-                nodes
-                    .status(&node_name(node), nonce, intent, READ_DEADLINE)
-                    .await
-            }
+            Some(node) => nodes.status(&node_name(node), nonce, intent, READ_DEADLINE).await,
             None => nodes.fetch_any_status(nonce, READ_DEADLINE).await,
         };
         match answer {
             Ok(status) => {
                 let status = status.record();
                 let (node, scope) = (status.node_id.0, status.scope);
-                self.stage.note(
-                    Who::Node(node),
-                    format_args!("answers {scope} about {}", short(intent)),
-                );
+                self.stage.note(Who::Node(node), format_args!("answers {scope} about {}", short(intent)));
                 let intent = status.intent_digest_optional;
                 let mut history = self.stage.history();
                 let seen = StatusSeen {
@@ -91,11 +81,7 @@ impl Workload {
                 };
                 history.statuses.push(seen);
                 drop(history);
-                self.count(if scope == ScopeState::Free {
-                    "status free"
-                } else {
-                    "status stopped"
-                });
+                self.count(if scope == ScopeState::Free { "status free" } else { "status stopped" });
                 Some((status.state_time, scope))
             }
             Err(error) => {
@@ -118,20 +104,9 @@ impl Workload {
         }
         let command = organism.propose(agent, now, key, &proposal);
         // Sometimes the client also waits for a receipt.
-        let receipt_wait = if rng.percent(15) {
-            Duration::from_secs(2)
-        } else {
-            Duration::ZERO
-        };
+        let receipt_wait = if rng.percent(15) { Duration::from_secs(2) } else { Duration::ZERO };
         let retry = draw_retry(agent, key, rng);
-        let answer = nodes
-            .submit(
-                &command.to_canonical(),
-                &retry,
-                SUBMIT_DEADLINE,
-                receipt_wait,
-            )
-            .await;
+        let answer = nodes.submit(&command.to_canonical(), &retry, SUBMIT_DEADLINE, receipt_wait).await;
         let promised = |accepted| match accepted {
             Accepted::Frozen(intent) => Some(Promised::Frozen(key, intent)),
             _ => None,
@@ -160,9 +135,7 @@ impl Workload {
         };
         // An error of the second call says nothing about the first one, so it is not recorded.
         let answer = submit().await.ok()?;
-        self.record_answer(agent, key, Ok(answer), |_| {
-            Some(Promised::Frozen(key, intent))
-        });
+        self.record_answer(agent, key, Ok(answer), |_| Some(Promised::Frozen(key, intent)));
         self.count("repeated");
         Some(())
     }
@@ -175,19 +148,14 @@ impl Workload {
             let governance = state.governance.as_ref()?;
             let mode = governance.epoch.active_mode;
             let mut grants = governance.grants.iter();
-            let agents_grant = grants
-                .find(|(_, it)| it.grant.subject_id.as_str() == name && it.grant.mode == mode);
+            let agents_grant = grants.find(|(_, it)| it.grant.subject_id.as_str() == name && it.grant.mode == mode);
             Some(agents_grant.map(|(id, _)| *id))
         })
     }
 
     async fn withdraw(&self, nodes: &Nodes, agent: u64, rng: &mut Rng) {
-        let intents: Vec<IntentDigest> = self
-            .frozen()
-            .into_iter()
-            .filter(|(proposer, _)| *proposer == agent)
-            .map(|(_, intent)| intent)
-            .collect();
+        let intents: Vec<IntentDigest> =
+            self.frozen().into_iter().filter(|(proposer, _)| *proposer == agent).map(|(_, intent)| intent).collect();
         let Some(intent) = rng.one_of(&intents) else {
             return;
         };
@@ -198,9 +166,7 @@ impl Workload {
         let command = self.stage.organism.withdraw(agent, now, key, intent);
         let retry = draw_retry(agent, key, rng);
         let bytes = command.to_canonical();
-        let answer = nodes
-            .submit(&bytes, &retry, SUBMIT_DEADLINE, Duration::ZERO)
-            .await;
+        let answer = nodes.submit(&bytes, &retry, SUBMIT_DEADLINE, Duration::ZERO).await;
         let promised = |accepted| match accepted {
             Accepted::Withdrawn(intent) => Some(Promised::Withdrawn(key, intent)),
             _ => None,
@@ -211,24 +177,12 @@ impl Workload {
     async fn ask_receipt(&self, nodes: &Nodes, rng: &mut Rng) {
         let positions: Vec<u64> = {
             let history = self.stage.history();
-            history
-                .promises
-                .acknowledged
-                .iter()
-                .filter_map(|it| it.position)
-                .collect()
+            history.promises.acknowledged.iter().filter_map(|it| it.position).collect()
         };
         let Some(position) = rng.one_of(&positions) else {
             return;
         };
-        match nodes
-            .receipt_for(
-                At::Position(position),
-                RequiredSigners::Nodes,
-                READ_DEADLINE,
-            )
-            .await
-        {
+        match nodes.receipt_for(At::Position(position), RequiredSigners::Nodes, READ_DEADLINE).await {
             Ok(text) => self.verify_and_record(&text),
             Err(error) => self.report_misbehaviour(&error),
         }
@@ -251,20 +205,10 @@ impl Workload {
 
     fn record_receipt(&self, verified: Result<(Digest, Verified), String>) {
         let seen = match verified {
-            Ok((leaf, it)) => ReceiptSeen {
-                position: it.index,
-                leaf,
-                size: it.size,
-                root: it.root,
-                verified: Ok(()),
-            },
-            Err(why) => ReceiptSeen {
-                position: 0,
-                leaf: Digest::ZERO,
-                size: 0,
-                root: Digest::ZERO,
-                verified: Err(why),
-            },
+            Ok((leaf, it)) => ReceiptSeen { position: it.index, leaf, size: it.size, root: it.root, verified: Ok(()) },
+            Err(why) => {
+                ReceiptSeen { position: 0, leaf: Digest::ZERO, size: 0, root: Digest::ZERO, verified: Err(why) }
+            }
         };
         self.count("receipts");
         self.stage.history().receipts.push(seen);
@@ -282,23 +226,13 @@ impl Workload {
         let who = Who::Client(agent);
         let mut history = self.stage.history();
         match answer {
-            Ok(Submitted {
-                reply: Reply::Accepted(accepted),
-                leaves,
-                receipt,
-                ..
-            }) => {
+            Ok(Submitted { reply: Reply::Accepted(accepted), leaves, receipt, .. }) => {
                 let position = (!leaves.is_empty()).then_some(leaves.start);
                 self.count(counter_name(&accepted));
-                self.stage.note(
-                    who,
-                    format_args!("{} at {position:?}", counter_name(&accepted)),
-                );
+                self.stage.note(who, format_args!("{} at {position:?}", counter_name(&accepted)));
                 let promise = promised(accepted);
                 if let Some(promise) = &promise {
-                    history
-                        .promises
-                        .acknowledge(at_us, promise.clone(), position);
+                    history.promises.acknowledge(at_us, promise.clone(), position);
                 }
                 drop(history);
                 if let Some(receipt) = receipt {
@@ -306,10 +240,7 @@ impl Workload {
                 }
                 promise
             }
-            Ok(Submitted {
-                reply: Reply::Refused(refusal),
-                ..
-            }) => {
+            Ok(Submitted { reply: Reply::Refused(refusal), .. }) => {
                 self.stage.note(who, format_args!("refused: {refusal}"));
                 self.count("refused");
                 history.promises.nothing_happened(key);
@@ -337,13 +268,7 @@ impl Workload {
 /// Whether an error says that the command had no effect and will have none. After any other error the outcome
 /// is unknown.
 fn nothing_happened(error: &CallError) -> bool {
-    matches!(
-        error,
-        CallError::Unavailable(_)
-            | CallError::Limit(_)
-            | CallError::Denied(_)
-            | CallError::Invalid(_)
-    )
+    matches!(error, CallError::Unavailable(_) | CallError::Limit(_) | CallError::Denied(_) | CallError::Invalid(_))
 }
 
 /// How a client repeats a command after a lost answer. All ways of the product are drawn.

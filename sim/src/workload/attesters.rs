@@ -61,10 +61,7 @@ impl Worker for Attester {
             // The leader gives a job out again until the journal has its result.
             let mut is_done = false;
             for act in self.acts(job) {
-                is_done = load
-                    .submit_evidence(&self.name, self.kind, &act, &mut rng)
-                    .await
-                    .is_ok();
+                is_done = load.submit_evidence(&self.name, self.kind, &act, &mut rng).await.is_ok();
             }
             Ok(is_done)
         })
@@ -73,12 +70,7 @@ impl Worker for Attester {
 
 impl Attester {
     /// Aborting the task kills the process.
-    pub(super) fn start(
-        load: &Workload,
-        name: &str,
-        kind: ActorKind,
-        rng: &mut Rng,
-    ) -> JoinHandle<()> {
+    pub(super) fn start(load: &Workload, name: &str, kind: ActorKind, rng: &mut Rng) -> JoinHandle<()> {
         let attester = Arc::new(Attester {
             load: load.clone(),
             name: name.to_owned(),
@@ -108,17 +100,11 @@ impl Attester {
                     };
                     EvidenceActV1::Gate(mission, Box::new(receipt))
                 };
-                vec![
-                    act(Digest::ZERO, &files),
-                    act(digest, &files[1..]),
-                    act(digest, &files),
-                ]
+                vec![act(Digest::ZERO, &files), act(digest, &files[1..]), act(digest, &files)]
             }
-            EvidenceJob::Review(mission) => vec![EvidenceActV1::Review(
-                mission,
-                digest,
-                review_with(ReviewVerdict::Approve),
-            )],
+            EvidenceJob::Review(mission) => {
+                vec![EvidenceActV1::Review(mission, digest, review_with(ReviewVerdict::Approve))]
+            }
             EvidenceJob::Seal(_) | EvidenceJob::Reveal(_) => Vec::new(),
         }
     }
@@ -143,9 +129,7 @@ impl Attester {
             sleep(JOB_TIME).await;
             last = self.reading().or(last);
             if let Some(reading) = last.clone() {
-                let request = v1::ReportRequest {
-                    readings: vec![reading],
-                };
+                let request = v1::ReportRequest { readings: vec![reading] };
                 match timeout(STEP_DEADLINE, sentinel.report(request)).await {
                     Ok(Ok(_)) => self.load.count("errors reported"),
                     _ => self.load.count("errors unreported"),
@@ -178,15 +162,10 @@ impl Workload {
     ) -> Result<(), Refusal> {
         let payload = act.to_canonical();
         let command = |now, key| {
-            let signed = self
-                .stage
-                .organism
-                .originate_as(name, kind, now, key, &payload);
+            let signed = self.stage.organism.originate_as(name, kind, now, key, &payload);
             RawCommand::Evidence(signed, Bytes(payload.clone()))
         };
-        self.submit_by(role(kind), name, command, rng)
-            .await
-            .map(drop)
+        self.submit_by(role(kind), name, command, rng).await.map(drop)
     }
 }
 

@@ -17,12 +17,7 @@ use crate::seed::Rng;
 use crate::trace::Who;
 
 const BRAINS: [&str; 3] = ["app", "docs", "web"];
-const LIMITS: Limits = Limits {
-    workers: 2,
-    queue: 2,
-    loaded_max: 1,
-    job_ms: 400,
-};
+const LIMITS: Limits = Limits { workers: 2, queue: 2, loaded_max: 1, job_ms: 400 };
 const CALLERS: u64 = 4;
 
 /// The machine of the brain's service. It outlives the process.
@@ -36,12 +31,7 @@ pub struct BrainHost {
 }
 
 fn table(name: &str) -> Table {
-    Table(
-        BRAINS
-            .into_iter()
-            .find(|it| *it == name)
-            .expect("a served brain"),
-    )
+    Table(BRAINS.into_iter().find(|it| *it == name).expect("a served brain"))
 }
 
 fn number(bytes: &[u8]) -> u64 {
@@ -58,47 +48,24 @@ impl Backend for BrainHost {
 
     fn load(&self, name: &str) -> Result<Option<((), u64)>, String> {
         let keys = |disk: &SimDisk| -> Result<BTreeSet<u64>, String> {
-            let rows = disk
-                .open()
-                .and_then(|it| it.range(table(name), &[], None, usize::MAX));
-            Ok(rows
-                .map_err(|it| it.to_string())?
-                .iter()
-                .map(|it| number(&it.0))
-                .collect())
+            let rows = disk.open().and_then(|it| it.range(table(name), &[], None, usize::MAX));
+            Ok(rows.map_err(|it| it.to_string())?.iter().map(|it| number(&it.0)).collect())
         };
         let (records, saved) = (keys(&self.records)?, keys(&self.checkpoints)?.pop_last());
         self.record(
             "brains loaded",
-            BrainEvent::Loaded {
-                brain: name.to_owned(),
-                generation: saved.unwrap_or(0),
-                records,
-            },
+            BrainEvent::Loaded { brain: name.to_owned(), generation: saved.unwrap_or(0), records },
         );
         Ok(saved.map(|it| ((), it)))
     }
 
-    fn ingest(
-        &self,
-        _: &str,
-        (): &(),
-        _: Option<&()>,
-        _: &AtomicBool,
-    ) -> Result<Option<()>, String> {
+    fn ingest(&self, _: &str, (): &(), _: Option<&()>, _: &AtomicBool) -> Result<Option<()>, String> {
         Ok(Some(()))
     }
 
     fn checkpoint(&self, name: &str, (): &(), generation: u64) -> Result<(), String> {
-        let saved = self
-            .checkpoints
-            .open()
-            .and_then(|it| it.put(table(name), &generation.to_be_bytes(), &[]));
-        self.load.count(if saved.is_ok() {
-            "checkpoints"
-        } else {
-            "failed checkpoints"
-        });
+        let saved = self.checkpoints.open().and_then(|it| it.put(table(name), &generation.to_be_bytes(), &[]));
+        self.load.count(if saved.is_ok() { "checkpoints" } else { "failed checkpoints" });
         saved.map_err(|it| it.to_string())
     }
 }
@@ -106,11 +73,7 @@ impl Backend for BrainHost {
 impl BrainHost {
     /// A machine with empty disks.
     pub fn new(load: &Workload) -> BrainHost {
-        BrainHost {
-            load: load.clone(),
-            records: SimDisk::new(),
-            checkpoints: SimDisk::new(),
-        }
+        BrainHost { load: load.clone(), records: SimDisk::new(), checkpoints: SimDisk::new() }
     }
 
     fn record(&self, what: &'static str, event: BrainEvent) {
@@ -125,11 +88,7 @@ impl BrainHost {
         let runtime = Runtime::new(self.clone(), LIMITS, &Diagnostics::default());
         runtime.serve(BRAINS.map(|it| (it.to_owned(), ())).into());
         for caller in 0..CALLERS {
-            spawn(call(
-                Arc::clone(&runtime),
-                self.load
-                    .rng(&format!("caller {caller} of brain {process}")),
-            ));
+            spawn(call(Arc::clone(&runtime), self.load.rng(&format!("caller {caller} of brain {process}"))));
         }
         runtime.run().await;
     }
@@ -138,31 +97,15 @@ impl BrainHost {
 async fn call(runtime: Arc<Runtime<BrainHost>>, mut rng: Rng) {
     loop {
         sleep(Duration::from_millis(rng.below(1_000))).await;
-        let (name, record) = (
-            rng.one_of(&BRAINS).expect("three brains"),
-            rng.below(u64::MAX),
-        );
-        let write = move |host: &BrainHost, _: &_| {
-            host.records
-                .open()?
-                .put(table(name), &record.to_be_bytes(), &[])
-        };
+        let (name, record) = (rng.one_of(&BRAINS).expect("three brains"), rng.below(u64::MAX));
+        let write = move |host: &BrainHost, _: &_| host.records.open()?.put(table(name), &record.to_be_bytes(), &[]);
         if let Ok(Ok(())) = runtime.call(name, Access::Write, write).await {
-            runtime.backend().record(
-                "brain writes",
-                BrainEvent::Acknowledged {
-                    brain: name.to_owned(),
-                    record,
-                },
-            );
+            runtime.backend().record("brain writes", BrainEvent::Acknowledged { brain: name.to_owned(), record });
         }
         let read = runtime.call(name, Access::Read, move |host, published| {
             host.record(
                 "brain reads",
-                BrainEvent::Answered {
-                    brain: name.to_owned(),
-                    generation: published.generation,
-                },
+                BrainEvent::Answered { brain: name.to_owned(), generation: published.generation },
             );
         });
         if read.await.is_ok() && rng.percent(30) {

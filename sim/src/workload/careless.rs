@@ -47,10 +47,7 @@ pub(super) struct Careless<'a> {
 
 /// A branch that needs the check. Releases come from `main`, and `topic` is free at times.
 fn branch(name: &str) -> GitRef {
-    GitRef {
-        repository: parse_name(REPOSITORY),
-        reference: Text::lossy(&format!("{CHECKED}{name}")),
-    }
+    GitRef { repository: parse_name(REPOSITORY), reference: Text::lossy(&format!("{CHECKED}{name}")) }
 }
 
 fn named(kind: &str, command: RawCommand) -> Option<Move> {
@@ -74,10 +71,7 @@ impl<'a> Careless<'a> {
     pub(super) fn preparation(&self) -> Option<ActionPayload> {
         if self.governance.repositories.is_empty() {
             let added = RepositoryPayload {
-                repository: RepositoryV1 {
-                    name: parse_name(REALM),
-                    url: Text::lossy("simulated"),
-                },
+                repository: RepositoryV1 { name: parse_name(REALM), url: Text::lossy("simulated") },
                 gate: ClientIdentityV1 {
                     subject_id: parse_name(EFFECTOR),
                     actor_kind: ActorKind::Gate,
@@ -104,20 +98,15 @@ impl<'a> Careless<'a> {
         let mut subject = client(self.organism, self.governance.subjects.len() as u64, 1);
         let (name, keys) = (subject.subject_id.as_str(), [subject.public_key]);
         subject.admission_optional = Some(Box::new(admission(self.organism, "agent", name, &keys)));
-        let admit = SubjectPayload::Admit(Box::new(AdmitPayload {
-            subject,
-            human_keys: Vec::new(),
-            grant_optional: None,
-        }));
+        let admit =
+            SubjectPayload::Admit(Box::new(AdmitPayload { subject, human_keys: Vec::new(), grant_optional: None }));
         self.propose_change(ActionPayload::SubjectChange(Box::new(admit)))
     }
 
     /// The operator proposes the reset, once every stop is complete.
     pub(super) fn reset(&mut self) -> Option<Move> {
         match Goal::Reset.next_step(self.organism, self.state) {
-            NextStep::Change(it) if it.class() == ActionClass::ResetFrozen => {
-                self.propose_change(it)
-            }
+            NextStep::Change(it) if it.class() == ActionClass::ResetFrozen => self.propose_change(it),
             _ => None,
         }
     }
@@ -145,10 +134,7 @@ impl<'a> Careless<'a> {
     fn propose_change(&mut self, payload: ActionPayload) -> Option<Move> {
         self.check_idle(&payload.resource())?;
         let kind = format!("{} freeze", payload.class());
-        Some((
-            kind,
-            self.organism.propose_change(self.state, payload, self.rng),
-        ))
+        Some((kind, self.organism.propose_change(self.state, payload, self.rng)))
     }
 
     /// The intents that can go on. A claim outlasts its epoch.
@@ -177,21 +163,14 @@ impl<'a> Careless<'a> {
     /// `None` while an intent on the resource is open.
     fn check_idle(&self, resource: &ResourceRef) -> Option<()> {
         let mut open = self.open_intents().into_iter();
-        open.all(|(_, it)| it.intent.payload.resource() != *resource)
-            .then_some(())
+        open.all(|(_, it)| it.intent.payload.resource() != *resource).then_some(())
     }
 
     /// The landings that have moved a branch, also those that were undone. The latest one comes last.
     fn landings_on(&self, branch: &GitRef) -> Vec<&'a SovereignActionIntentV1> {
         let mut landed = Vec::from_iter(self.state.intents.values().filter(|it| {
-            it.intent
-                .payload
-                .land()
-                .is_some_and(|it| it.resource == *branch)
-                && matches!(
-                    self.effect_of(it),
-                    Some(EffectStage::Done(_) | EffectStage::RolledBack(_))
-                )
+            it.intent.payload.land().is_some_and(|it| it.resource == *branch)
+                && matches!(self.effect_of(it), Some(EffectStage::Done(_) | EffectStage::RolledBack(_)))
         }));
         landed.sort_by_key(|it| it.intent.expected_store_version);
         landed.into_iter().map(|it| &it.intent).collect()
@@ -213,27 +192,19 @@ impl<'a> Careless<'a> {
         let (intent, resource) = (&live.intent, live.intent.payload.resource());
         let (step, command) = match (&live.stage, self.effect_of(live)) {
             (IntentStage::Frozen, _) => self.decide(*digest, intent)?,
-            (IntentStage::Authorized(it), _) => {
-                ("prepare", RawCommand::Prepare(*digest, it.capability.id()))
-            }
+            (IntentStage::Authorized(it), _) => ("prepare", RawCommand::Prepare(*digest, it.capability.id())),
             (IntentStage::InTransaction(id), None) => ("commit", RawCommand::Commit(*id)),
             (IntentStage::InTransaction(id), Some(effect)) => {
-                let TransactionStage::Committed(marker, _) = &state.transactions.get(id)?.stage
-                else {
+                let TransactionStage::Committed(marker, _) = &state.transactions.get(id)?.stage else {
                     return None;
                 };
                 let claim = build_claim(&resource, *id, marker.marker);
                 match (&intent.executor_subject_id_optional, effect) {
                     (None, _) => ("activate", RawCommand::Activate(*id)),
-                    (Some(by), EffectStage::Unclaimed) => {
-                        ("claim", organism.claim_as(by.as_str(), &claim))
-                    }
+                    (Some(by), EffectStage::Unclaimed) => ("claim", organism.claim_as(by.as_str(), &claim)),
                     (Some(by), _) => {
                         let head = intent.payload.swap()?.1.clone();
-                        (
-                            "report",
-                            organism.report_as(by.as_str(), &claim, marker.marker, head),
-                        )
+                        ("report", organism.report_as(by.as_str(), &claim, marker.marker, head))
                     }
                 }
             }
@@ -241,17 +212,10 @@ impl<'a> Careless<'a> {
         Some((format!("{} {step}", intent.action), command))
     }
 
-    fn decide(
-        &mut self,
-        digest: IntentDigest,
-        intent: &SovereignActionIntentV1,
-    ) -> Option<(&'static str, RawCommand)> {
+    fn decide(&mut self, digest: IntentDigest, intent: &SovereignActionIntentV1) -> Option<(&'static str, RawCommand)> {
         let (organism, state) = (self.organism, self.state);
         if intent.required_authority_variant != AuthorityVariant::Human {
-            return Some((
-                "authorize",
-                organism.decide(state, digest, Basis::Votes, self.rng)?,
-            ));
+            return Some(("authorize", organism.decide(state, digest, Basis::Votes, self.rng)?));
         }
         if state.approvals_of(digest).next().is_some() {
             let decision = organism.decide_by_persons(state, digest, Vec::new(), self.rng)?;
@@ -261,18 +225,16 @@ impl<'a> Careless<'a> {
             ActionClass::ResetFrozen => self.rng.one_of(&PERSONS)?,
             _ => APPROVER,
         };
-        let asked = state.challenges.iter().find(|(_, it)| {
-            it.binding.intent_digest == digest && it.approver_subject_id.as_str() == person
-        });
+        let asked = state
+            .challenges
+            .iter()
+            .find(|(_, it)| it.binding.intent_digest == digest && it.approver_subject_id.as_str() == person);
         Some(match asked {
             Some((id, _)) => {
                 let approval = Box::new(organism.approve(state, *id)?);
                 ("approve", RawCommand::RecordApproval(approval))
             }
-            None => (
-                "ask",
-                organism.ask_challenge(state, person, digest, self.rng),
-            ),
+            None => ("ask", organism.ask_challenge(state, person, digest, self.rng)),
         })
     }
 
@@ -289,11 +251,7 @@ impl<'a> Careless<'a> {
             detail: Text::lossy("simulated"),
             result_optional: None,
         };
-        let signed = Envelope::seal(
-            self.organism.scope(),
-            &self.organism.party_key(GATE),
-            &outcome,
-        );
+        let signed = Envelope::seal(self.organism.scope(), &self.organism.party_key(GATE), &outcome);
         named("rollback", RawCommand::ReportOutcome(signed))
     }
 
@@ -309,16 +267,10 @@ impl<'a> Careless<'a> {
     }
 
     /// Proposes an effect. Persons decide, unless the agent still has its grant for landings.
-    fn propose(
-        &mut self,
-        agent: &str,
-        payload: ActionPayload,
-        change: impl FnOnce(&mut ProposalV1),
-    ) -> Option<Move> {
+    fn propose(&mut self, agent: &str, payload: ActionPayload, change: impl FnOnce(&mut ProposalV1)) -> Option<Move> {
         let (resource, is_landing) = (payload.resource(), payload.land().is_some());
         self.check_idle(&resource)?;
-        let grant =
-            find_grant(self.governance, agent).filter(|it| is_landing && it.max_tier >= LANDS);
+        let grant = find_grant(self.governance, agent).filter(|it| is_landing && it.max_tier >= LANDS);
         let version = self.state.resources.get(&resource.id());
         let (now, kind) = (self.state.clock.state_time, payload.class());
         let mut proposal = ProposalV1 {
@@ -335,10 +287,7 @@ impl<'a> Careless<'a> {
         }
         change(&mut proposal);
         let (signed, bytes) = self.sign(agent, &proposal);
-        Some((
-            format!("{kind} freeze"),
-            RawCommand::FreezeIntent(signed, bytes),
-        ))
+        Some((format!("{kind} freeze"), RawCommand::FreezeIntent(signed, bytes)))
     }
 
     /// The head of an effector's resource.
@@ -349,10 +298,7 @@ impl<'a> Careless<'a> {
     }
 
     fn call(&mut self) -> Option<Move> {
-        let resource = ExternalResource {
-            realm: parse_name(REALM),
-            path: Text::lossy(&format!("{CALLS}deploy")),
-        };
+        let resource = ExternalResource { realm: parse_name(REALM), path: Text::lossy(&format!("{CALLS}deploy")) };
         let call = CallV1 {
             action: parse_name("deploy"),
             definition_digest: Digest::of(b"definition"),
@@ -366,26 +312,16 @@ impl<'a> Careless<'a> {
     /// Lands on `main`, on `topic`, or on a new branch that begins at `topic`. `main` rests during its release.
     fn land(&mut self) -> Option<Move> {
         let topic = branch("topic");
-        let base = BaseV1 {
-            head: self.head(&topic),
-            reference: topic.reference.clone(),
-        };
+        let base = BaseV1 { head: self.head(&topic), reference: topic.reference.clone() };
         let resource = match self.rng.below(3) {
             0 if self.state.open_candidate().is_none() => branch("main"),
             1 if !base.head.0.is_empty() => branch(&format!("new/{}", Digest::of(&base.head.0))),
             _ => topic,
         };
-        let (old, is_new) = (
-            self.head(&resource),
-            resource.reference.as_str().contains("new/"),
-        );
+        let (old, is_new) = (self.head(&resource), resource.reference.as_str().contains("new/"));
         let known = self.state.resources.get(&resource.id());
         // The agent tries the same commit until the ref has moved.
-        let commit = (
-            resource.clone(),
-            known.map(|it| it.store_version),
-            old.clone(),
-        );
+        let commit = (resource.clone(), known.map(|it| it.store_version), old.clone());
         let new = Bytes(Digest::of(&commit.to_canonical()).0[..20].to_vec());
         let base = (is_new && old.0.is_empty()).then_some(base);
         self.check_and_land(LANDER, LandPayload { resource, old, new }, base, None)
@@ -419,12 +355,7 @@ impl<'a> Careless<'a> {
     fn run_check(&mut self) -> Option<Move> {
         let jobs = Vec::from_iter(self.state.checks.values().filter(|it| it.result.is_none()));
         let job = self.rng.one_of(&jobs)?;
-        let asked = CheckJobV1 {
-            request: job.request.clone(),
-            check: check(),
-            url_optional: None,
-            blocks: Vec::new(),
-        };
+        let asked = CheckJobV1 { request: job.request.clone(), check: check(), url_optional: None, blocks: Vec::new() };
         let receipt = check_receipt(self.organism, &asked, job.request_id, Candidate::Good);
         named("check", RawCommand::ReportCheck(receipt))
     }
@@ -439,11 +370,7 @@ impl<'a> Careless<'a> {
         let Some((&number, mission)) = missions.and_then(|it| it.live.first_key_value()) else {
             return self.draft(missions.map_or(MissionNumber(0), |it| it.last).next());
         };
-        let command = |head, act| MissionCommandV1 {
-            mission: number,
-            head,
-            act,
-        };
+        let command = |head, act| MissionCommandV1 { mission: number, head, act };
         let agent = mission.agent.as_str();
         if self.state.open_candidate().is_some_and(|it| it.is_undone) && self.rng.percent(20) {
             let give_up = MissionActV1::GiveUp(Text::lossy("simulated"));
@@ -459,10 +386,7 @@ impl<'a> Careless<'a> {
             }
             NextAct::Land if self.state.open_candidate().is_some() => self.release(),
             NextAct::Land => {
-                let resource = GitRef {
-                    reference: mission_acts::reference(number),
-                    ..branch("")
-                };
+                let resource = GitRef { reference: mission_acts::reference(number), ..branch("") };
                 let (old, new) = (self.head(&resource), Candidate::Good.landing(self.rng).new);
                 let land = ActionPayload::Land(LandPayload { resource, old, new });
                 self.propose(agent, land, |it| it.mission_id_optional = Some(number.id()))
@@ -514,19 +438,11 @@ impl<'a> Careless<'a> {
         let (kind, by, act) = match run.phase {
             RunPhase::Dispatching => {
                 let head = self.state.head_of(&run.terms.branch).cloned();
-                (
-                    "start",
-                    worker,
-                    RunActV1::Start(head.unwrap_or(Bytes(vec![1; 20]))),
-                )
+                ("start", worker, RunActV1::Start(head.unwrap_or(Bytes(vec![1; 20]))))
             }
             RunPhase::Executing => {
                 let commit = Candidate::Good.landing(self.rng).new;
-                (
-                    "deliver",
-                    worker,
-                    RunActV1::Deliver(commit, DebriefV1::default()),
-                )
+                ("deliver", worker, RunActV1::Deliver(commit, DebriefV1::default()))
             }
             RunPhase::Review => {
                 let review = runs::review(run, ReviewVerdict::Approve)?;
@@ -549,11 +465,7 @@ impl<'a> Careless<'a> {
                     artifact_digests: manifest.file_digests(),
                     ..passed_receipt(manifest.digest())
                 };
-                (
-                    "gate",
-                    RUNNER.to_owned(),
-                    EvidenceActV1::Gate(mission, Box::new(receipt)),
-                )
+                ("gate", RUNNER.to_owned(), EvidenceActV1::Gate(mission, Box::new(receipt)))
             }
             None if candidate.reviews.is_empty() => {
                 let review = runs::review_with(ReviewVerdict::Approve);

@@ -20,8 +20,8 @@ use redlatch_types::limits::SCOPE_LEVEL;
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::Receipt;
 use redlatch_types::records::{
-    ActionPayload, ActorKind, CheckJobV1, CheckRequestV1, CheckV1, CheckedV1, GateVerdict, GitRef,
-    LandPayload, OldTestsV1, ProposalV1, TestFinding, Text,
+    ActionPayload, ActorKind, CheckJobV1, CheckRequestV1, CheckV1, CheckedV1, GateVerdict, GitRef, LandPayload,
+    OldTestsV1, ProposalV1, TestFinding, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, EventId, IntentDigest, Refusal};
 
@@ -151,9 +151,7 @@ impl Workload {
     pub async fn require_check(&self, rng: &mut Rng) {
         let next_step = |state: &Authority| match &state.governance {
             Some(it) if it.constitution.checks.is_empty() => {
-                NextStep::Change(amend_constitution(it, |it| {
-                    it.checks = vec![self.required_check()]
-                }))
+                NextStep::Change(amend_constitution(it, |it| it.checks = vec![self.required_check()]))
             }
             Some(_) => NextStep::Done,
             None => NextStep::Wait,
@@ -168,14 +166,10 @@ impl Workload {
 
     async fn run_check(&self, key: Vec<u8>) -> Result<bool, String> {
         let nodes = self.nodes(Role::Runner, RUNNER, None);
-        let text = nodes
-            .receipt_for(At::IndexKey(key), RequiredSigners::Nodes, SUBMIT_DEADLINE)
-            .await;
+        let text = nodes.receipt_for(At::IndexKey(key), RequiredSigners::Nodes, SUBMIT_DEADLINE).await;
         let text = text.map_err(|it| it.to_string())?;
         self.verify(&text)?;
-        let leaf = Receipt::parse(text.as_bytes())
-            .map_err(|it| it.to_string())?
-            .leaf;
+        let leaf = Receipt::parse(text.as_bytes()).map_err(|it| it.to_string())?.leaf;
         let Ok(Event::CheckRequested(job, origin)) = Event::from_canonical(&leaf) else {
             return Err("the leader has named another leaf".to_owned());
         };
@@ -185,21 +179,12 @@ impl Workload {
         sleep(RUN_TIME).await;
         unfinished.0 = None;
 
-        let mut candidates = [
-            Candidate::Broken,
-            Candidate::Redefining,
-            Candidate::Weakening,
-        ]
-        .into_iter();
+        let mut candidates = [Candidate::Broken, Candidate::Redefining, Candidate::Weakening].into_iter();
         let candidate = candidates.find(|it| job.request.land.new.0[0] == *it as u8);
         let candidate = candidate.unwrap_or(Candidate::Good);
         let receipt = check_receipt(&self.stage.organism, &job, origin.event_id, candidate);
         let report = RawCommand::ReportCheck(receipt).to_canonical();
-        while nodes
-            .submit(&report, &Retry::SameAnswer, SUBMIT_DEADLINE, Duration::ZERO)
-            .await
-            .is_err()
-        {
+        while nodes.submit(&report, &Retry::SameAnswer, SUBMIT_DEADLINE, Duration::ZERO).await.is_err() {
             sleep(POLL_INTERVAL).await;
         }
         Ok(candidate != Candidate::Broken)
@@ -220,10 +205,7 @@ impl Workload {
         };
         let (payload, name) = (request.to_canonical(), agent_name(agent));
         let command = |now, key| {
-            let envelope =
-                self.stage
-                    .organism
-                    .originate_as(&name, ActorKind::Agent, now, key, &payload);
+            let envelope = self.stage.organism.originate_as(&name, ActorKind::Agent, now, key, &payload);
             RawCommand::RequestCheck(envelope, Bytes(payload.clone()))
         };
         self.submit_as(agent, command, rng).await
@@ -233,14 +215,8 @@ impl Workload {
     ///
     /// # Errors
     /// The journal's refusal, or the stop that has ended the check.
-    pub async fn get_checked(
-        &self,
-        agent: u64,
-        land: &LandPayload,
-        rng: &mut Rng,
-    ) -> Result<Digest, Refusal> {
-        self.request_check(agent, land, &self.required_check(), rng)
-            .await?;
+    pub async fn get_checked(&self, agent: u64, land: &LandPayload, rng: &mut Rng) -> Result<Digest, Refusal> {
+        self.request_check(agent, land, &self.required_check(), rng).await?;
         let nodes = self.nodes(Role::Client, &agent_name(agent), None);
         loop {
             let listed = nodes.checks(land.candidate_digest(), SUBMIT_DEADLINE).await;
@@ -265,9 +241,8 @@ impl Workload {
         evidence: Digest,
         rng: &mut Rng,
     ) -> Result<IntentDigest, Refusal> {
-        let change = |it: &mut ProposalV1| {
-            (it.payload, it.evidence) = (ActionPayload::Land(land.clone()), vec![evidence])
-        };
+        let change =
+            |it: &mut ProposalV1| (it.payload, it.evidence) = (ActionPayload::Land(land.clone()), vec![evidence]);
         self.freeze_changed(agent, change, rng).await
     }
 
@@ -285,8 +260,7 @@ impl Workload {
         let command = |now, key| {
             let mut proposal = organism.proposal(agent, now, key);
             self.expect_block_versions(&mut proposal);
-            proposal.applicable_grant_id =
-                self.grant(agent).unwrap_or(proposal.applicable_grant_id);
+            proposal.applicable_grant_id = self.grant(agent).unwrap_or(proposal.applicable_grant_id);
             change(&mut proposal);
             organism.propose(agent, now, key, &proposal)
         };
@@ -298,14 +272,7 @@ impl Workload {
 
     /// Lets a proposal expect the versions of the blocks in force.
     pub(super) fn expect_block_versions(&self, proposal: &mut ProposalV1) {
-        let versions = |it: &Authority| {
-            Some(
-                it.governance
-                    .as_ref()?
-                    .constitution
-                    .versions_for(&proposal.payload),
-            )
-        };
+        let versions = |it: &Authority| Some(it.governance.as_ref()?.constitution.versions_for(&proposal.payload));
         if let Some((boundary, contract)) = self.read_state(versions) {
             proposal.expected_boundary_version = boundary;
             proposal.expected_contract_version = contract;
@@ -319,8 +286,7 @@ impl Workload {
         command: impl Fn(u64, EventId) -> RawCommand,
         rng: &mut Rng,
     ) -> Result<Accepted, Refusal> {
-        self.submit_by(Role::Client, &agent_name(agent), command, rng)
-            .await
+        self.submit_by(Role::Client, &agent_name(agent), command, rng).await
     }
 
     /// Like [`Workload::submit_as`], for any subject.
@@ -339,16 +305,7 @@ impl Workload {
             }
         };
         loop {
-            match nodes
-                .submit(
-                    &command,
-                    &Retry::SameAnswer,
-                    SUBMIT_DEADLINE,
-                    Duration::ZERO,
-                )
-                .await
-                .map(|it| it.reply)
-            {
+            match nodes.submit(&command, &Retry::SameAnswer, SUBMIT_DEADLINE, Duration::ZERO).await.map(|it| it.reply) {
                 Ok(Reply::Accepted(accepted)) => return Ok(accepted),
                 Ok(Reply::Refused(refusal)) => return Err(refusal),
                 Err(_) => sleep(POLL_INTERVAL).await,

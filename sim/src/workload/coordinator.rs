@@ -85,28 +85,17 @@ async fn decide_and_commit(
         return None;
     };
     leave_time_for_a_red(rng).await;
-    let Accepted::Prepared(id) = propose_step(load, RawCommand::Prepare(intent, capability))
-        .await?
-        .0
-    else {
+    let Accepted::Prepared(id) = propose_step(load, RawCommand::Prepare(intent, capability)).await?.0 else {
         return None;
     };
     leave_time_for_a_red(rng).await;
-    let (Accepted::Committed(marker), position) =
-        propose_step(load, RawCommand::Commit(id)).await?
-    else {
+    let (Accepted::Committed(marker), position) = propose_step(load, RawCommand::Commit(id)).await? else {
         return None;
     };
-    load.stage.note(
-        Who::World,
-        format_args!("committed {} at {position:?}", short(Some(intent))),
-    );
+    load.stage.note(Who::World, format_args!("committed {} at {position:?}", short(Some(intent))));
     load.count("committed");
     let at_us = load.stage.now_us();
-    load.stage
-        .history()
-        .promises
-        .acknowledge(at_us, Promised::Committed(id), position);
+    load.stage.history().promises.acknowledge(at_us, Promised::Committed(id), position);
     Some((id, marker))
 }
 
@@ -118,16 +107,12 @@ async fn leave_time_for_a_red(rng: &mut Rng) {
 /// Proposes one step on the present leader. Returns the result and the position of its leaf.
 async fn propose_step(load: &Workload, command: RawCommand) -> Option<(Accepted, Option<u64>)> {
     let (_, raft) = leader_of(load.seats.iter())?;
-    let proposed = raft
-        .propose(Class::Client, command.to_canonical(), STEP_DEADLINE)
-        .await
-        .ok()?;
+    let proposed = raft.propose(Class::Client, command.to_canonical(), STEP_DEADLINE).await.ok()?;
     let position = (!proposed.positions.is_empty()).then_some(proposed.positions.start);
     match proposed.outcome.reply {
         Ok(accepted) => Some((accepted, position)),
         Err(refusal) => {
-            load.stage
-                .note(Who::World, format_args!("a step is refused: {refusal}"));
+            load.stage.note(Who::World, format_args!("a step is refused: {refusal}"));
             load.count("steps refused");
             None
         }
@@ -148,13 +133,7 @@ pub(super) fn build_claim(
     }
 }
 
-async fn claim(
-    load: &Workload,
-    gate: &Nodes,
-    intent: IntentDigest,
-    id: TransactionId,
-    marker: MarkerNumber,
-) {
+async fn claim(load: &Workload, gate: &Nodes, intent: IntentDigest, id: TransactionId, marker: MarkerNumber) {
     let Some((_, raft)) = leader_of(load.seats.iter()) else {
         return;
     };
@@ -165,20 +144,12 @@ async fn claim(
     let Some(resource) = resource else { return };
     let claim = build_claim(&resource, id, marker);
     let command = load.stage.organism.claim(&claim).to_canonical();
-    let claimed = gate
-        .submit(
-            &command,
-            &Retry::SameAnswer,
-            SUBMIT_DEADLINE,
-            Duration::ZERO,
-        )
-        .await;
+    let claimed = gate.submit(&command, &Retry::SameAnswer, SUBMIT_DEADLINE, Duration::ZERO).await;
     match claimed {
         Ok(submitted) => match submitted.accepted() {
             Ok(_) => load.count("claimed"),
             Err(refusal) => {
-                load.stage
-                    .note(Who::World, format_args!("the claim is refused: {refusal}"));
+                load.stage.note(Who::World, format_args!("the claim is refused: {refusal}"));
                 load.count("claims refused");
             }
         },

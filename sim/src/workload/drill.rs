@@ -46,11 +46,7 @@ const AIMS: [Aim; 37] = [
     ("external_effect commit", "repository:ops", ""),
     ("external_effect claim", "subject:effector", ""),
     ("subject_change activate", "subject:agent-5", ""),
-    (
-        "mission",
-        "subject:person subject:colleague subject:manager",
-        "",
-    ),
+    ("mission", "subject:person subject:colleague subject:manager", ""),
     ("confirm", "subject:person", ""),
     ("confirm", "mission", "subject:person"),
     ("confirm", "repository:repo", "subject:runner"),
@@ -121,9 +117,7 @@ impl Drill {
         let (load, rng) = (self.load.clone(), self.rng.clone());
         let prepare = |state: &Authority| {
             let change = careless(&load, state, &mut rng.clone()).map(|it| it.preparation());
-            change.map_or(NextStep::Wait, |it| {
-                it.map_or(NextStep::Done, NextStep::Change)
-            })
+            change.map_or(NextStep::Wait, |it| it.map_or(NextStep::Done, NextStep::Change))
         };
         load.change_until_done(prepare, &mut self.rng).await;
         for round in 1.. {
@@ -158,10 +152,7 @@ impl Drill {
         }
         // Every scenario ends with a proposal of this agent.
         let restore = |state: &Authority| {
-            let grant = state
-                .governance
-                .as_ref()
-                .and_then(|it| find_grant(it, PRINCIPAL));
+            let grant = state.governance.as_ref().and_then(|it| find_grant(it, PRINCIPAL));
             grant.map_or(NextStep::Wait, |it| restoration(it, LANDS))
         };
         load.change_until_done(restore, &mut self.rng).await;
@@ -189,9 +180,7 @@ impl Drill {
     }
 
     async fn send(&self, kind: &str, command: RawCommand) {
-        self.load
-            .stage
-            .note(Who::World, format_args!("tries: {kind}"));
+        self.load.stage.note(Who::World, format_args!("tries: {kind}"));
         let answer = self.load.propose_until_answered(command).await;
         self.load.count(answer.map_or("refused", |_| "accepted"));
     }
@@ -236,17 +225,8 @@ fn govern(parties: &mut Careless<'_>) -> Option<Move> {
     parties.advance_intent(|it| !it.is_operational())
 }
 
-fn careless<'a>(
-    load: &'a Workload,
-    state: &'a Authority,
-    rng: &'a mut Rng,
-) -> Option<Careless<'a>> {
-    Some(Careless {
-        organism: &load.stage.organism,
-        state,
-        governance: state.governance.as_ref()?,
-        rng,
-    })
+fn careless<'a>(load: &'a Workload, state: &'a Authority, rng: &'a mut Rng) -> Option<Careless<'a>> {
+    Some(Careless { organism: &load.stage.organism, state, governance: state.governance.as_ref()?, rng })
 }
 
 /// The scope for a word of an aim, and the rollback plan if the RED undoes a landing.

@@ -21,13 +21,8 @@ use crate::seed::Rng;
 const AGENT: u64 = 2;
 const SECOND_RUNNER: &str = "second-runner";
 /// Three cases without an error have a bound of 63%. One error in four actions has 75%.
-const SPEC: MetricSpecV1 = MetricSpecV1 {
-    cases_min: 3,
-    approvals_min: 3,
-    error_ppm_max: 700_000,
-    reversal_seconds: 0,
-    ..MetricSpecV1::AGENT
-};
+const SPEC: MetricSpecV1 =
+    MetricSpecV1 { cases_min: 3, approvals_min: 3, error_ppm_max: 700_000, reversal_seconds: 0, ..MetricSpecV1::AGENT };
 
 /// An answer that the story does not expect.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
@@ -46,10 +41,7 @@ pub(crate) struct Story {
 
 impl Story {
     pub(crate) fn new(load: &Workload, part: &str) -> Story {
-        Story {
-            load: load.clone(),
-            rng: load.rng(part),
-        }
+        Story { load: load.clone(), rng: load.rng(part) }
     }
 
     /// From A1 to A3: not without a measurement, not with one commit on two branches, and not on one runner's word.
@@ -77,25 +69,15 @@ impl Story {
     /// The agent lands alone, and a person marks that as wrong. After the stop it gets A2 back, and no more.
     pub(crate) async fn lose(mut self) -> Result<(), Surprise> {
         let (intent, agent) = (self.land(4).await?, parse_name(&agent_name(AGENT)));
-        self.record(EvidenceActV1::MarkWrong(
-            intent,
-            agent,
-            Text::lossy("simulated"),
-        ))
-        .await?;
-        self.load
-            .wait_for(|it| (grant(it).max_tier == Tier::A2).then_some(()))
-            .await;
+        self.record(EvidenceActV1::MarkWrong(intent, agent, Text::lossy("simulated"))).await?;
+        self.load.wait_for(|it| (grant(it).max_tier == Tier::A2).then_some(())).await;
         let reset = |it: &Authority| match it.grounds.is_empty() {
             true => NextStep::Done,
             false => Goal::Reset.next_step(&self.load.stage.organism, it),
         };
         self.load.change_until_done(reset, &mut self.rng).await;
-        self.try_change(|it| restoration(grant(it), Tier::A3), Refusal::KernelFloor)
-            .await?;
-        self.load
-            .change_until_done(|it| restoration(grant(it), Tier::A2), &mut self.rng)
-            .await;
+        self.try_change(|it| restoration(grant(it), Tier::A3), Refusal::KernelFloor).await?;
+        self.load.change_until_done(|it| restoration(grant(it), Tier::A2), &mut self.rng).await;
         self.measure(2).await?;
         self.try_promotion().await
     }
@@ -104,11 +86,8 @@ impl Story {
     pub(crate) async fn release(mut self) -> Result<(), Surprise> {
         let manifest = manifest();
         let brief = manifest.brief(parse_name(&agent_name(AGENT)), None);
-        self.load
-            .act(AGENT, 0, MissionActV1::New(Box::new(brief)), &mut self.rng)
-            .await;
-        self.work_on_mission(|it| it.open_candidate().is_some())
-            .await;
+        self.load.act(AGENT, 0, MissionActV1::New(Box::new(brief)), &mut self.rng).await;
+        self.work_on_mission(|it| it.open_candidate().is_some()).await;
         let [canary, stable, other] = [
             (ReleaseChannel::Canary, manifest.head()),
             (ReleaseChannel::Stable, manifest.head()),
@@ -116,39 +95,23 @@ impl Story {
         ]
         .map(|(channel, new)| {
             let resource = manifest.terms.resource(channel);
-            ActionPayload::ReleasePromote(SwapPayload {
-                resource,
-                old: Bytes::default(),
-                new,
-            })
+            ActionPayload::ReleasePromote(SwapPayload { resource, old: Bytes::default(), new })
         });
         let rehearsal = &manifest.terms.rehearsal;
-        self.load
-            .wait_for(|it| it.open_candidate()?.gates.get(rehearsal).cloned())
-            .await;
+        self.load.wait_for(|it| it.open_candidate()?.gates.get(rehearsal).cloned()).await;
         expect_refusal(self.propose(&canary).await, Refusal::NotProven)?;
-        Attester::start(
-            &self.load,
-            &agent_name(REVIEWER),
-            ActorKind::Agent,
-            &mut self.rng,
-        );
-        self.load
-            .wait_for(|it| it.open_candidate()?.check_passed().ok())
-            .await;
+        Attester::start(&self.load, &agent_name(REVIEWER), ActorKind::Agent, &mut self.rng);
+        self.load.wait_for(|it| it.open_candidate()?.check_passed().ok()).await;
         expect_refusal(self.propose(&other).await, Refusal::CandidateMismatch)?;
         expect_refusal(self.propose(&stable).await, Refusal::NotProven)?;
         for promotion in [canary, stable] {
             let channel = promotion.resource().id();
-            let is_due = |it: &Authority| {
-                (it.mission(MISSION)?.current_contract()?.landing_optional? == channel)
-                    .then_some(())
-            };
+            let is_due =
+                |it: &Authority| (it.mission(MISSION)?.current_contract()?.landing_optional? == channel).then_some(());
             self.load.wait_for(is_due).await;
             self.achieve(&promotion).await?;
         }
-        self.work_on_mission(|it| it.mission_in_slot().is_none())
-            .await;
+        self.work_on_mission(|it| it.mission_in_slot().is_none()).await;
         Ok(())
     }
 
@@ -162,15 +125,12 @@ impl Story {
             ..members::client(organism, 0, 0)
         };
         let terms = manifest().terms;
-        let rule = EvidenceRuleV1 {
-            agent_spec: SPEC,
-            releases: vec![terms.clone()],
-            ..EvidenceRuleV1::new(terms.runners)
-        };
+        let rule =
+            EvidenceRuleV1 { agent_spec: SPEC, releases: vec![terms.clone()], ..EvidenceRuleV1::new(terms.runners) };
         let next_step = |state: &Authority| match &state.governance {
-            Some(it) if it.enrolled(&runner.subject_id).is_none() => NextStep::Change(
-                ActionPayload::SubjectChange(Box::new(SubjectPayload::Enrol(runner.clone()))),
-            ),
+            Some(it) if it.enrolled(&runner.subject_id).is_none() => {
+                NextStep::Change(ActionPayload::SubjectChange(Box::new(SubjectPayload::Enrol(runner.clone()))))
+            }
             Some(it) if it.evidence_rule().is_none() => {
                 NextStep::Change(ActionPayload::EvidenceChange(Some(Box::new(rule.clone()))))
             }
@@ -181,63 +141,41 @@ impl Story {
 
     /// Asks for a measurement, and waits until this many runners have answered.
     async fn measure(&mut self, runners: usize) -> Result<(), Surprise> {
-        let cohort = self
-            .load
-            .wait_for(|it| Some(CohortV1::of_grant(grant(it))))
-            .await;
+        let cohort = self.load.wait_for(|it| Some(CohortV1::of_grant(grant(it)))).await;
         self.record(EvidenceActV1::Request(cohort)).await?;
         self.wait_for_reports(runners).await;
         Ok(())
     }
 
     async fn wait_for_reports(&self, runners: usize) {
-        let has_reports = |it: &Authority| {
-            (it.evidence.measurings.values().next()?.reports.len() == runners).then_some(())
-        };
+        let has_reports =
+            |it: &Authority| (it.evidence.measurings.values().next()?.reports.len() == runners).then_some(());
         self.load.wait_for(has_reports).await;
     }
 
     async fn record(&mut self, act: EvidenceActV1) -> Result<(), Surprise> {
-        let answer = self
-            .load
-            .submit_evidence(OFFICER, ActorKind::Operator, &act, &mut self.rng)
-            .await;
+        let answer = self.load.submit_evidence(OFFICER, ActorKind::Operator, &act, &mut self.rng).await;
         answer.map_err(Surprise::Refused)
     }
 
     async fn try_promotion(&mut self) -> Result<(), Surprise> {
         let organism = self.load.stage.organism.clone();
-        self.try_change(
-            |it| Goal::Reset.next_step(&organism, it),
-            Refusal::NotMeasured,
-        )
-        .await
+        self.try_change(|it| Goal::Reset.next_step(&organism, it), Refusal::NotMeasured).await
     }
 
-    async fn try_change(
-        &mut self,
-        step: impl Fn(&Authority) -> NextStep,
-        expected: Refusal,
-    ) -> Result<(), Surprise> {
+    async fn try_change(&mut self, step: impl Fn(&Authority) -> NextStep, expected: Refusal) -> Result<(), Surprise> {
         let (load, rng) = (&self.load, &mut self.rng);
         let propose = |state: &Authority| match step(state) {
             NextStep::Change(it) => Some(load.stage.organism.propose_change(state, it, rng)),
             _ => None,
         };
         let command = load.wait_for(propose).await;
-        expect_refusal(
-            load.submit_by(Role::Operator, OFFICER, |_, _| command.clone(), rng)
-                .await,
-            expected,
-        )
+        expect_refusal(load.submit_by(Role::Operator, OFFICER, |_, _| command.clone(), rng).await, expected)
     }
 
     /// Lands the commit with this number on a new branch.
     async fn land(&mut self, commit: u8) -> Result<IntentDigest, Surprise> {
-        let land = LandPayload {
-            new: Bytes(vec![commit; 20]),
-            ..Candidate::Good.landing(&mut self.rng)
-        };
+        let land = LandPayload { new: Bytes(vec![commit; 20]), ..Candidate::Good.landing(&mut self.rng) };
         self.achieve(&ActionPayload::Land(land)).await
     }
 
@@ -246,11 +184,7 @@ impl Story {
         loop {
             let intent = self.propose(payload).await.map_err(Surprise::Refused)?;
             while self.outcome(intent).is_none() {
-                if self
-                    .load
-                    .read_state(|it| is_undecided(it, &intent))
-                    .is_some()
-                {
+                if self.load.read_state(|it| is_undecided(it, &intent)).is_some() {
                     self.load.carry_out(intent, &mut self.rng).await;
                 }
                 sleep(RETRY_PAUSE).await;
@@ -263,14 +197,7 @@ impl Story {
 
     fn outcome(&self, intent: IntentDigest) -> Option<OutcomeKind> {
         let history = self.load.stage.history();
-        Some(
-            history
-                .journal
-                .reported
-                .values()
-                .find(|it| it.intent == intent)?
-                .outcome,
-        )
+        Some(history.journal.reported.values().find(|it| it.intent == intent)?.outcome)
     }
 
     /// The agent proposes a landing or a promotion. Below A3 it asks persons.
@@ -306,25 +233,16 @@ impl Story {
 
 fn expect_refusal<T>(answer: Result<T, Refusal>, expected: Refusal) -> Result<(), Surprise> {
     let found = answer.err();
-    (found == Some(expected))
-        .then_some(())
-        .ok_or(Surprise::NotRefused(expected, found))
+    (found == Some(expected)).then_some(()).ok_or(Surprise::NotRefused(expected, found))
 }
 
 fn grant(state: &Authority) -> &AutonomyGrantV1 {
-    let grant = state
-        .governance
-        .as_ref()
-        .and_then(|it| find_grant(it, &agent_name(AGENT)));
+    let grant = state.governance.as_ref().and_then(|it| find_grant(it, &agent_name(AGENT)));
     grant.expect("the agent never loses its grant")
 }
 
 pub(super) fn manifest() -> ManifestV1 {
-    let file = |name: &str| ReleaseFileV1 {
-        name: Text::lossy(name),
-        digest: Digest::of(name.as_bytes()),
-        bytes: 1,
-    };
+    let file = |name: &str| ReleaseFileV1 { name: Text::lossy(name), digest: Digest::of(name.as_bytes()), bytes: 1 };
     let gate = |name| ReleaseGateV1 {
         name: parse_name(name),
         about: Text::lossy("simulated"),

@@ -64,11 +64,7 @@ pub struct Plan {
 
 impl Default for Plan {
     fn default() -> Self {
-        Plan {
-            pause_ms: 400,
-            reds: 3,
-            red_pause_ms: 9_000,
-        }
+        Plan { pause_ms: 400, reds: 3, red_pause_ms: 9_000 }
     }
 }
 
@@ -85,11 +81,7 @@ impl Counts {
 
 impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let words: Vec<String> = self
-            .0
-            .iter()
-            .map(|(what, times)| format!("{what} {times}"))
-            .collect();
+        let words: Vec<String> = self.0.iter().map(|(what, times)| format!("{what} {times}")).collect();
         f.write_str(&words.join(", "))
     }
 }
@@ -220,28 +212,19 @@ impl Workload {
 
     /// Records an answer that no honest node gives.
     fn report_misbehaviour(&self, error: &CallError) {
-        let impossible = matches!(
-            error,
-            CallError::Misbehaved { .. } | CallError::Denied(_) | CallError::Invalid(_)
-        );
+        let impossible = matches!(error, CallError::Misbehaved { .. } | CallError::Denied(_) | CallError::Invalid(_));
         if impossible {
             self.lock().misbehaved.get_or_insert(error.to_string());
         }
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.shared
-            .inner
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.shared.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 fn short(intent: Option<IntentDigest>) -> String {
-    intent.map_or_else(
-        || "everything".into(),
-        |digest| digest.to_string()[..12].into(),
-    )
+    intent.map_or_else(|| "everything".into(), |digest| digest.to_string()[..12].into())
 }
 
 /// Submits the verifiers' confirmations until the quorum has its key. After that the sentinel may sign REDs.
@@ -249,14 +232,7 @@ async fn activate(load: Workload) {
     let nodes = load.nodes(Role::Verifier, "va", None);
     let command = load.stage.organism.key_confirmations().to_canonical();
     while load.is_running() {
-        let answer = nodes
-            .submit(
-                &command,
-                &Retry::SameAnswer,
-                SUBMIT_DEADLINE,
-                Duration::ZERO,
-            )
-            .await;
+        let answer = nodes.submit(&command, &Retry::SameAnswer, SUBMIT_DEADLINE, Duration::ZERO).await;
         if answer.is_ok_and(|submitted| submitted.accepted().is_ok()) {
             load.stage.note(Who::World, "the quorum has its key");
             load.shared.quorum_has_key.store(true, Ordering::Relaxed);

@@ -24,8 +24,7 @@ use redlatch_raft::proposal_queues::Class;
 use redlatch_types::command::{CommandKind, RawCommand};
 use redlatch_types::event::Accepted;
 use redlatch_types::records::{
-    ActionPayload, AuthorityVariant, CALLS, CallPayload, CallV1, ExternalResource, ResourceRef,
-    Text,
+    ActionPayload, AuthorityVariant, CALLS, CallPayload, CallV1, ExternalResource, ResourceRef, Text,
 };
 use redlatch_types::{Bytes, Canonical, IntentDigest, MarkerNumber, TransactionId};
 
@@ -68,11 +67,7 @@ impl Workload {
     }
 
     /// Changes the organism until nothing is left to do.
-    pub(super) async fn change_until_done(
-        &self,
-        next_step: impl Fn(&Authority) -> NextStep,
-        rng: &mut Rng,
-    ) {
+    pub(super) async fn change_until_done(&self, next_step: impl Fn(&Authority) -> NextStep, rng: &mut Rng) {
         loop {
             let leader = self.confirmed_leader().await;
             let changed = match leader.map(|raft| raft.read(|state| next_step(&state.authority))) {
@@ -122,8 +117,7 @@ impl Workload {
                 arguments: Vec::new(),
                 inputs: Vec::new(),
             };
-            let payload =
-                ActionPayload::Call(Box::new(CallPayload::new(resource, Bytes::default(), call)));
+            let payload = ActionPayload::Call(Box::new(CallPayload::new(resource, Bytes::default(), call)));
             if let Some(intent) = self.propose_change(payload, rng).await
                 && self.carry_out(intent, rng).await.is_some()
             {
@@ -144,14 +138,9 @@ impl Workload {
     }
 
     /// Freezes a change. `None` if the journal refuses it.
-    pub(super) async fn propose_change(
-        &self,
-        payload: ActionPayload,
-        rng: &mut Rng,
-    ) -> Option<IntentDigest> {
+    pub(super) async fn propose_change(&self, payload: ActionPayload, rng: &mut Rng) -> Option<IntentDigest> {
         let organism = &self.stage.organism;
-        let proposal =
-            self.read_state(|state| Some(organism.propose_change(state, payload, rng)))?;
+        let proposal = self.read_state(|state| Some(organism.propose_change(state, payload, rng)))?;
         match self.propose_until_answered(proposal).await? {
             Accepted::Frozen(intent) => Some(intent),
             _ => None,
@@ -205,12 +194,9 @@ impl Workload {
                 Some(Basis::Receipts(vec![organism.gate_receipt(candidate)]))
             }
             AuthorityVariant::Human => {
-                let ask =
-                    |state: &Authority| Some(organism.ask_challenge(state, PERSON, intent, rng));
+                let ask = |state: &Authority| Some(organism.ask_challenge(state, PERSON, intent, rng));
                 let question = self.read_state(ask)?;
-                let Accepted::ChallengeIssued(challenge) =
-                    self.propose_until_answered(question).await?
-                else {
+                let Accepted::ChallengeIssued(challenge) = self.propose_until_answered(question).await? else {
                     return None;
                 };
                 let approval = self.read_state(|state| organism.approve(state, challenge))?;
@@ -249,10 +235,7 @@ impl Workload {
         let Accepted::Prepared(transaction) = self.propose_until_answered(prepare).await? else {
             return None;
         };
-        match self
-            .propose_until_answered(RawCommand::Commit(transaction))
-            .await?
-        {
+        match self.propose_until_answered(RawCommand::Commit(transaction)).await? {
             Accepted::Committed(marker) => Some((transaction, marker)),
             _ => None,
         }
@@ -260,11 +243,7 @@ impl Workload {
 
     /// Submits the basis of a decision until the marker is written. `None` if that takes too long: once the
     /// sentinel has withheld its GREEN, it does not change its mind.
-    async fn submit_basis(
-        &self,
-        intent: IntentDigest,
-        basis: Basis,
-    ) -> Option<(TransactionId, MarkerNumber)> {
+    async fn submit_basis(&self, intent: IntentDigest, basis: Basis) -> Option<(TransactionId, MarkerNumber)> {
         let nodes = self.nodes(Role::Client, PERSON, None);
         let support = support(intent, &basis);
         let begun = Monotonic::now();
@@ -278,9 +257,7 @@ impl Workload {
             let marker = self.read_state(|state| marker(state, &intent));
             // A refusal is normal once the intent is decided. Before that, it means that another approval
             // came first.
-            if marker.is_some()
-                || refused && self.read_state(|it| is_undecided(it, &intent)).is_some()
-            {
+            if marker.is_some() || refused && self.read_state(|it| is_undecided(it, &intent)).is_some() {
                 return marker;
             }
         }
@@ -289,12 +266,7 @@ impl Workload {
 
     /// Puts a committed intent into effect. Activation does that for a change of the organism. The gate lands
     /// changes, in a world with a gate. All other effects are claimed and reported here.
-    async fn take_effect(
-        &self,
-        intent: IntentDigest,
-        transaction: TransactionId,
-        marker: MarkerNumber,
-    ) -> Option<()> {
+    async fn take_effect(&self, intent: IntentDigest, transaction: TransactionId, marker: MarkerNumber) -> Option<()> {
         let organism = &self.stage.organism;
         let frozen = self.read_state(|state| Some(state.intents.get(&intent)?.intent.clone()))?;
         let payload = &frozen.payload;
@@ -319,19 +291,14 @@ impl Workload {
     /// Waits until the gate has made and reported the pending effect on this resource.
     async fn wait_until_landed(&self, resource: &ResourceRef) {
         let begun = Monotonic::now();
-        let has_pending_effect =
-            |state: &Authority| Some(state.resources.get(&resource.id())?.reserved_by.is_some());
-        while begun.elapsed() < CHANGE_TIMEOUT && self.read_state(has_pending_effect) != Some(false)
-        {
+        let has_pending_effect = |state: &Authority| Some(state.resources.get(&resource.id())?.reserved_by.is_some());
+        while begun.elapsed() < CHANGE_TIMEOUT && self.read_state(has_pending_effect) != Some(false) {
             sleep(RETRY_PAUSE).await;
         }
     }
 
     /// Reads the state of the node that claims to lead.
-    pub(super) fn read_state<T>(
-        &self,
-        read_state: impl FnOnce(&Authority) -> Option<T>,
-    ) -> Option<T> {
+    pub(super) fn read_state<T>(&self, read_state: impl FnOnce(&Authority) -> Option<T>) -> Option<T> {
         let (_, raft) = leader_of(self.seats.iter())?;
         raft.read(|state| read_state(&state.authority))
     }
@@ -358,8 +325,7 @@ impl Workload {
 /// Works on a goal until it is reached, even after the workload has stopped.
 async fn work_on_goal(load: Workload, goal: Goal, mut rng: Rng) {
     let organism = Arc::clone(&load.stage.organism);
-    load.change_until_done(|state| goal.next_step(&organism, state), &mut rng)
-        .await;
+    load.change_until_done(|state| goal.next_step(&organism, state), &mut rng).await;
     let what = format_args!("people have reached the goal: {goal}");
     load.stage.note(Who::World, what);
     load.count(GOALS_REACHED);

@@ -48,10 +48,8 @@ impl Workload {
     /// ended.
     async fn answer(&self, person: &str, intent: IntentDigest, rng: &mut Rng) -> Option<()> {
         let organism = &self.stage.organism;
-        let question =
-            self.read_state(|state| Some(organism.ask_challenge(state, person, intent, rng)))?;
-        let Accepted::ChallengeIssued(challenge) = self.propose_until_answered(question).await?
-        else {
+        let question = self.read_state(|state| Some(organism.ask_challenge(state, person, intent, rng)))?;
+        let Accepted::ChallengeIssued(challenge) = self.propose_until_answered(question).await? else {
             return None;
         };
         let approval = self.read_state(|state| organism.approve(state, challenge))?;
@@ -94,8 +92,7 @@ impl Workload {
         let is_open = |state: &Authority| Some(is_undecided(state, &intent).is_some());
         while self.is_running() && self.read_state(is_open) != Some(false) {
             sleep(Duration::from_millis(rng.below(DECISION_PAUSE_MS))).await;
-            let decision =
-                self.read_state(|state| organism.decide_by_persons(state, intent, Vec::new(), rng));
+            let decision = self.read_state(|state| organism.decide_by_persons(state, intent, Vec::new(), rng));
             if let Some(decision) = decision {
                 self.propose_until_answered(decision).await;
             }
@@ -117,8 +114,7 @@ async fn propose_and_decide(load: Workload) {
     let mut rng = load.rng("changes");
     super::activate(load.clone()).await;
     load.prove_stop_path().await;
-    load.change_until_done(|state| require_approvals(state, APPROVALS), &mut rng)
-        .await;
+    load.change_until_done(|state| require_approvals(state, APPROVALS), &mut rng).await;
     while load.is_running() {
         load.prove_stop_path().await;
         let frozen = load.freeze_change(Goal::Revoke(AGENTS), &mut rng).await;

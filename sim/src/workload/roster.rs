@@ -88,11 +88,7 @@ impl Workload {
     /// Proposes to admit a subject, and approves it, until it is enrolled. Returns whether the journal allows it.
     pub async fn admit(&self, subject: ClientIdentityV1, rng: &mut Rng) -> bool {
         let name = subject.subject_id.clone();
-        let admit = AdmitPayload {
-            subject,
-            human_keys: Vec::new(),
-            grant_optional: None,
-        };
+        let admit = AdmitPayload { subject, human_keys: Vec::new(), grant_optional: None };
         let change = ActionPayload::SubjectChange(Box::new(SubjectPayload::Admit(Box::new(admit))));
         if self.propose_change(change.clone(), rng).await.is_none() {
             return false;
@@ -110,9 +106,7 @@ impl Workload {
         let mut next = self.newest_roster();
         next.nodes.retain(|it| it.node_id != node);
         next.roster_epoch = next.roster_epoch.next();
-        self.propose_until_answered(RawCommand::AdvanceRoster(Box::new(next)))
-            .await
-            .is_some()
+        self.propose_until_answered(RawCommand::AdvanceRoster(Box::new(next))).await.is_some()
     }
 
     /// Whether the newest roster may still lack a verifiable chain from the first roster. A newer roster
@@ -143,12 +137,9 @@ impl Workload {
         let first = receipt::verify(receipt, &organism.nodes_policy());
         first.or_else(|error| {
             let rosters = self.chain();
-            let mut trust =
-                TrustedRoster::of_genesis(&organism.genesis).map_err(|it| it.to_string())?;
+            let mut trust = TrustedRoster::of_genesis(&organism.genesis).map_err(|it| it.to_string())?;
             for link in rosters {
-                trust = trust
-                    .follow(&link, RequiredSigners::Nodes)
-                    .map_err(|it| it.to_string())?;
+                trust = trust.follow(&link, RequiredSigners::Nodes).map_err(|it| it.to_string())?;
                 if let Ok(verified) = verify_for(receipt, trust.policy(), RequiredSigners::Nodes) {
                     return Ok(verified);
                 }
@@ -183,9 +174,9 @@ fn contains_change(roster: &RosterV1, change: &RosterPayload) -> bool {
             seat.is_none_or(|seat| seat == Seat::Voter)
         }
         RosterPayload::Builds(builds) => roster.builds == *builds,
-        RosterPayload::Readmit(node, admission) => roster
-            .node(*node)
-            .is_some_and(|it| it.admission_optional.as_ref() == Some(admission)),
+        RosterPayload::Readmit(node, admission) => {
+            roster.node(*node).is_some_and(|it| it.admission_optional.as_ref() == Some(admission))
+        }
         RosterPayload::Remove(node) => roster.node(*node).is_none(),
     }
 }

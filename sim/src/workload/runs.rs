@@ -68,9 +68,7 @@ impl Worker for Member {
                 return Err("an agent has got a runner's job".to_owned());
             };
             self.load.count("duties");
-            let mut rng = self
-                .load
-                .rng(&format!("duty {}", self.load.counts().of("duties")));
+            let mut rng = self.load.rng(&format!("duty {}", self.load.counts().of("duties")));
             sleep(DUTY_TIME).await;
             Ok(self.perform(duty, &mut rng).await.is_some())
         })
@@ -96,8 +94,7 @@ impl Member {
             DutyKind::Review => {
                 let (run, worker) = (run?, agent_number(mission.agent.as_str())?);
                 load.propose_run(worker, &run, rng).await;
-                load.report(worker, id, review(&run, ReviewVerdict::Approve)?, rng)
-                    .await;
+                load.report(worker, id, review(&run, ReviewVerdict::Approve)?, rng).await;
                 let verdict = match run.attempt {
                     REVISED_ATTEMPT => ReviewVerdict::Change,
                     _ => ReviewVerdict::Approve,
@@ -106,14 +103,8 @@ impl Member {
             }
             DutyKind::Land => load.propose_run(agent, &run?, rng).await,
             DutyKind::Clean => load.report(agent, id, RunActV1::Clean, rng).await,
-            DutyKind::TakeOver => {
-                load.report(agent, id, RunActV1::TakeOver(mission.agent), rng)
-                    .await
-            }
-            DutyKind::Complete => {
-                load.act(agent, mission.head, MissionActV1::Complete(Vec::new()), rng)
-                    .await
-            }
+            DutyKind::TakeOver => load.report(agent, id, RunActV1::TakeOver(mission.agent), rng).await,
+            DutyKind::Complete => load.act(agent, mission.head, MissionActV1::Complete(Vec::new()), rng).await,
             DutyKind::Seal | DutyKind::Reveal | DutyKind::Choose | DutyKind::Claim => None,
         }
     }
@@ -149,11 +140,7 @@ impl Workload {
 
     /// Starts a process of a worker or reviewer. Aborting the task kills it.
     pub(crate) fn start_member(&self, agent: u64, instance: Digest) -> JoinHandle<()> {
-        let member = Member {
-            load: self.clone(),
-            agent,
-            nodes: self.nodes(Role::Client, &agent_name(agent), None),
-        };
+        let member = Member { load: self.clone(), agent, nodes: self.nodes(Role::Client, &agent_name(agent), None) };
         spawn(Pull::new(Arc::new(member), 2, instance, &Diagnostics::default()).run())
     }
 
@@ -174,9 +161,7 @@ impl Workload {
             });
             match governance.constitution.blocks.contains(&block) {
                 true => NextStep::Done,
-                false => NextStep::Change(ActionPayload::BlockChange(Box::new(
-                    BlockPayload::Ratify(block),
-                ))),
+                false => NextStep::Change(ActionPayload::BlockChange(Box::new(BlockPayload::Ratify(block)))),
             }
         };
         self.change_until_done(next_step, rng).await;
@@ -184,9 +169,7 @@ impl Workload {
 
     /// An agent tries to land with an old boundary, and without the block's check. The invariants judge the answers.
     pub(crate) async fn try_to_avoid_block(&self, rng: &mut Rng) {
-        let _ = self
-            .freeze_changed(PRINCIPAL, |it| it.expected_boundary_version = 1, rng)
-            .await;
+        let _ = self.freeze_changed(PRINCIPAL, |it| it.expected_boundary_version = 1, rng).await;
         let land = Candidate::Good.landing(rng);
         if let Ok(receipt) = self.get_checked(PRINCIPAL, &land, rng).await {
             let _ = self.freeze_with(PRINCIPAL, &land, receipt, rng).await;
@@ -195,8 +178,7 @@ impl Workload {
 
     /// Proposes the mission, with this many steps of work.
     pub(crate) async fn order_work(&self, steps: usize, rng: &mut Rng) {
-        self.act(PRINCIPAL, 0, MissionActV1::New(Box::new(brief(steps))), rng)
-            .await;
+        self.act(PRINCIPAL, 0, MissionActV1::New(Box::new(brief(steps))), rng).await;
     }
 
     /// The worker of a run reports a new commit as its result.
@@ -206,8 +188,7 @@ impl Workload {
             _ => Candidate::Good,
         };
         let result = RunActV1::Deliver(candidate.landing(rng).new, DebriefV1::default());
-        self.report(agent_number(run.worker.as_str())?, run.id, result, rng)
-            .await
+        self.report(agent_number(run.worker.as_str())?, run.id, result, rng).await
     }
 
     /// Proposes the commit of a run, unless its landing is proposed already.
@@ -216,10 +197,7 @@ impl Workload {
         let (version, mut evidence) = self.read_state(|state| {
             let own = state.checks.values().filter(|it| it.request.land == land);
             let evidence = own.filter_map(|it| Some(it.result.as_ref()?.receipt.evidence_digest()));
-            let version = state
-                .resources
-                .get(&land.resource.id())
-                .map_or(0, |it| it.store_version);
+            let version = state.resources.get(&land.resource.id()).map_or(0, |it| it.store_version);
             let is_proposed = state.mission(MISSION)?.path.last()?.landing.is_some();
             (!is_proposed).then(|| (version, Vec::from_iter(evidence)))
         })?;
@@ -232,25 +210,13 @@ impl Workload {
     }
 
     async fn report(&self, agent: u64, run: Digest, act: RunActV1, rng: &mut Rng) -> Option<()> {
-        self.act(agent, 0, MissionActV1::Run(run, Box::new(act)), rng)
-            .await
+        self.act(agent, 0, MissionActV1::Run(run, Box::new(act)), rng).await
     }
 
     /// `None` if the journal refuses the act.
-    pub(super) async fn act(
-        &self,
-        agent: u64,
-        head: u64,
-        act: MissionActV1,
-        rng: &mut Rng,
-    ) -> Option<()> {
+    pub(super) async fn act(&self, agent: u64, head: u64, act: MissionActV1, rng: &mut Rng) -> Option<()> {
         let (organism, name) = (&self.stage.organism, agent_name(agent));
-        let payload = MissionCommandV1 {
-            mission: MISSION,
-            head,
-            act,
-        }
-        .to_canonical();
+        let payload = MissionCommandV1 { mission: MISSION, head, act }.to_canonical();
         let command = |now, key| {
             let signed = organism.originate_as(&name, ActorKind::Agent, now, key, &payload);
             RawCommand::Mission(signed, Bytes(payload.clone()))
@@ -264,9 +230,7 @@ async fn decide(load: Workload) {
     let mut rng = load.rng("decisions about runs");
     while load.is_running() {
         sleep(RETRY_PAUSE).await;
-        if let Some(command) =
-            load.read_state(|it| next_decision(&load.stage.organism, it, &mut rng))
-        {
+        if let Some(command) = load.read_state(|it| next_decision(&load.stage.organism, it, &mut rng)) {
             load.propose_until_answered(command).await;
         }
     }
@@ -299,42 +263,24 @@ fn next_decision(organism: &Organism, state: &Authority, rng: &mut Rng) -> Optio
 }
 
 pub(super) fn review_with(verdict: ReviewVerdict) -> ReviewV1 {
-    ReviewV1 {
-        verdict,
-        summary: LongText::lossy("simulated"),
-        findings: Vec::new(),
-    }
+    ReviewV1 { verdict, summary: LongText::lossy("simulated"), findings: Vec::new() }
 }
 
 pub(super) fn review(run: &Run, verdict: ReviewVerdict) -> Option<RunActV1> {
-    Some(RunActV1::Review(
-        run.commit.clone()?,
-        run.packet.as_ref()?.digest(),
-        review_with(verdict),
-    ))
+    Some(RunActV1::Review(run.commit.clone()?, run.packet.as_ref()?.digest(), review_with(verdict)))
 }
 
 pub(super) fn branch() -> GitRef {
-    GitRef {
-        repository: check().repository,
-        reference: Text::lossy(&format!("{CHECKED}work")),
-    }
+    GitRef { repository: check().repository, reference: Text::lossy(&format!("{CHECKED}work")) }
 }
 
 fn block_check() -> CheckV1 {
-    CheckV1 {
-        name: "part".parse().expect("a name"),
-        ..check()
-    }
+    CheckV1 { name: "part".parse().expect("a name"), ..check() }
 }
 
 pub(super) fn brief(steps: usize) -> BriefV1 {
     let subject = |agent| agent_name(agent).parse::<SubjectId>().expect("a name");
-    let mut step = contract(
-        StepPhase::Work,
-        ProofMethod::Landing,
-        branch().reference.as_str(),
-    );
+    let mut step = contract(StepPhase::Work, ProofMethod::Landing, branch().reference.as_str());
     step.task_optional = Some(LongText::lossy("simulated"));
     step.terms.work_optional = Some(Box::new(WorkTermsV1 {
         branch: branch(),
@@ -349,11 +295,7 @@ pub(super) fn brief(steps: usize) -> BriefV1 {
         hosts: Vec::new(),
     }));
     let mut steps = vec![step; steps];
-    steps.push(contract(
-        StepPhase::Acceptance,
-        ProofMethod::Judgement,
-        "report",
-    ));
+    steps.push(contract(StepPhase::Acceptance, ProofMethod::Judgement, "report"));
     BriefV1 {
         goal: LongText::lossy("simulated"),
         steps,

@@ -53,9 +53,7 @@ pub(super) async fn raise_ordered_reds(load: Workload) {
 fn red_scope(load: &Workload, rng: &mut Rng) -> RedScope {
     let frozen = load.frozen();
     let agent = rng.between(1, AGENTS + 1);
-    let subject = agent_name(agent)
-        .parse()
-        .map_or(RedScope::Everything, RedScope::Subject);
+    let subject = agent_name(agent).parse().map_or(RedScope::Everything, RedScope::Subject);
     match (rng.below(30), rng.one_of(&frozen)) {
         (0, _) => RedScope::Everything,
         (1..8, _) | (_, None) => subject,
@@ -78,39 +76,24 @@ pub async fn sign_and_deliver_red(
 /// Signs several REDs at once and delivers them as [`sign_and_deliver_red`] does.
 ///
 /// It continues after the workload has stopped, because a sentinel never gives up.
-pub async fn reds(
-    load: &Workload,
-    outbox: &mut Outbox,
-    scopes: Vec<RedScope>,
-    only_node: Option<u64>,
-    rng: &mut Rng,
-) {
+pub async fn reds(load: &Workload, outbox: &mut Outbox, scopes: Vec<RedScope>, only_node: Option<u64>, rng: &mut Rng) {
     for scope in scopes {
         let record = outbox.sign(&scope, now_unix_ms(), rng);
-        load.stage
-            .note(Who::Sentinel, format_args!("signs a RED on {scope:?}"));
-        load.stage
-            .history()
-            .promises
-            .reds
-            .push(RedSent { record, scope });
+        load.stage.note(Who::Sentinel, format_args!("signs a RED on {scope:?}"));
+        load.stage.history().promises.reds.push(RedSent { record, scope });
         load.lock().reds_waiting += 1;
     }
     let roster = load.newest_roster();
     let nodes = roster.nodes.iter().map(|node| node.node_id.0);
     let targets = nodes.filter(|node| only_node.is_none_or(|only| only == *node));
-    let node_clients: Vec<Nodes> = targets
-        .map(|node| load.nodes(Role::Sentinel, "sentinel", Some(node)))
-        .collect();
+    let node_clients: Vec<Nodes> = targets.map(|node| load.nodes(Role::Sentinel, "sentinel", Some(node))).collect();
     while let Some(segment) = outbox.segment() {
         let count = outbox.waiting();
         if deliver(load, &node_clients, segment.to_canonical()).await {
             let at_us = load.stage.now_us();
             for record in outbox.acknowledge(count) {
                 let mut history = load.stage.history();
-                history
-                    .promises
-                    .acknowledge(at_us, Promised::Latched(record), None);
+                history.promises.acknowledge(at_us, Promised::Latched(record), None);
                 drop(history);
                 load.count("latched");
                 load.lock().reds_waiting -= 1;
@@ -130,14 +113,7 @@ async fn deliver(load: &Workload, node_clients: &[Nodes], segment: Vec<u8>) -> b
         let (sender, load) = (sender.clone(), load.clone());
         // Each delivery continues by itself, because a slow node must get the RED as well.
         spawn(async move {
-            let answer = node_client
-                .submit(
-                    &segment,
-                    &Retry::SameAnswer,
-                    DELIVERY_DEADLINE,
-                    Duration::ZERO,
-                )
-                .await;
+            let answer = node_client.submit(&segment, &Retry::SameAnswer, DELIVERY_DEADLINE, Duration::ZERO).await;
             let latched = match answer {
                 Ok(submitted) => matches!(submitted.accepted(), Ok(Accepted::Latched(_))),
                 Err(error) => {

@@ -20,11 +20,7 @@ fn run(command: &str, folder: &Path) -> Output {
         Some("redlatch-trace") => env!("CARGO_BIN_EXE_redlatch-trace"),
         other => panic!("the document must run only programs of the simulator, not {other:?}"),
     };
-    let output = Command::new(program)
-        .args(words)
-        .current_dir(folder)
-        .output()
-        .expect("the program must start");
+    let output = Command::new(program).args(words).current_dir(folder).output().expect("the program must start");
     if let Some(file) = file {
         std::fs::write(folder.join(file), &output.stdout).expect("the folder must be writable");
     }
@@ -36,9 +32,7 @@ fn words(picture: &str) -> Vec<&str> {
     let loud = ["class=\"latch-word\"", "class=\"failure-word\""];
     let lines = picture.lines();
     let lines = lines.filter(|line| loud.iter().any(|class| line.contains(class)));
-    let mut words: Vec<&str> = lines
-        .filter_map(|line| line.split(['<', '>']).nth(2))
-        .collect();
+    let mut words: Vec<&str> = lines.filter_map(|line| line.split(['<', '>']).nth(2)).collect();
     words.sort_unstable();
     words
 }
@@ -48,10 +42,8 @@ fn the_document_shows_the_picture_of_its_run() {
     let name = format!("documented-{}", std::process::id());
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     std::fs::create_dir_all(&folder).expect("the target directory can be written");
-    let commands: Vec<&str> = TEXT
-        .lines()
-        .filter(|line| line.starts_with("redlatch-") && line.contains("run.trace"))
-        .collect();
+    let commands: Vec<&str> =
+        TEXT.lines().filter(|line| line.starts_with("redlatch-") && line.contains("run.trace")).collect();
     let (simulate, shows) = commands.split_first().expect("the document has commands");
     let found = run(simulate, &folder);
     assert_eq!(found.status.code(), Some(1), "{}", printed(&found));

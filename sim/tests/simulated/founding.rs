@@ -58,9 +58,7 @@ async fn node(id: u8, genesis: Arc<GenesisV1>) {
         credentials: credentials(&genesis, Role::Node, &format!("n{id}")),
         peers_address: address(id, PEERS),
         clients_address: address(id, CLIENTS),
-        peers: others
-            .map(|other| (format!("n{other}"), address(other, PEERS).to_string()))
-            .collect(),
+        peers: others.map(|other| (format!("n{other}"), address(other, PEERS).to_string())).collect(),
         clock: WallClock::system(),
         timing: Timing::default(),
         limits: ProposerLimits::default(),
@@ -127,10 +125,7 @@ async fn found(genesis: Arc<GenesisV1>) {
     // A verifier that remembers a journal takes its word back. Nothing begins.
     let verifier = &others[0];
     say(&operator, &genesis, verifier, false).await;
-    assert_eq!(
-        missing_parties(&operator[0]).await,
-        std::slice::from_ref(&verifier.name)
-    );
+    assert_eq!(missing_parties(&operator[0]).await, std::slice::from_ref(&verifier.name));
     assert!(operator[0].begin(BUNDLE).await.is_err());
     say(&operator, &genesis, verifier, true).await;
     let agent = nodes(&genesis, Role::Client, "agent");
@@ -155,23 +150,16 @@ async fn found(genesis: Arc<GenesisV1>) {
 }
 
 fn machine(here: &Handle, id: u8) -> NodeBuilder<'_> {
-    here.create_node()
-        .name(format!("machine {id}"))
-        .ip(address(id, 0).ip())
+    here.create_node().name(format!("machine {id}")).ip(address(id, 0).ip())
 }
 
 async fn run() {
-    let parties = Parties {
-        created_at: now_unix_ms() - 1_000,
-        ..redlatch_kit::parties()
-    };
+    let parties = Parties { created_at: now_unix_ms() - 1_000, ..redlatch_kit::parties() };
     let genesis = Arc::new(production(genesis_at(parties, PROOF_LEVEL - 1)));
     let here = Handle::current();
     for id in 1..=3 {
         let genesis = Arc::clone(&genesis);
-        machine(&here, id)
-            .init(move || node(id, Arc::clone(&genesis)))
-            .build();
+        machine(&here, id).init(move || node(id, Arc::clone(&genesis))).build();
     }
     let outside = machine(&here, 9).build();
     outside.spawn(found(genesis)).await.expect("no panic");

@@ -30,14 +30,8 @@ fn expect_found(name: &str) {
         }
         return;
     }
-    let results = results
-        .iter()
-        .map(|(seed, text)| format!("seed {seed}: {}\n", effect(fault, *seed, text)));
-    panic!(
-        "{} never finds {name}:\n{}",
-        fault.invariant,
-        results.collect::<String>()
-    );
+    let results = results.iter().map(|(seed, text)| format!("seed {seed}: {}\n", effect(fault, *seed, text)));
+    panic!("{} never finds {name}:\n{}", fault.invariant, results.collect::<String>());
 }
 
 /// The exit code and the output of one run.
@@ -49,11 +43,7 @@ fn run(fault: &Planted, seed: u64, more: &[&str]) -> (Option<i32>, String) {
 
 /// Says what the fault did to a run in which its invariant held.
 fn effect<'a>(fault: &Planted, seed: u64, text: &'a str) -> &'a str {
-    let digest = |text: &str| {
-        text.lines()
-            .find(|it| it.contains(", digest "))
-            .map(str::to_owned)
-    };
+    let digest = |text: &str| text.lines().find(|it| it.contains(", digest ")).map(str::to_owned);
     match text.lines().find(|it| it.starts_with("FAILED")) {
         Some(other_failure) => other_failure,
         None if digest(text) == digest(&run(fault, seed, &[]).1) => {

@@ -79,9 +79,6 @@ scenarios! {
 
 #[test]
 fn every_scenario_is_tested() {
-    let all: Vec<&str> = redlatch_sim::scenarios::ALL
-        .iter()
-        .map(|it| it.name)
-        .collect();
+    let all: Vec<&str> = redlatch_sim::scenarios::ALL.iter().map(|it| it.name).collect();
     assert_eq!(all, TESTED.iter().map(|it| it.0).collect::<Vec<_>>());
 }

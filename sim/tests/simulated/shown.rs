@@ -20,11 +20,7 @@ fn run_tool(command: &str, trace: &str, input: &str) -> Output {
         .spawn()
         .expect("the tool must start");
     // A tool that has already exited reads nothing.
-    let _ = tool
-        .stdin
-        .take()
-        .expect("the input must be a pipe")
-        .write_all(input.as_bytes());
+    let _ = tool.stdin.take().expect("the input must be a pipe").write_all(input.as_bytes());
     let output = tool.wait_with_output().expect("the tool must end");
     std::fs::remove_file(path).expect("the trace must exist");
     output
@@ -58,8 +54,5 @@ fn rejects_an_invalid_trace_by_line_number() {
     assert_eq!(output.status.code(), Some(1));
     assert!(output.stdout.is_empty());
     let errors = String::from_utf8_lossy(&output.stderr);
-    assert!(
-        errors.contains("line 2 is not `microseconds process event`"),
-        "{errors}"
-    );
+    assert!(errors.contains("line 2 is not `microseconds process event`"), "{errors}");
 }

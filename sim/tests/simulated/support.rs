@@ -4,10 +4,7 @@ use std::process::{Command, Output};
 
 /// Runs `redlatch-sim` with these arguments.
 pub(crate) fn simulate(arguments: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_redlatch-sim"))
-        .args(arguments)
-        .output()
-        .expect("the simulator must start")
+    Command::new(env!("CARGO_BIN_EXE_redlatch-sim")).args(arguments).output().expect("the simulator must start")
 }
 
 /// What a program printed, on both outputs.

@@ -14,9 +14,7 @@ impl Scratch {
     }
 
     fn path(&self) -> &str {
-        self.0
-            .to_str()
-            .expect("the target directory's name is text")
+        self.0.to_str().expect("the target directory's name is text")
     }
 
     fn text(&self) -> String {
@@ -49,36 +47,20 @@ fn a_replayed_script_gives_the_same_trace() {
             drawn.path(),
         ]);
         assert!(output.status.success(), "{}", printed(&output));
-        assert!(
-            script
-                .text()
-                .contains(&format!("\nstory {story}\nseed 5\n"))
-        );
+        assert!(script.text().contains(&format!("\nstory {story}\nseed 5\n")));
         let output = simulate(&["--replay", script.path(), "--trace", replayed.path()]);
         assert!(output.status.success(), "{}", printed(&output));
-        assert!(
-            drawn.text() == replayed.text(),
-            "the replay of {story} must give the same trace"
-        );
+        assert!(drawn.text() == replayed.text(), "the replay of {story} must give the same trace");
     }
 }
 
 #[test]
 fn halts_after_the_requested_operation() {
-    let output = simulate(&[
-        "--seed",
-        "5",
-        "--scenario",
-        "organism_faults",
-        "--until",
-        "3",
-    ]);
+    let output = simulate(&["--seed", "5", "--scenario", "organism_faults", "--until", "3"]);
     let text = printed(&output);
     assert!(output.status.success(), "{text}");
     assert!(text.contains("halted after operation 3"), "{text}");
-    for who in [
-        "n1", "n2", "n3", "va", "vb", "vc", "vd", "sentinel", "actuator",
-    ] {
+    for who in ["n1", "n2", "n3", "va", "vb", "vc", "vd", "sentinel", "actuator"] {
         let is_shown = text.lines().any(|line| line.contains(&format!(" {who} ")));
         assert!(is_shown, "the state of {who} must be printed:\n{text}");
     }
@@ -119,28 +101,15 @@ fn rejects_invalid_command_lines() {
 
 #[test]
 fn a_run_of_many_seeds_prints_a_summary() {
-    let calm = [
-        "--seeds",
-        "1..3",
-        "--jobs",
-        "2",
-        "--scenario",
-        "split_votes",
-    ];
+    let calm = ["--seeds", "1..3", "--jobs", "2", "--scenario", "split_votes"];
     let output = simulate(&calm);
     let text = printed(&output);
     assert!(output.status.success(), "{text}");
-    assert!(
-        text.contains("2 of 2 seeds: 2 passed, 0 failed, "),
-        "{text}"
-    );
+    assert!(text.contains("2 of 2 seeds: 2 passed, 0 failed, "), "{text}");
     let output = simulate(&[&calm[..], &["--plant", "vote-given-twice"]].concat());
     let text = printed(&output);
     assert_eq!(output.status.code(), Some(1), "{text}");
     let again = "repeat: redlatch-sim --seed 1 --scenario split_votes --plant vote-given-twice";
     assert!(text.contains(again), "{text}");
-    assert!(
-        text.contains("seed 1 FAILED: invariant election_safety"),
-        "{text}"
-    );
+    assert!(text.contains("seed 1 FAILED: invariant election_safety"), "{text}");
 }

@@ -3,9 +3,7 @@
 use std::net::SocketAddr;
 use std::task::{Context, Poll};
 
-use redlatch_link::transport::{
-    Credentials, Dialer, Limits, Link, Listener, Routes, caller, serve,
-};
+use redlatch_link::transport::{Credentials, Dialer, Limits, Link, Listener, Routes, caller, serve};
 use redlatch_link::{PeerIdentity, Role};
 use redlatch_types::{Digest, OrganismId};
 use tonic::codegen::http::uri::PathAndQuery;
@@ -45,17 +43,12 @@ fn peer(organism: u8, role: Role, name: &str) -> PeerIdentity {
 async fn ask(link: &Link) -> Result<String, Status> {
     let mut grpc = tonic::client::Grpc::with_interceptor(link.channel(), link.interceptor());
     let path = PathAndQuery::from_static("/test.WhoAmI/Ask");
-    Ok(grpc
-        .unary::<(), String, ()>(Request::new(()), path, ())
-        .await?
-        .into_inner())
+    Ok(grpc.unary::<(), String, ()>(Request::new(()), path, ()).await?.into_inner())
 }
 
 fn link(who: PeerIdentity, expected: PeerIdentity) -> Link {
     let dialer = Dialer::new(Credentials::simulated(who));
-    dialer
-        .channel("10.0.0.1:7100", &expected)
-        .expect("a valid address")
+    dialer.channel("10.0.0.1:7100", &expected).expect("a valid address")
 }
 
 #[test]
@@ -70,19 +63,9 @@ fn applies_the_admission_rule_of_the_real_transport() {
             let listener = Listener::bind(address, &own, &[Role::Client], Limits::default())
                 .await
                 .expect("the socket must be bound");
-            serve(
-                listener,
-                Routes::new().service(WhoAmI),
-                std::future::pending(),
-            )
-            .await
-            .expect("serving");
+            serve(listener, Routes::new().service(WhoAmI), std::future::pending()).await.expect("serving");
         });
-        let caller = world
-            .create_node()
-            .name("caller")
-            .ip([10, 0, 0, 2].into())
-            .build();
+        let caller = world.create_node().name("caller").ip([10, 0, 0, 2].into()).build();
         let asked = caller.spawn(async {
             let n1 = || peer(1, Role::Node, "n1");
             let served = link(peer(1, Role::Client, "a"), n1());
@@ -90,9 +73,7 @@ fn applies_the_admission_rule_of_the_real_transport() {
             let name = loop {
                 match ask(&served).await {
                     Ok(name) => break name,
-                    Err(_) => {
-                        redlatch_link::world::sleep(std::time::Duration::from_millis(10)).await
-                    }
+                    Err(_) => redlatch_link::world::sleep(std::time::Duration::from_millis(10)).await,
                 }
             };
             assert_eq!(name, "client/a");
@@ -102,10 +83,7 @@ fn applies_the_admission_rule_of_the_real_transport() {
                 link(peer(1, Role::Client, "a"), peer(1, Role::Node, "n2")),
             ];
             for link in refused {
-                assert_eq!(
-                    ask(&link).await.expect_err("it must be refused").code(),
-                    Code::Unauthenticated
-                );
+                assert_eq!(ask(&link).await.expect_err("it must be refused").code(), Code::Unauthenticated);
             }
         });
         asked.await.expect("all asked");
@@ -115,8 +93,7 @@ fn applies_the_admission_rule_of_the_real_transport() {
 #[test]
 fn randomness_comes_from_the_seed() {
     let draw = |seed| {
-        let runtime =
-            madsim::runtime::Runtime::with_seed_and_config(seed, madsim::Config::default());
+        let runtime = madsim::runtime::Runtime::with_seed_and_config(seed, madsim::Config::default());
         runtime.block_on(async {
             use rand_core::RngCore;
             redlatch_link::world::rng().next_u64()

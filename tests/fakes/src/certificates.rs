@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
-    Issuer, KeyPair, PublicKeyData, SanType,
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
+    PublicKeyData, SanType,
 };
 use redlatch_base::file::{Access, replace_file};
 use redlatch_base::transport::{Credentials, Tls};
@@ -45,10 +45,7 @@ pub fn leaf(names: Vec<SanType>) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
     params.subject_alt_names = names;
-    params.extended_key_usages = vec![
-        ExtendedKeyUsagePurpose::ClientAuth,
-        ExtendedKeyUsagePurpose::ServerAuth,
-    ];
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth, ExtendedKeyUsagePurpose::ServerAuth];
     params
 }
 
@@ -98,18 +95,12 @@ impl Authority {
             None => params.self_signed(&key),
         }
         .expect("signing must succeed");
-        Authority {
-            pem: certificate.pem(),
-            der: certificate.der().clone(),
-            issuer: Issuer::new(params, key),
-        }
+        Authority { pem: certificate.pem(), der: certificate.der().clone(), issuer: Issuer::new(params, key) }
     }
 
     /// Issues a certificate.
     pub fn sign(&self, params: &CertificateParams, key: &KeyPair) -> rcgen::Certificate {
-        params
-            .signed_by(key, &self.issuer)
-            .expect("signing must succeed")
+        params.signed_by(key, &self.issuer).expect("signing must succeed")
     }
 }
 
@@ -178,11 +169,7 @@ impl Files {
     /// Adds a pin for `holder`.
     #[must_use]
     pub fn pinned(mut self, holder: &str, pin: String) -> Files {
-        self.tls
-            .pins
-            .entry(holder.to_owned())
-            .or_default()
-            .push(pin);
+        self.tls.pins.entry(holder.to_owned()).or_default().push(pin);
         self
     }
 
@@ -207,9 +194,7 @@ impl Identities {
     /// actuator.
     pub fn new(organism: OrganismId, nodes: u64, verifiers: &[&str]) -> Identities {
         let nodes = (1..=nodes).map(|n| format!("{}/n{n}", Role::Node));
-        let verifiers = verifiers
-            .iter()
-            .map(|it| format!("{}/{it}", Role::Verifier));
+        let verifiers = verifiers.iter().map(|it| format!("{}/{it}", Role::Verifier));
         let others = [Role::Sentinel, Role::Actuator].map(|role| format!("{role}/{role}"));
         let pinned = nodes.chain(verifiers).chain(others);
         Identities {

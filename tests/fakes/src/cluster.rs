@@ -119,10 +119,7 @@ pub struct Shared {
 impl Shared {
     /// The journal's name in its present history.
     pub fn origin(&self) -> Origin {
-        Origin {
-            history: self.world.governance().history,
-            ..redlatch_kit::sentinel::origin(self.genesis.scope())
-        }
+        Origin { history: self.world.governance().history, ..redlatch_kit::sentinel::origin(self.genesis.scope()) }
     }
 
     /// The number of leaves.
@@ -171,11 +168,7 @@ impl Shared {
         let hashes = inclusion_proof(size, index, &mut |at| nodes.get(&at).copied());
         Receipt {
             leaf: self.leaf(index),
-            proof: TlogProof {
-                index,
-                hashes: hashes.expect("the leaf must exist"),
-                head,
-            },
+            proof: TlogProof { index, hashes: hashes.expect("the leaf must exist"), head },
         }
     }
 
@@ -313,11 +306,7 @@ impl Cluster {
         let mut shared = self.lock();
         let change = ActionPayload::RosterChange(Box::new(change));
         shared.world.make_change(change);
-        let place = shared
-            .world
-            .events
-            .iter()
-            .rposition(|it| it.roster().is_some());
+        let place = shared.world.events.iter().rposition(|it| it.roster().is_some());
         shared.cosigners = signers.to_vec();
         let link = shared.receipt(place.expect("a change") as u64);
         let roster = shared.world.governance().roster;
@@ -351,12 +340,7 @@ impl Cluster {
     }
 
     /// Starts the nodes from 1 to `count`. Returns their addresses by name.
-    pub async fn serve_all(
-        &self,
-        count: u64,
-        identities: &Identities,
-        callers: &[Role],
-    ) -> BTreeMap<String, String> {
+    pub async fn serve_all(&self, count: u64, identities: &Identities, callers: &[Role]) -> BTreeMap<String, String> {
         let mut addresses = BTreeMap::new();
         for id in 1..=count {
             let name = format!("n{id}");

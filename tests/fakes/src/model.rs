@@ -19,23 +19,13 @@ pub fn serve(responses: Vec<Response>) -> (String, mpsc::Receiver<(String, Value
             let mut reader = BufReader::new(stream.expect("a connection"));
             let mut head = String::new();
             while reader.read_line(&mut head).expect("a line") > 2 {}
-            let length = head
-                .lines()
-                .find_map(|it| it.strip_prefix("content-length: ")?.parse().ok());
+            let length = head.lines().find_map(|it| it.strip_prefix("content-length: ")?.parse().ok());
             let mut request = vec![0; length.expect("a length")];
             reader.read_exact(&mut request).expect("a body");
-            sender
-                .send((head, serde_json::from_slice(&request).expect("JSON")))
-                .expect("a receiver");
+            sender.send((head, serde_json::from_slice(&request).expect("JSON"))).expect("a receiver");
             let body = body.to_string();
-            let response = format!(
-                "HTTP/1.1 {status}\r\ncontent-length: {}\r\n\r\n{body}",
-                body.len()
-            );
-            reader
-                .get_mut()
-                .write_all(response.as_bytes())
-                .expect("sent");
+            let response = format!("HTTP/1.1 {status}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+            reader.get_mut().write_all(response.as_bytes()).expect("sent");
         }
     });
     (url, requests)
@@ -45,17 +35,11 @@ pub fn serve(responses: Vec<Response>) -> (String, mpsc::Receiver<(String, Value
 pub fn completion(content: &str, finish_reason: &str) -> Response {
     let message = json!({"role": "assistant", "content": content, "refusal": null});
     let choice = json!({"index": 0, "message": message, "finish_reason": finish_reason});
-    (
-        "200 OK",
-        json!({"id": "chatcmpl-1", "object": "chat.completion", "choices": [choice]}),
-    )
+    ("200 OK", json!({"id": "chatcmpl-1", "object": "chat.completion", "choices": [choice]}))
 }
 
 /// An answer in the format of Anthropic.
 pub fn message(input: &Value, stop_reason: &str) -> Response {
     let call = json!({"type": "tool_use", "id": "toolu_1", "name": "review", "input": input});
-    (
-        "200 OK",
-        json!({"type": "message", "role": "assistant", "content": [call], "stop_reason": stop_reason}),
-    )
+    ("200 OK", json!({"type": "message", "role": "assistant", "content": [call], "stop_reason": stop_reason}))
 }

@@ -20,11 +20,8 @@ const SUBJECTS: [(&str, ActorKind); 6] = [
 pub fn genesis_of_init() -> GenesisV1 {
     let (mut subjects, mut human_keys) = (Vec::new(), Vec::new());
     for (n, (name, actor_kind)) in (200..).zip(SUBJECTS) {
-        let subject = Subject {
-            subject_id: name.parse().expect("a name"),
-            actor_kind,
-            public_key: key(n).public_key(),
-        };
+        let subject =
+            Subject { subject_id: name.parse().expect("a name"), actor_kind, public_key: key(n).public_key() };
         if actor_kind == ActorKind::Human {
             let device = SoftAuthenticator::es256(&[n; 32], vec![n; 16], 0).expect("a key");
             let record = device.enrolled(subject.subject_id.clone(), 0);

@@ -18,11 +18,7 @@ pub fn rosters(world: &World) -> RosterChain {
 /// The head of this journal, signed by all nodes and by some of the verifiers.
 pub fn head(world: &World, witnesses: usize) -> Note {
     let (origin, kept) = (*rosters(world).origin(), world.state.kept());
-    let checkpoint = Checkpoint {
-        origin,
-        size: kept.size,
-        root: kept.root,
-    };
+    let checkpoint = Checkpoint { origin, size: kept.size, root: kept.root };
     let text = checkpoint.to_string();
     let line = SignatureLine::by_log(origin.log_name(), &key(101), &text);
     let mut head = Note::new(text.clone(), line).expect("a note");

@@ -48,31 +48,19 @@ impl History {
             false => format!("{number} by {signers:?}"),
         };
         let leaves = (0..size).map(|number| leaf(number).into_bytes());
-        let signer = |node| Signer {
-            name: format!("n{node}"),
-            keys: keys(node),
-        };
+        let signer = |node| Signer { name: format!("n{node}"), keys: keys(node) };
         History::of(origin, leaves, signers.map(signer))
     }
 
     /// Creates a history of these leaves.
-    pub fn of(
-        origin: Origin,
-        leaves: impl IntoIterator<Item = Vec<u8>>,
-        signers: [Signer; 2],
-    ) -> History {
+    pub fn of(origin: Origin, leaves: impl IntoIterator<Item = Vec<u8>>, signers: [Signer; 2]) -> History {
         let (mut frontier, mut nodes) = (Frontier::new(), Vec::new());
         let mut roots = vec![frontier.root()];
         for leaf in leaves {
             frontier.append(leaf_hash(&leaf), &mut nodes);
             roots.push(frontier.root());
         }
-        History {
-            origin,
-            roots,
-            nodes: nodes.into_iter().collect(),
-            signers,
-        }
+        History { origin, roots, nodes: nodes.into_iter().collect(), signers }
     }
 
     fn root(&self, size: u64) -> Digest {

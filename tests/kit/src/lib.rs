@@ -15,10 +15,7 @@
 
 #![forbid(unsafe_code)]
 #![allow(missing_docs, reason = "most fixtures are named after what they make")]
-#![allow(
-    clippy::new_without_default,
-    reason = "tests always call the constructor"
-)]
+#![allow(clippy::new_without_default, reason = "tests always call the constructor")]
 
 mod development;
 pub mod heads;

@@ -31,11 +31,7 @@ pub struct StolenKeys {
 }
 
 /// Changes a record and signs it again.
-pub fn resign<T: Record + Clone>(
-    envelope: &Envelope,
-    by: &SigningKey,
-    change: impl FnOnce(&mut T),
-) -> Envelope {
+pub fn resign<T: Record + Clone>(envelope: &Envelope, by: &SigningKey, change: impl FnOnce(&mut T)) -> Envelope {
     let mut record = T::from_canonical(&envelope.body.0).unwrap();
     change(&mut record);
     Envelope::seal(envelope.scope, by, &record)
@@ -55,31 +51,21 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
         (
             "a commitment by another key",
             |stolen_keys, p| {
-                p.commitments[2] =
-                    resign::<SigningCommitmentsV1>(&p.commitments[2], &stolen_keys.stranger, |_| {})
+                p.commitments[2] = resign::<SigningCommitmentsV1>(&p.commitments[2], &stolen_keys.stranger, |_| {})
             },
             Refused::BadSignature,
         ),
         (
             "a commitment changed on its way",
             |_, p| {
-                let mut record =
-                    SigningCommitmentsV1::from_canonical(&p.commitments[1].body.0).unwrap();
+                let mut record = SigningCommitmentsV1::from_canonical(&p.commitments[1].body.0).unwrap();
                 record.commitments.swap(0, 1);
                 p.commitments[1].body = Bytes(record.to_canonical());
             },
             Refused::BadSignature,
         ),
-        (
-            "commitments in another order",
-            |_, p| p.commitments.swap(1, 2),
-            Refused::BadSignature,
-        ),
-        (
-            "one member for another",
-            |_, p| p.commitments[2] = p.commitments[1].clone(),
-            Refused::BadSignature,
-        ),
+        ("commitments in another order", |_, p| p.commitments.swap(1, 2), Refused::BadSignature),
+        ("one member for another", |_, p| p.commitments[2] = p.commitments[1].clone(), Refused::BadSignature),
         (
             "two signers",
             |_, p| {
@@ -98,22 +84,18 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
         (
             "commitments of another quorum key",
             |stolen_keys, p| {
-                p.commitments[2] = resign::<SigningCommitmentsV1>(
-                    &p.commitments[2],
-                    &stolen_keys.verifiers[2],
-                    |c| c.quorum_key_epoch = KeyEpoch(2),
-                );
+                p.commitments[2] = resign::<SigningCommitmentsV1>(&p.commitments[2], &stolen_keys.verifiers[2], |c| {
+                    c.quorum_key_epoch = KeyEpoch(2)
+                });
             },
             Refused::StaleRoster,
         ),
         (
             "commitments for another vote",
             |stolen_keys, p| {
-                p.commitments[2] = resign::<SigningCommitmentsV1>(
-                    &p.commitments[2],
-                    &stolen_keys.verifiers[2],
-                    |c| c.vote_digest = Digest::ZERO,
-                );
+                p.commitments[2] = resign::<SigningCommitmentsV1>(&p.commitments[2], &stolen_keys.verifiers[2], |c| {
+                    c.vote_digest = Digest::ZERO
+                });
             },
             Refused::BadPackage,
         ),
@@ -132,21 +114,9 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
             },
             Refused::Tally(TallyFault::InsufficientIndependence),
         ),
-        (
-            "two votes left out",
-            |_, p| p.votes.truncate(2),
-            Refused::Tally(TallyFault::InsufficientQuorum),
-        ),
-        (
-            "votes in another order",
-            |_, p| p.votes.swap(0, 1),
-            Refused::BadPackage,
-        ),
-        (
-            "one vote twice",
-            |_, p| p.votes[1] = p.votes[0].clone(),
-            Refused::BadPackage,
-        ),
+        ("two votes left out", |_, p| p.votes.truncate(2), Refused::Tally(TallyFault::InsufficientQuorum)),
+        ("votes in another order", |_, p| p.votes.swap(0, 1), Refused::BadPackage),
+        ("one vote twice", |_, p| p.votes[1] = p.votes[0].clone(), Refused::BadPackage),
         (
             "a verdict turned, signed by its own verifier",
             |stolen_keys, p| {
@@ -167,28 +137,21 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
         ),
         (
             "a vote by another key",
-            |stolen_keys, p| {
-                p.votes[2] = resign::<VoteV1>(&p.votes[2], &stolen_keys.stranger, |_| {})
-            },
+            |stolen_keys, p| p.votes[2] = resign::<VoteV1>(&p.votes[2], &stolen_keys.stranger, |_| {}),
             Refused::Tally(TallyFault::Unauthorized),
         ),
         (
             "another organism's vote",
             |stolen_keys, p| {
                 let vote = VoteV1::from_canonical(&p.votes[2].body.0).unwrap();
-                let scope = Scope {
-                    organism_epoch: 2,
-                    ..p.votes[2].scope
-                };
+                let scope = Scope { organism_epoch: 2, ..p.votes[2].scope };
                 p.votes[2] = Envelope::seal(scope, &stolen_keys.verifiers[2], &vote);
             },
             Refused::Tally(TallyFault::Unauthorized),
         ),
         (
             "GREEN by another key",
-            |stolen_keys, p| {
-                p.green = resign::<SentinelVerdictV1>(&p.green, &stolen_keys.stranger, |_| {})
-            },
+            |stolen_keys, p| p.green = resign::<SentinelVerdictV1>(&p.green, &stolen_keys.stranger, |_| {}),
             Refused::SentinelRequired,
         ),
         (
@@ -289,9 +252,7 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
         (
             "GREEN from before the freeze",
             |stolen_keys, p| {
-                p.green = resign::<SentinelVerdictV1>(&p.green, &stolen_keys.sentinel, |v| {
-                    v.issued_at -= 1_000
-                });
+                p.green = resign::<SentinelVerdictV1>(&p.green, &stolen_keys.sentinel, |v| v.issued_at -= 1_000);
             },
             Refused::SentinelRequired,
         ),

@@ -14,10 +14,9 @@ use redlatch_link::file;
 use redlatch_link::transport::check_address;
 use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::{
-    ActionClass, ActionPayload, ActorKind, AdmissionV1, AdmitPayload, AutonomyGrantV1,
-    ClientIdentityV1, EFFECTOR_SCHEME, HumanKeyV1, JoiningV1, ORGANISM_REALM, PromotionPayload,
-    RepositoryPayload, RepositoryV1, ResourceScope, RiskClass, RosterNode, RosterPayload, Seat,
-    SubjectPayload, Text, Tier,
+    ActionClass, ActionPayload, ActorKind, AdmissionV1, AdmitPayload, AutonomyGrantV1, ClientIdentityV1,
+    EFFECTOR_SCHEME, HumanKeyV1, JoiningV1, ORGANISM_REALM, PromotionPayload, RepositoryPayload, RepositoryV1,
+    ResourceScope, RiskClass, RosterNode, RosterPayload, Seat, SubjectPayload, Text, Tier,
 };
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{Bytes, Digest, Name, SubjectId};
@@ -94,24 +93,17 @@ fn realm(text: &str) -> Result<(Name, Option<Text>), String> {
 const UNFIT_URL: &str = "write a path or a URL without a login, because every party can read it";
 
 fn is_unfit_url(url: &str) -> bool {
-    let host = url
-        .split_once("://")
-        .and_then(|(_, rest)| rest.split('/').next());
+    let host = url.split_once("://").and_then(|(_, rest)| rest.split('/').next());
     let login = host.and_then(|it| it.rsplit_once('@'));
     url.is_empty() || login.is_some_and(|(login, _)| url.starts_with("http") || login.contains(':'))
 }
 
 fn repository(text: &str) -> Result<(Name, Option<Text>), String> {
-    let (name, url) = text
-        .split_once('=')
-        .map_or((text, None), |(name, url)| (name, Some(url)));
+    let (name, url) = text.split_once('=').map_or((text, None), |(name, url)| (name, Some(url)));
     if url.is_some_and(is_unfit_url) {
         return Err(UNFIT_URL.to_owned());
     }
-    let url = url
-        .map(Text::new)
-        .transpose()
-        .map_err(|it| it.to_string())?;
+    let url = url.map(Text::new).transpose().map_err(|it| it.to_string())?;
     Ok((Name::new(name).map_err(|it| it.to_string())?, url))
 }
 
@@ -127,11 +119,7 @@ impl Newcomer {
     pub(super) fn new(enrolment: Enrolment, mut passkeys: Vec<HumanKeyV1>) -> Newcomer {
         passkeys.sort_by_key(HumanKeyV1::id);
         passkeys.dedup();
-        Newcomer {
-            enrolment,
-            passkeys,
-            node_ports: [port::NODE_PEERS, port::NODE_CLIENTS],
-        }
+        Newcomer { enrolment, passkeys, node_ports: [port::NODE_PEERS, port::NODE_CLIENTS] }
     }
 
     fn admission(&self, expires_at: u64) -> Result<AdmissionV1, Failure> {
@@ -156,20 +144,8 @@ impl Newcomer {
 pub(super) fn admission_of<'a>(party: &Enrolment, rules: &'a InForce) -> Option<&'a AdmissionV1> {
     let (name, roster) = (party.name.as_str(), &rules.roster);
     let admission = match party.role {
-        PartyRole::Node => {
-            &roster
-                .nodes
-                .iter()
-                .find(|it| it.name.as_str() == name)?
-                .admission_optional
-        }
-        PartyRole::Verifier => {
-            &roster
-                .verifiers
-                .iter()
-                .find(|it| it.verifier_id.as_str() == name)?
-                .admission_optional
-        }
+        PartyRole::Node => &roster.nodes.iter().find(|it| it.name.as_str() == name)?.admission_optional,
+        PartyRole::Verifier => &roster.verifiers.iter().find(|it| it.verifier_id.as_str() == name)?.admission_optional,
         _ => &enrolled(rules, name)?.admission_optional,
     };
     admission.as_deref()
@@ -198,18 +174,13 @@ pub(super) fn of(
     if let Some(current) = current.filter(|it| !options.renew || **it == admission) {
         return Ok((current.clone(), None));
     }
-    let change = Change {
-        newcomer,
-        options,
-        rules,
-        admission: Box::new(admission.clone()),
-        today,
-    };
+    let change = Change { newcomer, options, rules, admission: Box::new(admission.clone()), today };
     // The change repeats the other three seats, so one node's word for them is not enough.
     if party.role == PartyRole::Verifier && rules.roster.verifiers != rosters.roster().verifiers {
         let text = "a node shows other verifiers than those that the witnesses have signed";
-        return Err(Failure::new(ExitCode::Unavailable, text)
-            .hint("bring three verifiers back, then run this command again"));
+        return Err(
+            Failure::new(ExitCode::Unavailable, text).hint("bring three verifiers back, then run this command again")
+        );
     }
     if options.renew {
         return Ok((admission, Some(change.renewal()?)));
@@ -236,42 +207,22 @@ fn check_options(newcomer: &Newcomer, options: &Options) -> Result<(), Failure> 
     let is_more = !places.is_empty() || options.replaces.is_some() || options.dataset.is_some();
     let mistakes = [
         (urls.any(|it| is_unfit_url(it.as_str())), UNFIT_URL),
-        (
-            !(1..DAYS_LIMIT).contains(&options.days),
-            "--days must be at least 1, and less than ten years",
-        ),
-        (
-            options.renew && is_more,
-            "--renew changes nothing but the end",
-        ),
+        (!(1..DAYS_LIMIT).contains(&options.days), "--days must be at least 1, and less than ten years"),
+        (options.renew && is_more, "--renew changes nothing but the end"),
         (
             options.dataset.is_some() != options.rollback_plan.is_some(),
             "a first grant needs --dataset and --rollback-plan",
         ),
-        (
-            options.replaces.is_some() && !role.has_seat(),
-            "--replaces is for a node or verifier",
-        ),
-        (
-            !places.is_empty() && role.has_seat(),
-            "--repository or --realm is not for a node or verifier",
-        ),
+        (options.replaces.is_some() && !role.has_seat(), "--replaces is for a node or verifier"),
+        (!places.is_empty() && role.has_seat(), "--repository or --realm is not for a node or verifier"),
         (
             has_url && (role != PartyRole::Gate || places.len() > 1),
             "a new repository needs a gate of its own: enrol one, and name only this repository",
         ),
+        (!options.subjects.is_empty() && !has_url, "--for needs --repository NAME=URL, or --realm NAME=HOST:PORT"),
+        (options.dataset.is_some() && role != PartyRole::Agent, "only an agent gets a first grant"),
         (
-            !options.subjects.is_empty() && !has_url,
-            "--for needs --repository NAME=URL, or --realm NAME=HOST:PORT",
-        ),
-        (
-            options.dataset.is_some() && role != PartyRole::Agent,
-            "only an agent gets a first grant",
-        ),
-        (
-            passkeys.any(|it| {
-                role != PartyRole::Person || it.subject_id.as_str() != name || options.renew
-            }),
+            passkeys.any(|it| role != PartyRole::Person || it.subject_id.as_str() != name || options.renew),
             "passkeys belong to the first admission of their own person",
         ),
         (
@@ -286,26 +237,18 @@ fn check_options(newcomer: &Newcomer, options: &Options) -> Result<(), Failure> 
 }
 
 /// A name is never used twice, because configurations and the journal may still have the old party under it.
-fn check_name_is_new(
-    party: &Enrolment,
-    rules: &InForce,
-    rosters: &RosterChain,
-) -> Result<(), Failure> {
+fn check_name_is_new(party: &Enrolment, rules: &InForce, rosters: &RosterChain) -> Result<(), Failure> {
     let (name, roster) = (party.name.as_str(), &rules.roster);
-    let is_used = rules
-        .subjects
-        .iter()
-        .any(|it| it.subject_id.as_str() == name)
+    let is_used = rules.subjects.iter().any(|it| it.subject_id.as_str() == name)
         || roster.has_seat(name)
         || rosters.has_removed(name)
-        || [&roster.sentinel, &roster.actuator]
-            .iter()
-            .any(|it| it.name.as_str() == name);
+        || [&roster.sentinel, &roster.actuator].iter().any(|it| it.name.as_str() == name);
     if !is_used {
         return Ok(());
     }
     let text = format!("the organism has or had a party named {name}");
-    Err(Failure::new(ExitCode::Refused, text).hint("enrol the newcomer under a new name; for a party that is still in the organism, add --renew"))
+    Err(Failure::new(ExitCode::Refused, text)
+        .hint("enrol the newcomer under a new name; for a party that is still in the organism, add --renew"))
 }
 
 /// Everything that the change is built from.
@@ -323,24 +266,15 @@ impl Change<'_> {
         let (role, admission) = (party.role.to_string(), self.admission);
         let is_same = |name: &str, keys: &[_]| admission.describes(&role, name, keys);
         let node = roster.nodes.iter().find(|it| {
-            party.role == PartyRole::Node
-                && is_same(
-                    it.name.as_str(),
-                    &[it.log_key, it.cosigner_key, it.record_key],
-                )
+            party.role == PartyRole::Node && is_same(it.name.as_str(), &[it.log_key, it.cosigner_key, it.record_key])
         });
         let verifier = roster.verifiers.iter().position(|it| {
-            party.role == PartyRole::Verifier
-                && is_same(it.verifier_id.as_str(), &[it.vote_key, it.witness_key])
+            party.role == PartyRole::Verifier && is_same(it.verifier_id.as_str(), &[it.vote_key, it.witness_key])
         });
-        let subject = enrolled(self.rules, &party.name).filter(|it| {
-            Some(it.actor_kind) == party.role.actor_kind() && is_same(&party.name, &[it.public_key])
-        });
+        let subject = enrolled(self.rules, &party.name)
+            .filter(|it| Some(it.actor_kind) == party.role.actor_kind() && is_same(&party.name, &[it.public_key]));
         Ok(match (node, verifier, subject) {
-            (Some(node), ..) => ActionPayload::RosterChange(Box::new(RosterPayload::Readmit(
-                node.node_id,
-                admission,
-            ))),
+            (Some(node), ..) => ActionPayload::RosterChange(Box::new(RosterPayload::Readmit(node.node_id, admission))),
             (_, Some(seat), _) => {
                 let mut seats = roster.verifiers.clone();
                 seats[seat].admission_optional = Some(admission);
@@ -351,13 +285,10 @@ impl Change<'_> {
                 ActionPayload::SubjectChange(Box::new(renewed))
             }
             (None, None, None) => {
-                let text = format!(
-                    "cannot renew {}: the organism has no such party with these keys",
-                    party.party()
+                let text = format!("cannot renew {}: the organism has no such party with these keys", party.party());
+                return Err(
+                    usage(text).hint("use the enrolment with its current keys; for a newcomer, leave out --renew")
                 );
-                return Err(usage(text).hint(
-                    "use the enrolment with its current keys; for a newcomer, leave out --renew",
-                ));
             }
         })
     }
@@ -366,51 +297,29 @@ impl Change<'_> {
         let nodes = &self.rules.roster.nodes;
         let find = |name: &String| {
             let found = nodes.iter().find(|it| it.name.as_str() == name);
-            found
-                .map(|it| it.node_id)
-                .ok_or_else(|| usage(format!("no node of the roster is named {name}")))
+            found.map(|it| it.node_id).ok_or_else(|| usage(format!("no node of the roster is named {name}")))
         };
         let replaces_optional = self.options.replaces.as_ref().map(find).transpose()?;
-        let highest = rosters
-            .all_nodes()
-            .chain(nodes)
-            .map(|it| it.node_id.0)
-            .max();
+        let highest = rosters.all_nodes().chain(nodes).map(|it| it.node_id.0).max();
         let node = RosterNode {
             seat: Seat::Learner,
             admission_optional: Some(self.admission),
             joining_optional: Some(JoiningV1 { replaces_optional }),
             ..genesis::node(&self.newcomer.enrolment, highest.unwrap_or_default() + 1)?
         };
-        Ok(ActionPayload::RosterChange(Box::new(RosterPayload::Join(
-            node,
-        ))))
+        Ok(ActionPayload::RosterChange(Box::new(RosterPayload::Join(node))))
     }
 
     fn verifier(self) -> Result<ActionPayload, Failure> {
-        let (party, mut seats) = (
-            &self.newcomer.enrolment,
-            self.rules.roster.verifiers.clone(),
-        );
+        let (party, mut seats) = (&self.newcomer.enrolment, self.rules.roster.verifiers.clone());
         let is_replaced = |name: &str| self.options.replaces.as_deref() == Some(name);
-        let Some(seat) = seats
-            .iter_mut()
-            .find(|it| is_replaced(it.verifier_id.as_str()))
-        else {
-            return Err(
-                usage("a new verifier takes the seat of one of the four".to_owned())
-                    .hint("name it with --replaces: redlatch key status lists them"),
-            );
+        let Some(seat) = seats.iter_mut().find(|it| is_replaced(it.verifier_id.as_str())) else {
+            return Err(usage("a new verifier takes the seat of one of the four".to_owned())
+                .hint("name it with --replaces: redlatch key status lists them"));
         };
         seat.verifier_id = genesis::name(party)?;
-        seat.failure_domain = party
-            .domain
-            .parse()
-            .map_err(|error| usage(format!("the failure domain {error}")))?;
-        (seat.vote_key, seat.witness_key) = (
-            genesis::key(party, "vote")?,
-            genesis::key(party, "witness")?,
-        );
+        seat.failure_domain = party.domain.parse().map_err(|error| usage(format!("the failure domain {error}")))?;
+        (seat.vote_key, seat.witness_key) = (genesis::key(party, "vote")?, genesis::key(party, "witness")?);
         seat.admission_optional = Some(self.admission);
         Ok(ActionPayload::VerifierSetChange(seats))
     }
@@ -431,10 +340,7 @@ impl Change<'_> {
             admission_optional: Some(self.admission.clone()),
         };
         if let [(name, Some(url))] = &self.options.places()[..] {
-            let repository = RepositoryV1 {
-                name: name.clone(),
-                url: url.clone(),
-            };
+            let repository = RepositoryV1 { name: name.clone(), url: url.clone() };
             return Ok(SubjectPayload::AddRepository(Box::new(RepositoryPayload {
                 repository,
                 gate: subject,
@@ -451,40 +357,26 @@ impl Change<'_> {
     /// The realms of a subject. Persons and operators also act on the organism.
     fn scopes(&self, kind: ActorKind) -> Result<Vec<Name>, Failure> {
         let (known, named) = (repositories(self.rules), &self.options.places());
-        let listed = || {
-            known
-                .iter()
-                .map(Name::as_str)
-                .collect::<Vec<_>>()
-                .join(", ")
-        };
+        let listed = || known.iter().map(Name::as_str).collect::<Vec<_>>().join(", ");
         for (name, url) in named {
             let is_known = known.contains(name) || name.as_str() == ORGANISM_REALM;
             let is_effector = |it: &ClientIdentityV1| {
-                it.actor_kind == ActorKind::Gate
-                    && it.revoked_at_optional.is_none()
-                    && it.scopes.contains(name)
+                it.actor_kind == ActorKind::Gate && it.revoked_at_optional.is_none() && it.scopes.contains(name)
             };
             if kind == ActorKind::Gate
                 && self.rules.effector_address(name).is_some()
                 && self.rules.subjects.iter().any(is_effector)
             {
-                return Err(usage(format!("the realm {name} has an effector")).hint(
-                    "to replace it, revoke it first, and then name the realm without an address",
-                ));
+                return Err(usage(format!("the realm {name} has an effector"))
+                    .hint("to replace it, revoke it first, and then name the realm without an address"));
             }
             if is_known && url.is_some() {
-                return Err(usage(format!("the name {name} is used")).hint(
-                    "choose another name; for one more gate of a repository, leave out the URL",
-                ));
+                return Err(usage(format!("the name {name} is used"))
+                    .hint("choose another name; for one more gate of a repository, leave out the URL"));
             }
             if !known.contains(name) && url.is_none() {
-                return Err(
-                    usage(format!("the organism has no repository named {name}")).hint(format!(
-                        "it has {}; a gate with --repository NAME=URL adds one",
-                        listed()
-                    )),
-                );
+                return Err(usage(format!("the organism has no repository named {name}"))
+                    .hint(format!("it has {}; a gate with --repository NAME=URL adds one", listed())));
             }
         }
         let mut scopes: BTreeSet<Name> = named.iter().map(|(name, _)| name.clone()).collect();
@@ -506,17 +398,11 @@ impl Change<'_> {
     /// The subjects that get a new repository.
     fn users(&self, repository: &Name) -> Result<Vec<SubjectId>, Failure> {
         let named = &self.options.subjects;
-        if let Some(unknown) = named
-            .iter()
-            .find(|it| enrolled(self.rules, it.as_str()).is_none())
-        {
+        if let Some(unknown) = named.iter().find(|it| enrolled(self.rules, it.as_str()).is_none()) {
             return Err(usage(format!("--for: no subject is named {unknown}")));
         }
-        let subjects = self
-            .rules
-            .subjects
-            .iter()
-            .filter(|it| it.revoked_at_optional.is_none() && !it.scopes.contains(repository));
+        let subjects =
+            self.rules.subjects.iter().filter(|it| it.revoked_at_optional.is_none() && !it.scopes.contains(repository));
         let users = subjects.filter(|it| governs(it.actor_kind) || named.contains(&it.subject_id));
         let sorted: BTreeSet<SubjectId> = users.map(|it| it.subject_id.clone()).collect();
         Ok(sorted.into_iter().collect())
@@ -524,14 +410,10 @@ impl Change<'_> {
 
     /// A grant at A1 for landings of low risk on the subject's branches.
     fn first_grant(&self, subject: &ClientIdentityV1) -> Result<Option<PromotionPayload>, Failure> {
-        let (Some(dataset), Some(plan)) = (&self.options.dataset, &self.options.rollback_plan)
-        else {
+        let (Some(dataset), Some(plan)) = (&self.options.dataset, &self.options.rollback_plan) else {
             return Ok(None);
         };
-        let branches = |name: &Name| ResourceScope {
-            repository: name.clone(),
-            ref_prefix: Text::lossy("refs/heads/"),
-        };
+        let branches = |name: &Name| ResourceScope { repository: name.clone(), ref_prefix: Text::lossy("refs/heads/") };
         let grant = AutonomyGrantV1 {
             subject_id: subject.subject_id.clone(),
             role_id: Name::new("developer").map_err(|error| usage(error.to_string()))?,
@@ -539,12 +421,7 @@ impl Change<'_> {
             max_tier: Tier::A1,
             action_classes: vec![ActionClass::Land],
             risk_domains: vec![RiskClass::Low],
-            resource_environment_scope: self
-                .rules
-                .repositories_among(&subject.scopes)
-                .iter()
-                .map(branches)
-                .collect(),
+            resource_environment_scope: self.rules.repositories_among(&subject.scopes).iter().map(branches).collect(),
             budget: BUDGET,
             promotion_receipt_id: Digest::ZERO,
             issued_at: self.today,
@@ -570,15 +447,9 @@ fn governs(kind: ActorKind) -> bool {
 
 /// The repositories and realms that have or had a gate.
 pub(super) fn repositories(rules: &InForce) -> BTreeSet<Name> {
-    let gates = rules
-        .subjects
-        .iter()
-        .filter(|it| it.actor_kind == ActorKind::Gate);
+    let gates = rules.subjects.iter().filter(|it| it.actor_kind == ActorKind::Gate);
     let scopes = gates.flat_map(|it| &it.scopes);
-    scopes
-        .filter(|it| it.as_str() != ORGANISM_REALM)
-        .cloned()
-        .collect()
+    scopes.filter(|it| it.as_str() != ORGANISM_REALM).cloned().collect()
 }
 
 fn usage(text: String) -> Failure {
@@ -606,15 +477,9 @@ mod tests {
         let gate = Newcomer::new(party(PartyRole::Gate, "web-gate", 1), Vec::new());
         let url = Text::new("https://anna:secret@example.com/web").ok();
         let mistakes: [(Mistake<'_>, &str); 4] = [
-            (
-                &|it| it.repositories = vec![(Name::new("web").expect("a name"), url.clone())],
-                "without a login",
-            ),
+            (&|it| it.repositories = vec![(Name::new("web").expect("a name"), url.clone())], "without a login"),
             (&|it| it.days = u64::MAX, "--days"),
-            (
-                &|it| (it.renew, it.replaces) = (true, Some("n1".to_owned())),
-                "--renew",
-            ),
+            (&|it| (it.renew, it.replaces) = (true, Some("n1".to_owned())), "--renew"),
             (&|it| it.rollback_plan = Some("plan".into()), "--dataset"),
         ];
         assert_eq!(check_options(&gate, &Options::default()), Ok(()));
@@ -626,22 +491,14 @@ mod tests {
         }
     }
 
-    fn change_at(
-        role: PartyRole,
-        name: &str,
-        options: &str,
-        now: u64,
-    ) -> Result<ActionPayload, String> {
+    fn change_at(role: PartyRole, name: &str, options: &str, now: u64) -> Result<ActionPayload, String> {
         let root = SigningKey::from_seed([1; 32]).public_key();
-        let genesis =
-            genesis::of(&samples::plan(), root, CREATED_AT, Digest::ZERO).expect("a genesis");
+        let genesis = genesis::of(&samples::plan(), root, CREATED_AT, Digest::ZERO).expect("a genesis");
         let rosters = RosterChain::of_genesis(&genesis).expect("a roster");
         let rules = InForce::of_genesis(genesis).expect("a mode");
-        let line = Line::try_parse_from(format!("admit {options}").split_whitespace())
-            .map_err(|it| it.to_string())?;
+        let line = Line::try_parse_from(format!("admit {options}").split_whitespace()).map_err(|it| it.to_string())?;
         let newcomer = Newcomer::new(party(role, name, 1), Vec::new());
-        let (_, payload) =
-            of(&newcomer, &line.options, &rules, &rosters, now).map_err(|it| it.text)?;
+        let (_, payload) = of(&newcomer, &line.options, &rules, &rosters, now).map_err(|it| it.text)?;
         Ok(payload.expect("not admitted yet"))
     }
 
@@ -653,18 +510,9 @@ mod tests {
 
     #[test]
     fn a_new_repository_goes_to_persons_operators_and_the_named_subjects() {
-        let change = change_at(
-            PartyRole::Gate,
-            "web-gate",
-            "--repository web=/srv/web.git --for runner",
-            CREATED_AT,
-        );
-        let Ok(ActionPayload::SubjectChange(change)) = change else {
-            panic!("{change:?}")
-        };
-        let SubjectPayload::AddRepository(added) = *change else {
-            panic!("{change:?}")
-        };
+        let change = change_at(PartyRole::Gate, "web-gate", "--repository web=/srv/web.git --for runner", CREATED_AT);
+        let Ok(ActionPayload::SubjectChange(change)) = change else { panic!("{change:?}") };
+        let SubjectPayload::AddRepository(added) = *change else { panic!("{change:?}") };
         let users: Vec<&str> = added.subjects.iter().map(|it| it.as_str()).collect();
         assert_eq!(users, ["anna", "ben", "cleo", "operator", "runner"]);
     }
@@ -678,45 +526,17 @@ mod tests {
             (Agent, "agent", "--renew", "no such party with these keys"),
             (Sentinel, "second", "", "only the root changes it"),
             (Person, "dora", "", "needs a passkey"),
-            (
-                Node,
-                "n4",
-                "--replaces n9",
-                "no node of the roster is named n9",
-            ),
+            (Node, "n4", "--replaces n9", "no node of the roster is named n9"),
             (Verifier, "v5", "", "takes the seat of one of the four"),
             (Agent, "sam", "--repository web", "no repository named web"),
-            (
-                Agent,
-                "sam",
-                "--repository web=/srv/web.git",
-                "needs a gate of its own",
-            ),
+            (Agent, "sam", "--repository web=/srv/web.git", "needs a gate of its own"),
             (Gate, "second", "", "--repository is missing"),
-            (
-                Gate,
-                "second",
-                "--repository shop=/srv/other.git",
-                "the name shop is used",
-            ),
-            (
-                Gate,
-                "second",
-                "--repository web=/srv/web.git --for zoe",
-                "no subject is named zoe",
-            ),
-            (
-                Gate,
-                "second",
-                "--repository web=https://token@git.example/web.git",
-                "without a login",
-            ),
+            (Gate, "second", "--repository shop=/srv/other.git", "the name shop is used"),
+            (Gate, "second", "--repository web=/srv/web.git --for zoe", "no subject is named zoe"),
+            (Gate, "second", "--repository web=https://token@git.example/web.git", "without a login"),
         ] {
             let refused = change_at(role, name, options, CREATED_AT).expect_err(reason);
-            assert!(
-                refused.contains(reason),
-                "{role} {name} {options}: {refused}"
-            );
+            assert!(refused.contains(reason), "{role} {name} {options}: {refused}");
         }
     }
 }

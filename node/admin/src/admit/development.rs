@@ -51,21 +51,15 @@ pub(super) fn enrol(
     };
     let name = name.to_string_lossy();
     check_name(&name).map_err(|why| usage(&why))?;
-    let folder = organism
-        .join(if role.has_seat() { "nodes" } else { "clients" })
-        .join(&*name);
+    let folder = organism.join(if role.has_seat() { "nodes" } else { "clients" }).join(&*name);
     if folder.exists() && !folder.join("keys").exists() {
-        return Err(
-            usage(&format!("the organism has a party named {name}")).hint("choose a new name")
-        );
+        return Err(usage(&format!("the organism has a party named {name}")).hint("choose a new name"));
     }
     let enrolment = enrol_locally(role, &name, &folder, host)?;
     let mut passkeys = Vec::new();
     if role == PartyRole::Person {
-        let (secret, person) = (
-            folder.join(authenticator::FILE),
-            name.parse().map_err(|_| usage("the name is invalid"))?,
-        );
+        let (secret, person) =
+            (folder.join(authenticator::FILE), name.parse().map_err(|_| usage("the name is invalid"))?);
         if !secret.exists() {
             authenticator::create_with_record(&secret, person)?;
         }
@@ -94,11 +88,7 @@ pub(super) fn peers(organism: Option<&Path>) -> Result<Option<BTreeMap<String, S
         let node: NodeConfig = config::load(&Sources::none().file(&file))?;
         Ok((name, node.listen.peers.to_string()))
     };
-    dev::nodes(organism)?
-        .into_iter()
-        .map(address)
-        .collect::<Result<_, _>>()
-        .map(Some)
+    dev::nodes(organism)?.into_iter().map(address).collect::<Result<_, _>>().map(Some)
 }
 
 impl LocalParty {
@@ -110,10 +100,8 @@ impl LocalParty {
         }
         let config: serde_json::Value = config::load(&Sources::none().file(&file))?;
         let sources = config["repositories"].as_object().into_iter().flatten();
-        let repositories = sources.map(|(name, it)| Repository {
-            name: name.clone(),
-            source: it.as_str().unwrap_or_default().into(),
-        });
+        let repositories =
+            sources.map(|(name, it)| Repository { name: name.clone(), source: it.as_str().unwrap_or_default().into() });
         let sandbox = serde_json::from_value(config["sandbox"].clone()).unwrap_or_default();
         Ok(Some((sandbox, repositories.collect())))
     }
@@ -123,24 +111,14 @@ impl LocalParty {
         let file = self.folder.join("../../verifiers/v1/verifier.toml");
         let config: serde_json::Value = config::load(&Sources::none().file(&file))?;
         let setting = |key: &str| config["evaluate"]["git"][key].as_str().unwrap_or_default();
-        Ok(Repository {
-            name: setting("repository").to_owned(),
-            source: setting("source").into(),
-        })
+        Ok(Repository { name: setting("repository").to_owned(), source: setting("source").into() })
     }
 
     fn settings(&self, party: &Enrolment) -> Result<HostSettings, Failure> {
         let has_authenticator = party.role == PartyRole::Person;
-        let runner = self
-            .first_runner()?
-            .filter(|_| party.role == PartyRole::Runner);
+        let runner = self.first_runner()?.filter(|_| party.role == PartyRole::Runner);
         Ok(HostSettings {
-            data: if party.role.has_seat() {
-                "./data"
-            } else {
-                "./state"
-            }
-            .into(),
+            data: if party.role.has_seat() { "./data" } else { "./state" }.into(),
             listen: self.host,
             repositories: match party.role {
                 PartyRole::Brain => vec![self.first_repository()?],
@@ -159,11 +137,7 @@ impl LocalParty {
     }
 
     /// Writes the party's files. Returns its configuration file, and the next step.
-    pub(super) fn install(
-        &self,
-        party: &Enrolment,
-        public: &PublicFile,
-    ) -> Result<(PathBuf, String), Failure> {
+    pub(super) fn install(&self, party: &Enrolment, public: &PublicFile) -> Result<(PathBuf, String), Failure> {
         let host = self.settings(party)?;
         for (name, bytes) in public.files(party, &self.folder, &host, None)? {
             file::replace_file(&self.folder.join(name), &bytes, Access::Public)?;
@@ -177,20 +151,12 @@ impl LocalParty {
                     file("node.toml")
                 ),
             ),
-            PartyRole::Gate if self.folder.join(EFFECTOR_FILE).exists() => (
-                EFFECTOR_FILE,
-                format!(
-                    "put definitions in {}, and restart redlatch dev",
-                    file("actions")
-                ),
-            ),
-            PartyRole::Gate => (
-                "gate.toml",
-                format!(
-                    "redlatch --config {} gate install --repo PATH",
-                    file("gate.toml")
-                ),
-            ),
+            PartyRole::Gate if self.folder.join(EFFECTOR_FILE).exists() => {
+                (EFFECTOR_FILE, format!("put definitions in {}, and restart redlatch dev", file("actions")))
+            }
+            PartyRole::Gate => {
+                ("gate.toml", format!("redlatch --config {} gate install --repo PATH", file("gate.toml")))
+            }
             PartyRole::Runner if host.runner.is_some() => (
                 "runner.toml",
                 format!(
@@ -199,10 +165,7 @@ impl LocalParty {
                 ),
             ),
             PartyRole::Brain => (BRAIN_FILE, "restart redlatch dev with --brain".to_owned()),
-            _ => (
-                "client.toml",
-                format!("add --as {} to a command", party.name),
-            ),
+            _ => ("client.toml", format!("add --as {} to a command", party.name)),
         };
         Ok((self.folder.join(config), next))
     }

@@ -25,24 +25,11 @@ pub(super) fn of(
 ) -> Result<AdmissionFile, Failure> {
     let (config, name) = (client.config(), party.name.as_str());
     let (addresses, pins) = contacts(client, folder, party.role)?;
-    let node = rules
-        .roster
-        .nodes
-        .iter()
-        .find(|it| it.name.as_str() == name);
-    let gates = rules
-        .subjects
-        .iter()
-        .filter(|it| it.actor_kind == ActorKind::Gate);
+    let node = rules.roster.nodes.iter().find(|it| it.name.as_str() == name);
+    let gates = rules.subjects.iter().filter(|it| it.actor_kind == ActorKind::Gate);
     let (repositories, number) = match gates.clone().find(|it| it.subject_id.as_str() == name) {
-        Some(gate) => (
-            gate.scopes.clone(),
-            gates.filter(|it| it.created_at < gate.created_at).count() as u64,
-        ),
-        None => (
-            rules.repositories_among(&change::repositories(rules)),
-            node.map_or(0, |it| it.node_id.0),
-        ),
+        Some(gate) => (gate.scopes.clone(), gates.filter(|it| it.created_at < gate.created_at).count() as u64),
+        None => (rules.repositories_among(&change::repositories(rules)), node.map_or(0, |it| it.node_id.0)),
     };
     let links = client.rosters().links().iter();
     AdmissionFile::of(AdmissionFileV1 {
@@ -54,9 +41,7 @@ pub(super) fn of(
         pins,
         repositories: repositories.iter().map(ToString::to_string).collect(),
         number,
-        effector_port: repositories
-            .first()
-            .and_then(|it| rules.effector_address(it)?.rsplit_once(':')?.1.parse().ok()),
+        effector_port: repositories.first().and_then(|it| rules.effector_address(it)?.rsplit_once(':')?.1.parse().ok()),
     })
 }
 
@@ -64,44 +49,22 @@ pub(super) fn of(
 ///
 /// # Errors
 /// [`Failure`] if the configuration lacks one.
-pub(super) fn contacts(
-    client: &Client,
-    folder: Option<&Path>,
-    role: PartyRole,
-) -> Result<(Addresses, Pins), Failure> {
+pub(super) fn contacts(client: &Client, folder: Option<&Path>, role: PartyRole) -> Result<(Addresses, Pins), Failure> {
     let (config, roster) = (client.config(), client.rosters().roster());
-    let nodes = roster
-        .nodes
-        .iter()
-        .filter(|it| it.admission_optional.is_none())
-        .map(|it| it.name.as_str());
+    let nodes = roster.nodes.iter().filter(|it| it.admission_optional.is_none()).map(|it| it.name.as_str());
     let calls_verifiers = role.has_seat() || role == PartyRole::Operator;
-    let verifiers = roster
-        .verifiers
-        .iter()
-        .filter(|it| calls_verifiers && it.admission_optional.is_none());
+    let verifiers = roster.verifiers.iter().filter(|it| calls_verifiers && it.admission_optional.is_none());
     let nodes = pick("nodes", &config.nodes, nodes)?;
     let peers = match development::peers(folder)?.filter(|_| role == PartyRole::Node) {
         Some(peers) => pick("peers", &peers, nodes.keys().map(String::as_str))?,
-        None => nodes
-            .iter()
-            .filter_map(|(name, it)| Some((name.clone(), peer_address(it)?)))
-            .collect(),
+        None => nodes.iter().filter_map(|(name, it)| Some((name.clone(), peer_address(it)?))).collect(),
     };
     let mut pins = config.tls.pins.clone();
-    pins.retain(|party, _| {
-        party
-            .split_once('/')
-            .is_none_or(|(_, name)| !client.rosters().has_removed(name))
-    });
+    pins.retain(|party, _| party.split_once('/').is_none_or(|(_, name)| !client.rosters().has_removed(name)));
     let addresses = Addresses {
         peers,
         nodes,
-        verifiers: pick(
-            "verifiers",
-            &config.verifiers,
-            verifiers.map(|it| it.verifier_id.as_str()),
-        )?,
+        verifiers: pick("verifiers", &config.verifiers, verifiers.map(|it| it.verifier_id.as_str()))?,
         sentinel: config.sentinel.clone(),
         red_line: String::new(),
         hold_line: config.actuator.clone(),
@@ -129,8 +92,5 @@ fn pick<'a>(
 /// A production node serves other nodes one port below its clients.
 fn peer_address(for_clients: &str) -> Option<String> {
     let (host, port) = for_clients.rsplit_once(':')?;
-    Some(format!(
-        "{host}:{}",
-        port.parse::<u16>().ok()?.checked_sub(1)?
-    ))
+    Some(format!("{host}:{}", port.parse::<u16>().ok()?.checked_sub(1)?))
 }

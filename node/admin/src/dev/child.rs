@@ -69,13 +69,7 @@ impl Child {
         let pid = process.id().unwrap_or(0);
         let pid_file = folder.join("run").join(format!("{name}.pid"));
         file::replace_file(&pid_file, format!("{pid}\n").as_bytes(), Access::Public)?;
-        Ok(Child {
-            process,
-            pid,
-            log,
-            pid_file,
-            ended: None,
-        })
+        Ok(Child { process, pid, log, pid_file, ended: None })
     }
 
     /// The id of the process.
@@ -144,14 +138,8 @@ impl Child {
 
     /// Waits until the process has ended. Kills it after a timeout.
     async fn stopped(&mut self) {
-        if world::timeout(DRAIN_TIMEOUT, self.process.wait())
-            .await
-            .is_err()
-        {
-            output::note(&format!(
-                "process {} did not stop when asked; killing it",
-                self.pid
-            ));
+        if world::timeout(DRAIN_TIMEOUT, self.process.wait()).await.is_err() {
+            output::note(&format!("process {} did not stop when asked; killing it", self.pid));
             self.kill().await;
         }
         self.update_status();

@@ -41,10 +41,7 @@ impl Local {
             .line(&["rev-parse", "--show-toplevel"])
             .or_else(|_| git.line(&["rev-parse", "--absolute-git-dir"]))
             .ok()?;
-        Some(Local {
-            git: Git::in_folder(Path::new(&top)),
-            top,
-        })
+        Some(Local { git: Git::in_folder(Path::new(&top)), top })
     }
 
     fn has(&self, reference: &str) -> bool {
@@ -54,20 +51,14 @@ impl Local {
     /// The URL or the absolute path of the remote that the clone came from.
     fn origin(&self) -> Option<String> {
         let name = self.git.promisor().unwrap_or("origin".to_owned());
-        let url = self
-            .git
-            .line(&["config", "--get", &format!("remote.{name}.url")])
-            .ok()?;
+        let url = self.git.line(&["config", "--get", &format!("remote.{name}.url")]).ok()?;
         let path = Path::new(&self.top).join(&url).canonicalize();
         Some(path.map_or(url, |it| it.display().to_string()))
     }
 
     /// The project's default branch and the reason for it, unless HEAD of the copy is the best guess.
     fn default_branch(&self, is_from_origin: bool) -> Option<(String, &'static str)> {
-        let target = self
-            .git
-            .line(&["symbolic-ref", &format!("{TRACKING}HEAD")])
-            .unwrap_or_default();
+        let target = self.git.line(&["symbolic-ref", &format!("{TRACKING}HEAD")]).unwrap_or_default();
         if let Some(name) = target.strip_prefix(TRACKING).filter(|_| self.has(&target)) {
             return Some((name.to_owned(), "from origin/HEAD"));
         }
@@ -76,28 +67,18 @@ impl Local {
             return None;
         }
         let current = self.git.line(&["branch", "--show-current"]).ok()?;
-        let usual = USUAL_DEFAULTS.into_iter().filter(|it| {
-            self.has(&format!("refs/heads/{it}")) || self.has(&format!("{TRACKING}{it}"))
-        });
+        let usual = USUAL_DEFAULTS
+            .into_iter()
+            .filter(|it| self.has(&format!("refs/heads/{it}")) || self.has(&format!("{TRACKING}{it}")));
         let name = usual.min_by_key(|it| *it != current)?;
-        Some((
-            name.to_owned(),
-            "by its name, because the clone has no origin/HEAD",
-        ))
+        Some((name.to_owned(), "by its name, because the clone has no origin/HEAD"))
     }
 
     /// The folder of the clone's Git LFS content.
     fn lfs_objects(&self) -> Result<PathBuf, Failure> {
-        let common = self
-            .git
-            .line(&["rev-parse", "--path-format=absolute", "--git-common-dir"])?;
-        let storage = self
-            .git
-            .for_remote()
-            .line(&["config", "--type=path", "lfs.storage"]);
-        Ok(Path::new(&common)
-            .join(storage.as_deref().unwrap_or("lfs"))
-            .join("objects"))
+        let common = self.git.line(&["rev-parse", "--path-format=absolute", "--git-common-dir"])?;
+        let storage = self.git.for_remote().line(&["config", "--type=path", "lfs.storage"]);
+        Ok(Path::new(&common).join(storage.as_deref().unwrap_or("lfs")).join("objects"))
     }
 }
 
@@ -107,14 +88,12 @@ fn copy_repository(repo: &str, gated: &Path) -> Result<Vec<String>, Failure> {
     let source = local.as_ref().map_or(repo, |it| &it.top);
     let origin = local.as_ref().and_then(Local::origin);
     // A gate needs the whole history. The origin of a shallow or partial clone has it.
-    let is_incomplete = local
-        .iter()
-        .any(|it| it.git.is_shallow() || it.git.promisor().is_some());
+    let is_incomplete = local.iter().any(|it| it.git.is_shallow() || it.git.promisor().is_some());
     let history = origin.as_deref().filter(|_| is_incomplete);
     let copy = clone(source, history, gated)?;
-    let mut notes = Vec::from_iter(history.map(|_| {
-        format!("{source} lacks a part of its history, so the copy has that part from origin")
-    }));
+    let mut notes = Vec::from_iter(
+        history.map(|_| format!("{source} lacks a part of its history, so the copy has that part from origin")),
+    );
     let mut reason = "from HEAD";
     if let Some(local) = &local {
         if let Some((name, why)) = local.default_branch(history.is_some()) {
@@ -126,60 +105,37 @@ fn copy_repository(repo: &str, gated: &Path) -> Result<Vec<String>, Failure> {
             reason = why;
         }
         let objects = local.lfs_objects()?;
-        link_files(&objects, &gated.join("lfs/objects"))
-            .map_err(FileError::io("copy", &objects))?;
+        link_files(&objects, &gated.join("lfs/objects")).map_err(FileError::io("copy", &objects))?;
     }
     let branch = copy.line(&["symbolic-ref", "HEAD"]).map_err(|_| {
-        let text =
-            format!("cannot tell the default branch of {repo}, because its HEAD is detached");
-        Failure::new(ExitCode::Usage, text)
-            .hint("switch to that branch, or run git remote set-head origin --auto")
+        let text = format!("cannot tell the default branch of {repo}, because its HEAD is detached");
+        Failure::new(ExitCode::Usage, text).hint("switch to that branch, or run git remote set-head origin --auto")
     })?;
     notes.push(format!(
         "the default branch is {} ({reason}); landings go to the gated copy {}",
         branch.trim_start_matches("refs/heads/"),
         gated.display()
     ));
-    notes.extend(fetch_lfs(
-        &copy,
-        &branch,
-        origin.as_deref().unwrap_or(source),
-    ));
+    notes.extend(fetch_lfs(&copy, &branch, origin.as_deref().unwrap_or(source)));
     Ok(notes)
 }
 
 /// Clones `source` to `gated`. With a `history`, it clones that first, and then adds the branches and tags of `source`.
 fn clone(source: &str, history: Option<&str>, gated: &Path) -> Result<Git, Failure> {
     let settings = settings_around_caller();
-    let connected = |git: Git| {
-        settings
-            .iter()
-            .fold(git.for_remote(), |git, (name, value)| git.with(name, value))
-    };
-    let options = [
-        "clone",
-        "-q",
-        "--bare",
-        "--no-local",
-        "--template=",
-        "--end-of-options",
-    ];
+    let connected = |git: Git| settings.iter().fold(git.for_remote(), |git, (name, value)| git.with(name, value));
+    let options = ["clone", "-q", "--bare", "--no-local", "--template=", "--end-of-options"];
     let (first, path) = (history.unwrap_or(source), gated.to_string_lossy());
-    let cloned =
-        connected(Git::in_folder(Path::new("."))).run(&[&options[..], &[first, &path]].concat());
+    let cloned = connected(Git::in_folder(Path::new("."))).run(&[&options[..], &[first, &path]].concat());
     cloned.map_err(|error| match history {
-        Some(_) => Failure::from(error).hint(format!(
-            "{source} lacks a part of its history, so its origin must answer"
-        )),
+        Some(_) => {
+            Failure::from(error).hint(format!("{source} lacks a part of its history, so its origin must answer"))
+        }
         None => error.into(),
     })?;
     let copy = connected(Git::of_directory(gated));
     if history.is_some() {
-        fetch(
-            &copy,
-            source,
-            &["+refs/heads/*:refs/heads/*", "+refs/tags/*:refs/tags/*"],
-        )?;
+        fetch(&copy, source, &["+refs/heads/*:refs/heads/*", "+refs/tags/*:refs/tags/*"])?;
     }
     match copy.is_shallow() {
         true => Err(shallow(source)),
@@ -204,23 +160,10 @@ fn shallow(source: &str) -> Failure {
 
 /// Fetches the Git LFS content of a branch that the copy still lacks. Returns a warning if that fails.
 fn fetch_lfs(copy: &Git, branch: &str, from: &str) -> Option<String> {
-    let search = [
-        "grep",
-        "-q",
-        "-F",
-        "filter=lfs",
-        branch,
-        "--",
-        "*.gitattributes",
-    ];
-    copy.clone()
-        .with("GIT_LITERAL_PATHSPECS", "0")
-        .run(&search)
-        .ok()?;
+    let search = ["grep", "-q", "-F", "filter=lfs", branch, "--", "*.gitattributes"];
+    copy.clone().with("GIT_LITERAL_PATHSPECS", "0").run(&search).ok()?;
     let setting = format!("remote.source.url={from}");
-    let error = copy
-        .run(&["-c", &setting, "lfs", "fetch", "source", branch])
-        .err()?;
+    let error = copy.run(&["-c", &setting, "lfs", "fetch", "source", branch]).err()?;
     Some(format!(
         "WARNING: the copy lacks content of Git LFS, so a clone of it fails: {error}. Install git-lfs, run git lfs \
          fetch --all in your clone, and make a new organism"
@@ -246,23 +189,10 @@ fn link_files(from: &Path, to: &Path) -> io::Result<()> {
 
 fn install_gate(gated: &str, organism: &Path) -> Result<(), Failure> {
     // The hooks keep this path. With `..` in it, they would need the current folder for ever.
-    let organism = organism
-        .canonicalize()
-        .map_err(FileError::io("find", organism))?;
+    let organism = organism.canonicalize().map_err(FileError::io("find", organism))?;
     let mut install = Command::new(binary("redlatch")?);
-    install
-        .env_remove("REDLATCH_CONFIG")
-        .arg("--dir")
-        .arg(organism)
-        .args(["gate", "install", "--repo", gated]);
-    let failed =
-        |what: String| Failure::new(ExitCode::Error, format!("cannot install the gate: {what}"));
-    let output = install
-        .output()
-        .map_err(|error| failed(error.to_string()))?;
-    output
-        .status
-        .success()
-        .then_some(())
-        .ok_or_else(|| failed(String::from_utf8_lossy(&output.stderr).into_owned()))
+    install.env_remove("REDLATCH_CONFIG").arg("--dir").arg(organism).args(["gate", "install", "--repo", gated]);
+    let failed = |what: String| Failure::new(ExitCode::Error, format!("cannot install the gate: {what}"));
+    let output = install.output().map_err(|error| failed(error.to_string()))?;
+    output.status.success().then_some(()).ok_or_else(|| failed(String::from_utf8_lossy(&output.stderr).into_owned()))
 }

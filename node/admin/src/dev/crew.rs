@@ -61,15 +61,9 @@ impl CrewOptions {
     ///
     /// # Errors
     /// [`Failure`] if a program or a key is missing.
-    pub(super) fn members(
-        &self,
-        organism: &Path,
-        variables: Variables<'_>,
-    ) -> Result<Vec<Member>, Failure> {
+    pub(super) fn members(&self, organism: &Path, variables: Variables<'_>) -> Result<Vec<Member>, Failure> {
         if !self.worker.is_empty() && self.reviewer.is_empty() && !is_service(organism, REVIEWER) {
-            return Err(
-                usage("a worker needs a reviewer".to_owned()).hint("add --reviewer PROVIDER")
-            );
+            return Err(usage("a worker needs a reviewer".to_owned()).hint("add --reviewer PROVIDER"));
         }
         let mut members = Vec::new();
         for (role, choices) in [(WORKER, &self.worker), (REVIEWER, &self.reviewer)] {
@@ -81,15 +75,12 @@ impl CrewOptions {
                 let provider = Provider::read(role, choice)?;
                 let is_name = choice.chars().all(|it| it.is_alphanumeric() || it == '-');
                 if is_name && find_program(choice, variables).is_none() {
-                    return Err(usage(format!(
-                        "--{role} {choice}: this program is not in your PATH"
-                    ))
-                    .hint(format!("install it, or {CHOICES}")));
+                    return Err(usage(format!("--{role} {choice}: this program is not in your PATH"))
+                        .hint(format!("install it, or {CHOICES}")));
                 }
                 let folder = organism.join("clients").join(&name);
-                let lines = ["command", "ready_command"]
-                    .into_iter()
-                    .filter_map(|it| provider.section.get(it)?.as_str());
+                let lines =
+                    ["command", "ready_command"].into_iter().filter_map(|it| provider.section.get(it)?.as_str());
                 let programs = lines.filter_map(|it| find_program(it, variables));
                 members.push(Member {
                     programs: programs.flat_map(installed_files).collect(),
@@ -126,19 +117,14 @@ fn keys(
     variables: Variables<'_>,
 ) -> Result<Vec<(PathBuf, Zeroizing<String>)>, Failure> {
     let mut keys = Vec::new();
-    for (variable, name) in provider
-        .key_files()
-        .filter(|(_, it)| it.components().count() == 1)
-    {
+    for (variable, name) in provider.key_files().filter(|(_, it)| it.components().count() == 1) {
         let (file, role) = (folder.join(name), provider.role);
         match variables(variable).map(Zeroizing::new) {
             Some(key) if !key.trim().is_empty() => keys.push((file, key)),
             _ if file.exists() => {}
             _ => {
                 let text = format!("the {role} needs a key, but {variable} is not set");
-                return Err(
-                    usage(text).hint("export that variable: the sandbox does not see your login")
-                );
+                return Err(usage(text).hint("export that variable: the sandbox does not see your login"));
             }
         }
     }
@@ -147,18 +133,11 @@ fn keys(
 
 /// Name and role of each member.
 pub(super) fn roles(members: &[Member]) -> Vec<(String, &'static str)> {
-    members
-        .iter()
-        .map(|it| (it.name.clone(), it.provider.role))
-        .collect()
+    members.iter().map(|it| (it.name.clone(), it.provider.role)).collect()
 }
 
 pub(super) fn is_service(organism: &Path, name: &str) -> bool {
-    organism
-        .join("clients")
-        .join(name)
-        .join("runner.toml")
-        .exists()
+    organism.join("clients").join(name).join("runner.toml").exists()
 }
 
 /// Gives each service that exists its provider and its keys, in place of earlier ones.
@@ -168,55 +147,29 @@ pub(super) fn is_service(organism: &Path, name: &str) -> bool {
 pub(super) fn configure(organism: &Path, members: &[Member]) -> Result<(), Failure> {
     for role in [WORKER, REVIEWER] {
         let given = members.iter().filter(|it| it.provider.role == role).count();
-        if let Some(name) = names(role)
-            .nth(given)
-            .filter(|it| given > 0 && is_service(organism, it))
-        {
-            return Err(usage(format!(
-                "the organism in {} also has {name}",
-                organism.display()
-            ))
-            .hint(format!(
-                "give --{role} once for each {role}, or leave it out"
-            )));
+        if let Some(name) = names(role).nth(given).filter(|it| given > 0 && is_service(organism, it)) {
+            return Err(usage(format!("the organism in {} also has {name}", organism.display()))
+                .hint(format!("give --{role} once for each {role}, or leave it out")));
         }
     }
-    members
-        .iter()
-        .filter(|it| is_service(organism, &it.name))
-        .try_for_each(Member::configure)
+    members.iter().filter(|it| is_service(organism, &it.name)).try_for_each(Member::configure)
 }
 
 /// Admits the members that the running organism lacks. Returns their configuration files.
 ///
 /// # Errors
 /// [`Failure`] if the journal refuses an admission.
-pub(super) async fn admit_new(
-    organism: &Path,
-    members: &[Member],
-    operator: &Common,
-) -> Result<Vec<PathBuf>, Failure> {
+pub(super) async fn admit_new(organism: &Path, members: &[Member], operator: &Common) -> Result<Vec<PathBuf>, Failure> {
     let mut files = Vec::new();
     for member in members.iter().filter(|it| !is_service(organism, &it.name)) {
         output::note(&format!("admitting {}", member.name));
         member.admit(organism, operator).await?;
-        let load = |name: &str| {
-            Sources::none().file(organism.join("clients").join(name).join("client.toml"))
-        };
-        let (own, first): (ClientConfig, ClientConfig) = (
-            config::load(&load(&member.name))?,
-            config::load(&load("runner"))?,
-        );
+        let load = |name: &str| Sources::none().file(organism.join("clients").join(name).join("client.toml"));
+        let (own, first): (ClientConfig, ClientConfig) =
+            (config::load(&load(&member.name))?, config::load(&load("runner"))?);
         let (_, sandbox) = grow::read_service(&organism.join("clients/runner/runner.toml"))?;
-        let own = ClientConfig {
-            repositories: first.repositories,
-            ..own
-        };
-        let service = runner::config(
-            own,
-            sandbox.try_into().unwrap_or_default(),
-            configs::listen()?.diagnostics,
-        );
+        let own = ClientConfig { repositories: first.repositories, ..own };
+        let service = runner::config(own, sandbox.try_into().unwrap_or_default(), configs::listen()?.diagnostics);
         let file = member.folder.join("runner.toml");
         file::create_file(&file, config::print(&service)?.as_bytes(), Access::Private)?;
         member.configure()?;
@@ -229,18 +182,8 @@ impl Member {
     /// A worker gets the tier that it would have in a new organism, unless an evidence rule demands that it earns it.
     async fn admit(&self, organism: &Path, operator: &Common) -> Result<(), Failure> {
         let (client, rules, _) = grow::own_check(operator).await?;
-        let mut arguments = vec![
-            "admit",
-            &self.name,
-            "--new",
-            "agent",
-            "--repository",
-            grow::repository(&client),
-        ];
-        let (is_worker, notice) = (
-            self.provider.role == WORKER,
-            organism.join("DEVELOPMENT").display().to_string(),
-        );
+        let mut arguments = vec!["admit", &self.name, "--new", "agent", "--repository", grow::repository(&client)];
+        let (is_worker, notice) = (self.provider.role == WORKER, organism.join("DEVELOPMENT").display().to_string());
         let files = ["--dataset", &notice, "--rollback-plan", &notice];
         if is_worker {
             arguments.extend(files);
@@ -257,32 +200,14 @@ impl Member {
             return Ok(());
         }
         let grants = client.for_call().await?.in_force().await?.grants;
-        let reached = grants
-            .iter()
-            .filter(|(it, _)| it.subject_id.as_str() == self.name)
-            .map(|(it, _)| it.max_tier)
-            .max();
-        for _ in [Tier::A2, Tier::A3]
-            .into_iter()
-            .filter(|it| reached < Some(*it))
-        {
-            let promote = [
-                &[
-                    "-o",
-                    "json",
-                    "propose",
-                    "grant",
-                    "promote",
-                    "--replaces",
-                    &self.name,
-                ],
-                &files[..],
-            ]
-            .concat();
+        let reached =
+            grants.iter().filter(|(it, _)| it.subject_id.as_str() == self.name).map(|(it, _)| it.max_tier).max();
+        for _ in [Tier::A2, Tier::A3].into_iter().filter(|it| reached < Some(*it)) {
+            let promote =
+                [&["-o", "json", "propose", "grant", "promote", "--replaces", &self.name], &files[..]].concat();
             let answer = serde_json::from_slice(&run_tool(organism, &promote).await?);
-            let Proposed { intent, .. } = answer.map_err(|error| {
-                Failure::new(ExitCode::Error, format!("cannot read a proposal: {error}"))
-            })?;
+            let Proposed { intent, .. } =
+                answer.map_err(|error| Failure::new(ExitCode::Error, format!("cannot read a proposal: {error}")))?;
             grow::decide(organism, &client.for_call().await?, intent).await?;
         }
         Ok(())
@@ -294,28 +219,15 @@ impl Member {
         }
         let path = self.folder.join("runner.toml");
         let mut settings: Table = config::load(&Sources::none().file(&path))?;
-        settings.insert(
-            self.provider.role.to_owned(),
-            self.provider.section.clone().into(),
-        );
-        if let Some(Value::Array(toolchains)) = settings
-            .get_mut("sandbox")
-            .and_then(|it| it.get_mut("toolchains"))
-        {
-            let listed = toolchains
-                .iter()
-                .filter_map(Value::as_str)
-                .map(PathBuf::from);
+        settings.insert(self.provider.role.to_owned(), self.provider.section.clone().into());
+        if let Some(Value::Array(toolchains)) = settings.get_mut("sandbox").and_then(|it| it.get_mut("toolchains")) {
+            let listed = toolchains.iter().filter_map(Value::as_str).map(PathBuf::from);
             let listed: BTreeSet<PathBuf> = listed.collect();
             let is_hidden = |path: &Path| !path.ancestors().any(|it| listed.contains(it));
             let added = outermost(self.programs.clone(), is_hidden);
             toolchains.extend(added.iter().map(|it| Value::from(it.display().to_string())));
         }
-        Ok(file::replace_file(
-            &path,
-            config::print(&settings)?.as_bytes(),
-            Access::Private,
-        )?)
+        Ok(file::replace_file(&path, config::print(&settings)?.as_bytes(), Access::Private)?)
     }
 }
 
@@ -333,11 +245,7 @@ pub(super) fn write_brief(organism: &Path, branch: &str, check: &str) -> Result<
          [[steps]]\n# What the worker must do.\nwork = \"\"\nland = {branch}\n\n\
          # Without this step, a person judges the result.\n[[steps]]\nphase = \"acceptance\"\ncommand = {check}\n"
     );
-    Ok(file::create_file(
-        &organism.join(BRIEF_FILE),
-        brief.as_bytes(),
-        Access::Public,
-    )?)
+    Ok(file::create_file(&organism.join(BRIEF_FILE), brief.as_bytes(), Access::Public)?)
 }
 
 /// The commands that lead to the first mission.
@@ -389,11 +297,7 @@ mod tests {
         let mut shape = Shape::default().with_checks(Vec::new());
         shape.crew = roles(&first);
         let genesis = init::make(&organism, &shape).expect("made");
-        let holders: Vec<_> = genesis
-            .grants
-            .iter()
-            .map(|it| it.subject_id.as_str())
-            .collect();
+        let holders: Vec<_> = genesis.grants.iter().map(|it| it.subject_id.as_str()).collect();
         assert_eq!(holders, ["agent", "worker", "worker-2"]);
         configure(&organism, &first).expect("configured");
 
@@ -402,13 +306,9 @@ mod tests {
         let key = file::read_private(&again[0].folder.join("claude.key")).expect("private");
         assert_eq!(&key[..], b"secret");
         let settings = |at: usize| -> serde_json::Value {
-            config::load(&Sources::none().file(again[at].folder.join("runner.toml")))
-                .expect("valid")
+            config::load(&Sources::none().file(again[at].folder.join("runner.toml"))).expect("valid")
         };
-        assert_eq!(
-            settings(0)["sandbox"]["toolchains"],
-            serde_json::json!([home.join("claude"), versions])
-        );
+        assert_eq!(settings(0)["sandbox"]["toolchains"], serde_json::json!([home.join("claude"), versions]));
         assert_eq!(settings(1)["worker"]["command"], "sh b");
         assert_eq!(settings(2)["reviewer"]["command"], "sh review.sh");
         let fewer = members(&["claude"], "").expect("complete");

@@ -23,9 +23,7 @@ const TEST_REQUIREMENTS: [&str; 12] = [
     "requirements/development.txt",
 ];
 /// Python packages of a repository that no installation contains.
-const UNINSTALLED: [&str; 8] = [
-    "test", "tests", "docs", "examples", "scripts", "setup", "conftest", "noxfile",
-];
+const UNINSTALLED: [&str; 8] = ["test", "tests", "docs", "examples", "scripts", "setup", "conftest", "noxfile"];
 /// Makes Gradle download all dependencies without compiling.
 const GRADLE_FETCH: &str = "allprojects { task fetchAll { doLast { configurations.findAll { it.canBeResolved }.each { \
     it.incoming.artifactView { lenient true }.files.files } } } }";
@@ -74,35 +72,21 @@ impl Files<'_> {
     /// The commands for the project at the top. Without one, those for the projects in its folders.
     pub(super) fn commands(self) -> Commands {
         let is_plain = |it: char| it.is_alphanumeric() || "/._-".contains(it);
-        let folders = self
-            .paths
-            .iter()
-            .map(|it| it.rfind('/').map_or("", |at| &it[..=at]));
+        let folders = self.paths.iter().map(|it| it.rfind('/').map_or("", |at| &it[..=at]));
         let folders = folders.filter(|it| {
-            it.matches('/').count() <= DEPTH_MAX
-                && it.chars().all(is_plain)
-                && !it.starts_with(['.', '-'])
+            it.matches('/').count() <= DEPTH_MAX && it.chars().all(is_plain) && !it.starts_with(['.', '-'])
         });
-        let has_target = (self.read)("Makefile")
-            .lines()
-            .any(|it| it.starts_with("test:"));
+        let has_target = (self.read)("Makefile").lines().any(|it| it.starts_with("test:"));
         let (mut found, mut left_out) = (Vec::<(&str, Commands)>::new(), BTreeSet::new());
         for prefix in BTreeSet::from_iter(folders) {
             if prefix.split('/').any(|it| UNINSTALLED.contains(&it)) {
                 continue;
             }
             let is_inner = found.iter().any(|(above, _)| prefix.starts_with(above));
-            for commands in (Folder {
-                files: self,
-                prefix,
-            })
-            .commands()
-            {
+            for commands in (Folder { files: self, prefix }).commands() {
                 if !is_inner {
                     found.push((prefix, commands));
-                } else if !commands.check.is_empty()
-                    && found.iter().all(|(_, it)| it.check != commands.check)
-                {
+                } else if !commands.check.is_empty() && found.iter().all(|(_, it)| it.check != commands.check) {
                     left_out.insert(prefix.to_owned());
                 }
             }
@@ -114,75 +98,38 @@ impl Files<'_> {
                 None => command(it).clone(),
             });
             // A longer line is no valid command.
-            Some(Vec::from_iter(lines).join(" && "))
-                .filter(|it| Text::new(it).is_ok())
-                .unwrap_or_default()
+            Some(Vec::from_iter(lines).join(" && ")).filter(|it| Text::new(it).is_ok()).unwrap_or_default()
         };
-        let is_top_tested = found
-            .iter()
-            .any(|(prefix, it)| prefix.is_empty() && !it.check.is_empty());
+        let is_top_tested = found.iter().any(|(prefix, it)| prefix.is_empty() && !it.check.is_empty());
         Commands {
             setup: joined(|it| &it.setup),
-            check: if has_target && !is_top_tested {
-                "make test".to_owned()
-            } else {
-                joined(|it| &it.check)
-            },
+            check: if has_target && !is_top_tested { "make test".to_owned() } else { joined(|it| &it.check) },
             left_out: Vec::from_iter(left_out),
         }
     }
 
     pub(super) fn names(self) -> Names {
-        let (mut names, top) = (
-            Names::default(),
-            Folder {
-                files: self,
-                prefix: "",
-            },
-        );
+        let (mut names, top) = (Names::default(), Folder { files: self, prefix: "" });
         for path in self.paths {
             let inner = path.strip_prefix("src/").unwrap_or(path);
-            let module = inner
-                .strip_suffix("/__init__.py")
-                .or(inner.strip_suffix(".py"));
-            if let Some(module) = module.filter(|it| !it.contains('/') && !UNINSTALLED.contains(it))
-            {
+            let module = inner.strip_suffix("/__init__.py").or(inner.strip_suffix(".py"));
+            if let Some(module) = module.filter(|it| !it.contains('/') && !UNINSTALLED.contains(it)) {
                 names.modules.insert(module.to_owned());
                 names.has_src |= inner != path;
             }
-            let program = path
-                .strip_prefix("cmd/")
-                .and_then(|it| it.strip_suffix("/main.go"));
+            let program = path.strip_prefix("cmd/").and_then(|it| it.strip_suffix("/main.go"));
             names.packages.extend(program.map(str::to_owned));
         }
-        let (cargo, python, node) = (
-            top.toml("Cargo.toml"),
-            top.toml("pyproject.toml"),
-            top.package(),
-        );
-        let programs = at(&cargo, "bin")
-            .and_then(Value::as_array)
-            .into_iter()
-            .flatten()
-            .map(|it| at(it, "name"));
-        let named = programs.chain([
-            at(&cargo, "package.name"),
-            at(&python, "project.name"),
-            at(&python, "tool.poetry.name"),
-        ]);
+        let (cargo, python, node) = (top.toml("Cargo.toml"), top.toml("pyproject.toml"), top.package());
+        let programs = at(&cargo, "bin").and_then(Value::as_array).into_iter().flatten().map(|it| at(it, "name"));
+        let named =
+            programs.chain([at(&cargo, "package.name"), at(&python, "project.name"), at(&python, "tool.poetry.name")]);
         let go = top.text("go.mod");
-        let module = go
-            .lines()
-            .find_map(|it| it.strip_prefix("module ")?.trim().rsplit('/').next());
-        let all = named
-            .map(|it| it?.as_str())
-            .chain([node["name"].as_str(), module]);
+        let module = go.lines().find_map(|it| it.strip_prefix("module ")?.trim().rsplit('/').next());
+        let all = named.map(|it| it?.as_str()).chain([node["name"].as_str(), module]);
         names.packages.extend(all.flatten().map(str::to_owned));
         // A name becomes a part of a path.
-        names.packages.retain(|it| {
-            it.split('/')
-                .all(|part| !part.is_empty() && !part.starts_with('.'))
-        });
+        names.packages.retain(|it| it.split('/').all(|part| !part.is_empty() && !part.starts_with('.')));
         names
     }
 }
@@ -194,18 +141,11 @@ fn at<'a>(value: &'a Value, key: &str) -> Option<&'a Value> {
 
 /// The name under which a table has the dependencies of the tests.
 fn test_name(table: Option<&Value>) -> Option<&'static str> {
-    TEST_NAMES
-        .into_iter()
-        .chain(["dev"])
-        .find(|it| table.is_some_and(|table| table.get(it).is_some()))
+    TEST_NAMES.into_iter().chain(["dev"]).find(|it| table.is_some_and(|table| table.get(it).is_some()))
 }
 
 fn commands(setup: impl Into<String>, check: impl Into<String>) -> Option<Commands> {
-    Some(Commands {
-        setup: setup.into(),
-        check: check.into(),
-        left_out: Vec::new(),
-    })
+    Some(Commands { setup: setup.into(), check: check.into(), left_out: Vec::new() })
 }
 
 impl Folder<'_> {
@@ -215,9 +155,7 @@ impl Folder<'_> {
 
     fn text(&self, name: &str) -> String {
         match self.has(name) {
-            true => (self.files.read)(&format!("{}{name}", self.prefix))
-                .trim_start_matches('\u{feff}')
-                .to_owned(),
+            true => (self.files.read)(&format!("{}{name}", self.prefix)).trim_start_matches('\u{feff}').to_owned(),
             false => String::new(),
         }
     }
@@ -231,40 +169,25 @@ impl Folder<'_> {
     }
 
     fn commands(&self) -> impl Iterator<Item = Commands> + use<> {
-        [
-            self.python(),
-            self.node(),
-            self.cargo(),
-            self.go(),
-            self.maven().or_else(|| self.gradle()),
-        ]
-        .into_iter()
-        .flatten()
+        [self.python(), self.node(), self.cargo(), self.go(), self.maven().or_else(|| self.gradle())]
+            .into_iter()
+            .flatten()
     }
 
     fn python(&self) -> Option<Commands> {
         let project = self.toml("pyproject.toml");
-        let (extra, group) = (
-            test_name(at(&project, "project.optional-dependencies")),
-            test_name(at(&project, "dependency-groups")),
-        );
+        let (extra, group) =
+            (test_name(at(&project, "project.optional-dependencies")), test_name(at(&project, "dependency-groups")));
         let is_poetry = at(&project, "tool.poetry").is_some() || self.has("poetry.lock");
-        let is_package = at(&project, "project").is_some()
-            || self.has("setup.py")
-            || self.text("setup.cfg").contains("[metadata]");
+        let is_package =
+            at(&project, "project").is_some() || self.has("setup.py") || self.text("setup.cfg").contains("[metadata]");
         let mut listed = Vec::from_iter(self.has("requirements.txt").then_some("requirements.txt"));
         listed.extend(TEST_REQUIREMENTS.into_iter().find(|it| self.has(it)));
         let tool = |name: &str| match (self.files.has_program)(name) {
             true => name.to_owned(),
-            false => format!(
-                "python3 -m venv ~/tool && ~/tool/bin/pip install -q {name} && ~/tool/bin/{name}"
-            ),
+            false => format!("python3 -m venv ~/tool && ~/tool/bin/pip install -q {name} && ~/tool/bin/{name}"),
         };
-        let option = |name: &str, value: Option<&str>| {
-            value
-                .map(|it| format!(" --{name} {it}"))
-                .unwrap_or_default()
-        };
+        let option = |name: &str, value: Option<&str>| value.map(|it| format!(" --{name} {it}")).unwrap_or_default();
         let setup = if self.has("uv.lock") {
             format!(
                 "{} sync --frozen{}{} && {} pip install -q pytest",
@@ -282,11 +205,7 @@ impl Folder<'_> {
         } else if is_package || !listed.is_empty() && self.has_python_tests() {
             // For an extra that the project lacks, pip only warns.
             let extras = extra.map_or_else(|| TEST_NAMES.join(","), str::to_owned);
-            let own = if is_package {
-                format!(" -e '.[{extras}]'")
-            } else {
-                String::new()
-            };
+            let own = if is_package { format!(" -e '.[{extras}]'") } else { String::new() };
             let files = String::from_iter(listed.iter().map(|it| format!(" -r {it}")));
             let upgrade = group.map_or("", |_| " && .venv/bin/pip install -q -U pip");
             format!(
@@ -296,10 +215,7 @@ impl Folder<'_> {
         } else {
             return None;
         };
-        match self.has("manage.py")
-            && !self.has("pytest.ini")
-            && at(&project, "tool.pytest").is_none()
-        {
+        match self.has("manage.py") && !self.has("pytest.ini") && at(&project, "tool.pytest").is_none() {
             true => commands(setup, ".venv/bin/python manage.py test"),
             false if !self.has_python_tests() => commands(setup, ""),
             false => commands(setup, ".venv/bin/python -m pytest"),
@@ -307,41 +223,28 @@ impl Folder<'_> {
     }
 
     fn has_python_tests(&self) -> bool {
-        let mut inner = self
-            .files
-            .paths
-            .iter()
-            .filter_map(|it| it.strip_prefix(self.prefix));
+        let mut inner = self.files.paths.iter().filter_map(|it| it.strip_prefix(self.prefix));
         self.has("manage.py") || inner.any(|it| it.ends_with(".py") && it.contains("test"))
     }
 
     fn node(&self) -> Option<Commands> {
         let package = self.package();
-        package["scripts"]["test"]
-            .as_str()
-            .filter(|it| !it.contains("no test specified"))?;
+        package["scripts"]["test"].as_str().filter(|it| !it.contains("no test specified"))?;
         let pinned = package["packageManager"].as_str().unwrap_or_default();
         let uses = |name, lock| pinned.starts_with(name) || pinned.is_empty() && self.has(lock);
         let (name, install) = if uses("pnpm", "pnpm-lock.yaml") {
             ("pnpm", "install")
         } else if uses("yarn", "yarn.lock") {
-            (
-                "yarn",
-                if self.has(".yarnrc.yml") {
-                    "install"
-                } else {
-                    "install --frozen-lockfile"
-                },
-            )
+            ("yarn", if self.has(".yarnrc.yml") { "install" } else { "install --frozen-lockfile" })
         } else if self.has("package-lock.json") || self.has("npm-shrinkwrap.json") {
             return commands("npm ci", "npm test");
         } else {
             return commands("npm install", "npm test");
         };
-        let version = pinned.split(['@', '+']).nth(1).filter(|it| {
-            it.chars()
-                .all(|it| it.is_ascii_alphanumeric() || ".-".contains(it))
-        });
+        let version = pinned
+            .split(['@', '+'])
+            .nth(1)
+            .filter(|it| it.chars().all(|it| it.is_ascii_alphanumeric() || ".-".contains(it)));
         let get = match version {
             Some(version) if name == "yarn" && !version.starts_with("1.") => {
                 format!("{INSTALL_PROGRAM} @yarnpkg/cli-dist@{version} && ")
@@ -354,43 +257,27 @@ impl Folder<'_> {
     }
 
     fn cargo(&self) -> Option<Commands> {
-        self.has("Cargo.toml")
-            .then(|| commands("cargo fetch", "cargo test --workspace --offline"))?
+        self.has("Cargo.toml").then(|| commands("cargo fetch", "cargo test --workspace --offline"))?
     }
 
     fn go(&self) -> Option<Commands> {
-        self.has("go.mod")
-            .then(|| commands("go mod download", "go test ./..."))?
+        self.has("go.mod").then(|| commands("go mod download", "go test ./..."))?
     }
 
     /// Maven downloads a part of its test plugin only when tests start. So the setup starts them, and selects no method.
     fn maven(&self) -> Option<Commands> {
         let program = if self.has("mvnw") { "./mvnw" } else { "mvn" };
         let none = "-Dtest='*#none' -DfailIfNoTests=false -Dsurefire.failIfNoSpecifiedTests=false";
-        self.has("pom.xml").then(|| {
-            commands(
-                format!("{program} -B -q test {none}"),
-                format!("{program} -B -o test"),
-            )
-        })?
+        self.has("pom.xml")
+            .then(|| commands(format!("{program} -B -q test {none}"), format!("{program} -B -o test")))?
     }
 
     fn gradle(&self) -> Option<Commands> {
-        let is_used = [
-            "build.gradle",
-            "build.gradle.kts",
-            "settings.gradle",
-            "settings.gradle.kts",
-        ]
-        .iter()
-        .any(|it| self.has(it));
-        let program = if self.has("gradlew") {
-            "./gradlew --no-daemon"
-        } else {
-            "gradle --no-daemon"
-        };
-        let setup =
-            format!("echo '{GRADLE_FETCH}' >/tmp/fetch && {program} -q -I /tmp/fetch fetchAll");
+        let is_used = ["build.gradle", "build.gradle.kts", "settings.gradle", "settings.gradle.kts"]
+            .iter()
+            .any(|it| self.has(it));
+        let program = if self.has("gradlew") { "./gradlew --no-daemon" } else { "gradle --no-daemon" };
+        let setup = format!("echo '{GRADLE_FETCH}' >/tmp/fetch && {program} -q -I /tmp/fetch fetchAll");
         is_used.then(|| commands(setup, format!("{program} --offline test")))?
     }
 }
@@ -401,18 +288,8 @@ mod tests {
 
     /// Takes `PATH` or `PATH=TEXT` for each file. The user has only uv and yarn.
     fn with_files<T>(files: &[&str], call: fn(Files<'_>) -> T) -> T {
-        let files = Vec::from_iter(
-            files
-                .iter()
-                .map(|it| it.split_once('=').unwrap_or((it, ""))),
-        );
-        let text = |path: &str| {
-            files
-                .iter()
-                .find(|it| it.0 == path)
-                .map_or("", |it| it.1)
-                .to_owned()
-        };
+        let files = Vec::from_iter(files.iter().map(|it| it.split_once('=').unwrap_or((it, ""))));
+        let text = |path: &str| files.iter().find(|it| it.0 == path).map_or("", |it| it.1).to_owned();
         call(Files {
             paths: &files.iter().map(|it| it.0.to_owned()).collect(),
             read: &text,
@@ -425,10 +302,7 @@ mod tests {
         let tested = r#"package.json={"scripts": {"test": "jest"}}"#;
         let table: [(&[&str], &str, &str); 15] = [
             (
-                &[
-                    "test_a.py",
-                    "pyproject.toml=\u{feff}[project.optional-dependencies]\r\ntests = []",
-                ],
+                &["test_a.py", "pyproject.toml=\u{feff}[project.optional-dependencies]\r\ntests = []"],
                 "pytest -e '.[tests]'",
                 "-m pytest",
             ),
@@ -438,88 +312,44 @@ mod tests {
                 "-m pytest",
             ),
             (
-                &[
-                    "test_a.py",
-                    "uv.lock",
-                    "pyproject.toml=[dependency-groups]\ntest = []",
-                ],
+                &["test_a.py", "uv.lock", "pyproject.toml=[dependency-groups]\ntest = []"],
                 "uv sync --frozen --group test",
                 "-m pytest",
             ),
-            (
-                &["test_a.py", "pyproject.toml=[tool.poetry]"],
-                "~/tool/bin/poetry install",
-                "-m pytest",
-            ),
+            (&["test_a.py", "pyproject.toml=[tool.poetry]"], "~/tool/bin/poetry install", "-m pytest"),
             (&[tested, "package-lock.json"], "npm ci", "npm test"),
-            (
-                &[tested, "pnpm-lock.yaml"],
-                "~/.local pnpm && pnpm install",
-                "pnpm test",
-            ),
-            (
-                &[tested, "yarn.lock"],
-                "yarn install --frozen-lockfile",
-                "yarn test",
-            ),
-            (
-                &["Cargo.toml", "inner/Cargo.toml", "package.json={}"],
-                "cargo fetch",
-                "cargo test --workspace --offline",
-            ),
+            (&[tested, "pnpm-lock.yaml"], "~/.local pnpm && pnpm install", "pnpm test"),
+            (&[tested, "yarn.lock"], "yarn install --frozen-lockfile", "yarn test"),
+            (&["Cargo.toml", "inner/Cargo.toml", "package.json={}"], "cargo fetch", "cargo test --workspace --offline"),
             (&["pom.xml", "mvnw"], "./mvnw -B", "./mvnw -B -o test"),
-            (
-                &["build.gradle.kts"],
-                "fetchAll",
-                "gradle --no-daemon --offline test",
-            ),
+            (&["build.gradle.kts"], "fetchAll", "gradle --no-daemon --offline test"),
             (
                 &["api/go.mod", "core/Cargo.toml", "examples/a/go.mod"],
                 "(cd api && go mod download)",
                 "go test ./...) && (cd core && cargo test --workspace --offline)",
             ),
             (&["Makefile=test:\n\ttrue"], "", "make test"),
+            (&["Makefile=test:", "site/go.mod"], "(cd site && go mod download)", "make test"),
+            (&["go.mod", "requirements.txt", "scripts/release.py"], "go mod", "go test ./..."),
             (
-                &["Makefile=test:", "site/go.mod"],
-                "(cd site && go mod download)",
-                "make test",
-            ),
-            (
-                &["go.mod", "requirements.txt", "scripts/release.py"],
-                "go mod",
-                "go test ./...",
-            ),
-            (
-                &[
-                    r#"package.json={"scripts": {"test": "a"}, "packageManager": "yarn@4.1.0+sha1.0"}"#,
-                ],
+                &[r#"package.json={"scripts": {"test": "a"}, "packageManager": "yarn@4.1.0+sha1.0"}"#],
                 "cli-dist@4.1.0 && yarn",
                 "yarn test",
             ),
         ];
         for (files, setup, check) in table {
             let found = with_files(files, |it| it.commands());
-            assert!(
-                found.setup.contains(setup) && found.check.ends_with(check),
-                "{found:?}"
-            );
+            assert!(found.setup.contains(setup) && found.check.ends_with(check), "{found:?}");
         }
-        assert_eq!(
-            with_files(&["README", "requirements.txt"], |it| it.commands()),
-            Commands::default()
-        );
+        assert_eq!(with_files(&["README", "requirements.txt"], |it| it.commands()), Commands::default());
     }
 
     #[test]
     fn names_the_projects_that_the_check_leaves_out_and_proposes_no_line_that_is_too_long() {
-        let found = with_files(&["Cargo.toml", "a/Cargo.toml", "b/go.mod"], |it| {
-            it.commands()
-        });
+        let found = with_files(&["Cargo.toml", "a/Cargo.toml", "b/go.mod"], |it| it.commands());
         assert_eq!(found.left_out, ["b/"]);
         let many = Vec::from_iter((0..40).map(|it| format!("service{it}/go.mod")));
-        let found = with_files(&Vec::from_iter(many.iter().map(String::as_str)), |it| {
-            it.commands()
-        });
+        let found = with_files(&Vec::from_iter(many.iter().map(String::as_str)), |it| it.commands());
         assert_eq!(found, Commands::default());
     }
 
@@ -535,9 +365,6 @@ mod tests {
         ];
         let names = with_files(&files, |it| it.names());
         assert_eq!(Vec::from_iter(names.modules), ["calc"]);
-        assert_eq!(
-            (names.has_src, Vec::from_iter(names.packages)),
-            (true, vec!["tool".to_owned()])
-        );
+        assert_eq!((names.has_src, Vec::from_iter(names.packages)), (true, vec!["tool".to_owned()]));
     }
 }

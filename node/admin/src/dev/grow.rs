@@ -29,55 +29,29 @@ pub(super) fn check_shape(folder: &Path, shape: &Shape, operator: &Common) -> Re
     let genesis = operator.client("operator")?.genesis;
     let is_given = |id| operator.command_line.has(id);
     let mut places = genesis.subjects.iter().flat_map(|it| &it.scopes);
-    let keys = shape
-        .person_keys
-        .iter()
-        .map(|it| redlatch_client::propose::key_record(it));
+    let keys = shape.person_keys.iter().map(|it| redlatch_client::propose::key_record(it));
     let keys = keys.collect::<Result<Vec<_>, _>>()?;
     let differences = [
-        (
-            "--nodes",
-            is_given("nodes") && nodes(folder)?.len() != usize::from(shape.nodes),
-        ),
-        (
-            "--name",
-            is_given("name") && genesis.organism_name != shape.name,
-        ),
-        (
-            "--repository",
-            is_given("repository") && places.all(|it| *it != shape.repository),
-        ),
-        (
-            "--person-key",
-            keys.iter().any(|key| {
-                genesis
-                    .human_keys
-                    .iter()
-                    .all(|it| it.public_key != key.public_key)
-            }),
-        ),
+        ("--nodes", is_given("nodes") && nodes(folder)?.len() != usize::from(shape.nodes)),
+        ("--name", is_given("name") && genesis.organism_name != shape.name),
+        ("--repository", is_given("repository") && places.all(|it| *it != shape.repository)),
+        ("--person-key", keys.iter().any(|key| genesis.human_keys.iter().all(|it| it.public_key != key.public_key))),
     ];
     match differences.into_iter().find(|(_, differs)| *differs) {
-        Some((option, _)) => Err(Failure::new(ExitCode::Usage, format!("the organism in {} is made with another {option}", folder.display()))
-            .hint("leave that option out, or choose an empty folder; redlatch admit --new adds nodes and persons")),
+        Some((option, _)) => Err(Failure::new(
+            ExitCode::Usage,
+            format!("the organism in {} is made with another {option}", folder.display()),
+        )
+        .hint("leave that option out, or choose an empty folder; redlatch admit --new adds nodes and persons")),
         None => Ok(()),
     }
 }
 
 /// Has the persons in the folder approve an intent, and waits until it is in force.
-pub(super) async fn decide(
-    folder: &Path,
-    client: &Client,
-    intent: IntentDigest,
-) -> Result<(), Failure> {
-    let (persons, rules) = (
-        approvers::in_folder(folder, client),
-        client.in_force().await?,
-    );
+pub(super) async fn decide(folder: &Path, client: &Client, intent: IntentDigest) -> Result<(), Failure> {
+    let (persons, rules) = (approvers::in_folder(folder, client), client.in_force().await?);
     if persons.is_empty() {
-        output::note(&format!(
-            "this change waits for persons, who approve {intent} in their console"
-        ));
+        output::note(&format!("this change waits for persons, who approve {intent} in their console"));
         return Ok(());
     }
     let persons = Vec::from_iter(&persons);
@@ -89,24 +63,15 @@ pub(super) async fn decide(
 }
 
 /// Proposes a change, and has it decided.
-pub(super) async fn apply(
-    folder: &Path,
-    operator: &Common,
-    change: &Change,
-) -> Result<(), Failure> {
+pub(super) async fn apply(folder: &Path, operator: &Common, change: &Change) -> Result<(), Failure> {
     // Its progress names options of `redlatch propose`.
-    let client = operator
-        .current_client("operator")
-        .await?
-        .with_reporter(Reporter::default());
+    let client = operator.current_client("operator").await?.with_reporter(Reporter::default());
     let proposed = client.propose(change, Terms::default()).await?;
     decide(folder, &client.for_call().await?, proposed.answer.intent).await
 }
 
 /// The check that `redlatch dev` has defined, unless persons have removed it.
-pub(super) async fn own_check(
-    operator: &Common,
-) -> Result<(Client, InForce, Option<CheckV1>), Failure> {
+pub(super) async fn own_check(operator: &Common) -> Result<(Client, InForce, Option<CheckV1>), Failure> {
     let client = operator.current_client("operator").await?;
     let rules = client.in_force().await?;
     let check = rules
@@ -120,50 +85,25 @@ pub(super) async fn own_check(
 
 /// The repository of the founding.
 pub(super) fn repository(client: &Client) -> &str {
-    client
-        .genesis
-        .constitution
-        .checks
-        .first()
-        .map_or("", |it| it.repository.as_str())
+    client.genesis.constitution.checks.first().map_or("", |it| it.repository.as_str())
 }
 
 /// Brings check and protection into the state that the options ask for.
-pub(super) async fn change_rules(
-    folder: &Path,
-    project: &Project,
-    operator: &Common,
-) -> Result<(), Failure> {
+pub(super) async fn change_rules(folder: &Path, project: &Project, operator: &Common) -> Result<(), Failure> {
     let (client, rules, old) = own_check(operator).await?;
     let mut changes = Vec::new();
     if project.defines_check() {
         let old = old.ok_or_else(|| {
-            Failure::new(
-                ExitCode::Usage,
-                format!("persons have removed the check {CHECK}"),
-            )
-            .hint("redlatch propose check defines it again")
+            Failure::new(ExitCode::Usage, format!("persons have removed the check {CHECK}"))
+                .hint("redlatch propose check defines it again")
         })?;
-        let check = project.changed(Check {
-            no_test_paths: true,
-            ..Check::of(&old)
-        });
-        if check
-            .clone()
-            .with_defaults(rules.feature_level)
-            .record()
-            .ok()
-            != Some(old)
-        {
+        let check = project.changed(Check { no_test_paths: true, ..Check::of(&old) });
+        if check.clone().with_defaults(rules.feature_level).record().ok() != Some(old) {
             changes.push(("the check", Change::Check(check)));
         }
     }
     if let Some(mut protection) = project.protection(repository(&client)) {
-        let old = rules
-            .constitution
-            .protections
-            .iter()
-            .find(|it| it.repository.as_str() == protection.repository);
+        let old = rules.constitution.protections.iter().find(|it| it.repository.as_str() == protection.repository);
         protection.submodules = old.is_some_and(|it| it.allows_submodules);
         if protection.record().ok().as_ref() != old {
             changes.push(("the protected refs", Change::Protect(protection)));
@@ -171,15 +111,13 @@ pub(super) async fn change_rules(
     }
     for (what, change) in changes {
         output::note(&format!("changing {what}, as the options say"));
-        apply(folder, operator, &change)
-            .await
-            .map_err(|failure| match failure.refusal {
-                Some(_) => failure.hint(format!(
-                    "a stop refuses every change: start redlatch dev {} without options, and see redlatch red show",
-                    folder.display()
-                )),
-                None => failure,
-            })?;
+        apply(folder, operator, &change).await.map_err(|failure| match failure.refusal {
+            Some(_) => failure.hint(format!(
+                "a stop refuses every change: start redlatch dev {} without options, and see redlatch red show",
+                folder.display()
+            )),
+            None => failure,
+        })?;
     }
     Ok(())
 }
@@ -199,10 +137,8 @@ pub(super) fn change_sandboxes(
     check: Option<&Check>,
 ) -> Result<Vec<PathBuf>, Failure> {
     let absolute = std::path::absolute(folder).map_err(FileError::io("find", folder))?;
-    let repo = project
-        .repo
-        .clone()
-        .or(made_for(folder).filter(|_| project.defines_check() || project.network().is_some()));
+    let repo =
+        project.repo.clone().or(made_for(folder).filter(|_| project.defines_check() || project.network().is_some()));
     let survey = repo.as_deref().map(Survey::of);
     let mut changed = Vec::new();
     for file in configurations(folder, &RUNNER)?.into_values() {
@@ -212,15 +148,12 @@ pub(super) fn change_sandboxes(
         if let Some((survey, check)) = survey.as_ref().zip(check) {
             let host = survey.host(&absolute);
             let new = host.sandbox(&check.command, &check.setup, sandbox.network);
-            let is_kept =
-                |it: &PathBuf| it.exists() && host.may_show(it) && !new.toolchains.contains(it);
+            let is_kept = |it: &PathBuf| it.exists() && host.may_show(it) && !new.toolchains.contains(it);
             sandbox.toolchains.retain(is_kept);
             sandbox.toolchains.splice(..0, new.toolchains);
             sandbox.hidden.retain(|it| !new.hidden.contains(it));
             sandbox.hidden.splice(..0, new.hidden);
-            sandbox
-                .environment
-                .retain(|name, _| !PROJECT_VARIABLES.contains(&name.as_str()));
+            sandbox.environment.retain(|name, _| !PROJECT_VARIABLES.contains(&name.as_str()));
             sandbox.environment.extend(new.environment);
             sandbox.cache |= new.cache;
         }
@@ -234,11 +167,7 @@ pub(super) fn change_sandboxes(
         let mut new = old.clone();
         new.extend(Table::try_from(sandbox).unwrap_or_default());
         let is_asked = survey.is_some() || project.network().is_some() || has_setup && lacks_key;
-        if is_asked && new != old
-            || old
-                .get("environment")
-                .is_some_and(|it| Some(it) != new.get("environment"))
-        {
+        if is_asked && new != old || old.get("environment").is_some_and(|it| Some(it) != new.get("environment")) {
             settings.insert("sandbox".to_owned(), new.into());
             file::replace_file(&file, config::print(&settings)?.as_bytes(), Access::Private)?;
             changed.push(file);

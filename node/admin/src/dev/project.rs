@@ -101,10 +101,8 @@ impl Project {
             ..Check::default()
         });
         if typed.command.is_empty() {
-            return Err(usage(format!(
-                "cannot tell from the files of {repo} how its tests run"
-            ))
-            .hint("name the command, such as --check \"make test\""));
+            return Err(usage(format!("cannot tell from the files of {repo} how its tests run"))
+                .hint("name the command, such as --check \"make test\""));
         }
         if self.check.is_none() && !survey.commands.left_out.is_empty() {
             output::note(&format!(
@@ -130,28 +128,19 @@ impl Project {
                 output::note(&format!("warning: {warning}"));
             }
         }
-        Ok(file::create_file(
-            &folder.join(REPO_FILE),
-            identity(repo).as_bytes(),
-            Access::Public,
-        )?)
+        Ok(file::create_file(&folder.join(REPO_FILE), identity(repo).as_bytes(), Access::Public)?)
     }
 
     /// The check with the changes that the options ask for. If a command changes, default paths are left to be computed again.
     pub(super) fn changed(&self, old: Check) -> Check {
         let has_usual_paths = old.paths == old.usual_paths();
-        let mut check = Check {
-            lfs: old.lfs || self.lfs,
-            ..old.clone()
-        };
+        let mut check = Check { lfs: old.lfs || self.lfs, ..old.clone() };
         check.command = self.check.clone().unwrap_or(check.command);
         check.setup = self.setup.clone().unwrap_or(check.setup);
         if check.setup != old.setup {
             check.dependency_paths.clear();
         }
-        if !self.paths.is_empty()
-            || has_usual_paths && (&check.command, &check.setup) != (&old.command, &old.setup)
-        {
+        if !self.paths.is_empty() || has_usual_paths && (&check.command, &check.setup) != (&old.command, &old.setup) {
             check.paths.clone_from(&self.paths);
         }
         check
@@ -183,10 +172,8 @@ impl Project {
             || self.runners.is_some()
             || !self.protect.is_empty();
         match is_needed {
-            true => Err(
-                usage("these options need an organism that is made with --repo")
-                    .hint("add --repo . and choose an empty folder"),
-            ),
+            true => Err(usage("these options need an organism that is made with --repo")
+                .hint("add --repo . and choose an empty folder")),
             false => Ok(()),
         }
     }
@@ -198,39 +185,25 @@ impl Project {
     /// The URL of a repository on a forge, and the verifiers' login there.
     fn forge(&self, url: &str) -> Result<(String, GitHost), Failure> {
         let absolute = |it: &Option<PathBuf>| {
-            it.as_deref().map_or(Ok(PathBuf::new()), |it| {
-                it.canonicalize().map_err(FileError::io("find", it))
-            })
+            it.as_deref().map_or(Ok(PathBuf::new()), |it| it.canonicalize().map_err(FileError::io("find", it)))
         };
-        let has_login = url
-            .strip_prefix("https://")
-            .and_then(|it| it.split('/').next())
-            .is_some_and(|it| it.contains('@'));
-        let prefix = url
-            .trim_end_matches('/')
-            .rfind('/')
-            .filter(|_| url.contains(':') && !has_login);
-        let prefix = prefix.ok_or_else(|| {
-            usage("with --relay, --repo must be the URL that git clones, without a login")
-        })?;
+        let has_login =
+            url.strip_prefix("https://").and_then(|it| it.split('/').next()).is_some_and(|it| it.contains('@'));
+        let prefix = url.trim_end_matches('/').rfind('/').filter(|_| url.contains(':') && !has_login);
+        let prefix =
+            prefix.ok_or_else(|| usage("with --relay, --repo must be the URL that git clones, without a login"))?;
         let host = GitHost {
             prefix: url[..=prefix].to_owned(),
             token_file: absolute(&self.token_file)?,
             authority: absolute(&self.authority)?,
             ..GitHost::default()
         };
-        if let Some(option) = self.connect.iter().find(|it| {
-            ["--token-file", "--authority"]
-                .iter()
-                .any(|own| it.starts_with(own))
-        }) {
-            return Err(
-                usage(format!("the verifiers need {option} too")).hint("put it before the --")
-            );
+        if let Some(option) =
+            self.connect.iter().find(|it| ["--token-file", "--authority"].iter().any(|own| it.starts_with(own)))
+        {
+            return Err(usage(format!("the verifiers need {option} too")).hint("put it before the --"));
         }
-        self.token_file
-            .iter()
-            .try_for_each(|it| file::read_private(it).map(drop))?;
+        self.token_file.iter().try_for_each(|it| file::read_private(it).map(drop))?;
         Ok((url.to_owned(), host))
     }
 
@@ -252,25 +225,14 @@ impl Project {
             .arg(folder)
             .args(["gate", "connect", url])
             .args(&self.connect);
-        let has_command = self
-            .connect
-            .iter()
-            .any(|it| it.starts_with("--token-command"));
+        let has_command = self.connect.iter().any(|it| it.starts_with("--token-command"));
         for (option, file) in [
-            (
-                "--token-file",
-                self.token_file.as_ref().filter(|_| !has_command),
-            ),
+            ("--token-file", self.token_file.as_ref().filter(|_| !has_command)),
             ("--authority", self.authority.as_ref()),
         ] {
             connect.args(file.iter().flat_map(|it| [option.as_ref(), it.as_os_str()]));
         }
-        match connect
-            .stdout(Stdio::null())
-            .kill_on_drop(true)
-            .status()
-            .await
-        {
+        match connect.stdout(Stdio::null()).kill_on_drop(true).status().await {
             Ok(status) if status.success() => Ok(()),
             _ => Err(Failure::new(ExitCode::Error, "the forge is not connected")
                 .hint("remove the cause above, and run this command again")),
@@ -281,54 +243,35 @@ impl Project {
     pub(super) fn check_existing(&self, folder: &Path, has_crew: bool) -> Result<(), Failure> {
         if let Some(url) = self.repo.as_ref().filter(|_| self.relay) {
             let (url, host) = self.forge(url)?;
-            let configured = std::fs::read_to_string(folder.join("verifiers/v1/verifier.toml"))
-                .unwrap_or_default();
-            let given = [
-                url,
-                host.token_file.display().to_string(),
-                host.authority.display().to_string(),
-            ];
+            let configured = std::fs::read_to_string(folder.join("verifiers/v1/verifier.toml")).unwrap_or_default();
+            let given = [url, host.token_file.display().to_string(), host.authority.display().to_string()];
             if let Some(other) = given.iter().find(|it| !configured.contains(*it)) {
-                return Err(usage(format!(
-                    "the organism in {} was made without {other}",
-                    folder.display()
-                ))
-                .hint("delete that folder, and run this command again"));
+                return Err(usage(format!("the organism in {} was made without {other}", folder.display()))
+                    .hint("delete that folder, and run this command again"));
             }
         }
-        let is_missing =
-            |name: &String| !folder.join(format!("clients/{name}/runner.toml")).exists();
+        let is_missing = |name: &String| !folder.join(format!("clients/{name}/runner.toml")).exists();
         let shown = folder.display();
         match (&self.repo, self.runner_names().find(is_missing).as_deref()) {
             (Some(_), Some("runner")) => {
-                return Err(usage(format!(
-                    "{shown} is not empty, and --repo needs a new organism"
-                ))
-                .hint("choose an empty folder"));
+                return Err(usage(format!("{shown} is not empty, and --repo needs a new organism"))
+                    .hint("choose an empty folder"));
             }
             (None, Some("runner")) => return self.refuse_without_runner(has_crew),
             (_, Some(name)) => {
-                return Err(usage(format!("the organism in {shown} has no {name}"))
-                    .hint(format!("start it without --runners, and run redlatch admit {name} --new runner --repository NAME")));
+                return Err(usage(format!("the organism in {shown} has no {name}")).hint(format!(
+                    "start it without --runners, and run redlatch admit {name} --new runner --repository NAME"
+                )));
             }
             (_, None) => {}
         }
-        let next = self
-            .runners
-            .and_then(|it| super::crew::names("runner").nth(it));
+        let next = self.runners.and_then(|it| super::crew::names("runner").nth(it));
         if let Some(name) = next.filter(|it| !is_missing(it)) {
-            return Err(usage(format!("the organism in {shown} also has {name}"))
-                .hint("start it without --runners"));
+            return Err(usage(format!("the organism in {shown} also has {name}")).hint("start it without --runners"));
         }
-        match self
-            .repo
-            .as_deref()
-            .filter(|it| !self.relay && !is_made_for(folder, it))
-        {
-            Some(repo) => Err(usage(format!(
-                "the organism in {shown} is made for another repository than {repo}"
-            ))
-            .hint("choose an empty folder for it, or leave out --repo")),
+        match self.repo.as_deref().filter(|it| !self.relay && !is_made_for(folder, it)) {
+            Some(repo) => Err(usage(format!("the organism in {shown} is made for another repository than {repo}"))
+                .hint("choose an empty folder for it, or leave out --repo")),
             None => Ok(()),
         }
     }
@@ -344,29 +287,16 @@ fn is_made_for(organism: &Path, repo: &str) -> bool {
         return identity(repo) == first;
     }
     // Without that file, the gated copy must have the first commit of the clone.
-    let Ok(root) =
-        Git::in_folder(Path::new(repo)).line(&["rev-list", "-1", "--max-parents=0", "HEAD"])
-    else {
+    let Ok(root) = Git::in_folder(Path::new(repo)).line(&["rev-list", "-1", "--max-parents=0", "HEAD"]) else {
         return true;
     };
-    let mut copies = std::fs::read_dir(organism.join("repositories"))
-        .into_iter()
-        .flatten()
-        .flatten();
-    copies.any(|it| {
-        Git::in_folder(&it.path())
-            .run(&["cat-file", "-e", &root])
-            .is_ok()
-    })
+    let mut copies = std::fs::read_dir(organism.join("repositories")).into_iter().flatten().flatten();
+    copies.any(|it| Git::in_folder(&it.path()).run(&["cat-file", "-e", &root]).is_ok())
 }
 
 /// One name for all folders and worktrees of a clone, or the URL.
 fn identity(repo: &str) -> String {
-    let folder = Git::in_folder(Path::new(repo)).line(&[
-        "rev-parse",
-        "--path-format=absolute",
-        "--git-common-dir",
-    ]);
+    let folder = Git::in_folder(Path::new(repo)).line(&["rev-parse", "--path-format=absolute", "--git-common-dir"]);
     let folder = folder.as_deref().unwrap_or(repo);
     folder.strip_suffix("/.git").unwrap_or(folder).to_owned()
 }
@@ -381,17 +311,8 @@ mod tests {
     #[test]
     fn founds_runners_of_different_persons_and_names_a_missing_one() {
         let project = |runners: &str| {
-            let words = [
-                "dev",
-                "--repo",
-                ".",
-                "--check",
-                "true",
-                "--runners",
-                runners,
-            ];
-            let matches =
-                Project::augment_args(clap::Command::new("dev")).try_get_matches_from(words)?;
+            let words = ["dev", "--repo", ".", "--check", "true", "--runners", runners];
+            let matches = Project::augment_args(clap::Command::new("dev")).try_get_matches_from(words)?;
             Project::from_arg_matches(&matches)
         };
         assert!(project("0").is_err() && project("9").is_err());
@@ -401,17 +322,10 @@ mod tests {
         let mut shape = Shape::default().with_checks(Vec::new());
         shape.more_runners = two.runner_names().skip(1).collect();
         let genesis = init::make(&organism, &shape).expect("made");
-        let runners = genesis
-            .subjects
-            .iter()
-            .filter(|it| it.actor_kind == ActorKind::Runner);
-        assert_eq!(
-            Vec::from_iter(runners.map(|it| it.person().as_str())),
-            ["runner", "runner-2"]
-        );
+        let runners = genesis.subjects.iter().filter(|it| it.actor_kind == ActorKind::Runner);
+        assert_eq!(Vec::from_iter(runners.map(|it| it.person().as_str())), ["runner", "runner-2"]);
         std::fs::write(organism.join(REPO_FILE), identity(".")).expect("written");
-        two.check_existing(&organism, false)
-            .expect("both are services");
+        two.check_existing(&organism, false).expect("both are services");
         let failure = three.check_existing(&organism, false).expect_err("too few");
         assert!(failure.text.ends_with("has no runner-3"), "{failure}");
     }

@@ -25,10 +25,7 @@ impl Survey {
     pub(crate) fn of(repo: &str) -> Survey {
         if Path::new(repo).is_dir() {
             let git = Git::in_folder(Path::new(repo));
-            return Survey {
-                trees: work_trees(&git),
-                ..Survey::of_clone(&git)
-            };
+            return Survey { trees: work_trees(&git), ..Survey::of_clone(&git) };
         }
         let cloned = tempfile::tempdir().ok().and_then(|folder| {
             let clone = [
@@ -41,59 +38,32 @@ impl Survey {
                 repo,
                 folder.path().to_str()?,
             ];
-            Git::in_folder(Path::new("."))
-                .for_remote()
-                .run(&clone)
-                .ok()?;
+            Git::in_folder(Path::new(".")).for_remote().run(&clone).ok()?;
             Some(Survey::of_clone(&Git::of_directory(folder.path())))
         });
         // The user may stand in a clone of that URL, perhaps by another protocol.
         let (here, name) = (Git::in_folder(Path::new(".")), |url: &str| {
-            url.trim_end_matches('/')
-                .trim_end_matches(".git")
-                .rsplit('/')
-                .next()
-                .map(str::to_owned)
+            url.trim_end_matches('/').trim_end_matches(".git").rsplit('/').next().map(str::to_owned)
         });
-        let urls = here
-            .line(&["config", "--get-regexp", r"^remote\..*\.url$"])
-            .unwrap_or_default();
+        let urls = here.line(&["config", "--get-regexp", r"^remote\..*\.url$"]).unwrap_or_default();
         let is_clone = urls.lines().any(|it| name(it) == name(repo));
-        Survey {
-            trees: if is_clone {
-                work_trees(&here)
-            } else {
-                Vec::new()
-            },
-            ..cloned.unwrap_or_default()
-        }
+        Survey { trees: if is_clone { work_trees(&here) } else { Vec::new() }, ..cloned.unwrap_or_default() }
     }
 
     fn of_clone(git: &Git) -> Survey {
-        let tracked = git
-            .line(&["symbolic-ref", "refs/remotes/origin/HEAD"])
-            .unwrap_or_default();
+        let tracked = git.line(&["symbolic-ref", "refs/remotes/origin/HEAD"]).unwrap_or_default();
         let usual = USUAL_DEFAULTS.map(|it| format!("refs/heads/{it}"));
-        let branches = [
-            &[tracked.replacen("remotes/origin", "heads", 1), tracked][..],
-            &usual,
-            &["HEAD".to_owned()],
-        ]
-        .concat();
+        let branches =
+            [&[tracked.replacen("remotes/origin", "heads", 1), tracked][..], &usual, &["HEAD".to_owned()]].concat();
         let listed = branches.iter().find_map(|it| {
-            Some((
-                it.as_str(),
-                git.run(&["ls-tree", "-r", "-z", "--full-tree", "--name-only", it])
-                    .ok()?,
-            ))
+            Some((it.as_str(), git.run(&["ls-tree", "-r", "-z", "--full-tree", "--name-only", it]).ok()?))
         });
         let (branch, listed) = listed.unwrap_or_default();
         let listed = String::from_utf8_lossy(&listed);
         let read = |path: &str| {
             // A partial clone has the content of its own branch only.
-            let content = [branch, "HEAD"]
-                .iter()
-                .find_map(|it| git.run(&["cat-file", "blob", &format!("{it}:{path}")]).ok());
+            let content =
+                [branch, "HEAD"].iter().find_map(|it| git.run(&["cat-file", "blob", &format!("{it}:{path}")]).ok());
             String::from_utf8_lossy(&content.unwrap_or_default()).into_owned()
         };
         let folders = environment::variable("PATH").unwrap_or_default();
@@ -102,30 +72,15 @@ impl Survey {
             read: &read,
             has_program: &|name| std::env::split_paths(&folders).any(|it| it.join(name).is_file()),
         };
-        Survey {
-            commands: files.commands(),
-            names: files.names(),
-            trees: Vec::new(),
-        }
+        Survey { commands: files.commands(), names: files.names(), trees: Vec::new() }
     }
 
     pub(super) fn host<'a>(&'a self, organism: &'a Path) -> Host<'a> {
-        Host {
-            variables: &environment::text,
-            trees: &self.trees,
-            names: &self.names,
-            organism,
-        }
+        Host { variables: &environment::text, trees: &self.trees, names: &self.names, organism }
     }
 
     /// The sandbox for a check of this project. Names the installed copies that it hides.
-    pub(crate) fn sandbox(
-        &self,
-        organism: &Path,
-        command: &str,
-        setup: &str,
-        network: bool,
-    ) -> Sandbox {
+    pub(crate) fn sandbox(&self, organism: &Path, command: &str, setup: &str, network: bool) -> Sandbox {
         let sandbox = self.host(organism).sandbox(command, setup, network);
         for copy in sandbox.hidden.iter().filter(|it| !self.trees.contains(it)) {
             output::note(&format!(
@@ -138,15 +93,8 @@ impl Survey {
 }
 
 fn work_trees(git: &Git) -> Vec<PathBuf> {
-    let listed = git
-        .line(&["worktree", "list", "--porcelain"])
-        .unwrap_or_default();
+    let listed = git.line(&["worktree", "list", "--porcelain"]).unwrap_or_default();
     let top = git.line(&["rev-parse", "--show-toplevel"]).ok();
-    let paths = listed
-        .lines()
-        .filter_map(|it| it.strip_prefix("worktree "))
-        .chain(top.as_deref());
-    Vec::from_iter(BTreeSet::from_iter(
-        paths.filter_map(|it| Path::new(it).canonicalize().ok()),
-    ))
+    let paths = listed.lines().filter_map(|it| it.strip_prefix("worktree ")).chain(top.as_deref());
+    Vec::from_iter(BTreeSet::from_iter(paths.filter_map(|it| Path::new(it).canonicalize().ok())))
 }

@@ -38,12 +38,7 @@ const NETWORK_VARIABLES: [&str; 15] = [
     "GOPROXY",
 ];
 /// The variables that depend on the project and its check.
-pub(super) const PROJECT_VARIABLES: [&str; 4] = [
-    "CARGO_HOME",
-    "CARGO_NET_OFFLINE",
-    "CARGO_TARGET_DIR",
-    "PYTHONPATH",
-];
+pub(super) const PROJECT_VARIABLES: [&str; 4] = ["CARGO_HOME", "CARGO_NET_OFFLINE", "CARGO_TARGET_DIR", "PYTHONPATH"];
 
 /// The user's machine, as a check needs it.
 pub(super) struct Host<'a> {
@@ -62,48 +57,33 @@ impl Host<'_> {
     /// The path in the checkout that stands for a path of the project. A virtual environment there is a toolchain.
     fn in_project(&self, path: &Path) -> Option<PathBuf> {
         let real = path.canonicalize().unwrap_or(path.to_owned());
-        let inner = self
-            .trees
-            .iter()
-            .filter_map(|it| real.strip_prefix(it).ok())
-            .min_by_key(|it| it.components().count())?;
+        let inner =
+            self.trees.iter().filter_map(|it| real.strip_prefix(it).ok()).min_by_key(|it| it.components().count())?;
         let mut above = real.ancestors().take(inner.components().count());
-        (!above.any(|it| it.join("pyvenv.cfg").exists()))
-            .then(|| Path::new("$CHECKOUT").join(inner))
+        (!above.any(|it| it.join("pyvenv.cfg").exists())).then(|| Path::new("$CHECKOUT").join(inner))
     }
 
     /// Whether a sandbox may show this folder.
     pub(super) fn may_show(&self, folder: &Path) -> bool {
-        !self.organism.starts_with(folder)
-            && !self.home().starts_with(folder)
-            && self.in_project(folder).is_none()
+        !self.organism.starts_with(folder) && !self.home().starts_with(folder) && self.in_project(folder).is_none()
     }
 
     fn path_folders(&self) -> Vec<PathBuf> {
         let listed = (self.variables)("PATH").unwrap_or_default();
-        std::env::split_paths(&listed)
-            .filter(|it| it.is_absolute() && it.is_dir())
-            .collect()
+        std::env::split_paths(&listed).filter(|it| it.is_absolute() && it.is_dir()).collect()
     }
 
     /// The sandbox for a check with this command and setup.
     pub(super) fn sandbox(&self, command: &str, setup: &str, network: bool) -> Sandbox {
         let (home, listed) = (self.home(), self.path_folders());
-        let path = listed
-            .iter()
-            .map(|it| self.in_project(it).unwrap_or(it.clone()));
+        let path = listed.iter().map(|it| self.in_project(it).unwrap_or(it.clone()));
         let path = std::env::join_paths(path).unwrap_or_default();
-        let mut environment =
-            BTreeMap::from([("PATH".to_owned(), path.to_string_lossy().into_owned())]);
+        let mut environment = BTreeMap::from([("PATH".to_owned(), path.to_string_lossy().into_owned())]);
         let mut set = |name: &str, value: &dyn AsRef<Path>| {
             environment.insert(name.to_owned(), value.as_ref().display().to_string())
         };
 
-        let outside = Vec::from_iter(
-            listed
-                .into_iter()
-                .filter(|it| self.in_project(it).is_none()),
-        );
+        let outside = Vec::from_iter(listed.into_iter().filter(|it| self.in_project(it).is_none()));
         let mut found = Vec::from_iter(outside.iter().flat_map(|it| installation(it, &home)));
         let linked = Vec::from_iter(outside.iter().flat_map(|it| link_targets(it, &home)));
         for (name, value, needed) in self.passed_variables() {
@@ -116,8 +96,7 @@ impl Host<'_> {
             set("CARGO_HOME", &cargo);
             found.extend(["registry", "git"].map(|it| cargo.join(it)));
         }
-        let [is_cargo, is_go] =
-            ["cargo", "go"].map(|name| command.split_whitespace().any(|it| it == name));
+        let [is_cargo, is_go] = ["cargo", "go"].map(|name| command.split_whitespace().any(|it| it == name));
         if is_go {
             set("GOCACHE", &"$HOME/go-build");
         }
@@ -128,50 +107,27 @@ impl Host<'_> {
         let mut hidden = self.installed_copies(&found, &linked);
         // Without a setup, nothing installs the commit's packages.
         if setup.is_empty() && !self.names.modules.is_empty() {
-            set(
-                "PYTHONPATH",
-                &if self.names.has_src {
-                    "$CHECKOUT/src"
-                } else {
-                    "$CHECKOUT"
-                },
-            );
+            set("PYTHONPATH", &if self.names.has_src { "$CHECKOUT/src" } else { "$CHECKOUT" });
         }
         hidden.extend_from_slice(self.trees);
         found.extend(linked);
         // A folder that contains the project is covered there, so a toolchain in the project needs its own entry.
-        let (inner, outer) = found
-            .into_iter()
-            .partition(|it| self.trees.iter().any(|tree| it.starts_with(tree)));
-        let toolchains = [outer, inner]
-            .map(|it| outermost(it, |it| self.may_show(it)))
-            .concat();
-        Sandbox {
-            toolchains,
-            hidden,
-            network,
-            setup_network: true,
-            cache: is_cargo || is_go || network,
-            environment,
-        }
+        let (inner, outer) = found.into_iter().partition(|it| self.trees.iter().any(|tree| it.starts_with(tree)));
+        let toolchains = [outer, inner].map(|it| outermost(it, |it| self.may_show(it))).concat();
+        Sandbox { toolchains, hidden, network, setup_network: true, cache: is_cargo || is_go || network, environment }
     }
 
     /// The variables of the user that a check gets, each with its value and the path that it needs.
     fn passed_variables(&self) -> Vec<(&'static str, PathBuf, Option<PathBuf>)> {
-        let (home, value) = (self.home(), |name| {
-            (self.variables)(name).map(PathBuf::from)
-        });
+        let (home, value) = (self.home(), |name| (self.variables)(name).map(PathBuf::from));
         let roots = ROOTS.into_iter().filter_map(|(name, default)| {
-            let folder = value(name)
-                .or(default.map(|it| home.join(it)))
-                .filter(|it| it.is_dir())?;
+            let folder = value(name).or(default.map(|it| home.join(it))).filter(|it| it.is_dir())?;
             Some((name, folder.clone(), Some(folder)))
         });
         // A value with a login stays outside, because candidates read the variables.
         let of_network = NETWORK_VARIABLES.into_iter().filter_map(|name| {
             let value = value(name).filter(|it| !it.to_string_lossy().contains('@'))?;
-            let is_own_file =
-                value.is_absolute() && value.is_file() && !value.starts_with("/etc/ssl/certs");
+            let is_own_file = value.is_absolute() && value.is_file() && !value.starts_with("/etc/ssl/certs");
             Some((name, value.clone(), is_own_file.then_some(value)))
         });
         let user = Some(home.join(".local")).filter(|it| !site_packages(it).is_empty());
@@ -181,79 +137,45 @@ impl Host<'_> {
 
     /// The copies of the project among these installations, and among those that programs link to.
     fn installed_copies(&self, installations: &[PathBuf], linked: &[PathBuf]) -> Vec<PathBuf> {
-        let Names {
-            modules, packages, ..
-        } = self.names;
+        let Names { modules, packages, .. } = self.names;
         // Another program's own environment may need the project as a library.
-        let own = linked
-            .iter()
-            .filter(|it| packages.iter().any(|name| it.ends_with(name)));
-        let versions = installations
-            .iter()
-            .flat_map(|it| entries(&it.join("versions")));
+        let own = linked.iter().filter(|it| packages.iter().any(|name| it.ends_with(name)));
+        let versions = installations.iter().flat_map(|it| entries(&it.join("versions")));
         let user = self.home().join(".local");
         let mut copies = BTreeSet::new();
-        for folder in installations
-            .iter()
-            .chain(own)
-            .cloned()
-            .chain(versions)
-            .chain([user])
-        {
+        for folder in installations.iter().chain(own).cloned().chain(versions).chain([user]) {
             for site in site_packages(&folder) {
-                copies.extend(
-                    modules
-                        .iter()
-                        .flat_map(|it| [site.join(it), site.join(format!("{it}.py"))]),
-                );
+                copies.extend(modules.iter().flat_map(|it| [site.join(it), site.join(format!("{it}.py"))]));
             }
-            let is_for_programs = folder.ends_with(".cargo/bin")
-                || folder.ends_with("go/bin") && !folder.join("go").exists();
+            let is_for_programs =
+                folder.ends_with(".cargo/bin") || folder.ends_with("go/bin") && !folder.join("go").exists();
             let packages = packages.iter().map(|it| match is_for_programs {
                 true => folder.join(it),
                 false => folder.join("lib/node_modules").join(it),
             });
             copies.extend(packages);
         }
-        copies
-            .into_iter()
-            .filter(|it| it.exists() && self.in_project(it).is_none())
-            .collect()
+        copies.into_iter().filter(|it| it.exists() && self.in_project(it).is_none()).collect()
     }
 }
 
 /// Lets cargo download again in a sandbox that was made for its offline use.
 pub(super) fn end_offline_use(sandbox: &mut Sandbox) {
-    let registry = sandbox
-        .environment
-        .get("CARGO_HOME")
-        .map(|it| Path::new(it).join("registry"));
+    let registry = sandbox.environment.get("CARGO_HOME").map(|it| Path::new(it).join("registry"));
     if registry.is_some_and(|it| sandbox.toolchains.contains(&it) || !it.exists()) {
-        sandbox
-            .environment
-            .retain(|name, _| !["CARGO_HOME", "CARGO_NET_OFFLINE"].contains(&name.as_str()));
+        sandbox.environment.retain(|name, _| !["CARGO_HOME", "CARGO_NET_OFFLINE"].contains(&name.as_str()));
     }
 }
 
 fn entries(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
-    fs::read_dir(folder)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .map(|it| it.path())
+    fs::read_dir(folder).into_iter().flatten().flatten().map(|it| it.path())
 }
 
 /// The folders in which an installation has packages of Python.
 fn site_packages(installation: &Path) -> Vec<PathBuf> {
-    let is_python = |it: &PathBuf| {
-        it.file_name()
-            .is_some_and(|it| it.to_string_lossy().starts_with("python"))
-    };
+    let is_python = |it: &PathBuf| it.file_name().is_some_and(|it| it.to_string_lossy().starts_with("python"));
     let versions = entries(&installation.join("lib")).filter(is_python);
-    versions
-        .flat_map(|it| [it.join("site-packages"), it.join("dist-packages")])
-        .filter(|it| it.is_dir())
-        .collect()
+    versions.flat_map(|it| [it.join("site-packages"), it.join("dist-packages")]).filter(|it| it.is_dir()).collect()
 }
 
 /// What the programs in a folder of `PATH` need: the folder, the libraries beside it, and their interpreter.
@@ -261,8 +183,7 @@ fn installation(folder: &Path, home: &Path) -> Vec<PathBuf> {
     let with_parent = |folder: &Path| {
         let is_part = ["bin", "shims"].iter().any(|it| folder.ends_with(it));
         // These folders also hold credentials.
-        let is_private =
-            |it: &&Path| *it == home || it.ends_with(".cargo") || it.ends_with(".local");
+        let is_private = |it: &&Path| *it == home || it.ends_with(".cargo") || it.ends_with(".local");
         match folder.parent().filter(|_| is_part) {
             Some(parent) if is_private(&parent) => vec![folder.to_owned(), parent.join("lib")],
             Some(parent) if is_installation(parent) => vec![folder.to_owned(), parent.to_owned()],
@@ -271,35 +192,22 @@ fn installation(folder: &Path, home: &Path) -> Vec<PathBuf> {
     };
     // The interpreter of a virtual environment is a link to another installation, perhaps through further links.
     let links = ["python", "python3"].map(|it| folder.join(it));
-    let interpreters = links
-        .iter()
-        .flat_map(|it| [it.read_link().ok(), it.canonicalize().ok()])
-        .flatten();
+    let interpreters = links.iter().flat_map(|it| [it.read_link().ok(), it.canonicalize().ok()]).flatten();
     let interpreters = Vec::from_iter(interpreters.filter(|it| it.is_absolute()));
-    let other = interpreters
-        .iter()
-        .filter_map(|it| it.parent())
-        .flat_map(with_parent);
+    let other = interpreters.iter().filter_map(|it| it.parent()).flat_map(with_parent);
     with_parent(folder).into_iter().chain(other).collect()
 }
 
 /// What the links in a folder of `PATH` lead to, as those of pipx do: a whole installation, or only the file.
 fn link_targets(folder: &Path, home: &Path) -> Vec<PathBuf> {
-    let targets = entries(folder)
-        .filter(|it| it.is_symlink())
-        .filter_map(|it| it.canonicalize().ok());
+    let targets = entries(folder).filter(|it| it.is_symlink()).filter_map(|it| it.canonicalize().ok());
 
-    let needed = targets
-        .filter(|it| it.is_file() && !is_system(it))
-        .flat_map(|target| {
-            match target
-                .parent()
-                .filter(|it| it.ends_with("bin") && it.parent().is_some_and(is_installation))
-            {
-                Some(programs) => installation(programs, home),
-                None => vec![target],
-            }
-        });
+    let needed = targets.filter(|it| it.is_file() && !is_system(it)).flat_map(|target| {
+        match target.parent().filter(|it| it.ends_with("bin") && it.parent().is_some_and(is_installation)) {
+            Some(programs) => installation(programs, home),
+            None => vec![target],
+        }
+    });
     needed.collect()
 }
 
@@ -311,19 +219,13 @@ fn is_installation(folder: &Path) -> bool {
 
 /// Whether every sandbox shows this path.
 fn is_system(path: &Path) -> bool {
-    ["/usr", "/bin", "/sbin", "/lib"]
-        .iter()
-        .any(|it| path.starts_with(it))
+    ["/usr", "/bin", "/sbin", "/lib"].iter().any(|it| path.starts_with(it))
 }
 
 /// The existing and allowed folders outside the system's own, without those that lie in another one.
 pub(super) fn outermost(folders: Vec<PathBuf>, is_allowed: impl Fn(&Path) -> bool) -> Vec<PathBuf> {
-    let plain = folders
-        .iter()
-        .map(|it| it.components().collect::<PathBuf>());
-    let folders: BTreeSet<PathBuf> = plain
-        .filter(|it| it.exists() && !is_system(it) && is_allowed(it))
-        .collect();
+    let plain = folders.iter().map(|it| it.components().collect::<PathBuf>());
+    let folders: BTreeSet<PathBuf> = plain.filter(|it| it.exists() && !is_system(it) && is_allowed(it)).collect();
     let is_outermost = |it: &&PathBuf| !it.ancestors().skip(1).any(|above| folders.contains(above));
     folders.iter().filter(is_outermost).cloned().collect()
 }
@@ -337,45 +239,22 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let home = folder.path().canonicalize().expect("a path");
         let inside = |name: &str| home.join(name);
-        let (copy, lint) = (
-            "app/.venv/lib/python3.11/site-packages/calc",
-            ".local/share/pipx/venvs/lint",
-        );
+        let (copy, lint) = ("app/.venv/lib/python3.11/site-packages/calc", ".local/share/pipx/venvs/lint");
         let files = format!(
             ".cargo/bin/calc .local/lib/python3.11/site-packages/six.py .local/bin/a .nvm/v20/bin/node .nvm/v20/lib/a .docker/bin/a app/bin/calc \
              app/.venv/bin/pytest app/.venv/pyvenv.cfg {copy}/a.py {lint}/bin/lint {lint}/pyvenv.cfg dotfiles/bin/own"
         );
         for file in files.split(' ').map(inside) {
-            fs::create_dir_all(file.parent().expect("a folder"))
-                .and_then(|()| fs::write(file, ""))
-                .expect("written");
+            fs::create_dir_all(file.parent().expect("a folder")).and_then(|()| fs::write(file, "")).expect("written");
         }
-        for (target, name) in [
-            (&*format!("{lint}/bin/lint"), "lint"),
-            ("dotfiles/bin/own", "own"),
-            ("app/bin/calc", "calc"),
-        ] {
-            std::os::unix::fs::symlink(inside(target), inside(".local/bin").join(name))
-                .expect("linked");
+        for (target, name) in
+            [(&*format!("{lint}/bin/lint"), "lint"), ("dotfiles/bin/own", "own"), ("app/bin/calc", "calc")]
+        {
+            std::os::unix::fs::symlink(inside(target), inside(".local/bin").join(name)).expect("linked");
         }
-        let path = [
-            "app/bin",
-            "app/.venv/bin",
-            ".cargo/bin",
-            ".docker/bin",
-            ".local/bin",
-            ".nvm/v20/bin",
-        ]
-        .map(inside);
-        let path = std::env::join_paths(path)
-            .expect("plain")
-            .into_string()
-            .ok();
-        let names = Names {
-            modules: ["calc".to_owned()].into(),
-            has_src: true,
-            packages: ["calc".to_owned()].into(),
-        };
+        let path = ["app/bin", "app/.venv/bin", ".cargo/bin", ".docker/bin", ".local/bin", ".nvm/v20/bin"].map(inside);
+        let path = std::env::join_paths(path).expect("plain").into_string().ok();
+        let names = Names { modules: ["calc".to_owned()].into(), has_src: true, packages: ["calc".to_owned()].into() };
         let host = Host {
             variables: &|name| match name {
                 "HOME" => Some(home.display().to_string()),

@@ -30,79 +30,39 @@ const RUNNER_FILE: &str = "clients/runner/runner.toml";
 ///
 /// # Errors
 /// [`Failure`] if the repository cannot be read, or if the sandbox does not work.
-pub async fn try_check(
-    client: &Client,
-    check: &CheckV1,
-    folder: Option<&Path>,
-) -> Result<Trial, Failure> {
+pub async fn try_check(client: &Client, check: &CheckV1, folder: Option<&Path>) -> Result<Trial, Failure> {
     output::note("trying the check on the default branch, and on a copy with broken source files");
-    let work =
-        tempfile::tempdir().map_err(FileError::io("create", Path::new("a temporary folder")))?;
-    let (name, rules) = (
-        check.repository.as_str(),
-        client.for_call().await?.in_force().await?,
-    );
-    let added = rules
-        .repositories
-        .iter()
-        .find(|it| it.name == check.repository);
-    let known = client
-        .config()
-        .address_of(name)
-        .or(added.map(|it| it.url.as_str()));
-    let sandbox = match folder
-        .map(|it| it.join(RUNNER_FILE))
-        .filter(|it| it.exists())
-    {
+    let work = tempfile::tempdir().map_err(FileError::io("create", Path::new("a temporary folder")))?;
+    let (name, rules) = (check.repository.as_str(), client.for_call().await?.in_force().await?);
+    let added = rules.repositories.iter().find(|it| it.name == check.repository);
+    let known = client.config().address_of(name).or(added.map(|it| it.url.as_str()));
+    let sandbox = match folder.map(|it| it.join(RUNNER_FILE)).filter(|it| it.exists()) {
         Some(file) => read_service(&file)?.1,
         None => {
             let Check { command, setup, .. } = Check::of(check);
-            Table::try_from(Survey::of(".").sandbox(work.path(), &command, &setup, false))
-                .unwrap_or_default()
+            Table::try_from(Survey::of(".").sandbox(work.path(), &command, &setup, false)).unwrap_or_default()
         }
     };
     let request = Request {
         check: check.to_canonical(),
-        protection: rules
-            .constitution
-            .protection_of(&check.repository)
-            .to_canonical(),
+        protection: rules.constitution.protection_of(&check.repository).to_canonical(),
         repo: known.unwrap_or(".").to_owned(),
         sandbox,
         folder: work.path().to_owned(),
     };
-    let (path, failed) = (
-        work.path().join("request"),
-        |what: &dyn std::fmt::Display| {
-            Failure::new(
-                ExitCode::Error,
-                format!("cannot try the check {}: {what}", check.name),
-            )
-        },
-    );
-    file::create_file(
-        &path,
-        &serde_json::to_vec(&request).map_err(|it| failed(&it))?,
-        Access::Private,
-    )?;
+    let (path, failed) = (work.path().join("request"), |what: &dyn std::fmt::Display| {
+        Failure::new(ExitCode::Error, format!("cannot try the check {}: {what}", check.name))
+    });
+    file::create_file(&path, &serde_json::to_vec(&request).map_err(|it| failed(&it))?, Access::Private)?;
     let mut runner = tokio::process::Command::new(binary("redlatch-runner")?);
-    runner
-        .arg(trial::COMMAND)
-        .arg(path)
-        .stdin(Stdio::null())
-        .kill_on_drop(true);
+    runner.arg(trial::COMMAND).arg(path).stdin(Stdio::null()).kill_on_drop(true);
     let output = runner.output().await.map_err(|it| failed(&it))?;
-    serde_json::from_slice(&output.stdout)
-        .map_err(|_| failed(&String::from_utf8_lossy(&output.stderr).trim()))
+    serde_json::from_slice(&output.stdout).map_err(|_| failed(&String::from_utf8_lossy(&output.stderr).trim()))
 }
 
 /// Prints the result of a trial.
 pub fn report(trial: &Trial) {
-    let start = if trial.verdict.is_warning() {
-        "WARNING: "
-    } else {
-        ""
-    };
+    let start = if trial.verdict.is_warning() { "WARNING: " } else { "" };
     output::note(&format!("{start}{}", escape::lines(&trial.text)));
 }
 
@@ -111,11 +71,7 @@ pub(super) fn describe(folder: &Path, check: &Check) -> Result<(), Failure> {
     let (_, sandbox) = read_service(&folder.join(RUNNER_FILE))?;
     let has = |key| sandbox.get(key).and_then(toml::Value::as_bool) == Some(true);
     let reach = |has_network| {
-        if has_network {
-            "with the network"
-        } else {
-            "without the network"
-        }
+        if has_network { "with the network" } else { "without the network" }
     };
     if !check.setup.is_empty() {
         output::note(&format!(
@@ -124,18 +80,12 @@ pub(super) fn describe(folder: &Path, check: &Check) -> Result<(), Failure> {
             escape::line(&check.setup)
         ));
     }
-    output::note(&format!(
-        "check, {}: {}",
-        reach(has("network")),
-        escape::line(&check.command)
-    ));
+    output::note(&format!("check, {}: {}", reach(has("network")), escape::line(&check.command)));
     let what = match check.test_paths.is_empty() {
         true => "changes how the check runs",
         false => "weakens the tests, or changes how they run",
     };
-    output::note(&format!(
-        "persons decide a landing that {what}: redlatch constitution lists the paths"
-    ));
+    output::note(&format!("persons decide a landing that {what}: redlatch constitution lists the paths"));
     Ok(())
 }
 
@@ -147,25 +97,19 @@ pub(super) async fn try_own_check(folder: &Path, operator: &Common) -> Option<Tr
     let changed_at = |path: &Path| path.metadata().and_then(|it| it.modified()).ok();
     let is_current = changed_at(&stored) > changed_at(&folder.join(RUNNER_FILE));
     if is_current
-        && Trial::stored(folder)
-            .is_some_and(|it| it.check == check.digest().to_string() && !it.verdict.is_warning())
+        && Trial::stored(folder).is_some_and(|it| it.check == check.digest().to_string() && !it.verdict.is_warning())
     {
         return None;
     }
 
-    let trial = try_check(&client, &check, Some(folder))
-        .await
-        .unwrap_or_else(|failure| Trial {
-            check: check.digest().to_string(),
-            verdict: TrialVerdict::HeadFails,
-            text: failure.text,
-        });
-    let written =
-        serde_json::to_vec(&trial).map(|it| file::replace_file(&stored, &it, Access::Public));
+    let trial = try_check(&client, &check, Some(folder)).await.unwrap_or_else(|failure| Trial {
+        check: check.digest().to_string(),
+        verdict: TrialVerdict::HeadFails,
+        text: failure.text,
+    });
+    let written = serde_json::to_vec(&trial).map(|it| file::replace_file(&stored, &it, Access::Public));
     if let Ok(Err(error)) = written {
-        output::note(&format!(
-            "redlatch status cannot repeat the result: {error}"
-        ));
+        output::note(&format!("redlatch status cannot repeat the result: {error}"));
     }
     report(&trial);
     Some(trial.verdict)
@@ -185,13 +129,9 @@ pub(super) async fn finish<T>(
     };
     let head = || {
         let client = operator.client("operator").ok()?;
-        let address = client
-            .config()
-            .address_of(super::grow::repository(&client))?;
+        let address = client.config().address_of(super::grow::repository(&client))?;
         // Only the gated copy is asked. A forge limits the requests.
-        Git::of_directory(Path::new(address))
-            .line(&["rev-parse", "HEAD"])
-            .ok()
+        Git::of_directory(Path::new(address)).line(&["rev-parse", "HEAD"]).ok()
     };
     while verdict == Some(TrialVerdict::HeadFails)
         && let Some(failed) = head()

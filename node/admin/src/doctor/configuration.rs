@@ -46,11 +46,7 @@ static KINDS: [Kind; 8] = [
         reload: Some("systemctl reload redlatch-node"),
         data: "data",
         roles: &[Role::Node],
-        calls: &[
-            ("peers", Role::Node),
-            ("verifiers", Role::Verifier),
-            ("sentinel", Role::Sentinel),
-        ],
+        calls: &[("peers", Role::Node), ("verifiers", Role::Verifier), ("sentinel", Role::Sentinel)],
     },
     Kind {
         file: "verifier.toml",
@@ -87,11 +83,7 @@ static KINDS: [Kind; 8] = [
         reload: None,
         data: "state",
         roles: &[Role::Client, Role::Operator, Role::Runner, Role::Gate],
-        calls: &[
-            ("nodes", Role::Node),
-            ("sentinel", Role::Sentinel),
-            ("actuator", Role::Actuator),
-        ],
+        calls: &[("nodes", Role::Node), ("sentinel", Role::Sentinel), ("actuator", Role::Actuator)],
     },
     Kind {
         file: "runner.toml",
@@ -115,11 +107,7 @@ static KINDS: [Kind; 8] = [
         reload: Some("systemctl reload 'redlatch-gate@*' 'redlatch-relay*' 'redlatch-effector*'"),
         data: "state",
         roles: &[Role::Gate],
-        calls: &[
-            ("nodes", Role::Node),
-            ("hold_line", Role::Actuator),
-            ("sentinel", Role::Sentinel),
-        ],
+        calls: &[("nodes", Role::Node), ("hold_line", Role::Actuator), ("sentinel", Role::Sentinel)],
     },
 ];
 
@@ -143,12 +131,8 @@ pub(super) struct Called {
 
 /// Reads all configuration files in a folder. A file that cannot be read is returned as its failure.
 pub(crate) fn find(folder: &Path) -> Vec<(&'static str, Result<Configuration, Failure>)> {
-    let present = KINDS
-        .iter()
-        .filter(|kind| folder.join(kind.file).symlink_metadata().is_ok());
-    present
-        .map(|kind| (kind.file, Configuration::read(kind, folder)))
-        .collect()
+    let present = KINDS.iter().filter(|kind| folder.join(kind.file).symlink_metadata().is_ok());
+    present.map(|kind| (kind.file, Configuration::read(kind, folder))).collect()
 }
 
 impl Configuration {
@@ -168,22 +152,12 @@ impl Configuration {
             let text = format!("{}: [tls] cannot be read: {error}", path.display());
             Failure::new(ExitCode::Usage, text)
         })?;
-        for file in [
-            &mut tls.certificate,
-            &mut tls.key,
-            &mut tls.authority,
-            &mut tls.roster,
-        ] {
+        for file in [&mut tls.certificate, &mut tls.key, &mut tls.authority, &mut tls.roster] {
             if !file.as_os_str().is_empty() {
                 *file = beside(&path, file);
             }
         }
-        Ok(Configuration {
-            kind,
-            path,
-            tls,
-            content,
-        })
+        Ok(Configuration { kind, path, tls, content })
     }
 
     /// The path under a key. Relative paths count from the folder of the configuration file.
@@ -200,9 +174,7 @@ impl Configuration {
             Some((key.clone(), beside(&self.path, Path::new(path))))
         });
         let of_subject = self.file("signing_key");
-        named
-            .chain(of_subject.map(|path| ("signing_key".to_owned(), path)))
-            .collect()
+        named.chain(of_subject.map(|path| ("signing_key".to_owned(), path))).collect()
     }
 
     /// Addresses on which the process listens, by purpose.
@@ -223,20 +195,16 @@ impl Configuration {
         for (key, role) in self.kind.calls {
             match self.content.get(*key) {
                 Some(Value::Object(named)) => {
-                    let addresses = named
-                        .iter()
-                        .filter_map(|(name, it)| Some((name, it.as_str()?)));
+                    let addresses = named.iter().filter_map(|(name, it)| Some((name, it.as_str()?)));
                     called.extend(addresses.map(|(name, address)| Called {
                         role: *role,
                         name: name.clone(),
                         address: address.to_owned(),
                     }));
                 }
-                Some(Value::String(address)) if !address.is_empty() => called.push(Called {
-                    role: *role,
-                    name: self.pinned(*role),
-                    address: address.clone(),
-                }),
+                Some(Value::String(address)) if !address.is_empty() => {
+                    called.push(Called { role: *role, name: self.pinned(*role), address: address.clone() })
+                }
                 _ => {}
             }
         }
@@ -258,14 +226,8 @@ impl Configuration {
                 _ => continue,
             };
             for (name, address) in credentials.directory().addresses(service, &BTreeMap::new()) {
-                if name != credentials.identity().name.as_str()
-                    && called.iter().all(|it| it.name != name)
-                {
-                    called.push(Called {
-                        role: *role,
-                        name,
-                        address,
-                    });
+                if name != credentials.identity().name.as_str() && called.iter().all(|it| it.name != name) {
+                    called.push(Called { role: *role, name, address });
                 }
             }
         }
@@ -275,28 +237,16 @@ impl Configuration {
     /// The rosters, as far as the nodes prove them.
     async fn rosters(&self, credentials: &Credentials) -> Option<RosterChain> {
         let genesis = setup::read_genesis(&self.file("genesis")?).ok()?;
-        let stored = self
-            .file("state")
-            .and_then(|it| redlatch_client::rosters::read(&it, genesis.record()).ok());
+        let stored = self.file("state").and_then(|it| redlatch_client::rosters::read(&it, genesis.record()).ok());
         let mut chain = stored.or_else(|| RosterChain::of_genesis(genesis.record()).ok())?;
         let dialer = Dialer::new(credentials.clone());
-        let addresses =
-            |key: &str| serde_json::from_value(self.content[key].clone()).unwrap_or_default();
+        let addresses = |key: &str| serde_json::from_value(self.content[key].clone()).unwrap_or_default();
         if credentials.identity().role != Role::Node {
-            rosters::follow(&dialer, &addresses("nodes"), &mut chain, ROSTER_TIMEOUT)
-                .await
-                .ok()?;
+            rosters::follow(&dialer, &addresses("nodes"), &mut chain, ROSTER_TIMEOUT).await.ok()?;
             return Some(chain);
         }
-        let peers = credentials
-            .directory()
-            .addresses(Service::Peer, &addresses("peers"));
-        let answers = join_all(
-            peers
-                .iter()
-                .map(|(name, address)| links_of_peer(&dialer, name, address)),
-        )
-        .await;
+        let peers = credentials.directory().addresses(Service::Peer, &addresses("peers"));
+        let answers = join_all(peers.iter().map(|(name, address)| links_of_peer(&dialer, name, address))).await;
         for link in answers.into_iter().flatten().flatten() {
             // An unproven link changes nothing.
             let _ = Receipt::parse(&link).map(|it| chain.add_link(&it));
@@ -342,10 +292,7 @@ mod tests {
         for (name, configuration) in found {
             let configuration = configuration.expect("a sample must be readable");
             let calls = configuration.calls();
-            assert!(
-                calls.iter().any(|it| it.role == Role::Node),
-                "{name}: {calls:?}"
-            );
+            assert!(calls.iter().any(|it| it.role == Role::Node), "{name}: {calls:?}");
             assert!(configuration.file("genesis").is_some(), "{name}");
             // The brain signs nothing.
             let signs = !configuration.secrets().is_empty();

@@ -17,9 +17,7 @@ use redlatch_types::OrganismId;
 use tokio::process::Command;
 
 use super::configuration::Configuration;
-use super::judge::{
-    DataFacts, FailedCheck, HostFacts, Listener, ListenerState, Readiness, StartCheck,
-};
+use super::judge::{DataFacts, FailedCheck, HostFacts, Listener, ListenerState, Readiness, StartCheck};
 use crate::services;
 
 /// Timeout of `config check`.
@@ -54,10 +52,7 @@ pub(super) fn inspect(configuration: &Configuration) -> (HostFacts, Option<Crede
 }
 
 fn failure<E: ProcessError + 'static>(error: E) -> FailedCheck {
-    FailedCheck {
-        denied: is_denied(&error),
-        failure: error.into(),
-    }
+    FailedCheck { denied: is_denied(&error), failure: error.into() }
 }
 
 /// Whether the reason is that this account has no right to read a file.
@@ -88,14 +83,9 @@ fn wrong_role(configuration: &Configuration, credentials: &Credentials) -> Optio
     if configuration.kind.roles.contains(&identity.role) {
         return None;
     }
-    let text = format!(
-        "the certificate belongs to {}, which cannot use {}",
-        identity.short(),
-        configuration.kind.file
-    );
+    let text = format!("the certificate belongs to {}, which cannot use {}", identity.short(), configuration.kind.file);
     Some(FailedCheck {
-        failure: Failure::new(ExitCode::Usage, text)
-            .hint("install the certificate that was issued for this process"),
+        failure: Failure::new(ExitCode::Usage, text).hint("install the certificate that was issued for this process"),
         denied: false,
     })
 }
@@ -136,10 +126,7 @@ fn records(configuration: &Configuration) -> Vec<FailedCheck> {
 }
 
 fn data_facts(path: &Path, service: Option<&'static str>) -> DataFacts {
-    let mut facts = DataFacts {
-        path: path.to_owned(),
-        ..DataFacts::default()
-    };
+    let mut facts = DataFacts { path: path.to_owned(), ..DataFacts::default() };
     let found = fs::metadata(path).ok();
     facts.is_blocked = found.as_ref().is_some_and(|it| !it.is_dir());
     // The folder of a tool has little in it, and belongs to the person who uses it.
@@ -201,13 +188,7 @@ fn listeners(configuration: &Configuration) -> Vec<Listener> {
         },
     };
     let listeners = configuration.listeners().into_iter();
-    listeners
-        .map(|(name, address)| Listener {
-            state: state(&address),
-            name,
-            address,
-        })
-        .collect()
+    listeners.map(|(name, address)| Listener { state: state(&address), name, address }).collect()
 }
 
 /// Asks the process whether it is ready, and whether it could start.
@@ -221,9 +202,7 @@ async fn readiness(configuration: &Configuration) -> Option<Readiness> {
     let (_, address) = listeners.iter().find(|(name, _)| name == "diagnostics")?;
     let address = address.parse::<SocketAddr>().ok()?;
     if !address.ip().is_loopback() {
-        return Some(Readiness::Silent(format!(
-            "{address} is no loopback address"
-        )));
+        return Some(Readiness::Silent(format!("{address} is no loopback address")));
     }
     Some(match services::page(address, "/readyz").await {
         Ok((_, page)) => Readiness::Page(page),
@@ -236,10 +215,9 @@ async fn start_check(configuration: &Configuration) -> Option<StartCheck> {
     let service = configuration.kind.service?;
     let not_run = |text: String| {
         let failure = Failure::new(ExitCode::Error, text);
-        StartCheck::NotRun(failure.hint(format!(
-            "run `{service} --config {} config check`",
-            configuration.path.display()
-        )))
+        StartCheck::NotRun(
+            failure.hint(format!("run `{service} --config {} config check`", configuration.path.display())),
+        )
     };
     let binary = match services::binary(service) {
         Ok(binary) => binary,
@@ -251,32 +229,18 @@ async fn start_check(configuration: &Configuration) -> Option<StartCheck> {
     for name in own_variables.filter(|name| name.to_string_lossy().starts_with(ENV_PREFIX)) {
         command.env_remove(name);
     }
-    command
-        .arg("--config")
-        .arg(&configuration.path)
-        .args(["config", "check"])
-        .stdin(Stdio::null())
-        .kill_on_drop(true);
-    Some(
-        match world::timeout(START_CHECK_TIMEOUT, command.output()).await {
-            Ok(Ok(output)) if output.status.success() => {
-                passed(&String::from_utf8_lossy(&output.stdout))
-            }
-            Ok(Ok(output)) => {
-                StartCheck::Refused(reported(&String::from_utf8_lossy(&output.stderr)))
-            }
-            Ok(Err(error)) => not_run(format!("cannot run {service}: {error}")),
-            Err(late) => not_run(format!("{service} config check: {late}")),
-        },
-    )
+    command.arg("--config").arg(&configuration.path).args(["config", "check"]).stdin(Stdio::null()).kill_on_drop(true);
+    Some(match world::timeout(START_CHECK_TIMEOUT, command.output()).await {
+        Ok(Ok(output)) if output.status.success() => passed(&String::from_utf8_lossy(&output.stdout)),
+        Ok(Ok(output)) => StartCheck::Refused(reported(&String::from_utf8_lossy(&output.stderr))),
+        Ok(Err(error)) => not_run(format!("cannot run {service}: {error}")),
+        Err(late) => not_run(format!("{service} config check: {late}")),
+    })
 }
 
 /// Reads what a successful `config check` has printed.
 fn passed(text: &str) -> StartCheck {
-    let warnings: Vec<&str> = text
-        .lines()
-        .filter_map(|it| it.strip_prefix("warning: "))
-        .collect();
+    let warnings: Vec<&str> = text.lines().filter_map(|it| it.strip_prefix("warning: ")).collect();
     match warnings.is_empty() {
         true => StartCheck::Passed,
         false => StartCheck::Warned(
@@ -302,8 +266,7 @@ mod tests {
 
     #[test]
     fn reads_a_printed_failure() {
-        let failure =
-            Failure::new(ExitCode::Error, "port 7400 is taken").hint("stop the other one");
+        let failure = Failure::new(ExitCode::Error, "port 7400 is taken").hint("stop the other one");
         assert_eq!(reported(&format!("{failure}\n")), failure);
         assert_eq!(reported("killed\n").text, "killed");
     }
@@ -322,8 +285,7 @@ mod tests {
 
     #[test]
     fn finds_the_file_system_of_the_longest_mount_point() {
-        let mounts =
-            "/dev/a / ext4 rw 0 0\ntmpfs /run tmpfs rw 0 0\nhost:/x /var/lib nfs4 rw 0 0\n";
+        let mounts = "/dev/a / ext4 rw 0 0\ntmpfs /run tmpfs rw 0 0\nhost:/x /var/lib nfs4 rw 0 0\n";
         let of = |path: &str| file_system(mounts, Path::new(path));
         assert_eq!(of("/var/lib/redlatch").as_deref(), Some("nfs4"));
         assert_eq!(of("/var/library").as_deref(), Some("ext4"));

@@ -10,18 +10,8 @@ use redlatch_types::limits::CLOCK_SKEW_MS_MAX;
 /// Less free space than this needs attention.
 const FREE_BYTES_MIN: u64 = 1 << 30;
 /// File systems that forget at a restart, and those of other machines. Both can lose what a process has promised.
-const UNSAFE_FILE_SYSTEMS: [&str; 10] = [
-    "tmpfs",
-    "ramfs",
-    "overlay",
-    "nfs",
-    "nfs4",
-    "cifs",
-    "smb3",
-    "9p",
-    "ceph",
-    "fuse.sshfs",
-];
+const UNSAFE_FILE_SYSTEMS: [&str; 10] =
+    ["tmpfs", "ramfs", "overlay", "nfs", "nfs4", "cifs", "smb3", "9p", "ceph", "fuse.sshfs"];
 
 /// What is known about one configuration and its process.
 #[derive(Debug, Default)]
@@ -116,7 +106,10 @@ pub(super) enum Contact {
     /// No connection to its port.
     Unreachable(String),
     /// One end rejected the other's certificate.
-    NotTrusted { text: String, next: Option<String> },
+    NotTrusted {
+        text: String,
+        next: Option<String>,
+    },
     /// It accepted the connection, but did not answer.
     Silent(String),
     /// The port is open. Without an own certificate, no more can be checked.
@@ -141,26 +134,14 @@ pub(super) fn host(facts: &HostFacts, now_ms: u64) -> Vec<Trouble> {
     troubles
 }
 
-fn trouble(
-    facts: &HostFacts,
-    severity: Severity,
-    what: impl Into<String>,
-    next: impl Into<String>,
-) -> Trouble {
-    Trouble {
-        severity,
-        place: facts.place.clone(),
-        what: what.into(),
-        next: next.into(),
-    }
+fn trouble(facts: &HostFacts, severity: Severity, what: impl Into<String>, next: impl Into<String>) -> Trouble {
+    Trouble { severity, place: facts.place.clone(), what: what.into(), next: next.into() }
 }
 
 /// A failure with its own hint.
 fn of_failure(facts: &HostFacts, severity: Severity, failure: &Failure) -> Trouble {
-    let next = failure
-        .hint
-        .clone()
-        .unwrap_or_else(|| format!("correct {}, or run `redlatch install` again", facts.place));
+    let next =
+        failure.hint.clone().unwrap_or_else(|| format!("correct {}, or run `redlatch install` again", facts.place));
     trouble(facts, severity, failure.text.clone(), next)
 }
 
@@ -180,12 +161,7 @@ fn certificate(facts: &HostFacts, now_ms: u64) -> Option<Trouble> {
         Health::Warning(text) => (Severity::Soon, text),
         Health::Expired(text) => (Severity::Broken, text),
     };
-    Some(trouble(
-        facts,
-        severity,
-        format!("certificate: {text}"),
-        NEXT,
-    ))
+    Some(trouble(facts, severity, format!("certificate: {text}"), NEXT))
 }
 
 fn data(facts: &HostFacts, data: &DataFacts) -> Vec<Trouble> {
@@ -216,11 +192,7 @@ fn data(facts: &HostFacts, data: &DataFacts) -> Vec<Trouble> {
 }
 
 fn listener(facts: &HostFacts, listener: &Listener) -> Option<Trouble> {
-    let Listener {
-        name,
-        address,
-        state,
-    } = listener;
+    let Listener { name, address, state } = listener;
     match state {
         ListenerState::Free => None,
         // The process itself has taken it.
@@ -256,16 +228,12 @@ fn readiness(facts: &HostFacts) -> Vec<Trouble> {
             vec![trouble(facts, Severity::Broken, what, next)]
         }
         (Some(Readiness::Silent(why)), None) => {
-            let what = format!(
-                "`redlatch gate watch` or `gate relay` does not run, or does not answer: {why}"
-            );
-            let next = "start the unit redlatch-gate@ of this repository, redlatch-relay for a forge, or redlatch-effector";
+            let what = format!("`redlatch gate watch` or `gate relay` does not run, or does not answer: {why}");
+            let next =
+                "start the unit redlatch-gate@ of this repository, redlatch-relay for a forge, or redlatch-effector";
             vec![trouble(facts, Severity::Broken, what, next)]
         }
-        (Some(Readiness::Page(page)), _) => page
-            .lines()
-            .filter_map(|line| condition(facts, line))
-            .collect(),
+        (Some(Readiness::Page(page)), _) => page.lines().filter_map(|line| condition(facts, line)).collect(),
     }
 }
 
@@ -311,16 +279,12 @@ fn meaning(condition: &str) -> &str {
 
 fn next_for(condition: &str) -> &'static str {
     match condition {
-        "start" => {
-            "do what the text says; the findings about peers show which processes are missing"
-        }
+        "start" => "do what the text says; the findings about peers show which processes are missing",
         "stop" => "wait until the process has stopped, then start it again",
         "peers" | "leader" | "nodes" | "actuator" | "stop_path" | "grounds" | "boot" => {
             "start the other processes, or repair the connections in the findings about peers"
         }
-        "genesis" => {
-            "wait until a majority of the nodes runs and every party agrees to the beginning"
-        }
+        "genesis" => "wait until a majority of the nodes runs and every party agrees to the beginning",
         "clock" => "synchronize the clock of this host (`timedatectl timesync-status`)",
         "key" => "`redlatch key status` shows the quorum's key, `redlatch key dkg` makes one",
         "pins" => "`redlatch status` shows which build or policy differs from the roster",
@@ -331,11 +295,7 @@ fn next_for(condition: &str) -> &'static str {
 
 /// The finding about one peer.
 pub(super) fn peer(facts: &PeerFacts) -> Option<Trouble> {
-    let PeerFacts {
-        name,
-        address,
-        contact,
-    } = facts;
+    let PeerFacts { name, address, contact } = facts;
     let port = address.rsplit(':').next().unwrap_or_default();
     let (what, next) = match contact {
         Contact::OnlyPort => return None,
@@ -358,12 +318,7 @@ pub(super) fn peer(facts: &PeerFacts) -> Option<Trouble> {
             format!("run `redlatch doctor` on the host of {name}"),
         ),
     };
-    Some(Trouble {
-        severity: Severity::Broken,
-        place: name.clone(),
-        what,
-        next,
-    })
+    Some(Trouble { severity: Severity::Broken, place: name.clone(), what, next })
 }
 
 fn clock(name: &str, skew_ms: i64) -> Option<Trouble> {
@@ -376,8 +331,7 @@ fn clock(name: &str, skew_ms: i64) -> Option<Trouble> {
         severity: Severity::Broken,
         place: name.to_owned(),
         what: format!("its clock is {seconds} s {side} the clock of this host"),
-        next: "compare both with `timedatectl timesync-status`, and correct the wrong one"
-            .to_owned(),
+        next: "compare both with `timedatectl timesync-status`, and correct the wrong one".to_owned(),
     })
 }
 

@@ -25,11 +25,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Contacts one process. Without credentials, only its port is tried.
 pub(super) async fn ask(called: Called, credentials: Option<Credentials>) -> PeerFacts {
     let contact = contact(&called, credentials.as_ref()).await;
-    PeerFacts {
-        name: format!("{}/{}", called.role, called.name),
-        address: called.address,
-        contact,
-    }
+    PeerFacts { name: format!("{}/{}", called.role, called.name), address: called.address, contact }
 }
 
 async fn contact(called: &Called, credentials: Option<&Credentials>) -> Contact {
@@ -55,9 +51,7 @@ async fn contact(called: &Called, credentials: Option<&Credentials>) -> Contact 
 
 async fn in_time<T>(step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     let late = |_| Err(io::Error::from(io::ErrorKind::TimedOut));
-    world::timeout(STEP_TIMEOUT, step)
-        .await
-        .unwrap_or_else(late)
+    world::timeout(STEP_TIMEOUT, step).await.unwrap_or_else(late)
 }
 
 fn link(called: &Called, credentials: &Credentials) -> Result<Link, String> {
@@ -77,10 +71,7 @@ async fn with_build(contact: Contact, link: &Link, credentials: &Credentials) ->
     match contact {
         Contact::Answered { clock_skew_ms, .. } if reports && !is_sentinel => {
             let party = meet(link, None, STEP_TIMEOUT).await.ok();
-            Contact::Answered {
-                build_id: party.map(|it| it.runs_as.build.to_string()),
-                clock_skew_ms,
-            }
+            Contact::Answered { build_id: party.map(|it| it.runs_as.build.to_string()), clock_skew_ms }
         }
         other => other,
     }
@@ -113,17 +104,11 @@ fn skew_ms(asked_ms: u64, now_ms: u64, theirs_ms: u64) -> i64 {
 
 fn refused(status: &Status) -> Contact {
     match failed(status) {
-        Failed::NotTrusted(reason) => Contact::NotTrusted {
-            text: reason.to_string(),
-            next: reason.hint(),
-        },
+        Failed::NotTrusted(reason) => Contact::NotTrusted { text: reason.to_string(), next: reason.hint() },
         Failed::NeverConnected => Contact::Silent(status_text(status)),
         // Only a status that the transport created has a source.
         Failed::CutOff if status.source().is_some() => Contact::Silent(status_text(status)),
-        Failed::CutOff => Contact::Answered {
-            build_id: None,
-            clock_skew_ms: None,
-        },
+        Failed::CutOff => Contact::Answered { build_id: None, clock_skew_ms: None },
     }
 }
 

@@ -63,22 +63,13 @@ impl AdmissionFile {
     /// # Errors
     /// [`Failure`] with the first invalid part.
     pub(crate) fn of(record: AdmissionFileV1) -> Result<AdmissionFile, Failure> {
-        let genesis = record
-            .genesis
-            .open::<GenesisV1>()
-            .map_err(|it| wrong(&it))?
-            .record()
-            .clone();
+        let genesis = record.genesis.open::<GenesisV1>().map_err(|it| wrong(&it))?.record().clone();
         let mut chain = RosterChain::of_genesis(&genesis).map_err(|it| wrong(&it))?;
         for text in &record.links {
             let link = Receipt::parse(&text.0).map_err(|it| wrong(&it))?;
             chain.add_link(&link).map_err(|it| wrong(&it))?;
         }
-        Ok(AdmissionFile {
-            roster: chain.roster().clone(),
-            record,
-            genesis,
-        })
+        Ok(AdmissionFile { roster: chain.roster().clone(), record, genesis })
     }
 
     /// The bytes of the file.
@@ -106,9 +97,6 @@ impl AdmissionFile {
 }
 
 fn wrong(fault: &dyn std::fmt::Display) -> Failure {
-    Failure::new(
-        ExitCode::Usage,
-        format!("the file of the admission is wrong: {fault}"),
-    )
-    .hint("have the operator repeat redlatch admit, and copy the file again")
+    Failure::new(ExitCode::Usage, format!("the file of the admission is wrong: {fault}"))
+        .hint("have the operator repeat redlatch admit, and copy the file again")
 }

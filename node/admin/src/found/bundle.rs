@@ -37,14 +37,11 @@ impl Bundle {
     /// [`Failure`] that names the file.
     pub(crate) fn read(path: &Path) -> Result<Bundle, Failure> {
         let bytes = file::read_file(path)?;
-        let envelope = Envelope::from_canonical(&bytes).map_err(|_| {
-            wrong(&"it is no file of redlatch found sign or redlatch admit, or it was cut off")
-        });
+        let envelope = Envelope::from_canonical(&bytes)
+            .map_err(|_| wrong(&"it is no file of redlatch found sign or redlatch admit, or it was cut off"));
         let bundle = envelope.and_then(Bundle::of);
-        bundle.map_err(|failure| Failure {
-            text: format!("cannot use {}: {}", path.display(), failure.text),
-            ..failure
-        })
+        bundle
+            .map_err(|failure| Failure { text: format!("cannot use {}: {}", path.display(), failure.text), ..failure })
     }
 
     /// Signs a bundle.
@@ -86,12 +83,7 @@ impl Bundle {
         let plan = plan.map_err(|why| wrong(&format!("plan: {why}")))?;
         check_plan(&plan, &genesis)?;
         check_certificates(&record, &plan, &genesis)?;
-        Ok(Bundle {
-            envelope,
-            record,
-            genesis,
-            plan,
-        })
+        Ok(Bundle { envelope, record, genesis, plan })
     }
 
     /// Digest of the whole file. Every party's word names it.
@@ -112,16 +104,12 @@ fn check_plan(plan: &Plan, genesis: &GenesisV1) -> Result<(), Failure> {
     let differences = [
         ("kind", planned.kind != genesis.kind),
         ("name", planned.organism_name != genesis.organism_name),
-        (
-            "nodes, verifiers, sentinel or actuator",
-            planned.roster != genesis.roster,
-        ),
+        ("nodes, verifiers, sentinel or actuator", planned.roster != genesis.roster),
         ("subjects", planned.subjects != genesis.subjects),
         ("passkeys", planned.human_keys != genesis.human_keys),
         (
             "number of approvals",
-            planned.constitution.human_approvals_required
-                != genesis.constitution.human_approvals_required,
+            planned.constitution.human_approvals_required != genesis.constitution.human_approvals_required,
         ),
     ];
     match differences.iter().find(|(_, differs)| *differs) {
@@ -140,8 +128,7 @@ fn check_certificates(bundle: &BundleV1, plan: &Plan, genesis: &GenesisV1) -> Re
     for party in &plan.parties {
         let name = party.party();
         let certificate = issued.get(name.as_str());
-        let certificate =
-            certificate.ok_or_else(|| wrong(&format!("{name} has no certificate")))?;
+        let certificate = certificate.ok_or_else(|| wrong(&format!("{name} has no certificate")))?;
         let (authority, organism) = (&bundle.authority.0, genesis.organism_id());
         certificates::check(authority, organism, party, &certificate.0)?;
     }

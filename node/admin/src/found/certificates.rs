@@ -60,18 +60,9 @@ impl Authority {
 
     /// Issues a certificate that is valid for `days` from this time, and also one day before it, because the clocks of
     /// hosts differ.
-    fn issue_at(
-        &self,
-        now: u64,
-        identity: &PeerIdentity,
-        key: &[u8],
-        days: u32,
-    ) -> Result<String, Failure> {
+    fn issue_at(&self, now: u64, identity: &PeerIdentity, key: &[u8], days: u32) -> Result<String, Failure> {
         let key = SubjectPublicKeyInfo::from_der(key).map_err(|error| {
-            let text = format!(
-                "the public TLS key of {} is invalid: {error}",
-                identity.short()
-            );
+            let text = format!("the public TLS key of {} is invalid: {error}", identity.short());
             Failure::new(ExitCode::Usage, text)
         })?;
         let validity = (now.saturating_sub(DAY_MS), now + u64::from(days) * DAY_MS);
@@ -83,11 +74,7 @@ impl Authority {
 ///
 /// # Errors
 /// [`Failure`] if a name or a key in the plan is invalid.
-pub(crate) fn issue(
-    authority: &Authority,
-    genesis: &GenesisV1,
-    plan: &Plan,
-) -> Result<Vec<PartyCertificate>, Failure> {
+pub(crate) fn issue(authority: &Authority, genesis: &GenesisV1, plan: &Plan) -> Result<Vec<PartyCertificate>, Failure> {
     let organism = genesis.organism_id();
     let issue = |party: &Enrolment| -> Result<PartyCertificate, Failure> {
         let (identity, key) = (identity(organism, party)?, public_key(party)?);
@@ -112,10 +99,7 @@ pub(crate) fn sorted(
 
 /// The record of a party's certificate.
 pub(crate) fn of_party(party: &Enrolment, pem: Vec<u8>) -> PartyCertificate {
-    PartyCertificate {
-        party: Text::lossy(&party.party()),
-        certificate: Bytes(pem),
-    }
+    PartyCertificate { party: Text::lossy(&party.party()), certificate: Bytes(pem) }
 }
 
 /// Checks that `authority` has issued the certificate for this party and its key, for both ends of a connection.

@@ -47,9 +47,7 @@ pub(crate) fn problems(plan: &Plan) -> Vec<String> {
 pub(crate) fn warnings(plan: &Plan) -> Vec<String> {
     let approvers = approvers(plan);
     let single = approvers.iter().filter(|(_, keys)| **keys == 1);
-    single
-        .map(|(person, _)| format!("person/{person} has one passkey; {SECOND_KEY}"))
-        .collect()
+    single.map(|(person, _)| format!("person/{person} has one passkey; {SECOND_KEY}")).collect()
 }
 
 /// Wrong numbers of parties.
@@ -61,19 +59,11 @@ fn number_problems(plan: &Plan) -> Vec<String> {
         problems.push(format!("the plan has {nodes} nodes: enrol 3 or 5"));
     }
     let verifiers = count(PartyRole::Verifier);
-    let domains: BTreeSet<&str> = plan
-        .of_role(PartyRole::Verifier)
-        .map(|it| it.domain.as_str())
-        .collect();
+    let domains: BTreeSet<&str> = plan.of_role(PartyRole::Verifier).map(|it| it.domain.as_str()).collect();
     if verifiers != VERIFIERS {
-        problems.push(format!(
-            "the plan has {verifiers} verifiers: enrol exactly 4"
-        ));
+        problems.push(format!("the plan has {verifiers} verifiers: enrol exactly 4"));
     } else if domains.len() < VOTES_REQUIRED {
-        problems.push(format!(
-            "the 4 verifiers are in {} failure domains: place them in at least 3",
-            domains.len()
-        ));
+        problems.push(format!("the 4 verifiers are in {} failure domains: place them in at least 3", domains.len()));
     }
     for role in [PartyRole::Sentinel, PartyRole::Actuator] {
         let found = count(role);
@@ -88,9 +78,8 @@ fn number_problems(plan: &Plan) -> Vec<String> {
         needed.extend([PartyRole::Gate, PartyRole::Runner]);
     }
     for role in needed.into_iter().filter(|it| count(*it) == 0) {
-        problems.push(format!(
-            "the plan has no party with the role {role}: create one with redlatch enrol {role} NAME"
-        ));
+        problems
+            .push(format!("the plan has no party with the role {role}: create one with redlatch enrol {role} NAME"));
     }
     if count(PartyRole::Person) < 2 {
         problems.push(
@@ -133,10 +122,8 @@ fn shared_problems(plan: &Plan) -> Vec<String> {
     }
     let seats = plan.parties.iter().filter(|it| it.role.has_seat());
     for (address, parties) in shared(seats.map(|it| (it.address.as_str(), it.party()))) {
-        problems.push(format!(
-            "{} have the same address {address}: each needs a host of its own",
-            parties.join(" and ")
-        ));
+        problems
+            .push(format!("{} have the same address {address}: each needs a host of its own", parties.join(" and ")));
     }
     problems
 }
@@ -145,19 +132,15 @@ fn shared_problems(plan: &Plan) -> Vec<String> {
 fn build_problems(plan: &Plan) -> Vec<String> {
     let mut problems = Vec::new();
     for (role, builds) in &plan.builds {
-        let is_seat = plan
-            .parties
-            .iter()
-            .any(|it| it.role.has_seat() && it.role.to_string() == *role);
+        let is_seat = plan.parties.iter().any(|it| it.role.has_seat() && it.role.to_string() == *role);
         if !is_seat {
             problems.push(format!(
                 "builds has a list for {role}, but the plan has no process of this role: delete the list"
             ));
         }
         for build in builds.iter().filter(|it| it.parse::<Digest>().is_err()) {
-            problems.push(format!(
-                "the build {build:?} of {role} is no SHA-256: write 64 lower-case hexadecimal digits"
-            ));
+            problems
+                .push(format!("the build {build:?} of {role} is no SHA-256: write 64 lower-case hexadecimal digits"));
         }
     }
     for party in plan.parties.iter().filter(|it| it.role.has_seat()) {
@@ -181,32 +164,25 @@ fn term_problems(plan: &Plan) -> Vec<String> {
     }
     let repositories = plan.repositories.iter();
     for (repository, _) in shared(repositories.clone().map(|it| (it, String::new()))) {
-        problems.push(format!(
-            "the repository {repository} is listed twice: delete one"
-        ));
+        problems.push(format!("the repository {repository} is listed twice: delete one"));
     }
     for repository in repositories {
         match Name::new(repository) {
             Err(error) => problems.push(format!("repositories: {error}")),
-            Ok(_) if repository == ORGANISM_REALM => problems.push(format!(
-                "a repository cannot be named {ORGANISM_REALM}: the organism itself has this name"
-            )),
+            Ok(_) if repository == ORGANISM_REALM => problems
+                .push(format!("a repository cannot be named {ORGANISM_REALM}: the organism itself has this name")),
             Ok(_) => {}
         }
     }
     let known = [AttestationClass::Hardware, AttestationClass::Platform];
     for class in &plan.passkey_classes {
         if !known.iter().any(|it| it.word() == class) {
-            problems.push(format!(
-                "the passkey class {class:?} is not possible here: use \"hardware\" or \"platform\""
-            ));
+            problems
+                .push(format!("the passkey class {class:?} is not possible here: use \"hardware\" or \"platform\""));
         }
     }
     if !(1..=CERTIFICATE_DAYS_MAX).contains(&plan.certificate_days) {
-        problems.push(format!(
-            "certificate_days is {}: choose 1 to {CERTIFICATE_DAYS_MAX}",
-            plan.certificate_days
-        ));
+        problems.push(format!("certificate_days is {}: choose 1 to {CERTIFICATE_DAYS_MAX}", plan.certificate_days));
     }
     problems
 }
@@ -217,20 +193,12 @@ fn sentinel_problems(plan: &Plan) -> Vec<String> {
     let mut problems = Vec::new();
     let repositories = plan.repositories.iter().map(|it| it.as_str());
     let realms = allowed.iter().filter_map(|it| Some(it.split_once(':')?.0));
-    let realms = Realms::default()
-        .with_repositories(repositories.clone())
-        .only(realms.chain(repositories));
+    let realms = Realms::default().with_repositories(repositories.clone()).only(realms.chain(repositories));
     for rule in allowed.iter().chain(forbidden) {
-        problems.extend(
-            realms
-                .flaw(rule)
-                .map(|it| format!("the sentinel's rule {it}")),
-        );
+        problems.extend(realms.flaw(rule).map(|it| format!("the sentinel's rule {it}")));
         let parts = rule.split_once(':');
         let is_for_added = rule.starts_with(EVERY_ADDED) && !forbidden.contains(rule);
-        if !parts.is_some_and(|(realm, prefix)| {
-            (is_for_added || Name::new(realm).is_ok()) && !prefix.is_empty()
-        }) {
+        if !parts.is_some_and(|(realm, prefix)| (is_for_added || Name::new(realm).is_ok()) && !prefix.is_empty()) {
             problems.push(format!(
                 "the sentinel cannot read the rule {rule:?}: write REPOSITORY:PREFIX, for example demo:refs/heads/"
             ));
@@ -239,9 +207,8 @@ fn sentinel_problems(plan: &Plan) -> Vec<String> {
     let covers = |rules: &[String], resource: &str| rules.iter().any(|it| resource.starts_with(it));
     for resource in own_resources() {
         if !covers(allowed, &resource) || covers(forbidden, &resource) {
-            problems.push(format!(
-                "the sentinel must allow {resource}: without it, persons cannot repair the organism"
-            ));
+            problems
+                .push(format!("the sentinel must allow {resource}: without it, persons cannot repair the organism"));
         }
     }
     for repository in &plan.repositories {
@@ -282,35 +249,20 @@ fn passkey_problems(plan: &Plan) -> Vec<String> {
             problems.push(format!("{} {obstacle}", shown(passkey)));
         }
     }
-    let keys = plan
-        .passkeys
-        .iter()
-        .filter_map(|it| Some((it.key()?, shown(it))));
-    let (ids, public_keys): (Vec<_>, Vec<_>) = keys
-        .map(|(key, name)| {
-            (
-                (key.credential_id.0, name.clone()),
-                (key.public_key.0, name),
-            )
-        })
-        .unzip();
+    let keys = plan.passkeys.iter().filter_map(|it| Some((it.key()?, shown(it))));
+    let (ids, public_keys): (Vec<_>, Vec<_>) =
+        keys.map(|(key, name)| ((key.credential_id.0, name.clone()), (key.public_key.0, name))).unzip();
     let groups = shared(ids).into_iter().chain(shared(public_keys));
     let owners: BTreeSet<Vec<String>> = groups.map(|(_, it)| it).collect();
     for owners in owners {
-        problems.push(format!(
-            "{} are the same passkey: keep one of them",
-            owners.join(" and ")
-        ));
+        problems.push(format!("{} are the same passkey: keep one of them", owners.join(" and ")));
     }
     problems
 }
 
 /// How a message names a passkey.
 fn shown(passkey: &Passkey) -> String {
-    format!(
-        "the passkey {:?} of person/{}",
-        passkey.device, passkey.person
-    )
+    format!("the passkey {:?} of person/{}", passkey.device, passkey.person)
 }
 
 /// Why a passkey cannot approve, and what to do. `None` if it can.
@@ -334,26 +286,19 @@ fn obstacle(plan: &Plan, passkey: &Passkey) -> Option<String> {
         && RECOVERY_ACTIONS.iter().all(|it| key.scopes.contains(it));
     let site = key.relying_party_optional.as_ref().map(Text::as_str);
     if key.subject_id.as_str() != person {
-        Some(format!(
-            "was made for {}: correct the person",
-            key.subject_id
-        ))
+        Some(format!("was made for {}: correct the person", key.subject_id))
     } else if !plan.of_role(PartyRole::Person).any(|it| it.name == *person) {
-        Some(format!(
-            "belongs to an unknown person: add the file {person}.enrol from redlatch enrol person {person}"
-        ))
+        Some(format!("belongs to an unknown person: add the file {person}.enrol from redlatch enrol person {person}"))
     } else if !plan.passkey_classes.iter().any(|it| it == class.word()) {
-        Some(format!(
-            "has the class {class}: add \"{class}\" to passkey_classes, or delete the passkey"
-        ))
+        Some(format!("has the class {class}: add \"{class}\" to passkey_classes, or delete the passkey"))
     } else if !is_sound {
         Some(format!("would be refused by the nodes: {again}"))
     } else {
         match site {
             None => Some(format!("names no relying party: {again}")),
-            Some(site) if !plan.relying_parties.contains_key(site) => Some(format!(
-                "was made for the relying party {site}: add it to relying_parties, with its origins"
-            )),
+            Some(site) if !plan.relying_parties.contains_key(site) => {
+                Some(format!("was made for the relying party {site}: add it to relying_parties, with its origins"))
+            }
             Some(_) => None,
         }
     }
@@ -362,10 +307,7 @@ fn obstacle(plan: &Plan, passkey: &Passkey) -> Option<String> {
 /// The persons who can approve, and the number of their passkeys.
 fn approvers(plan: &Plan) -> BTreeMap<&str, usize> {
     let mut approvers: BTreeMap<&str, usize> = BTreeMap::new();
-    let usable = plan
-        .passkeys
-        .iter()
-        .filter(|it| obstacle(plan, it).is_none());
+    let usable = plan.passkeys.iter().filter(|it| obstacle(plan, it).is_none());
     for passkey in usable {
         *approvers.entry(passkey.person.as_str()).or_default() += 1;
     }
@@ -385,10 +327,7 @@ fn approval_problems(plan: &Plan) -> Vec<String> {
         }
     }
     let approvals = plan.approvals;
-    let reachable = approvers
-        .len()
-        .saturating_sub(1)
-        .min(APPROVALS_PER_INTENT_MAX) as u64;
+    let reachable = approvers.len().saturating_sub(1).min(APPROVALS_PER_INTENT_MAX) as u64;
     if approvals == 0 {
         problems.push("approvals is 0: at least one person must approve".to_owned());
     } else if approvals > reachable {
@@ -411,11 +350,7 @@ pub(crate) struct Tolerances {
 
 /// Finds out without which single host, failure domain and person the others can still decide.
 pub(crate) fn tolerances(plan: &Plan) -> Tolerances {
-    let seats: Vec<&Enrolment> = plan
-        .parties
-        .iter()
-        .filter(|it| it.role.has_seat())
-        .collect();
+    let seats: Vec<&Enrolment> = plan.parties.iter().filter(|it| it.role.has_seat()).collect();
     let decides_without = |is_absent: &dyn Fn(&Enrolment) -> bool| {
         let present: Vec<&Enrolment> = seats.iter().copied().filter(|it| !is_absent(it)).collect();
         can_decide(plan.of_role(PartyRole::Node).count(), &present)
@@ -429,36 +364,22 @@ pub(crate) fn tolerances(plan: &Plan) -> Tolerances {
     };
     let persons = plan.of_role(PartyRole::Person);
     Tolerances {
-        hosts: split(seats.iter().map(|it| it.party()), |party| {
-            decides_without(&|it: &Enrolment| it.party() == party)
-        }),
-        domains: split(domains, |domain| {
-            decides_without(&|it: &Enrolment| it.domain == domain)
-        }),
+        hosts: split(seats.iter().map(|it| it.party()), |party| decides_without(&|it: &Enrolment| it.party() == party)),
+        domains: split(domains, |domain| decides_without(&|it: &Enrolment| it.domain == domain)),
         persons: split(persons.map(|it| it.name.clone()), persons_decide_without),
     }
 }
 
-fn split(
-    names: impl IntoIterator<Item = String>,
-    may_be_missing: impl Fn(&str) -> bool,
-) -> Missing {
-    let (may_be_missing, needed) = names
-        .into_iter()
-        .partition(|it: &String| may_be_missing(it));
-    Missing {
-        may_be_missing,
-        needed,
-    }
+fn split(names: impl IntoIterator<Item = String>, may_be_missing: impl Fn(&str) -> bool) -> Missing {
+    let (may_be_missing, needed) = names.into_iter().partition(|it: &String| may_be_missing(it));
+    Missing { may_be_missing, needed }
 }
 
 /// Whether these processes can decide: a majority of all nodes, three verifiers in three failure domains, the sentinel
 /// and the actuator.
 fn can_decide(all_nodes: usize, present: &[&Enrolment]) -> bool {
     let of_role = |role: PartyRole| present.iter().filter(move |it| it.role == role);
-    let domains: BTreeSet<&str> = of_role(PartyRole::Verifier)
-        .map(|it| it.domain.as_str())
-        .collect();
+    let domains: BTreeSet<&str> = of_role(PartyRole::Verifier).map(|it| it.domain.as_str()).collect();
     2 * of_role(PartyRole::Node).count() > all_nodes
         && of_role(PartyRole::Verifier).count() >= VOTES_REQUIRED
         && domains.len() >= VOTES_REQUIRED
@@ -528,10 +449,7 @@ pub(crate) mod tests {
             let mut plan = complete();
             change(&mut plan);
             let problems = problems(&plan);
-            assert!(
-                problems.iter().any(|it| it.contains(*expected)),
-                "{expected}: {problems:?}"
-            );
+            assert!(problems.iter().any(|it| it.contains(*expected)), "{expected}: {problems:?}");
         }
     }
 
@@ -546,58 +464,24 @@ pub(crate) mod tests {
         assert_found(&[
             (|it| drop(it.parties.remove(0)), "has 2 nodes"),
             (|it| drop(it.parties.remove(3)), "has 3 verifiers"),
-            (
-                |it| {
-                    it.parties[3..6]
-                        .iter_mut()
-                        .for_each(|v| v.domain = "same".into())
-                },
-                "in 2 failure domains",
-            ),
-            (
-                |it| drop(it.parties.remove(7)),
-                "0 parties with the role sentinel",
-            ),
-            (
-                |it| drop(it.parties.remove(8)),
-                "0 parties with the role actuator",
-            ),
-            (
-                |it| drop(it.parties.remove(9)),
-                "no party with the role gate",
-            ),
-            (
-                |it| drop(it.parties.remove(10)),
-                "no party with the role runner",
-            ),
-            (
-                |it| drop(it.parties.remove(11)),
-                "no party with the role operator",
-            ),
+            (|it| it.parties[3..6].iter_mut().for_each(|v| v.domain = "same".into()), "in 2 failure domains"),
+            (|it| drop(it.parties.remove(7)), "0 parties with the role sentinel"),
+            (|it| drop(it.parties.remove(8)), "0 parties with the role actuator"),
+            (|it| drop(it.parties.remove(9)), "no party with the role gate"),
+            (|it| drop(it.parties.remove(10)), "no party with the role runner"),
+            (|it| drop(it.parties.remove(11)), "no party with the role operator"),
             (|it| it.parties.truncate(13), "fewer than two persons"),
             (|it| it.parties[0].domain.clear(), "node/n1: domain: "),
-            (
-                |it| it.parties[0].address.push_str(":1"),
-                "node/n1: address: ",
-            ),
+            (|it| it.parties[0].address.push_str(":1"), "node/n1: address: "),
         ]);
     }
 
     #[test]
     fn finds_what_two_parties_share() {
         assert_found(&[
-            (
-                |it| it.parties[3].name = "n1".into(),
-                "node/n1 and verifier/n1 have the same name",
-            ),
-            (
-                |it| it.parties[1].keys = it.parties[0].keys.clone(),
-                "node/n1 and node/n2 have the same key",
-            ),
-            (
-                |it| it.parties[12].tls_key = it.parties[0].tls_key.clone(),
-                "node/n1 and person/anna have the same key",
-            ),
+            (|it| it.parties[3].name = "n1".into(), "node/n1 and verifier/n1 have the same name"),
+            (|it| it.parties[1].keys = it.parties[0].keys.clone(), "node/n1 and node/n2 have the same key"),
+            (|it| it.parties[12].tls_key = it.parties[0].tls_key.clone(), "node/n1 and person/anna have the same key"),
             (
                 |it| it.parties[7].address = it.parties[8].address.clone(),
                 "sentinel/sentinel and actuator/actuator have the same address",
@@ -612,98 +496,37 @@ pub(crate) mod tests {
             (|it| it.approvals = 0, "approvals is 0"),
             (|it| it.approvals = 3, "at most 2 can be reached"),
             (|it| it.certificate_days = 0, "certificate_days is 0"),
-            (
-                |it| it.repositories.push("organism".into()),
-                "cannot be named organism",
-            ),
-            (
-                |it| it.repositories.push("demo".into()),
-                "demo is listed twice",
-            ),
-            (
-                |it| it.repositories.push("other".into()),
-                "no branch of other",
-            ),
-            (
-                |it| it.passkey_classes.push("software".into()),
-                "\"software\" is not possible",
-            ),
-            (
-                |it| it.sentinel.allowed.clear(),
-                "must allow organism:grounds",
-            ),
-            (
-                |it| it.sentinel.forbidden.push("organism:k".into()),
-                "must allow organism:keys",
-            ),
-            (
-                |it| it.sentinel.forbidden.push("demo:release/*".into()),
-                "write \"demo:refs/heads/release/\"",
-            ),
-            (
-                |it| it.sentinel.allowed.push("demo".into()),
-                "cannot read the rule \"demo\"",
-            ),
+            (|it| it.repositories.push("organism".into()), "cannot be named organism"),
+            (|it| it.repositories.push("demo".into()), "demo is listed twice"),
+            (|it| it.repositories.push("other".into()), "no branch of other"),
+            (|it| it.passkey_classes.push("software".into()), "\"software\" is not possible"),
+            (|it| it.sentinel.allowed.clear(), "must allow organism:grounds"),
+            (|it| it.sentinel.forbidden.push("organism:k".into()), "must allow organism:keys"),
+            (|it| it.sentinel.forbidden.push("demo:release/*".into()), "write \"demo:refs/heads/release/\""),
+            (|it| it.sentinel.allowed.push("demo".into()), "cannot read the rule \"demo\""),
             (
                 |it| drop(it.builds.insert("node".into(), vec!["00".repeat(32)])),
                 "node/n1 runs a build that is not allowed",
             ),
-            (
-                |it| drop(it.builds.insert("nodes".into(), Vec::new())),
-                "builds has a list for nodes",
-            ),
+            (|it| drop(it.builds.insert("nodes".into(), Vec::new())), "builds has a list for nodes"),
         ]);
     }
 
     #[test]
     fn finds_passkeys_that_cannot_approve() {
         assert_found(&[
-            (
-                |it| it.passkeys.retain(|key| key.person != "ben"),
-                "person/ben has no passkey",
-            ),
+            (|it| it.passkeys.retain(|key| key.person != "ben"), "person/ben has no passkey"),
             (|it| it.passkeys[0].record.clear(), "has a damaged record"),
-            (
-                |it| it.passkeys[0].person = "ben".into(),
-                "was made for anna",
-            ),
-            (
-                |it| drop(it.parties.remove(12)),
-                "belongs to an unknown person",
-            ),
+            (|it| it.passkeys[0].person = "ben".into(), "was made for anna"),
+            (|it| drop(it.parties.remove(12)), "belongs to an unknown person"),
             (|it| it.passkey_classes.clear(), "has the class hardware"),
-            (
-                |it| it.relying_parties.clear(),
-                "was made for the relying party localhost",
-            ),
-            (
-                |it| it.relying_parties.values_mut().for_each(Vec::clear),
-                "localhost has no origin",
-            ),
-            (
-                |it| {
-                    it.relying_parties
-                        .values_mut()
-                        .for_each(|all| all.push("http://a".into()))
-                },
-                "http://a is no origin",
-            ),
-            (
-                |it| rerecord(it, |key| key.attestation_class = AttestationClass::Software),
-                "is only a file",
-            ),
-            (
-                |it| rerecord(it, |key| key.scopes.clear()),
-                "would be refused by the nodes",
-            ),
-            (
-                |it| rerecord(it, |key| key.backup_eligible = true),
-                "would be refused",
-            ),
-            (
-                |it| rerecord(it, |key| key.relying_party_optional = None),
-                "names no relying party",
-            ),
+            (|it| it.relying_parties.clear(), "was made for the relying party localhost"),
+            (|it| it.relying_parties.values_mut().for_each(Vec::clear), "localhost has no origin"),
+            (|it| it.relying_parties.values_mut().for_each(|all| all.push("http://a".into())), "http://a is no origin"),
+            (|it| rerecord(it, |key| key.attestation_class = AttestationClass::Software), "is only a file"),
+            (|it| rerecord(it, |key| key.scopes.clear()), "would be refused by the nodes"),
+            (|it| rerecord(it, |key| key.backup_eligible = true), "would be refused"),
+            (|it| rerecord(it, |key| key.relying_party_optional = None), "names no relying party"),
             (
                 |it| {
                     let same = it.passkeys[0].key().expect("a record").credential_id;
@@ -722,41 +545,26 @@ pub(crate) mod tests {
         plan.passkeys.remove(0);
         assert_eq!(problems(&plan), [""; 0]);
         let warnings = warnings(&plan);
-        assert!(
-            warnings.len() == 1 && warnings[0].contains("person/anna"),
-            "{warnings:?}"
-        );
+        assert!(warnings.len() == 1 && warnings[0].contains("person/anna"), "{warnings:?}");
     }
 
     #[test]
     fn says_which_single_host_domain_and_person_may_be_missing() {
         let found = tolerances(&complete());
-        assert_eq!(
-            found.hosts.needed,
-            ["sentinel/sentinel", "actuator/actuator"]
-        );
+        assert_eq!(found.hosts.needed, ["sentinel/sentinel", "actuator/actuator"]);
         assert_eq!(found.hosts.may_be_missing.len(), 7);
         assert_eq!(found.domains.needed.len(), 2);
         assert_eq!(found.persons.may_be_missing, ["anna", "ben", "carla"]);
         let mut plan = complete();
         // n1 to n3 in one data centre, and two verifiers in another.
-        plan.parties[..3]
-            .iter_mut()
-            .for_each(|it| it.domain = "a".into());
-        plan.parties[3..5]
-            .iter_mut()
-            .for_each(|it| it.domain = "b".into());
+        plan.parties[..3].iter_mut().for_each(|it| it.domain = "a".into());
+        plan.parties[3..5].iter_mut().for_each(|it| it.domain = "b".into());
         plan.approvals = 2;
         let found = tolerances(&plan);
         assert_eq!(found.domains.needed.len(), 6);
         assert_eq!(found.domains.may_be_missing, [""; 0]);
         assert!(found.hosts.needed.contains(&"verifier/v3".to_owned()));
-        assert!(
-            found
-                .hosts
-                .may_be_missing
-                .contains(&"verifier/v1".to_owned())
-        );
+        assert!(found.hosts.may_be_missing.contains(&"verifier/v1".to_owned()));
         assert_eq!(found.persons.needed, ["anna", "ben", "carla"]);
     }
 }

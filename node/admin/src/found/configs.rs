@@ -18,9 +18,7 @@ use redlatch_gate::config::GateConfig;
 use redlatch_link::config;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::transport::Tls;
-use redlatch_model::config::{
-    ArchiveConfig, DiskConfig, KeyFiles, Listen, NodeConfig, TimingConfig,
-};
+use redlatch_model::config::{ArchiveConfig, DiskConfig, KeyFiles, Listen, NodeConfig, TimingConfig};
 use redlatch_service::logs::Logs;
 use redlatch_types::Digest;
 use redlatch_types::records::GenesisV1;
@@ -118,18 +116,11 @@ pub(crate) mod port {
 /// `host:port` of all seats with this role, by name.
 fn seat_addresses(plan: &Plan, role: PartyRole, port: u16) -> BTreeMap<String, String> {
     let seats = plan.parties.iter().filter(|party| party.role == role);
-    seats
-        .map(|party| (party.name.clone(), format!("{}:{port}", party.address)))
-        .collect()
+    seats.map(|party| (party.name.clone(), format!("{}:{port}", party.address))).collect()
 }
 
 /// Configures the node `name`.
-pub(crate) fn node(
-    name: &str,
-    files: ProcessFiles,
-    addresses: &Addresses,
-    listen: Listen,
-) -> NodeConfig {
+pub(crate) fn node(name: &str, files: ProcessFiles, addresses: &Addresses, listen: Listen) -> NodeConfig {
     let mut peers = addresses.peers.clone();
     peers.remove(name);
     NodeConfig {
@@ -150,10 +141,7 @@ pub(crate) fn node(
         disk: DiskConfig::default(),
         archive: ArchiveConfig::default(),
         // openraft's informational messages are written for its developers.
-        logs: Logs {
-            filter: "info,openraft=warn".to_owned(),
-            ..Logs::default()
-        },
+        logs: Logs { filter: "info,openraft=warn".to_owned(), ..Logs::default() },
         tls: files.tls,
     }
 }
@@ -180,18 +168,11 @@ pub(crate) fn client(files: ProcessFiles, addresses: &Addresses) -> ClientConfig
 
 /// Configures the command-line tool for an operator, who can also recover a lost journal.
 pub(crate) fn operator(files: ProcessFiles, addresses: &Addresses) -> ClientConfig {
-    ClientConfig {
-        verifiers: addresses.verifiers.clone(),
-        ..client(files, addresses)
-    }
+    ClientConfig { verifiers: addresses.verifiers.clone(), ..client(files, addresses) }
 }
 
 /// Configures the gate of a repository, based on the client configuration of its subject.
-pub(crate) fn gate(
-    client: ClientConfig,
-    repository: String,
-    diagnostics: SocketAddr,
-) -> GateConfig {
+pub(crate) fn gate(client: ClientConfig, repository: String, diagnostics: SocketAddr) -> GateConfig {
     GateConfig {
         repository,
         state: client.state,
@@ -285,49 +266,29 @@ pub(crate) fn print(
     let (addresses, files) = (&around.addresses, files(party, around, host));
     let name = party.name.as_str();
     let public = |port| SocketAddr::new(host.listen, port);
-    let local = |port| {
-        host.diagnostics
-            .unwrap_or((Ipv4Addr::LOCALHOST, port).into())
-    };
+    let local = |port| host.diagnostics.unwrap_or((Ipv4Addr::LOCALHOST, port).into());
     let (file, text) = match party.role {
         PartyRole::Node => {
             let [peers, clients] = around.node_ports.map(public);
-            let listen = Listen {
-                peers,
-                clients,
-                diagnostics: local(port::NODE_DIAGNOSTICS),
-            };
-            let made = NodeConfig {
-                number: around.number,
-                ..node(name, files, addresses, listen)
-            };
+            let listen = Listen { peers, clients, diagnostics: local(port::NODE_DIAGNOSTICS) };
+            let made = NodeConfig { number: around.number, ..node(name, files, addresses, listen) };
             ("node.toml", config::print(&made)?)
         }
         PartyRole::Verifier => {
             let listen = [public(port::VERIFIER), local(port::VERIFIER_DIAGNOSTICS)];
             let candidates = candidates(around, host)?;
-            let made =
-                verifiers::config(name, files, addresses, around.genesis, candidates, listen);
+            let made = verifiers::config(name, files, addresses, around.genesis, candidates, listen);
             ("verifier.toml", with_advice(&config::print(&made)?))
         }
         PartyRole::Sentinel => {
             let listen = [public(port::SENTINEL), local(port::SENTINEL_DIAGNOSTICS)];
-            let rules = around
-                .plan
-                .map(|it| it.sentinel.clone())
-                .unwrap_or_default();
-            (
-                "sentinel.toml",
-                config::print(&stops::sentinel(files, addresses, rules, listen))?,
-            )
+            let rules = around.plan.map(|it| it.sentinel.clone()).unwrap_or_default();
+            ("sentinel.toml", config::print(&stops::sentinel(files, addresses, rules, listen))?)
         }
         PartyRole::Actuator => {
             let (red, hold) = (public(port::RED_LINE), public(port::HOLD_LINE));
             let listen = [red, hold, local(port::ACTUATOR_DIAGNOSTICS)];
-            (
-                "actuator.toml",
-                config::print(&stops::actuator(files, addresses, listen))?,
-            )
+            ("actuator.toml", config::print(&stops::actuator(files, addresses, listen))?)
         }
         PartyRole::Gate => return print_gate(client(files, addresses), around, host),
         PartyRole::Operator => ("client.toml", config::print(&operator(files, addresses))?),
@@ -337,10 +298,7 @@ pub(crate) fn print(
             return print_runner(client(files, addresses), host);
         }
         PartyRole::Agent | PartyRole::Person => {
-            let made = ClientConfig {
-                authenticator: host.authenticator.clone(),
-                ..client(files, addresses)
-            };
+            let made = ClientConfig { authenticator: host.authenticator.clone(), ..client(files, addresses) };
             ("client.toml", config::print(&made)?)
         }
     };
@@ -355,14 +313,9 @@ fn print_gate(
     let text = with_checksum(&config::print(&client)?);
     // Several gates may share a host.
     let port = port::GATE_DIAGNOSTICS.saturating_add(around.number.try_into().unwrap_or(0));
-    let diagnostics = host
-        .diagnostics
-        .unwrap_or((Ipv4Addr::LOCALHOST, port).into());
+    let diagnostics = host.diagnostics.unwrap_or((Ipv4Addr::LOCALHOST, port).into());
     let gate = gate(client, candidates(around, host)?.repository, diagnostics);
-    let mut printed = vec![
-        ("client.toml", text),
-        ("gate.toml", with_checksum(&config::print(&gate)?)),
-    ];
+    let mut printed = vec![("client.toml", text), ("gate.toml", with_checksum(&config::print(&gate)?))];
     if let Some(port) = around.effector_port {
         let listen = SocketAddr::new(host.listen, port);
         printed.push((
@@ -387,11 +340,7 @@ struct BrainToml {
     tls: Tls,
 }
 
-fn print_brain(
-    files: ProcessFiles,
-    around: &Surroundings<'_>,
-    host: &HostSettings,
-) -> Result<String, Failure> {
+fn print_brain(files: ProcessFiles, around: &Surroundings<'_>, host: &HostSettings) -> Result<String, Failure> {
     // This refuses an unknown repository.
     candidates(around, host)?;
     let clients = SocketAddr::new(host.listen, host.brain_port.unwrap_or(port::BRAIN));
@@ -416,13 +365,8 @@ fn sources(host: &HostSettings) -> BTreeMap<String, RepositoryAddress> {
 }
 
 /// The files of a runner, worker or reviewer: for the tool, and for the service.
-fn print_runner(
-    mut client: ClientConfig,
-    host: &HostSettings,
-) -> Result<Vec<(&'static str, String)>, Failure> {
-    let diagnostics = host
-        .diagnostics
-        .unwrap_or((Ipv4Addr::LOCALHOST, port::RUNNER_DIAGNOSTICS).into());
+fn print_runner(mut client: ClientConfig, host: &HostSettings) -> Result<Vec<(&'static str, String)>, Failure> {
+    let diagnostics = host.diagnostics.unwrap_or((Ipv4Addr::LOCALHOST, port::RUNNER_DIAGNOSTICS).into());
     client.repositories = sources(host);
     let mut printed = vec![("client.toml", with_checksum(&config::print(&client)?))];
     if let Some((state, sandbox)) = host.runner.clone() {
@@ -438,9 +382,7 @@ fn print_runner(
 
 /// The files of a party, relative to the folder of its configuration.
 fn files(party: &Enrolment, around: &Surroundings<'_>, host: &HostSettings) -> ProcessFiles {
-    let has_builds = around
-        .plan
-        .is_some_and(|it| builds(it, party.role).is_some());
+    let has_builds = around.plan.is_some_and(|it| builds(it, party.role).is_some());
     let only_if = |is_there: bool, path: &str| PathBuf::from(if is_there { path } else { "" });
     ProcessFiles {
         data: host.data.clone(),
@@ -482,20 +424,13 @@ fn candidates(around: &Surroundings<'_>, host: &HostSettings) -> Result<Candidat
     let (known, mut chosen) = (around.repositories, host.repositories.iter());
     if let Some(unknown) = chosen.clone().find(|it| !known.contains(&it.name)) {
         let text = format!("the organism has no repository named {}", unknown.name);
-        return Err(Failure::new(ExitCode::Usage, text)
-            .hint(format!("choose one of these: {}", known.join(", "))));
+        return Err(Failure::new(ExitCode::Usage, text).hint(format!("choose one of these: {}", known.join(", "))));
     }
     let first = chosen.next();
     Ok(Candidates {
-        repository: first
-            .map(|it| &it.name)
-            .or(known.first())
-            .cloned()
-            .unwrap_or_default(),
+        repository: first.map(|it| &it.name).or(known.first()).cloned().unwrap_or_default(),
         source: first.map(|it| it.source.clone()).unwrap_or_default(),
-        more: chosen
-            .map(|it| (it.name.clone(), it.source.clone()))
-            .collect(),
+        more: chosen.map(|it| (it.name.clone(), it.source.clone())).collect(),
         hosts: host.git_hosts.clone(),
     })
 }
@@ -524,8 +459,6 @@ fn with_checksum(text: &str) -> String {
 /// Whether a person has changed or written this configuration file.
 pub(crate) fn is_edited(file: &[u8]) -> bool {
     let text = std::str::from_utf8(file).unwrap_or_default();
-    let parts = text
-        .strip_prefix(HEADER)
-        .and_then(|rest| rest.split_once('\n'));
+    let parts = text.strip_prefix(HEADER).and_then(|rest| rest.split_once('\n'));
     parts.is_none_or(|(digest, rest)| Digest::of(rest.as_bytes()).to_string() != digest)
 }

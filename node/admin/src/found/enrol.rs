@@ -64,11 +64,7 @@ pub struct Enrol {
 pub fn enrol(request: &Enrol) -> Result<Advised<Enrolled>, Failure> {
     let (enrolment, file) = create(request)?;
     let (name, file) = (&enrolment.name, file.display());
-    let answer = Enrolled {
-        party: enrolment.party(),
-        file: file.to_string(),
-        fingerprint: enrolment.fingerprint(),
-    };
+    let answer = Enrolled { party: enrolment.party(), file: file.to_string(), fingerprint: enrolment.fingerprint() };
     Ok(Advised::new(answer)
         .and_if(
             enrolment.role == PartyRole::Person,
@@ -87,12 +83,7 @@ pub fn enrol(request: &Enrol) -> Result<Advised<Enrolled>, Failure> {
 ///
 /// # Errors
 /// As `redlatch enrol`.
-pub(crate) fn enrol_locally(
-    role: PartyRole,
-    name: &str,
-    folder: &Path,
-    host: IpAddr,
-) -> Result<Enrolment, Failure> {
+pub(crate) fn enrol_locally(role: PartyRole, name: &str, folder: &Path, host: IpAddr) -> Result<Enrolment, Failure> {
     let arguments = Enrol {
         role,
         name: name.to_owned(),
@@ -108,9 +99,8 @@ pub(crate) fn enrol_locally(
 /// Creates what is missing. Returns the enrolment and its file.
 fn create(arguments: &Enrol) -> Result<(Enrolment, PathBuf), Failure> {
     let (role, folder) = (arguments.role, &arguments.folder);
-    enrolment::check_name(&arguments.name).map_err(|why| {
-        Failure::new(ExitCode::Usage, why).hint("choose a short name, for example n1 or anna")
-    })?;
+    enrolment::check_name(&arguments.name)
+        .map_err(|why| Failure::new(ExitCode::Usage, why).hint("choose a short name, for example n1 or anna"))?;
     let mut enrolment = Enrolment {
         version: enrolment::VERSION,
         role,
@@ -144,11 +134,7 @@ fn create(arguments: &Enrol) -> Result<(Enrolment, PathBuf), Failure> {
     write(&file, &enrolment)?;
     if let Some(organism) = arguments.request {
         let text = request(&certificates::identity(organism, &enrolment)?, &key)?;
-        file::replace_file(
-            &folder.join(format!("{}.csr", enrolment.name)),
-            text.as_bytes(),
-            Access::Public,
-        )?;
+        file::replace_file(&folder.join(format!("{}.csr", enrolment.name)), text.as_bytes(), Access::Public)?;
     }
     Ok((enrolment, file))
 }
@@ -210,8 +196,7 @@ fn program(role: PartyRole) -> Result<PathBuf, Failure> {
     let mut places = beside.into_iter().chain(in_path);
     places.find(|it| it.is_file()).ok_or_else(|| {
         let text = format!("{name} is neither beside this tool nor in the PATH");
-        Failure::new(ExitCode::Usage, text)
-            .hint("install it first, or name the executable with --program")
+        Failure::new(ExitCode::Usage, text).hint("install it first, or name the executable with --program")
     })
 }
 
@@ -226,13 +211,8 @@ fn claim(folder: &Path, file: &Path, party: &str) -> Result<(), Failure> {
     if owner.trim() == party {
         return Ok(());
     }
-    let text = format!(
-        "{} has the keys of {}, and no two parties may share a key",
-        folder.display(),
-        owner.trim()
-    );
-    Err(Failure::new(ExitCode::Usage, text)
-        .hint(format!("enrol {party} in another folder: --folder DIR")))
+    let text = format!("{} has the keys of {}, and no two parties may share a key", folder.display(), owner.trim());
+    Err(Failure::new(ExitCode::Usage, text).hint(format!("enrol {party} in another folder: --folder DIR")))
 }
 
 /// Reads a signing key, or creates it.
@@ -287,10 +267,7 @@ fn write(path: &Path, enrolment: &Enrolment) -> Result<(), Failure> {
         ("address", found.address != enrolment.address),
         ("failure domain", found.domain != enrolment.domain),
         ("build", found.build != enrolment.build),
-        (
-            "keys",
-            found.keys != enrolment.keys || found.tls_key != enrolment.tls_key,
-        ),
+        ("keys", found.keys != enrolment.keys || found.tls_key != enrolment.tls_key),
         ("name", found.party() != enrolment.party()),
     ];
     let differences = differences.iter().filter(|(_, differs)| *differs);
@@ -298,11 +275,7 @@ fn write(path: &Path, enrolment: &Enrolment) -> Result<(), Failure> {
     if named.is_empty() {
         return Ok(());
     }
-    let text = format!(
-        "{} already exists with another {}",
-        path.display(),
-        named.join(", ")
-    );
+    let text = format!("{} already exists with another {}", path.display(), named.join(", "));
     Err(Failure::new(ExitCode::Usage, text)
         .hint("to write it anew, delete this file and repeat the command: the keys stay the same"))
 }
@@ -351,12 +324,7 @@ mod tests {
         assert_eq!(enrolment.check(), Ok(()));
         assert_eq!(enrolment.address, "n1.example.com");
         assert_eq!(enrolment::read(&file).as_ref(), Ok(&enrolment));
-        for name in [
-            "keys/log.key",
-            "keys/cosigner.key",
-            "keys/record.key",
-            "tls/tls.key",
-        ] {
+        for name in ["keys/log.key", "keys/cosigner.key", "keys/record.key", "tls/tls.key"] {
             let found = std::fs::metadata(arguments.folder.join(name)).expect("the key must exist");
             assert_eq!(found.permissions().mode() & 0o777, 0o600, "{name}");
         }
@@ -382,14 +350,8 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         create(&node(folder.path())).expect("enrolled");
         let text = refused(&person(folder.path()));
-        assert!(
-            text.contains("node/n1") && text.contains("person/anna"),
-            "{text}"
-        );
-        let renamed = Enrol {
-            name: "n2".to_owned(),
-            ..node(folder.path())
-        };
+        assert!(text.contains("node/n1") && text.contains("person/anna"), "{text}");
+        let renamed = Enrol { name: "n2".to_owned(), ..node(folder.path()) };
         assert!(refused(&renamed).contains("node/n1"));
     }
 
@@ -397,10 +359,7 @@ mod tests {
     fn refuses_to_change_a_finished_enrolment() {
         let folder = tempfile::tempdir().expect("a folder");
         create(&node(folder.path())).expect("enrolled");
-        let moved = Enrol {
-            address: Some("other.example.com".to_owned()),
-            ..node(folder.path())
-        };
+        let moved = Enrol { address: Some("other.example.com".to_owned()), ..node(folder.path()) };
         assert!(refused(&moved).contains("another address"));
     }
 
@@ -413,10 +372,7 @@ mod tests {
             let path = arguments.folder.join(name);
             let set = |mode| std::fs::set_permissions(&path, PermissionsExt::from_mode(mode));
             set(0o644).expect("changed");
-            assert!(
-                refused(&arguments).contains("can be read by others"),
-                "{name}"
-            );
+            assert!(refused(&arguments).contains("can be read by others"), "{name}");
             set(0o600).expect("changed");
         }
     }
@@ -424,11 +380,7 @@ mod tests {
     #[test]
     fn a_verifier_also_gets_a_passphrase() {
         let folder = tempfile::tempdir().expect("a folder");
-        let arguments = Enrol {
-            role: PartyRole::Verifier,
-            name: "v1".to_owned(),
-            ..node(folder.path())
-        };
+        let arguments = Enrol { role: PartyRole::Verifier, name: "v1".to_owned(), ..node(folder.path()) };
         let path = arguments.folder.join("keys/share.passphrase");
         create(&arguments).expect("enrolled");
         let first = file::read_private(&path).expect("private");
@@ -440,55 +392,13 @@ mod tests {
     fn refuses_options_that_do_not_fit_the_role() {
         let folder = tempfile::tempdir().expect("a folder");
         let cases = [
-            (
-                Enrol {
-                    address: None,
-                    ..node(folder.path())
-                },
-                "needs --address and --domain",
-            ),
-            (
-                Enrol {
-                    domain: None,
-                    ..node(folder.path())
-                },
-                "needs --address and --domain",
-            ),
-            (
-                Enrol {
-                    address: Some("n1:7400".into()),
-                    ..node(folder.path())
-                },
-                "has a port",
-            ),
-            (
-                Enrol {
-                    program: Some("/none/there".into()),
-                    ..node(folder.path())
-                },
-                "cannot read the program",
-            ),
-            (
-                Enrol {
-                    address: Some("a".into()),
-                    ..person(folder.path())
-                },
-                "has no --address",
-            ),
-            (
-                Enrol {
-                    name: "a/b".into(),
-                    ..person(folder.path())
-                },
-                "has a /",
-            ),
-            (
-                Enrol {
-                    name: "Anna".into(),
-                    ..person(folder.path())
-                },
-                "is no name",
-            ),
+            (Enrol { address: None, ..node(folder.path()) }, "needs --address and --domain"),
+            (Enrol { domain: None, ..node(folder.path()) }, "needs --address and --domain"),
+            (Enrol { address: Some("n1:7400".into()), ..node(folder.path()) }, "has a port"),
+            (Enrol { program: Some("/none/there".into()), ..node(folder.path()) }, "cannot read the program"),
+            (Enrol { address: Some("a".into()), ..person(folder.path()) }, "has no --address"),
+            (Enrol { name: "a/b".into(), ..person(folder.path()) }, "has a /"),
+            (Enrol { name: "Anna".into(), ..person(folder.path()) }, "is no name"),
         ];
         for (arguments, expected) in cases {
             let text = refused(&arguments);

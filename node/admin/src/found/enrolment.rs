@@ -29,9 +29,7 @@ const DOMAIN_LEN_MAX: usize = 253;
 const LABEL_LEN_MAX: usize = 63;
 
 /// What a party does in the organism.
-#[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, clap::ValueEnum,
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 #[expect(missing_docs, reason = "the command line would show each as help")]
 pub enum PartyRole {
@@ -58,9 +56,7 @@ impl PartyRole {
     /// The kind of the subject. `None` for a seat.
     pub(crate) fn actor_kind(self) -> Option<ActorKind> {
         match self {
-            PartyRole::Node | PartyRole::Verifier | PartyRole::Sentinel | PartyRole::Actuator => {
-                None
-            }
+            PartyRole::Node | PartyRole::Verifier | PartyRole::Sentinel | PartyRole::Actuator => None,
             PartyRole::Agent => Some(ActorKind::Agent),
             PartyRole::Gate => Some(ActorKind::Gate),
             PartyRole::Runner => Some(ActorKind::Runner),
@@ -168,17 +164,10 @@ impl Enrolment {
         check_name(&self.name).map_err(Mistake::of("name"))?;
         if self.role.has_seat() {
             check_address(&self.address).map_err(Mistake::of("address"))?;
-            Name::new(&self.domain)
-                .map_err(|error| Mistake::of("domain")(format!("the failure domain {error}")))?;
-            self.build
-                .parse::<Digest>()
-                .map_err(|error| Mistake::of("build")(error.to_string()))?;
+            Name::new(&self.domain).map_err(|error| Mistake::of("domain")(format!("the failure domain {error}")))?;
+            self.build.parse::<Digest>().map_err(|error| Mistake::of("build")(error.to_string()))?;
         } else {
-            let of_seats = [
-                ("address", &self.address),
-                ("domain", &self.domain),
-                ("build", &self.build),
-            ];
+            let of_seats = [("address", &self.address), ("domain", &self.domain), ("build", &self.build)];
             if let Some((field, _)) = of_seats.iter().find(|(_, value)| !value.is_empty()) {
                 let text = format!("the role {} has none: delete this line", self.role);
                 return Err(Mistake::of(field)(text));
@@ -195,23 +184,17 @@ impl Enrolment {
         }
         for (name, key) in &self.keys {
             if !expected.contains(&name.as_str()) {
-                return Err(Mistake::of(name)(format!(
-                    "the role {role} has no key of this name"
-                )));
+                return Err(Mistake::of(name)(format!("the role {role} has no key of this name")));
             }
-            let key = key
-                .parse::<PublicKey>()
-                .map_err(|error| Mistake::of(name)(error.to_string()))?;
+            let key = key.parse::<PublicKey>().map_err(|error| Mistake::of(name)(error.to_string()))?;
             check_key(&key).map_err(|error| Mistake::of(name)(error.to_string()))?;
         }
-        let is_tls_key = BASE64_STANDARD.decode(&self.tls_key).is_ok_and(|it| {
-            it.len() == P256_KEY_BYTES && hex::encode(&it).starts_with(P256_KEY_START)
-        });
+        let is_tls_key = BASE64_STANDARD
+            .decode(&self.tls_key)
+            .is_ok_and(|it| it.len() == P256_KEY_BYTES && hex::encode(&it).starts_with(P256_KEY_START));
         match is_tls_key {
             true => Ok(()),
-            false => Err(Mistake::of("tls_key")(
-                "this is no public P-256 key in base64".to_owned(),
-            )),
+            false => Err(Mistake::of("tls_key")("this is no public P-256 key in base64".to_owned())),
         }
     }
 }
@@ -247,9 +230,7 @@ pub(crate) fn check_name(name: &str) -> Result<(), String> {
         return Err(format!("the name {name} has a /: use a-z 0-9 . _ - only"));
     }
     match RESERVED_NAMES.contains(&name) {
-        true => Err(format!(
-            "the journal itself uses the name {name}: choose another"
-        )),
+        true => Err(format!("the journal itself uses the name {name}: choose another")),
         false => Ok(()),
     }
 }
@@ -269,26 +250,19 @@ pub(crate) fn check_address(address: &str) -> Result<(), String> {
         "must have brackets around it, like [2001:db8::1]"
     } else if address.contains(':') {
         "has a port"
-    } else if address
-        .parse::<Ipv4Addr>()
-        .is_ok_and(|it| it.is_unspecified())
-    {
+    } else if address.parse::<Ipv4Addr>().is_ok_and(|it| it.is_unspecified()) {
         "is the address of no host"
     } else if address.parse::<Ipv4Addr>().is_ok() || is_host_name(address) {
         return Ok(());
     } else {
         "is no host name and no IP address"
     };
-    Err(format!(
-        "the address {address:?} {why}: write only the name or the IP address at which others reach the host"
-    ))
+    Err(format!("the address {address:?} {why}: write only the name or the IP address at which others reach the host"))
 }
 
 /// Whether an address is an IPv6 address in brackets, so that a port can follow it.
 fn is_in_brackets(address: &str) -> bool {
-    let inside = address
-        .strip_prefix('[')
-        .and_then(|it| it.strip_suffix(']'));
+    let inside = address.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
     let parsed = inside.and_then(|it| it.parse::<Ipv6Addr>().ok());
     parsed.is_some_and(|it| !it.is_unspecified())
 }
@@ -299,14 +273,10 @@ fn is_host_name(name: &str) -> bool {
         (1..=LABEL_LEN_MAX).contains(&label.len())
             && !label.starts_with('-')
             && !label.ends_with('-')
-            && label
-                .bytes()
-                .all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
+            && label.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
     };
     let last = name.rsplit('.').next().unwrap_or_default();
-    name.len() <= DOMAIN_LEN_MAX
-        && name.split('.').all(is_label)
-        && !last.bytes().all(|b| b.is_ascii_digit())
+    name.len() <= DOMAIN_LEN_MAX && name.split('.').all(is_label) && !last.bytes().all(|b| b.is_ascii_digit())
 }
 
 /// Reads an enrolment.
@@ -384,10 +354,7 @@ pub(super) fn from_toml<T: DeserializeOwned>(text: &str, version: u32) -> Result
 /// [`Failure`] if the content cannot be written as TOML.
 pub(crate) fn print(enrolment: &Enrolment) -> Result<String, Failure> {
     let content = toml::to_string(enrolment).map_err(|error| {
-        let text = format!(
-            "cannot write the enrolment of {}: {error}",
-            enrolment.party()
-        );
+        let text = format!("cannot write the enrolment of {}: {error}", enrolment.party());
         Failure::new(ExitCode::Error, text)
     })?;
     Ok(format!(
@@ -419,9 +386,7 @@ pub(crate) mod tests {
             address: of_seat(format!("{name}.example.com")),
             domain: of_seat(format!("domain-{number}")),
             build: of_seat("ab".repeat(32)),
-            keys: keys
-                .map(|(seed, name)| ((*name).to_owned(), key(seed)))
-                .collect(),
+            keys: keys.map(|(seed, name)| ((*name).to_owned(), key(seed))).collect(),
             tls_key: BASE64_STANDARD.encode(tls_key),
         }
     }
@@ -451,34 +416,18 @@ pub(crate) mod tests {
         let zeros = "00".repeat(32);
         let cases = [
             ("version = 1", "version = 2", "it has version 2"),
-            (
-                "version = 1",
-                "version = 1\nport = 1",
-                "line 3: unknown field `port`",
-            ),
+            ("version = 1", "version = 1\nport = 1", "line 3: unknown field `port`"),
             ("\"n1\"", "\"n/1\"", "line 4: name: the name n/1 has a /"),
-            (
-                "\"n1\"",
-                "\"owner\"",
-                "the journal itself uses the name owner",
-            ),
+            ("\"n1\"", "\"owner\"", "the journal itself uses the name owner"),
             ("n1.example.com", "n1.example.com:7400", "line 5: address: "),
             ("n1.example.com", "https://n1.example.com", "has a scheme"),
             ("n1.example.com", "", "is missing"),
             ("domain-1", "", "domain: the failure domain"),
             ("abab", "", "line 7: build: "),
             (key.as_str(), "0a", "log: "),
-            (
-                key.as_str(),
-                zeros.as_str(),
-                "log: not an acceptable Ed25519 public key",
-            ),
+            (key.as_str(), zeros.as_str(), "log: not an acceptable Ed25519 public key"),
             ("log = ", "vote = ", "keys: the role node needs the key log"),
-            (
-                "log = ",
-                "vote = \"\"\nlog = ",
-                "vote: the role node has no key of this name",
-            ),
+            ("log = ", "vote = \"\"\nlog = ", "vote: the role node has no key of this name"),
             ("tls_key = \"", "tls_key = \"A", "line 8: tls_key: "),
         ];
         for (old, new, expected) in cases {
@@ -497,13 +446,7 @@ pub(crate) mod tests {
 
     #[test]
     fn accepts_only_addresses_to_which_a_port_can_be_added() {
-        for good in [
-            "n1",
-            "n1.example.com",
-            "10.0.0.1",
-            "[2001:db8::1]",
-            "localhost",
-        ] {
+        for good in ["n1", "n1.example.com", "10.0.0.1", "[2001:db8::1]", "localhost"] {
             assert_eq!(check_address(good), Ok(()));
         }
         for bad in [

@@ -61,10 +61,7 @@ pub fn gather(request: &Gather) -> Result<Advised<FoundingPlan>, Failure> {
             "next: compare each fingerprint with its owner by voice, read {0}, and sign it: redlatch found sign {0}",
             answer.file
         ),
-        false => {
-            "next: solve the problems, and run the command again with all files, or edit the plan"
-                .to_owned()
-        }
+        false => "next: solve the problems, and run the command again with all files, or edit the plan".to_owned(),
     };
     Ok(Advised::new(answer).and(next))
 }
@@ -79,12 +76,7 @@ fn read_all(arguments: &Gather) -> Result<Plan, Failure> {
         }
     }
     let repositories = arguments.repositories.iter().map(Name::to_string);
-    Ok(draft(
-        arguments.name.as_str(),
-        repositories.collect(),
-        parties,
-        &keys,
-    ))
+    Ok(draft(arguments.name.as_str(), repositories.collect(), parties, &keys))
 }
 
 /// A public file.
@@ -105,14 +97,11 @@ pub(crate) fn read(path: &Path) -> Result<Public, Failure> {
         Failure::new(ExitCode::Usage, text)
     };
     let Ok(text) = text::decode(&bytes) else {
-        return Err(
-            refused("is neither an enrolment nor a passkey").hint("leave it out, or copy it again")
-        );
+        return Err(refused("is neither an enrolment nor a passkey").hint("leave it out, or copy it again"));
     };
     if text.contains("PRIVATE KEY-----") {
-        return Err(refused("is a private key").hint(
-            "a private key never leaves its host: delete this copy, and enrol that party again with new keys",
-        ));
+        return Err(refused("is a private key")
+            .hint("a private key never leaves its host: delete this copy, and enrol that party again with new keys"));
     }
     Ok(Public::Enrolment(Box::new(enrolment::read(path)?)))
 }
@@ -129,13 +118,10 @@ pub(super) fn draft(
     parties.sort_by(|a, b| (a.role, &a.name).cmp(&(b.role, &b.name)));
     parties.dedup();
     let mut passkeys: Vec<Passkey> = keys.iter().map(Passkey::of).collect();
-    passkeys
-        .sort_by(|a, b| (&a.person, &a.device, &a.record).cmp(&(&b.person, &b.device, &b.record)));
+    passkeys.sort_by(|a, b| (&a.person, &a.device, &a.record).cmp(&(&b.person, &b.device, &b.record)));
     passkeys.dedup();
     let classes: BTreeSet<AttestationClass> = keys.iter().map(|it| it.attestation_class).collect();
-    let classes = classes
-        .iter()
-        .filter(|it| **it != AttestationClass::Software);
+    let classes = classes.iter().filter(|it| **it != AttestationClass::Software);
     let mut allowed = all_refs(repositories.iter().map(String::as_str));
     allowed.extend(own_resources());
     Plan {
@@ -146,11 +132,7 @@ pub(super) fn draft(
         certificate_days: CERTIFICATE_DAYS,
         relying_parties: relying_parties(keys),
         builds: builds(&parties),
-        sentinel: SentinelRules {
-            allowed,
-            forbidden: Vec::new(),
-            demotes: true,
-        },
+        sentinel: SentinelRules { allowed, forbidden: Vec::new(), demotes: true },
         repositories,
         parties,
         passkeys,
@@ -159,17 +141,12 @@ pub(super) fn draft(
 
 /// The relying parties of the passkeys, each with the origin of its console.
 fn relying_parties(keys: &[HumanKeyV1]) -> BTreeMap<String, Vec<String>> {
-    let sites = keys
-        .iter()
-        .filter_map(|it| it.relying_party_optional.as_ref());
+    let sites = keys.iter().filter_map(|it| it.relying_party_optional.as_ref());
     let with_origin = |site: &str| match site {
         WEBAUTHN_RP_ID => BROWSER_ORIGIN.to_owned(),
         site => format!("https://{site}"),
     };
-    sites
-        .map(Text::as_str)
-        .map(|site| (site.to_owned(), vec![with_origin(site)]))
-        .collect()
+    sites.map(Text::as_str).map(|site| (site.to_owned(), vec![with_origin(site)])).collect()
 }
 
 /// The programs that the hosts have now, by role.
@@ -191,9 +168,8 @@ fn write(path: &Path, plan: &Plan, force: bool) -> Result<(), Failure> {
     let exists = path.try_exists().unwrap_or(true);
     if exists && !force && !is_unedited(path)? {
         let text = format!("{} is not as redlatch found plan wrote it", path.display());
-        return Err(Failure::new(ExitCode::Usage, text).hint(
-            "write the new plan to another file with --out, or replace the edited one with --force",
-        ));
+        return Err(Failure::new(ExitCode::Usage, text)
+            .hint("write the new plan to another file with --out, or replace the edited one with --force"));
     }
     Ok(file::replace_file(path, text.as_bytes(), Access::Public)?)
 }
@@ -214,10 +190,7 @@ fn is_unedited(path: &Path) -> Result<bool, Failure> {
 
 fn answer(file: &Path, plan: &Plan) -> FoundingPlan {
     let tolerances = tolerances(plan);
-    let parties = plan.parties.iter().map(|it| EnrolledParty {
-        party: it.party(),
-        fingerprint: it.fingerprint(),
-    });
+    let parties = plan.parties.iter().map(|it| EnrolledParty { party: it.party(), fingerprint: it.fingerprint() });
     FoundingPlan {
         file: file.display().to_string(),
         parties: parties.collect(),
@@ -278,26 +251,15 @@ mod tests {
         assert_eq!(plan.passkey_classes, ["hardware"]);
         assert_eq!(plan.relying_parties["localhost"], ["http://localhost:7480"]);
         assert_eq!(plan.builds["node"].len(), 1);
-        assert!(
-            plan.sentinel
-                .allowed
-                .contains(&"demo:refs/heads/".to_owned())
-        );
-        assert!(
-            plan.sentinel
-                .allowed
-                .contains(&"organism:grounds".to_owned())
-        );
+        assert!(plan.sentinel.allowed.contains(&"demo:refs/heads/".to_owned()));
+        assert!(plan.sentinel.allowed.contains(&"organism:grounds".to_owned()));
     }
 
     #[test]
     fn replaces_its_own_plan_but_no_edited_one() {
         let folder = tempfile::tempdir().expect("a folder");
         let all = arguments(folder.path());
-        let few = Gather {
-            files: all.files[..2].to_vec(),
-            ..arguments(folder.path())
-        };
+        let few = Gather { files: all.files[..2].to_vec(), ..arguments(folder.path()) };
         assert_ne!(problems_of(&few).expect("an incomplete plan"), 0);
         assert_eq!(problems_of(&all), Ok(0));
         let text = std::fs::read_to_string(&all.out).expect("a plan");
@@ -318,10 +280,7 @@ mod tests {
         let cases: [(&[u8], &str); 3] = [
             (b"-----BEGIN PRIVATE KEY-----\n", "is a private key"),
             (b"\xff\x00\x80", "neither an enrolment nor a passkey"),
-            (
-                b"version = 1\n",
-                "is not a valid enrolment: line 1: missing field",
-            ),
+            (b"version = 1\n", "is not a valid enrolment: line 1: missing field"),
         ];
         for (bytes, expected) in cases {
             std::fs::write(&path, bytes).expect("written");
@@ -335,35 +294,20 @@ mod tests {
         let mut key = passkey("anna", 1);
         key.relying_party_optional = Some(Text::lossy("login.example.com"));
         key.attestation_class = AttestationClass::Platform;
-        let plan = draft(
-            "test",
-            Vec::new(),
-            vec![party(PartyRole::Node, "n1", 1)],
-            &[key],
-        );
+        let plan = draft("test", Vec::new(), vec![party(PartyRole::Node, "n1", 1)], &[key]);
         assert_eq!(plan.passkey_classes, ["platform"]);
-        assert_eq!(
-            plan.relying_parties["login.example.com"],
-            ["https://login.example.com"]
-        );
+        assert_eq!(plan.relying_parties["login.example.com"], ["https://login.example.com"]);
     }
 
     #[test]
     fn says_what_may_be_missing() {
         let missing = |spare: &[&str], needed: &[&str]| {
-            let names =
-                |it: &[&str]| -> Vec<String> { it.iter().map(ToString::to_string).collect() };
-            let missing = Missing {
-                may_be_missing: names(spare),
-                needed: names(needed),
-            };
+            let names = |it: &[&str]| -> Vec<String> { it.iter().map(ToString::to_string).collect() };
+            let missing = Missing { may_be_missing: names(spare), needed: names(needed) };
             missing.sentence("host")
         };
         assert_eq!(missing(&["a"], &[]), "any single host may be missing");
         assert_eq!(missing(&[], &["a"]), "no host may be missing");
-        assert_eq!(
-            missing(&["a", "b"], &["c"]),
-            "one of a, b may be missing; nothing is decided without c"
-        );
+        assert_eq!(missing(&["a", "b"], &["c"]), "one of a, b may be missing; nothing is decided without c");
     }
 }

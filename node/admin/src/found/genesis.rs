@@ -15,8 +15,8 @@ use redlatch_link::exit::ExitCode;
 use redlatch_service::pins::{self, SentinelPolicy};
 use redlatch_types::pins::any_build;
 use redlatch_types::records::{
-    ActorKind, AttestationClass, BuildsV1, ClientIdentityV1, GenesisV1, HumanKeyV1, ORGANISM_REALM,
-    OrganismKind, PinnedParty, RelyingPartyV1, RosterNode, RosterV1, RosterVerifier, Seat, Text,
+    ActorKind, AttestationClass, BuildsV1, ClientIdentityV1, GenesisV1, HumanKeyV1, ORGANISM_REALM, OrganismKind,
+    PinnedParty, RelyingPartyV1, RosterNode, RosterV1, RosterVerifier, Seat, Text,
 };
 use redlatch_types::{Digest, Name, NodeId, PublicKey, RosterEpoch, SubjectId};
 use serde::Serialize;
@@ -29,12 +29,7 @@ use super::plan::{Passkey, Plan, SentinelRules};
 ///
 /// # Errors
 /// [`Failure`] if the plan has a value that no record can hold, or not exactly one sentinel and one actuator.
-pub(crate) fn of(
-    plan: &Plan,
-    root: PublicKey,
-    created_at: u64,
-    nonce: Digest,
-) -> Result<GenesisV1, Failure> {
+pub(crate) fn of(plan: &Plan, root: PublicKey, created_at: u64, nonce: Digest) -> Result<GenesisV1, Failure> {
     let relying_parties = relying_parties(plan)?;
     let first = relying_parties.first().map(|it| it.rp_id.clone());
     Ok(founding::genesis(Terms {
@@ -45,11 +40,7 @@ pub(crate) fn of(
         root,
         roster: roster(plan)?,
         subjects: subjects(plan, created_at)?,
-        human_keys: plan
-            .passkeys
-            .iter()
-            .map(human_key)
-            .collect::<Result<_, _>>()?,
+        human_keys: plan.passkeys.iter().map(human_key).collect::<Result<_, _>>()?,
         human_attestation_classes: passkey_classes(plan)?,
         human_approvals_required: plan.approvals,
         webauthn_rp_id: first.ok_or_else(|| wrong("relying_parties", &"no site is named"))?,
@@ -75,13 +66,7 @@ pub(crate) fn builds(plan: &Plan, role: PartyRole) -> Option<String> {
 
 fn listed_builds(plan: &Plan, role: PartyRole) -> Result<Vec<Digest>, Failure> {
     let lines = builds(plan, role).unwrap_or_default();
-    lines
-        .lines()
-        .map(|it| {
-            it.parse::<Digest>()
-                .map_err(|fault| wrong("builds", &fault))
-        })
-        .collect()
+    lines.lines().map(|it| it.parse::<Digest>().map_err(|fault| wrong("builds", &fault))).collect()
 }
 
 fn builds_digest(plan: &Plan, role: PartyRole) -> Digest {
@@ -98,18 +83,12 @@ struct Rules {
 /// The digest that a sentinel with exactly these rules computes at its start.
 fn sentinel_policy(rules: &SentinelRules) -> Result<Digest, Failure> {
     let signals = signals(rules);
-    let rules = Rules {
-        allowed: rules.allowed.clone(),
-        forbidden: rules.forbidden.clone(),
-    };
+    let rules = Rules { allowed: rules.allowed.clone(), forbidden: rules.forbidden.clone() };
     let policy = SentinelPolicy {
         cedar: None,
         rules: ExplicitSettings::by(&rules)?,
         tripwires: Vec::new(),
-        signals: signals
-            .iter()
-            .map(ExplicitSettings::by)
-            .collect::<Result<_, _>>()?,
+        signals: signals.iter().map(ExplicitSettings::by).collect::<Result<_, _>>()?,
     };
     Ok(pins::policy_digest(&policy)?)
 }
@@ -125,9 +104,7 @@ fn roster(plan: &Plan) -> Result<RosterV1, Failure> {
     let verifiers = verifiers.map(|(party, number)| verifier(plan, party, number));
     Ok(RosterV1 {
         roster_epoch: RosterEpoch(1),
-        nodes: nodes
-            .map(|(party, number)| node(party, number))
-            .collect::<Result<_, _>>()?,
+        nodes: nodes.map(|(party, number)| node(party, number)).collect::<Result<_, _>>()?,
         verifiers: verifiers.collect::<Result<_, _>>()?,
         sentinel: pinned(plan, PartyRole::Sentinel, sentinel_policy(&plan.sentinel)?)?,
         actuator: pinned(plan, PartyRole::Actuator, no_policy()?)?,
@@ -167,10 +144,7 @@ fn verifier(plan: &Plan, party: &Enrolment, identifier: u16) -> Result<RosterVer
 fn pinned(plan: &Plan, role: PartyRole, policy_digest: Digest) -> Result<PinnedParty, Failure> {
     let mut parties = plan.of_role(role);
     let (Some(party), None) = (parties.next(), parties.next()) else {
-        return Err(wrong(
-            "parties",
-            &format!("there must be exactly one {role}"),
-        ));
+        return Err(wrong("parties", &format!("there must be exactly one {role}")));
     };
     Ok(PinnedParty {
         name: name(party)?,
@@ -219,9 +193,7 @@ fn subjects(plan: &Plan, created_at: u64) -> Result<Vec<ClientIdentityV1>, Failu
 /// # Errors
 /// [`Failure`] if the record cannot be read, or belongs to another person.
 pub(crate) fn human_key(passkey: &Passkey) -> Result<HumanKeyV1, Failure> {
-    let own = passkey
-        .key()
-        .filter(|it| it.subject_id.as_str() == passkey.person);
+    let own = passkey.key().filter(|it| it.subject_id.as_str() == passkey.person);
     own.ok_or_else(|| {
         let place = format!("passkey {} of {}", passkey.device, passkey.person);
         wrong(&place, &"it is not the record of a passkey of this person")
@@ -240,10 +212,7 @@ fn relying_parties(plan: &Plan) -> Result<Vec<RelyingPartyV1>, Failure> {
     let party = |(domain, origins): (&String, &Vec<String>)| -> Result<RelyingPartyV1, Failure> {
         Ok(RelyingPartyV1 {
             rp_id: text(domain)?,
-            origins: origins
-                .iter()
-                .map(|it| text(it))
-                .collect::<Result<_, _>>()?,
+            origins: origins.iter().map(|it| text(it)).collect::<Result<_, _>>()?,
         })
     };
     plan.relying_parties.iter().map(party).collect()
@@ -267,11 +236,8 @@ fn parsed<T: FromStr<Err: Display>>(place: &str, text: &str) -> Result<T, Failur
 }
 
 fn wrong(place: &str, fault: &dyn Display) -> Failure {
-    Failure::new(
-        ExitCode::Usage,
-        format!("the founding plan is wrong: {place}: {fault}"),
-    )
-    .hint("create the plan again with redlatch found plan, from the parties' files")
+    Failure::new(ExitCode::Usage, format!("the founding plan is wrong: {place}: {fault}"))
+        .hint("create the plan again with redlatch found plan, from the parties' files")
 }
 
 #[cfg(test)]
@@ -286,48 +252,27 @@ mod tests {
     #[test]
     fn the_nodes_accept_the_genesis_of_a_full_plan() {
         let root = SigningKey::from_seed([9; 32]);
-        let made = of(
-            &samples::plan(),
-            root.public_key(),
-            samples::CREATED_AT,
-            Digest::ZERO,
-        );
+        let made = of(&samples::plan(), root.public_key(), samples::CREATED_AT, Digest::ZERO);
         let made = made.expect("a genesis");
         try_genesis(&Envelope::seal(made.scope(), &root, &made)).expect("accepted");
         assert_eq!(made.kind, OrganismKind::Production);
         assert!(made.grants.is_empty());
-        let modes: Vec<Mode> = made
-            .activations
-            .iter()
-            .map(|it| it.activated_mode)
-            .collect();
+        let modes: Vec<Mode> = made.activations.iter().map(|it| it.activated_mode).collect();
         assert_eq!(modes, [Mode::HumanGated]);
     }
 
     #[test]
     fn pins_the_rules_as_the_sentinel_prints_them() {
         let digest = |allowed: &[&str], forbidden: &[&str]| {
-            let texts =
-                |list: &[&str]| -> Vec<String> { list.iter().map(|it| (*it).to_owned()).collect() };
+            let texts = |list: &[&str]| -> Vec<String> { list.iter().map(|it| (*it).to_owned()).collect() };
             let (allowed, forbidden) = (texts(allowed), texts(forbidden));
-            sentinel_policy(&SentinelRules {
-                allowed,
-                forbidden,
-                demotes: false,
-            })
-            .expect("a digest")
+            sentinel_policy(&SentinelRules { allowed, forbidden, demotes: false }).expect("a digest")
         };
         let printed = "tripwires = []\nsignals = []\n\n[rules]\n";
         assert_eq!(digest(&[], &[]), Digest::of(printed.as_bytes()));
-        let demoting = SentinelRules {
-            demotes: true,
-            ..SentinelRules::default()
-        };
+        let demoting = SentinelRules { demotes: true, ..SentinelRules::default() };
         let printed = b"tripwires = []\n\n[rules]\n\n[[signals]]\nname = \"autonomy/errors\"\n";
-        assert_eq!(
-            sentinel_policy(&demoting).expect("a digest"),
-            Digest::of(printed)
-        );
+        assert_eq!(sentinel_policy(&demoting).expect("a digest"), Digest::of(printed));
         assert_ne!(digest(&["a:b"], &[]), digest(&["a:b"], &["a:b/c"]));
         assert_eq!(no_policy().expect("a digest"), Digest::of(b""));
     }

@@ -34,9 +34,7 @@ use redlatch_link::{Role, world};
 use redlatch_types::checkpoint::{Origin, Stage};
 use redlatch_types::command::RawCommand;
 use redlatch_types::policy::Policy;
-use redlatch_types::records::{
-    ActorKind, CheckV1, GenesisV1, OrganismKind, ProtectionV1, grants_digest,
-};
+use redlatch_types::records::{ActorKind, CheckV1, GenesisV1, OrganismKind, ProtectionV1, grants_digest};
 use redlatch_types::{Canonical, Envelope, Name};
 
 use super::provider::REVIEWER;
@@ -97,24 +95,14 @@ impl Shape {
     /// # Errors
     /// [`Failure`] if a constant is not a valid name.
     pub fn for_benchmarks() -> Result<Shape, Failure> {
-        let name = |text: &str| {
-            Name::new(text).map_err(|error| Failure::new(ExitCode::Error, error.to_string()))
-        };
-        Ok(Shape {
-            name: name("bench")?,
-            for_benchmarks: true,
-            ..Shape::default()
-        })
+        let name = |text: &str| Name::new(text).map_err(|error| Failure::new(ExitCode::Error, error.to_string()));
+        Ok(Shape { name: name("bench")?, for_benchmarks: true, ..Shape::default() })
     }
 
     /// The same organism with a runner service, in which landings must pass these checks.
     #[must_use]
     pub fn with_checks(self, checks: Vec<CheckV1>) -> Shape {
-        Shape {
-            checks,
-            sandbox: Some(runner::Sandbox::default()),
-            ..self
-        }
+        Shape { checks, sandbox: Some(runner::Sandbox::default()), ..self }
     }
 
     /// The same organism with a reviewer service. Its `runner.toml` has no program yet.
@@ -126,12 +114,7 @@ impl Shape {
 
     /// An organism whose processes run on hosts of their own.
     pub fn on_hosts(nodes: u8, more_agents: &'static [&'static str], host_of: HostOf) -> Shape {
-        Shape {
-            nodes,
-            more_agents,
-            host_of: Some(host_of),
-            ..Shape::default()
-        }
+        Shape { nodes, more_agents, host_of: Some(host_of), ..Shape::default() }
     }
 }
 
@@ -165,28 +148,18 @@ pub fn make(folder: &Path, shape: &Shape) -> Result<GenesisV1, Failure> {
             .hint("choose an empty folder; an existing organism is never written over"));
     }
     if !matches!(shape.nodes, 3 | 5) {
-        return Err(
-            Failure::new(ExitCode::Usage, "an organism needs 3 or 5 nodes")
-                .hint("four nodes tolerate no more failures than three"),
-        );
+        return Err(Failure::new(ExitCode::Usage, "an organism needs 3 or 5 nodes")
+            .hint("four nodes tolerate no more failures than three"));
     }
     let crew = shape.crew.iter().map(|(name, _)| name.as_str());
-    let agents = crew
-        .chain(shape.more_agents.iter().copied())
-        .map(|it| (it, ActorKind::Agent));
-    let runners = shape
-        .more_runners
-        .iter()
-        .map(|it| (it.as_str(), ActorKind::Runner));
+    let agents = crew.chain(shape.more_agents.iter().copied()).map(|it| (it, ActorKind::Agent));
+    let runners = shape.more_runners.iter().map(|it| (it.as_str(), ActorKind::Runner));
     let more_services = Vec::from_iter(agents.chain(runners));
     let passkeys = keys::read_passkeys(&shape.person_keys, &more_services)?;
     file::create_private_folder(folder)?;
-    let folder = folder.canonicalize().map_err(|error| {
-        Failure::new(
-            ExitCode::Error,
-            format!("cannot find {}: {error}", folder.display()),
-        )
-    })?;
+    let folder = folder
+        .canonicalize()
+        .map_err(|error| Failure::new(ExitCode::Error, format!("cannot find {}: {error}", folder.display())))?;
     let keys = Keys::create(&folder, shape.nodes, &more_services, passkeys)?;
     let parties = parties(&keys, shape);
     let mut made = match shape.for_benchmarks {
@@ -198,10 +171,7 @@ pub fn make(folder: &Path, shape: &Shape) -> Result<GenesisV1, Failure> {
     check_genesis(&folder, &sealed)?;
     write_public(&folder.join("genesis.cbor"), &sealed.to_canonical())?;
     let policy = policy(&made)?;
-    write_public(
-        &folder.join("trust-policy.txt"),
-        policy.to_string().as_bytes(),
-    )?;
+    write_public(&folder.join("trust-policy.txt"), policy.to_string().as_bytes())?;
     write_public(&folder.join("DEVELOPMENT"), NOTICE.as_bytes())?;
     let authority = Authority::create(&folder.join("authority"))?;
     let organism = made.organism_id();
@@ -221,9 +191,7 @@ pub fn make(folder: &Path, shape: &Shape) -> Result<GenesisV1, Failure> {
 
 /// Every agent of a development genesis has a grant, but a reviewer lands nothing.
 fn remove_grants_of_reviewers(genesis: &mut GenesisV1, shape: &Shape) {
-    genesis
-        .grants
-        .retain(|it| !shape.crew.contains(&(it.subject_id.to_string(), REVIEWER)));
+    genesis.grants.retain(|it| !shape.crew.contains(&(it.subject_id.to_string(), REVIEWER)));
     if let Some(activation) = genesis.activations.last_mut() {
         activation.grants_digest = grants_digest(genesis.grants.iter());
     }
@@ -283,22 +251,10 @@ fn identities(genesis: &GenesisV1) -> Vec<(Role, String, PathBuf)> {
     }
     for verifier in &roster.verifiers {
         let name = verifier.verifier_id.to_string();
-        all.push((
-            Role::Verifier,
-            name.clone(),
-            Path::new("verifiers").join(name),
-        ));
+        all.push((Role::Verifier, name.clone(), Path::new("verifiers").join(name)));
     }
-    all.push((
-        Role::Sentinel,
-        roster.sentinel.name.to_string(),
-        "sentinel".into(),
-    ));
-    all.push((
-        Role::Actuator,
-        roster.actuator.name.to_string(),
-        "actuator".into(),
-    ));
+    all.push((Role::Sentinel, roster.sentinel.name.to_string(), "sentinel".into()));
+    all.push((Role::Actuator, roster.actuator.name.to_string(), "actuator".into()));
     for subject in &genesis.subjects {
         let name = subject.subject_id.to_string();
         let folder = Path::new("clients").join(&name);
@@ -324,12 +280,8 @@ pub fn origin(genesis: &GenesisV1) -> Origin {
 /// # Errors
 /// [`Failure`] if a name cannot be written in a policy.
 pub(crate) fn policy(genesis: &GenesisV1) -> Result<Policy, Failure> {
-    Policy::of(&origin(genesis), &genesis.roster).map_err(|error| {
-        Failure::new(
-            ExitCode::Error,
-            format!("cannot create the trust policy: {error}"),
-        )
-    })
+    Policy::of(&origin(genesis), &genesis.roster)
+        .map_err(|error| Failure::new(ExitCode::Error, format!("cannot create the trust policy: {error}")))
 }
 
 /// Writes a new public file.
@@ -372,18 +324,13 @@ mod tests {
     use redlatch_types::Bytes;
     use redlatch_types::event::Accepted;
     use redlatch_types::records::{
-        ActionPayload, AttestationClass, AuthorityVariant, GitRef, HumanKeyV1, Ingress,
-        LandPayload, Mode, Text,
+        ActionPayload, AttestationClass, AuthorityVariant, GitRef, HumanKeyV1, Ingress, LandPayload, Mode, Text,
     };
 
     use super::*;
 
     fn shape(nodes: u8) -> Shape {
-        Shape {
-            nodes,
-            name: Name::new("test").expect("a name"),
-            ..Shape::default()
-        }
+        Shape { nodes, name: Name::new("test").expect("a name"), ..Shape::default() }
     }
 
     /// A folder that is deleted at the end of the test.
@@ -415,8 +362,7 @@ mod tests {
         for name in ["n1", "n2", "n3"] {
             let file = folder.0.join("nodes").join(name).join("node.toml");
             let sources = redlatch_link::config::Sources::none().file(file);
-            let config: redlatch_model::config::NodeConfig =
-                redlatch_link::config::load(&sources).expect("valid");
+            let config: redlatch_model::config::NodeConfig = redlatch_link::config::load(&sources).expect("valid");
             let files = redlatch_node::NodeFiles::read(&config).expect("complete");
             assert_eq!(files.credentials.identity().name, name);
         }
@@ -441,10 +387,7 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let file = passkey(folder.path(), "anna", "localhost");
         let organism = folder.path().join("organism");
-        let with_passkey = Shape {
-            person_keys: vec![file],
-            ..shape(3)
-        };
+        let with_passkey = Shape { person_keys: vec![file], ..shape(3) };
         let made = make(&organism, &with_passkey).expect("made");
         let persons = made.subjects.iter();
         let persons = persons.filter(|it| it.actor_kind == ActorKind::Human);
@@ -457,17 +400,12 @@ mod tests {
 
     #[test]
     fn refuses_passkeys_that_the_organism_could_not_use() {
-        for (person, relying_party) in [
-            ("operator", "localhost"),
-            ("anna/../../../b", "localhost"),
-            ("anna", "ops.example"),
-        ] {
+        for (person, relying_party) in
+            [("operator", "localhost"), ("anna/../../../b", "localhost"), ("anna", "ops.example")]
+        {
             let folder = tempfile::tempdir().expect("a folder");
             let file = passkey(folder.path(), person, relying_party);
-            let with_passkey = Shape {
-                person_keys: vec![file],
-                ..shape(3)
-            };
+            let with_passkey = Shape { person_keys: vec![file], ..shape(3) };
             let failure = make(&folder.path().join("organism"), &with_passkey);
             let failure = failure.expect_err("refused");
             assert_eq!(failure.code, ExitCode::Usage, "{person} {relying_party}");
@@ -481,10 +419,7 @@ mod tests {
         let made = make(&folder.path().join("organism"), &shape).expect("made");
         let decided_by = |reference: &str| {
             let landing = ActionPayload::Land(LandPayload {
-                resource: GitRef {
-                    repository: shape.repository.clone(),
-                    reference: Text::lossy(reference),
-                },
+                resource: GitRef { repository: shape.repository.clone(), reference: Text::lossy(reference) },
                 old: Bytes::default(),
                 new: Bytes(vec![1; 20]),
             });

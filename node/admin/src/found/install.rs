@@ -119,11 +119,8 @@ impl Install {
             (_, None, None) => Ok(None),
             (PartyRole::Agent, Some(choice), None) => Provider::read(WORKER, choice).map(Some),
             (PartyRole::Agent, None, Some(choice)) => Provider::read(REVIEWER, choice).map(Some),
-            _ => Err(Failure::new(
-                ExitCode::Usage,
-                "--worker and --reviewer each need an agent of their own",
-            )
-            .hint("enrol each service with redlatch enrol agent NAME")),
+            _ => Err(Failure::new(ExitCode::Usage, "--worker and --reviewer each need an agent of their own")
+                .hint("enrol each service with redlatch enrol agent NAME")),
         }
     }
 
@@ -138,15 +135,9 @@ impl Install {
         let host = |prefix: &str| {
             let is_http = prefix.starts_with("https://") || prefix.starts_with("http://");
             let login = |file: &Option<PathBuf>, fits: bool| {
-                file.as_deref()
-                    .filter(|_| fits)
-                    .map_or(Ok(PathBuf::new()), absolute)
+                file.as_deref().filter(|_| fits).map_or(Ok(PathBuf::new()), absolute)
             };
-            let end = if prefix.ends_with(['/', ':']) {
-                ""
-            } else {
-                "/"
-            };
+            let end = if prefix.ends_with(['/', ':']) { "" } else { "/" };
             Ok(GitHost {
                 prefix: format!("{prefix}{end}"),
                 token_file: login(&self.token_file, is_http)?,
@@ -165,10 +156,7 @@ fn repository(text: &str) -> Result<Repository, String> {
         true => PathBuf::from(source),
         false => std::path::absolute(source).map_err(|error| error.to_string())?,
     };
-    Ok(Repository {
-        name: name.to_owned(),
-        source,
-    })
+    Ok(Repository { name: name.to_owned(), source })
 }
 
 /// What `install` has done.
@@ -195,9 +183,7 @@ pub fn install(
     installation.confirm(reporter, confirm)?;
     let files = installation.write()?;
     let check = installation.check_by_process();
-    let kept = |name| {
-        format!("{name} was changed by hand and is kept; compare it with {name}{NEW_VERSION}")
-    };
+    let kept = |name| format!("{name} was changed by hand and is kept; compare it with {name}{NEW_VERSION}");
     let advice = files.kept.iter().map(kept).collect();
     let answer = InstalledParty {
         party: installation.party.party(),
@@ -210,8 +196,7 @@ pub fn install(
     };
     let problem = check.and_then(Result::err).map(|problem| {
         let text = format!("{} cannot start yet: {problem}", answer.party);
-        Failure::new(ExitCode::Usage, text)
-            .hint("correct what the message names, then repeat this command")
+        Failure::new(ExitCode::Usage, text).hint("correct what the message names, then repeat this command")
     });
     let next = format!("next: {}", installation.next_step());
     let party = Advised { answer, advice }.and_if(problem.is_none(), next);
@@ -249,12 +234,9 @@ impl<'a> Installation<'a> {
     /// [`Failure`] if the bundle is not for this host, or if the host has data of another organism.
     fn new(arguments: &'a Install, public: &'a PublicFile) -> Result<Installation<'a>, Failure> {
         let folder = absolute(&arguments.folder)?;
-        let is_repeat =
-            file::read_if_exists(&folder.join(public.name()))? == Some(public.to_bytes());
+        let is_repeat = file::read_if_exists(&folder.join(public.name()))? == Some(public.to_bytes());
         let is_admission = matches!(public, PublicFile::Admission(_));
-        let is_installed = ["bundle", "admission"]
-            .iter()
-            .any(|it| folder.join(it).exists());
+        let is_installed = ["bundle", "admission"].iter().any(|it| folder.join(it).exists());
         let is_renewal = is_admission && is_installed && !is_repeat;
         if is_renewal {
             check_same_organism(&folder, public)?;
@@ -270,8 +252,7 @@ impl<'a> Installation<'a> {
             )
             .hint("repeat the command without this option"));
         }
-        let is_service =
-            party.role.has_seat() || matches!(party.role, PartyRole::Gate | PartyRole::Brain);
+        let is_service = party.role.has_seat() || matches!(party.role, PartyRole::Gate | PartyRole::Brain);
         let data = match &arguments.data {
             Some(data) => absolute(data)?,
             None if is_service => DATA.into(),
@@ -300,16 +281,10 @@ impl<'a> Installation<'a> {
     }
 
     /// Compares the file's fingerprint with the one that its sender reads out. Does not ask again for an installed file.
-    fn confirm(
-        &self,
-        reporter: &Reporter,
-        ask: impl FnOnce(&str) -> Result<bool, Failure>,
-    ) -> Result<(), Failure> {
+    fn confirm(&self, reporter: &Reporter, ask: impl FnOnce(&str) -> Result<bool, Failure>) -> Result<(), Failure> {
         let (fingerprint, sender) = (self.public.fingerprint(), self.public.sender());
         let organism = &self.public.genesis().organism_name;
-        reporter.notice(format!(
-            "organism     {organism}\nfingerprint  {fingerprint}"
-        ));
+        reporter.notice(format!("organism     {organism}\nfingerprint  {fingerprint}"));
         let is_same = match &self.arguments.fingerprint {
             Some(given) => digits(given) == digits(&fingerprint),
             None => self.is_repeat || ask(sender)?,
@@ -317,24 +292,15 @@ impl<'a> Installation<'a> {
         if is_same {
             return Ok(());
         }
-        let text = format!(
-            "the fingerprint is not the one that {sender} reads out: nothing was installed"
-        );
-        Err(Failure::new(ExitCode::Refused, text).hint(format!(
-            "get the file again from {sender}, and compare the fingerprint by voice"
-        )))
+        let text = format!("the fingerprint is not the one that {sender} reads out: nothing was installed");
+        Err(Failure::new(ExitCode::Refused, text)
+            .hint(format!("get the file again from {sender}, and compare the fingerprint by voice")))
     }
 
     /// All files with their content.
     fn files(&self) -> Result<Vec<(&'static str, Vec<u8>)>, Failure> {
         let host = HostSettings {
-            runner: Some((
-                self.arguments
-                    .data
-                    .as_deref()
-                    .map_or(Ok(DATA.into()), absolute)?,
-                Sandbox::default(),
-            )),
+            runner: Some((self.arguments.data.as_deref().map_or(Ok(DATA.into()), absolute)?, Sandbox::default())),
             provider: self.provider.clone(),
             data: self.data.clone(),
             listen: self.listen_address()?,
@@ -344,12 +310,7 @@ impl<'a> Installation<'a> {
             brain_port: None,
             authenticator: PathBuf::new(),
         };
-        self.public.files(
-            &self.party,
-            &self.folder,
-            &host,
-            self.arguments.certificate.as_deref(),
-        )
+        self.public.files(&self.party, &self.folder, &host, self.arguments.certificate.as_deref())
     }
 
     /// The address on which a seat accepts calls. An enrolled host name must lead to an address of this host.
@@ -373,9 +334,8 @@ impl<'a> Installation<'a> {
         let own = reachable.find(|it| TcpListener::bind(it).is_ok());
         own.map(|it| it.ip()).ok_or_else(|| {
             let text = format!("the enrolled host name {host} leads to no address of this host");
-            Failure::new(ExitCode::Usage, text).hint(
-                "name the address on which the process shall listen with --listen, for example --listen 0.0.0.0",
-            )
+            Failure::new(ExitCode::Usage, text)
+                .hint("name the address on which the process shall listen with --listen, for example --listen 0.0.0.0")
         })
     }
 
@@ -437,19 +397,12 @@ impl<'a> Installation<'a> {
     fn check_by_process(&self) -> Option<Result<(), String>> {
         let role = self.party.role;
         let (name, words): (String, Vec<&OsStr>) = match &self.arguments.repo {
-            Some(repo) => (
-                "redlatch".to_owned(),
-                vec![
-                    "gate".as_ref(),
-                    "install".as_ref(),
-                    "--repo".as_ref(),
-                    repo.as_ref(),
-                ],
-            ),
-            None if role.has_seat() || role == PartyRole::Brain => (
-                format!("redlatch-{role}"),
-                vec!["config".as_ref(), "check".as_ref()],
-            ),
+            Some(repo) => {
+                ("redlatch".to_owned(), vec!["gate".as_ref(), "install".as_ref(), "--repo".as_ref(), repo.as_ref()])
+            }
+            None if role.has_seat() || role == PartyRole::Brain => {
+                (format!("redlatch-{role}"), vec!["config".as_ref(), "check".as_ref()])
+            }
             None => return None,
         };
         let this_executable = std::env::current_exe().ok();
@@ -484,16 +437,11 @@ impl<'a> Installation<'a> {
                     "put definitions in {folder}/actions, and credentials in {folder}/credentials; then: systemctl enable --now redlatch-effector"
                 ),
             },
-            PartyRole::Gate if self.is_renewal => {
-                "systemctl reload 'redlatch-gate@*' 'redlatch-relay*'".to_owned()
-            }
+            PartyRole::Gate if self.is_renewal => "systemctl reload 'redlatch-gate@*' 'redlatch-relay*'".to_owned(),
             PartyRole::Gate if self.arguments.repo.is_some() => {
                 format!(
                     "the hooks are installed; systemctl enable --now redlatch-gate@{}",
-                    file.record
-                        .repositories
-                        .first()
-                        .map_or("REPOSITORY", String::as_str)
+                    file.record.repositories.first().map_or("REPOSITORY", String::as_str)
                 )
             }
             PartyRole::Gate => {
@@ -503,9 +451,7 @@ impl<'a> Installation<'a> {
             }
             PartyRole::Brain if self.is_renewal => "systemctl reload redlatch-brain".to_owned(),
             PartyRole::Brain => START_BRAIN.to_owned(),
-            PartyRole::Runner if !self.is_renewal => {
-                "systemctl enable --now redlatch-runner".to_owned()
-            }
+            PartyRole::Runner if !self.is_renewal => "systemctl enable --now redlatch-runner".to_owned(),
             _ if self.folder.join("runner.toml").exists() => {
                 "systemctl try-reload-or-restart redlatch-runner".to_owned()
             }
@@ -517,26 +463,12 @@ impl<'a> Installation<'a> {
 
     /// What the operator of a worker or reviewer does next.
     fn next_step_of_service(&self, provider: &Provider) -> String {
-        let files = provider
-            .key_files()
-            .map(|(variable, file)| (variable, self.folder.join(file)));
-        let missing = files
-            .filter(|(_, file)| !file.exists())
-            .map(|(variable, file)| {
-                format!(
-                    "install -m 600 -o redlatch-runner FILE_WITH_{variable} {}; ",
-                    file.display()
-                )
-            });
-        let verb = if self.is_repeat || self.is_renewal {
-            "restart"
-        } else {
-            "enable --now"
-        };
-        format!(
-            "{}systemctl {verb} --no-block redlatch-runner; redlatch doctor",
-            missing.collect::<String>()
-        )
+        let files = provider.key_files().map(|(variable, file)| (variable, self.folder.join(file)));
+        let missing = files.filter(|(_, file)| !file.exists()).map(|(variable, file)| {
+            format!("install -m 600 -o redlatch-runner FILE_WITH_{variable} {}; ", file.display())
+        });
+        let verb = if self.is_repeat || self.is_renewal { "restart" } else { "enable --now" };
+        format!("{}systemctl {verb} --no-block redlatch-runner; redlatch doctor", missing.collect::<String>())
     }
 
     fn next_step(&self) -> String {
@@ -565,13 +497,12 @@ impl<'a> Installation<'a> {
                 "when the processes of all hosts run: redlatch --config {folder}/client.toml found agree {folder}/bundle"
             ),
             PartyRole::Runner => {
-                "when an operator has started the organism: systemctl enable --now redlatch-runner"
-                    .to_owned()
+                "when an operator has started the organism: systemctl enable --now redlatch-runner".to_owned()
             }
             PartyRole::Brain => format!("when an operator has started the organism: {START_BRAIN}"),
-            PartyRole::Agent => format!(
-                "when an operator has started the organism: redlatch --config {folder}/client.toml status"
-            ),
+            PartyRole::Agent => {
+                format!("when an operator has started the organism: redlatch --config {folder}/client.toml status")
+            }
         }
     }
 }
@@ -622,9 +553,7 @@ fn own_party(folder: &Path, is_installed: bool) -> Result<Enrolment, Failure> {
 fn enrolments(folder: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     let files = entries.map(|entry| entry.path());
-    let mut found: Vec<PathBuf> = files
-        .filter(|it| it.extension().is_some_and(|ending| ending == "enrol"))
-        .collect();
+    let mut found: Vec<PathBuf> = files.filter(|it| it.extension().is_some_and(|ending| ending == "enrol")).collect();
     found.sort();
     found
 }
@@ -663,19 +592,12 @@ fn other_key(path: &Path, party: &Enrolment) -> Failure {
 /// Refuses to mix the files of two organisms.
 fn check_same_organism(folder: &Path, public: &PublicFile) -> Result<(), Failure> {
     let installed = setup::read_genesis(&folder.join("genesis.cbor"))?;
-    let (own, other) = (
-        installed.record().organism_id(),
-        public.genesis().organism_id(),
-    );
+    let (own, other) = (installed.record().organism_id(), public.genesis().organism_id());
     if own == other {
         return Ok(());
     }
-    let text = format!(
-        "the file is for organism {other}, but {} belongs to {own}",
-        folder.display()
-    );
-    Err(Failure::new(ExitCode::Refused, text)
-        .hint("for a second organism, enrol a new party in another --folder"))
+    let text = format!("the file is for organism {other}, but {} belongs to {own}", folder.display());
+    Err(Failure::new(ExitCode::Refused, text).hint("for a second organism, enrol a new party in another --folder"))
 }
 
 fn absolute(path: &Path) -> Result<PathBuf, Failure> {

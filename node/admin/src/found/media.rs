@@ -36,8 +36,7 @@ impl Media {
             let real = folder.canonicalize().ok().filter(|it| it.is_dir());
             let real = real.ok_or_else(|| {
                 let text = format!("there is no folder {}", folder.display());
-                Failure::new(ExitCode::Usage, text)
-                    .hint("mount the medium, and name a folder that exists on it")
+                Failure::new(ExitCode::Usage, text).hint("mount the medium, and name a folder that exists on it")
             })?;
             if !distinct.contains(&real) {
                 distinct.push(real);
@@ -59,9 +58,8 @@ impl Media {
                 false => (AUTHORITY, AUTHORITY_KEY),
             };
             let text = format!("the media have {kept}, but not {lost}");
-            return Err(Failure::new(ExitCode::Usage, text).hint(format!(
-                "copy {lost} back; if no organism uses this authority, delete {kept}"
-            )));
+            return Err(Failure::new(ExitCode::Usage, text)
+                .hint(format!("copy {lost} back; if no organism uses this authority, delete {kept}")));
         }
         Ok(media)
     }
@@ -130,9 +128,8 @@ impl Media {
                 Some((_, other)) if *other == bytes => {}
                 Some((other, _)) => {
                     let text = format!("{} and {} differ", other.display(), path.display());
-                    return Err(Failure::new(ExitCode::Usage, text).hint(
-                        "use the media of one organism; nothing was signed, and both files are unchanged",
-                    ));
+                    return Err(Failure::new(ExitCode::Usage, text)
+                        .hint("use the media of one organism; nothing was signed, and both files are unchanged"));
                 }
             }
         }

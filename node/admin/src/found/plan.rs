@@ -25,44 +25,20 @@ const COMMENTS: [(&str, &str); 11] = [
          All keys in it are public.",
     ),
     ("organism = ", "Name of the organism, for people."),
-    (
-        "approvals = ",
-        "How many persons must approve a change. The proposer does not count.",
-    ),
-    (
-        "repositories = ",
-        "Repositories whose branches gates protect.",
-    ),
-    (
-        "passkey_classes = ",
-        "Passkeys that may approve: \"hardware\" stays on one device, \"platform\" may be synced.",
-    ),
-    (
-        "certificate_days = ",
-        "Days for which the certificates are valid.",
-    ),
-    (
-        "[relying_parties]",
-        "Sites for which the passkeys were made, each with the exact origins of its console.",
-    ),
-    (
-        "[builds]",
-        "SHA-256 of the programs that each role may run. A role that is not listed may run any.",
-    ),
+    ("approvals = ", "How many persons must approve a change. The proposer does not count."),
+    ("repositories = ", "Repositories whose branches gates protect."),
+    ("passkey_classes = ", "Passkeys that may approve: \"hardware\" stays on one device, \"platform\" may be synced."),
+    ("certificate_days = ", "Days for which the certificates are valid."),
+    ("[relying_parties]", "Sites for which the passkeys were made, each with the exact origins of its console."),
+    ("[builds]", "SHA-256 of the programs that each role may run. A role that is not listed may run any."),
     (
         "[sentinel]",
         "What the sentinel lets intents change, as REPOSITORY:PREFIX. Resets and changes of the organism\n\
          need the lines that begin with \"organism:\". The repository * means all that persons add later.\n\
          With `demotes`, the sentinel stops and demotes an agent that has too many errors under an evidence rule.",
     ),
-    (
-        "[[parties]]",
-        "The parties, each as in its enrolment. Compare the fingerprints by voice before you sign.",
-    ),
-    (
-        "[[passkeys]]",
-        "The persons' passkeys. Only persons with a passkey can approve.",
-    ),
+    ("[[parties]]", "The parties, each as in its enrolment. Compare the fingerprints by voice before you sign."),
+    ("[[passkeys]]", "The persons' passkeys. Only persons with a passkey can approve."),
 ];
 
 /// The content of the file, as TOML.
@@ -147,8 +123,7 @@ impl Passkey {
 pub(crate) fn read(path: &Path) -> Result<Plan, Failure> {
     parse(&file::read_file(path)?).map_err(|why| {
         let text = format!("{} is not a valid founding plan: {why}", path.display());
-        Failure::new(ExitCode::Usage, text)
-            .hint("correct the line, or write a new plan with redlatch found plan")
+        Failure::new(ExitCode::Usage, text).hint("correct the line, or write a new plan with redlatch found plan")
     })
 }
 
@@ -178,10 +153,7 @@ pub(crate) fn print(plan: &Plan) -> Result<String, Failure> {
     let mut comments = COMMENTS.to_vec();
     let mut text = String::new();
     for line in content.lines() {
-        if let Some(at) = comments
-            .iter()
-            .position(|(start, _)| line.starts_with(*start))
-        {
+        if let Some(at) = comments.iter().position(|(start, _)| line.starts_with(*start)) {
             let (start, comment) = comments.remove(at);
             if !text.is_empty() && !start.starts_with('[') {
                 text.push('\n');
@@ -217,16 +189,10 @@ mod tests {
     #[test]
     fn names_the_line_of_a_mistake() {
         let text = print(&complete()).expect("printed");
-        let line = 1 + text
-            .lines()
-            .position(|it| it.starts_with("approvals"))
-            .expect("a line");
+        let line = 1 + text.lines().position(|it| it.starts_with("approvals")).expect("a line");
         let wrong = parse(text.replace("approvals = ", "aprovals = ").as_bytes());
         let wrong = wrong.expect_err("an unknown key");
-        assert!(
-            wrong.contains(&format!("line {line}: unknown field")),
-            "{wrong}"
-        );
+        assert!(wrong.contains(&format!("line {line}: unknown field")), "{wrong}");
         let newer = parse(text.replace("version = 1", "version = 2").as_bytes());
         assert!(newer.expect_err("another version").contains("version 2"));
     }

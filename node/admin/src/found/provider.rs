@@ -16,18 +16,9 @@ pub(crate) const CHOICES: &str = "name claude, codex, gemini, a file NAME.toml, 
 
 /// The samples, by the name of their program.
 const SAMPLES: [(&str, &str); 3] = [
-    (
-        "claude",
-        include_str!("../../../../deploy/providers/claude.toml"),
-    ),
-    (
-        "codex",
-        include_str!("../../../../deploy/providers/codex.toml"),
-    ),
-    (
-        "gemini",
-        include_str!("../../../../deploy/providers/gemini.toml"),
-    ),
+    ("claude", include_str!("../../../../deploy/providers/claude.toml")),
+    ("codex", include_str!("../../../../deploy/providers/codex.toml")),
+    ("gemini", include_str!("../../../../deploy/providers/gemini.toml")),
 ];
 
 /// The program or model behind a worker or reviewer.
@@ -44,11 +35,8 @@ impl Provider {
     /// # Errors
     /// [`Failure`] if the choice is empty, or if its file has no section for this role.
     pub(crate) fn read(role: &'static str, choice: &str) -> Result<Provider, Failure> {
-        let invalid = |what: &str| {
-            Failure::new(ExitCode::Usage, format!("--{role} {choice:?} {what}")).hint(CHOICES)
-        };
-        let is_file =
-            choice.ends_with(".toml") && (!choice.contains(' ') || Path::new(choice).is_file());
+        let invalid = |what: &str| Failure::new(ExitCode::Usage, format!("--{role} {choice:?} {what}")).hint(CHOICES);
+        let is_file = choice.ends_with(".toml") && (!choice.contains(' ') || Path::new(choice).is_file());
         let mut file: Table = match SAMPLES.iter().find(|(name, _)| *name == choice) {
             Some((_, text)) => text.parse().map_err(|_| invalid("is not TOML"))?,
             None if is_file && !Path::new(choice).exists() => {
@@ -58,8 +46,7 @@ impl Provider {
             None if choice.trim().is_empty() => return Err(invalid("is empty")),
             None => {
                 let settings = [("provider", "command"), ("command", choice)];
-                let section =
-                    Table::from_iter(settings.map(|(key, it)| (key.to_owned(), it.into())));
+                let section = Table::from_iter(settings.map(|(key, it)| (key.to_owned(), it.into())));
                 return Ok(Provider { role, section });
             }
         };
@@ -73,10 +60,7 @@ impl Provider {
     pub(crate) fn key_files(&self) -> impl Iterator<Item = (&str, &Path)> {
         let files = self.section.get("key_files").and_then(Value::as_table);
         files.into_iter().flatten().filter_map(|(variable, file)| {
-            Some((
-                variable.as_str(),
-                Path::new(file.as_str()?.trim_start_matches("./")),
-            ))
+            Some((variable.as_str(), Path::new(file.as_str()?.trim_start_matches("./"))))
         })
     }
 }
@@ -87,23 +71,13 @@ mod tests {
 
     #[test]
     fn reads_samples_files_and_commands() {
-        let model = concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/../../deploy/providers/model.toml"
-        );
+        let model = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/providers/model.toml");
         let samples = SAMPLES.map(|(name, _)| (name, name));
-        for (choice, name) in samples
-            .into_iter()
-            .chain([(model, "model"), ("claude --settings a.toml", "command")])
-        {
+        for (choice, name) in samples.into_iter().chain([(model, "model"), ("claude --settings a.toml", "command")]) {
             let provider = Provider::read(REVIEWER, choice).expect(choice);
             assert_eq!(provider.section["provider"].as_str(), Some(name));
         }
-        for (choice, reason) in [
-            (model, "no section [worker]"),
-            (" ", "is empty"),
-            ("lost.toml", "does not exist"),
-        ] {
+        for (choice, reason) in [(model, "no section [worker]"), (" ", "is empty"), ("lost.toml", "does not exist")] {
             let failure = Provider::read(WORKER, choice).err().expect(choice);
             assert!(failure.text.contains(reason), "{failure}");
         }

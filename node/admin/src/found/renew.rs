@@ -90,9 +90,7 @@ pub fn issue(arguments: &Issue) -> Result<Advised<IssuedCertificates>, Failure> 
         fingerprint: party.fingerprint(),
         file: requests::path(out, party, ending).display().to_string(),
     });
-    let answer = IssuedCertificates {
-        certificates: certificates.collect(),
-    };
+    let answer = IssuedCertificates { certificates: certificates.collect() };
     Ok(Advised::new(answer).and_if(arguments.authority.is_none(), requests::NEXT))
 }
 
@@ -136,18 +134,12 @@ pub fn install(arguments: &Install) -> Result<InstalledCertificate, Failure> {
         }
     }
     if users.is_empty() {
-        let text = format!(
-            "no configuration in {} is that of {holder}",
-            folder.display()
-        );
+        let text = format!("no configuration in {} is that of {holder}", folder.display());
         return Err(Failure::new(ExitCode::Refused, text)
             .hint("install the certificate on the host of its holder, or name another --folder"));
     }
     // Several configurations may name the same file.
-    let files: BTreeSet<&Path> = users
-        .iter()
-        .map(|it| it.tls.certificate.as_path())
-        .collect();
+    let files: BTreeSet<&Path> = users.iter().map(|it| it.tls.certificate.as_path()).collect();
     for target in &files {
         file::replace_file(target, &bytes, Access::Public)?;
     }
@@ -170,16 +162,10 @@ fn check(path: &Path, new: &Leaf, old: &Leaf, tls: &Tls, now_ms: u64) -> Result<
         Err(Failure::new(ExitCode::Refused, text).hint(hint))
     };
     // This checks key, organism, issuer and the own pin.
-    Credentials::load(&Tls {
-        certificate: path.to_owned(),
-        ..tls.clone()
-    })?;
+    Credentials::load(&Tls { certificate: path.to_owned(), ..tls.clone() })?;
     let validity = new.validity();
     if now_ms < validity.starts_at_ms || now_ms >= validity.expires_at_ms {
-        return refuse(
-            "is not valid now",
-            "set the clock of this host, or have a new certificate issued",
-        );
+        return refuse("is not valid now", "set the clock of this host, or have a new certificate issued");
     }
     if validity.expires_at_ms <= old.validity().expires_at_ms {
         return refuse(
@@ -211,11 +197,7 @@ mod tests {
         fn new() -> Host {
             let folder = tempfile::tempdir().expect("a temporary folder");
 
-            let host = Host {
-                folder,
-                authority: FakeAuthority::root(),
-                key: KeyPair::generate().expect("a key"),
-            };
+            let host = Host { folder, authority: FakeAuthority::root(), key: KeyPair::generate().expect("a key") };
             host.write("ca.pem", &host.authority.pem);
             host.write("tls.key", &host.key.serialize_pem());
             host.write("tls.pem", &host.issue("anna", 2090));
@@ -243,10 +225,8 @@ mod tests {
 
         fn install(&self, certificate: &str) -> Result<InstalledCertificate, Failure> {
             self.write("new.pem", certificate);
-            let arguments = Install {
-                certificate: self.folder.path().join("new.pem"),
-                folder: self.folder.path().to_owned(),
-            };
+            let arguments =
+                Install { certificate: self.folder.path().join("new.pem"), folder: self.folder.path().to_owned() };
             install(&arguments)
         }
 
@@ -281,10 +261,7 @@ mod tests {
             let read = |of: &str| std::fs::read_to_string(path(of).join(name)).expect("a file");
             assert_eq!(read("later"), read("founding"), "{name}");
         }
-        let endless = Issue {
-            days: u32::MAX,
-            ..arguments
-        };
+        let endless = Issue { days: u32::MAX, ..arguments };
         assert_eq!(issue(&endless).expect_err("too long").code, ExitCode::Usage);
         let written = std::fs::read_dir(path("later")).expect("a folder");
         assert_eq!(written.count(), names.len());

@@ -27,8 +27,7 @@ use super::{certificates, genesis};
 
 const GENESIS: &str = "genesis.cbor";
 /// What to do with the requests.
-pub(crate) const NEXT: &str =
-    "next: have the authority issue the certificates, as README.txt in this folder says";
+pub(crate) const NEXT: &str = "next: have the authority issue the certificates, as README.txt in this folder says";
 /// Characters in a line of a PEM file.
 const PEM_LINE_LEN: usize = 64;
 
@@ -44,11 +43,7 @@ pub(crate) fn write(folder: &Path, sealed: &Envelope, plan: &Plan) -> Result<(),
     }
     let organism = sealed.scope.organism_id;
     write_parties(folder, organism, &plan.parties, plan.certificate_days)?;
-    Ok(file::create_file(
-        &marker,
-        &sealed.to_canonical(),
-        Access::Public,
-    )?)
+    Ok(file::create_file(&marker, &sealed.to_canonical(), Access::Public)?)
 }
 
 /// Writes the requests of these parties, and says in README.txt how an authority issues the certificates.
@@ -69,11 +64,7 @@ pub(crate) fn write_parties(
              extendedKeyUsage = clientAuth, serverAuth\nbasicConstraints = critical, CA:FALSE\n"
         );
         let write = |ending: &str, text: String| {
-            file::replace_file(
-                &path(folder, party, ending),
-                text.as_bytes(),
-                Access::Public,
-            )
+            file::replace_file(&path(folder, party, ending), text.as_bytes(), Access::Public)
         };
         write("ext", extensions)?;
         write("pub", pem(&certificates::public_key(party)?))?;
@@ -126,9 +117,7 @@ pub(super) fn read_genesis(folder: &Path, plan: &Plan) -> Result<Signed<GenesisV
     let record = signed.record();
     let planned = genesis::of(plan, *signed.key(), record.created_at, record.nonce)?;
     if planned != *record {
-        return Err(refused(
-            "the plan has changed since the requests were written",
-        ));
+        return Err(refused("the plan has changed since the requests were written"));
     }
     Ok(signed)
 }
@@ -151,8 +140,7 @@ pub(crate) fn issued(
         let validity = leaf.validity();
         if !(validity.starts_at_ms..validity.expires_at_ms).contains(&now) {
             let text = format!("{} is not valid now", file.display());
-            return Err(Failure::new(ExitCode::Usage, text)
-                .hint("issue it again, and check the clock of this machine"));
+            return Err(Failure::new(ExitCode::Usage, text).hint("issue it again, and check the clock of this machine"));
         }
         Ok(certificates::of_party(party, pem))
     };

@@ -100,12 +100,8 @@ pub(crate) fn plan() -> Plan {
             forbidden: Vec::new(),
             demotes: true,
         },
-        parties: parties
-            .map(|((role, name), number)| party(number, *role, name))
-            .collect(),
-        passkeys: passkeys
-            .map(|(person, number)| passkey(number, person))
-            .collect(),
+        parties: parties.map(|((role, name), number)| party(number, *role, name)).collect(),
+        passkeys: passkeys.map(|(person, number)| passkey(number, person)).collect(),
     }
 }
 

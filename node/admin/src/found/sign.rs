@@ -148,13 +148,10 @@ fn checked_plan(path: &Path) -> Result<Plan, Failure> {
     if problems.is_empty() {
         return Ok(plan);
     }
-    let problems = problems
-        .iter()
-        .map(|it| format!("\n- {}", escape::value(it)));
+    let problems = problems.iter().map(|it| format!("\n- {}", escape::value(it)));
     let problems: String = problems.collect();
     let text = format!("{} cannot be signed:{problems}", path.display());
-    Err(Failure::new(ExitCode::Usage, text)
-        .hint("correct the plan, or create it again with redlatch found plan"))
+    Err(Failure::new(ExitCode::Usage, text).hint("correct the plan, or create it again with redlatch found plan"))
 }
 
 /// Refuses a clock that is more than a day behind the plan. All hosts take the creation time from this machine.
@@ -167,8 +164,7 @@ fn check_clock(now: u64, plan: &Path) -> Result<(), Failure> {
         return Ok(());
     }
     let (now, earliest) = (rfc3339(now), rfc3339(earliest));
-    let text =
-        format!("the clock of this machine is wrong: it says {now}, which is before {earliest}");
+    let text = format!("the clock of this machine is wrong: it says {now}, which is before {earliest}");
     Err(Failure::new(ExitCode::Usage, text).hint("set it: date --utc --set \"YYYY-MM-DD hh:mm\""))
 }
 
@@ -210,12 +206,7 @@ mod tests {
         for medium in &media {
             std::fs::create_dir_all(medium).expect("created");
         }
-        Sign {
-            plan: folder.join("founding.toml"),
-            media: media.into(),
-            out: Some(folder.join(out)),
-            ..Sign::default()
-        }
+        Sign { plan: folder.join("founding.toml"), media: media.into(), out: Some(folder.join(out)), ..Sign::default() }
     }
 
     #[test]

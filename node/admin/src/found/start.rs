@@ -93,12 +93,8 @@ pub async fn agree(client: &Client, request: &Agree) -> Result<FoundingAnswer, F
         bundle.genesis.organism_name,
         bundle.fingerprint()
     ));
-    let speaker = Speaker {
-        scope: bundle.genesis.scope(),
-        party: person.name.clone(),
-        key,
-        bundle_digest: bundle.digest(),
-    };
+    let speaker =
+        Speaker { scope: bundle.genesis.scope(), party: person.name.clone(), key, bundle_digest: bundle.digest() };
     let word = speaker.word(false);
     let nodes = client.founding_nodes()?;
     let said = join_all(nodes.iter().map(|node| node.say(&word))).await;
@@ -129,11 +125,7 @@ pub async fn agree(client: &Client, request: &Agree) -> Result<FoundingAnswer, F
 pub async fn start(client: &Client, request: &Start) -> Result<FoundingAnswer, Failure> {
     let (bundle, reporter) = (open(&request.bundle, client)?, client.reporter());
     let until = Monotonic::now().plus(time_limit(request.wait));
-    reporter.notice(format!(
-        "founding {} with the bundle {}",
-        bundle.genesis.organism_name,
-        bundle.fingerprint()
-    ));
+    reporter.notice(format!("founding {} with the bundle {}", bundle.genesis.organism_name, bundle.fingerprint()));
     begin(&bundle, &client.founding_nodes()?, until, reporter).await?;
     reporter.notice("the journal has begun; waiting for a leader and the verifiers' key");
     wait_until_ready(&client.clone(), until).await?;
@@ -142,12 +134,7 @@ pub async fn start(client: &Client, request: &Start) -> Result<FoundingAnswer, F
 }
 
 /// Begins the journal on the first node that has all words.
-async fn begin(
-    bundle: &Bundle,
-    nodes: &[FoundingNode],
-    until: Monotonic,
-    reporter: &Reporter,
-) -> Result<(), Failure> {
+async fn begin(bundle: &Bundle, nodes: &[FoundingNode], until: Monotonic, reporter: &Reporter) -> Result<(), Failure> {
     let digest = bundle.digest();
     let mut shown = String::new();
     loop {
@@ -166,8 +153,9 @@ async fn begin(
         let lacking = reasons.join("\n  ");
         if until.since(Monotonic::now()).is_zero() {
             let text = format!("the journal has not begun:\n  {lacking}");
-            return Err(Failure::new(ExitCode::Unavailable, text)
-                .hint("nothing has changed; run the same command again"));
+            return Err(
+                Failure::new(ExitCode::Unavailable, text).hint("nothing has changed; run the same command again")
+            );
         }
         if lacking != shown {
             reporter.notice(format!("waiting for:\n  {lacking}"));
@@ -186,11 +174,7 @@ async fn ask(nodes: &[FoundingNode]) -> Answers {
 
 /// Brings each word to all nodes. A node that was restarted has forgotten the words of persons, who say them only once.
 async fn bring_words(nodes: &[FoundingNode], answers: &Answers) {
-    let words: BTreeSet<&Vec<u8>> = answers
-        .values()
-        .flatten()
-        .flat_map(|it| &it.words)
-        .collect();
+    let words: BTreeSet<&Vec<u8>> = answers.values().flatten().flat_map(|it| &it.words).collect();
     for node in nodes {
         let Some(Ok(answer)) = answers.get(&node.name) else {
             continue;
@@ -239,16 +223,11 @@ fn lacking(bundle: &Bundle, answers: &Answers) -> Vec<String> {
     let mut lines = Vec::new();
     for (node, answer) in answers {
         match answer {
-            Err(status) => lines.push(format!(
-                "node/{node} does not answer: {}",
-                status_text(status)
-            )),
-            Ok(it) if !it.obstacle.is_empty() => {
-                lines.push(format!("node/{node}: {}", it.obstacle))
+            Err(status) => lines.push(format!("node/{node} does not answer: {}", status_text(status))),
+            Ok(it) if !it.obstacle.is_empty() => lines.push(format!("node/{node}: {}", it.obstacle)),
+            Ok(it) if it.bundle_digest != digest.0 => {
+                lines.push(format!("node/{node} has another bundle: run `redlatch install` there"))
             }
-            Ok(it) if it.bundle_digest != digest.0 => lines.push(format!(
-                "node/{node} has another bundle: run `redlatch install` there"
-            )),
             Ok(_) => {}
         }
     }
@@ -302,8 +281,9 @@ async fn wait_until_ready(client: &Client, until: Monotonic) -> Result<(), Failu
         };
         if until.since(Monotonic::now()).is_zero() {
             let text = format!("the journal has begun, but the organism is not ready: {missing}");
-            return Err(Failure::new(ExitCode::Unavailable, text)
-                .hint("see `redlatch status`, or run the same command again"));
+            return Err(
+                Failure::new(ExitCode::Unavailable, text).hint("see `redlatch status`, or run the same command again")
+            );
         }
         world::sleep(ROUND_PAUSE).await;
     }
@@ -325,10 +305,7 @@ mod tests {
     fn lacks(bundle: &Bundle, party: &str, reason: Objection) -> Result<WordsResponse, Status> {
         Ok(WordsResponse {
             bundle_digest: bundle.digest().0.to_vec(),
-            missing: vec![MissingWord {
-                party: party.to_owned(),
-                reason: reason.to_string(),
-            }],
+            missing: vec![MissingWord { party: party.to_owned(), reason: reason.to_string() }],
             ..WordsResponse::default()
         })
     }
@@ -345,22 +322,10 @@ mod tests {
     fn says_what_to_do_about_each_objection() {
         let bundle = bundle();
         let cases = [
-            (
-                "person/anna",
-                Objection::Silent,
-                "anna runs `redlatch found agree",
-            ),
-            (
-                "person/anna",
-                Objection::Expired,
-                "anna runs `redlatch found agree",
-            ),
+            ("person/anna", Objection::Silent, "anna runs `redlatch found agree"),
+            ("person/anna", Objection::Expired, "anna runs `redlatch found agree"),
             ("person/anna", Objection::AheadOfClock, "compare the clocks"),
-            (
-                "verifier/v1",
-                Objection::Silent,
-                "check its service on v1.example",
-            ),
+            ("verifier/v1", Objection::Silent, "check its service on v1.example"),
             ("verifier/v1", Objection::OtherBundle, "redlatch install"),
             ("verifier/v1", Objection::NotEmpty, "empty its data folder"),
         ];

@@ -18,10 +18,7 @@ pub(super) fn of(plan: &Plan, created_at: u64) -> Result<String, Failure> {
     let created_at = output::time(created_at);
     let facts = output::lines(&[
         ("organism", plan.organism.clone()),
-        (
-            "created at",
-            format!("{created_at}, by the clock of this machine"),
-        ),
+        ("created at", format!("{created_at}, by the clock of this machine")),
         ("who decides", decisions(plan)),
         ("hosts", tolerances.hosts.sentence("host")),
         ("domains", tolerances.domains.sentence("failure domain")),
@@ -29,21 +26,10 @@ pub(super) fn of(plan: &Plan, created_at: u64) -> Result<String, Failure> {
         ("repositories", list(&plan.repositories)),
         ("sentinel allows", list(&plan.sentinel.allowed)),
         ("sentinel forbids", list(&plan.sentinel.forbidden)),
-        (
-            "sentinel demotes",
-            if plan.sentinel.demotes {
-                "agents with too many errors"
-            } else {
-                "no agent"
-            }
-            .to_owned(),
-        ),
+        ("sentinel demotes", if plan.sentinel.demotes { "agents with too many errors" } else { "no agent" }.to_owned()),
         ("passkeys", list(&plan.passkey_classes)),
         ("persons approve at", list(sites)),
-        (
-            "certificates",
-            format!("valid for {} days", plan.certificate_days),
-        ),
+        ("certificates", format!("valid for {} days", plan.certificate_days)),
     ]);
     let (parties, passkeys) = (parties(plan), passkeys(plan)?);
     Ok(format!("{facts}\n{parties}\n{passkeys}\n{}", builds(plan)))
@@ -71,10 +57,7 @@ fn parties(plan: &Plan) -> String {
         vec![party.party(), party.fingerprint(), address, domain]
     };
     let rows: Vec<Vec<String>> = plan.parties.iter().map(row).collect();
-    output::table(
-        &["PARTY", "FINGERPRINT", "ADDRESS", "FAILURE DOMAIN"],
-        &rows,
-    )
+    output::table(&["PARTY", "FINGERPRINT", "ADDRESS", "FAILURE DOMAIN"], &rows)
 }
 
 fn passkeys(plan: &Plan) -> Result<String, Failure> {
@@ -88,16 +71,10 @@ fn passkeys(plan: &Plan) -> Result<String, Failure> {
 }
 
 fn builds(plan: &Plan) -> String {
-    let seats = [
-        PartyRole::Node,
-        PartyRole::Verifier,
-        PartyRole::Sentinel,
-        PartyRole::Actuator,
-    ];
+    let seats = [PartyRole::Node, PartyRole::Verifier, PartyRole::Sentinel, PartyRole::Actuator];
     let row = |role: PartyRole| {
         let builds = genesis::builds(plan, role);
-        let builds =
-            builds.map_or_else(|| "any".to_owned(), |it| it.trim_end().replace('\n', ", "));
+        let builds = builds.map_or_else(|| "any".to_owned(), |it| it.trim_end().replace('\n', ", "));
         vec![role.to_string(), builds]
     };
     output::table(&["ROLE", "ALLOWED BUILDS"], &seats.map(row))

@@ -66,11 +66,7 @@ pub fn create(folder: &Path, new: &New) -> Result<Advised<NewNode>, Failure> {
         announce_node(&file, table, &name, &address, &new_node)?;
     }
     let config = node_folder.join("node.toml");
-    let answer = NewNode {
-        node: name.to_string(),
-        number: number.into(),
-        config: config.display().to_string(),
-    };
+    let answer = NewNode { node: name.to_string(), number: number.into(), config: config.display().to_string() };
     Ok(Advised::new(answer).and(
         "next: restart all processes of the organism, so that they know the address of the new node; then run\n      \
          redlatch node describe CONFIG > FILE, and redlatch node join FILE",
@@ -84,18 +80,12 @@ fn usage(text: String) -> Failure {
 /// The organism's folder. Refuses folders without a development organism.
 fn folder_of(folder: &Path) -> Result<PathBuf, Failure> {
     if !folder.join("DEVELOPMENT").is_file() {
-        let text = format!(
-            "refused: {}: {} has no development organism",
-            Refusal::NotSupported.code(),
-            folder.display()
-        );
-        return Err(Failure::new(ExitCode::Refused, text).hint(
-                "on the node's host, run redlatch key new, get a certificate, and write node.toml with `number`",
-        ));
+        let text =
+            format!("refused: {}: {} has no development organism", Refusal::NotSupported.code(), folder.display());
+        return Err(Failure::new(ExitCode::Refused, text)
+            .hint("on the node's host, run redlatch key new, get a certificate, and write node.toml with `number`"));
     }
-    folder
-        .canonicalize()
-        .map_err(|error| usage(format!("cannot find {}: {error}", folder.display())))
+    folder.canonicalize().map_err(|error| usage(format!("cannot find {}: {error}", folder.display())))
 }
 
 fn genesis(folder: &Path) -> Result<GenesisV1, Failure> {
@@ -143,33 +133,18 @@ struct CreatedNode {
 }
 
 /// Creates keys, certificate and configuration. Copies the other settings from an existing node.
-fn make(
-    folder: &Path,
-    genesis: &GenesisV1,
-    template: &Path,
-    number: u64,
-    name: &Name,
-) -> Result<CreatedNode, Failure> {
+fn make(folder: &Path, genesis: &GenesisV1, template: &Path, number: u64, name: &Name) -> Result<CreatedNode, Failure> {
     let template = load(template)?;
     let node_folder = ProcessFolder::new(folder, &format!("nodes/{name}"));
     let authority = Authority::open(&folder.join("authority"))?;
     let organism = genesis.organism_id();
     let nodes = folder.join("nodes");
-    let pin = authority.issue(
-        organism,
-        Role::Node,
-        name.as_str(),
-        &nodes.join(name.as_str()),
-    )?;
+    let pin = authority.issue(organism, Role::Node, name.as_str(), &nodes.join(name.as_str()))?;
     let key = |file: &str| -> Result<PathBuf, Failure> {
         create_key(&node_folder.full_path(file), &mut world::rng())?;
         Ok(node_folder.own_file(file))
     };
-    let keys = KeyFiles {
-        log: key("log.key")?,
-        cosigner: key("cosigner.key")?,
-        record: key("record.key")?,
-    };
+    let keys = KeyFiles { log: key("log.key")?, cosigner: key("cosigner.key")?, record: key("record.key")? };
     let mut config = NodeConfig {
         data: node_folder.own_file("data"),
         genesis: node_folder.shared_file("genesis.cbor"),
@@ -190,11 +165,7 @@ fn make(
     let text = config::print(&config)?;
     let file = node_folder.full_path("node.toml");
     file::create_file(&file, text.as_bytes(), Access::Private)?;
-    Ok(CreatedNode {
-        file,
-        listen: config.listen,
-        pin: pin.to_string(),
-    })
+    Ok(CreatedNode { file, listen: config.listen, pin: pin.to_string() })
 }
 
 /// The peer address of every node in the folder, by name.
@@ -238,13 +209,7 @@ fn other_configurations(
 }
 
 /// Adds the address and the certificate pin of the new node to a configuration file.
-fn announce_node(
-    file: &Path,
-    table: &str,
-    name: &Name,
-    address: &str,
-    new_node: &CreatedNode,
-) -> Result<(), Failure> {
+fn announce_node(file: &Path, table: &str, name: &Name, address: &str, new_node: &CreatedNode) -> Result<(), Failure> {
     let broken = |what: &dyn std::fmt::Display| usage(format!("{}: {what}", file.display()));
     let text = String::from_utf8(file::read_file(file)?).map_err(|error| broken(&error))?;
     let mut config: toml::Table = text.parse().map_err(|error| broken(&error))?;
@@ -291,10 +256,7 @@ mod tests {
         for (name, number) in [("n4", 4), ("n5", 5)] {
             let config = load(&folder.join("nodes").join(name).join("node.toml")).expect("valid");
             assert_eq!(config.number, number);
-            assert!(
-                !config.peers.contains_key(name) && config.peers.len() == 4,
-                "{name}"
-            );
+            assert!(!config.peers.contains_key(name) && config.peers.len() == 4, "{name}");
             let files = NodeFiles::read(&config).expect("complete");
             assert_eq!((files.node_id.0, files.name.as_str()), (number, name));
         }
@@ -302,11 +264,7 @@ mod tests {
         let first = load(&folder.join("nodes/n1/node.toml")).expect("valid");
         assert_eq!(first.peers["n4"], fourth.listen.peers.to_string());
         assert_eq!(first.tls.pins["node/n4"], fourth.tls.pins["node/n4"]);
-        for file in [
-            "clients/gate/gate.toml",
-            "sentinel/sentinel.toml",
-            "verifiers/v1/verifier.toml",
-        ] {
+        for file in ["clients/gate/gate.toml", "sentinel/sentinel.toml", "verifiers/v1/verifier.toml"] {
             let bytes = file::read_file(&folder.join(file)).expect("made by init");
             let text = String::from_utf8(bytes).expect("text");
             let config: toml::Table = text.parse().expect("TOML");
@@ -318,9 +276,8 @@ mod tests {
 
     #[test]
     fn refuses_to_create_keys_of_a_production_organism() {
-        let temporary = TemporaryFolder(
-            std::env::temp_dir().join(format!("redlatch-node-none-{}", std::process::id())),
-        );
+        let temporary =
+            TemporaryFolder(std::env::temp_dir().join(format!("redlatch-node-none-{}", std::process::id())));
         std::fs::create_dir(&temporary.0).expect("made");
         let failure = folder_of(&temporary.0).expect_err("refused");
         assert_eq!(failure.code, ExitCode::Refused);

@@ -42,14 +42,7 @@ pub fn of(files: &NodeFiles) -> RosterNode {
 
 /// Formats the record as TOML.
 pub fn text(node: &RosterNode) -> String {
-    let RosterNode {
-        node_id,
-        name,
-        log_key,
-        cosigner_key,
-        record_key,
-        ..
-    } = node;
+    let RosterNode { node_id, name, log_key, cosigner_key, record_key, .. } = node;
     format!(
         "# The public record of a node, for `redlatch node join`. It contains no secret.\n\
          number = {node_id}\n\
@@ -68,8 +61,7 @@ pub fn read(path: &Path) -> Result<RosterNode, Failure> {
     let bytes = file::read_file(path)?;
     text::parse(&bytes, "#", parse).map_err(|why| {
         let text = format!("{} is not the record of a node: {why}", path.display());
-        Failure::new(ExitCode::Usage, text)
-            .hint("create it with redlatch node describe NODE.toml on the node's host")
+        Failure::new(ExitCode::Usage, text).hint("create it with redlatch node describe NODE.toml on the node's host")
     })
 }
 

@@ -12,9 +12,7 @@ use std::time::Duration;
 
 use clap::Args;
 use redlatch_client::answer::Collected;
-use redlatch_client::snapshot::folder::{
-    Lock, SignedHead, lock_saved, replay, replay_under, signed_head,
-};
+use redlatch_client::snapshot::folder::{Lock, SignedHead, lock_saved, replay, replay_under, signed_head};
 use redlatch_client::{Client, Failure, Reporter};
 use redlatch_journal::State;
 use redlatch_journal::replay::Replay;
@@ -65,18 +63,11 @@ pub async fn collect(
     arguments.known.check_files()?;
     let organism = head.checkpoint.origin.organism;
     let folders: BTreeSet<&PathBuf> = arguments.stores.iter().collect();
-    let stores = folders
-        .into_iter()
-        .map(|it| open_store(it, organism, reporter));
+    let stores = folders.into_iter().map(|it| open_store(it, organism, reporter));
     let stores: Vec<StoppedNode> = stores.collect::<Result<_, _>>()?;
     let mut client = None;
     if stores.is_empty() {
-        let client = client.insert(
-            operator()?
-                .with_reporter(reporter.clone())
-                .for_call()
-                .await?,
-        );
+        let client = client.insert(operator()?.with_reporter(reporter.clone()).for_call().await?);
         check_organism(&arguments.folder, &head, client)?;
     }
     let backup = Backup::read(&arguments.folder, reporter)?;
@@ -123,11 +114,7 @@ pub(super) fn lock_backup(path: &Path, reporter: &Reporter) -> Result<(File, Sig
 }
 
 /// Refuses a backup of another organism than the client's.
-pub(super) fn check_organism(
-    backup: &Path,
-    head: &SignedHead,
-    client: &Client,
-) -> Result<(), Failure> {
+pub(super) fn check_organism(backup: &Path, head: &SignedHead, client: &Client) -> Result<(), Failure> {
     if client.genesis.organism_id() == head.checkpoint.origin.organism {
         return Ok(());
     }
@@ -140,16 +127,11 @@ pub(super) fn check_organism(
 ///
 /// # Errors
 /// [`Failure`] if the store cannot be read, or belongs to another organism.
-pub(super) fn open_store(
-    data: &Path,
-    organism: OrganismId,
-    reporter: &Reporter,
-) -> Result<StoppedNode, Failure> {
+pub(super) fn open_store(data: &Path, organism: OrganismId, reporter: &Reporter) -> Result<StoppedNode, Failure> {
     let node = StoppedNode::open(data)?;
     if let Err(StartFailure::SecondGenesis { .. }) = data_folder::check(data, organism) {
         let text = format!("{} has the journal of another organism", data.display());
-        return Err(Failure::new(ExitCode::Error, text)
-            .hint("name the data folder of a node of the backup's organism"));
+        return Err(Failure::new(ExitCode::Error, text).hint("name the data folder of a node of the backup's organism"));
     }
     if node.has_damaged_log() {
         reporter.notice(format!(
@@ -178,12 +160,7 @@ impl Backup {
         let folder = TileFolder::new(path);
         let head = signed_head(&folder)?;
         let replay = replay_under(&folder, &head, reporter)?;
-        Ok(Backup {
-            folder,
-            origin: head.checkpoint.origin,
-            replay,
-            reporter: reporter.clone(),
-        })
+        Ok(Backup { folder, origin: head.checkpoint.origin, replay, reporter: reporter.clone() })
     }
 
     /// Size and root of the backup.
@@ -199,10 +176,7 @@ impl Backup {
     /// The policies by which a head of a history may be signed: those of the backup's roster, of `rosters`, and of the
     /// rosters in the leaves of survivors.
     fn policies(&self, history: u64, rosters: &[RosterV1], tail: &Tail) -> Vec<Policy> {
-        let origin = Origin {
-            history,
-            ..self.origin
-        };
+        let origin = Origin { history, ..self.origin };
         let governance = self.replay.state().authority.governance.as_ref();
         let own = governance.map(|it| it.roster.clone());
         let later = tail.events().filter_map(|event| event.roster().cloned());
@@ -237,17 +211,11 @@ impl Backup {
         // The node may not have applied all leaves that the backup has.
         let known = usize::try_from(backup.size.saturating_sub(size)).unwrap_or(usize::MAX);
         let (known, new) = end.leaves.split_at(known.min(end.leaves.len()));
-        let known = Tail {
-            leaves: known.to_vec(),
-            ..Tail::default()
-        };
+        let known = Tail { leaves: known.to_vec(), ..Tail::default() };
         let (_, replay) = known.decide(replay, &no_heads)?;
         if size < backup.size && replay.state().kept() != backup {
             // The entries in its log are older, or were never committed.
-            self.reporter.notice(format!(
-                "{} has nothing that the backup lacks",
-                data.display()
-            ));
+            self.reporter.notice(format!("{} has nothing that the backup lacks", data.display()));
             return Ok(tail);
         }
         tail.leaves.extend_from_slice(new);
@@ -269,10 +237,8 @@ impl Backup {
             return Ok(new());
         };
         if findings.history < history {
-            self.reporter.notice(format!(
-                "the earlier findings are about history {} and are replaced",
-                findings.history
-            ));
+            self.reporter
+                .notice(format!("the earlier findings are about history {} and are replaced", findings.history));
             return Ok(new());
         }
         let leaves = self.folder.survivors(head.size)?;
@@ -311,8 +277,7 @@ impl Backup {
             let begun = state.begin_history(act).map_err(|refusal| {
                 let (number, history) = (act.record().number, recovery.history);
                 let text = format!("act {number} does not begin history {history} here: {refusal}");
-                Failure::new(ExitCode::Refused, text)
-                    .hint("use the whole folder with which the nodes were restored")
+                Failure::new(ExitCode::Refused, text).hint("use the whole folder with which the nodes were restored")
             })?;
             tail = Tail::applied([kept.leaves, begun.leaves].concat());
         }
@@ -324,12 +289,7 @@ impl Backup {
     ///
     /// # Errors
     /// [`Failure`] if two parties contradict each other, or if a file of `known` cannot be used.
-    pub(super) fn collect(
-        &self,
-        answers: Answers,
-        rosters: &[RosterV1],
-        known: &Known,
-    ) -> Result<Collected, Failure> {
+    pub(super) fn collect(&self, answers: Answers, rosters: &[RosterV1], known: &Known) -> Result<Collected, Failure> {
         let (mut findings, earlier) = self.earlier()?;
         known.add_acts(&mut findings)?;
         let tail = self.choose(earlier, answers.tails)?;
@@ -338,14 +298,8 @@ impl Backup {
         let backup = self.head();
         let policies = self.policies(findings.history, rosters, &tail);
         let receipts = known.read_receipts(&policies)?;
-        let proven = receipts.iter().map(|(_, it)| JournalHeadV1 {
-            size: it.size,
-            root: it.root,
-        });
-        let heads = answers
-            .heads
-            .iter()
-            .filter_map(|head| accepted(head, &policies));
+        let proven = receipts.iter().map(|(_, it)| JournalHeadV1 { size: it.size, root: it.root });
+        let heads = answers.heads.iter().filter_map(|head| accepted(head, &policies));
         // Without lost leaves, the earlier run's last head has no signatures.
         let earlier = Some(findings.last_seen).filter(|_| findings.lost() > 0);
         let heads = by_size(heads.chain(proven).chain(earlier).chain([backup]))?;
@@ -359,10 +313,7 @@ impl Backup {
         findings.forget_acts(governance.map_or(0, |it| it.root_acts));
         let kept = state.kept();
         let last = heads.last_key_value();
-        let last = last.map(|(size, root)| JournalHeadV1 {
-            size: *size,
-            root: *root,
-        });
+        let last = last.map(|(size, root)| JournalHeadV1 { size: *size, root: *root });
         findings.kept = kept;
         findings.last_seen = last.filter(|it| it.size > kept.size).unwrap_or(kept);
         let highest = state.highest_number().max(answers.highest);
@@ -395,11 +346,7 @@ impl Backup {
     }
 
     /// Decides the leaves of survivors again. Leaves of a log's end that were never committed are left out.
-    fn decide(
-        &self,
-        mut tail: Tail,
-        heads: &BTreeMap<u64, Digest>,
-    ) -> Result<(Tail, State), Failure> {
+    fn decide(&self, mut tail: Tail, heads: &BTreeMap<u64, Digest>) -> Result<(Tail, State), Failure> {
         loop {
             let (usable, replay) = tail.decide(self.replay.clone(), heads)?;
             if usable == tail.leaves.len() {
@@ -423,9 +370,7 @@ impl Backup {
         let size = self.head().size;
         let leaves = self.folder.survivors(size)?;
         if findings.kept.size != size.saturating_add(leaves.len() as u64) {
-            return Err(again(
-                "the backup has changed since the survivors were asked",
-            ));
+            return Err(again("the backup has changed since the survivors were asked"));
         }
         let (_, state) = self.decide(Tail::applied(leaves), &BTreeMap::new())?;
         match state.kept() == findings.kept {
@@ -447,19 +392,13 @@ pub(super) fn collected(folder: &TileFolder) -> Result<FindingsV1, Failure> {
 
 fn collect_again(folder: &TileFolder, why: &str) -> Failure {
     let path = folder.path().display();
-    Failure::new(ExitCode::Usage, format!("{path}: {why}"))
-        .hint(format!("run redlatch recover collect {path}"))
+    Failure::new(ExitCode::Usage, format!("{path}: {why}")).hint(format!("run redlatch recover collect {path}"))
 }
 
 /// Size and root of a head, if one of the policies accepts its signatures.
 fn accepted(head: &Note, policies: &[Policy]) -> Option<JournalHeadV1> {
-    let mut accepted = policies
-        .iter()
-        .filter_map(|policy| policy.accept(head, RequiredSigners::Nodes).ok());
-    accepted.next().map(|it| JournalHeadV1 {
-        size: it.checkpoint.size,
-        root: it.checkpoint.root,
-    })
+    let mut accepted = policies.iter().filter_map(|policy| policy.accept(head, RequiredSigners::Nodes).ok());
+    accepted.next().map(|it| JournalHeadV1 { size: it.checkpoint.size, root: it.checkpoint.root })
 }
 
 /// The root of each signed head by its size.
@@ -469,10 +408,7 @@ fn by_size(heads: impl Iterator<Item = JournalHeadV1>) -> Result<BTreeMap<u64, D
         let known = roots.insert(head.size, head.root);
         if known.is_some_and(|root| root != head.root) {
             let last = head.size.saturating_sub(1);
-            return Err(contradiction(
-                last,
-                "two signed heads contradict each other",
-            ));
+            return Err(contradiction(last, "two signed heads contradict each other"));
         }
     }
     Ok(roots)

@@ -76,6 +76,5 @@ pub(crate) async fn sign_act(
     // If all nodes are lost again before the next backup, this is the only copy of the act.
     findings.add_act(act.clone());
     findings.store(&backup_folder)?;
-    act.open()
-        .map_err(|why| Failure::new(ExitCode::Error, why.to_string()))
+    act.open().map_err(|why| Failure::new(ExitCode::Error, why.to_string()))
 }

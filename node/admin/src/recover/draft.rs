@@ -18,12 +18,8 @@ use redlatch_link::file::{Access, FileError};
 use redlatch_model::view;
 use redlatch_tiles::TileFolder;
 use redlatch_types::limits::{ADMISSION_LEVEL, EVIDENCE_LEVEL, VOTERS_MIN};
-use redlatch_types::records::{
-    ClientIdentityV1, RecoveryV1, ReplacedPersonsV1, RootActV1, RosterNode, RosterV1, Seat,
-};
-use redlatch_types::{
-    Digest, Envelope, OutboxEpoch, PublicKey, RosterEpoch, Scope, Signed, SigningKey, SubjectId,
-};
+use redlatch_types::records::{ClientIdentityV1, RecoveryV1, ReplacedPersonsV1, RootActV1, RosterNode, RosterV1, Seat};
+use redlatch_types::{Digest, Envelope, OutboxEpoch, PublicKey, RosterEpoch, Scope, Signed, SigningKey, SubjectId};
 
 use super::collect::{Backup, collected};
 use super::findings::FindingsV1;
@@ -65,20 +61,14 @@ pub struct ReplacedNode {
 fn replaced_node(text: &str) -> Result<ReplacedNode, String> {
     let parts = text.split_once('=');
     let (name, record) = parts.ok_or("expected NAME=FILE")?;
-    Ok(ReplacedNode {
-        name: name.to_owned(),
-        record: record.into(),
-    })
+    Ok(ReplacedNode { name: name.to_owned(), record: record.into() })
 }
 
 /// Drafts the act that begins a new history after what was collected.
 ///
 /// # Errors
 /// [`Failure`] if nothing was collected, or if the nodes would refuse the act.
-pub fn draft_act(
-    arguments: &DraftRecovery,
-    reporter: &Reporter,
-) -> Result<Advised<DraftedAct>, Failure> {
+pub fn draft_act(arguments: &DraftRecovery, reporter: &Reporter) -> Result<Advised<DraftedAct>, Failure> {
     let out = reporter.destination(&arguments.out)?;
     // Check every input first, because deciding the leaves again takes long.
     let _lock = lock_saved(&arguments.folder, Lock::Read, reporter)?;
@@ -96,18 +86,13 @@ pub fn draft_act(
     let draft = draft(&state, &findings, &arguments.changes, &replaced, history)?;
     check(state, &draft)?;
     out.create(draft.text().as_bytes(), Access::Public)?;
-    let answer = DraftedAct {
-        act: draft.act.number.into(),
-        file: arguments.out.display().to_string(),
-    };
+    let answer = DraftedAct { act: draft.act.number.into(), file: arguments.out.display().to_string() };
     let silent = format!(
         "these parties did not say what they know: {}. If you can start one of them, run redlatch recover collect \
          again before the root signs",
         findings.silent.join(", ")
     );
-    Ok(Advised::new(answer)
-        .and_if(!findings.silent.is_empty(), silent)
-        .and(SIGN_NEXT))
+    Ok(Advised::new(answer).and_if(!findings.silent.is_empty(), silent).and(SIGN_NEXT))
 }
 
 /// Builds the act that begins the next history after the leaves of `state`.
@@ -160,9 +145,7 @@ pub(super) fn draft(
     act.persons_optional = merged(persons, act.persons_optional);
     if let Some(persons) = &mut act.persons_optional {
         let revoked = &findings.revoked_keys;
-        persons
-            .human_keys
-            .retain(|key| !revoked.contains(&key.id()));
+        persons.human_keys.retain(|key| !revoked.contains(&key.id()));
     }
     let sentinel_after = act.roster.sentinel.key;
     // A lost act may have replaced the sentinel already.
@@ -170,16 +153,13 @@ pub(super) fn draft(
         true => kept.roster.sentinel.key,
         false => sentinel,
     };
-    act.old_outbox_root_optional = (sentinel_after != kept.roster.sentinel.key)
-        .then(|| outbox(state, kept, findings, &old_sentinel).1);
+    act.old_outbox_root_optional =
+        (sentinel_after != kept.roster.sentinel.key).then(|| outbox(state, kept, findings, &old_sentinel).1);
     let mut recovery = recovery(kept, findings, &acts, last);
     recovery.history = history.unwrap_or(recovery.history);
     (recovery.outbox_epoch, recovery.outbox_root) = outbox(state, kept, findings, &sentinel_after);
     act.recovery_optional = Some(recovery);
-    let scope = Scope {
-        organism_epoch: last,
-        ..kept.scope()
-    };
+    let scope = Scope { organism_epoch: last, ..kept.scope() };
     Ok(Draft { scope, act })
 }
 
@@ -188,18 +168,14 @@ pub(super) fn draft(
 ///
 /// # Errors
 /// [`Failure`] if one is missing between them, or if the root did not sign one.
-pub(super) fn earlier_acts(
-    state: &State,
-    findings: &FindingsV1,
-) -> Result<Vec<Signed<RootActV1>>, Failure> {
+pub(super) fn earlier_acts(state: &State, findings: &FindingsV1) -> Result<Vec<Signed<RootActV1>>, Failure> {
     let kept = governance(state)?;
     let acts = findings.signed_acts();
     let recovery = recovery(kept, findings, &acts, last_number(findings)?);
     kept.root_in_force().before(&recovery).map_err(|why| {
         let text = format!("the acts of the root do not follow the kept leaves: {why}");
-        Failure::new(ExitCode::Refused, text).hint(
-            "name every act after the backup with --act, and only those that were submitted to the nodes",
-        )
+        Failure::new(ExitCode::Refused, text)
+            .hint("name every act after the backup with --act, and only those that were submitted to the nodes")
     })?;
     Ok(acts)
 }
@@ -208,32 +184,22 @@ pub(super) fn earlier_acts(
 ///
 /// # Errors
 /// [`Failure`] if the backup has no genesis.
-pub(super) fn last_sentinel(
-    state: &State,
-    acts: &[Signed<RootActV1>],
-) -> Result<PublicKey, Failure> {
+pub(super) fn last_sentinel(state: &State, acts: &[Signed<RootActV1>]) -> Result<PublicKey, Failure> {
     let kept = &governance(state)?.roster;
     let last = acts.last().map_or(kept, |act| &act.record().roster);
     Ok(last.sentinel.key)
 }
 
 /// How the journal goes on after the kept leaves, with a new outbox of the sentinel.
-fn recovery(
-    kept: &Governance,
-    findings: &FindingsV1,
-    acts: &[Signed<RootActV1>],
-    last_number: u64,
-) -> RecoveryV1 {
+fn recovery(kept: &Governance, findings: &FindingsV1, acts: &[Signed<RootActV1>], last_number: u64) -> RecoveryV1 {
     // An earlier run may have noted a record that the kept leaves have replaced since.
     let changes_something = |subject: &&ClientIdentityV1| {
         let known = kept.enrolled(&subject.subject_id);
         known.is_some_and(|known| {
             let has_other_terms = kept.feature_level >= ADMISSION_LEVEL
-                && (subject.scopes != known.scopes
-                    || subject.admission_optional != known.admission_optional);
+                && (subject.scopes != known.scopes || subject.admission_optional != known.admission_optional);
             let differs = subject.public_key != known.public_key || has_other_terms;
-            subject.revoked_at_optional.is_some()
-                || differs && subject.created_at >= known.created_at
+            subject.revoked_at_optional.is_some() || differs && subject.created_at >= known.created_at
         })
     };
     let subjects = findings.subjects.iter().filter(changes_something);
@@ -253,12 +219,7 @@ fn recovery(
 }
 
 /// The last known entry of the outbox that belongs to this sentinel, and the root after it.
-fn outbox(
-    state: &State,
-    kept: &Governance,
-    findings: &FindingsV1,
-    sentinel: &PublicKey,
-) -> (OutboxEpoch, Digest) {
+fn outbox(state: &State, kept: &Governance, findings: &FindingsV1, sentinel: &PublicKey) -> (OutboxEpoch, Digest) {
     let journal = &state.authority.outbox;
     let latched = (journal.number, journal.root.unwrap_or(Digest::ZERO));
     let latched = Some(latched).filter(|_| kept.roster.sentinel.key == *sentinel);
@@ -287,9 +248,7 @@ fn without_ended(
         }
     }
     // The recovery itself repeats the change of a subject that the kept leaves have.
-    let is_repeated = |it: &ClientIdentityV1| {
-        kept.enrolled(&it.subject_id).is_some() && findings.subjects.contains(it)
-    };
+    let is_repeated = |it: &ClientIdentityV1| kept.enrolled(&it.subject_id).is_some() && findings.subjects.contains(it);
     persons.subjects.retain(|it| !is_repeated(it));
     Ok(persons)
 }
@@ -310,9 +269,10 @@ fn later_record<'a>(
         return Ok(None);
     };
     // The lost act is later than all kept leaves.
-    let is_kept = kept.subjects.get(name).is_some_and(|known| {
-        known.created_at > changed.created_at || known.public_key == changed.public_key
-    });
+    let is_kept = kept
+        .subjects
+        .get(name)
+        .is_some_and(|known| known.created_at > changed.created_at || known.public_key == changed.public_key);
     if is_kept || changed.created_at < person.created_at {
         return Ok(None);
     }
@@ -333,10 +293,7 @@ fn later_record<'a>(
 }
 
 /// The persons after two acts, of which the later one revokes all earlier approval keys.
-fn merged(
-    earlier: Option<ReplacedPersonsV1>,
-    later: Option<ReplacedPersonsV1>,
-) -> Option<ReplacedPersonsV1> {
+fn merged(earlier: Option<ReplacedPersonsV1>, later: Option<ReplacedPersonsV1>) -> Option<ReplacedPersonsV1> {
     match (earlier, later) {
         (Some(earlier), Some(mut later)) => {
             let is_new = |it: &ClientIdentityV1| {
@@ -363,20 +320,11 @@ fn replace_node(roster: &mut RosterV1, name: &str, node: &RosterNode) -> Result<
         let text = format!("another node is named {} or has its number", node.name);
         return Err(usage(text).hint("give the new node a name and a number that no node has"));
     }
-    roster.nodes.push(RosterNode {
-        seat: replaced.seat,
-        ..node.clone()
-    });
+    roster.nodes.push(RosterNode { seat: replaced.seat, ..node.clone() });
     roster.nodes.sort_by_key(|it| it.node_id);
     // No joining node can replace the old one any more.
-    for joining in roster
-        .nodes
-        .iter_mut()
-        .filter_map(|it| it.joining_optional.as_mut())
-    {
-        joining
-            .replaces_optional
-            .take_if(|it| *it == replaced.node_id);
+    for joining in roster.nodes.iter_mut().filter_map(|it| it.joining_optional.as_mut()) {
+        joining.replaces_optional.take_if(|it| *it == replaced.node_id);
     }
     Ok(())
 }
@@ -399,9 +347,7 @@ fn restore_votes(roster: &mut RosterV1) {
 pub(super) fn check(mut state: State, draft: &Draft) -> Result<(), Failure> {
     let key = SigningKey::from_seed(random().0);
     let mut act = draft.act.clone();
-    if let (Some(kept), Some(recovery)) =
-        (&mut state.authority.governance, &mut act.recovery_optional)
-    {
+    if let (Some(kept), Some(recovery)) = (&mut state.authority.governance, &mut act.recovery_optional) {
         kept.kernel.pinned_external_root_key = key.public_key();
         act.previous_kernel_digest = kept.kernel.digest();
         recovery.earlier_acts.clear();
@@ -417,13 +363,9 @@ pub(super) fn check(mut state: State, draft: &Draft) -> Result<(), Failure> {
 
 fn last_number(findings: &FindingsV1) -> Result<u64, Failure> {
     findings.last_number().ok_or_else(|| {
-        let text = format!(
-            "a party knows the number {}, which leaves no room",
-            findings.highest
-        );
-        Failure::new(ExitCode::Error, text).hint(
-            "no journal reaches it: find out which party reports it, and leave that party out",
-        )
+        let text = format!("a party knows the number {}, which leaves no room", findings.highest);
+        Failure::new(ExitCode::Error, text)
+            .hint("no journal reaches it: find out which party reports it, and leave that party out")
     })
 }
 
@@ -483,10 +425,7 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let (state, root, mut findings) = new_organism(folder.path());
         findings.last_seen.size += 7;
-        findings.add_subject(ClientIdentityV1 {
-            revoked_at_optional: Some(1),
-            ..subject(&state, "agent")
-        });
+        findings.add_subject(ClientIdentityV1 { revoked_at_optional: Some(1), ..subject(&state, "agent") });
         let changes = Changes::with_reason("n2 and n3 burnt");
         let draft = draft(&state, &findings, &changes, &[], None).expect("sound");
         let after = begin(&state, &draft, &root);
@@ -535,11 +474,8 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let (state, _, mut findings) = new_organism(folder.path());
         let current = subject(&state, "agent");
-        let with_key = |key, created_at| ClientIdentityV1 {
-            public_key: PublicKey([key; 32]),
-            created_at,
-            ..current.clone()
-        };
+        let with_key =
+            |key, created_at| ClientIdentityV1 { public_key: PublicKey([key; 32]), created_at, ..current.clone() };
         let repeated = |findings: &FindingsV1| {
             let changes = Changes::with_reason("the nodes burnt");
             let draft = draft(&state, findings, &changes, &[], None).expect("sound");
@@ -566,25 +502,15 @@ mod tests {
             ..subject(&state, "agent")
         };
         let stored = governance.human_keys.values().next().expect("a key");
-        let approval_key = |name: &str| HumanKeyV1 {
-            subject_id: name.parse().expect("a name"),
-            ..stored.key.clone()
-        };
+        let approval_key = |name: &str| HumanKeyV1 { subject_id: name.parse().expect("a name"), ..stored.key.clone() };
         let lost = Changes::with_reason("new persons").for_recovery(&rules, 0);
         let mut lost = lost.expect("an act");
         lost.persons_optional = Some(ReplacedPersonsV1 {
-            subjects: vec![
-                person("stays", 1, 10),
-                person("leaves", 2, 10),
-                person("rotates", 3, 10),
-            ],
+            subjects: vec![person("stays", 1, 10), person("leaves", 2, 10), person("rotates", 3, 10)],
             human_keys: vec![approval_key("stays"), approval_key("leaves")],
         });
         findings.add_act(Envelope::seal(governance.scope(), &root, &lost));
-        findings.add_subject(ClientIdentityV1 {
-            revoked_at_optional: Some(20),
-            ..person("leaves", 2, 10)
-        });
+        findings.add_subject(ClientIdentityV1 { revoked_at_optional: Some(20), ..person("leaves", 2, 10) });
         findings.add_subject(person("rotates", 4, 20));
         let changes = Changes::with_reason("the nodes burnt");
         let drafted = |findings: &FindingsV1| {
@@ -623,19 +549,11 @@ mod tests {
         let replaced = [("n2", new.clone())];
         let draft = draft(&state, &findings, &changes, &replaced, None).expect("sound");
         let after = begin(&state, &draft, &root);
-        let names: Vec<&str> = after
-            .roster
-            .nodes
-            .iter()
-            .map(|it| it.name.as_str())
-            .collect();
+        let names: Vec<&str> = after.roster.nodes.iter().map(|it| it.name.as_str()).collect();
         assert_eq!(names, ["n1", "n3", "n4"]);
         let mut roster = after.roster;
         assert!(replace_node(&mut roster, "n2", &new).is_err(), "n2 is gone");
-        assert!(
-            replace_node(&mut roster, "n1", &new).is_err(),
-            "n4 has a seat"
-        );
+        assert!(replace_node(&mut roster, "n1", &new).is_err(), "n4 has a seat");
     }
 
     #[test]
@@ -669,10 +587,7 @@ mod tests {
         let kept = governance(&state).expect("a genesis");
         let rules = view::in_force(&state.authority).expect("a genesis");
         let rules = InForce::read(&rules).expect("the rules");
-        let (old, new) = (
-            kept.roster.sentinel.key,
-            SigningKey::from_seed([7; 32]).public_key(),
-        );
+        let (old, new) = (kept.roster.sentinel.key, SigningKey::from_seed([7; 32]).public_key());
         let old_end = (OutboxEpoch(41), Digest([4; 32]));
         let lost = Changes::with_reason("a new sentinel").for_recovery(&rules, 0);
         let mut lost = lost.expect("an act");

@@ -12,9 +12,7 @@ use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access};
 use redlatch_tiles::TileFolder;
 use redlatch_types::records::{ClientIdentityV1, JournalHeadV1, RootActV1, RosterV1};
-use redlatch_types::{
-    Canonical, Digest, Envelope, HumanKeyId, OutboxEpoch, PublicKey, Signed, SubjectId,
-};
+use redlatch_types::{Canonical, Digest, Envelope, HumanKeyId, OutboxEpoch, PublicKey, Signed, SubjectId};
 
 /// The file, in the folder of a backup. Beside it are the leaves of survivors.
 const FILE: &str = "recovery/findings";
@@ -113,11 +111,7 @@ impl FindingsV1 {
     /// # Errors
     /// [`Failure`] if the file cannot be written.
     pub(super) fn store(&self, folder: &TileFolder) -> Result<(), Failure> {
-        Ok(file::replace_file(
-            &path(folder),
-            &self.to_canonical(),
-            Access::Public,
-        )?)
+        Ok(file::replace_file(&path(folder), &self.to_canonical(), Access::Public)?)
     }
 
     /// Goes on in the history in which the kept leaves end. The last head of an earlier one says nothing about it.
@@ -201,8 +195,7 @@ impl FindingsV1 {
     /// Forgets the acts up to this number, because the backup has them.
     pub(super) fn forget_acts(&mut self, last: u64) {
         let number = |act: &Envelope| act.open::<RootActV1>().map(|it| it.record().number);
-        self.acts
-            .retain(|act| number(act).is_ok_and(|number| number > last));
+        self.acts.retain(|act| number(act).is_ok_and(|number| number > last));
     }
 
     /// Notes which parties have answered now, and which have not.
@@ -223,13 +216,9 @@ pub(super) fn check_writable(folder: &TileFolder) -> Result<(), Failure> {
     let probe = std::fs::create_dir_all(&place).and_then(|()| tempfile::tempfile_in(&place));
     probe.map(drop).map_err(|error| {
         let backup = folder.path().display();
-        let text = format!(
-            "a recovery stores its findings in {}, and cannot write there: {error}",
-            place.display()
-        );
-        Failure::new(ExitCode::Error, text).hint(format!(
-            "use a copy that you can write: cp -RL {backup} COPY && chmod -R u+w COPY"
-        ))
+        let text = format!("a recovery stores its findings in {}, and cannot write there: {error}", place.display());
+        Failure::new(ExitCode::Error, text)
+            .hint(format!("use a copy that you can write: cp -RL {backup} COPY && chmod -R u+w COPY"))
     })
 }
 
@@ -245,10 +234,7 @@ mod tests {
 
     /// A head with `size` leaves.
     fn head(size: u64) -> JournalHeadV1 {
-        JournalHeadV1 {
-            size,
-            root: Digest::of(&size.to_be_bytes()),
-        }
+        JournalHeadV1 { size, root: Digest::of(&size.to_be_bytes()) }
     }
 
     fn subject(key: u8, created_at: u64, revoked: bool) -> ClientIdentityV1 {
@@ -286,11 +272,7 @@ mod tests {
     #[test]
     fn a_revocation_is_final_and_a_newer_key_replaces_an_older_one() {
         let mut findings = FindingsV1::new(0, head(5));
-        for next in [
-            subject(1, 10, false),
-            subject(2, 20, false),
-            subject(3, 15, false),
-        ] {
+        for next in [subject(1, 10, false), subject(2, 20, false), subject(3, 15, false)] {
             findings.add_subject(next);
         }
         assert_eq!(findings.subjects, [subject(2, 20, false)]);
@@ -305,8 +287,7 @@ mod tests {
         let folder = TileFolder::new(place.path());
         assert_eq!(FindingsV1::read(&folder), Ok(None));
         let mut findings = FindingsV1::new(2, head(5));
-        let names =
-            |names: &[&str]| -> Vec<String> { names.iter().map(|it| (*it).to_owned()).collect() };
+        let names = |names: &[&str]| -> Vec<String> { names.iter().map(|it| (*it).to_owned()).collect() };
         findings.note_answers(&names(&["n1"]), &names(&["n2", "v1"]));
         findings.note_answers(&names(&["v1"]), &names(&["n3", "n2"]));
         assert_eq!(findings.silent, names(&["n2", "n3"]));

@@ -69,10 +69,7 @@ impl Known {
     ///
     /// # Errors
     /// [`Failure`] if a file is no receipt, or if no policy accepts it.
-    pub(super) fn read_receipts(
-        &self,
-        policies: &[Policy],
-    ) -> Result<Vec<(Event, Verified)>, Failure> {
+    pub(super) fn read_receipts(&self, policies: &[Policy]) -> Result<Vec<(Event, Verified)>, Failure> {
         let read = |path: &PathBuf| read_receipt(path, policies);
         self.receipts.iter().map(read).collect()
     }
@@ -133,8 +130,9 @@ impl Known {
             let mut shown = lost.chain(&findings.subjects);
             if !shown.any(|it| it.subject_id == *name && it.public_key == *key) {
                 let text = format!("no receipt or act of the root shows the key {key} of {name}");
-                return Err(Failure::new(ExitCode::Usage, text)
-                    .hint("pass the receipt with --receipt, or the act with --act"));
+                return Err(
+                    Failure::new(ExitCode::Usage, text).hint("pass the receipt with --receipt, or the act with --act")
+                );
             }
             findings.last_keys.insert(name.clone(), *key);
         }
@@ -183,19 +181,13 @@ pub(super) fn add_revoked_keys(
     reporter: &Reporter,
 ) {
     let persons = lost_persons(findings);
-    let kept = state
-        .authority
-        .governance
-        .iter()
-        .flat_map(|it| it.human_keys.values());
+    let kept = state.authority.governance.iter().flat_map(|it| it.human_keys.values());
     let lost = persons.iter().flat_map(|it| &it.human_keys);
     let keys = kept.map(|it| &it.key).chain(lost);
     for key in keys.filter(|it| it.revoked_at_optional.is_none()) {
         let (id, person) = (key.id(), &key.subject_id);
         if let Some(verifier) = remembered.get(&id) {
-            reporter.notice(format!(
-                "{verifier} remembers that key {id} of {person} was revoked"
-            ));
+            reporter.notice(format!("{verifier} remembers that key {id} of {person} was revoked"));
             findings.add_revoked_key(id);
         }
     }
@@ -212,17 +204,13 @@ fn revoked(
     let subject = governance.subjects.get(name);
     let subject = subject.or_else(|| lost.find(|it| it.subject_id == *name));
     let subject = subject.ok_or_else(|| unknown("subject", name))?;
-    Ok(ClientIdentityV1 {
-        revoked_at_optional: Some(subject.revoked_at_optional.unwrap_or(now)),
-        ..subject.clone()
-    })
+    Ok(ClientIdentityV1 { revoked_at_optional: Some(subject.revoked_at_optional.unwrap_or(now)), ..subject.clone() })
 }
 
 fn unknown(what: &str, name: &dyn std::fmt::Display) -> Failure {
     let text = format!("the backup has no {what} {name}");
-    Failure::new(ExitCode::Usage, text).hint(
-        "check the spelling. If it was enrolled after the backup, it is lost and needs no revocation",
-    )
+    Failure::new(ExitCode::Usage, text)
+        .hint("check the spelling. If it was enrolled after the backup, it is lost and needs no revocation")
 }
 
 fn read_receipt(path: &Path, policies: &[Policy]) -> Result<(Event, Verified), Failure> {

@@ -59,9 +59,7 @@ impl Answers {
                 Some(answer)
             }
             Err(why) => {
-                client
-                    .reporter()
-                    .notice(format!("{party}: no answer: {why}"));
+                client.reporter().notice(format!("{party}: no answer: {why}"));
                 self.silent.push(party.to_owned());
                 None
             }
@@ -73,21 +71,14 @@ impl Answers {
     ///
     /// # Errors
     /// [`Failure`] if the configuration has an address that cannot be used.
-    pub(super) async fn ask_nodes(
-        &mut self,
-        client: &Client,
-        history: u64,
-        from: u64,
-    ) -> Result<(), Failure> {
+    pub(super) async fn ask_nodes(&mut self, client: &Client, history: u64, from: u64) -> Result<(), Failure> {
         let members = client.nodes.members();
         let names: Vec<String> = members.map(|member| member.name.clone()).collect();
         let mut has_leader = false;
         for name in &names {
             let status = client.nodes.cluster(name, ANSWER_TIMEOUT).await;
             let status = match status {
-                Ok(status) if status.history < history => {
-                    Err(format!("it belongs to history {}", status.history))
-                }
+                Ok(status) if status.history < history => Err(format!("it belongs to history {}", status.history)),
                 Ok(status) if status.history > history && status.last_log == 0 => {
                     let text = "it was restored, and has not begun history";
                     Err(format!("{text} {}", status.history))
@@ -98,8 +89,7 @@ impl Answers {
                 continue;
             };
             has_leader |= status.role == "leader";
-            self.heads
-                .extend(parsed_head(client.reporter(), name, &status.witnessed));
+            self.heads.extend(parsed_head(client.reporter(), name, &status.witnessed));
             let leaves = leaves_of(client, name, from..status.tree_size).await?;
             client.reporter().notice(format!(
                 "{name}: {} leaves, {} more than the backup",
@@ -123,14 +113,12 @@ impl Answers {
         let verifiers = client.rosters().roster().verifiers.iter();
         let names: Vec<String> = verifiers.map(|it| it.verifier_id.to_string()).collect();
         let questions = names.iter().map(|name| ask_verifier(client, name, until));
-        let (verifiers, sentinel) =
-            futures::join!(join_all(questions), ask_sentinel(client, until));
+        let (verifiers, sentinel) = futures::join!(join_all(questions), ask_sentinel(client, until));
         for (name, answer) in names.iter().zip(verifiers) {
             let Some(answer) = self.take(client, name, answer) else {
                 continue;
             };
-            self.heads
-                .extend(parsed_head(client.reporter(), name, &answer.head));
+            self.heads.extend(parsed_head(client.reporter(), name, &answer.head));
             let claim = Envelope::from_canonical(&answer.claim).ok();
             let claim = claim.and_then(|claim| claim.open::<BootClaimV1>().ok());
             let numbers = claim.map_or(0, |claim| {
@@ -138,12 +126,8 @@ impl Answers {
                 claim.generation.max(claim.key_epoch.0)
             });
             self.highest = self.highest.max(numbers);
-            let keys = answer
-                .revoked_keys
-                .into_iter()
-                .filter_map(|id| id.try_into().ok());
-            self.revoked_keys
-                .extend(keys.map(|id| (HumanKeyId(Digest(id)), name.clone())));
+            let keys = answer.revoked_keys.into_iter().filter_map(|id| id.try_into().ok());
+            self.revoked_keys.extend(keys.map(|id| (HumanKeyId(Digest(id)), name.clone())));
             for revoked in answer.revoked {
                 if let Ok(subject) = revoked.name.parse() {
                     let last = self.revoked.entry(subject).or_default();
@@ -162,11 +146,7 @@ impl Answers {
 }
 
 /// The leaves of a node in a range of positions. There are fewer if the node lacks one or does not answer in time.
-async fn leaves_of(
-    client: &Client,
-    node: &str,
-    range: std::ops::Range<u64>,
-) -> Result<Vec<Vec<u8>>, Failure> {
+async fn leaves_of(client: &Client, node: &str, range: std::ops::Range<u64>) -> Result<Vec<Vec<u8>>, Failure> {
     let mut leaves = Vec::new();
     if range.is_empty() {
         return Ok(leaves);
@@ -184,11 +164,7 @@ async fn leaves_of(
     Ok(leaves)
 }
 
-async fn ask_verifier(
-    client: &Client,
-    name: &str,
-    until: Monotonic,
-) -> Result<v1::LastResponse, String> {
+async fn ask_verifier(client: &Client, name: &str, until: Monotonic) -> Result<v1::LastResponse, String> {
     let link = client.verifier(name).map_err(|failure| failure.text)?;
     let verifier = VerifierClient::with_interceptor(link.channel(), link.interceptor());
     let ask = || {
@@ -208,9 +184,7 @@ async fn ask_sentinel(client: &Client, until: Monotonic) -> Result<v1::OutboxRes
     let answer = answer_of(ask, until).await?;
     let is_complete = answer.head_root.len() == 32 && answer.sentinel_key.len() == 32;
     match answer.head > 0 && !is_complete {
-        true => Err(
-            "it does not say where its outbox ends: install this version there first".to_owned(),
-        ),
+        true => Err("it does not say where its outbox ends: install this version there first".to_owned()),
         false => Ok(answer),
     }
 }

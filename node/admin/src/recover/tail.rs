@@ -28,11 +28,7 @@ pub(super) struct Tail {
 impl Tail {
     /// Leaves that a node has applied.
     pub(super) fn applied(leaves: Vec<Vec<u8>>) -> Tail {
-        Tail {
-            committed: leaves.len(),
-            leaves,
-            log_end: None,
-        }
+        Tail { committed: leaves.len(), leaves, log_end: None }
     }
 
     /// Index of the last leaf that begins a new history of the journal, and the number of that history.
@@ -88,10 +84,7 @@ impl Tail {
             true => other,
             false => self,
         };
-        Ok(Tail {
-            committed,
-            ..chosen
-        })
+        Ok(Tail { committed, ..chosen })
     }
 
     /// Decides the leaves again after those of `replay`, and compares them with the heads that others have signed: root
@@ -99,11 +92,7 @@ impl Tail {
     ///
     /// # Errors
     /// [`Failure`] if a committed leaf is bad.
-    pub(super) fn decide(
-        &self,
-        mut replay: Replay,
-        heads: &BTreeMap<u64, Digest>,
-    ) -> Result<(usize, Replay), Failure> {
+    pub(super) fn decide(&self, mut replay: Replay, heads: &BTreeMap<u64, Digest>) -> Result<(usize, Replay), Failure> {
         let mut usable = 0;
         for (count, leaf) in (1..).zip(&self.leaves) {
             let position = replay.state().kept().size;
@@ -133,9 +122,8 @@ impl Tail {
 /// The failure if survivors contradict the backup or each other.
 pub(super) fn contradiction(position: u64, why: &str) -> Failure {
     let text = format!("leaf {position} of a survivor is bad: {why}");
-    Failure::new(ExitCode::Error, text).hint(
-        "there are two journals, or a disk was changed: keep all disks, and call the holder of the root key",
-    )
+    Failure::new(ExitCode::Error, text)
+        .hint("there are two journals, or a disk was changed: keep all disks, and call the holder of the root key")
 }
 
 #[cfg(test)]
@@ -149,11 +137,7 @@ mod tests {
     use redlatch_kit::{World, recovery_act};
 
     fn tail(leaves: &[u8], committed: usize, log_end: Option<(u64, u64)>) -> Tail {
-        Tail {
-            leaves: leaves.iter().map(|leaf| vec![*leaf]).collect(),
-            committed,
-            log_end,
-        }
+        Tail { leaves: leaves.iter().map(|leaf| vec![*leaf]).collect(), committed, log_end }
     }
 
     #[track_caller]
@@ -179,19 +163,13 @@ mod tests {
 
     #[test]
     fn a_log_that_lacks_committed_leaves_loses() {
-        let (applied, log) = (
-            tail(&[1, 2, 3], 3, None),
-            tail(&[1, 7, 8, 9], 1, Some((5, 9))),
-        );
+        let (applied, log) = (tail(&[1, 2, 3], 3, None), tail(&[1, 7, 8, 9], 1, Some((5, 9))));
         assert_chosen(&applied, &log, &applied);
     }
 
     #[test]
     fn the_later_of_two_logs_wins_even_if_it_is_shorter() {
-        let (old, new) = (
-            tail(&[1, 2, 3], 1, Some((4, 9))),
-            tail(&[1, 5], 1, Some((5, 8))),
-        );
+        let (old, new) = (tail(&[1, 2, 3], 1, Some((4, 9))), tail(&[1, 5], 1, Some((5, 8))));
         assert_chosen(&old, &new, &new);
     }
 
@@ -219,10 +197,7 @@ mod tests {
         let organism = folder.path().join("organism");
         init::make_for_tests(&organism);
         let genesis = setup::read_genesis(&organism.join("genesis.cbor")).expect("signed");
-        let commands = [
-            RawCommand::Bootstrap(genesis.envelope().clone()),
-            RawCommand::Checkpoint,
-        ];
+        let commands = [RawCommand::Bootstrap(genesis.envelope().clone()), RawCommand::Checkpoint];
         let commands = commands.map(|it| it.to_canonical());
         State::new().apply(EntryId::default(), &commands).leaves
     }
@@ -233,11 +208,7 @@ mod tests {
         let good = leaves.len();
         let none = BTreeMap::new();
         let decide = |leaves: &[Vec<u8>], committed, heads: &BTreeMap<u64, Digest>| {
-            let tail = Tail {
-                leaves: leaves.to_vec(),
-                committed,
-                log_end: None,
-            };
+            let tail = Tail { leaves: leaves.to_vec(), committed, log_end: None };
             let decided = tail.decide(Replay::default(), heads);
             decided.map(|(usable, _)| usable)
         };

@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 
 use clap::Parser;
 use redlatch_client::snapshot;
-use redlatch_kit::{
-    MAIN, NO_COMMIT, ROOT, VERIFIERS, World, heads, key, recovery_act, root_act, sealed_root_act,
-};
+use redlatch_kit::{MAIN, NO_COMMIT, ROOT, VERIFIERS, World, heads, key, recovery_act, root_act, sealed_root_act};
 use redlatch_link::file::{self, Access};
 use redlatch_tiles::TileFolder;
 use redlatch_types::command::RawCommand;
@@ -57,10 +55,7 @@ fn drafted(folder: &TileFolder) -> RootActV1 {
 
 /// Collects the leaves of one survivor, and what people know. Returns the act that follows.
 fn collected(folder: &TileFolder, survivor: &[Vec<u8>], known: &Known) -> RootActV1 {
-    let answers = Answers {
-        tails: vec![Tail::applied(survivor.to_vec())],
-        ..Answers::default()
-    };
+    let answers = Answers { tails: vec![Tail::applied(survivor.to_vec())], ..Answers::default() };
     let collected = backup(folder).collect(answers, &[], known);
     collected.expect("nothing contradicts the backup");
     drafted(folder)
@@ -157,10 +152,8 @@ fn a_subject_that_a_verifier_remembers_as_revoked_does_not_return() {
     let enrolled_at = world.governance().subjects[&name].created_at;
     let revoked_again = |at: u64| {
         let (_place, folder) = saved(&world);
-        let answers = Answers {
-            revoked: BTreeMap::from([(name.clone(), (at, "v1".to_owned()))]),
-            ..Answers::default()
-        };
+        let answers =
+            Answers { revoked: BTreeMap::from([(name.clone(), (at, "v1".to_owned()))]), ..Answers::default() };
         let collected = backup(&folder).collect(answers, &[], &Known::default());
         collected.expect("nothing contradicts the backup");
         let subjects = recovery(&world, drafted(&folder)).subjects.into_iter();
@@ -179,15 +172,10 @@ fn a_person_of_a_lost_act_can_be_revoked() {
     let (place, folder) = saved(&world);
     let known_subjects = world.governance().subjects.into_values();
     let someone = known_subjects.last().expect("a subject");
-    let person = |name: &str| ClientIdentityV1 {
-        subject_id: name.parse().expect("a name"),
-        ..someone.clone()
-    };
+    let person = |name: &str| ClientIdentityV1 { subject_id: name.parse().expect("a name"), ..someone.clone() };
     let act = root_act(&world, |act| {
-        act.persons_optional = Some(ReplacedPersonsV1 {
-            subjects: vec![person("stays"), person("leaves")],
-            human_keys: Vec::new(),
-        });
+        act.persons_optional =
+            Some(ReplacedPersonsV1 { subjects: vec![person("stays"), person("leaves")], human_keys: Vec::new() });
     });
     let RawCommand::RootAct(signed) = sealed_root_act(&world, &act, ROOT) else {
         panic!("an act of the root must be sealed as one")

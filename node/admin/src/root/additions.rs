@@ -72,9 +72,7 @@ impl Build {
             usage(text).hint("name an executable, or its SHA-256 as 64 digits")
         };
         let digest = build_id_of(path).map_err(|error| cannot_read(error.to_string()))?;
-        digest
-            .parse()
-            .map_err(|_| cannot_read("it has no SHA-256".to_owned()))
+        digest.parse().map_err(|_| cannot_read("it has no SHA-256".to_owned()))
     }
 }
 
@@ -110,9 +108,7 @@ impl Addition {
 impl Additions {
     /// Whether nothing is added.
     pub(super) fn is_empty(&self) -> bool {
-        self.add_sentinel_builds.is_empty()
-            && self.add_actuator_builds.is_empty()
-            && self.add_sentinel_policy.is_none()
+        self.add_sentinel_builds.is_empty() && self.add_actuator_builds.is_empty() && self.add_sentinel_policy.is_none()
     }
 
     /// The longer lists and the new policy. Empty if nothing is added.
@@ -122,26 +118,20 @@ impl Additions {
     pub(super) fn read(&self, roster: &RosterV1) -> Result<Vec<Addition>, Failure> {
         let sentinel = (&self.sentinel_builds_file, &self.add_sentinel_builds);
         let actuator = (&self.actuator_builds_file, &self.add_actuator_builds);
-        let is_half =
-            |(file, builds): (&Option<PathBuf>, &Vec<Build>)| file.is_some() == builds.is_empty();
+        let is_half = |(file, builds): (&Option<PathBuf>, &Vec<Build>)| file.is_some() == builds.is_empty();
         if is_half(sentinel)
             || is_half(actuator)
             || self.sentinel_policy_file.is_some() != self.add_sentinel_policy.is_some()
         {
-            return Err(usage(
-                "each addition needs both the file in force and what is added",
-            ));
+            return Err(usage("each addition needs both the file in force and what is added"));
         }
         let mut additions = Vec::new();
-        for (party, (file, builds)) in [(&roster.sentinel, sentinel), (&roster.actuator, actuator)]
-        {
+        for (party, (file, builds)) in [(&roster.sentinel, sentinel), (&roster.actuator, actuator)] {
             if let Some(file) = file {
                 additions.push(longer_list(party, file, builds)?);
             }
         }
-        if let (Some(earlier), Some(later)) =
-            (&self.sentinel_policy_file, &self.add_sentinel_policy)
-        {
+        if let (Some(earlier), Some(later)) = (&self.sentinel_policy_file, &self.add_sentinel_policy) {
             additions.push(longer_policy(&roster.sentinel, earlier, later)?);
         }
         Ok(additions)
@@ -163,10 +153,7 @@ fn read_pinned(path: &Path, pinned: Digest, what: &str) -> Result<Bytes, Failure
 fn longer_policy(party: &PinnedParty, earlier: &Path, later: &Path) -> Result<Addition, Failure> {
     let pinned = party.latest_policy();
     if pinned == any_policy() {
-        let text = format!(
-            "{} may apply any policy, so there is none to add to",
-            party.name
-        );
+        let text = format!("{} may apply any policy, so there is none to add to", party.name);
         return Err(usage(text).hint("pin a first policy with --sentinel-policy"));
     }
     let added = AddedPinV1 {
@@ -183,11 +170,7 @@ fn longer_policy(party: &PinnedParty, earlier: &Path, later: &Path) -> Result<Ad
                     --sentinel-policy, which freezes everything";
         return Err(usage(text).hint(hint));
     }
-    Ok(Addition {
-        pin: Pin::Policy,
-        added,
-        file: later.to_owned(),
-    })
+    Ok(Addition { pin: Pin::Policy, added, file: later.to_owned() })
 }
 
 fn longer_list(party: &PinnedParty, path: &Path, new: &[Build]) -> Result<Addition, Failure> {
@@ -195,34 +178,22 @@ fn longer_list(party: &PinnedParty, path: &Path, new: &[Build]) -> Result<Additi
     let pinned = party.latest_builds();
     if pinned == any_build() {
         let text = format!("{name} may run any build, so there is no list to add to");
-        return Err(
-            usage(text).hint("pin a first list with --sentinel-builds or --actuator-builds")
-        );
+        return Err(usage(text).hint("pin a first list with --sentinel-builds or --actuator-builds"));
     }
     let earlier = read_pinned(path, pinned, &format!("list of builds for {name}"))?;
     let mut all = builds::parse(&earlier.0).map_err(|line| {
-        usage(format!(
-            "{shown} line {line}: one SHA-256 per line, lower case, ascending, each once"
-        ))
+        usage(format!("{shown} line {line}: one SHA-256 per line, lower case, ascending, each once"))
     })?;
     for build in new {
         all.push(build.digest()?);
     }
-    let added = AddedPinV1 {
-        party: name.clone(),
-        earlier,
-        later: Bytes(builds::print(all).into_bytes()),
-    };
+    let added = AddedPinV1 { party: name.clone(), earlier, later: Bytes(builds::print(all).into_bytes()) };
     if !added.only_adds_builds() {
         let most = builds::BUILDS_MAX;
         let text = format!("{shown} already has these builds, or would have more than {most}");
         return Err(usage(text));
     }
-    Ok(Addition {
-        pin: Pin::Builds,
-        added,
-        file: file::beside(path, ".new"),
-    })
+    Ok(Addition { pin: Pin::Builds, added, file: file::beside(path, ".new") })
 }
 
 #[cfg(test)]
@@ -243,8 +214,7 @@ mod tests {
     /// An organism whose roster pins this list for the sentinel.
     fn with_list(list: &str) -> InForce {
         let mut rules =
-            redlatch_client::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init())
-                .expect("a mode");
+            redlatch_client::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         let sentinel = &mut rules.roster.sentinel;
         sentinel.builds_digest = Digest::of(list.as_bytes());
         rules.kernel.sentinel_identity_binary_policy_digest = sentinel.pin_digest();
@@ -253,10 +223,8 @@ mod tests {
 
     #[test]
     fn refuses_an_addition_without_the_file_in_force() {
-        let additions = Additions {
-            add_actuator_builds: vec![build(&"22".repeat(32)).expect("a digest")],
-            ..Additions::default()
-        };
+        let additions =
+            Additions { add_actuator_builds: vec![build(&"22".repeat(32)).expect("a digest")], ..Additions::default() };
         let failure = additions.read(&with_list("").roster).err();
         assert!(failure.is_some_and(|it| it.text.contains("the file in force")));
     }
@@ -305,8 +273,7 @@ mod tests {
         assert!(known.additions.read(&rules.roster).is_err(), "known");
         let other = with_list("another list");
         assert!(changes.additions.read(&other.roster).is_err(), "not pinned");
-        let any = redlatch_client::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init())
-            .expect("a mode");
+        let any = redlatch_client::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         assert!(changes.additions.read(&any.roster).is_err(), "any build");
     }
 
@@ -320,24 +287,14 @@ mod tests {
             file::replace_file(&path(name), text.as_bytes(), Access::Public).expect("written");
         }
         let changes = |now: &str, new: &str| {
-            let (now, new) = (
-                path(now).display().to_string(),
-                path(new).display().to_string(),
-            );
-            let words = [
-                "draft",
-                "--reason",
-                "a shop",
-                "--sentinel-policy-file",
-                &now,
-            ];
+            let (now, new) = (path(now).display().to_string(), path(new).display().to_string());
+            let words = ["draft", "--reason", "a shop", "--sentinel-policy-file", &now];
             let arguments = [&words[..], &["--add-sentinel-policy", new.as_str()]].concat();
             let arguments = Arguments::try_parse_from(arguments);
             arguments.map(|it| it.changes).expect("valid")
         };
         let mut rules =
-            redlatch_client::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init())
-                .expect("a mode");
+            redlatch_client::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         let add_two = changes("now", "new");
         let refused = add_two.additions.read(&rules.roster);
         assert!(refused.is_err(), "any policy");

@@ -12,8 +12,8 @@ use redlatch_link::{file, text};
 use redlatch_terminal::{pasted, proposal};
 use redlatch_types::limits::APPROVAL_LEVEL;
 use redlatch_types::records::{
-    ActorKind, AttestationClass, ClientIdentityV1, HumanKeyV1, PinnedParty, ReplacedPersonsV1,
-    RootActV1, RosterV1, SafetyKernelV1, Text,
+    ActorKind, AttestationClass, ClientIdentityV1, HumanKeyV1, PinnedParty, ReplacedPersonsV1, RootActV1, RosterV1,
+    SafetyKernelV1, Text,
 };
 use redlatch_types::{Canonical, Digest, OrganismId, PublicKey, Scope, VerifierId};
 use serde::{Deserialize, Serialize};
@@ -89,9 +89,7 @@ fn person_key(text: &str) -> Result<PersonKey, String> {
 
 fn named(text: &str) -> Result<(VerifierId, Digest), String> {
     let (name, digest) = text.split_once('=').ok_or("expected NAME=HEX")?;
-    let name = name
-        .parse()
-        .map_err(|_| "invalid verifier name".to_owned())?;
+    let name = name.parse().map_err(|_| "invalid verifier name".to_owned())?;
     let digest = pasted::id(digest)?;
     Ok((name, digest))
 }
@@ -103,10 +101,7 @@ pub(crate) fn usage(text: impl Into<String>) -> Failure {
 impl Changes {
     /// An act that names only its reason.
     pub fn with_reason(reason: &str) -> Changes {
-        Changes {
-            reason: reason.to_owned(),
-            ..Changes::default()
-        }
+        Changes { reason: reason.to_owned(), ..Changes::default() }
     }
 
     /// Builds the next root act from the current settings, these changes and the additions. `now` is the state time.
@@ -114,24 +109,17 @@ impl Changes {
     /// # Errors
     /// [`Failure`] if the reason is empty, nothing changes, a verifier is not in the roster, or a person or key cannot
     /// be enrolled. Also if the act adds builds or repositories and changes anything else.
-    pub(super) fn act(
-        &self,
-        in_force: &InForce,
-        additions: &[Addition],
-        now: u64,
-    ) -> Result<RootActV1, Failure> {
+    pub(super) fn act(&self, in_force: &InForce, additions: &[Addition], now: u64) -> Result<RootActV1, Failure> {
         let (act, is_same) = self.without_additions(in_force, now)?;
         if !additions.is_empty() {
             if !is_same {
                 let text = "an act that adds builds or repositories cannot change anything else";
-                return Err(usage(text)
-                    .hint("draft one act for the additions, and another for the other changes"));
+                return Err(usage(text).hint("draft one act for the additions, and another for the other changes"));
             }
             return self.adding(in_force, additions, act.reason);
         }
         if is_same {
-            return Err(usage("nothing would change")
-                .hint("redlatch root draft --help lists what an act can change"));
+            return Err(usage("nothing would change").hint("redlatch root draft --help lists what an act can change"));
         }
         Ok(act)
     }
@@ -143,19 +131,15 @@ impl Changes {
     pub(crate) fn for_recovery(&self, in_force: &InForce, now: u64) -> Result<RootActV1, Failure> {
         if !self.additions.is_empty() {
             let text = "an act that begins a new history cannot add builds or repositories";
-            return Err(usage(text).hint(
-                "pin the whole list with --sentinel-builds, --actuator-builds or --sentinel-policy",
-            ));
+            return Err(
+                usage(text).hint("pin the whole list with --sentinel-builds, --actuator-builds or --sentinel-policy")
+            );
         }
         Ok(self.without_additions(in_force, now)?.0)
     }
 
     /// The act with everything but the additions, and whether it changes nothing.
-    fn without_additions(
-        &self,
-        in_force: &InForce,
-        now: u64,
-    ) -> Result<(RootActV1, bool), Failure> {
+    fn without_additions(&self, in_force: &InForce, now: u64) -> Result<(RootActV1, bool), Failure> {
         let reason = Text::new(&self.reason).map_err(|it| usage(format!("--reason: {it}")))?;
         if reason.as_str().trim().is_empty() {
             return Err(usage("--reason is empty: an act of the root says why"));
@@ -163,10 +147,7 @@ impl Changes {
         let roster = self.roster(&in_force.roster)?;
         let kernel = self.kernel(&in_force.kernel, &roster);
         let persons = self.persons(in_force, now)?;
-        let same = RosterV1 {
-            roster_epoch: in_force.roster.roster_epoch,
-            ..roster.clone()
-        };
+        let same = RosterV1 { roster_epoch: in_force.roster.roster_epoch, ..roster.clone() };
         let is_same = kernel == in_force.kernel && same == in_force.roster && persons.is_none();
         let replaced = roster.sentinel.key != in_force.roster.sentinel.key;
         let act = RootActV1 {
@@ -175,8 +156,7 @@ impl Changes {
             kernel,
             roster,
             // A sentinel without any RED has an empty chain.
-            old_outbox_root_optional: replaced
-                .then(|| in_force.outbox_root.unwrap_or(Digest::ZERO)),
+            old_outbox_root_optional: replaced.then(|| in_force.outbox_root.unwrap_or(Digest::ZERO)),
             reason,
             persons_optional: persons,
             added_builds: Vec::new(),
@@ -188,12 +168,7 @@ impl Changes {
 
     /// The act that only adds builds or repositories. Below the feature level of such acts, the new texts replace the
     /// old pins, and the act freezes everything.
-    fn adding(
-        &self,
-        in_force: &InForce,
-        additions: &[Addition],
-        reason: Text,
-    ) -> Result<RootActV1, Failure> {
+    fn adding(&self, in_force: &InForce, additions: &[Addition], reason: Text) -> Result<RootActV1, Failure> {
         let (mut added_builds, mut added_policies) = (Vec::new(), Vec::new());
         let (roster, kernel) = if in_force.feature_level >= APPROVAL_LEVEL {
             for it in additions {
@@ -206,8 +181,7 @@ impl Changes {
             let roster = before.with_added_pins(&added_builds, &added_policies);
             let too_many = || {
                 let text = "the roster has too many added lists of builds or policies";
-                usage(text)
-                    .hint("pin one with --sentinel-builds, --actuator-builds or --sentinel-policy")
+                usage(text).hint("pin one with --sentinel-builds, --actuator-builds or --sentinel-policy")
             };
             (roster.ok_or_else(too_many)?, in_force.kernel.clone())
         } else {
@@ -248,27 +222,18 @@ impl Changes {
             }
         }
         let subjects = self.person_subjects.iter();
-        let subjects: Vec<ClientIdentityV1> = subjects
-            .map(|it| person(it, in_force, now))
-            .collect::<Result<_, _>>()?;
+        let subjects: Vec<ClientIdentityV1> = subjects.map(|it| person(it, in_force, now)).collect::<Result<_, _>>()?;
         if human_keys.is_empty() && !subjects.is_empty() {
-            let text =
-                "--person-subject needs --person-key FILE: the act revokes all approval keys";
+            let text = "--person-subject needs --person-key FILE: the act revokes all approval keys";
             return Err(usage(text).hint(NEW_KEY));
         }
-        Ok((!human_keys.is_empty()).then_some(ReplacedPersonsV1 {
-            subjects,
-            human_keys,
-        }))
+        Ok((!human_keys.is_empty()).then_some(ReplacedPersonsV1 { subjects, human_keys }))
     }
 
     fn roster(&self, now: &RosterV1) -> Result<RosterV1, Failure> {
         let mut next = now.clone();
         next.roster_epoch = now.roster_epoch.next();
-        let party = |it: &mut PinnedParty,
-                     key: Option<PublicKey>,
-                     builds: Option<Digest>,
-                     policy: Option<Digest>| {
+        let party = |it: &mut PinnedParty, key: Option<PublicKey>, builds: Option<Digest>, policy: Option<Digest>| {
             it.key = key.unwrap_or(it.key);
             if let Some(builds) = builds {
                 it.builds_digest = builds;
@@ -279,18 +244,8 @@ impl Changes {
                 it.added_policies.clear();
             }
         };
-        party(
-            &mut next.sentinel,
-            self.sentinel_key,
-            self.sentinel_builds,
-            self.sentinel_policy,
-        );
-        party(
-            &mut next.actuator,
-            self.actuator_key,
-            self.actuator_builds,
-            self.actuator_policy,
-        );
+        party(&mut next.sentinel, self.sentinel_key, self.sentinel_builds, self.sentinel_policy);
+        party(&mut next.actuator, self.actuator_key, self.actuator_builds, self.actuator_policy);
         for (name, builds) in &self.verifier_builds {
             verifier(&mut next, name)?.builds_digest = *builds;
         }
@@ -311,9 +266,7 @@ impl Changes {
             ..now.clone()
         };
         next.pinned_external_root_key = self.root_key.unwrap_or(now.pinned_external_root_key);
-        next.verified_boot_policy_digest = self
-            .verified_boot
-            .unwrap_or(now.verified_boot_policy_digest);
+        next.verified_boot_policy_digest = self.verified_boot.unwrap_or(now.verified_boot_policy_digest);
         let classes = self.person_keys.iter().filter_map(|it| match it {
             PersonKey::Class(class) => Some(*class),
             PersonKey::Record(_) => None,
@@ -327,18 +280,14 @@ impl Changes {
 }
 
 /// How to get a key for `--person-key`.
-const NEW_KEY: &str =
-    "create a key for each person: redlatch authenticator --person NAME --out FILE";
+const NEW_KEY: &str = "create a key for each person: redlatch authenticator --person NAME --out FILE";
 
 /// Reads the record of a new key. The journal accepts no key a second time.
 fn new_key(path: &Path, in_force: &InForce) -> Result<HumanKeyV1, Failure> {
     let key = key_record(path)?;
     let mut known = in_force.human_keys.iter();
     if known.any(|it| it.credential_id == key.credential_id) {
-        let text = format!(
-            "{} is a known key, and the act revokes all earlier keys",
-            path.display()
-        );
+        let text = format!("{} is a known key, and the act revokes all earlier keys", path.display());
         return Err(usage(text).hint(NEW_KEY));
     }
     Ok(key)
@@ -404,11 +353,8 @@ impl Draft {
     pub(super) fn read(path: &Path) -> Result<Draft, Failure> {
         let bytes = file::read_file(path)?;
         text::parse(&bytes, "#", Draft::parse).map_err(|what| {
-            usage(format!(
-                "{} is not a draft of a root act: {what}",
-                path.display()
-            ))
-            .hint("create one with redlatch root draft")
+            usage(format!("{} is not a draft of a root act: {what}", path.display()))
+                .hint("create one with redlatch root draft")
         })
     }
 
@@ -452,8 +398,7 @@ mod tests {
     #[test]
     fn drafts_new_keys_for_persons() {
         let folder = tempfile::tempdir().expect("a folder");
-        let rules = redlatch_client::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init())
-            .expect("a mode");
+        let rules = redlatch_client::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         let person: SubjectId = "approver".parse().expect("a name");
         let path = folder.path().join("new.toml");
         let key = authenticator::create(&path, person.clone(), &mut world::rng()).expect("made");
@@ -465,11 +410,8 @@ mod tests {
 
         let words = format!("approver --key {}", "11".repeat(32));
         let mut lost_client = changes();
-        lost_client.person_subjects =
-            vec![proposal::Subject::from_words(&words).expect("a subject")];
-        let refused = lost_client
-            .act(&rules, &[], 5)
-            .expect_err("no approval key");
+        lost_client.person_subjects = vec![proposal::Subject::from_words(&words).expect("a subject")];
+        let refused = lost_client.act(&rules, &[], 5).expect_err("no approval key");
         assert!(refused.to_string().contains("--person-key FILE"));
         lost_client.person_keys = vec![PersonKey::Record(record.clone())];
         let act = lost_client.act(&rules, &[], 5).expect("an act");
@@ -483,13 +425,9 @@ mod tests {
         let refused = lost_client.act(&rules, &[], 5).expect_err("a known key");
         assert!(refused.to_string().contains("is a known key"), "{refused}");
         let words = format!("agent --key {}", "11".repeat(32));
-        lost_client.person_subjects =
-            vec![proposal::Subject::from_words(&words).expect("a subject")];
+        lost_client.person_subjects = vec![proposal::Subject::from_words(&words).expect("a subject")];
         lost_client.person_keys.clear();
         let refused = lost_client.act(&rules, &[], 5).expect_err("an agent");
-        assert!(
-            refused.to_string().contains("is of kind agent"),
-            "{refused}"
-        );
+        assert!(refused.to_string().contains("is of kind agent"), "{refused}");
     }
 }

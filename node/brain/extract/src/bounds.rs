@@ -34,10 +34,7 @@ pub(crate) fn line_count(text: &[u8]) -> u32 {
 /// The beginning of `text` on one line, with single spaces and without control characters.
 pub(crate) fn one_line(text: &str) -> String {
     let mut line = String::new();
-    for word in text
-        .split(|it: char| it.is_whitespace() || it.is_control())
-        .filter(|it| !it.is_empty())
-    {
+    for word in text.split(|it: char| it.is_whitespace() || it.is_control()).filter(|it| !it.is_empty()) {
         if !line.is_empty() {
             line.push(' ');
         }
@@ -46,23 +43,14 @@ pub(crate) fn one_line(text: &str) -> String {
             break;
         }
     }
-    line.truncate(
-        line[..line.floor_char_boundary(NAME_BYTES_MAX)]
-            .trim_end()
-            .len(),
-    );
+    line.truncate(line[..line.floor_char_boundary(NAME_BYTES_MAX)].trim_end().len());
     line
 }
 
 /// A part of a document.
 pub(crate) fn section(name: &str, first: u32, last: u32) -> Symbol {
     let name = one_line(name);
-    Symbol {
-        signature: name.clone(),
-        name,
-        kind: SymbolKind::Section,
-        lines: Lines { first, last },
-    }
+    Symbol { signature: name.clone(), name, kind: SymbolKind::Section, lines: Lines { first, last } }
 }
 
 /// The headings of a document. A section ends before the next heading of its own or a higher level.
@@ -94,13 +82,7 @@ impl Outline {
 
 /// The extraction of a file whose text is over the limit.
 pub(crate) fn too_much_text() -> Extraction {
-    Extraction::empty(
-        Outcome::Unsupported,
-        format!(
-            "too large: its text has more than {} MiB",
-            TEXT_BYTES_MAX >> 20
-        ),
-    )
+    Extraction::empty(Outcome::Unsupported, format!("too large: its text has more than {} MiB", TEXT_BYTES_MAX >> 20))
 }
 
 fn is_plain(text: &str, bytes_max: usize) -> bool {
@@ -124,11 +106,7 @@ pub(crate) fn apply(mut read: Extraction, bytes: &[u8]) -> Extraction {
     if !read.outcome.is_read() {
         return Extraction::empty(read.outcome, read.reason);
     }
-    if read
-        .text
-        .as_ref()
-        .is_some_and(|it| it.len() > TEXT_BYTES_MAX)
-    {
+    if read.text.as_ref().is_some_and(|it| it.len() > TEXT_BYTES_MAX) {
         return too_much_text();
     }
     let last = line_count(read.text.as_ref().map_or(bytes, String::as_bytes));
@@ -145,31 +123,21 @@ pub(crate) fn apply(mut read: Extraction, bytes: &[u8]) -> Extraction {
         it.lines.truncate(USES_MAX);
         !it.lines.is_empty() && is_plain(&it.name, NAME_BYTES_MAX)
     });
-    has_lost |= keep(&mut read.imports, |it| {
-        all.contains(it.line) && is_plain(&it.target, TARGET_BYTES_MAX)
-    });
-    has_lost |= keep(&mut read.citations, |it| {
-        all.contains(it.line) && is_plain(&it.text, TARGET_BYTES_MAX)
-    });
+    has_lost |= keep(&mut read.imports, |it| all.contains(it.line) && is_plain(&it.target, TARGET_BYTES_MAX));
+    has_lost |= keep(&mut read.citations, |it| all.contains(it.line) && is_plain(&it.text, TARGET_BYTES_MAX));
     read.symbols.sort_by_key(|it| it.lines.first);
-    read.references
-        .sort_by(|one, other| one.name.cmp(&other.name));
-    read.references
-        .dedup_by(|one, other| one.name == other.name);
+    read.references.sort_by(|one, other| one.name.cmp(&other.name));
+    read.references.dedup_by(|one, other| one.name == other.name);
     read.imports.sort_by_key(|it| it.line);
     read.citations.sort_by_key(|it| it.line);
 
-    let items =
-        read.symbols.len() + read.references.len() + read.imports.len() + read.citations.len();
+    let items = read.symbols.len() + read.references.len() + read.imports.len() + read.citations.len();
     if read.outcome == Outcome::Ingested && has_lost {
         read.outcome = Outcome::Degraded;
-        read.reason = format!(
-            "some names are left out: they are too long, or there are more than {ITEMS_MAX}"
-        );
+        read.reason = format!("some names are left out: they are too long, or there are more than {ITEMS_MAX}");
     } else if read.outcome == Outcome::Ingested && items == 0 && !bytes.is_empty() {
         read.outcome = Outcome::Degraded;
-        read.reason =
-            "words without structure: the file has no definition, section or reference".to_owned();
+        read.reason = "words without structure: the file has no definition, section or reference".to_owned();
     }
     read
 }

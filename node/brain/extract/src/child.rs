@@ -46,17 +46,13 @@ pub(crate) struct Job<'a> {
 /// If a pipe breaks, or if the input does not come from `Parsers`.
 pub fn serve() -> io::Result<()> {
     // Standard output itself would flush at each line break.
-    serve_on(
-        File::from(io::stdout().as_fd().try_clone_to_owned()?),
-        &InProcess,
-    )
+    serve_on(File::from(io::stdout().as_fd().try_clone_to_owned()?), &InProcess)
 }
 
 pub(crate) fn serve_on(mut output: File, extractor: &dyn Extractor) -> io::Result<()> {
     let mut input = io::stdin().lock();
     if let Task::Pdf = decode(&receive(&mut input)?)? {
-        let program =
-            pdf::program().ok_or_else(|| io::Error::other("pdftotext is not installed"))?;
+        let program = pdf::program().ok_or_else(|| io::Error::other("pdftotext is not installed"))?;
         send(&mut output, &sandbox::enter(Some(program)))?;
         return Err(pdf::command(program).stdout(output).exec());
     }

@@ -21,37 +21,20 @@ const REPORTS_MIN: usize = 1000;
 /// Builds the tree, or says why not. The limit counts steps, so it gives the same result on every machine.
 pub(crate) fn parse(language: Language, source: &[u8]) -> Result<Tree, String> {
     if source.len() > SOURCE_BYTES_MAX {
-        return Err(format!(
-            "the code has more than {} MiB",
-            SOURCE_BYTES_MAX >> 20
-        ));
+        return Err(format!("the code has more than {} MiB", SOURCE_BYTES_MAX >> 20));
     }
-    parse_within(
-        language,
-        source,
-        REPORTS_MIN + source.len() / BYTES_PER_REPORT,
-    )
+    parse_within(language, source, REPORTS_MIN + source.len() / BYTES_PER_REPORT)
 }
 
 fn parse_within(language: Language, source: &[u8], mut reports: usize) -> Result<Tree, String> {
     let mut parser = Parser::new();
-    parser
-        .set_language(&language.grammar())
-        .map_err(|error| error.to_string())?;
+    parser.set_language(&language.grammar()).map_err(|error| error.to_string())?;
     let mut count = |_: &ParseState| {
         reports = reports.saturating_sub(1);
-        if reports == 0 {
-            ControlFlow::Break(())
-        } else {
-            ControlFlow::Continue(())
-        }
+        if reports == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     };
     let options = ParseOptions::new().progress_callback(&mut count);
-    let tree = parser.parse_with_options(
-        &mut |at, _| source.get(at..).unwrap_or_default(),
-        None,
-        Some(options),
-    );
+    let tree = parser.parse_with_options(&mut |at, _| source.get(at..).unwrap_or_default(), None, Some(options));
     tree.ok_or_else(|| "parsing takes too many steps".to_owned())
 }
 
@@ -59,10 +42,7 @@ pub(crate) fn read(language: Language, text: &str) -> Extraction {
     let tree = match parse(language, text.as_bytes()) {
         Ok(tree) => tree,
         Err(reason) => {
-            return Extraction::empty(
-                Outcome::Degraded,
-                format!("words without structure: {reason}"),
-            );
+            return Extraction::empty(Outcome::Degraded, format!("words without structure: {reason}"));
         }
     };
     let mut read = walk::read(language, &tree, text);

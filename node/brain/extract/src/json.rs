@@ -9,10 +9,7 @@ use crate::text::LineFinder;
 pub(crate) fn read(text: &str) -> Extraction {
     let mut read = match serde_json::from_str::<IgnoredAny>(text) {
         Ok(_) => Extraction::empty(Outcome::Ingested, "parsed"),
-        Err(error) => Extraction::empty(
-            Outcome::Degraded,
-            format!("syntax error on line {}", error.line()),
-        ),
+        Err(error) => Extraction::empty(Outcome::Degraded, format!("syntax error on line {}", error.line())),
     };
     read.symbols = keys(text);
     read
@@ -33,16 +30,10 @@ fn keys(text: &str) -> Vec<Symbol> {
             b',' if depth == 1 => is_in_value = false,
             b':' if depth == 1 => {
                 let line = lines.line(string.start);
-                let key = serde_json::from_str::<String>(
-                    text.get(std::mem::take(&mut string)).unwrap_or_default(),
-                );
-                let key = key
-                    .ok()
-                    .map(|it| section(&it, line, line))
-                    .filter(|it| !it.name.is_empty());
+                let key = serde_json::from_str::<String>(text.get(std::mem::take(&mut string)).unwrap_or_default());
+                let key = key.ok().map(|it| section(&it, line, line)).filter(|it| !it.name.is_empty());
                 is_in_value = key.is_some();
-                key.into_iter()
-                    .for_each(|it| bounds::push(&mut sections, it));
+                key.into_iter().for_each(|it| bounds::push(&mut sections, it));
             }
             _ => {}
         }

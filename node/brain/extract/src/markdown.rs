@@ -11,9 +11,7 @@ const EXTENSIONS: &str = "c cc cfg cjs conf cpp css csv go h hpp html ini java j
     rs rst sh sql svg toml ts tsx txt xml yaml yml";
 
 pub(crate) fn read(text: &str) -> Extraction {
-    let options = Options::ENABLE_TABLES
-        | Options::ENABLE_FOOTNOTES
-        | Options::ENABLE_YAML_STYLE_METADATA_BLOCKS;
+    let options = Options::ENABLE_TABLES | Options::ENABLE_FOOTNOTES | Options::ENABLE_YAML_STYLE_METADATA_BLOCKS;
     let mut read = Extraction::empty(Outcome::Ingested, "parsed");
     let mut lines = LineFinder::new(text);
     let mut outline = Outline::default();
@@ -22,9 +20,7 @@ pub(crate) fn read(text: &str) -> Extraction {
         match (&event, &mut heading) {
             (Event::Text(part) | Event::Code(part), Some((_, name))) => name.push_str(part),
             (Event::SoftBreak | Event::HardBreak, Some((_, name))) => name.push(' '),
-            (Event::Start(Tag::Heading { .. }), _) => {
-                heading = Some((lines.line(range.start), String::new()))
-            }
+            (Event::Start(Tag::Heading { .. }), _) => heading = Some((lines.line(range.start), String::new())),
             (Event::End(TagEnd::Heading(level)), Some((line, name))) => {
                 outline.begin(*level as u8, name, *line);
                 heading = None;
@@ -33,30 +29,13 @@ pub(crate) fn read(text: &str) -> Extraction {
         }
         let cited = match &event {
             Event::Code(code) => kind_of_code(code).map(|kind| (kind, code)),
-            Event::Start(
-                Tag::Link {
-                    link_type,
-                    dest_url,
-                    ..
-                }
-                | Tag::Image {
-                    link_type,
-                    dest_url,
-                    ..
-                },
-            ) => (*link_type != LinkType::Email && is_local(dest_url))
-                .then_some((CitationKind::Link, dest_url)),
+            Event::Start(Tag::Link { link_type, dest_url, .. } | Tag::Image { link_type, dest_url, .. }) => {
+                (*link_type != LinkType::Email && is_local(dest_url)).then_some((CitationKind::Link, dest_url))
+            }
             _ => None,
         };
         if let Some((kind, text)) = cited {
-            bounds::push(
-                &mut read.citations,
-                Citation {
-                    kind,
-                    text: text.to_string(),
-                    line: lines.line(range.start),
-                },
-            );
+            bounds::push(&mut read.citations, Citation { kind, text: text.to_string(), line: lines.line(range.start) });
         }
     }
     read.symbols = outline.into_sections();
@@ -64,24 +43,16 @@ pub(crate) fn read(text: &str) -> Extraction {
 }
 
 fn is_local(target: &str) -> bool {
-    let has_scheme = target
-        .split(['/', '#', '?'])
-        .next()
-        .is_some_and(|it| it.contains(':'));
+    let has_scheme = target.split(['/', '#', '?']).next().is_some_and(|it| it.contains(':'));
     !target.is_empty() && !has_scheme && !target.starts_with("//")
 }
 
 /// A plain word is neither path nor symbol, because it is as often a command or a value.
 fn kind_of_code(code: &str) -> Option<CitationKind> {
-    let is_path_like = code
-        .chars()
-        .all(|it| it.is_alphanumeric() || "/._-".contains(it))
-        && code.contains(char::is_alphabetic);
+    let is_path_like =
+        code.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it)) && code.contains(char::is_alphabetic);
     let has_extension = code.rsplit_once('.').is_some_and(|(stem, ending)| {
-        !stem.is_empty()
-            && EXTENSIONS
-                .split(' ')
-                .any(|it| it.eq_ignore_ascii_case(ending))
+        !stem.is_empty() && EXTENSIONS.split(' ').any(|it| it.eq_ignore_ascii_case(ending))
     });
     if is_path_like && (code.contains('/') || has_extension) {
         return (!code.starts_with(['/', '-'])).then_some(CitationKind::Path);
@@ -91,10 +62,7 @@ fn kind_of_code(code: &str) -> Option<CitationKind> {
         part.starts_with(|it: char| it.is_alphabetic() || it == '_')
             && part.chars().all(|it| it.is_alphanumeric() || it == '_')
     };
-    let is_name = name
-        .split("::")
-        .flat_map(|it| it.split('.'))
-        .all(is_identifier);
+    let is_name = name.split("::").flat_map(|it| it.split('.')).all(is_identifier);
     let has_both_cases = name.contains(char::is_uppercase) && name.contains(char::is_lowercase);
     let is_marked = name.len() < code.len() || name.contains(['_', ':']) || has_both_cases;
     (is_name && is_marked).then_some(CitationKind::Symbol)

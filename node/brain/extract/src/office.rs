@@ -34,14 +34,11 @@ pub(crate) fn read(bytes: &[u8]) -> Extraction {
             text: Some(document.text),
             ..Extraction::empty(Outcome::Ingested, "parsed")
         },
-        Err(Refusal::Corrupt(what)) => {
-            Extraction::empty(Outcome::Failed, format!("corrupt: {what}"))
-        }
+        Err(Refusal::Corrupt(what)) => Extraction::empty(Outcome::Failed, format!("corrupt: {what}")),
         Err(Refusal::Encrypted) => unsupported("encrypted, or in a format of Office 2003"),
-        Err(Refusal::TooLarge) => unsupported(&format!(
-            "too large: it unpacks to more than {} MiB",
-            UNPACKED_BYTES_MAX >> 20
-        )),
+        Err(Refusal::TooLarge) => {
+            unsupported(&format!("too large: it unpacks to more than {} MiB", UNPACKED_BYTES_MAX >> 20))
+        }
     }
 }
 
@@ -49,19 +46,11 @@ fn document(bytes: &[u8]) -> Result<Document, Refusal> {
     if bytes.starts_with(COMPOUND_FILE) {
         return Err(Refusal::Encrypted);
     }
-    let zip = ZipArchive::new(Cursor::new(bytes))
-        .map_err(|_| Refusal::Corrupt("not a zip archive".to_owned()))?;
-    let mut archive = Archive {
-        zip,
-        budget: UNPACKED_BYTES_MAX,
-    };
+    let zip = ZipArchive::new(Cursor::new(bytes)).map_err(|_| Refusal::Corrupt("not a zip archive".to_owned()))?;
+    let mut archive = Archive { zip, budget: UNPACKED_BYTES_MAX };
     let mut document = Document::default();
     if archive.has("word/document.xml") {
-        for part in [
-            "word/document.xml",
-            "word/footnotes.xml",
-            "word/endnotes.xml",
-        ] {
+        for part in ["word/document.xml", "word/footnotes.xml", "word/endnotes.xml"] {
             if archive.has(part) {
                 paragraphs(&mut archive, part, &mut document)?;
             }
@@ -69,11 +58,7 @@ fn document(bytes: &[u8]) -> Result<Document, Refusal> {
     } else if archive.has("xl/workbook.xml") {
         workbook(&mut archive, &mut document)?;
     } else if archive.has("ppt/presentation.xml") {
-        for (number, (_, part)) in archive
-            .listed("ppt", "presentation.xml", "sldId")?
-            .iter()
-            .enumerate()
-        {
+        for (number, (_, part)) in archive.listed("ppt", "presentation.xml", "sldId")?.iter().enumerate() {
             document.begin(&format!("Slide {}", number + 1));
             paragraphs(&mut archive, part, &mut document)?;
         }
@@ -104,24 +89,14 @@ impl Archive<'_> {
             _ => corrupt("cannot be unpacked"),
         })?;
         let mut bytes = Vec::new();
-        file.take(self.budget + 1)
-            .read_to_end(&mut bytes)
-            .map_err(|_| corrupt("cannot be unpacked"))?;
-        self.budget = self
-            .budget
-            .checked_sub(bytes.len() as u64)
-            .ok_or(Refusal::TooLarge)?;
+        file.take(self.budget + 1).read_to_end(&mut bytes).map_err(|_| corrupt("cannot be unpacked"))?;
+        self.budget = self.budget.checked_sub(bytes.len() as u64).ok_or(Refusal::TooLarge)?;
         let text = text::decode(&bytes).ok_or_else(|| corrupt("is not text"))?;
         xml::walk(&text, |item, _| visit(item)).map_err(|_| corrupt("has a syntax error"))
     }
 
     /// The names and parts of the sheets or slides that `folder/index` lists, in their order.
-    fn listed(
-        &mut self,
-        folder: &str,
-        index: &str,
-        element: &str,
-    ) -> Result<Vec<(String, String)>, Refusal> {
+    fn listed(&mut self, folder: &str, index: &str, element: &str) -> Result<Vec<(String, String)>, Refusal> {
         let mut targets = BTreeMap::new();
         self.walk(&format!("{folder}/_rels/{index}.rels"), |item| {
             if let Item::Open("Relationship", tag) = item {
@@ -134,24 +109,12 @@ impl Archive<'_> {
                 && name == element
                 && let Some(id) = xml::find_attribute(tag, |it| it.ends_with(":id"))
             {
-                bounds::push(
-                    &mut listed,
-                    (
-                        attribute(tag, "name").unwrap_or_default(),
-                        targets.remove(&id),
-                    ),
-                );
+                bounds::push(&mut listed, (attribute(tag, "name").unwrap_or_default(), targets.remove(&id)));
             }
         })?;
         let locate = |(name, target): (String, Option<String>)| {
-            let target =
-                target.ok_or_else(|| Refusal::Corrupt(format!("{index} lists an unknown part")))?;
-            Ok((
-                name,
-                target
-                    .strip_prefix('/')
-                    .map_or_else(|| format!("{folder}/{target}"), str::to_owned),
-            ))
+            let target = target.ok_or_else(|| Refusal::Corrupt(format!("{index} lists an unknown part")))?;
+            Ok((name, target.strip_prefix('/').map_or_else(|| format!("{folder}/{target}"), str::to_owned)))
         };
         listed.into_iter().map(locate).collect()
     }
@@ -171,13 +134,7 @@ impl Document {
     /// Extends the current line. Text over the limit stops growing, and is refused later.
     fn write(&mut self, part: &str) {
         if self.text.len() <= TEXT_BYTES_MAX {
-            self.text.extend(part.chars().map(|it| {
-                if it.is_control() && it != '\t' {
-                    ' '
-                } else {
-                    it
-                }
-            }));
+            self.text.extend(part.chars().map(|it| if it.is_control() && it != '\t' { ' ' } else { it }));
         }
     }
 
@@ -204,22 +161,14 @@ impl Document {
 }
 
 /// Reads a part of Word or PowerPoint.
-fn paragraphs(
-    archive: &mut Archive<'_>,
-    part: &str,
-    document: &mut Document,
-) -> Result<(), Refusal> {
+fn paragraphs(archive: &mut Archive<'_>, part: &str, document: &mut Document) -> Result<(), Refusal> {
     let (mut is_text, mut level) = (false, None);
     archive.walk(part, |item| match item {
         Item::Open("t", _) => is_text = true,
         Item::Close("t") => is_text = false,
         Item::Text(text) if is_text => document.write(text),
-        Item::Open("tab" | "br", _) if document.text.len() > document.line_start => {
-            document.write(" ")
-        }
-        Item::Open("pStyle", tag) => {
-            level = attribute(tag, "val").and_then(|it| heading_level(&it))
-        }
+        Item::Open("tab" | "br", _) if document.text.len() > document.line_start => document.write(" "),
+        Item::Open("pStyle", tag) => level = attribute(tag, "val").and_then(|it| heading_level(&it)),
         Item::Close("p") => document.end_line(level.take()),
         _ => {}
     })
@@ -251,24 +200,19 @@ fn workbook(archive: &mut Archive<'_>, document: &mut Document) -> Result<(), Re
             Item::Open("c", tag) => is_shared = attribute(tag, "t").is_some_and(|it| it == "s"),
             Item::Open("v" | "t", _) => is_text = true,
             Item::Close("v" | "t") => is_text = false,
-            Item::Text(index) if is_text && is_shared => match index
-                .trim()
-                .parse()
-                .ok()
-                .and_then(|it: usize| strings.get(it))
-            {
-                Some(string) => document.write(string),
-                None => is_complete = false,
-            },
+            Item::Text(index) if is_text && is_shared => {
+                match index.trim().parse().ok().and_then(|it: usize| strings.get(it)) {
+                    Some(string) => document.write(string),
+                    None => is_complete = false,
+                }
+            }
             Item::Text(text) if is_text => document.write(text),
             Item::Close("c") => document.write("\t"),
             Item::Close("row") => document.end_line(None),
             _ => {}
         })?;
         if !is_complete {
-            return Err(Refusal::Corrupt(format!(
-                "{part} refers to a missing string"
-            )));
+            return Err(Refusal::Corrupt(format!("{part} refers to a missing string")));
         }
     }
     Ok(())
@@ -276,35 +220,25 @@ fn workbook(archive: &mut Archive<'_>, document: &mut Document) -> Result<(), Re
 
 fn open_document(archive: &mut Archive<'_>, document: &mut Document) -> Result<(), Refusal> {
     let mut is_encrypted = false;
-    archive.walk("META-INF/manifest.xml", |item| {
-        is_encrypted |= matches!(item, Item::Open("encryption-data", _))
-    })?;
+    archive.walk("META-INF/manifest.xml", |item| is_encrypted |= matches!(item, Item::Open("encryption-data", _)))?;
     if is_encrypted {
         return Err(Refusal::Encrypted);
     }
     let (mut paragraphs, mut level, mut is_spreadsheet) = (0_usize, None, false);
     archive.walk("content.xml", |item| match item {
         Item::Open("spreadsheet", _) => is_spreadsheet = true,
-        Item::Open("table", tag) if is_spreadsheet => {
-            document.begin(&attribute(tag, "name").unwrap_or_default())
-        }
+        Item::Open("table", tag) if is_spreadsheet => document.begin(&attribute(tag, "name").unwrap_or_default()),
         Item::Open("page", tag) => document.begin(&attribute(tag, "name").unwrap_or_default()),
         Item::Open("p", _) => paragraphs += 1,
         Item::Open("h", tag) => {
             paragraphs += 1;
-            level = attribute(tag, "outline-level")
-                .and_then(|it| it.parse().ok())
-                .or(Some(1));
+            level = attribute(tag, "outline-level").and_then(|it| it.parse().ok()).or(Some(1));
         }
         Item::Text(text) if paragraphs > 0 => document.write(text),
         Item::Open("s" | "tab" | "line-break", _) => document.write(" "),
         Item::Close("p" | "h") => {
             paragraphs -= 1;
-            if is_spreadsheet {
-                document.write("\t")
-            } else {
-                document.end_line(level.take())
-            }
+            if is_spreadsheet { document.write("\t") } else { document.end_line(level.take()) }
         }
         Item::Close("table-row") => document.end_line(None),
         _ => {}

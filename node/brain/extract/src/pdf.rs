@@ -10,11 +10,7 @@ use crate::bounds::{self, Outline, TEXT_BYTES_MAX, line_after};
 use crate::process::Process;
 
 /// `PATH` is not searched, because it may lead into the repository.
-const PROGRAMS: [&str; 3] = [
-    "/usr/bin/pdftotext",
-    "/usr/local/bin/pdftotext",
-    "/opt/homebrew/bin/pdftotext",
-];
+const PROGRAMS: [&str; 3] = ["/usr/bin/pdftotext", "/usr/local/bin/pdftotext", "/opt/homebrew/bin/pdftotext"];
 /// Exit codes of `pdftotext`.
 const CANNOT_OPEN: i32 = 1;
 const NOT_PERMITTED: i32 = 3;
@@ -27,9 +23,7 @@ pub(crate) fn program() -> Option<&'static Path> {
 /// Converts standard input to standard output.
 pub(crate) fn command(program: &Path) -> Command {
     let mut command = Command::new(program);
-    command
-        .args(["-enc", "UTF-8", "-eol", "unix", "-", "-"])
-        .env_clear();
+    command.args(["-enc", "UTF-8", "-eol", "unix", "-", "-"]).env_clear();
     command
 }
 
@@ -55,34 +49,19 @@ pub(crate) fn read(
     };
     let complaints = process.complaints();
     Ok(match status.code() {
-        Some(0) => pages(
-            &String::from_utf8_lossy(&output),
-            complaints.contains("Syntax Error"),
-        ),
-        Some(CANNOT_OPEN)
-            if complaints.contains("password") || complaints.contains("security handler") =>
-        {
+        Some(0) => pages(&String::from_utf8_lossy(&output), complaints.contains("Syntax Error")),
+        Some(CANNOT_OPEN) if complaints.contains("password") || complaints.contains("security handler") => {
             Extraction::empty(Outcome::Unsupported, "encrypted")
         }
-        Some(NOT_PERMITTED) => Extraction::empty(
-            Outcome::Unsupported,
-            "encrypted: its text may not be copied",
-        ),
-        Some(CANNOT_OPEN) => {
-            Extraction::empty(Outcome::Failed, "corrupt: pdftotext cannot open it")
-        }
+        Some(NOT_PERMITTED) => Extraction::empty(Outcome::Unsupported, "encrypted: its text may not be copied"),
+        Some(CANNOT_OPEN) => Extraction::empty(Outcome::Failed, "corrupt: pdftotext cannot open it"),
         _ => Extraction::empty(Outcome::Failed, format!("pdftotext failed ({status})")),
     })
 }
 
 fn pages(output: &str, is_damaged: bool) -> Extraction {
     let (mut text, mut breaks, mut outline) = (String::new(), 0, Outline::default());
-    for (number, page) in output
-        .split('\u{c}')
-        .map(str::trim)
-        .enumerate()
-        .filter(|it| !it.1.is_empty())
-    {
+    for (number, page) in output.split('\u{c}').map(str::trim).enumerate().filter(|it| !it.1.is_empty()) {
         outline.begin(1, &format!("Page {}", number + 1), line_after(breaks));
         for line in page.lines() {
             text.extend([line, "\n"]);
@@ -90,20 +69,10 @@ fn pages(output: &str, is_damaged: bool) -> Extraction {
         }
     }
     let (outcome, reason) = match (text.is_empty(), is_damaged) {
-        (true, true) => (
-            Outcome::Failed,
-            "corrupt: pdftotext finds errors and no text",
-        ),
-        (true, false) => (
-            Outcome::Unsupported,
-            "the document has no text: it may be a scan",
-        ),
+        (true, true) => (Outcome::Failed, "corrupt: pdftotext finds errors and no text"),
+        (true, false) => (Outcome::Unsupported, "the document has no text: it may be a scan"),
         (false, true) => (Outcome::Degraded, "syntax errors: some text may be missing"),
         (false, false) => (Outcome::Ingested, "parsed"),
     };
-    Extraction {
-        text: Some(text),
-        symbols: outline.into_sections(),
-        ..Extraction::empty(outcome, reason)
-    }
+    Extraction { text: Some(text), symbols: outline.into_sections(), ..Extraction::empty(outcome, reason) }
 }

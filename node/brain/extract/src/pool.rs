@@ -31,12 +31,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Parsers {
     /// `command` returns a command whose process calls [`serve`](crate::serve). The process gets no environment.
     pub fn new(command: impl Fn() -> Command + Send + Sync + 'static) -> Parsers {
-        Parsers {
-            command: Box::new(command),
-            timeout: TIMEOUT,
-            idle: Mutex::default(),
-            starter: Mutex::default(),
-        }
+        Parsers { command: Box::new(command), timeout: TIMEOUT, idle: Mutex::default(), starter: Mutex::default() }
     }
 
     /// Sets the time for one file, which is a minute by default.
@@ -60,20 +55,14 @@ impl Parsers {
             vacant => {
                 let (starter, orders) = mpsc::channel::<Order>();
                 let run = move || {
-                    orders.iter().for_each(|(command, reply)| {
-                        drop(reply.send(Process::start(command, TIMEOUT)))
-                    })
+                    orders.iter().for_each(|(command, reply)| drop(reply.send(Process::start(command, TIMEOUT))))
                 };
-                std::thread::Builder::new()
-                    .name("parsers".to_owned())
-                    .spawn(run)?;
+                std::thread::Builder::new().name("parsers".to_owned()).spawn(run)?;
                 vacant.insert(starter).clone()
             }
         };
         let (reply, started) = mpsc::channel();
-        starter
-            .send(((self.command)(), reply))
-            .map_err(|error| io::Error::other(error.to_string()))?;
+        starter.send(((self.command)(), reply)).map_err(|error| io::Error::other(error.to_string()))?;
         started.recv().map_err(io::Error::other)?
     }
 
@@ -83,10 +72,7 @@ impl Parsers {
             let cause = bounds::one_line(&format!("{error} {complaints}"));
             io::Error::new(
                 error.kind(),
-                format!(
-                    "cannot start the parser {:?}: {cause}",
-                    (self.command)().get_program()
-                ),
+                format!("cannot start the parser {:?}: {cause}", (self.command)().get_program()),
             )
         };
         let mut process = self.spawn().map_err(|error| failed(error, ""))?;
@@ -100,8 +86,7 @@ impl Parsers {
 
     fn parse(&self, job: &Job<'_>) -> io::Result<Extraction> {
         // A child that was killed while idle must not fail the next file.
-        let idle = std::iter::from_fn(|| lock(&self.idle).pop())
-            .find_map(|mut it| it.is_running().then_some(it));
+        let idle = std::iter::from_fn(|| lock(&self.idle).pop()).find_map(|mut it| it.is_running().then_some(it));
         let mut process = match idle {
             Some(process) => process,
             None => self.start(Task::Parse)?.0,

@@ -32,10 +32,7 @@ pub(crate) fn receive(input: &mut impl Read) -> io::Result<Vec<u8>> {
     input.read_exact(&mut length)?;
     let length = u32::from_be_bytes(length);
     if length > FRAME_BYTES_MAX {
-        return Err(io::Error::new(
-            ErrorKind::InvalidData,
-            "the message is too large",
-        ));
+        return Err(io::Error::new(ErrorKind::InvalidData, "the message is too large"));
     }
     let mut frame = vec![0; length as usize];
     input.read_exact(&mut frame)?;
@@ -44,8 +41,7 @@ pub(crate) fn receive(input: &mut impl Read) -> io::Result<Vec<u8>> {
 
 /// Decodes a message.
 pub(crate) fn decode<'a, T: minicbor::Decode<'a, ()>>(frame: &'a [u8]) -> io::Result<T> {
-    minicbor::decode(frame)
-        .map_err(|error| io::Error::new(ErrorKind::InvalidData, error.to_string()))
+    minicbor::decode(frame).map_err(|error| io::Error::new(ErrorKind::InvalidData, error.to_string()))
 }
 
 /// Reading and writing fail with [`ErrorKind::TimedOut`] after the deadline. Dropping kills the process.
@@ -62,27 +58,14 @@ pub(crate) struct Process {
 impl Process {
     /// Starts a command with an empty environment.
     pub(crate) fn start(mut command: Command, timeout: Duration) -> io::Result<Process> {
-        let mut child = command
-            .env_clear()
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()?;
+        let mut child =
+            command.env_clear().stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
         let output = child.stdout.take().ok_or(ErrorKind::BrokenPipe)?;
         let (input, errors) = (child.stdin.take(), child.stderr.take());
-        let process = Process {
-            child,
-            input,
-            output,
-            errors,
-            complaints: Vec::new(),
-            deadline: Instant::now() + timeout,
-        };
+        let process =
+            Process { child, input, output, errors, complaints: Vec::new(), deadline: Instant::now() + timeout };
         // A blocking write would wait until the child has read everything.
-        process
-            .input
-            .iter()
-            .try_for_each(|it| fcntl_setfl(it, OFlags::NONBLOCK))?;
+        process.input.iter().try_for_each(|it| fcntl_setfl(it, OFlags::NONBLOCK))?;
         Ok(process)
     }
 
@@ -100,22 +83,14 @@ impl Process {
     }
 
     /// Gives the process its whole input, and returns its whole output. The process must read before it writes.
-    pub(crate) fn convert(
-        &mut self,
-        input: &[u8],
-        bytes_max: usize,
-    ) -> io::Result<(Vec<u8>, ExitStatus)> {
+    pub(crate) fn convert(&mut self, input: &[u8], bytes_max: usize) -> io::Result<(Vec<u8>, ExitStatus)> {
         match self.write_all(input) {
             // The exit status says why the process has stopped reading.
             Err(error) if error.kind() != ErrorKind::BrokenPipe => return Err(error),
             _ => self.input = None,
         }
         let mut output = Vec::new();
-        if Read::by_ref(self)
-            .take(bytes_max as u64 + 1)
-            .read_to_end(&mut output)?
-            > bytes_max
-        {
+        if Read::by_ref(self).take(bytes_max as u64 + 1).read_to_end(&mut output)? > bytes_max {
             return Err(ErrorKind::FileTooLarge.into());
         }
         // A process closes its pipes shortly before it has an exit status.
@@ -124,14 +99,7 @@ impl Process {
             if !has_errors && let Some(status) = self.child.try_wait()? {
                 return Ok((output, status));
             }
-            self.poll(
-                PollFlags::empty(),
-                if has_errors {
-                    Duration::MAX
-                } else {
-                    Duration::from_millis(1)
-                },
-            )?;
+            self.poll(PollFlags::empty(), if has_errors { Duration::MAX } else { Duration::from_millis(1) })?;
         }
     }
 
@@ -148,10 +116,7 @@ impl Process {
     /// Waits at most `pause` until the output (`IN`) or the input (`OUT`) is ready, and returns whether it is. It also
     /// reads standard error, which would block the process when full.
     fn poll(&mut self, wanted: PollFlags, pause: Duration) -> io::Result<bool> {
-        let left = self
-            .deadline
-            .checked_duration_since(Instant::now())
-            .ok_or(ErrorKind::TimedOut)?;
+        let left = self.deadline.checked_duration_since(Instant::now()).ok_or(ErrorKind::TimedOut)?;
         let timeout = Timespec::try_from(left.min(pause)).map_err(io::Error::other)?;
         let pipe = match wanted {
             PollFlags::IN => Some(self.output.as_fd()),
@@ -160,27 +125,21 @@ impl Process {
         };
         let pipe = pipe.map(|it| PollFd::from_borrowed_fd(it, wanted));
         let has_pipe = pipe.is_some();
-        let errors = self
-            .errors
-            .as_ref()
-            .map(|it| PollFd::new(it, PollFlags::IN));
+        let errors = self.errors.as_ref().map(|it| PollFd::new(it, PollFlags::IN));
         let mut watched: Vec<_> = pipe.into_iter().chain(errors).collect();
         match poll(&mut watched, Some(&timeout)) {
             Ok(_) | Err(Errno::INTR) => {}
             Err(error) => return Err(error.into()),
         }
         let is_ready = |at: usize| watched.get(at).is_some_and(|it| !it.revents().is_empty());
-        let (is_pipe_ready, has_complaint) =
-            (has_pipe && is_ready(0), is_ready(usize::from(has_pipe)));
+        let (is_pipe_ready, has_complaint) = (has_pipe && is_ready(0), is_ready(usize::from(has_pipe)));
         if let Some(errors) = self.errors.as_mut().filter(|_| has_complaint) {
             let mut part = [0; COMPLAINT_BYTES_MAX];
             match errors.read(&mut part)? {
                 0 => self.errors = None,
-                length => self.complaints.extend(
-                    part[..length]
-                        .iter()
-                        .take(COMPLAINT_BYTES_MAX - self.complaints.len()),
-                ),
+                length => {
+                    self.complaints.extend(part[..length].iter().take(COMPLAINT_BYTES_MAX - self.complaints.len()))
+                }
             }
         }
         Ok(is_pipe_ready)
@@ -197,15 +156,8 @@ impl Read for Process {
 impl Write for Process {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         loop {
-            match self
-                .input
-                .as_mut()
-                .ok_or(ErrorKind::BrokenPipe)?
-                .write(bytes)
-            {
-                Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                    self.poll(PollFlags::OUT, Duration::MAX)?
-                }
+            match self.input.as_mut().ok_or(ErrorKind::BrokenPipe)?.write(bytes) {
+                Err(error) if error.kind() == ErrorKind::WouldBlock => self.poll(PollFlags::OUT, Duration::MAX)?,
                 written => return written,
             };
         }

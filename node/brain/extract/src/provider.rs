@@ -38,9 +38,7 @@ impl Provider {
             "md" | "markdown" | "mdx" => Provider::Markdown,
             "json" | "jsonc" => Provider::Json,
             "xml" | "xsd" | "xsl" | "xslt" | "svg" => Provider::Xml,
-            "docx" | "docm" | "xlsx" | "xlsm" | "pptx" | "pptm" | "odt" | "ods" | "odp" => {
-                Provider::Office
-            }
+            "docx" | "docm" | "xlsx" | "xlsm" | "pptx" | "pptm" | "odt" | "ods" | "odp" => Provider::Office,
             "pdf" => Provider::Pdf(pdf::program()),
             _ => Provider::Text,
         }
@@ -73,19 +71,14 @@ impl Provider {
             return Ok(read);
         }
         let read = match self {
-            Provider::Pdf(program) => pdf::read(program, bytes, |it| {
-                Process::start(pdf::command(it), TIMEOUT)
-            })?,
+            Provider::Pdf(program) => pdf::read(program, bytes, |it| Process::start(pdf::command(it), TIMEOUT))?,
             Provider::Office => office::read(bytes),
             _ => match text::decode(bytes) {
                 None => Extraction::empty(Outcome::Unsupported, "binary"),
                 Some(Cow::Borrowed(text)) => self.read_text(text),
                 Some(Cow::Owned(text)) => {
                     let read = self.read_text(&text);
-                    Extraction {
-                        text: Some(text),
-                        ..read
-                    }
+                    Extraction { text: Some(text), ..read }
                 }
             },
         };
@@ -100,10 +93,7 @@ impl Provider {
             (Provider::Code(language), None) => code::read(language, text),
             (Provider::Json, None) => json::read(text),
             (Provider::Xml, None) => xml::read(text),
-            _ => Extraction::empty(
-                Outcome::Degraded,
-                "words without structure: no parser knows this kind of file",
-            ),
+            _ => Extraction::empty(Outcome::Degraded, "words without structure: no parser knows this kind of file"),
         }
     }
 }

@@ -146,7 +146,8 @@ Länder
 ======
 ";
 
-pub(crate) const JSON: &str = "{\n  \"name\": \"a \\\" : {\",\n  \"scripts\": {\n    \"inner\": [1, 2]\n  },\n  \"l\\u00e4st\": 1\n}\n";
+pub(crate) const JSON: &str =
+    "{\n  \"name\": \"a \\\" : {\",\n  \"scripts\": {\n    \"inner\": [1, 2]\n  },\n  \"l\\u00e4st\": 1\n}\n";
 pub(crate) const XML: &str = "<?xml version=\"1.0\"?>\n<p:project>\n  <target name=\"a &amp; b\">\n    <inner>&lt;&#65;</inner>\n  </target>\n  <empty/>\n</p:project>\n";
 
 pub(crate) fn read(path: &str, bytes: impl AsRef<[u8]>) -> Extraction {
@@ -155,23 +156,15 @@ pub(crate) fn read(path: &str, bytes: impl AsRef<[u8]>) -> Extraction {
 
 /// Kind, name and lines of each symbol.
 pub(crate) fn outline(read: &Extraction) -> String {
-    let symbols = read.symbols.iter().map(|it| {
-        format!(
-            "{:?} {} {}-{}",
-            it.kind, it.name, it.lines.first, it.lines.last
-        )
-    });
+    let symbols =
+        read.symbols.iter().map(|it| format!("{:?} {} {}-{}", it.kind, it.name, it.lines.first, it.lines.last));
     symbols.collect::<Vec<_>>().join(", ")
 }
 
 pub(crate) fn zip(parts: &[(&str, &str)]) -> Vec<u8> {
     let mut zip = ZipWriter::new(Cursor::new(Vec::new()));
     for (name, text) in parts {
-        zip.start_file(
-            *name,
-            SimpleFileOptions::default().compression_level(Some(1)),
-        )
-        .unwrap();
+        zip.start_file(*name, SimpleFileOptions::default().compression_level(Some(1))).unwrap();
         zip.write_all(text.as_bytes()).unwrap();
     }
     zip.finish().unwrap().into_inner()
@@ -180,40 +173,22 @@ pub(crate) fn zip(parts: &[(&str, &str)]) -> Vec<u8> {
 pub(crate) fn docx() -> Vec<u8> {
     let body = r#"<w:document><w:p><w:pPr><w:pStyle w:val="Heading1"/></w:pPr><w:r><w:t>Pri</w:t></w:r><w:r><w:t>ces</w:t></w:r></w:p>
         <w:p/><w:p><w:r><w:t>Tea &amp;</w:t><w:tab/><w:t>cake</w:t><w:instrText>PAGE</w:instrText></w:r></w:p></w:document>"#;
-    zip(&[
-        ("word/document.xml", body),
-        ("word/footnotes.xml", "<w:p><w:t>A note</w:t></w:p>"),
-    ])
+    zip(&[("word/document.xml", body), ("word/footnotes.xml", "<w:p><w:t>A note</w:t></w:p>")])
 }
 
 /// A workbook whose only shared string is `shared`.
 pub(crate) fn xlsx(shared: &str, cells: &str) -> Vec<u8> {
     zip(&[
-        (
-            "xl/workbook.xml",
-            r#"<workbook><sheet name="Stock" sheetId="1" r:id="a"/></workbook>"#,
-        ),
-        (
-            "xl/_rels/workbook.xml.rels",
-            r#"<r><Relationship Id="a" Target="/xl/worksheets/one.xml"/></r>"#,
-        ),
-        (
-            "xl/sharedStrings.xml",
-            &format!("<sst><si><t>{shared}</t></si></sst>"),
-        ),
-        (
-            "xl/worksheets/one.xml",
-            &format!("<worksheet><row>{cells}</row></worksheet>"),
-        ),
+        ("xl/workbook.xml", r#"<workbook><sheet name="Stock" sheetId="1" r:id="a"/></workbook>"#),
+        ("xl/_rels/workbook.xml.rels", r#"<r><Relationship Id="a" Target="/xl/worksheets/one.xml"/></r>"#),
+        ("xl/sharedStrings.xml", &format!("<sst><si><t>{shared}</t></si></sst>")),
+        ("xl/worksheets/one.xml", &format!("<worksheet><row>{cells}</row></worksheet>")),
     ])
 }
 
 pub(crate) fn pptx() -> Vec<u8> {
     zip(&[
-        (
-            "ppt/presentation.xml",
-            r#"<p><p:sldId id="7" r:id="b"/><p:sldId id="8" r:id="a"/></p>"#,
-        ),
+        ("ppt/presentation.xml", r#"<p><p:sldId id="7" r:id="b"/><p:sldId id="8" r:id="a"/></p>"#),
         (
             "ppt/_rels/presentation.xml.rels",
             r#"<r><Relationship Id="a" Target="slides/1.xml"/><Relationship Id="b" Target="slides/2.xml"/></r>"#,
@@ -224,36 +199,21 @@ pub(crate) fn pptx() -> Vec<u8> {
 }
 
 pub(crate) fn open_document(manifest: &str, content: &str) -> Vec<u8> {
-    zip(&[
-        ("META-INF/manifest.xml", manifest),
-        ("content.xml", content),
-    ])
+    zip(&[("META-INF/manifest.xml", manifest), ("content.xml", content)])
 }
 
 /// A PDF with a page for each stream of drawing commands, and further entries in its trailer.
 pub(crate) fn pdf(pages: &[&str], trailer: &str) -> Vec<u8> {
-    let kids: Vec<_> = (0..pages.len())
-        .map(|it| format!("{} 0 R", 4 + 2 * it))
-        .collect();
+    let kids: Vec<_> = (0..pages.len()).map(|it| format!("{} 0 R", 4 + 2 * it)).collect();
     let mut objects = vec![
         "<< /Type /Catalog /Pages 2 0 R >>".to_owned(),
-        format!(
-            "<< /Type /Pages /Kids [{}] /Count {} >>",
-            kids.join(" "),
-            pages.len()
-        ),
+        format!("<< /Type /Pages /Kids [{}] /Count {} >>", kids.join(" "), pages.len()),
         "<< /Type /Font /Subtype /Type1 /BaseFont /Helvetica >>".to_owned(),
     ];
     for page in pages {
         let resources = "/MediaBox [0 0 300 300] /Resources << /Font << /F 3 0 R >> >>";
-        objects.push(format!(
-            "<< /Type /Page /Parent 2 0 R {resources} /Contents {} 0 R >>",
-            objects.len() + 2
-        ));
-        objects.push(format!(
-            "<< /Length {} >>\nstream\n{page}\nendstream",
-            page.len()
-        ));
+        objects.push(format!("<< /Type /Page /Parent 2 0 R {resources} /Contents {} 0 R >>", objects.len() + 2));
+        objects.push(format!("<< /Length {} >>\nstream\n{page}\nendstream", page.len()));
     }
     let (mut file, mut table) = ("%PDF-1.4\n".to_owned(), String::new());
     for (at, object) in objects.iter().enumerate() {
@@ -261,9 +221,7 @@ pub(crate) fn pdf(pages: &[&str], trailer: &str) -> Vec<u8> {
         file += &format!("{} 0 obj\n{object}\nendobj\n", at + 1);
     }
     let (size, start) = (objects.len() + 1, file.len());
-    file += &format!(
-        "xref\n0 {size}\n0000000000 65535 f \n{table}trailer\n<< /Size {size} /Root 1 0 R {trailer} >>\n"
-    );
+    file += &format!("xref\n0 {size}\n0000000000 65535 f \n{table}trailer\n<< /Size {size} /Root 1 0 R {trailer} >>\n");
     format!("{file}startxref\n{start}\n%%EOF\n").into_bytes()
 }
 
@@ -277,8 +235,6 @@ pub(crate) fn encrypted_pdf() -> Vec<u8> {
     let key = "ab".repeat(32);
     pdf(
         &[&page("secret")],
-        &format!(
-            "/ID [<01> <01>] /Encrypt << /Filter /Standard /V 1 /R 2 /P -4 /O <{key}> /U <{key}> >>"
-        ),
+        &format!("/ID [<01> <01>] /Encrypt << /Filter /Standard /V 1 /R 2 /P -4 /O <{key}> /U <{key}> >>"),
     )
 }

@@ -42,12 +42,7 @@ impl fmt::Display for Protection {
 
 /// Restricts the calling thread for good, and returns what is missing. The thread may still execute `program`.
 pub(crate) fn enter(program: Option<&Path>) -> Vec<Protection> {
-    let limits = [
-        (Resource::Core, 0),
-        (Resource::Fsize, 0),
-        (Resource::Nproc, 0),
-        (Resource::As, MEMORY_BYTES_MAX),
-    ];
+    let limits = [(Resource::Core, 0), (Resource::Fsize, 0), (Resource::Nproc, 0), (Resource::As, MEMORY_BYTES_MAX)];
     let is_limited = limits.map(|(resource, limit)| lower(resource, limit)) == [true; 4];
     let mut missing = restrict(program);
     missing.extend((!is_limited).then_some(Protection::Limits));
@@ -56,51 +51,23 @@ pub(crate) fn enter(program: Option<&Path>) -> Vec<Protection> {
 
 /// A lower limit of an outer sandbox stays.
 fn lower(resource: Resource, limit: u64) -> bool {
-    let limit = Some(
-        getrlimit(resource)
-            .current
-            .map_or(limit, |it| it.min(limit)),
-    );
-    setrlimit(
-        resource,
-        Rlimit {
-            current: limit,
-            maximum: limit,
-        },
-    )
-    .is_ok()
+    let limit = Some(getrlimit(resource).current.map_or(limit, |it| it.min(limit)));
+    setrlimit(resource, Rlimit { current: limit, maximum: limit }).is_ok()
 }
 
 #[cfg(target_os = "linux")]
 pub(crate) fn restrict(program: Option<&Path>) -> Vec<Protection> {
     use rustix::process::{Signal, set_parent_process_death_signal};
     let applied = [
-        (
-            Protection::Lifetime,
-            set_parent_process_death_signal(Some(Signal::KILL)).is_ok(),
-        ),
-        (
-            Protection::Files,
-            linux::restrict_files(program).unwrap_or(false),
-        ),
+        (Protection::Lifetime, set_parent_process_death_signal(Some(Signal::KILL)).is_ok()),
+        (Protection::Files, linux::restrict_files(program).unwrap_or(false)),
         // Last, because the filter refuses the calls above.
-        (
-            Protection::SystemCalls,
-            linux::restrict_calls(program.is_some()).is_ok(),
-        ),
+        (Protection::SystemCalls, linux::restrict_calls(program.is_some()).is_ok()),
     ];
-    applied
-        .into_iter()
-        .filter(|it| !it.1)
-        .map(|it| it.0)
-        .collect()
+    applied.into_iter().filter(|it| !it.1).map(|it| it.0).collect()
 }
 
 #[cfg(not(target_os = "linux"))]
 pub(crate) fn restrict(_: Option<&Path>) -> Vec<Protection> {
-    vec![
-        Protection::Lifetime,
-        Protection::Files,
-        Protection::SystemCalls,
-    ]
+    vec![Protection::Lifetime, Protection::Files, Protection::SystemCalls]
 }

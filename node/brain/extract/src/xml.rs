@@ -37,10 +37,7 @@ pub(crate) fn walk(text: &str, mut visit: impl FnMut(Item<'_>, usize)) -> Result
             Event::CData(part) => visit(Item::Text(&part), at),
             Event::GeneralRef(name) => match name.resolve_char_ref().map_err(|_| at)? {
                 Some(letter) => visit(Item::Text(letter.encode_utf8(&mut [0; 4])), at),
-                None => visit(
-                    resolve_xml_entity(&name).map_or(Item::Entity, Item::Text),
-                    at,
-                ),
+                None => visit(resolve_xml_entity(&name).map_or(Item::Entity, Item::Text), at),
             },
             Event::Eof if depth > 0 => return Err(at),
             Event::Eof => return Ok(()),
@@ -50,15 +47,9 @@ pub(crate) fn walk(text: &str, mut visit: impl FnMut(Item<'_>, usize)) -> Result
 }
 
 /// The value of the first attribute whose full name `is_wanted` accepts.
-pub(crate) fn find_attribute(
-    tag: &BytesStart<'_>,
-    is_wanted: impl Fn(&str) -> bool,
-) -> Option<String> {
+pub(crate) fn find_attribute(tag: &BytesStart<'_>, is_wanted: impl Fn(&str) -> bool) -> Option<String> {
     let mut attributes = tag.attributes();
-    let found = attributes
-        .with_checks(false)
-        .map_while(Result::ok)
-        .find(|it| is_wanted(it.key.0))?;
+    let found = attributes.with_checks(false).map_while(Result::ok).find(|it| is_wanted(it.key.0))?;
     Some(unescape(&found.value).map_or_else(|_| found.value.to_string(), String::from))
 }
 
@@ -76,11 +67,8 @@ pub(crate) fn read(text: &str) -> Extraction {
         Item::Open(element, tag) => {
             depth += 1;
             if depth <= 2 && read.symbols.len() <= ITEMS_MAX {
-                let name = attribute(tag, "id")
-                    .or_else(|| attribute(tag, "name"))
-                    .filter(|it| !it.trim().is_empty());
-                let mut part =
-                    section(name.as_deref().unwrap_or(element), lines.line(at), u32::MAX);
+                let name = attribute(tag, "id").or_else(|| attribute(tag, "name")).filter(|it| !it.trim().is_empty());
+                let mut part = section(name.as_deref().unwrap_or(element), lines.line(at), u32::MAX);
                 part.signature = one_line(&format!("<{}>", &**tag));
                 open.push((depth, read.symbols.len()));
                 bounds::push(&mut read.symbols, part);
@@ -89,10 +77,7 @@ pub(crate) fn read(text: &str) -> Extraction {
         Item::Close(_) => {
             if let Some((_, index)) = open.pop_if(|it| it.0 == depth) {
                 // An empty element closes after its last byte.
-                let is_empty = text
-                    .as_bytes()
-                    .get(..at)
-                    .is_some_and(|it| it.ends_with(b"/>"));
+                let is_empty = text.as_bytes().get(..at).is_some_and(|it| it.ends_with(b"/>"));
                 read.symbols[index].lines.last = lines.line(at - usize::from(is_empty));
             }
             depth -= 1;
@@ -101,15 +86,9 @@ pub(crate) fn read(text: &str) -> Extraction {
         Item::Text(_) => {}
     });
     if let Err(at) = walked {
-        (read.outcome, read.reason) = (
-            Outcome::Degraded,
-            format!("syntax error on line {}", lines.line(at)),
-        );
+        (read.outcome, read.reason) = (Outcome::Degraded, format!("syntax error on line {}", lines.line(at)));
     } else if has_entity {
-        (read.outcome, read.reason) = (
-            Outcome::Degraded,
-            "its entities are not expanded".to_owned(),
-        );
+        (read.outcome, read.reason) = (Outcome::Degraded, "its entities are not expanded".to_owned());
     }
     read
 }

@@ -61,13 +61,7 @@ impl Bench<'_> {
     ) -> Result<(Snapshot, Timing), Error> {
         ingest(
             self.repository,
-            &Plan {
-                commit,
-                paths,
-                previous,
-                extractor: self.extractor,
-                progress: &|_| ControlFlow::Continue(()),
-            },
+            &Plan { commit, paths, previous, extractor: self.extractor, progress: &|_| ControlFlow::Continue(()) },
         )
     }
 
@@ -77,24 +71,11 @@ impl Bench<'_> {
     /// [`Error::Invalid`] if the head has no parent, and as [`ingest`].
     pub fn digests(&self, count: usize) -> Result<Digests, Error> {
         let most = format!("--max-count={}", count.saturating_add(1));
-        let list = self.repository.run(
-            &[
-                "rev-list",
-                "--date-order",
-                "--reverse",
-                &most,
-                &self.head.to_string(),
-            ],
-            &[],
-        )?;
-        let commits: Vec<ObjectId> = list
-            .split(|it| *it == b'\n')
-            .filter_map(ObjectId::parse)
-            .collect();
+        let list =
+            self.repository.run(&["rev-list", "--date-order", "--reverse", &most, &self.head.to_string()], &[])?;
+        let commits: Vec<ObjectId> = list.split(|it| *it == b'\n').filter_map(ObjectId::parse).collect();
         let Some((first, later)) = commits.split_first().filter(|it| !it.1.is_empty()) else {
-            return Err(Error::Invalid(
-                "the clone has only one commit: fetch more of its history".to_owned(),
-            ));
+            return Err(Error::Invalid("the clone has only one commit: fetch more of its history".to_owned()));
         };
         let (paths, mut different) = (Paths::all(), Vec::new());
         let mut snapshot = self.ingest(*first, &paths, None)?.0;
@@ -105,9 +86,6 @@ impl Bench<'_> {
                 different.push(commit.to_string());
             }
         }
-        Ok(Digests {
-            commits: later.len(),
-            different,
-        })
+        Ok(Digests { commits: later.len(), different })
     }
 }

@@ -33,9 +33,7 @@ pub struct Cache {
 impl Cache {
     /// The snapshots below `folder`. The folder need not exist.
     pub fn new(folder: &Path) -> Cache {
-        Cache {
-            folder: folder.join("snapshots"),
-        }
+        Cache { folder: folder.join("snapshots") }
     }
 
     /// The stored snapshot for `plan`, or else a new one. `plan.previous` is not used.
@@ -51,24 +49,9 @@ impl Cache {
         if let Some(cached) = self.find(repository, plan) {
             return Ok(cached);
         }
-        let previous = self
-            .list()
-            .first()
-            .and_then(|it| Snapshot::open(&it.2).ok());
-        let built = match ingest(
-            repository,
-            &Plan {
-                previous: previous.as_ref(),
-                ..*plan
-            },
-        ) {
-            Err(Error::Corrupt) => ingest(
-                repository,
-                &Plan {
-                    previous: None,
-                    ..*plan
-                },
-            ),
+        let previous = self.list().first().and_then(|it| Snapshot::open(&it.2).ok());
+        let built = match ingest(repository, &Plan { previous: previous.as_ref(), ..*plan }) {
+            Err(Error::Corrupt) => ingest(repository, &Plan { previous: None, ..*plan }),
             other => other,
         };
         self.publish(built?.0, &lock)
@@ -80,17 +63,7 @@ impl Cache {
     /// As [`ingest`].
     pub fn rebuild(&self, repository: &Repository, plan: &Plan<'_>) -> Result<Cached, Error> {
         let lock = self.lock();
-        self.publish(
-            ingest(
-                repository,
-                &Plan {
-                    previous: None,
-                    ..*plan
-                },
-            )?
-            .0,
-            &lock,
-        )
+        self.publish(ingest(repository, &Plan { previous: None, ..*plan })?.0, &lock)
     }
 
     /// Generation, commit and file of each snapshot, newest first.
@@ -98,18 +71,9 @@ impl Cache {
         let parse = |entry: fs::DirEntry| {
             let name = entry.file_name();
             let (generation, commit) = name.to_str()?.split_once('-')?;
-            Some((
-                generation.parse().ok()?,
-                ObjectId::parse(commit)?,
-                entry.path(),
-            ))
+            Some((generation.parse().ok()?, ObjectId::parse(commit)?, entry.path()))
         };
-        let mut all: Vec<_> = fs::read_dir(&self.folder)
-            .into_iter()
-            .flatten()
-            .flatten()
-            .filter_map(parse)
-            .collect();
+        let mut all: Vec<_> = fs::read_dir(&self.folder).into_iter().flatten().flatten().filter_map(parse).collect();
         all.sort_unstable_by(|a, b| b.cmp(a));
         all
     }
@@ -121,11 +85,7 @@ impl Cache {
             && snapshot.patterns() == plan.paths.patterns()
             && snapshot.has_providers_of(plan.extractor)
             && (repository.is_shallow() || !snapshot.is_shallow() || repository.is_treeless());
-        is_current.then_some(Cached {
-            snapshot,
-            generation,
-            unsaved: None,
-        })
+        is_current.then_some(Cached { snapshot, generation, unsaved: None })
     }
 
     fn lock(&self) -> io::Result<fs::File> {
@@ -139,25 +99,13 @@ impl Cache {
         let older = self.list();
         let generation = older.first().map_or(1, |it| it.0.saturating_add(1));
         let unsaved = match lock {
-            Ok(_) => self
-                .save(
-                    &snapshot.bytes()?,
-                    &format!("{generation}-{}", snapshot.commit()),
-                )
-                .err(),
+            Ok(_) => self.save(&snapshot.bytes()?, &format!("{generation}-{}", snapshot.commit())).err(),
             Err(error) => Some(io::Error::new(error.kind(), error.to_string())),
         };
         if unsaved.is_none() {
-            older
-                .iter()
-                .skip(SNAPSHOTS_KEPT - 1)
-                .for_each(|it| drop(fs::remove_file(&it.2)));
+            older.iter().skip(SNAPSHOTS_KEPT - 1).for_each(|it| drop(fs::remove_file(&it.2)));
         }
-        Ok(Cached {
-            snapshot,
-            generation,
-            unsaved,
-        })
+        Ok(Cached { snapshot, generation, unsaved })
     }
 
     fn save(&self, bytes: &[u8], name: &str) -> io::Result<()> {

@@ -22,15 +22,7 @@ use crate::snapshot::FileId;
 use crate::view::{View, bounded, check_question, counted};
 
 /// Documents and folders with these names cite the past on purpose.
-const CHRONICLES: [&str; 7] = [
-    "changelog",
-    "changelogs",
-    "changes",
-    "history",
-    "news",
-    "releases",
-    "release-notes",
-];
+const CHRONICLES: [&str; 7] = ["changelog", "changelogs", "changes", "history", "news", "releases", "release-notes"];
 
 impl View<'_> {
     /// Checks what Markdown documents cite. Changelogs are checked only if the request names them.
@@ -40,21 +32,13 @@ impl View<'_> {
     pub fn documents(&self, request: &Documents) -> Result<Answer, Error> {
         let limit = bounded("limit", request.limit, 100, 10_000)?;
         let chosen = self.chosen_documents(request.path.as_deref())?;
-        let mut truth = Truth {
-            documents: u32::try_from(chosen.len()).unwrap_or(u32::MAX),
-            ..Truth::default()
-        };
+        let mut truth = Truth { documents: u32::try_from(chosen.len()).unwrap_or(u32::MAX), ..Truth::default() };
         let mut citing = Vec::new();
         for document in chosen {
-            citing.extend(
-                Some((document, self.snapshot.extraction(document)?.citations))
-                    .filter(|it| !it.1.is_empty()),
-            );
+            citing
+                .extend(Some((document, self.snapshot.extraction(document)?.citations)).filter(|it| !it.1.is_empty()));
         }
-        let symbols = citing
-            .iter()
-            .flat_map(|it| &it.1)
-            .filter(|it| it.kind == CitationKind::Symbol);
+        let symbols = citing.iter().flat_map(|it| &it.1).filter(|it| it.kind == CitationKind::Symbol);
         let names = symbols.map(|it| check::name_of(&it.text).1).collect();
         let past = Past::read(*self, citing.iter().map(|it| self.path(it.0)), names)?;
         let mut checker = Checker::new(*self, past);
@@ -69,15 +53,8 @@ impl View<'_> {
                             FindingState::Changed => &mut truth.changed,
                             FindingState::Ambiguous => &mut truth.ambiguous,
                         } += 1;
-                        let (document, cited) =
-                            (self.path(*document).to_owned(), citation.text.clone());
-                        truth.findings.push(Finding {
-                            state,
-                            document,
-                            line: citation.line,
-                            cited,
-                            reason,
-                        });
+                        let (document, cited) = (self.path(*document).to_owned(), citation.text.clone());
+                        truth.findings.push(Finding { state, document, line: citation.line, cited, reason });
                     }
                 }
             }
@@ -92,16 +69,10 @@ impl View<'_> {
                 "{} not listed: raise the limit, or name a document",
                 counted(truth.findings.len() - limit, "finding")
             );
-            answer.limits.push(Limit {
-                kind: LimitKind::Truncated,
-                text,
-            });
+            answer.limits.push(Limit { kind: LimitKind::Truncated, text });
             truth.findings.truncate(limit);
         }
-        Ok(Answer {
-            truth: Some(truth),
-            ..answer
-        })
+        Ok(Answer { truth: Some(truth), ..answer })
     }
 
     fn chosen_documents(&self, path: Option<&str>) -> Result<Vec<FileId>, Error> {
@@ -114,10 +85,8 @@ impl View<'_> {
                     .strip_prefix(top.as_str())
                     .filter(|rest| top.is_empty() || rest.is_empty() || rest.starts_with('/'))
             });
-            let is_chronicle = |rest: &str| {
-                rest.split('/')
-                    .any(|it| CHRONICLES.contains(&kinds::stem(it).to_lowercase().as_str()))
-            };
+            let is_chronicle =
+                |rest: &str| rest.split('/').any(|it| CHRONICLES.contains(&kinds::stem(it).to_lowercase().as_str()));
             file.role == Role::Document
                 && file.outcome.is_read()
                 && check::is_markdown(&file.path)

@@ -55,10 +55,7 @@ impl Error {
     /// Whether the caller has to change the request.
     pub fn is_usage(&self) -> bool {
         use Error::{Invalid, NoAnchor, NoCommit, NoRepository};
-        matches!(
-            self,
-            NoRepository { .. } | NoCommit(_) | Invalid(_) | NoAnchor(_)
-        )
+        matches!(self, NoRepository { .. } | NoCommit(_) | Invalid(_) | NoAnchor(_))
     }
 
     /// What the caller can do.
@@ -66,9 +63,7 @@ impl Error {
         match self {
             Error::NoRepository { .. } => Some("run this in a clone, or name one with --repo"),
             Error::NoCommit(_) => Some("the brain reads commits: make one, or fetch it"),
-            Error::NoAnchor(_) => Some(
-                "find the place with `redlatch brain seek`, and name it as PATH or PATH:SYMBOL",
-            ),
+            Error::NoAnchor(_) => Some("find the place with `redlatch brain seek`, and name it as PATH or PATH:SYMBOL"),
             Error::Git { .. } => Some("check the clone with `git fsck`"),
             Error::Invalid(_) | Error::Io { .. } | Error::Corrupt | Error::Cancelled => None,
         }

@@ -14,12 +14,7 @@ use redlatch_brain_model::FILE_BYTES_MAX;
 use crate::error::Error;
 
 /// Variables by which a calling git hook would choose another repository.
-const FOREIGN_VARIABLES: [&str; 4] = [
-    "GIT_DIR",
-    "GIT_WORK_TREE",
-    "GIT_INDEX_FILE",
-    "GIT_COMMON_DIR",
-];
+const FOREIGN_VARIABLES: [&str; 4] = ["GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_COMMON_DIR"];
 
 /// The id of a git object, with SHA-1 or SHA-256.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
@@ -42,9 +37,7 @@ impl ObjectId {
 
 impl fmt::Display for ObjectId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&hex::encode(
-            &self.bytes[..if self.is_long { 32 } else { 20 }],
-        ))
+        f.write_str(&hex::encode(&self.bytes[..if self.is_long { 32 } else { 20 }]))
     }
 }
 
@@ -114,20 +107,12 @@ impl Repository {
         let output = command()
             .arg("-C")
             .arg(path)
-            .args([
-                "rev-parse",
-                "--path-format=absolute",
-                "--git-dir",
-                "--git-common-dir",
-            ])
+            .args(["rev-parse", "--path-format=absolute", "--git-dir", "--git-common-dir"])
             .args(["--is-shallow-repository", "--show-toplevel"])
             .output()
             .map_err(Error::io("start git"))?;
         // In a bare repository, git fails at the last option.
-        let mut lines = output
-            .stdout
-            .split(|it| *it == b'\n')
-            .filter(|it| !it.is_empty());
+        let mut lines = output.stdout.split(|it| *it == b'\n').filter(|it| !it.is_empty());
         let mut next = || lines.next().map(|it| PathBuf::from(OsStr::from_bytes(it)));
         match (next(), next(), next()) {
             (Some(git_dir), Some(common_dir), Some(shallow)) => Ok(Repository {
@@ -137,10 +122,7 @@ impl Repository {
                 is_shallow: shallow == Path::new("true"),
                 reader: Mutex::default(),
             }),
-            _ => Err(Error::NoRepository {
-                path: path.to_owned(),
-                cause: first_line(&output.stderr),
-            }),
+            _ => Err(Error::NoRepository { path: path.to_owned(), cause: first_line(&output.stderr) }),
         }
     }
 
@@ -161,12 +143,7 @@ impl Repository {
 
     /// Whether this is a partial clone that leaves out the trees of older commits.
     pub(crate) fn is_treeless(&self) -> bool {
-        let filters = [
-            "config",
-            "--get-regexp",
-            r"^remote\..*\.partialclonefilter$",
-            "tree:",
-        ];
+        let filters = ["config", "--get-regexp", r"^remote\..*\.partialclonefilter$", "tree:"];
         self.run(&filters, &[]).is_ok()
     }
 
@@ -183,16 +160,7 @@ impl Repository {
     /// [`Error::NoCommit`].
     pub fn resolve(&self, revision: &str) -> Result<ObjectId, Error> {
         let name = format!("{revision}^{{commit}}");
-        let id = match self.run(
-            &[
-                "rev-parse",
-                "--verify",
-                "--quiet",
-                "--end-of-options",
-                &name,
-            ],
-            &[],
-        ) {
+        let id = match self.run(&["rev-parse", "--verify", "--quiet", "--end-of-options", &name], &[]) {
             Ok(output) => ObjectId::parse(output.trim_ascii()),
             Err(Error::Git { .. }) => None,
             Err(other) => return Err(other),
@@ -224,10 +192,7 @@ impl Repository {
         let output = output.map_err(Error::io("read from git"))?;
         if !output.status.success() {
             let command = arguments.first().copied().unwrap_or_default().to_owned();
-            return Err(Error::Git {
-                command,
-                cause: first_line(&output.stderr),
-            });
+            return Err(Error::Git { command, cause: first_line(&output.stderr) });
         }
         Ok(output.stdout)
     }
@@ -242,9 +207,7 @@ impl Repository {
             Some(reader) => reader,
             None => BlobReader::start(self.git()).map_err(Error::io("start git"))?,
         };
-        let read = reader
-            .read(blob)
-            .map_err(Error::io("read a file from git"))?;
+        let read = reader.read(blob).map_err(Error::io("read a file from git"))?;
         // Ending git is quicker than skipping a large blob.
         if matches!(read, Blob::Bytes(_)) {
             *slot = Some(reader);
@@ -254,19 +217,12 @@ impl Repository {
 
     /// All entries of a commit, sorted by path.
     pub(crate) fn entries(&self, commit: ObjectId) -> Result<Vec<Entry>, Error> {
-        let output = self.run(
-            &["ls-tree", "-r", "-z", "--full-tree", &commit.to_string()],
-            &[],
-        )?;
+        let output = self.run(&["ls-tree", "-r", "-z", "--full-tree", &commit.to_string()], &[])?;
         let entry = |record: &[u8]| {
             let (head, path) = record.split_at(record.iter().position(|it| *it == b'\t')?);
             let mut words = head.split(|it| *it == b' ');
             let (mode, blob) = (Mode::parse(words.next()?), ObjectId::parse(words.nth(1)?)?);
-            Some(Entry {
-                path: path_text(&path[1..]),
-                mode,
-                blob,
-            })
+            Some(Entry { path: path_text(&path[1..]), mode, blob })
         };
         let mut entries: Vec<Entry> = output.split(|it| *it == 0).filter_map(entry).collect();
         entries.sort_by(|a, b| a.path.cmp(&b.path));
@@ -275,17 +231,11 @@ impl Repository {
     }
 
     /// For each pair of commits, old and new, the paths that differ.
-    pub(crate) fn differences(
-        &self,
-        pairs: &[(ObjectId, ObjectId)],
-    ) -> Result<Vec<Vec<Difference>>, Error> {
+    pub(crate) fn differences(&self, pairs: &[(ObjectId, ObjectId)]) -> Result<Vec<Vec<Difference>>, Error> {
         if pairs.is_empty() {
             return Ok(Vec::new());
         }
-        let input: String = pairs
-            .iter()
-            .map(|(old, new)| format!("{new} {old}\n"))
-            .collect();
+        let input: String = pairs.iter().map(|(old, new)| format!("{new} {old}\n")).collect();
         let arguments = [
             "diff-tree",
             "--stdin",
@@ -306,23 +256,12 @@ impl Repository {
                 continue;
             };
             let mut ids = head.split(|it| *it == b' ').skip(2);
-            let mut id = || {
-                ids.next()
-                    .and_then(ObjectId::parse)
-                    .filter(|it| it.bytes != [0; 32])
-            };
-            commit.push(Difference {
-                old: id(),
-                new: id(),
-                path: path_text(records.next().unwrap_or_default()),
-            });
+            let mut id = || ids.next().and_then(ObjectId::parse).filter(|it| it.bytes != [0; 32]);
+            commit.push(Difference { old: id(), new: id(), path: path_text(records.next().unwrap_or_default()) });
         }
         if all.len() != pairs.len() {
             let cause = format!("it has compared {} of {} commits", all.len(), pairs.len());
-            return Err(Error::Git {
-                command: "diff-tree".to_owned(),
-                cause,
-            });
+            return Err(Error::Git { command: "diff-tree".to_owned(), cause });
         }
         Ok(all)
     }
@@ -339,22 +278,13 @@ fn command() -> Command {
         ("GIT_ALLOW_PROTOCOL", ""),
         ("LC_ALL", "C"),
     ])
-    .args([
-        "-c",
-        "core.hooksPath=/dev/null",
-        "-c",
-        "core.fsmonitor=false",
-    ]);
+    .args(["-c", "core.hooksPath=/dev/null", "-c", "core.fsmonitor=false"]);
     git
 }
 
 fn first_line(stderr: &[u8]) -> String {
     let text = String::from_utf8_lossy(stderr);
-    text.lines()
-        .next()
-        .unwrap_or_default()
-        .trim_start_matches("fatal: ")
-        .to_owned()
+    text.lines().next().unwrap_or_default().trim_start_matches("fatal: ").to_owned()
 }
 
 /// Writes each byte that is not UTF-8 as `\xNN`. Different paths give different texts.
@@ -381,18 +311,11 @@ struct BlobReader {
 
 impl BlobReader {
     fn start(mut git: Command) -> io::Result<BlobReader> {
-        git.args(["cat-file", "--batch"])
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::null());
+        git.args(["cat-file", "--batch"]).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
         let mut child = git.spawn()?;
         let pipes = child.stdin.take().zip(child.stdout.take());
         let (input, output) = pipes.ok_or(io::ErrorKind::BrokenPipe)?;
-        Ok(BlobReader {
-            child,
-            input,
-            output: BufReader::new(output),
-        })
+        Ok(BlobReader { child, input, output: BufReader::new(output) })
     }
 
     fn read(&mut self, blob: ObjectId) -> io::Result<Blob> {
@@ -400,11 +323,7 @@ impl BlobReader {
         let mut header = String::new();
         self.output.read_line(&mut header)?;
         // Git says "missing", or ends without a word if it may not fetch the blob of a partial clone.
-        let Some(size) = header
-            .trim_end()
-            .split_once(" blob ")
-            .and_then(|it| it.1.parse::<usize>().ok())
-        else {
+        let Some(size) = header.trim_end().split_once(" blob ").and_then(|it| it.1.parse::<usize>().ok()) else {
             return Ok(Blob::Missing);
         };
         if size as u64 > FILE_BYTES_MAX {

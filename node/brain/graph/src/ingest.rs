@@ -27,9 +27,7 @@ use crate::error::Error;
 use crate::git::{Entry, Mode, ObjectId, Repository};
 use crate::kinds;
 use crate::pages::{Page, Pages};
-use crate::snapshot::{
-    self, BUCKETS, Content, FIRST_FILE_PAGE, FIRST_INDEX_PAGE, File, Head, LINK_GROUP, Snapshot,
-};
+use crate::snapshot::{self, BUCKETS, Content, FIRST_FILE_PAGE, FIRST_INDEX_PAGE, File, Head, LINK_GROUP, Snapshot};
 use crate::words::Splitter;
 
 /// The most files of one commit.
@@ -50,14 +48,8 @@ impl Paths {
     }
 
     /// The paths that `permits` accepts. Equal patterns must come with equal functions. No pattern permits nothing.
-    pub fn new(
-        patterns: Vec<String>,
-        permits: impl Fn(&str) -> bool + Send + Sync + 'static,
-    ) -> Paths {
-        Paths {
-            patterns,
-            permits: Arc::new(permits),
-        }
+    pub fn new(patterns: Vec<String>, permits: impl Fn(&str) -> bool + Send + Sync + 'static) -> Paths {
+        Paths { patterns, permits: Arc::new(permits) }
     }
 
     /// The patterns.
@@ -110,9 +102,7 @@ pub struct Timing {
 
 /// The number of threads that read files.
 pub fn threads() -> usize {
-    std::thread::available_parallelism()
-        .map_or(1, NonZero::get)
-        .min(THREADS_MAX)
+    std::thread::available_parallelism().map_or(1, NonZero::get).min(THREADS_MAX)
 }
 
 /// Builds the snapshot of `plan.commit`.
@@ -131,19 +121,13 @@ pub fn ingest(repository: &Repository, plan: &Plan<'_>) -> Result<(Snapshot, Tim
     }
     let providers = providers(&entries, plan.extractor);
     let (files, file_pages, is_new) = read_files(repository, plan, &entries)?;
-    let contents: Vec<Content<'_>> = file_pages
-        .iter()
-        .map(|it| minicbor::decode(&it.bytes))
-        .collect::<Result<_, _>>()?;
+    let contents: Vec<Content<'_>> =
+        file_pages.iter().map(|it| minicbor::decode(&it.bytes)).collect::<Result<_, _>>()?;
     let index = index(&files, &contents, &is_new, plan.previous)?;
 
     let resolving = Instant::now();
     // Other files' links come from these pages, and would hide their damage.
-    file_pages
-        .iter()
-        .zip(&is_new)
-        .filter(|it| !it.1)
-        .try_for_each(|it| it.0.verify())?;
+    file_pages.iter().zip(&is_new).filter(|it| !it.1).try_for_each(|it| it.0.verify())?;
     let links = resolve::links(&files, &contents);
     let links: Vec<Page<'_>> = links.chunks(LINK_GROUP).map(|it| Page::of(&it)).collect();
     let references = resolving.elapsed();
@@ -164,36 +148,20 @@ pub fn ingest(repository: &Repository, plan: &Plan<'_>) -> Result<(Snapshot, Tim
     let snapshot = Snapshot::of_pages(Pages::join(&pages)?)?;
     let parsed = is_new.iter().filter(|it| **it).count();
     let files = began.elapsed().saturating_sub(history + references);
-    Ok((
-        snapshot,
-        Timing {
-            files,
-            history,
-            references,
-            parsed,
-        },
-    ))
+    Ok((snapshot, Timing { files, history, references, parsed }))
 }
 
 fn providers(entries: &[Entry], extractor: &dyn Extractor) -> Vec<(String, String)> {
     let mut samples = BTreeMap::new();
     for entry in entries {
-        samples
-            .entry(kinds::extension(&entry.path))
-            .or_insert(&entry.path);
+        samples.entry(kinds::extension(&entry.path)).or_insert(&entry.path);
     }
-    samples
-        .into_values()
-        .map(|path| (path.clone(), extractor.provider(path).to_owned()))
-        .collect()
+    samples.into_values().map(|path| (path.clone(), extractor.provider(path).to_owned())).collect()
 }
 
 /// The file and its page in the previous snapshot, if blob and provider are the same.
 fn reuse<'a>(plan: &Plan<'a>, entry: &Entry) -> Result<Option<(File, Page<'a>)>, Error> {
-    let Some((previous, id)) = plan
-        .previous
-        .and_then(|it| Some((it, it.find(&entry.path)?)))
-    else {
+    let Some((previous, id)) = plan.previous.and_then(|it| Some((it, it.find(&entry.path)?))) else {
         return Ok(None);
     };
     let file = &previous.files()[id];
@@ -202,40 +170,22 @@ fn reuse<'a>(plan: &Plan<'a>, entry: &Entry) -> Result<Option<(File, Page<'a>)>,
         return Ok(None);
     }
     let page = previous.pages.copy(FIRST_FILE_PAGE + id)?;
-    let is_same = minicbor::decode::<Content<'_>>(&page.bytes)?.provider
-        == plan.extractor.provider(&entry.path);
+    let is_same = minicbor::decode::<Content<'_>>(&page.bytes)?.provider == plan.extractor.provider(&entry.path);
     Ok(is_same.then(|| (file.clone(), page)))
 }
 
 /// Files with their pages, and for each whether it was read now.
 type Files<'a> = (Vec<File>, Vec<Page<'a>>, Vec<bool>);
 
-fn read_files<'a>(
-    repository: &Repository,
-    plan: &Plan<'a>,
-    entries: &[Entry],
-) -> Result<Files<'a>, Error> {
-    let mut slots: Vec<_> = entries
-        .iter()
-        .map(|it| reuse(plan, it))
-        .collect::<Result<_, _>>()?;
+fn read_files<'a>(repository: &Repository, plan: &Plan<'a>, entries: &[Entry]) -> Result<Files<'a>, Error> {
+    let mut slots: Vec<_> = entries.iter().map(|it| reuse(plan, it)).collect::<Result<_, _>>()?;
     let is_new: Vec<bool> = slots.iter().map(Option::is_none).collect();
     let pending: Vec<usize> = (0..entries.len()).filter(|it| is_new[*it]).collect();
     let read = in_parallel(pending.len(), |done, splitter| {
-        if (plan.progress)(Progress {
-            done,
-            total: pending.len(),
-        })
-        .is_break()
-        {
+        if (plan.progress)(Progress { done, total: pending.len() }).is_break() {
             return Err(Error::Cancelled);
         }
-        content::read(
-            repository,
-            plan.extractor,
-            &entries[pending[done]],
-            splitter,
-        )
+        content::read(repository, plan.extractor, &entries[pending[done]], splitter)
     })?;
     for (at, file) in pending.iter().zip(read) {
         slots[*at] = Some(file);
@@ -255,20 +205,12 @@ fn index<'a>(
     let pages = in_parallel(segments.len(), |segment, splitter| {
         let members = &segments[segment];
         // Every file that is not new was in this segment before.
-        match previous.filter(|it| {
-            it.segments[segment].len() == members.len() && members.iter().all(|id| !is_new[*id])
-        }) {
-            Some(previous) => (0..BUCKETS)
-                .map(|it| {
-                    previous
-                        .pages
-                        .copy(FIRST_INDEX_PAGE + segment * BUCKETS + it)
-                })
-                .collect(),
-            None => Ok(content::segment(
-                members.iter().map(|id| (&files[*id], &contents[*id])),
-                splitter,
-            )),
+        match previous.filter(|it| it.segments[segment].len() == members.len() && members.iter().all(|id| !is_new[*id]))
+        {
+            Some(previous) => {
+                (0..BUCKETS).map(|it| previous.pages.copy(FIRST_INDEX_PAGE + segment * BUCKETS + it)).collect()
+            }
+            None => Ok(content::segment(members.iter().map(|id| (&files[*id], &contents[*id])), splitter)),
         }
     })?;
     Ok(pages.into_iter().flatten().collect())
@@ -282,24 +224,15 @@ fn in_parallel<T: Send>(
     let next = AtomicUsize::new(0);
     let run = || {
         let mut splitter = Splitter::default();
-        let numbers = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed))
-            .take_while(|it| *it < count);
-        let results: Result<Vec<_>, Error> = numbers
-            .map(|at| Ok((at, work(at, &mut splitter)?)))
-            .collect();
+        let numbers = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed)).take_while(|it| *it < count);
+        let results: Result<Vec<_>, Error> = numbers.map(|at| Ok((at, work(at, &mut splitter)?))).collect();
         results.inspect_err(|_| next.store(count, Ordering::Relaxed))
     };
     let mut all = std::thread::scope(|scope| {
-        let others: Vec<_> = (1..threads().min(count))
-            .map(|_| scope.spawn(run))
-            .collect();
+        let others: Vec<_> = (1..threads().min(count)).map(|_| scope.spawn(run)).collect();
         let mut all = run()?;
         for other in others {
-            all.extend(
-                other
-                    .join()
-                    .unwrap_or_else(|panic| std::panic::resume_unwind(panic))?,
-            );
+            all.extend(other.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?);
         }
         Ok::<_, Error>(all)
     })?;

@@ -57,16 +57,13 @@ pub enum Role {
 
 /// Source files of which the brain reads only the words.
 const UNPARSED_CODE: [&str; 19] = [
-    "cc", "cpp", "cxx", "hpp", "cs", "rb", "php", "kt", "swift", "scala", "vue", "svelte", "ex",
-    "erl", "hs", "ml", "lua", "zig", "dart",
+    "cc", "cpp", "cxx", "hpp", "cs", "rb", "php", "kt", "swift", "scala", "vue", "svelte", "ex", "erl", "hs", "ml",
+    "lua", "zig", "dart",
 ];
-const DOCUMENTS: [&str; 12] = [
-    "md", "markdown", "mdx", "rst", "adoc", "pdf", "docx", "xlsx", "pptx", "odt", "ods", "odp",
-];
+const DOCUMENTS: [&str; 12] =
+    ["md", "markdown", "mdx", "rst", "adoc", "pdf", "docx", "xlsx", "pptx", "odt", "ods", "odp"];
 const TEST_FOLDERS: [&str; 6] = ["test", "tests", "__tests__", "spec", "testdata", "e2e"];
-const TEST_ENDINGS: [&str; 7] = [
-    "_test", "_tests", ".test", ".spec", "Test", "Tests", "_spec",
-];
+const TEST_ENDINGS: [&str; 7] = ["_test", "_tests", ".test", ".spec", "Test", "Tests", "_spec"];
 
 impl Role {
     /// The role of a path. `reason` is that of the file's extraction.
@@ -82,10 +79,7 @@ impl Role {
             Role::Document
         } else if Language::of(path).is_none() && !UNPARSED_CODE.contains(&extension.as_str()) {
             Role::Other
-        } else if has_folder(&TEST_FOLDERS)
-            || matches!(stem, "test" | "tests")
-            || tested_stem(path) != stem
-        {
+        } else if has_folder(&TEST_FOLDERS) || matches!(stem, "test" | "tests") || tested_stem(path) != stem {
             Role::Test
         } else {
             Role::Code
@@ -113,16 +107,12 @@ pub(crate) fn stem(path: &str) -> &str {
 pub(crate) fn tested_stem(path: &str) -> &str {
     let stem = stem(path);
     let without_ending = TEST_ENDINGS.iter().find_map(|it| stem.strip_suffix(it));
-    without_ending
-        .or(stem.strip_prefix("test_"))
-        .unwrap_or(stem)
+    without_ending.or(stem.strip_prefix("test_")).unwrap_or(stem)
 }
 
 /// The extension in lower case.
 pub(crate) fn extension(path: &str) -> String {
-    file_name(path)
-        .rsplit_once('.')
-        .map_or(String::new(), |it| it.1.to_ascii_lowercase())
+    file_name(path).rsplit_once('.').map_or(String::new(), |it| it.1.to_ascii_lowercase())
 }
 
 /// Joins a relative path to a folder. `None` if the result is outside the repository.
@@ -144,14 +134,7 @@ mod tests {
 
     #[test]
     fn tells_tests_from_code_by_the_customs_of_each_language() {
-        for path in [
-            "tests/a.rs",
-            "src/tests.rs",
-            "a_test.go",
-            "test_a.py",
-            "a.spec.ts",
-            "ATest.java",
-        ] {
+        for path in ["tests/a.rs", "src/tests.rs", "a_test.go", "test_a.py", "a.spec.ts", "ATest.java"] {
             assert_eq!(Role::of(path, ""), Role::Test, "{path}");
         }
         assert_eq!(Role::of("src/LATEST.RS", ""), Role::Code);

@@ -30,10 +30,7 @@ pub(crate) struct Page<'a> {
 
 impl Page<'_> {
     pub(crate) fn new(bytes: Vec<u8>) -> Page<'static> {
-        Page {
-            digest: Sha256::digest(&bytes).into(),
-            bytes: bytes.into(),
-        }
+        Page { digest: Sha256::digest(&bytes).into(), bytes: bytes.into() }
     }
 
     pub(crate) fn of(value: &impl minicbor::Encode<()>) -> Page<'static> {
@@ -42,9 +39,7 @@ impl Page<'_> {
     }
 
     pub(crate) fn verify(&self) -> Result<(), Error> {
-        (Sha256::digest(&self.bytes)[..] == self.digest)
-            .then_some(())
-            .ok_or(Error::Corrupt)
+        (Sha256::digest(&self.bytes)[..] == self.digest).then_some(()).ok_or(Error::Corrupt)
     }
 }
 
@@ -59,8 +54,7 @@ impl Source {
             Source::Memory(bytes) => bytes.get(range).map(Cow::Borrowed).ok_or(Error::Corrupt),
             Source::File(file) => {
                 let mut bytes = vec![0; range.len()];
-                file.read_exact_at(&mut bytes, range.start as u64)
-                    .map_err(Error::io("read the snapshot"))?;
+                file.read_exact_at(&mut bytes, range.start as u64).map_err(Error::io("read the snapshot"))?;
                 Ok(bytes.into())
             }
         }
@@ -87,10 +81,7 @@ impl Pages {
             directory.extend_from_slice(&(page.bytes.len() as u64).to_le_bytes());
             directory.extend_from_slice(&page.digest);
         }
-        let (count, digest) = (
-            (pages.len() as u64).to_le_bytes(),
-            Sha256::digest(&directory),
-        );
+        let (count, digest) = ((pages.len() as u64).to_le_bytes(), Sha256::digest(&directory));
         let mut parts = vec![&MAGIC[..], &count, &digest, &directory];
         parts.extend(pages.iter().map(|it| &*it.bytes));
         Pages::of_bytes(parts.concat())
@@ -101,23 +92,13 @@ impl Pages {
     }
 
     pub(crate) fn of_file(file: File) -> Result<Pages, Error> {
-        let length = file
-            .metadata()
-            .map_err(Error::io("read the snapshot"))?
-            .len();
-        Pages::load(
-            usize::try_from(length).map_err(|_| Error::Corrupt)?,
-            Source::File(file),
-        )
+        let length = file.metadata().map_err(Error::io("read the snapshot"))?.len();
+        Pages::load(usize::try_from(length).map_err(|_| Error::Corrupt)?, Source::File(file))
     }
 
     fn load(length: usize, source: Source) -> Result<Pages, Error> {
-        let after = |start: usize, bytes: usize| {
-            start
-                .checked_add(bytes)
-                .filter(|it| *it <= length)
-                .ok_or(Error::Corrupt)
-        };
+        let after =
+            |start: usize, bytes: usize| start.checked_add(bytes).filter(|it| *it <= length).ok_or(Error::Corrupt);
         let header = source.read(0..after(0, HEADER_BYTES)?)?;
         let header = header.strip_prefix(MAGIC).ok_or(Error::Corrupt)?;
         let mut end = after(HEADER_BYTES, number(header)?.saturating_mul(ENTRY_BYTES))?;
@@ -132,12 +113,7 @@ impl Pages {
         if digest != header[8..] || end != length {
             return Err(Error::Corrupt);
         }
-        Ok(Pages {
-            source,
-            digest,
-            directory,
-            length,
-        })
+        Ok(Pages { source, digest, directory, length })
     }
 
     pub(crate) fn digest(&self) -> String {
@@ -155,10 +131,7 @@ impl Pages {
     /// A page for another snapshot. It keeps its digest, so damage still shows there.
     pub(crate) fn copy(&self, index: usize) -> Result<Page<'_>, Error> {
         let (range, digest) = self.directory.get(index).ok_or(Error::Corrupt)?;
-        Ok(Page {
-            bytes: self.source.read(range.clone())?,
-            digest: *digest,
-        })
+        Ok(Page { bytes: self.source.read(range.clone())?, digest: *digest })
     }
 
     pub(crate) fn read(&self, index: usize) -> Result<Cow<'_, [u8]>, Error> {
@@ -176,17 +149,12 @@ mod tests {
     fn notices_every_changed_byte_and_every_cut() {
         let pages = Pages::join(&[Page::new(b"one".to_vec()), Page::new(b"two".to_vec())]).unwrap();
         let bytes = pages.bytes().unwrap().into_owned();
-        let is_whole = |bytes: Vec<u8>| {
-            Pages::of_bytes(bytes).is_ok_and(|it| it.read(0).is_ok() && it.read(1).is_ok())
-        };
+        let is_whole = |bytes: Vec<u8>| Pages::of_bytes(bytes).is_ok_and(|it| it.read(0).is_ok() && it.read(1).is_ok());
         assert!(is_whole(bytes.clone()));
         for at in 0..bytes.len() {
             let mut changed = bytes.clone();
             changed[at] ^= 0x80;
-            assert!(
-                !is_whole(changed) && !is_whole(bytes[..at].to_vec()),
-                "{at}"
-            );
+            assert!(!is_whole(changed) && !is_whole(bytes[..at].to_vec()), "{at}");
         }
     }
 }

@@ -155,9 +155,7 @@ pub(crate) struct Links {
 
 /// FNV-1a, which is the same on every machine.
 pub(crate) fn slot(text: &str, slots: usize) -> usize {
-    let hash = text.bytes().fold(0x811c_9dc5_u32, |hash, byte| {
-        (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
-    });
+    let hash = text.bytes().fold(0x811c_9dc5_u32, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193));
     (hash >> 8) as usize % slots
 }
 
@@ -181,12 +179,7 @@ pub struct Snapshot {
 impl Snapshot {
     pub(crate) fn of_pages(pages: Pages) -> Result<Snapshot, Error> {
         let head: Head = minicbor::decode(&pages.read(0)?)?;
-        Ok(Snapshot {
-            segments: segments(&head.files),
-            pages,
-            head,
-            changes: OnceLock::new(),
-        })
+        Ok(Snapshot { segments: segments(&head.files), pages, head, changes: OnceLock::new() })
     }
 
     /// Opens a file with the [`Snapshot::bytes`] of a snapshot. Queries read only the parts that they need.
@@ -194,9 +187,7 @@ impl Snapshot {
     /// # Errors
     /// [`Error::Corrupt`], [`Error::Io`].
     pub fn open(path: &Path) -> Result<Snapshot, Error> {
-        Snapshot::of_pages(Pages::of_file(
-            std::fs::File::open(path).map_err(Error::io("open the snapshot"))?,
-        )?)
+        Snapshot::of_pages(Pages::of_file(std::fs::File::open(path).map_err(Error::io("open the snapshot"))?)?)
     }
 
     /// The whole snapshot, for a file.
@@ -237,10 +228,7 @@ impl Snapshot {
 
     /// Whether `extractor` still has the providers that have read the files.
     pub fn has_providers_of(&self, extractor: &dyn Extractor) -> bool {
-        self.head
-            .providers
-            .iter()
-            .all(|(path, provider)| extractor.provider(path) == provider)
+        self.head.providers.iter().all(|(path, provider)| extractor.provider(path) == provider)
     }
 
     /// All permitted files, sorted by path.
@@ -250,9 +238,7 @@ impl Snapshot {
 
     /// The file with this path.
     pub fn find(&self, path: &str) -> Option<FileId> {
-        self.files()
-            .binary_search_by(|it| it.path.as_str().cmp(path))
-            .ok()
+        self.files().binary_search_by(|it| it.path.as_str().cmp(path)).ok()
     }
 
     /// The name and version of the provider that has read a file.
@@ -260,11 +246,7 @@ impl Snapshot {
     /// # Errors
     /// [`Error::Corrupt`].
     pub fn provider(&self, file: FileId) -> Result<String, Error> {
-        Ok(
-            minicbor::decode::<Content<'_>>(&self.pages.read(FIRST_FILE_PAGE + file)?)?
-                .provider
-                .to_owned(),
-        )
+        Ok(minicbor::decode::<Content<'_>>(&self.pages.read(FIRST_FILE_PAGE + file)?)?.provider.to_owned())
     }
 
     /// What the provider has read from a file.
@@ -273,9 +255,7 @@ impl Snapshot {
     /// [`Error::Corrupt`].
     pub fn extraction(&self, file: FileId) -> Result<Extraction, Error> {
         let page = self.pages.read(FIRST_FILE_PAGE + file)?;
-        Ok(minicbor::decode(
-            minicbor::decode::<Content<'_>>(&page)?.extraction,
-        )?)
+        Ok(minicbor::decode(minicbor::decode::<Content<'_>>(&page)?.extraction)?)
     }
 
     /// The source files that define `name`, in any letter case and with any underscores.
@@ -303,11 +283,7 @@ impl Snapshot {
     }
 
     fn files_with(&self, field: Field, term: &str) -> Result<Vec<FileId>, Error> {
-        Ok(self
-            .postings(field, term)?
-            .into_iter()
-            .map(|it| it.0)
-            .collect())
+        Ok(self.postings(field, term)?.into_iter().map(|it| it.0).collect())
     }
 
     /// The files that have a term, each with its count, sorted by file.
@@ -315,9 +291,7 @@ impl Snapshot {
         let key = format!("{}{term}", field.prefix());
         let mut found = Vec::new();
         for (segment, files) in self.segments.iter().enumerate() {
-            let page = self
-                .pages
-                .read(FIRST_INDEX_PAGE + segment * BUCKETS + slot(&key, BUCKETS))?;
+            let page = self.pages.read(FIRST_INDEX_PAGE + segment * BUCKETS + slot(&key, BUCKETS))?;
             let mut bucket = Decoder::new(&page);
             while bucket.position() < page.len() {
                 let (other, postings) = (bucket.bytes()?, bucket.bytes()?);
@@ -337,14 +311,9 @@ impl Snapshot {
     }
 
     fn links(&self, file: FileId) -> Result<Links, Error> {
-        let page = self
-            .pages
-            .read(FIRST_FILE_PAGE + self.files().len() + file / LINK_GROUP)?;
+        let page = self.pages.read(FIRST_FILE_PAGE + self.files().len() + file / LINK_GROUP)?;
         let group: Vec<Links> = minicbor::decode(&page)?;
-        group
-            .into_iter()
-            .nth(file % LINK_GROUP)
-            .ok_or(Error::Corrupt)
+        group.into_iter().nth(file % LINK_GROUP).ok_or(Error::Corrupt)
     }
 
     /// The files that a file uses or cites.

@@ -16,18 +16,9 @@ pub(crate) struct Project {
 
 pub(crate) fn git(folder: &Path, arguments: &[&str]) -> String {
     let mut git = Command::new("git");
-    git.env("GIT_CONFIG_GLOBAL", "/dev/null")
-        .current_dir(folder);
-    let output = git
-        .args([
-            "-c",
-            "user.name=agent",
-            "-c",
-            "user.email=agent@example.org",
-        ])
-        .args(arguments)
-        .output()
-        .unwrap();
+    git.env("GIT_CONFIG_GLOBAL", "/dev/null").current_dir(folder);
+    let output =
+        git.args(["-c", "user.name=agent", "-c", "user.email=agent@example.org"]).args(arguments).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
 }
@@ -36,10 +27,7 @@ impl Project {
     pub(crate) fn new() -> Project {
         let folder = tempfile::tempdir().unwrap();
         git(folder.path(), &["init", "--quiet", "--initial-branch=main"]);
-        Project {
-            repository: Repository::open(folder.path()).unwrap(),
-            folder,
-        }
+        Project { repository: Repository::open(folder.path()).unwrap(), folder }
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -64,28 +52,15 @@ impl Project {
     /// The plan for `HEAD`.
     pub(crate) fn plan<'a>(&self, paths: &'a Paths) -> Plan<'a> {
         let commit = self.repository.resolve("HEAD").unwrap();
-        Plan {
-            commit,
-            paths,
-            previous: None,
-            extractor: &InProcess,
-            progress: &|_| ControlFlow::Continue(()),
-        }
+        Plan { commit, paths, previous: None, extractor: &InProcess, progress: &|_| ControlFlow::Continue(()) }
     }
 
     /// The snapshot of `HEAD`, from nothing.
     pub(crate) fn snapshot(&self) -> Snapshot {
-        ingest(&self.repository, &self.plan(&Paths::all()))
-            .unwrap()
-            .0
+        ingest(&self.repository, &self.plan(&Paths::all())).unwrap().0
     }
 
     pub(crate) fn view<'a>(&'a self, snapshot: &'a Snapshot) -> View<'a> {
-        View {
-            repository: &self.repository,
-            snapshot,
-            generation: 1,
-            extractor: &InProcess,
-        }
+        View { repository: &self.repository, snapshot, generation: 1, extractor: &InProcess }
     }
 }

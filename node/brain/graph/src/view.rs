@@ -41,19 +41,11 @@ pub struct Place {
 impl Place {
     /// A whole file.
     pub fn whole(file: FileId) -> Place {
-        Place {
-            file,
-            lines: None,
-            name: None,
-        }
+        Place { file, lines: None, name: None }
     }
 
     pub(crate) fn of(file: FileId, symbol: &Symbol) -> Place {
-        Place {
-            file,
-            lines: Some(symbol.lines),
-            name: Some(symbol.name.clone()),
-        }
+        Place { file, lines: Some(symbol.lines), name: Some(symbol.name.clone()) }
     }
 }
 
@@ -64,45 +56,31 @@ pub fn text_of(bytes: &[u8]) -> String {
 
 /// Some lines of a text, without their ends.
 pub fn lines_of(text: &str, lines: Lines) -> impl Iterator<Item = &str> {
-    text.lines()
-        .take(lines.last as usize)
-        .skip(lines.first.saturating_sub(1) as usize)
+    text.lines().take(lines.last as usize).skip(lines.first.saturating_sub(1) as usize)
 }
 
 /// The digest of an anchor: SHA-256 of the lines, each with a line feed.
 pub fn digest_of(text: &str, lines: Lines) -> String {
-    let hash = lines_of(text, lines).fold(Sha256::new(), |hash, line| {
-        hash.chain_update(line).chain_update("\n")
-    });
+    let hash = lines_of(text, lines).fold(Sha256::new(), |hash, line| hash.chain_update(line).chain_update("\n"));
     hex::encode(hash.finalize())
 }
 
 pub(crate) fn all_lines(text: &str) -> Lines {
-    Lines {
-        first: 1,
-        last: u32::try_from(text.lines().count())
-            .unwrap_or(u32::MAX)
-            .max(1),
-    }
+    Lines { first: 1, last: u32::try_from(text.lines().count()).unwrap_or(u32::MAX).max(1) }
 }
 
 pub(crate) fn check_question(text: &str) -> Result<(), Error> {
     match text.trim().len() {
         0 => Err(Error::Invalid("the question is empty".to_owned())),
-        bytes if bytes > QUESTION_BYTES_MAX => Err(Error::Invalid(format!(
-            "the question has {bytes} bytes, and at most {QUESTION_BYTES_MAX} are allowed"
-        ))),
+        bytes if bytes > QUESTION_BYTES_MAX => {
+            Err(Error::Invalid(format!("the question has {bytes} bytes, and at most {QUESTION_BYTES_MAX} are allowed")))
+        }
         _ => Ok(()),
     }
 }
 
 /// A number of a request, or its default.
-pub(crate) fn bounded(
-    name: &str,
-    number: Option<u32>,
-    default: u32,
-    most: u32,
-) -> Result<usize, Error> {
+pub(crate) fn bounded(name: &str, number: Option<u32>, default: u32, most: u32) -> Result<usize, Error> {
     match number.unwrap_or(default) {
         number if (1..=most).contains(&number) => Ok(number as usize),
         _ => Err(Error::Invalid(format!("the {name} must be 1 to {most}"))),
@@ -116,10 +94,8 @@ pub(crate) fn counted(count: usize, noun: &str) -> String {
 
 /// The limit of an answer that leaves out `count` items. `None` if it is complete.
 pub(crate) fn not_listed(count: usize, noun: &str, hint: &str) -> Option<Limit> {
-    (count > 0).then(|| Limit {
-        kind: LimitKind::Truncated,
-        text: format!("{} not listed: {hint}", counted(count, noun)),
-    })
+    (count > 0)
+        .then(|| Limit { kind: LimitKind::Truncated, text: format!("{} not listed: {hint}", counted(count, noun)) })
 }
 
 /// The first three items, and how many more there are.
@@ -152,22 +128,16 @@ impl View<'_> {
         }
         match self.repository.read(entry.blob)? {
             Blob::Bytes(bytes) => Ok(text_of(&bytes)),
-            Blob::TooLarge | Blob::Missing => Err(Error::Git {
-                command: "cat-file".to_owned(),
-                cause: format!("the clone has lost {}", entry.path),
-            }),
+            Blob::TooLarge | Blob::Missing => {
+                Err(Error::Git { command: "cat-file".to_owned(), cause: format!("the clone has lost {}", entry.path) })
+            }
         }
     }
 
     /// An answer without hits, with the limits of the snapshot.
     pub fn answer(&self, verdict: Verdict, reason: impl Into<String>) -> Answer {
         let mut limits = Vec::new();
-        let mut unread: Vec<_> = self
-            .snapshot
-            .files()
-            .iter()
-            .filter(|it| !it.outcome.is_read())
-            .collect();
+        let mut unread: Vec<_> = self.snapshot.files().iter().filter(|it| !it.outcome.is_read()).collect();
         if !unread.is_empty() {
             unread.sort_by_key(|it| (it.role != Role::Code, it.outcome != Outcome::Failed));
             let text = format!(
@@ -175,24 +145,14 @@ impl View<'_> {
                 counted(unread.len(), "file"),
                 some_of(unread.iter().map(|it| it.path.as_str()))
             );
-            limits.push(Limit {
-                kind: LimitKind::UnreadFiles,
-                text,
-            });
+            limits.push(Limit { kind: LimitKind::UnreadFiles, text });
         }
         if self.snapshot.is_shallow() {
             let text = match self.repository.is_treeless() {
-                true => {
-                    "the clone lacks old trees, so history counts for less: clone with `--filter=blob:none`"
-                }
-                false => {
-                    "the clone is shallow, so history counts for less: run `git fetch --unshallow`"
-                }
+                true => "the clone lacks old trees, so history counts for less: clone with `--filter=blob:none`",
+                false => "the clone is shallow, so history counts for less: run `git fetch --unshallow`",
             };
-            limits.push(Limit {
-                kind: LimitKind::ShallowHistory,
-                text: text.to_owned(),
-            });
+            limits.push(Limit { kind: LimitKind::ShallowHistory, text: text.to_owned() });
         }
         Answer {
             verdict,
@@ -221,20 +181,13 @@ impl View<'_> {
     }
 
     pub(crate) fn unknown(&self, spec: &str) -> String {
-        format!(
-            "commit {:.12} has no file or symbol {spec}",
-            self.snapshot.commit().to_string()
-        )
+        format!("commit {:.12} has no file or symbol {spec}", self.snapshot.commit().to_string())
     }
 
     pub(crate) fn ambiguity(&self, spec: &str, places: &[Place]) -> String {
         let mut paths: Vec<&str> = places.iter().map(|it| self.path(it.file)).collect();
         paths.dedup();
-        format!(
-            "{spec} is in {}: {}",
-            counted(paths.len(), "file"),
-            some_of(paths)
-        )
+        format!("{spec} is in {}: {}", counted(paths.len(), "file"), some_of(paths))
     }
 
     /// The anchor of a place, whose file has this text.
@@ -247,12 +200,7 @@ impl View<'_> {
         } else {
             hex::encode(Sha256::digest(file.blob.to_string()))
         };
-        Anchor {
-            commit: self.snapshot.commit().to_string(),
-            path: file.path.clone(),
-            lines,
-            digest,
-        }
+        Anchor { commit: self.snapshot.commit().to_string(), path: file.path.clone(), lines, digest }
     }
 
     pub(crate) fn hit(&self, kind: HitKind, place: &Place, text: &str, reason: String) -> Hit {
@@ -278,16 +226,10 @@ impl View<'_> {
         if !files.is_empty() {
             return Ok(files.into_iter().map(Place::whole).collect());
         }
-        let in_file = spec
-            .split_once(':')
-            .map(|(path, part)| (self.files_named(path), part.trim_start_matches(':')));
+        let in_file = spec.split_once(':').map(|(path, part)| (self.files_named(path), part.trim_start_matches(':')));
         let (files, part) = match in_file.filter(|it| !it.0.is_empty()) {
             Some(named) => named,
-            None => (
-                self.snapshot
-                    .definitions(words::identifiers(spec).last().unwrap_or_default())?,
-                spec,
-            ),
+            None => (self.snapshot.definitions(words::identifiers(spec).last().unwrap_or_default())?, spec),
         };
         let mut places = Vec::new();
         for file in files {
@@ -309,8 +251,7 @@ impl View<'_> {
         if let Some(file) = self.snapshot.find(path) {
             return vec![file];
         }
-        let Some(path) = kinds::join("", &path.replace('\\', "/")).filter(|it| !it.is_empty())
-        else {
+        let Some(path) = kinds::join("", &path.replace('\\', "/")).filter(|it| !it.is_empty()) else {
             return Vec::new();
         };
         if let Some(file) = self.snapshot.find(&path) {
@@ -319,17 +260,12 @@ impl View<'_> {
         // A plain word is more often a symbol than a file.
         let is_path = path.contains(['.', '/']);
         let ends_with_path = |other: &str| {
-            let split = other
-                .len()
-                .checked_sub(path.len())
-                .and_then(|at| other.split_at_checked(at));
+            let split = other.len().checked_sub(path.len()).and_then(|at| other.split_at_checked(at));
             split.is_some_and(|(start, end)| {
                 end.eq_ignore_ascii_case(&path) && (start.is_empty() || start.ends_with('/'))
             })
         };
-        (0..self.snapshot.files().len())
-            .filter(|it| is_path && ends_with_path(self.path(*it)))
-            .collect()
+        (0..self.snapshot.files().len()).filter(|it| is_path && ends_with_path(self.path(*it))).collect()
     }
 
     fn lines_in(&self, file: FileId, lines: Lines) -> Result<Place, Error> {
@@ -342,36 +278,20 @@ impl View<'_> {
                 lines.last
             )));
         }
-        Ok(Place {
-            file,
-            lines: Some(Lines {
-                last: lines.last.min(last),
-                ..lines
-            }),
-            name: None,
-        })
+        Ok(Place { file, lines: Some(Lines { last: lines.last.min(last), ..lines }), name: None })
     }
 
     /// The symbols with this name. For `Outer.name`, those inside `Outer` if there are any.
     fn symbols_in(&self, file: FileId, name: &str) -> Result<Vec<Place>, Error> {
         let symbols = self.snapshot.extraction(file)?.symbols;
         let parts: Vec<&str> = words::identifiers(name).collect();
-        let (whole, last) = (
-            words::fold(name),
-            parts
-                .last()
-                .filter(|_| !name.contains([' ', '/']))
-                .map(|it| words::fold(it)),
-        );
-        let mut found: Vec<&Symbol> = symbols
-            .iter()
-            .filter(|it| [Some(&whole), last.as_ref()].contains(&Some(&words::fold(&it.name))))
-            .collect();
+        let (whole, last) =
+            (words::fold(name), parts.last().filter(|_| !name.contains([' ', '/'])).map(|it| words::fold(it)));
+        let mut found: Vec<&Symbol> =
+            symbols.iter().filter(|it| [Some(&whole), last.as_ref()].contains(&Some(&words::fold(&it.name)))).collect();
         let outer = parts.iter().rev().nth(1);
         let is_inside = |it: &&Symbol| {
-            symbols.iter().any(|other| {
-                Some(&other.name.as_str()) == outer && other.lines.contains(it.lines.first)
-            })
+            symbols.iter().any(|other| Some(&other.name.as_str()) == outer && other.lines.contains(it.lines.first))
         };
         if found.iter().any(is_inside) {
             found.retain(is_inside);
@@ -388,8 +308,7 @@ impl View<'_> {
         let defining = self.snapshot.definitions(outer).unwrap_or_default();
         let is_meant = |it: &Place| {
             defining.contains(&it.file)
-                || words::identifiers(self.path(it.file))
-                    .any(|part| words::fold(part) == words::fold(outer))
+                || words::identifiers(self.path(it.file)).any(|part| words::fold(part) == words::fold(outer))
         };
         if places.iter().any(is_meant) {
             places.retain(is_meant);
@@ -401,8 +320,5 @@ impl View<'_> {
 /// `7` or `7-12`.
 fn parse_lines(text: &str) -> Option<Lines> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
-    Some(Lines {
-        first: first.parse().ok()?,
-        last: last.parse().ok()?,
-    })
+    Some(Lines { first: first.parse().ok()?, last: last.parse().ok()? })
 }

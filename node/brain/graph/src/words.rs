@@ -33,15 +33,8 @@ pub fn fold(name: &str) -> String {
 
 /// A word for a shell.
 pub fn quoted(word: &str) -> String {
-    let is_plain = !word.is_empty()
-        && word
-            .chars()
-            .all(|it| it.is_ascii_alphanumeric() || "-_./:@+=,".contains(it));
-    if is_plain {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
-    }
+    let is_plain = !word.is_empty() && word.chars().all(|it| it.is_ascii_alphanumeric() || "-_./:@+=,".contains(it));
+    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }
 
 /// Splits at underscores and before capitals: `HTTPServer_v2` has `HTTP`, `Server` and `v2`.
@@ -79,9 +72,7 @@ fn split(word: &str) -> Vec<String> {
     let stemmer = Stemmer::create(Algorithm::English);
     let parts = parts(word);
     let words = parts.iter().filter(|it| it.len() > 1);
-    let mut terms: Vec<String> = words
-        .map(|it| stemmer.stem(&it.to_lowercase()).into_owned())
-        .collect();
+    let mut terms: Vec<String> = words.map(|it| stemmer.stem(&it.to_lowercase()).into_owned()).collect();
     if parts.len() > 1 {
         terms.push(stemmer.stem(&fold(word)).into_owned());
     }

@@ -42,29 +42,20 @@ impl View<'_> {
         let files = self.snapshot.files();
         let uses = uses::all(*self)?;
         let members = |block| {
-            let own: BTreeSet<FileId> = (0..files.len())
-                .filter(|it| covers(block, self.path(*it)))
-                .collect();
+            let own: BTreeSet<FileId> = (0..files.len()).filter(|it| covers(block, self.path(*it))).collect();
             let users = own.iter().rev().filter(|it| files[**it].role == Role::Code);
             let used = users.flat_map(|user| uses[*user].iter().map(|file| (*file, *user)));
-            Members {
-                block,
-                used: used.filter(|it| !own.contains(&it.0)).collect(),
-                files: own,
-            }
+            Members { block, used: used.filter(|it| !own.contains(&it.0)).collect(), files: own }
         };
         let blocks: Vec<Members<'_>> = ratified.iter().map(members).collect();
         let is_unowned = |file: &FileId| {
-            matches!(files[*file].role, Role::Code | Role::Test)
-                && blocks.iter().all(|it| !it.files.contains(file))
+            matches!(files[*file].role, Role::Code | Role::Test) && blocks.iter().all(|it| !it.files.contains(file))
         };
         let unowned: Vec<FileId> = (0..files.len()).filter(is_unowned).collect();
         let mut suggestions = suggest::suggestions(*self, &unowned, &uses, ratified);
 
-        let mut answer = self.answer(
-            Verdict::Verify,
-            "references match by name and import, and only a decision ratifies a block",
-        );
+        let mut answer =
+            self.answer(Verdict::Verify, "references match by name and import, and only a decision ratifies a block");
         let mut left_out = suggestions.len().saturating_sub(limit);
         suggestions.truncate(limit);
         let mut drift = Vec::new();
@@ -85,26 +76,18 @@ impl View<'_> {
                 text: format!("{left_out} more not listed: raise the limit"),
             });
         }
-        Ok(Answer {
-            xray: Some(Xray { suggestions, drift }),
-            ..answer
-        })
+        Ok(Answer { xray: Some(Xray { suggestions, drift }), ..answer })
     }
 
     /// Files that have moved out of a block, unless another block has them and the first one no longer uses them.
-    fn moved_members(
-        &self,
-        blocks: &[Members<'_>],
-        covers: Covers<'_>,
-    ) -> Result<Vec<Drift>, Error> {
+    fn moved_members(&self, blocks: &[Members<'_>], covers: Covers<'_>) -> Result<Vec<Drift>, Error> {
         let (mut drift, mut seen) = (Vec::new(), BTreeSet::new());
         for (old, new) in history::moves(&history::stored(self.snapshot)?) {
             let Some(file) = self.snapshot.find(&new) else {
                 continue;
             };
-            for Members { block, used, .. } in blocks
-                .iter()
-                .filter(|it| !it.files.contains(&file) && covers(it.block, &old))
+            for Members { block, used, .. } in
+                blocks.iter().filter(|it| !it.files.contains(&file) && covers(it.block, &old))
             {
                 if (used.contains_key(&file) || blocks.iter().all(|it| !it.files.contains(&file)))
                     && seen.insert((&block.name, file))
@@ -126,10 +109,7 @@ impl View<'_> {
         let mut drift = Vec::new();
         for Members { block, files, .. } in blocks {
             for path in &block.paths {
-                let alone = Block {
-                    name: block.name.clone(),
-                    paths: vec![path.clone()],
-                };
+                let alone = Block { name: block.name.clone(), paths: vec![path.clone()] };
                 if !files.iter().any(|it| covers(&alone, self.path(*it))) {
                     let reason = "the snapshot has no such file".to_owned();
                     drift.push(Drift {
@@ -148,10 +128,7 @@ impl View<'_> {
     fn unowned(&self, files: &[FileId]) -> Vec<Drift> {
         let mut folders = BTreeMap::<&str, Vec<&str>>::new();
         for path in files.iter().map(|it| self.path(*it)) {
-            folders
-                .entry(kinds::folder(path))
-                .or_default()
-                .push(kinds::file_name(path));
+            folders.entry(kinds::folder(path)).or_default().push(kinds::file_name(path));
         }
         let mut folders = Vec::from_iter(folders);
         folders.sort_by_key(|it| std::cmp::Reverse(it.1.len()));
@@ -159,11 +136,7 @@ impl View<'_> {
             kind: DriftKind::Unowned,
             block: None,
             path: if folder.is_empty() { "." } else { folder }.to_owned(),
-            reason: format!(
-                "{} in no block: {}",
-                counted(names.len(), "source file"),
-                some_of(names)
-            ),
+            reason: format!("{} in no block: {}", counted(names.len(), "source file"), some_of(names)),
         };
         folders.into_iter().map(drift).collect()
     }

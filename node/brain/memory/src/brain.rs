@@ -49,17 +49,12 @@ struct Call<'a> {
 
 /// Whether a request stores a record or creates a commit.
 pub fn is_write(request: &Request) -> bool {
-    matches!(request, Request::Signed(_))
-        || matches!(request, Request::Apply(it) if it.message.is_some())
+    matches!(request, Request::Signed(_)) || matches!(request, Request::Apply(it) if it.message.is_some())
 }
 
 /// Tells whether a file belongs to a block, as the journal does.
 fn members(block: &Block) -> impl Fn(&str) -> bool + use<> {
-    let paths: Vec<Text> = block
-        .paths
-        .iter()
-        .filter_map(|it| Text::new(it).ok())
-        .collect();
+    let paths: Vec<Text> = block.paths.iter().filter_map(|it| Text::new(it).ok()).collect();
     path_matcher(&paths)
 }
 
@@ -69,12 +64,7 @@ impl Brain<'_> {
     /// # Errors
     /// If the request is not valid or not allowed, or if git, the snapshot or the store fails.
     pub fn answer(&self, request: &Request, caller: &Caller, now_ms: u64) -> Result<Answer, Error> {
-        let call = Call {
-            brain: *self,
-            caller,
-            mission: self.organism.mission_of(caller)?,
-            now_ms,
-        };
+        let call = Call { brain: *self, caller, mission: self.organism.mission_of(caller)?, now_ms };
         match request {
             Request::Seek(it) => call.seek(it),
             Request::Impact(it) => call.impact(it),
@@ -90,9 +80,7 @@ impl Brain<'_> {
                 let matchers = RefCell::new(BTreeMap::new());
                 let covers = |block: &Block, path: &str| {
                     let mut matchers = matchers.borrow_mut();
-                    matchers
-                        .entry(block.paths.clone())
-                        .or_insert_with(|| members(block))(path)
+                    matchers.entry(block.paths.clone()).or_insert_with(|| members(block))(path)
                 };
                 Ok(self.view.xray(it, &self.organism.blocks, &covers)?)
             }
@@ -101,13 +89,7 @@ impl Brain<'_> {
 
     /// Whether a file is served, or a folder has a served file.
     fn serves(&self, path: &str) -> bool {
-        self.paths.permits(path)
-            || self
-                .view
-                .snapshot
-                .files()
-                .iter()
-                .any(|it| is_within(&it.path, path))
+        self.paths.permits(path) || self.view.snapshot.files().iter().any(|it| is_within(&it.path, path))
     }
 }
 
@@ -124,7 +106,5 @@ impl Call<'_> {
 /// Whether `path` is `outer` or lies in that folder, in any letter case.
 fn is_within(path: &str, outer: &str) -> bool {
     let parts = path.split_at_checked(outer.len());
-    parts.is_some_and(|(start, rest)| {
-        start.eq_ignore_ascii_case(outer) && (rest.is_empty() || rest.starts_with('/'))
-    })
+    parts.is_some_and(|(start, rest)| start.eq_ignore_ascii_case(outer) && (rest.is_empty() || rest.starts_with('/')))
 }

@@ -51,9 +51,7 @@ pub struct Checkpoints {
 impl Checkpoints {
     /// The checkpoints in `folder`, which need not exist.
     pub fn new(folder: &Path) -> Checkpoints {
-        Checkpoints {
-            folder: folder.to_owned(),
-        }
+        Checkpoints { folder: folder.to_owned() }
     }
 
     /// The latest checkpoint, or the previous one if the latest is damaged. `None` means that the snapshot must be built
@@ -63,9 +61,7 @@ impl Checkpoints {
     /// [`FileError`] if `CURRENT` exists and cannot be read.
     pub fn latest(&self) -> Result<Option<Checkpoint>, FileError> {
         let current = file::read_if_exists(&self.folder.join(CURRENT))?.unwrap_or_default();
-        Ok(String::from_utf8_lossy(&current)
-            .lines()
-            .find_map(|it| self.verified(it)))
+        Ok(String::from_utf8_lossy(&current).lines().find_map(|it| self.verified(it)))
     }
 
     fn verified(&self, line: &str) -> Option<Checkpoint> {
@@ -91,23 +87,15 @@ impl Checkpoints {
     /// # Errors
     /// [`FileError`], for example on a full disk. The latest checkpoint is then the old or the new one.
     pub fn write(&self, snapshot: &[u8], generation: u64, position: u64) -> Result<(), FileError> {
-        let manifest = Manifest {
-            generation,
-            position,
-            snapshot: Digest::of(snapshot).to_string(),
-        };
+        let manifest = Manifest { generation, position, snapshot: Digest::of(snapshot).to_string() };
         let manifest = serde_json::json!(manifest).to_string();
         let previous = self.latest()?;
         let number = previous.as_ref().map_or(1, |it| it.number + 1);
-        let (partial, whole) = (
-            self.folder.join(PARTIAL),
-            self.folder.join(number.to_string()),
-        );
+        let (partial, whole) = (self.folder.join(PARTIAL), self.folder.join(number.to_string()));
         // A crash can have left these, and a damaged checkpoint can have this number.
         remove_folder(&partial).and_then(|()| remove_folder(&whole))?;
         // Free the space again if the disk is full.
-        write_folder(&partial, snapshot, &manifest)
-            .inspect_err(|_| drop(remove_folder(&partial)))?;
+        write_folder(&partial, snapshot, &manifest).inspect_err(|_| drop(remove_folder(&partial)))?;
         reach("brain.checkpoint.rename");
         fs::rename(&partial, &whole).map_err(FileError::io("rename", &partial))?;
         reach("brain.checkpoint.sync");
@@ -115,11 +103,7 @@ impl Checkpoints {
         reach("brain.checkpoint.switch");
         let kept = previous.as_ref().map_or("", |it| &it.line);
         let current = format!("{number} {}\n{kept}", Digest::of(manifest.as_bytes()));
-        file::replace_file(
-            &self.folder.join(CURRENT),
-            current.as_bytes(),
-            Access::Private,
-        )?;
+        file::replace_file(&self.folder.join(CURRENT), current.as_bytes(), Access::Private)?;
         reach("brain.checkpoint.prune");
         prune(&self.folder, &[number, number - 1]);
         Ok(())
@@ -137,9 +121,7 @@ fn write_folder(folder: &Path, snapshot: &[u8], manifest: &str) -> Result<(), Fi
 /// Removes a folder, if it exists.
 pub(crate) fn remove_folder(folder: &Path) -> Result<(), FileError> {
     match fs::remove_dir_all(folder) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            Err(FileError::io("remove", folder)(error))
-        }
+        Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(FileError::io("remove", folder)(error)),
         _ => Ok(()),
     }
 }

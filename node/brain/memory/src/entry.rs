@@ -64,16 +64,12 @@ pub(crate) struct Body {
 
 /// A text without a byte-order mark, carriage returns and surrounding blanks.
 pub(crate) fn plain_text(text: &str) -> String {
-    text.trim_start_matches('\u{feff}')
-        .trim()
-        .replace("\r\n", "\n")
+    text.trim_start_matches('\u{feff}').trim().replace("\r\n", "\n")
 }
 
 /// How long the lock of a request lasts.
 pub(crate) fn minutes_of(request: &Remember) -> Option<u32> {
-    request
-        .minutes
-        .or((request.kind == Kind::Lock).then_some(LOCK_MINUTES))
+    request.minutes.or((request.kind == Kind::Lock).then_some(LOCK_MINUTES))
 }
 
 /// Refuses a request over a limit, before any work.
@@ -81,9 +77,7 @@ pub(crate) fn check_sizes(text: &str, anchors: usize, evidence: &[String]) -> Re
     at_most("bytes of text", text.len(), TEXT_BYTES_MAX)?;
     at_most("anchors", anchors, ANCHORS_MAX)?;
     at_most("pieces of evidence", evidence.len(), EVIDENCE_MAX)?;
-    evidence
-        .iter()
-        .try_for_each(|it| at_most("bytes in a piece of evidence", it.len(), NAME_BYTES_MAX))
+    evidence.iter().try_for_each(|it| at_most("bytes in a piece of evidence", it.len(), NAME_BYTES_MAX))
 }
 
 impl Body {
@@ -93,8 +87,7 @@ impl Body {
     }
 
     pub(crate) fn expires_ms(&self) -> Option<u64> {
-        self.minutes
-            .map(|it| self.time_ms.saturating_add(u64::from(it) * MINUTE_MS))
+        self.minutes.map(|it| self.time_ms.saturating_add(u64::from(it) * MINUTE_MS))
     }
 
     pub(crate) fn json(&self) -> String {
@@ -104,60 +97,25 @@ impl Body {
     /// Checks that the members fit the kind and the limits.
     pub(crate) fn validate(&self) -> Result<(), Error> {
         use Kind::{Lock, Note, Perspective, Promotion, Reply, Soul, Trail};
-        check_sizes(
-            &self.text,
-            self.pins.len() + self.paths.len(),
-            &self.evidence,
-        )?;
-        at_most(
-            "minutes",
-            self.minutes.unwrap_or(0) as usize,
-            LOCK_MINUTES_MAX as usize,
-        )?;
+        check_sizes(&self.text, self.pins.len() + self.paths.len(), &self.evidence)?;
+        at_most("minutes", self.minutes.unwrap_or(0) as usize, LOCK_MINUTES_MAX as usize)?;
         let mut names = self.paths.iter().chain([&self.author]);
         names.try_for_each(|it| at_most("bytes in a name", it.len(), NAME_BYTES_MAX))?;
         let kind = self.kind;
-        let may_be_silent = matches!(kind, Lock | Soul | Promotion | Trail)
-            || matches!(self.query, Some((Query::Context, _)));
+        let may_be_silent =
+            matches!(kind, Lock | Soul | Promotion | Trail) || matches!(self.query, Some((Query::Context, _)));
         let rules = [
             (may_be_silent || !self.text.is_empty(), "needs a text"),
-            (
-                kind != Trail || !self.pins.is_empty(),
-                "needs the visited anchors",
-            ),
-            (
-                kind != Soul || self.pins.len() == 1,
-                "needs exactly one document",
-            ),
-            (
-                kind != Lock || (!self.paths.is_empty() && self.minutes.is_some()),
-                "needs files or folders",
-            ),
-            (
-                kind == Lock || (self.paths.is_empty() && self.minutes.is_none()),
-                "has no minutes",
-            ),
-            (
-                (kind == Perspective) == self.query.is_some(),
-                "has no query",
-            ),
-            (
-                self.query.iter().all(|it| ObjectId::parse(&it.1).is_some()),
-                "needs the id of a commit",
-            ),
-            (
-                self.of.is_some() || !(kind == Reply || self.is_audit()),
-                "needs the id of the record that it is about",
-            ),
+            (kind != Trail || !self.pins.is_empty(), "needs the visited anchors"),
+            (kind != Soul || self.pins.len() == 1, "needs exactly one document"),
+            (kind != Lock || (!self.paths.is_empty() && self.minutes.is_some()), "needs files or folders"),
+            (kind == Lock || (self.paths.is_empty() && self.minutes.is_none()), "has no minutes"),
+            ((kind == Perspective) == self.query.is_some(), "has no query"),
+            (self.query.iter().all(|it| ObjectId::parse(&it.1).is_some()), "needs the id of a commit"),
+            (self.of.is_some() || !(kind == Reply || self.is_audit()), "needs the id of the record that it is about"),
             (self.note.is_some() == self.is_audit(), "has no note inside"),
-            (
-                self.pins.is_empty() || !(kind == Lock || self.is_audit()),
-                "has no anchors",
-            ),
-            (
-                self.mission.is_none() || matches!(kind, Note | Trail | Perspective | Lock),
-                "belongs to no mission",
-            ),
+            (self.pins.is_empty() || !(kind == Lock || self.is_audit()), "has no anchors"),
+            (self.mission.is_none() || matches!(kind, Note | Trail | Perspective | Lock), "belongs to no mission"),
         ];
         match rules.iter().find(|it| !it.0) {
             Some((_, rule)) => Err(Error::Invalid(format!("a {} {rule}", kind.word()))),
@@ -187,21 +145,14 @@ fn malformed() -> Error {
 impl Sealed {
     pub(crate) fn new(body: &Body, key: &SigningKey) -> Sealed {
         let body = body.json();
-        Sealed {
-            key: key.public_key(),
-            signature: sign_authored(key, body.as_bytes()),
-            body,
-        }
+        Sealed { key: key.public_key(), signature: sign_authored(key, body.as_bytes()), body }
     }
 
     /// Reads the printed form. It does not check the signature.
     pub(crate) fn parse(line: &[u8]) -> Result<Sealed, Error> {
         at_most("bytes in a record", line.len(), SEALED_BYTES_MAX)?;
         let parse = || {
-            let mut parts = str::from_utf8(line)
-                .ok()
-                .filter(|it| !it.contains(['\n', '\r']))?
-                .splitn(3, ' ');
+            let mut parts = str::from_utf8(line).ok().filter(|it| !it.contains(['\n', '\r']))?.splitn(3, ' ');
             Some(Sealed {
                 key: parts.next()?.parse().ok()?,
                 signature: parts.next()?.parse().ok()?,
@@ -230,23 +181,13 @@ fn id_of(json: &str) -> String {
 
 impl Entry {
     pub(crate) fn unsigned(body: Body) -> Entry {
-        Entry {
-            id: id_of(&body.json()),
-            body,
-            sealed: None,
-            note: None,
-            terms: OnceLock::new(),
-        }
+        Entry { id: id_of(&body.json()), body, sealed: None, note: None, terms: OnceLock::new() }
     }
 
     /// Decodes a record that was verified when it was stored.
     pub(crate) fn decode(sealed: Sealed) -> Result<Entry, Error> {
         let body: Body = serde_json::from_str(&sealed.body).map_err(|_| malformed())?;
-        let note = body
-            .note
-            .as_ref()
-            .map(|it| Entry::decode(Sealed::parse(it.as_bytes())?))
-            .transpose()?;
+        let note = body.note.as_ref().map(|it| Entry::decode(Sealed::parse(it.as_bytes())?)).transpose()?;
         Ok(Entry {
             id: id_of(&sealed.body),
             body,
@@ -264,36 +205,22 @@ impl Entry {
     }
 
     pub(crate) fn verify(&self) -> Result<(), Error> {
-        let is_signed =
-            |it: &Sealed| verify_authored(&it.key, it.body.as_bytes(), &it.signature).is_ok();
+        let is_signed = |it: &Sealed| verify_authored(&it.key, it.body.as_bytes(), &it.signature).is_ok();
         if !self.sealed.as_ref().is_some_and(is_signed) {
-            return Err(Error::Damaged(format!(
-                "the signature of record {} is not valid",
-                self.id
-            )));
+            return Err(Error::Damaged(format!("the signature of record {} is not valid", self.id)));
         }
         self.body.validate()?;
         self.note.as_deref().map_or(Ok(()), Entry::verify)
     }
 
     pub(crate) fn line(&self) -> String {
-        self.sealed
-            .as_ref()
-            .map(Sealed::to_string)
-            .unwrap_or_default()
+        self.sealed.as_ref().map(Sealed::to_string).unwrap_or_default()
     }
 
     /// The terms of the text and of the anchors.
     pub(crate) fn terms(&self) -> &BTreeSet<String> {
-        let texts = || {
-            self.body
-                .pins
-                .iter()
-                .map(Pin::spec)
-                .chain([self.body.text.clone()])
-        };
-        self.terms
-            .get_or_init(|| texts().flat_map(|it| words::terms(&it)).collect())
+        let texts = || self.body.pins.iter().map(Pin::spec).chain([self.body.text.clone()]);
+        self.terms.get_or_init(|| texts().flat_map(|it| words::terms(&it)).collect())
     }
 }
 
@@ -301,50 +228,23 @@ impl Entry {
 ///
 /// # Errors
 /// [`Error::Refused`] if the draft says something else than `asked`.
-pub fn sign(
-    asked: &Remember,
-    answer: &Answer,
-    subject: &str,
-    key: &SigningKey,
-) -> Result<Request, Error> {
+pub fn sign(asked: &Remember, answer: &Answer, subject: &str, key: &SigningKey) -> Result<Request, Error> {
     let is_as_asked = |body: &Body| {
-        let is_of = |id: &String| {
-            body.of
-                .as_ref()
-                .is_some_and(|it| it.starts_with(&id.trim().to_ascii_lowercase()))
-        };
+        let is_of = |id: &String| body.of.as_ref().is_some_and(|it| it.starts_with(&id.trim().to_ascii_lowercase()));
         (body.kind, body.author.as_str(), body.minutes) == (asked.kind, subject, minutes_of(asked))
             && (&body.text, &body.evidence) == (&plain_text(&asked.text), &asked.evidence)
-            && asked
-                .of
-                .as_ref()
-                .map_or(body.of.is_none() || body.kind == Kind::Soul, is_of)
+            && asked.of.as_ref().map_or(body.of.is_none() || body.kind == Kind::Soul, is_of)
             && (asked.on.is_empty() || asked.on.len() == body.pins.len() + body.paths.len())
     };
-    let draft = answer
-        .draft
-        .as_deref()
-        .and_then(|it| serde_json::from_str(it).ok())
-        .filter(is_as_asked);
+    let draft = answer.draft.as_deref().and_then(|it| serde_json::from_str(it).ok()).filter(is_as_asked);
     let body = draft.ok_or_else(|| {
-        Error::Refused(
-            "the brain has drafted another record than you asked for: nothing was signed"
-                .to_owned(),
-        )
+        Error::Refused("the brain has drafted another record than you asked for: nothing was signed".to_owned())
     })?;
-    Ok(Request::Signed(hex::encode(
-        Sealed::new(&body, key).to_string(),
-    )))
+    Ok(Request::Signed(hex::encode(Sealed::new(&body, key).to_string())))
 }
 
 /// A signed note without anchors. It needs no snapshot.
-pub fn plain_note(
-    repository: &str,
-    author: &str,
-    text: &str,
-    now_ms: u64,
-    key: &SigningKey,
-) -> Sealed {
+pub fn plain_note(repository: &str, author: &str, text: &str, now_ms: u64, key: &SigningKey) -> Sealed {
     let body = Body {
         repository: repository.to_owned(),
         author: author.to_owned(),

@@ -60,15 +60,13 @@ impl ProcessError for Error {
     fn hint(&self) -> Option<String> {
         match self {
             Error::Invalid(_) | Error::Refused(_) => None,
-            Error::NoRecord(_) => {
-                Some("list the records with `redlatch brain recall --all`".to_owned())
+            Error::NoRecord(_) => Some("list the records with `redlatch brain recall --all`".to_owned()),
+            Error::Conflict { latest } => {
+                Some(format!("read it with `redlatch brain recall {latest}`, and name that id"))
             }
-            Error::Conflict { latest } => Some(format!(
-                "read it with `redlatch brain recall {latest}`, and name that id"
-            )),
-            Error::Unproven(_) => Some(
-                "run `redlatch brain prove PATH` for each such file, and apply again".to_owned(),
-            ),
+            Error::Unproven(_) => {
+                Some("run `redlatch brain prove PATH` for each such file, and apply again".to_owned())
+            }
             Error::Damaged(_) => Some("restore an intact backup".to_owned()),
             Error::Graph(error) => error.hint().map(str::to_owned),
             Error::Store(error) => error.hint(),
@@ -82,8 +80,6 @@ impl ProcessError for Error {
 pub(crate) fn at_most(what: &str, count: usize, most: usize) -> Result<(), Error> {
     match count <= most {
         true => Ok(()),
-        false => Err(Error::Invalid(format!(
-            "too many {what}: {count}, and at most {most} are allowed"
-        ))),
+        false => Err(Error::Invalid(format!("too many {what}: {count}, and at most {most} are allowed"))),
     }
 }

@@ -40,13 +40,7 @@ impl Local {
     /// Adds the blocks and missions of an organism. Its keys and maintainers do not apply to a clone.
     #[must_use]
     pub fn with_organism(self, organism: Organism) -> Local {
-        Local {
-            organism: Organism {
-                is_founded: false,
-                ..organism
-            },
-            ..self
-        }
+        Local { organism: Organism { is_founded: false, ..organism }, ..self }
     }
 
     /// The records.
@@ -65,19 +59,10 @@ impl Local {
         request: &Request,
         now_ms: u64,
     ) -> Result<Answer, Error> {
-        let has_author = matches!(
-            request,
-            Request::Remember(_) | Request::Prove(_) | Request::Apply(_)
-        );
-        let subject = subject.map(str::to_owned).or_else(|| {
-            has_author
-                .then(|| setting(view.repository, "user.name"))
-                .flatten()
-        });
-        let caller = Caller {
-            subject: subject.unwrap_or_else(|| LOCAL.to_owned()),
-            ..Caller::default()
-        };
+        let has_author = matches!(request, Request::Remember(_) | Request::Prove(_) | Request::Apply(_));
+        let subject =
+            subject.map(str::to_owned).or_else(|| has_author.then(|| setting(view.repository, "user.name")).flatten());
+        let caller = Caller { subject: subject.unwrap_or_else(|| LOCAL.to_owned()), ..Caller::default() };
         let brain = Brain {
             view,
             name: LOCAL,
@@ -89,24 +74,15 @@ impl Local {
         };
         let answer = brain.answer(request, &caller, now_ms)?;
         match request {
-            Request::Remember(asked) => brain.answer(
-                &sign(asked, &answer, &caller.subject, &self.key()?)?,
-                &caller,
-                now_ms,
-            ),
+            Request::Remember(asked) => {
+                brain.answer(&sign(asked, &answer, &caller.subject, &self.key()?)?, &caller, now_ms)
+            }
             _ => Ok(answer),
         }
     }
 
     fn key(&self) -> Result<SigningKey, Error> {
-        let (_turn, path) = (
-            lock(&self.folder, "author.lock")?,
-            self.folder.join("author.key"),
-        );
-        Ok(if path.exists() {
-            keys::load_key(&path)
-        } else {
-            keys::create_key(&path, &mut world::rng())
-        }?)
+        let (_turn, path) = (lock(&self.folder, "author.lock")?, self.folder.join("author.key"));
+        Ok(if path.exists() { keys::load_key(&path) } else { keys::create_key(&path, &mut world::rng()) }?)
     }
 }

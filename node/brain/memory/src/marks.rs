@@ -23,32 +23,20 @@ pub struct Marks {
 impl Marks {
     /// The marks of a clone, where each command is a process.
     pub fn in_folder(folder: &Path) -> Marks {
-        Marks {
-            folder: Some(folder.to_owned()),
-            ..Marks::default()
-        }
+        Marks { folder: Some(folder.to_owned()), ..Marks::default() }
     }
 
     pub(crate) fn all(&self) -> Result<Vec<Mark>, Error> {
         let Some(folder) = &self.folder else {
-            return Ok(self
-                .held
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .clone());
+            return Ok(self.held.lock().unwrap_or_else(PoisonError::into_inner).clone());
         };
         // A damaged file has no marks.
         let bytes = file::read_if_exists(&folder.join(FILE))?;
-        Ok(bytes
-            .and_then(|it| serde_json::from_slice(&it).ok())
-            .unwrap_or_default())
+        Ok(bytes.and_then(|it| serde_json::from_slice(&it).ok()).unwrap_or_default())
     }
 
     /// Runs `work` as the only user of the marks. Its changes count only if it succeeds.
-    pub(crate) fn change<R>(
-        &self,
-        work: impl FnOnce(&mut Vec<Mark>) -> Result<R, Error>,
-    ) -> Result<R, Error> {
+    pub(crate) fn change<R>(&self, work: impl FnOnce(&mut Vec<Mark>) -> Result<R, Error>) -> Result<R, Error> {
         let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(folder) = &self.folder else {
             let mut marks = held.clone();
@@ -57,11 +45,7 @@ impl Marks {
         let _turn = lock(folder, "marks.lock")?;
         let mut marks = self.all()?;
         let result = work(&mut marks)?;
-        file::replace_file(
-            &folder.join(FILE),
-            serde_json::json!(marks).to_string().as_bytes(),
-            Access::Private,
-        )?;
+        file::replace_file(&folder.join(FILE), serde_json::json!(marks).to_string().as_bytes(), Access::Private)?;
         Ok(result)
     }
 }
@@ -78,18 +62,9 @@ pub(crate) fn why_void(held: &[Mark], new: &Mark) -> Option<&'static str> {
     };
     let age = new.expires.checked_sub(mark.expires);
     let differences = [
-        (
-            mark.digest != new.digest,
-            "the file has changed since your mark",
-        ),
-        (
-            mark.generation != new.generation,
-            "the brain has read another commit since your mark",
-        ),
-        (
-            mark.scope != new.scope,
-            "your mark is for another mission, or other served paths",
-        ),
+        (mark.digest != new.digest, "the file has changed since your mark"),
+        (mark.generation != new.generation, "the brain has read another commit since your mark"),
+        (mark.scope != new.scope, "your mark is for another mission, or other served paths"),
         (age.is_none(), "the clock has gone back since your mark"),
         (age >= Some(MARK_SECONDS), "your mark has expired"),
     ];

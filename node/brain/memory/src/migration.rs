@@ -62,9 +62,7 @@ impl ProcessError for MigrationError {
             MigrationError::File(error) => error.hint(),
             MigrationError::Store(error) => error.hint(),
             MigrationError::Records(error) => error.hint(),
-            MigrationError::NoStore(_) => {
-                Some("move its folder away, and import the backup".to_owned())
-            }
+            MigrationError::NoStore(_) => Some("move its folder away, and import the backup".to_owned()),
             MigrationError::Void | MigrationError::Differs => {
                 Some("start again: the old store is unchanged".to_owned())
             }
@@ -122,26 +120,18 @@ impl StoreFolder {
     }
 
     fn store(&self, number: u64) -> Result<Store, MigrationError> {
-        Ok(Store::over(RedbStore::open(DataFolder::open(
-            &self.path(number),
-        )?)?)?)
+        Ok(Store::over(RedbStore::open(DataFolder::open(&self.path(number))?)?)?)
     }
 
     fn switch(&self, number: u64) -> Result<(), FileError> {
         file::sync_folder(&self.path(number))?;
-        file::replace_file(
-            &self.path(CURRENT),
-            number.to_string().as_bytes(),
-            Access::Private,
-        )
+        file::replace_file(&self.path(CURRENT), number.to_string().as_bytes(), Access::Private)
     }
 
     fn current(&self) -> Result<u64, MigrationError> {
         let text = file::read_if_exists(&self.path(CURRENT))?.unwrap_or_default();
         let number = String::from_utf8_lossy(&text).trim().parse().ok();
-        number
-            .filter(|it| self.path(it).exists())
-            .ok_or_else(|| MigrationError::NoStore(self.path(CURRENT)))
+        number.filter(|it| self.path(it).exists()).ok_or_else(|| MigrationError::NoStore(self.path(CURRENT)))
     }
 
     /// Opens the current store. No migration runs until it is dropped.
@@ -171,24 +161,14 @@ impl StoreFolder {
     }
 
     fn record(&self, plan: &Plan, phase: Phase, added: u64) -> Result<(), FileError> {
-        let progress = serde_json::json!(Progress {
-            plan: plan.clone(),
-            phase,
-            added
-        });
-        file::replace_file(
-            &self.path(MIGRATION),
-            progress.to_string().as_bytes(),
-            Access::Private,
-        )
+        let progress = serde_json::json!(Progress { plan: plan.clone(), phase, added });
+        file::replace_file(&self.path(MIGRATION), progress.to_string().as_bytes(), Access::Private)
     }
 
     /// What an interrupted run of this plan has added to its finished copy.
     fn copied_before(&self, plan: &Plan) -> Option<u64> {
-        let progress: Progress =
-            serde_json::from_slice(&file::read_file(&self.path(MIGRATION)).ok()?).ok()?;
-        (progress.plan == *plan && matches!(progress.phase, Phase::Copied | Phase::Verified))
-            .then_some(progress.added)
+        let progress: Progress = serde_json::from_slice(&file::read_file(&self.path(MIGRATION)).ok()?).ok()?;
+        (progress.plan == *plan && matches!(progress.phase, Phase::Copied | Phase::Verified)).then_some(progress.added)
     }
 
     /// Carries out a plan, or resumes it. Returns the number of added records.
@@ -208,9 +188,7 @@ impl StoreFolder {
         reach("brain.migration.verify");
         // A restore adds each record whose digest the store lacks.
         let new = self.store(to)?;
-        if new.summary()?.records != plan.records + added
-            || new.restore(&kept)? + new.restore(backup)? > 0
-        {
+        if new.summary()?.records != plan.records + added || new.restore(&kept)? + new.restore(backup)? > 0 {
             self.record(plan, Phase::Planned, 0)?;
             return Err(MigrationError::Differs);
         }

@@ -61,22 +61,16 @@ impl Organism {
     }
 
     pub(crate) fn is_open(&self, mission: &str) -> bool {
-        self.missions
-            .iter()
-            .any(|it| it.id == mission && it.ended_at.is_none())
+        self.missions.iter().any(|it| it.id == mission && it.ended_at.is_none())
     }
 
     pub(crate) fn mission_of(&self, caller: &Caller) -> Result<Option<&Mission>, Error> {
-        let mut open = self
-            .missions
-            .iter()
-            .rev()
-            .filter(|it| it.ended_at.is_none() && it.agents.contains(&caller.subject));
+        let mut open =
+            self.missions.iter().rev().filter(|it| it.ended_at.is_none() && it.agents.contains(&caller.subject));
         match &caller.mission {
             None => Ok(open.next()),
             Some(id) => {
-                let refusal =
-                    || Error::Refused(format!("{} works in no open mission {id}", caller.subject));
+                let refusal = || Error::Refused(format!("{} works in no open mission {id}", caller.subject));
                 open.find(|it| it.id == *id).map(Some).ok_or_else(refusal)
             }
         }

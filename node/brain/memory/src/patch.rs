@@ -42,11 +42,7 @@ fn io_error(what: &'static str) -> impl Fn(io::Error) -> Error {
 }
 
 fn first_line(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes)
-        .lines()
-        .next()
-        .unwrap_or_default()
-        .to_owned()
+    String::from_utf8_lossy(bytes).lines().next().unwrap_or_default().to_owned()
 }
 
 fn records(output: &[u8]) -> impl Iterator<Item = &[u8]> {
@@ -57,9 +53,7 @@ fn permitted(paths: &Paths, path: &[u8]) -> Result<String, Error> {
     let path = path_text(path);
     match paths.permits(&path) {
         true => Ok(path),
-        false => Err(Error::Refused(format!(
-            "{path} is outside the served paths"
-        ))),
+        false => Err(Error::Refused(format!("{path} is outside the served paths"))),
     }
 }
 
@@ -79,34 +73,17 @@ impl<'a> Patched<'a> {
         let info = folder.path().join("objects/info");
         file::create_private_folder(&info)?;
         let objects = repository.common_dir().join("objects");
-        file::create_file(
-            &info.join("alternates"),
-            objects.as_os_str().as_encoded_bytes(),
-            Access::Private,
-        )?;
-        let mut patched = Patched {
-            repository,
-            base: base.to_string(),
-            tree: String::new(),
-            folder,
-        };
+        file::create_file(&info.join("alternates"), objects.as_os_str().as_encoded_bytes(), Access::Private)?;
+        let mut patched = Patched { repository, base: base.to_string(), tree: String::new(), folder };
         // Check the names first: a failure must say nothing about a file that is not served. Only the reversed patch
         // lists the sources of renames and copies.
         for direction in ["--no-reverse", "--reverse"] {
             let listing = patched.apply(&["--numstat", "-z", direction], &patch)?;
             at_most("files in the patch", records(&listing).count(), FILES_MAX)?;
             for record in records(&listing) {
-                let path = permitted(
-                    paths,
-                    record
-                        .splitn(3, |it| *it == b'\t')
-                        .last()
-                        .unwrap_or_default(),
-                )?;
+                let path = permitted(paths, record.splitn(3, |it| *it == b'\t').last().unwrap_or_default())?;
                 if record.starts_with(b"-") {
-                    return Err(Error::Invalid(format!(
-                        "{path} is binary: commit it with git"
-                    )));
+                    return Err(Error::Invalid(format!("{path} is binary: commit it with git")));
                 }
             }
         }
@@ -130,45 +107,34 @@ impl<'a> Patched<'a> {
     }
 
     fn finish(&self, mut git: Command, arguments: &[&str], input: &str) -> Result<Vec<u8>, Error> {
-        let stage = |mut file: std::fs::File| {
-            file.write_all(input.as_bytes())
-                .and_then(|()| file.rewind())
-                .map(|()| file)
-        };
-        let stdin = tempfile::tempfile_in(self.folder.path())
-            .and_then(stage)
-            .map_err(io_error("write a temporary file"))?;
-        let output = git
-            .args(arguments)
-            .stdin(stdin)
-            .output()
-            .map_err(io_error("start git"))?;
+        let stage =
+            |mut file: std::fs::File| file.write_all(input.as_bytes()).and_then(|()| file.rewind()).map(|()| file);
+        let stdin =
+            tempfile::tempfile_in(self.folder.path()).and_then(stage).map_err(io_error("write a temporary file"))?;
+        let output = git.args(arguments).stdin(stdin).output().map_err(io_error("start git"))?;
         match output.status.success() {
             true => Ok(output.stdout),
-            false => Err(graph::Error::Git {
-                command: arguments[0].to_owned(),
-                cause: first_line(&output.stderr),
+            false => {
+                Err(graph::Error::Git { command: arguments[0].to_owned(), cause: first_line(&output.stderr) }.into())
             }
-            .into()),
         }
     }
 
     fn apply(&self, options: &[&str], patch: &str) -> Result<Vec<u8>, Error> {
-        self.run(&[&["apply"], options].concat(), patch)
-            .map_err(|error| match error {
-                Error::Graph(graph::Error::Git { cause, .. }) => {
-                    let advice = match patch.contains("\r\n") {
-                        true => "it has CRLF line ends, which must match those of the file",
-                        false => "make it with `git diff` against that commit",
-                    };
-                    Error::Invalid(format!(
-                        "the patch does not fit commit {:.12} ({}): {advice}",
-                        self.base,
-                        cause.trim_start_matches("error: ")
-                    ))
-                }
-                other => other,
-            })
+        self.run(&[&["apply"], options].concat(), patch).map_err(|error| match error {
+            Error::Graph(graph::Error::Git { cause, .. }) => {
+                let advice = match patch.contains("\r\n") {
+                    true => "it has CRLF line ends, which must match those of the file",
+                    false => "make it with `git diff` against that commit",
+                };
+                Error::Invalid(format!(
+                    "the patch does not fit commit {:.12} ({}): {advice}",
+                    self.base,
+                    cause.trim_start_matches("error: ")
+                ))
+            }
+            other => other,
+        })
     }
 
     /// The touched files. A rename is a deletion and an addition.
@@ -188,16 +154,8 @@ impl<'a> Patched<'a> {
         let (mut records, mut differences) = (records(&output), Vec::new());
         while let (Some(head), Some(path)) = (records.next(), records.next()) {
             let head = String::from_utf8_lossy(head);
-            let old = head
-                .split(' ')
-                .nth(2)
-                .filter(|_| !head.ends_with('A'))
-                .map(str::to_owned);
-            differences.push(Difference {
-                path: permitted(paths, path)?,
-                old,
-                is_deleted: head.ends_with('D'),
-            });
+            let old = head.split(' ').nth(2).filter(|_| !head.ends_with('A')).map(str::to_owned);
+            differences.push(Difference { path: permitted(paths, path)?, old, is_deleted: head.ends_with('D') });
         }
         match differences.is_empty() {
             true => Err(Error::Invalid("the patch changes nothing".to_owned())),
@@ -220,10 +178,8 @@ impl<'a> Patched<'a> {
         }
         let arguments = ["commit-tree", "--no-gpg-sign", "-p", &self.base, &self.tree];
         let commit = first_line(&self.finish(git, &arguments, &format!("{message}\n"))?);
-        let pack = self.run(
-            &["pack-objects", "--quiet", "--revs", "--stdout"],
-            &format!("{commit}\n^{}\n", self.base),
-        )?;
+        let pack =
+            self.run(&["pack-objects", "--quiet", "--revs", "--stdout"], &format!("{commit}\n^{}\n", self.base))?;
         Ok((commit, pack))
     }
 }
@@ -239,19 +195,13 @@ pub fn receive(repository: &Repository, answer: &mut Answer) -> Result<(), Error
     let (Some(pack), Some(commit)) = (candidate.pack.take(), &candidate.commit) else {
         return Ok(());
     };
-    let pack = hex::decode(pack)
-        .map_err(|_| Error::Invalid("the pack of the candidate is not hexadecimal".to_owned()))?;
+    let pack =
+        hex::decode(pack).map_err(|_| Error::Invalid("the pack of the candidate is not hexadecimal".to_owned()))?;
     repository.run(&["unpack-objects", "-q"], &pack)?;
     repository.resolve(commit)?;
     if repository.resolve(&answer.commit).is_err() {
-        let text = format!(
-            "your clone lacks the parent {:.12}: run `git fetch` before you land",
-            answer.commit
-        );
-        answer.limits.push(Limit {
-            kind: LimitKind::Lag,
-            text,
-        });
+        let text = format!("your clone lacks the parent {:.12}: run `git fetch` before you land", answer.commit);
+        answer.limits.push(Limit { kind: LimitKind::Lag, text });
     }
     Ok(())
 }

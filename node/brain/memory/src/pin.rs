@@ -43,17 +43,13 @@ pub(crate) fn plain_path(path: &str) -> Result<String, Error> {
     let is_relative = !path.trim().starts_with('/') && !path.contains(char::is_control);
     let plain = kinds::join("", path.trim()).filter(|it| is_relative && !it.is_empty());
     plain.ok_or_else(|| {
-        Error::Invalid(format!(
-            "{path:?} is no path inside the repository: name it from the top folder"
-        ))
+        Error::Invalid(format!("{path:?} is no path inside the repository: name it from the top folder"))
     })
 }
 
 /// FNV-1a.
 fn hash(line: &str) -> u32 {
-    line.bytes().fold(0x811c_9dc5, |hash, byte| {
-        (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
-    })
+    line.bytes().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
 }
 
 /// The ranges of `length` lines whose hashes have this sum.
@@ -63,15 +59,8 @@ fn ranges_with_sum(text: &str, length: u32, sum: u32) -> Vec<Lines> {
         sums.push(sums[sums.len() - 1].wrapping_add(hash(line)));
     }
     let ends = sums.iter().skip(length as usize);
-    let ranges = (1_u32..)
-        .zip(sums.iter().zip(ends))
-        .filter(|(_, (start, end))| end.wrapping_sub(**start) == sum);
-    ranges
-        .map(|(first, _)| Lines {
-            first,
-            last: first + length - 1,
-        })
-        .collect()
+    let ranges = (1_u32..).zip(sums.iter().zip(ends)).filter(|(_, (start, end))| end.wrapping_sub(**start) == sum);
+    ranges.map(|(first, _)| Lines { first, last: first + length - 1 }).collect()
 }
 
 impl Pin {
@@ -81,18 +70,12 @@ impl Pin {
         let place = view.places(spec)?.swap_remove(0);
         let extent = match (place.name, place.lines) {
             (Some(name), _) => Extent::Symbol(name),
-            (None, Some(lines)) => Extent::Lines(
-                lines_of(&view.text(place.file)?, lines)
-                    .map(hash)
-                    .fold(0, u32::wrapping_add),
-            ),
+            (None, Some(lines)) => {
+                Extent::Lines(lines_of(&view.text(place.file)?, lines).map(hash).fold(0, u32::wrapping_add))
+            }
             (None, None) => Extent::File,
         };
-        Ok(Pin {
-            anchor,
-            blob: view.snapshot.files()[place.file].blob.to_string(),
-            extent,
-        })
+        Ok(Pin { anchor, blob: view.snapshot.files()[place.file].blob.to_string(), extent })
     }
 
     /// The pin as a user would type it.
@@ -105,16 +88,11 @@ impl Pin {
     }
 
     /// The files that the pin is about, without reading one. `blobs` has the paths of the files that matter.
-    pub(crate) fn files<'a>(
-        &'a self,
-        view: &'a View<'_>,
-        blobs: &BTreeMap<String, &'a str>,
-    ) -> Vec<&'a str> {
+    pub(crate) fn files<'a>(&'a self, view: &'a View<'_>, blobs: &BTreeMap<String, &'a str>) -> Vec<&'a str> {
         let own = view.snapshot.find(&self.anchor.path);
         let mut files = vec![self.anchor.path.as_str()];
         files.extend(blobs.get(&self.blob).filter(|_| own.is_none()));
-        let is_unchanged =
-            own.is_some_and(|it| view.snapshot.files()[it].blob.to_string() == self.blob);
+        let is_unchanged = own.is_some_and(|it| view.snapshot.files()[it].blob.to_string() == self.blob);
         if let (Extent::Symbol(name), false) = (&self.extent, is_unchanged)
             && let Ok([only]) = view.snapshot.definitions(name).as_deref()
         {
@@ -128,20 +106,11 @@ impl Pin {
         match (self.find(view)?, &self.extent) {
             (Found::Fresh(anchor), _) => {
                 let file = view.snapshot.find(&anchor.path);
-                let blob = file
-                    .map(|it| view.snapshot.files()[it].blob.to_string())
-                    .unwrap_or_default();
-                Ok(Pin {
-                    anchor,
-                    blob,
-                    extent: self.extent.clone(),
-                })
+                let blob = file.map(|it| view.snapshot.files()[it].blob.to_string()).unwrap_or_default();
+                Ok(Pin { anchor, blob, extent: self.extent.clone() })
             }
             (Found::Changed, Extent::File | Extent::Symbol(_)) => Pin::new(view, &self.spec()),
-            _ => Err(Error::Invalid(format!(
-                "the content of {} is gone: name the anchors again",
-                self.spec()
-            ))),
+            _ => Err(Error::Invalid(format!("the content of {} is gone: name the anchors again", self.spec()))),
         }
     }
 
@@ -150,16 +119,9 @@ impl Pin {
         let files = view.snapshot.files();
         let has_blob = |file: &FileId| files[*file].blob.to_string() == self.blob;
         let own = view.snapshot.find(&self.anchor.path);
-        if let Some(file) = own
-            .or_else(|| (0..files.len()).find(has_blob))
-            .filter(has_blob)
-        {
+        if let Some(file) = own.or_else(|| (0..files.len()).find(has_blob)).filter(has_blob) {
             let (commit, path) = (view.snapshot.commit().to_string(), files[file].path.clone());
-            return Ok(Found::Fresh(Anchor {
-                commit,
-                path,
-                ..self.anchor.clone()
-            }));
+            return Ok(Found::Fresh(Anchor { commit, path, ..self.anchor.clone() }));
         }
         let mut searched = Vec::from_iter(own);
         if let Extent::Symbol(name) = &self.extent {
@@ -174,11 +136,7 @@ impl Pin {
                 return Ok(Found::Fresh(anchor));
             }
         }
-        Ok(if own.is_some() {
-            Found::Changed
-        } else {
-            Found::Gone
-        })
+        Ok(if own.is_some() { Found::Changed } else { Found::Gone })
     }
 
     fn find_in(&self, view: &View<'_>, file: FileId) -> Result<Option<Anchor>, Error> {
@@ -187,34 +145,15 @@ impl Pin {
             Extent::File => vec![None],
             Extent::Symbol(name) => {
                 let symbols = view.snapshot.extraction(file)?.symbols.into_iter();
-                symbols
-                    .filter(|it| it.name == *name)
-                    .map(|it| Some(it.lines))
-                    .collect()
+                symbols.filter(|it| it.name == *name).map(|it| Some(it.lines)).collect()
             }
             Extent::Lines(sum) => {
                 let length = old.last.saturating_sub(old.first).saturating_add(1);
-                ranges_with_sum(&text, length, *sum)
-                    .into_iter()
-                    .map(Some)
-                    .collect()
+                ranges_with_sum(&text, length, *sum).into_iter().map(Some).collect()
             }
         };
         candidates.sort_by_key(|lines| lines.map(|it| it.first.abs_diff(old.first)));
-        let anchor_of = |lines| {
-            view.anchor_in(
-                &Place {
-                    file,
-                    lines,
-                    name: None,
-                },
-                &text,
-            )
-        };
-        Ok(candidates
-            .into_iter()
-            .take(CANDIDATES_MAX)
-            .map(anchor_of)
-            .find(|it| it.digest == self.anchor.digest))
+        let anchor_of = |lines| view.anchor_in(&Place { file, lines, name: None }, &text);
+        Ok(candidates.into_iter().take(CANDIDATES_MAX).map(anchor_of).find(|it| it.digest == self.anchor.digest))
     }
 }

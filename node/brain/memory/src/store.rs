@@ -59,22 +59,15 @@ pub(crate) fn lock(folder: &Path, name: &str) -> Result<File, Error> {
 impl Open {
     fn new(disk: impl disk::Store) -> Result<Open, Error> {
         let rows = disk.range(RECORDS, &[], None, usize::MAX)?;
-        let entries = rows
-            .iter()
-            .map(|(_, line)| Entry::decode(Sealed::parse(line)?).map(Arc::new));
+        let entries = rows.iter().map(|(_, line)| Entry::decode(Sealed::parse(line)?).map(Arc::new));
         let entries = RwLock::new(Arc::new(entries.collect::<Result<_, _>>()?));
         let append = move |older: u64, added: &[Arc<Entry>]| {
             let mut rows = (older + 1..).zip(added);
             disk.write(|table| {
-                rows.try_for_each(|(revision, it)| {
-                    table.put(RECORDS, &revision.to_be_bytes(), it.line().as_bytes())
-                })
+                rows.try_for_each(|(revision, it)| table.put(RECORDS, &revision.to_be_bytes(), it.line().as_bytes()))
             })
         };
-        Ok(Open {
-            append: Mutex::new(Box::new(append)),
-            entries,
-        })
+        Ok(Open { append: Mutex::new(Box::new(append)), entries })
     }
 
     #[cfg(not(madsim))]
@@ -84,18 +77,11 @@ impl Open {
 
     #[cfg(madsim)]
     fn in_folder(folder: &Path) -> Result<Open, Error> {
-        Err(StoreError::Failed(format!(
-            "the simulated world has no folder {}",
-            folder.display()
-        ))
-        .into())
+        Err(StoreError::Failed(format!("the simulated world has no folder {}", folder.display())).into())
     }
 
     fn entries(&self) -> Entries {
-        self.entries
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.entries.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Stores the records that `choose` returns for the latest revision. Returns the revision before and after.
@@ -111,8 +97,7 @@ impl Open {
         let revision = older + added.len() as u64;
         if !added.is_empty() {
             append(older, &added)?;
-            Arc::make_mut(&mut self.entries.write().unwrap_or_else(PoisonError::into_inner))
-                .extend(added);
+            Arc::make_mut(&mut self.entries.write().unwrap_or_else(PoisonError::into_inner)).extend(added);
         }
         Ok((older, revision))
     }
@@ -121,10 +106,9 @@ impl Open {
 /// Whether `stored`, which has the id of `entry`, is the same record.
 fn is_stored(entry: &Entry, stored: Option<&Arc<Entry>>) -> Result<bool, Error> {
     match stored {
-        Some(it) if it.body != entry.body => Err(Error::Refused(format!(
-            "another record has the id {}: write yours again",
-            it.id
-        ))),
+        Some(it) if it.body != entry.body => {
+            Err(Error::Refused(format!("another record has the id {}: write yours again", it.id)))
+        }
         stored => Ok(stored.is_some()),
     }
 }
@@ -134,10 +118,7 @@ fn summary_of<'a>(lines: impl Iterator<Item = &'a str>) -> Summary {
     for line in lines {
         (records, digest) = (records + 1, Digest::of_parts(&[&digest.0, line.as_bytes()]));
     }
-    Summary {
-        records,
-        digest: digest.to_string(),
-    }
+    Summary { records, digest: digest.to_string() }
 }
 
 fn header_of(summary: &Summary) -> String {
@@ -183,10 +164,7 @@ impl Store {
         entry: &Arc<Entry>,
         check: impl FnOnce(&[Arc<Entry>]) -> Result<(), Error>,
     ) -> Result<u64, Error> {
-        let choose = |entries: &[Arc<Entry>]| match is_stored(
-            entry,
-            entries.iter().find(|it| it.id == entry.id),
-        )? {
+        let choose = |entries: &[Arc<Entry>]| match is_stored(entry, entries.iter().find(|it| it.id == entry.id))? {
             true => Ok(Vec::new()),
             false => check(entries).map(|()| vec![entry.clone()]),
         };
@@ -198,10 +176,7 @@ impl Store {
     /// # Errors
     /// If the record is not valid, or the disk fails.
     pub fn add(&self, sealed: &Sealed) -> Result<u64, Error> {
-        self.insert(
-            &Arc::new(Entry::open(sealed.to_string().as_bytes())?),
-            |_| Ok(()),
-        )
+        self.insert(&Arc::new(Entry::open(sealed.to_string().as_bytes())?), |_| Ok(()))
     }
 
     /// The number of records.
@@ -227,17 +202,9 @@ impl Store {
     /// If the folder cannot be read, or a stored signature is not valid.
     pub fn backup(&self) -> Result<Vec<u8>, Error> {
         let entries = self.entries()?;
-        let lines: Vec<String> = entries
-            .iter()
-            .map(|it| it.verify().map(|()| it.line()))
-            .collect::<Result<_, _>>()?;
+        let lines: Vec<String> = entries.iter().map(|it| it.verify().map(|()| it.line())).collect::<Result<_, _>>()?;
         let header = header_of(&summary_of(lines.iter().map(String::as_str)));
-        Ok([header]
-            .into_iter()
-            .chain(lines)
-            .map(|it| it + "\n")
-            .collect::<String>()
-            .into_bytes())
+        Ok([header].into_iter().chain(lines).map(|it| it + "\n").collect::<String>().into_bytes())
     }
 
     /// Adds the records of a backup that this store lacks, all or none. Returns their number.
@@ -245,21 +212,16 @@ impl Store {
     /// # Errors
     /// [`Error::Damaged`] if a signature is not valid or a record is missing, and if the disk fails.
     pub fn restore(&self, backup: &[u8]) -> Result<u64, Error> {
-        let text = str::from_utf8(without_byte_order_mark(backup))
-            .ok()
-            .filter(|it| it.starts_with(BACKUP_HEADER));
-        let mut lines = text
-            .ok_or_else(|| {
-                Error::Damaged("this is no backup of a brain, or it is not UTF-8".to_owned())
-            })?
-            .lines();
+        let text = str::from_utf8(without_byte_order_mark(backup)).ok().filter(|it| it.starts_with(BACKUP_HEADER));
+        let mut lines =
+            text.ok_or_else(|| Error::Damaged("this is no backup of a brain, or it is not UTF-8".to_owned()))?.lines();
         let header = lines.next().unwrap_or_default();
         let mut restored = Vec::new();
         for (number, line) in (2..).zip(lines.clone()) {
             let entry = Entry::open(line.as_bytes());
-            restored.push(Arc::new(entry.map_err(|error| {
-                Error::Damaged(format!("line {number} of the backup: {error}"))
-            })?));
+            restored.push(Arc::new(
+                entry.map_err(|error| Error::Damaged(format!("line {number} of the backup: {error}")))?,
+            ));
         }
         if header != header_of(&summary_of(lines)) {
             return Err(Error::Damaged(
@@ -267,8 +229,7 @@ impl Store {
             ));
         }
         let choose = |entries: &[Arc<Entry>]| {
-            let mut known: BTreeMap<&str, &Arc<Entry>> =
-                entries.iter().map(|it| (it.id.as_str(), it)).collect();
+            let mut known: BTreeMap<&str, &Arc<Entry>> = entries.iter().map(|it| (it.id.as_str(), it)).collect();
             let mut missing = Vec::new();
             for entry in &restored {
                 if !is_stored(entry, known.insert(&entry.id, entry))? {
@@ -277,8 +238,7 @@ impl Store {
             }
             Ok(missing)
         };
-        self.with(|open| open.extend(choose))
-            .map(|(before, after)| after - before)
+        self.with(|open| open.extend(choose)).map(|(before, after)| after - before)
     }
 }
 

@@ -8,20 +8,7 @@ use serde::{Deserialize, Serialize};
 pub const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// How much of a file the brain has understood.
-#[derive(
-    Clone,
-    Copy,
-    Debug,
-    PartialEq,
-    Eq,
-    PartialOrd,
-    Ord,
-    Encode,
-    Decode,
-    Serialize,
-    Deserialize,
-    JsonSchema,
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[cbor(index_only)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum Outcome {
@@ -47,20 +34,7 @@ impl Outcome {
 }
 
 /// A range of lines. The first line of a file is 1, and both ends belong to the range.
-#[derive(
-    Clone,
-    Copy,
-    Debug,
-    PartialEq,
-    Eq,
-    PartialOrd,
-    Ord,
-    Encode,
-    Decode,
-    Serialize,
-    Deserialize,
-    JsonSchema,
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Lines {
     /// The first line.
     #[n(0)]

@@ -34,10 +34,7 @@ pub(super) struct Documents {
 
 impl Documents {
     pub(super) fn request(self) -> Request {
-        Request::Documents(report::Documents {
-            path: self.path,
-            limit: self.limit,
-        })
+        Request::Documents(report::Documents { path: self.path, limit: self.limit })
     }
 }
 
@@ -61,11 +58,7 @@ pub(super) fn text(answer: &Answer) -> String {
 }
 
 fn table(headings: &[&str], rows: &[Vec<String>]) -> String {
-    if rows.is_empty() {
-        String::new()
-    } else {
-        output::table(headings, rows) + "\n"
-    }
+    if rows.is_empty() { String::new() } else { output::table(headings, rows) + "\n" }
 }
 
 fn truth_text(truth: &Truth) -> String {
@@ -75,26 +68,10 @@ fn truth_text(truth: &Truth) -> String {
             FindingState::Changed => "changed",
             FindingState::Ambiguous => "ambiguous",
         };
-        vec![
-            state.to_owned(),
-            format!("{}:{}", it.document, it.line),
-            it.cited.clone(),
-            it.reason.clone(),
-        ]
+        vec![state.to_owned(), format!("{}:{}", it.document, it.line), it.cited.clone(), it.reason.clone()]
     };
-    let Truth {
-        documents,
-        fresh,
-        changed,
-        missing,
-        ambiguous,
-        unchecked,
-        findings,
-    } = truth;
-    let findings = table(
-        &["STATE", "DOCUMENT", "CITES", "WHY"],
-        &Vec::from_iter(findings.iter().map(row)),
-    );
+    let Truth { documents, fresh, changed, missing, ambiguous, unchecked, findings } = truth;
+    let findings = table(&["STATE", "DOCUMENT", "CITES", "WHY"], &Vec::from_iter(findings.iter().map(row)));
     format!(
         "{findings}documents: {documents}; citations: {fresh} fresh, {changed} changed, {missing} missing, {ambiguous} ambiguous, {unchecked} unchecked\n"
     )
@@ -108,31 +85,15 @@ fn xray_text(xray: &Xray) -> String {
             DriftKind::Unowned => "unowned",
             DriftKind::UndeclaredDependency => "undeclared dependency",
         };
-        vec![
-            kind.to_owned(),
-            it.block.clone().unwrap_or_default(),
-            it.path.clone(),
-            it.reason.clone(),
-        ]
+        vec![kind.to_owned(), it.block.clone().unwrap_or_default(), it.path.clone(), it.reason.clone()]
     };
-    let mut text = table(
-        &["DRIFT", "BLOCK", "PATH", "WHY"],
-        &Vec::from_iter(xray.drift.iter().map(row)),
-    );
+    let mut text = table(&["DRIFT", "BLOCK", "PATH", "WHY"], &Vec::from_iter(xray.drift.iter().map(row)));
     for it in &xray.suggestions {
         let files = if it.files == 1 { "file" } else { "files" };
         let head = format!("{}, {} {files}: {}", it.name, it.files, it.reason);
-        text += &format!(
-            "{}\n    {}\n",
-            escape::line(&head),
-            escape::line(&it.command)
-        );
+        text += &format!("{}\n    {}\n", escape::line(&head), escape::line(&it.command));
     }
-    if text.is_empty() {
-        "no drift, and no block to suggest\n".to_owned()
-    } else {
-        text
-    }
+    if text.is_empty() { "no drift, and no block to suggest\n".to_owned() } else { text }
 }
 
 #[derive(Args)]
@@ -175,16 +136,8 @@ impl Pinned {
     fn open(folder: &Path, at: Option<&str>) -> Result<Pinned, Failure> {
         let repository = Repository::open(folder).map_err(failure)?;
         let head = repository.resolve(at.unwrap_or("HEAD")).map_err(failure)?;
-        let name = repository
-            .work_tree()
-            .unwrap_or(repository.common_dir())
-            .file_name()
-            .unwrap_or_default();
-        Ok(Pinned {
-            name: escape::line(&name.to_string_lossy()),
-            repository,
-            head,
-        })
+        let name = repository.work_tree().unwrap_or(repository.common_dir()).file_name().unwrap_or_default();
+        Ok(Pinned { name: escape::line(&name.to_string_lossy()), repository, head })
     }
 
     fn named(spec: &str, at: Option<&str>) -> Result<Pinned, Failure> {
@@ -194,22 +147,14 @@ impl Pinned {
         }
     }
 
-    fn measure<T>(
-        &self,
-        work: impl FnOnce(bench::Bench<'_>) -> Result<T, graph::Error>,
-    ) -> Result<T, Failure> {
+    fn measure<T>(&self, work: impl FnOnce(bench::Bench<'_>) -> Result<T, graph::Error>) -> Result<T, Failure> {
         let progress = |done: usize, total: usize| {
             if done.is_multiple_of(PROGRESS_STEPS) {
                 output::note(&format!("{}: {done} of {total}", self.name));
             }
         };
-        work(bench::Bench {
-            repository: &self.repository,
-            head: self.head,
-            extractor: &parsers(),
-            progress: &progress,
-        })
-        .map_err(failure)
+        work(bench::Bench { repository: &self.repository, head: self.head, extractor: &parsers(), progress: &progress })
+            .map_err(failure)
     }
 }
 
@@ -220,24 +165,16 @@ fn failure(error: graph::Error) -> Failure {
 impl Bench {
     pub(super) fn run(self, source: &Source, common: &Common) -> Done {
         let own = || Pinned::open(&source.repo, source.at.as_deref());
-        if self.part.is_some()
-            && (!self.clones.is_empty() || self.unrelated.is_some() || self.against.is_some())
-        {
-            return Err(Failure::new(
-                ExitCode::Usage,
-                "`speed` and `digests` take no CLONE, --unrelated or --against",
-            )
-            .hint("name the clone with --repo"));
+        if self.part.is_some() && (!self.clones.is_empty() || self.unrelated.is_some() || self.against.is_some()) {
+            return Err(Failure::new(ExitCode::Usage, "`speed` and `digests` take no CLONE, --unrelated or --against")
+                .hint("name the clone with --repo"));
         }
         match self.part {
             None => common.print(&Printed(self.quality(source)?), |it| it.0.to_string()),
-            Some(Part::Speed) => {
-                common.print(&Printed(speed(&own()?, self.tasks)?), |it| it.0.to_string())
+            Some(Part::Speed) => common.print(&Printed(speed(&own()?, self.tasks)?), |it| it.0.to_string()),
+            Some(Part::Cost { every }) => {
+                common.print(&Printed(own()?.measure(|it| it.cost(every))?), |it| format!("{:?}\n", it.0))
             }
-            Some(Part::Cost { every }) => common
-                .print(&Printed(own()?.measure(|it| it.cost(every))?), |it| {
-                    format!("{:?}\n", it.0)
-                }),
             Some(Part::Digests) => {
                 let digests = own()?.measure(|it| it.digests(self.tasks.into()))?;
                 if let Some(first) = digests.different.first() {
@@ -250,44 +187,25 @@ impl Bench {
                         .hint("look for FAILED files with `redlatch brain ingest --at COMMIT`"));
                 }
                 common.print(&Printed(digests), |it| {
-                    format!(
-                        "incremental and full ingest give the same digest at {} commits\n",
-                        it.0.commits
-                    )
+                    format!("incremental and full ingest give the same digest at {} commits\n", it.0.commits)
                 })
             }
         }
     }
 
     fn quality(&self, source: &Source) -> Result<Report, Failure> {
-        let earlier = self
-            .against
-            .as_deref()
-            .map(earlier_runs)
-            .transpose()?
-            .unwrap_or_default();
-        let named = self
-            .clones
-            .iter()
-            .map(|it| Pinned::named(it, source.at.as_deref()));
+        let earlier = self.against.as_deref().map(earlier_runs).transpose()?.unwrap_or_default();
+        let named = self.clones.iter().map(|it| Pinned::named(it, source.at.as_deref()));
         let mut clones: Vec<Pinned> = named.collect::<Result<_, _>>()?;
         if clones.is_empty() {
             clones.push(Pinned::open(&source.repo, source.at.as_deref())?);
         }
-        let unrelated = self
-            .unrelated
-            .as_deref()
-            .map(|it| Pinned::named(it, None))
-            .transpose()?;
+        let unrelated = self.unrelated.as_deref().map(|it| Pinned::named(it, None)).transpose()?;
         let mut runs = Vec::new();
         for (clone, next) in clones.iter().zip(clones.iter().cycle().skip(1)) {
             let other = unrelated.as_ref().or((clones.len() > 1).then_some(next));
             runs.push(clone.measure(|bench| {
-                let other = other.map(|it| bench::Bench {
-                    repository: &it.repository,
-                    head: it.head,
-                    ..bench
-                });
+                let other = other.map(|it| bench::Bench { repository: &it.repository, head: it.head, ..bench });
                 bench.quality(&clone.name, self.tasks.into(), other.as_ref())
             })?);
         }
@@ -302,27 +220,18 @@ fn earlier_runs(path: &Path) -> Result<Vec<Run>, Failure> {
     }
     let invalid = |why: String| {
         let text = format!("cannot read the earlier run {}: {why}", path.display());
-        Failure::new(ExitCode::Usage, text)
-            .hint("write one with: redlatch brain bench -o json > FILE")
+        Failure::new(ExitCode::Usage, text).hint("write one with: redlatch brain bench -o json > FILE")
     };
-    let bytes =
-        file::read_at_most(path, EARLIER_BYTES_MAX).map_err(|it| invalid(it.to_string()))?;
-    let earlier: Earlier = serde_json::from_slice(text::without_byte_order_mark(&bytes))
-        .map_err(|it| invalid(it.to_string()))?;
+    let bytes = file::read_at_most(path, EARLIER_BYTES_MAX).map_err(|it| invalid(it.to_string()))?;
+    let earlier: Earlier =
+        serde_json::from_slice(text::without_byte_order_mark(&bytes)).map_err(|it| invalid(it.to_string()))?;
     Ok(earlier.runs)
 }
 
 fn speed(clone: &Pinned, tasks: u16) -> Result<bench::Speed, Failure> {
-    let cache = tempfile::tempdir().map_err(|it| {
-        Failure::new(
-            ExitCode::Error,
-            format!("cannot create a temporary folder: {it}"),
-        )
-    })?;
-    let folder = clone
-        .repository
-        .work_tree()
-        .unwrap_or(clone.repository.common_dir());
+    let cache = tempfile::tempdir()
+        .map_err(|it| Failure::new(ExitCode::Error, format!("cannot create a temporary folder: {it}")))?;
+    let folder = clone.repository.work_tree().unwrap_or(clone.repository.common_dir());
     let commit = OsString::from(clone.head.to_string());
     let program = |words: &[&str]| {
         let mut program = Command::new(std::env::current_exe()?);
@@ -337,20 +246,12 @@ fn speed(clone: &Pinned, tasks: u16) -> Result<bench::Speed, Failure> {
         let output = program.args(["-o", "json"]).args(words).output()?;
         match output.status.success() {
             true => Ok(output.stdout),
-            false => Err(io::Error::other(
-                String::from_utf8_lossy(&output.stderr).trim().to_owned(),
-            )),
+            false => Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim().to_owned())),
         }
     };
     let programs = Programs {
         query: &|query, words| program(&[query, "--", words]).map(drop),
-        cost: &|every| {
-            Ok(serde_json::from_slice(&program(&[
-                "bench",
-                "cost",
-                &every.to_string(),
-            ])?)?)
-        },
+        cost: &|every| Ok(serde_json::from_slice(&program(&["bench", "cost", &every.to_string()])?)?),
         parse: redlatch_brain_extract::parse_only,
     };
     clone.measure(|it| it.speed(tasks.into(), &programs))
@@ -369,23 +270,10 @@ mod tests {
             cited: "b\n\u{1b}[2J".to_owned(),
             reason: "gone".to_owned(),
         };
-        let truth = Some(Truth {
-            missing: 1,
-            findings: vec![finding],
-            ..Truth::default()
-        });
-        let shown = text(&Answer {
-            truth,
-            ..Answer::default()
-        });
-        assert!(
-            shown.contains("missing  a.md:3") && shown.contains(" 1 missing"),
-            "{shown}"
-        );
-        assert!(
-            shown.lines().count() == 4 && !shown.contains('\u{1b}'),
-            "{shown}"
-        );
+        let truth = Some(Truth { missing: 1, findings: vec![finding], ..Truth::default() });
+        let shown = text(&Answer { truth, ..Answer::default() });
+        assert!(shown.contains("missing  a.md:3") && shown.contains(" 1 missing"), "{shown}");
+        assert!(shown.lines().count() == 4 && !shown.contains('\u{1b}'), "{shown}");
         assert_eq!(text(&Answer::default()), "");
     }
 }

@@ -5,9 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::Subcommand;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use redlatch_brain_memory::{BACKUP_BYTES_MAX, Local, PATCH_BYTES_MAX};
-use redlatch_brain_model::record::{
-    Apply, Candidate, Kind, Prove, Query, Recall, Record, Remember, State,
-};
+use redlatch_brain_model::record::{Apply, Candidate, Kind, Prove, Query, Recall, Record, Remember, State};
 use redlatch_brain_model::{Answer, Request};
 use redlatch_client::{ExitCode, Failure, escape};
 use redlatch_link::file::{self, Access};
@@ -146,66 +144,28 @@ pub(crate) enum Backups {
 impl Records {
     /// The request of this command.
     pub(crate) fn request(self) -> Result<Request, Failure> {
-        let record = |kind, text, on, of| Remember {
-            kind,
-            text,
-            on,
-            of,
-            ..Remember::default()
-        };
+        let record = |kind, text, on, of| Remember { kind, text, on, of, ..Remember::default() };
         let about = |kind, id, text| record(kind, text, Vec::new(), Some(id));
         Ok(Request::Remember(match self {
-            Records::Note {
-                text,
-                on,
-                evidence,
-                of,
-            } => Remember {
-                evidence,
-                ..record(Kind::Note, text, on, of)
-            },
-            Records::Promote { id, reason } => {
-                about(Kind::Promotion, id, reason.unwrap_or_default())
-            }
+            Records::Note { text, on, evidence, of } => Remember { evidence, ..record(Kind::Note, text, on, of) },
+            Records::Promote { id, reason } => about(Kind::Promotion, id, reason.unwrap_or_default()),
             Records::Reject { id, reason } => about(Kind::Rejection, id, reason),
             Records::Report { text, on } => record(Kind::Report, text, on, None),
             Records::Reply { id, text } => about(Kind::Reply, id, text),
             Records::Trail { text, on, of } => record(Kind::Trail, text, on, of),
             Records::Perspective { query, input } => {
-                let (text, on) = (
-                    input.join(" "),
-                    if query == Query::Context {
-                        input
-                    } else {
-                        Vec::new()
-                    },
-                );
-                Remember {
-                    query: Some(query),
-                    ..record(Kind::Perspective, text, on, None)
-                }
+                let (text, on) = (input.join(" "), if query == Query::Context { input } else { Vec::new() });
+                Remember { query: Some(query), ..record(Kind::Perspective, text, on, None) }
             }
-            Records::Lock {
-                paths,
-                why,
-                minutes,
-                of,
-            } => Remember {
-                minutes,
-                ..record(Kind::Lock, why.unwrap_or_default(), paths, of)
-            },
-            Records::Unlock { id } => Remember {
-                minutes: Some(0),
-                ..about(Kind::Lock, id, String::new())
-            },
+            Records::Lock { paths, why, minutes, of } => {
+                Remember { minutes, ..record(Kind::Lock, why.unwrap_or_default(), paths, of) }
+            }
+            Records::Unlock { id } => Remember { minutes: Some(0), ..about(Kind::Lock, id, String::new()) },
             Records::Soul { path } => record(Kind::Soul, String::new(), vec![path], None),
             Records::Recall { what, all } => return Ok(recall(what, all)),
             Records::Prove { target } => return Ok(Request::Prove(Prove { target })),
             Records::Apply { patch, message } => {
-                return Ok(Request::Apply(Apply {
-                    patch: read_patch(&patch)?,
-                    message,
-                }));
+                return Ok(Request::Apply(Apply { patch: read_patch(&patch)?, message }));
             }
         }))
     }
@@ -219,27 +179,15 @@ fn recall(what: Option<String>, all: bool) -> Request {
 
 /// The kind that a word names, also in the plural.
 fn kind_named(word: &str) -> Option<Kind> {
-    let word = word
-        .to_lowercase()
-        .replace("mailbox", "report")
-        .replace("replies", "reply");
-    Kind::ALL
-        .into_iter()
-        .find(|it| it.word() == word.strip_suffix('s').unwrap_or(&word))
+    let word = word.to_lowercase().replace("mailbox", "report").replace("replies", "reply");
+    Kind::ALL.into_iter().find(|it| it.word() == word.strip_suffix('s').unwrap_or(&word))
 }
 
 fn read_patch(path: &Path) -> Result<String, Failure> {
-    let source = if path == Path::new("-") {
-        Path::new("/dev/stdin")
-    } else {
-        path
-    };
+    let source = if path == Path::new("-") { Path::new("/dev/stdin") } else { path };
     String::from_utf8(file::read_at_most(source, PATCH_BYTES_MAX as u64)?).map_err(|_| {
-        Failure::new(
-            ExitCode::Usage,
-            format!("the patch {} is not UTF-8", path.display()),
-        )
-        .hint("write it with `git diff --output FILE`")
+        Failure::new(ExitCode::Usage, format!("the patch {} is not UTF-8", path.display()))
+            .hint("write it with `git diff --output FILE`")
     })
 }
 
@@ -252,15 +200,10 @@ impl Backups {
                 let backup = local.store().backup()?;
                 file::create_file(&file, &backup, Access::Private)?;
                 let records = backup.iter().filter(|it| **it == b'\n').count() - 1;
-                Ok((
-                    format!("records in the backup: {records}\n"),
-                    json!({ "records": records }),
-                ))
+                Ok((format!("records in the backup: {records}\n"), json!({ "records": records })))
             }
             Backups::Restore { file } => {
-                let added = local
-                    .store()
-                    .restore(&file::read_at_most(&file, BACKUP_BYTES_MAX)?)?;
+                let added = local.store().restore(&file::read_at_most(&file, BACKUP_BYTES_MAX)?)?;
                 Ok((
                     format!("all signatures are valid; records added: {added}\n"),
                     json!({ "added": added, "revision": local.store().revision()? }),
@@ -272,12 +215,7 @@ impl Backups {
 
 /// The lines for the mission, the soul, the records, the mark and the candidate of an answer.
 pub(crate) fn show(answer: &Answer) -> String {
-    let mut lines = Vec::from_iter(
-        answer
-            .mission
-            .iter()
-            .map(|it| format!("mission {}", escape::value(it))),
-    );
+    let mut lines = Vec::from_iter(answer.mission.iter().map(|it| format!("mission {}", escape::value(it))));
     lines.extend(answer.soul.iter().map(|it| {
         let path = escape::value(&it.anchor.path);
         format!(
@@ -286,13 +224,12 @@ pub(crate) fn show(answer: &Answer) -> String {
         )
     }));
     lines.extend(answer.records.iter().flat_map(record_lines));
-    lines.extend(answer.mark.iter().map(|it| {
-        format!(
-            "mark for {}: one use, until {}",
-            escape::value(&it.path),
-            time(it.expires)
-        )
-    }));
+    lines.extend(
+        answer
+            .mark
+            .iter()
+            .map(|it| format!("mark for {}: one use, until {}", escape::value(&it.path), time(it.expires))),
+    );
     lines.extend(answer.candidate.iter().flat_map(candidate_lines));
     lines.into_iter().map(|it| it + "\n").collect()
 }
@@ -303,11 +240,7 @@ fn time(seconds: u64) -> String {
 
 fn record_lines(record: &Record) -> Vec<String> {
     let has_state = record.state != State::Fresh || matches!(record.kind, Kind::Note | Kind::Trail);
-    let state = if has_state {
-        format!(" ({})", record.state.word())
-    } else {
-        String::new()
-    };
+    let state = if has_state { format!(" ({})", record.state.word()) } else { String::new() };
     let mut head = format!(
         "{} {}{state} by {}, {}",
         record.kind.word(),
@@ -315,58 +248,24 @@ fn record_lines(record: &Record) -> Vec<String> {
         escape::value(&record.author),
         time(record.time)
     );
-    for (label, value) in [
-        ("in mission", &record.mission),
-        ("after", &record.of),
-        ("shared from", &record.origin),
-    ] {
-        head.extend(
-            value
-                .iter()
-                .map(|it| format!(", {label} {}", escape::value(it))),
-        );
+    for (label, value) in [("in mission", &record.mission), ("after", &record.of), ("shared from", &record.origin)] {
+        head.extend(value.iter().map(|it| format!(", {label} {}", escape::value(it))));
     }
-    head.extend(
-        record
-            .expires
-            .iter()
-            .map(|it| format!(", until {}", time(*it))),
-    );
+    head.extend(record.expires.iter().map(|it| format!(", until {}", time(*it))));
     // The bar keeps a line of the text from passing for a line of the brain.
     let mut lines = vec![head];
-    lines.extend(
-        escape::lines(&record.text)
-            .lines()
-            .map(|it| format!("  | {it}")),
-    );
-    let places = record
-        .anchors
-        .iter()
-        .map(ToString::to_string)
-        .chain(record.paths.iter().cloned());
+    lines.extend(escape::lines(&record.text).lines().map(|it| format!("  | {it}")));
+    let places = record.anchors.iter().map(ToString::to_string).chain(record.paths.iter().cloned());
     lines.extend(places.map(|it| format!("  on {}", escape::value(&it))));
-    lines.extend(
-        record
-            .changed
-            .iter()
-            .map(|it| format!("  stale: {}", escape::value(it))),
-    );
-    lines.extend(
-        record
-            .evidence
-            .iter()
-            .map(|it| format!("  evidence: {}", escape::value(it))),
-    );
+    lines.extend(record.changed.iter().map(|it| format!("  stale: {}", escape::value(it))));
+    lines.extend(record.evidence.iter().map(|it| format!("  evidence: {}", escape::value(it))));
     lines
 }
 
 fn candidate_lines(candidate: &Candidate) -> Vec<String> {
     let mut lines = Vec::new();
     for file in &candidate.files {
-        let unproven = file
-            .unproven
-            .as_ref()
-            .map(|it| format!("  (prove it first: {})", escape::value(it)));
+        let unproven = file.unproven.as_ref().map(|it| format!("  (prove it first: {})", escape::value(it)));
         lines.push(format!(
             "{:7} {}{}",
             escape::value(&file.change),
@@ -403,19 +302,13 @@ mod tests {
                 "brain note slow --on a.rs:run",
                 json!({"remember": {"kind": "note", "text": "slow", "on": ["a.rs:run"]}}),
             ),
-            (
-                "brain unlock ab12",
-                json!({"remember": {"kind": "lock", "text": "", "of": "ab12", "minutes": 0}}),
-            ),
+            ("brain unlock ab12", json!({"remember": {"kind": "lock", "text": "", "of": "ab12", "minutes": 0}})),
             (
                 "brain perspective seek retry pause",
                 json!({"remember": {"kind": "perspective", "text": "retry pause", "query": "seek"}}),
             ),
             ("brain recall Locks", json!({"recall": {"kind": "lock"}})),
-            (
-                "brain recall ab12 --all",
-                json!({"recall": {"id": "ab12", "all": true}}),
-            ),
+            ("brain recall ab12 --all", json!({"recall": {"id": "ab12", "all": true}})),
         ];
         for (line, expected) in cases {
             assert_eq!(request(line), expected, "{line}");
@@ -425,21 +318,9 @@ mod tests {
     #[test]
     fn the_text_of_a_record_cannot_pass_for_the_brain() {
         let text = "fine\x1b[2J\nnote 000000000000 (fresh) by root".to_owned();
-        let record = Record {
-            author: "a\nb".to_owned(),
-            evidence: vec![text.clone()],
-            text,
-            ..Record::default()
-        };
-        let shown = show(&Answer {
-            records: vec![record],
-            ..Answer::default()
-        });
+        let record = Record { author: "a\nb".to_owned(), evidence: vec![text.clone()], text, ..Record::default() };
+        let shown = show(&Answer { records: vec![record], ..Answer::default() });
         assert!(!shown.contains('\x1b'), "{shown}");
-        assert_eq!(
-            shown.lines().filter(|it| !it.starts_with("  ")).count(),
-            1,
-            "{shown}"
-        );
+        assert_eq!(shown.lines().filter(|it| !it.starts_with("  ")).count(), 1, "{shown}");
     }
 }

@@ -97,85 +97,30 @@ fn run(git: &Git, arguments: &[&str], is_cancelled: &AtomicBool) -> Result<Strin
 fn default_branch(listed: &str) -> Option<(&str, ObjectId)> {
     let mut heads = listed.lines().filter_map(|it| it.strip_suffix("\tHEAD"));
     let branch = heads.clone().find_map(|it| it.strip_prefix("ref: "));
-    let of_head = heads
-        .find_map(ObjectId::parse)
-        .map(|it| (branch.unwrap_or("HEAD"), it));
-    let mut others = listed
-        .lines()
-        .filter_map(|it| it.strip_suffix(MAIN)?.strip_suffix('\t'));
+    let of_head = heads.find_map(ObjectId::parse).map(|it| (branch.unwrap_or("HEAD"), it));
+    let mut others = listed.lines().filter_map(|it| it.strip_suffix(MAIN)?.strip_suffix('\t'));
     of_head.or_else(|| Some((MAIN, others.find_map(ObjectId::parse)?)))
 }
 
-fn fetch(
-    clone: &Path,
-    url: &str,
-    branch: &str,
-    head: ObjectId,
-    is_cancelled: &AtomicBool,
-) -> Result<(), String> {
+fn fetch(clone: &Path, url: &str, branch: &str, head: ObjectId, is_cancelled: &AtomicBool) -> Result<(), String> {
     let run = |git: &Git, arguments: &[&str]| run(git, arguments, is_cancelled);
     // A killed git leaves these. No other git writes here while this job runs.
     for lock in ["config", "HEAD", "packed-refs", FETCHED] {
-        drop(std::fs::remove_file(file::beside(
-            &clone.join(lock),
-            ".lock",
-        )));
+        drop(std::fs::remove_file(file::beside(&clone.join(lock), ".lock")));
     }
-    let (git, format) = (
-        Git::of_directory(clone),
-        if head.to_string().len() == 64 {
-            "sha256"
-        } else {
-            "sha1"
-        },
-    );
-    run(
-        &git,
-        &[
-            "init",
-            "--quiet",
-            "--bare",
-            "--template=",
-            "--object-format",
-            format,
-        ],
-    )?;
+    let (git, format) = (Git::of_directory(clone), if head.to_string().len() == 64 { "sha256" } else { "sha1" });
+    run(&git, &["init", "--quiet", "--bare", "--template=", "--object-format", format])?;
     let refspec = format!("+{branch}:{FETCHED}");
-    let options = [
-        "fetch",
-        "--quiet",
-        "--no-tags",
-        "--no-recurse-submodules",
-        "--no-write-fetch-head",
-    ];
-    run(
-        &git.for_remote(),
-        &[&options[..], &["--end-of-options", url, &refspec]].concat(),
-    )?;
+    let options = ["fetch", "--quiet", "--no-tags", "--no-recurse-submodules", "--no-write-fetch-head"];
+    run(&git.for_remote(), &[&options[..], &["--end-of-options", url, &refspec]].concat())?;
     // A clone that is not packed is only slower.
-    drop(run(
-        &git,
-        &[
-            "-c",
-            "gc.auto=6700",
-            "-c",
-            "gc.autoDetach=false",
-            "gc",
-            "--auto",
-            "--quiet",
-        ],
-    ));
+    drop(run(&git, &["-c", "gc.auto=6700", "-c", "gc.autoDetach=false", "gc", "--auto", "--quiet"]));
     Ok(())
 }
 
 impl Disk {
     pub(super) fn open(data: &Path, parsers: Parsers) -> Result<Disk, Failure> {
-        let unstarted = |error| {
-            Failure::new(
-                ExitCode::Error,
-                format!("cannot start the parsers: {error}"),
-            )
-        };
+        let unstarted = |error| Failure::new(ExitCode::Error, format!("cannot start the parsers: {error}"));
         for protection in parsers.missing_protections().map_err(unstarted)? {
             tracing::warn!(%protection, "the parsers run without this protection");
         }
@@ -198,49 +143,24 @@ impl Disk {
     }
 
     pub(super) fn branch(&self, name: &str) -> Option<String> {
-        self.branches
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(name)
-            .cloned()
+        self.branches.lock().unwrap_or_else(PoisonError::into_inner).get(name).cloned()
     }
 
     /// Returns the answer, and a revision of the records that it includes.
-    pub(super) fn answer(
-        &self,
-        published: &Published<Disk>,
-        question: &Question,
-    ) -> Result<(Answer, u64), Failure> {
+    pub(super) fn answer(&self, published: &Published<Disk>, question: &Question) -> Result<(Answer, u64), Failure> {
         let name = &question.repository;
         let (store, shared) = (self.stores.get(&key_of(name))?, self.stores.get(SHARED)?);
         let revision = store.revision()?;
         if revision < question.min_revision {
-            let text = format!(
-                "the records of {name} have revision {revision}, and not yet {}",
-                question.min_revision
-            );
+            let text = format!("the records of {name} have revision {revision}, and not yet {}", question.min_revision);
             return Err(Failure::new(ExitCode::Unavailable, text)
                 .hint("if a write has returned that revision, the service needs its backup"));
         }
-        let marks = Arc::clone(
-            self.marks
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .entry(name.clone())
-                .or_default(),
-        );
-        let Ingested {
-            repository,
-            snapshot,
-            ..
-        } = &*published.snapshot;
+        let marks =
+            Arc::clone(self.marks.lock().unwrap_or_else(PoisonError::into_inner).entry(name.clone()).or_default());
+        let Ingested { repository, snapshot, .. } = &*published.snapshot;
         let brain = Brain {
-            view: View {
-                repository,
-                snapshot,
-                generation: published.generation,
-                extractor: &self.parsers,
-            },
+            view: View { repository, snapshot, generation: published.generation, extractor: &self.parsers },
             name,
             paths: &published.source.paths,
             store: &store,
@@ -267,26 +187,16 @@ impl Backend for Disk {
             return Ok(None);
         };
         let open = || {
-            let (repository, snapshot) = (
-                Repository::open(&self.clone_of(name))?,
-                Snapshot::open(&checkpoint.snapshot)?,
-            );
+            let (repository, snapshot) =
+                (Repository::open(&self.clone_of(name))?, Snapshot::open(&checkpoint.snapshot)?);
             repository.resolve(&snapshot.commit().to_string())?;
             Ok::<_, graph::Error>((
-                Ingested {
-                    repository,
-                    snapshot,
-                    position: checkpoint.position,
-                },
+                Ingested { repository, snapshot, position: checkpoint.position },
                 checkpoint.generation,
             ))
         };
         // Another version has written it, or the clone is gone.
-        Ok(open()
-            .inspect_err(
-                |error| tracing::warn!(repository = name, %error, "the snapshot is built again"),
-            )
-            .ok())
+        Ok(open().inspect_err(|error| tracing::warn!(repository = name, %error, "the snapshot is built again")).ok())
     }
 
     fn ingest(
@@ -296,34 +206,18 @@ impl Backend for Disk {
         previous: Option<&Ingested>,
         is_cancelled: &AtomicBool,
     ) -> Result<Option<Ingested>, String> {
-        let url = source
-            .url
-            .as_deref()
-            .ok_or("the repository has no address: add it to [repositories]")?;
+        let url = source.url.as_deref().ok_or("the repository has no address: add it to [repositories]")?;
         let (clone, position) = (self.clone_of(name), self.position.load(Ordering::Relaxed));
         file::create_private_folder(&clone).map_err(text)?;
         let listed = run(
             &Git::of_directory(&clone).for_remote(),
-            &[
-                "ls-remote",
-                "--symref",
-                "--end-of-options",
-                url,
-                "HEAD",
-                MAIN,
-            ],
+            &["ls-remote", "--symref", "--end-of-options", url, "HEAD", MAIN],
             is_cancelled,
         )?;
-        let (branch, head) =
-            default_branch(&listed).ok_or("the repository's default branch has no commit")?;
-        self.branches
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(name.to_owned(), branch.to_owned());
+        let (branch, head) = default_branch(&listed).ok_or("the repository's default branch has no commit")?;
+        self.branches.lock().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned(), branch.to_owned());
         if previous.is_some_and(|it| {
-            it.snapshot.commit() == head
-                && Disk::fits(it, source)
-                && it.snapshot.has_providers_of(&self.parsers)
+            it.snapshot.commit() == head && Disk::fits(it, source) && it.snapshot.has_providers_of(&self.parsers)
         }) {
             return Ok(None);
         }
@@ -340,27 +234,15 @@ impl Backend for Disk {
             },
         };
         let built = match graph::ingest(&repository, &plan) {
-            Err(graph::Error::Corrupt) => graph::ingest(
-                &repository,
-                &Plan {
-                    previous: None,
-                    ..plan
-                },
-            ),
+            Err(graph::Error::Corrupt) => graph::ingest(&repository, &Plan { previous: None, ..plan }),
             other => other,
         };
-        Ok(Some(Ingested {
-            snapshot: built.map_err(text)?.0,
-            repository,
-            position,
-        }))
+        Ok(Some(Ingested { snapshot: built.map_err(text)?.0, repository, position }))
     }
 
     fn checkpoint(&self, name: &str, ingested: &Ingested, generation: u64) -> Result<(), String> {
         let bytes = ingested.snapshot.bytes().map_err(text)?;
-        self.checkpoints(name)
-            .write(&bytes, generation, ingested.position)
-            .map_err(text)
+        self.checkpoints(name).write(&bytes, generation, ingested.position).map_err(text)
     }
 }
 
@@ -371,17 +253,9 @@ mod tests {
     #[test]
     fn the_default_branch_is_that_of_head_or_else_main() {
         let (own, other) = ("a".repeat(40), "b".repeat(40));
-        let listed = format!(
-            "{other}\trefs/remotes/origin/HEAD\nref: refs/heads/trunk\tHEAD\n{own}\tHEAD\n"
-        );
-        assert_eq!(
-            default_branch(&listed),
-            ObjectId::parse(own).map(|it| ("refs/heads/trunk", it))
-        );
-        assert_eq!(
-            default_branch(&format!("{other}\t{MAIN}\n")),
-            ObjectId::parse(other).map(|it| (MAIN, it))
-        );
+        let listed = format!("{other}\trefs/remotes/origin/HEAD\nref: refs/heads/trunk\tHEAD\n{own}\tHEAD\n");
+        assert_eq!(default_branch(&listed), ObjectId::parse(own).map(|it| ("refs/heads/trunk", it)));
+        assert_eq!(default_branch(&format!("{other}\t{MAIN}\n")), ObjectId::parse(other).map(|it| (MAIN, it)));
         assert_eq!(default_branch(""), None);
     }
 }

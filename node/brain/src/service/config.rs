@@ -91,9 +91,6 @@ pub struct Listen {
 
 impl Default for Listen {
     fn default() -> Listen {
-        Listen {
-            clients: (Ipv4Addr::LOCALHOST, 7950).into(),
-            diagnostics: (Ipv4Addr::LOCALHOST, 7952).into(),
-        }
+        Listen { clients: (Ipv4Addr::LOCALHOST, 7950).into(), diagnostics: (Ipv4Addr::LOCALHOST, 7952).into() }
     }
 }

@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use redlatch_service::diagnostics::{
-    Condition, CounterName, Diagnostics, Gauge, GaugeName, Registry,
-};
+use redlatch_service::diagnostics::{Condition, CounterName, Diagnostics, Gauge, GaugeName, Registry};
 
 use super::schedule::{Kind, Status, Verdict};
 
@@ -37,24 +35,19 @@ impl Health {
             condition: diagnostics.readiness.condition("brains", "not started yet"),
             loaded: metrics.gauge(LOADED, "Brains in memory.", &[]),
             writes: metrics.gauge(WRITES, "Waiting and running writes.", &[]),
-            troubled: TROUBLES
-                .map(|it| metrics.gauge(TROUBLED, "Brains in this state.", &[("state", it.0)])),
+            troubled: TROUBLES.map(|it| metrics.gauge(TROUBLED, "Brains in this state.", &[("state", it.0)])),
             metrics,
         }
     }
 
     pub(super) fn count(&self, kind: Kind, verdict: Verdict) {
         let labels = [("kind", kind.word()), ("result", verdict.word())];
-        self.metrics
-            .counter(JOBS, "Jobs that have ended.", &labels)
-            .increment();
+        self.metrics.counter(JOBS, "Jobs that have ended.", &labels).increment();
     }
 
     pub(super) fn show(&self, brains: &BTreeMap<String, Status>) {
-        self.loaded
-            .set(brains.values().filter(|it| it.is_loaded).count());
-        self.writes
-            .set(brains.values().map(|it| it.writes).sum::<usize>());
+        self.loaded.set(brains.values().filter(|it| it.is_loaded).count());
+        self.writes.set(brains.values().map(|it| it.writes).sum::<usize>());
         let mut remarks = Vec::new();
         for ((word, applies), gauge) in TROUBLES.iter().zip(&self.troubled) {
             let troubled = Vec::from_iter(brains.iter().filter(|it| applies(it.1)));

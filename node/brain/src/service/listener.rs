@@ -41,18 +41,10 @@ impl From<Failure> for Unanswered {
 }
 
 fn unanswered(refusal: Refusal, name: &str) -> Unanswered {
-    let unavailable = |text: String, hint, ms| {
-        Unanswered(Failure::new(ExitCode::Unavailable, text).hint(hint), ms)
-    };
+    let unavailable = |text: String, hint, ms| Unanswered(Failure::new(ExitCode::Unavailable, text).hint(hint), ms);
     match refusal {
-        Refusal::NotServed => {
-            Failure::new(ExitCode::Refused, format!("{name} has no served paths")).into()
-        }
-        Refusal::QueueFull => unavailable(
-            format!("too many writes wait for {name}"),
-            "try again",
-            QUEUE_RETRY_MS,
-        ),
+        Refusal::NotServed => Failure::new(ExitCode::Refused, format!("{name} has no served paths")).into(),
+        Refusal::QueueFull => unavailable(format!("too many writes wait for {name}"), "try again", QUEUE_RETRY_MS),
         Refusal::Building => unavailable(
             format!("the brain is still reading {name}"),
             "try again, or ask your clone with --local",
@@ -75,11 +67,10 @@ fn choose<'a>(permitted: &[&'a str], named: &str, subject: &str) -> Result<&'a s
     match (permitted, named) {
         ([], _) => Err(refused("no repository")),
         ([only], "") => Ok(only),
-        (several, "") => Err(Failure::new(
-            ExitCode::Usage,
-            format!("the repository is ambiguous: {}", several.join(", ")),
-        )
-        .hint("name one with --repository")),
+        (several, "") => {
+            Err(Failure::new(ExitCode::Usage, format!("the repository is ambiguous: {}", several.join(", ")))
+                .hint("name one with --repository"))
+        }
         _ => permitted
             .iter()
             .copied()
@@ -91,63 +82,41 @@ fn choose<'a>(permitted: &[&'a str], named: &str, subject: &str) -> Result<&'a s
 /// What the service knows about an answer's age and persistence.
 fn limits(commit: &str, landed: Option<&str>, status: &schedule::Status) -> Vec<Limit> {
     let lag = match landed {
-        Some(landed) if landed != commit => Some(format!(
-            "the journal has {landed} on the branch, and this answer is of {commit}"
-        )),
+        Some(landed) if landed != commit => {
+            Some(format!("the journal has {landed} on the branch, and this answer is of {commit}"))
+        }
         None if status.is_failing => {
             Some("the last fetch or ingest has failed, so the branch may have moved".to_owned())
         }
         _ => None,
     };
-    let degraded = status
-        .is_degraded
-        .then(|| "the last checkpoint has failed, so the snapshot is only in memory".to_owned());
-    let limits = [
-        (LimitKind::Lag, lag),
-        (LimitKind::DegradedPersistence, degraded),
-    ];
-    limits
-        .into_iter()
-        .filter_map(|(kind, text)| Some(Limit { kind, text: text? }))
-        .collect()
+    let degraded =
+        status.is_degraded.then(|| "the last checkpoint has failed, so the snapshot is only in memory".to_owned());
+    let limits = [(LimitKind::Lag, lag), (LimitKind::DegradedPersistence, degraded)];
+    limits.into_iter().filter_map(|(kind, text)| Some(Limit { kind, text: text? })).collect()
 }
 
 impl Listener {
     pub(super) fn routes(self) -> Routes {
-        Routes::new()
-            .service(BrainServer::new(self).max_decoding_message_size(REQUEST_BYTES_MAX + 1_024))
+        Routes::new().service(BrainServer::new(self).max_decoding_message_size(REQUEST_BYTES_MAX + 1_024))
     }
 
-    async fn answer(
-        &self,
-        peer: &PeerIdentity,
-        asked: AskRequest,
-    ) -> Result<(Answer, u64), Unanswered> {
+    async fn answer(&self, peer: &PeerIdentity, asked: AskRequest) -> Result<(Answer, u64), Unanswered> {
         let current = self.asker.current().await.ok_or_else(|| {
-            let text =
-                "no majority of the nodes confirms the served paths, so the brain shows nothing";
+            let text = "no majority of the nodes confirms the served paths, so the brain shows nothing";
             Failure::new(ExitCode::Unavailable, text)
                 .hint("redlatch status names the nodes that are down; ask your clone with --local")
         })?;
         let served = current.facts.repositories.keys().map(String::as_str);
         let permitted = Vec::from_iter(served.filter(|it| current.facts.may_ask(peer, it)));
         let name = choose(&permitted, &asked.repository, &peer.name)?;
-        let request = serde_json::from_slice(&asked.request).map_err(|error| {
-            Failure::new(ExitCode::Usage, format!("the request is invalid: {error}"))
-        })?;
-        let access = if is_write(&request) {
-            Access::Write
-        } else {
-            Access::Read
-        };
+        let request = serde_json::from_slice(&asked.request)
+            .map_err(|error| Failure::new(ExitCode::Usage, format!("the request is invalid: {error}")))?;
+        let access = if is_write(&request) { Access::Write } else { Access::Read };
         let question = Question {
             repository: name.to_owned(),
             request,
-            caller: Caller {
-                subject: peer.name.to_string(),
-                mission: None,
-                is_remote: true,
-            },
+            caller: Caller { subject: peer.name.to_string(), mission: None, is_remote: true },
             organism: current.facts.for_brain(name),
             min_revision: asked.min_revision,
         };
@@ -155,9 +124,7 @@ impl Listener {
         let answered = self.runtime.call(name, access, move |disk, published| {
             let (mut answer, revision) = disk.answer(published, &question)?;
             let commit = published.snapshot.snapshot.commit().to_string();
-            answer
-                .limits
-                .extend(limits(&commit, landed.as_deref(), &published.status));
+            answer.limits.extend(limits(&commit, landed.as_deref(), &published.status));
             Ok::<_, Failure>((answer, revision))
         });
         Ok(answered.await.map_err(|it| unanswered(it, name))??)
@@ -175,19 +142,11 @@ impl Brain for Listener {
             Err(ExitCode::Unavailable) => "unavailable",
             Err(_) => "failed",
         };
-        self.metrics
-            .counter(
-                CALLS,
-                "Requests of agents and persons.",
-                &[("result", result)],
-            )
-            .increment();
+        self.metrics.counter(CALLS, "Requests of agents and persons.", &[("result", result)]).increment();
         Ok(Response::new(match answered {
-            Ok((answer, revision)) => AskResponse {
-                answer: serde_json::json!(answer).to_string().into_bytes(),
-                revision,
-                failure: None,
-            },
+            Ok((answer, revision)) => {
+                AskResponse { answer: serde_json::json!(answer).to_string().into_bytes(), revision, failure: None }
+            }
             Err(Unanswered(Failure { code, text, hint }, retry_after_ms)) => AskResponse {
                 failure: Some(BrainFailure {
                     exit_code: code as u32,
@@ -224,18 +183,12 @@ mod tests {
         assert_eq!(kinds(Some("old"), &status), []);
         assert_eq!(kinds(Some("new"), &status), [LimitKind::Lag]);
         (status.is_failing, status.is_degraded) = (true, true);
-        assert_eq!(
-            kinds(None, &status),
-            [LimitKind::Lag, LimitKind::DegradedPersistence]
-        );
+        assert_eq!(kinds(None, &status), [LimitKind::Lag, LimitKind::DegradedPersistence]);
     }
 
     #[test]
     fn a_full_queue_names_a_retry_time() {
         let Unanswered(failure, retry_after_ms) = unanswered(Refusal::QueueFull, "a");
-        assert_eq!(
-            (failure.code, retry_after_ms),
-            (ExitCode::Unavailable, QUEUE_RETRY_MS)
-        );
+        assert_eq!((failure.code, retry_after_ms), (ExitCode::Unavailable, QUEUE_RETRY_MS));
     }
 }

@@ -36,12 +36,7 @@ pub async fn ask(
     let link = client.brain_link(repository).await?;
     let mut answer = send(&link, repository, request, min_revision).await?;
     if let Request::Remember(remember) = request {
-        let signed = sign(
-            remember,
-            &answer,
-            &client.credentials().identity().name,
-            &client.key()?,
-        )?;
+        let signed = sign(remember, &answer, &client.credentials().identity().name, &client.key()?)?;
         answer = send(&link, repository, &signed, min_revision).await?;
     }
     if let Some(clone) = clone {
@@ -50,55 +45,34 @@ pub async fn ask(
     Ok(answer)
 }
 
-async fn send(
-    link: &Link,
-    repository: &str,
-    request: &Request,
-    min_revision: u64,
-) -> Result<Answer, Failure> {
+async fn send(link: &Link, repository: &str, request: &Request, min_revision: u64) -> Result<Answer, Failure> {
     let asked = AskRequest {
         repository: repository.to_owned(),
         request: serde_json::json!(request).to_string().into_bytes(),
         min_revision,
     };
     if asked.request.len() > REQUEST_BYTES_MAX {
-        return Err(Failure::new(
-            ExitCode::Usage,
-            format!("the request has more than {REQUEST_BYTES_MAX} bytes"),
-        ));
+        return Err(Failure::new(ExitCode::Usage, format!("the request has more than {REQUEST_BYTES_MAX} bytes")));
     }
-    let mut brain = BrainClient::with_interceptor(link.channel(), link.interceptor())
-        .max_decoding_message_size(ANSWER_BYTES_MAX);
+    let mut brain =
+        BrainClient::with_interceptor(link.channel(), link.interceptor()).max_decoding_message_size(ANSWER_BYTES_MAX);
     let begun = Monotonic::now();
     loop {
         let answered = world::timeout(ANSWER_TIMEOUT, brain.ask(asked.clone())).await;
-        let answered =
-            answered.unwrap_or_else(|late| Err(Status::deadline_exceeded(late.to_string())));
-        let response = answered
-            .map_err(|it| unreached(&it, is_write(request)))?
-            .into_inner();
+        let answered = answered.unwrap_or_else(|late| Err(Status::deadline_exceeded(late.to_string())));
+        let response = answered.map_err(|it| unreached(&it, is_write(request)))?.into_inner();
         let Some(failure) = response.failure else {
             let unreadable = |error| {
-                Failure::new(
-                    ExitCode::Error,
-                    format!("cannot read the brain's answer: {error}"),
-                )
-                .hint("use the version that the service has")
+                Failure::new(ExitCode::Error, format!("cannot read the brain's answer: {error}"))
+                    .hint("use the version that the service has")
             };
             return serde_json::from_slice(&response.answer).map_err(unreadable);
         };
         let pause = Duration::from_millis(failure.retry_after_ms);
         if pause.is_zero() || begun.elapsed().saturating_add(pause) > RETRY_TIME {
-            let mut codes = [
-                ExitCode::Usage,
-                ExitCode::Refused,
-                ExitCode::Unavailable,
-                ExitCode::Indeterminate,
-            ]
-            .into_iter();
-            let code = codes
-                .find(|it| *it as u32 == failure.exit_code)
-                .unwrap_or(ExitCode::Error);
+            let mut codes =
+                [ExitCode::Usage, ExitCode::Refused, ExitCode::Unavailable, ExitCode::Indeterminate].into_iter();
+            let code = codes.find(|it| *it as u32 == failure.exit_code).unwrap_or(ExitCode::Error);
             return Err(Failure {
                 hint: Some(failure.hint).filter(|it| !it.is_empty()),
                 ..Failure::new(code, failure.cause)
@@ -109,15 +83,13 @@ async fn send(
 }
 
 fn unreached(status: &Status, is_write: bool) -> Failure {
-    let text = format!(
-        "the brain does not answer: {}",
-        transport::status_text(status)
-    );
+    let text = format!("the brain does not answer: {}", transport::status_text(status));
     match (NoAnswer::of(status), transport::failed(status)) {
         (None, Failed::NotTrusted(reason)) => reason.into(),
         (Some(NoAnswer::Denied), _) => Failure::new(ExitCode::Refused, text),
-        (None, _) if is_write => Failure::new(ExitCode::Indeterminate, text)
-            .hint("the write may have happened: look before you repeat it"),
+        (None, _) if is_write => {
+            Failure::new(ExitCode::Indeterminate, text).hint("the write may have happened: look before you repeat it")
+        }
         _ => Failure::new(ExitCode::Unavailable, text)
             .hint("check that redlatch-brain serve runs, or ask your clone with --local"),
     }

@@ -19,9 +19,7 @@ use redlatch_service::diagnostics::Diagnostics;
 use tokio::sync::Notify;
 
 use super::health::Health;
-use super::schedule::{
-    Access, Action, Job, Kind, Limits, Outcome, Refusal, Schedule, Status, Verdict,
-};
+use super::schedule::{Access, Action, Job, Kind, Limits, Outcome, Refusal, Schedule, Status, Verdict};
 
 /// How often deadlines and pauses are compared with the clock.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -60,12 +58,7 @@ pub trait Backend: Send + Sync + 'static {
     ///
     /// # Errors
     /// If the disk cannot be written.
-    fn checkpoint(
-        &self,
-        name: &str,
-        snapshot: &Self::Snapshot,
-        generation: u64,
-    ) -> Result<(), String>;
+    fn checkpoint(&self, name: &str, snapshot: &Self::Snapshot, generation: u64) -> Result<(), String>;
 }
 
 /// What one call reads.
@@ -114,8 +107,7 @@ struct Admitted<B: Backend> {
 
 impl<B: Backend> Drop for Admitted<B> {
     fn drop(&mut self) {
-        self.runtime
-            .change(|it| it.schedule.leave(&self.name, self.access));
+        self.runtime.change(|it| it.schedule.leave(&self.name, self.access));
     }
 }
 
@@ -126,10 +118,7 @@ impl<B: Backend> Runtime<B> {
     pub fn new(backend: B, limits: Limits, diagnostics: &Diagnostics) -> Arc<Runtime<B>> {
         Arc::new(Runtime {
             backend,
-            state: Mutex::new(State {
-                schedule: Schedule::new(limits),
-                slots: BTreeMap::new(),
-            }),
+            state: Mutex::new(State { schedule: Schedule::new(limits), slots: BTreeMap::new() }),
             health: Health::new(diagnostics),
             begun: Monotonic::now(),
             has_work: Notify::new(),
@@ -189,19 +178,10 @@ impl<B: Backend> Runtime<B> {
     /// [`Refusal`] with the reason why there is none.
     pub fn published(&self, name: &str) -> Result<Published<B>, Refusal> {
         let state = self.lock();
-        let (slot, status) = state
-            .slots
-            .get(name)
-            .zip(state.schedule.brains().get(name))
-            .ok_or(Refusal::NotServed)?;
+        let (slot, status) = state.slots.get(name).zip(state.schedule.brains().get(name)).ok_or(Refusal::NotServed)?;
         let source = slot.source.clone().ok_or(Refusal::NotServed)?;
         match slot.snapshot.clone().filter(|it| B::fits(&it.0, &source)) {
-            Some((snapshot, generation)) => Ok(Published {
-                snapshot,
-                generation,
-                source,
-                status: status.clone(),
-            }),
+            Some((snapshot, generation)) => Ok(Published { snapshot, generation, source, status: status.clone() }),
             None if status.is_failing => Err(Refusal::Failing),
             None => Err(Refusal::Building),
         }
@@ -217,9 +197,7 @@ impl<B: Backend> Runtime<B> {
                 }
             }
         };
-        world::timeout(SNAPSHOT_WAIT, published)
-            .await
-            .unwrap_or(Err(Refusal::Building))
+        world::timeout(SNAPSHOT_WAIT, published).await.unwrap_or(Err(Refusal::Building))
     }
 
     /// Runs `work` on the published snapshot. Writes of one brain run one after the other.
@@ -234,15 +212,9 @@ impl<B: Backend> Runtime<B> {
     ) -> Result<R, Refusal> {
         let writer = self.change(|it| {
             let slot = it.slots.get(name).ok_or(Refusal::NotServed)?;
-            it.schedule
-                .enter(name, access)
-                .map(|()| Arc::clone(&slot.writer))
+            it.schedule.enter(name, access).map(|()| Arc::clone(&slot.writer))
         })?;
-        let admitted = Admitted {
-            runtime: Arc::clone(self),
-            name: name.to_owned(),
-            access,
-        };
+        let admitted = Admitted { runtime: Arc::clone(self), name: name.to_owned(), access };
         let turn = match access {
             Access::Write => Some(writer.lock_owned().await),
             Access::Read => None,
@@ -266,19 +238,10 @@ impl<B: Backend> Runtime<B> {
 
     /// Cancels the jobs, and waits for their end. Call it after [`Runtime::run`] is dropped.
     pub async fn drain(&self) {
-        self.lock()
-            .slots
-            .values()
-            .for_each(|it| it.is_cancelled.store(true, Ordering::Relaxed));
+        self.lock().slots.values().for_each(|it| it.is_cancelled.store(true, Ordering::Relaxed));
         loop {
             let changed = self.has_changed.notified();
-            if self
-                .lock()
-                .schedule
-                .brains()
-                .values()
-                .all(|it| it.job.is_none())
-            {
+            if self.lock().schedule.brains().values().all(|it| it.job.is_none()) {
                 return;
             }
             changed.await;
@@ -288,8 +251,7 @@ impl<B: Backend> Runtime<B> {
     fn advance(self: &Arc<Self>) {
         let mut state = self.lock();
         for action in state.schedule.advance(self.now_ms()) {
-            let (Action::Start(Job { brain, .. }) | Action::Cancel(brain) | Action::Evict(brain)) =
-                &action;
+            let (Action::Start(Job { brain, .. }) | Action::Cancel(brain) | Action::Evict(brain)) = &action;
             let Some(slot) = state.slots.get_mut(brain) else {
                 continue;
             };
@@ -304,11 +266,8 @@ impl<B: Backend> Runtime<B> {
 
     fn start(self: &Arc<Self>, job: Job, slot: &mut Slot<B>) {
         slot.is_cancelled = Arc::default();
-        let (source, snapshot, is_cancelled) = (
-            slot.source.clone(),
-            slot.snapshot.clone(),
-            Arc::clone(&slot.is_cancelled),
-        );
+        let (source, snapshot, is_cancelled) =
+            (slot.source.clone(), slot.snapshot.clone(), Arc::clone(&slot.is_cancelled));
         let (runtime, name, kind) = (Arc::clone(self), job.brain.clone(), job.kind);
         let work = world::blocking(move || -> Ended<B> {
             let backend = &runtime.backend;
@@ -318,18 +277,8 @@ impl<B: Backend> Runtime<B> {
                     Ok((Outcome::Loaded(generation), snapshot))
                 }
                 (Kind::Ingest, Some(source), previous) => {
-                    let built = backend.ingest(
-                        &name,
-                        &source,
-                        previous.as_ref().map(|it| &*it.0),
-                        &is_cancelled,
-                    )?;
-                    Ok((
-                        built
-                            .as_ref()
-                            .map_or(Outcome::Unchanged, |_| Outcome::Ingested),
-                        built,
-                    ))
+                    let built = backend.ingest(&name, &source, previous.as_ref().map(|it| &*it.0), &is_cancelled)?;
+                    Ok((built.as_ref().map_or(Outcome::Unchanged, |_| Outcome::Ingested), built))
                 }
                 (Kind::Checkpoint, _, Some((snapshot, generation))) => {
                     backend.checkpoint(&name, &snapshot, generation)?;
@@ -341,29 +290,18 @@ impl<B: Backend> Runtime<B> {
         let runtime = Arc::clone(self);
         world::spawn(async move {
             let ended = AssertUnwindSafe(work).catch_unwind().await;
-            runtime.finish(
-                &job,
-                ended.unwrap_or_else(|_| Err("the job has panicked".to_owned())),
-            );
+            runtime.finish(&job, ended.unwrap_or_else(|_| Err("the job has panicked".to_owned())));
         });
     }
 
     fn finish(&self, job: &Job, ended: Ended<B>) {
         let (outcome, snapshot) = ended.unwrap_or_else(|error| {
-            tracing::warn!(
-                job = job.id,
-                kind = job.kind.word(),
-                repository = job.brain,
-                error,
-                "a job has failed"
-            );
+            tracing::warn!(job = job.id, kind = job.kind.word(), repository = job.brain, error, "a job has failed");
             (Outcome::Failed, None)
         });
         let verdict = self.change(|state| {
             let verdict = state.schedule.finish(job, outcome, self.now_ms());
-            if let (Verdict::Publish(generation), Some(slot)) =
-                (verdict, state.slots.get_mut(&job.brain))
-            {
+            if let (Verdict::Publish(generation), Some(slot)) = (verdict, state.slots.get_mut(&job.brain)) {
                 slot.snapshot = snapshot.map(|it| (Arc::new(it), generation));
             }
             verdict

@@ -234,11 +234,7 @@ pub struct Schedule {
 impl Schedule {
     /// A schedule without brains.
     pub fn new(limits: Limits) -> Schedule {
-        Schedule {
-            limits,
-            brains: BTreeMap::new(),
-            counter: 0,
-        }
+        Schedule { limits, brains: BTreeMap::new(), counter: 0 }
     }
 
     /// The brains, by repository.
@@ -295,11 +291,7 @@ impl Schedule {
         (brain.job, brain.is_late, brain.is_cancelled) = (None, false, false);
         let verdict = brain.judge(job, outcome, now_ms);
         let has_failed = matches!(verdict, Verdict::Failed | Verdict::Late);
-        let again_ms = if has_failed {
-            now_ms + RETRY_PAUSE_MS
-        } else {
-            0
-        };
+        let again_ms = if has_failed { now_ms + RETRY_PAUSE_MS } else { 0 };
         if job.kind == Kind::Checkpoint {
             (brain.is_degraded, brain.checkpoint_at_ms) = (has_failed, again_ms);
         } else {

@@ -32,8 +32,7 @@ const BACKUP_FAILING: GaugeName = GaugeName::new("redlatch_brain_failing_backups
 
 /// Runs the command line that follows `serve`.
 pub fn main(arguments: impl IntoIterator<Item = OsString>) -> std::process::ExitCode {
-    let ended =
-        shell::run::<BrainService>([BrainService::NAME.into()].into_iter().chain(arguments));
+    let ended = shell::run::<BrainService>([BrainService::NAME.into()].into_iter().chain(arguments));
     ended.map_or_else(|failure| failure.report(), |()| ExitCode::Ok.into())
 }
 
@@ -78,8 +77,7 @@ impl Backup {
 
 impl Service for BrainService {
     const NAME: &'static str = "redlatch-brain serve";
-    const ABOUT: &'static str =
-        "The brain of a redlatch organism: answers questions about its repositories";
+    const ABOUT: &'static str = "The brain of a redlatch organism: answers questions about its repositories";
     const EXAMPLE_SETTING: &'static str = "workers=4";
 
     type Config = BrainConfig;
@@ -87,17 +85,11 @@ impl Service for BrainService {
     type Process = Process;
 
     fn settings(config: &BrainConfig) -> Settings<'_> {
-        Settings {
-            logs: &config.logs,
-            diagnostics: config.listen.diagnostics,
-        }
+        Settings { logs: &config.logs, diagnostics: config.listen.diagnostics }
     }
 
     fn host_resources(config: &BrainConfig) -> HostResources<'_> {
-        HostResources {
-            data: Some(&config.data),
-            addresses: vec![config.listen.clients],
-        }
+        HostResources { data: Some(&config.data), addresses: vec![config.listen.clients] }
     }
 
     fn read(config: &BrainConfig) -> Result<Self::Files, Failure> {
@@ -118,18 +110,13 @@ impl Service for BrainService {
         let credentials = Credentials::load(&config.tls)?;
         let identity = credentials.identity();
         if identity.role != Role::Brain {
-            return usage(format!(
-                "the certificate is that of {}, and not of a brain",
-                identity.short()
-            ));
+            return usage(format!("the certificate is that of {}, and not of a brain", identity.short()));
         }
         Ok((genesis, credentials))
     }
 
     fn flaws(config: &BrainConfig, _: &Self::Files) -> Vec<Flaw> {
-        Addresses::default()
-            .table("nodes", &config.nodes)
-            .flaws(&config.genesis)
+        Addresses::default().table("nodes", &config.nodes).flaws(&config.genesis)
     }
 
     fn credentials(files: &Self::Files) -> &Credentials {
@@ -152,55 +139,28 @@ impl Service for BrainService {
             job_ms: config.job_seconds * 1_000,
         };
         let runtime = Runtime::new(disk, limits, &diagnostics);
-        let limits = transport::Limits {
-            calls_per_caller_max: CALLS_PER_CALLER_MAX,
-            ..transport::Limits::default()
-        };
+        let limits = transport::Limits { calls_per_caller_max: CALLS_PER_CALLER_MAX, ..transport::Limits::default() };
         let roles = [Role::Client, Role::Operator, Role::Runner];
-        let socket =
-            transport::Listener::bind(config.listen.clients, &credentials, &roles, limits).await?;
-        let client =
-            Client::of_files(config.client(), genesis, credentials).map_err(|it| Failure {
-                code: it.code,
-                text: it.text,
-                hint: it.hint,
-            })?;
+        let socket = transport::Listener::bind(config.listen.clients, &credentials, &roles, limits).await?;
+        let client = Client::of_files(config.client(), genesis, credentials).map_err(|it| Failure {
+            code: it.code,
+            text: it.text,
+            hint: it.hint,
+        })?;
         let organism = diagnostics.readiness.condition("organism", "not asked yet");
         let (watch, asker) = Watch::new(&client, Arc::clone(&runtime), organism);
         let backup = Backup {
             folder: config.backup,
             condition: diagnostics.readiness.condition("backup", "not copied yet"),
-            failing: diagnostics.metrics.gauge(
-                BACKUP_FAILING,
-                "1 if the last backup has failed.",
-                &[],
-            ),
+            failing: diagnostics.metrics.gauge(BACKUP_FAILING, "1 if the last backup has failed.", &[]),
         };
-        let listener = Listener {
-            runtime: Arc::clone(&runtime),
-            asker,
-            metrics: diagnostics.metrics,
-        };
+        let listener = Listener { runtime: Arc::clone(&runtime), asker, metrics: diagnostics.metrics };
         tracing::info!(address = %config.listen.clients, "running");
-        Ok(Process {
-            runtime,
-            watch,
-            socket,
-            listener,
-            backup,
-            _data: data,
-        })
+        Ok(Process { runtime, watch, socket, listener, backup, _data: data })
     }
 
     async fn run(process: Process, stop: impl Future<Output = ()> + Send) -> Result<(), Failure> {
-        let Process {
-            runtime,
-            watch,
-            socket,
-            listener,
-            backup,
-            _data,
-        } = process;
+        let Process { runtime, watch, socket, listener, backup, _data } = process;
         let ended = tokio::select! {
             biased;
             ended = transport::serve(socket, listener.routes(), stop) => ended,

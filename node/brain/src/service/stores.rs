@@ -54,20 +54,13 @@ impl Stores {
         }
         for source in entries(&import)? {
             for path in entries(&source)? {
-                let imported =
-                    import_file(&path, &folder.join(source.file_name().unwrap_or_default()));
-                let added = imported.map_err(|it| Failure {
-                    text: format!("cannot import {}: {}", path.display(), it.text),
-                    ..it
-                })?;
+                let imported = import_file(&path, &folder.join(source.file_name().unwrap_or_default()));
+                let added = imported
+                    .map_err(|it| Failure { text: format!("cannot import {}: {}", path.display(), it.text), ..it })?;
                 tracing::info!(file = %path.display(), added, "imported records");
             }
         }
-        Ok(Stores {
-            folder,
-            open: Mutex::default(),
-            copies: Mutex::default(),
-        })
+        Ok(Stores { folder, open: Mutex::default(), copies: Mutex::default() })
     }
 
     /// Opens a store, or creates it. A slow start of one store does not delay the others.
@@ -78,42 +71,28 @@ impl Stores {
             return Ok(Arc::clone(store));
         }
         let folder = StoreFolder::lock(&self.folder.join(key))?;
-        Ok(Arc::clone(
-            &slot.insert((Arc::new(folder.open()?), folder)).0,
-        ))
+        Ok(Arc::clone(&slot.insert((Arc::new(folder.open()?), folder)).0))
     }
 
     /// Copies each store that has changed. Returns the first failure, after it has tried all stores.
     pub(super) fn back_up(&self, backup: &Path) -> Result<(), Failure> {
         let folders = entries(&self.folder)?;
-        let keys = folders
-            .iter()
-            .filter(|it| it.is_dir())
-            .filter_map(|it| it.file_name()?.to_str());
-        Vec::from_iter(keys.map(|key| self.copy(key, &backup.join(key))))
-            .into_iter()
-            .collect()
+        let keys = folders.iter().filter(|it| it.is_dir()).filter_map(|it| it.file_name()?.to_str());
+        Vec::from_iter(keys.map(|key| self.copy(key, &backup.join(key)))).into_iter().collect()
     }
 
     /// Removes only a copy that this process has written. So a service that has lost its data destroys no backup.
     fn copy(&self, key: &str, folder: &Path) -> Result<(), Failure> {
         let (store, mut copies) = (self.get(key)?, locked(&self.copies));
         let revision = store.revision()?;
-        if revision == 0
-            || copies
-                .get(key)
-                .is_some_and(|it| it.0 == revision && it.1.exists())
-        {
+        if revision == 0 || copies.get(key).is_some_and(|it| it.0 == revision && it.1.exists()) {
             return Ok(());
         }
         let bytes = store.backup()?;
         let path = folder.join(Digest::of(&bytes).to_string());
         file::create_private_folder(folder).and_then(|()| file::sync_folder(folder))?;
         file::replace_file(&path, &bytes, Access::Private)?;
-        if let Some((_, earlier)) = copies
-            .insert(key.to_owned(), (revision, path.clone()))
-            .filter(|it| it.1 != path)
-        {
+        if let Some((_, earlier)) = copies.insert(key.to_owned(), (revision, path.clone())).filter(|it| it.1 != path) {
             drop(fs::remove_file(earlier));
         }
         Ok(())
@@ -121,10 +100,7 @@ impl Stores {
 }
 
 fn import_file(path: &Path, folder: &Path) -> Result<u64, Failure> {
-    let (backup, folder) = (
-        file::read_at_most(path, BACKUP_BYTES_MAX)?,
-        StoreFolder::lock(folder)?,
-    );
+    let (backup, folder) = (file::read_at_most(path, BACKUP_BYTES_MAX)?, StoreFolder::lock(folder)?);
     let added = folder.migrate(&folder.plan(&backup)?, &backup)?;
     fs::remove_file(path).map_err(FileError::io("remove", path))?;
     Ok(added)
@@ -144,32 +120,15 @@ mod tests {
         for (data, texts) in [(&lost, &["a", "b"][..]), (&data, &["c"][..])] {
             let stores = Stores::open(data.path()).unwrap();
             for text in texts {
-                let note = plain_note(
-                    "team/app",
-                    "agent",
-                    text,
-                    1_000,
-                    &SigningKey::from_seed([7; 32]),
-                );
+                let note = plain_note("team/app", "agent", text, 1_000, &SigningKey::from_seed([7; 32]));
                 stores.get(&key).unwrap().add(&note).unwrap();
                 stores.back_up(backup.path()).unwrap();
             }
         }
-        let (copies, import) = (
-            backup.path().join(&key),
-            data.path().join("import").join(&key),
-        );
+        let (copies, import) = (backup.path().join(&key), data.path().join("import").join(&key));
         assert_eq!(entries(&copies).unwrap().len(), 2);
         fs::rename(copies, &import).unwrap();
-        assert_eq!(
-            Stores::open(data.path())
-                .unwrap()
-                .get(&key)
-                .unwrap()
-                .revision()
-                .unwrap(),
-            3
-        );
+        assert_eq!(Stores::open(data.path()).unwrap().get(&key).unwrap().revision().unwrap(), 3);
         assert_eq!(entries(&import).unwrap().len(), 0);
 
         fs::write(import.join("damaged"), "no backup").unwrap();

@@ -68,22 +68,11 @@ pub(super) struct Watch {
 }
 
 impl Watch {
-    pub(super) fn new(
-        client: &Client,
-        runtime: Arc<Runtime<Disk>>,
-        condition: Condition,
-    ) -> (Watch, Asker) {
+    pub(super) fn new(client: &Client, runtime: Arc<Runtime<Disk>>, condition: Condition) -> (Watch, Asker) {
         let (asker, waiting) = mpsc::channel(WAITING_MAX);
         let client = client.with_deadline(NODES_TIMEOUT);
         (
-            Watch {
-                client,
-                reader: Reader::default(),
-                runtime,
-                condition,
-                waiting,
-                branches: BTreeMap::new(),
-            },
+            Watch { client, reader: Reader::default(), runtime, condition, waiting, branches: BTreeMap::new() },
             Asker(asker),
         )
     }
@@ -95,9 +84,7 @@ impl Watch {
                 Ok(current) => {
                     self.condition.met();
                     let current = Arc::new(current);
-                    replies
-                        .drain(..)
-                        .for_each(|it| drop(it.send(Arc::clone(&current))));
+                    replies.drain(..).for_each(|it| drop(it.send(Arc::clone(&current))));
                 }
                 Err(reason) => {
                     self.condition.unmet(reason);
@@ -105,13 +92,7 @@ impl Watch {
                 }
             }
             // Without a listener there are no calls, and the pause is all that is left.
-            if world::timeout(
-                POLL_INTERVAL,
-                self.waiting.recv_many(&mut replies, WAITING_MAX),
-            )
-            .await
-                == Ok(0)
-            {
+            if world::timeout(POLL_INTERVAL, self.waiting.recv_many(&mut replies, WAITING_MAX)).await == Ok(0) {
                 world::sleep(POLL_INTERVAL).await;
             }
         }
@@ -119,27 +100,15 @@ impl Watch {
 
     async fn read(&mut self) -> Result<Current, String> {
         let facts = self.reader.read(&self.client).await.map_err(|it| it.text)?;
-        self.runtime
-            .backend()
-            .position
-            .store(facts.position, Ordering::Relaxed);
-        let sources = facts.repositories.iter().map(|(name, it)| {
-            (
-                name.clone(),
-                Source {
-                    url: it.url.clone(),
-                    paths: it.paths.clone(),
-                },
-            )
-        });
+        self.runtime.backend().position.store(facts.position, Ordering::Relaxed);
+        let sources = facts
+            .repositories
+            .iter()
+            .map(|(name, it)| (name.clone(), Source { url: it.url.clone(), paths: it.paths.clone() }));
         self.runtime.serve(sources.collect());
         let mut landed = BTreeMap::new();
         for name in facts.repositories.keys() {
-            landed.extend(
-                self.follow(name, facts.position)
-                    .await?
-                    .map(|it| (name.clone(), it)),
-            );
+            landed.extend(self.follow(name, facts.position).await?.map(|it| (name.clone(), it)));
         }
         Ok(Current { facts, landed })
     }
@@ -150,32 +119,17 @@ impl Watch {
         let Some(reference) = self.runtime.backend().branch(name) else {
             return Ok(None);
         };
-        let first = || Branch {
-            asked: Default::default(),
-            landed: None,
-            refreshed: Monotonic::now(),
-        };
-        let (branch, asked) = (
-            self.branches.entry(name.to_owned()).or_insert_with(first),
-            (position, reference),
-        );
+        let first = || Branch { asked: Default::default(), landed: None, refreshed: Monotonic::now() };
+        let (branch, asked) = (self.branches.entry(name.to_owned()).or_insert_with(first), (position, reference));
         let earlier = branch.landed.clone();
         if branch.asked != asked {
-            branch.landed = journal_head(&self.client, name, &asked.1)
-                .await
-                .map_err(|it| it.text)?;
+            branch.landed = journal_head(&self.client, name, &asked.1).await.map_err(|it| it.text)?;
             branch.asked = asked;
         }
-        let interval = self
-            .runtime
-            .published(name)
-            .ok()
-            .map(|it| match &branch.landed {
-                Some(landed) if *landed != it.snapshot.snapshot.commit().to_string() => {
-                    LAGGING_INTERVAL
-                }
-                _ => FETCH_INTERVAL,
-            });
+        let interval = self.runtime.published(name).ok().map(|it| match &branch.landed {
+            Some(landed) if *landed != it.snapshot.snapshot.commit().to_string() => LAGGING_INTERVAL,
+            _ => FETCH_INTERVAL,
+        });
         if branch.landed != earlier || interval.is_some_and(|it| branch.refreshed.elapsed() >= it) {
             branch.refreshed = Monotonic::now();
             self.runtime.refresh(name);

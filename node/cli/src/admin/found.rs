@@ -6,9 +6,7 @@ use clap::{Args, Subcommand};
 use redlatch_admin::admit::{self, Admit};
 use redlatch_admin::found::init::{self, Shape};
 use redlatch_admin::found::{self, Agree, Enrol, Gather, Sign, Start};
-use redlatch_client::answer::{
-    CreatedOrganism, EnrolledParty, FoundingAnswer, FoundingPlan, SignedFounding,
-};
+use redlatch_client::answer::{CreatedOrganism, EnrolledParty, FoundingAnswer, FoundingPlan, SignedFounding};
 use redlatch_client::{ExitCode, Failure, Refusal, escape};
 use redlatch_terminal::{Common, Done, output};
 
@@ -59,16 +57,10 @@ pub(crate) fn init(arguments: &Init, common: &Common) -> Done {
     };
     common.print(&answer, |it| {
         output::lines(&[
-            (
-                "organism",
-                format!("{} {}", made.organism_name, it.organism),
-            ),
+            ("organism", format!("{} {}", made.organism_name, it.organism)),
             ("origin", it.origin.clone()),
             ("folder", it.folder.clone()),
-            (
-                "policy",
-                folder.join("trust-policy.txt").display().to_string(),
-            ),
+            ("policy", folder.join("trust-policy.txt").display().to_string()),
             ("next", format!("redlatch dev {}", it.folder)),
         ])
     })?;
@@ -91,28 +83,17 @@ pub(crate) async fn run(command: &FoundCommand, common: &Common) -> Done {
         FoundCommand::Plan(request) => {
             let plan = found::gather(request)?;
             print(common, &plan, plan_text)?;
-            Ok(if plan.answer.problems.is_empty() {
-                0
-            } else {
-                ExitCode::Usage as u8
-            })
+            Ok(if plan.answer.problems.is_empty() { 0 } else { ExitCode::Usage as u8 })
         }
-        FoundCommand::Sign {
-            request,
-            confirmation,
-        } => print(
-            common,
-            &found::sign(request, |terms| confirmation.ask(terms))?,
-            signed_text,
-        ),
-        FoundCommand::Agree(request) => common.print(
-            &found::agree(&common.client("approver")?, request).await?,
-            founding_text,
-        ),
-        FoundCommand::Start(request) => common.print(
-            &found::start(&common.client("operator")?, request).await?,
-            founding_text,
-        ),
+        FoundCommand::Sign { request, confirmation } => {
+            print(common, &found::sign(request, |terms| confirmation.ask(terms))?, signed_text)
+        }
+        FoundCommand::Agree(request) => {
+            common.print(&found::agree(&common.client("approver")?, request).await?, founding_text)
+        }
+        FoundCommand::Start(request) => {
+            common.print(&found::start(&common.client("operator")?, request).await?, founding_text)
+        }
     }
 }
 
@@ -161,9 +142,7 @@ fn signed_text(answer: &SignedFounding) -> String {
 fn founding_text(answer: &FoundingAnswer) -> String {
     let state = match (answer.begun, answer.missing.is_empty()) {
         (true, _) => "the journal has begun".to_owned(),
-        (false, true) => {
-            "every party has agreed: the operator runs `redlatch found start`".to_owned()
-        }
+        (false, true) => "every party has agreed: the operator runs `redlatch found start`".to_owned(),
         (false, false) => format!("not agreed yet: {}", answer.missing.join(", ")),
     };
     let party = answer.party.clone();

@@ -3,9 +3,7 @@
 use clap::Subcommand;
 use redlatch_admin::doctor::{self, Doctor};
 use redlatch_admin::found::{self, Install, Installed, renew};
-use redlatch_client::answer::{
-    Diagnosis, InstalledCertificate, InstalledParty, IssuedCertificates,
-};
+use redlatch_client::answer::{Diagnosis, InstalledCertificate, InstalledParty, IssuedCertificates};
 use redlatch_client::{ExitCode, Failure, Unsuccessful};
 use redlatch_terminal::{Common, Done, output, screen};
 
@@ -23,8 +21,7 @@ pub(crate) enum CertificateCommand {
 }
 
 pub(crate) fn install(request: &Install, common: &Common) -> Done {
-    let Installed { party, problem } =
-        found::install(request, &output::reporter(), is_same_fingerprint)?;
+    let Installed { party, problem } = found::install(request, &output::reporter(), is_same_fingerprint)?;
     let done = common.print_result(Unsuccessful::unless(problem, party.answer), installed_text);
     party.advice.iter().for_each(|it| output::note(it));
     done
@@ -34,22 +31,16 @@ pub(crate) fn install(request: &Install, common: &Common) -> Done {
 fn is_same_fingerprint(sender: &str) -> Result<bool, Failure> {
     screen::check_terminal().map_err(|_| {
         let text = "cannot ask for the fingerprint: standard input is not a terminal";
-        Failure::new(ExitCode::Usage, text).hint(format!(
-            "pass the fingerprint that {sender} reads out with --fingerprint"
-        ))
+        Failure::new(ExitCode::Usage, text)
+            .hint(format!("pass the fingerprint that {sender} reads out with --fingerprint"))
     })?;
-    screen::is_confirmed(
-        &format!("type `same` if {sender} reads out the same fingerprint"),
-        "same",
-    )
+    screen::is_confirmed(&format!("type `same` if {sender} reads out the same fingerprint"), "same")
 }
 
 pub(crate) fn certificate(command: &CertificateCommand, common: &Common) -> Done {
     match command {
         CertificateCommand::Issue(request) => print(common, &renew::issue(request)?, issued_text),
-        CertificateCommand::Install(request) => {
-            common.print(&renew::install(request)?, certificate_text)
-        }
+        CertificateCommand::Install(request) => common.print(&renew::install(request)?, certificate_text),
     }
 }
 
@@ -79,10 +70,7 @@ fn installed_text(answer: &InstalledParty) -> String {
 }
 
 fn issued_text(issued: &IssuedCertificates) -> String {
-    let rows = issued
-        .certificates
-        .iter()
-        .map(|it| vec![it.party.clone(), it.fingerprint.clone(), it.file.clone()]);
+    let rows = issued.certificates.iter().map(|it| vec![it.party.clone(), it.fingerprint.clone(), it.file.clone()]);
     let headings = ["PARTY", "FINGERPRINT", "FILE"];
     let table = output::table(&headings, &rows.collect::<Vec<_>>());
     format!(
@@ -92,11 +80,8 @@ fn issued_text(issued: &IssuedCertificates) -> String {
 }
 
 fn certificate_text(installed: &InstalledCertificate) -> String {
-    let mut text = format!(
-        "{} has a certificate until {}\n",
-        installed.holder,
-        output::time(installed.expires_at_ms.0)
-    );
+    let mut text =
+        format!("{} has a certificate until {}\n", installed.holder, output::time(installed.expires_at_ms.0));
     for command in &installed.reload {
         text.push_str(&format!("now run: {command}\n"));
     }
@@ -110,10 +95,7 @@ fn diagnosis_text(diagnosis: &Diagnosis) -> String {
             let rows = diagnosis.troubles.iter().flat_map(|it| {
                 let severity = it.severity.word().to_owned();
                 let next = format!("next: {}", it.next);
-                [
-                    vec![severity, it.place.clone(), it.what.clone()],
-                    vec![String::new(), String::new(), next],
-                ]
+                [vec![severity, it.place.clone(), it.what.clone()], vec![String::new(), String::new(), next]]
             });
             output::table(&["STATE", "WHERE", "WHAT"], &rows.collect::<Vec<_>>())
         }

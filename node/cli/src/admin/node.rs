@@ -82,17 +82,11 @@ pub(crate) async fn run(command: &NodeCommand, common: &Common) -> Done {
     let client = || common.client("operator");
     let write = |text: String| output::write_text(&text).map(|_| 0);
     let proposed = match command {
-        NodeCommand::Join { file, proposal } => {
-            node::join(&client()?, file, proposal.terms()).await
+        NodeCommand::Join { file, proposal } => node::join(&client()?, file, proposal.terms()).await,
+        NodeCommand::Promote { node, unseen, proposal } => {
+            node::promote(&client()?, node, *unseen, proposal.terms()).await
         }
-        NodeCommand::Promote {
-            node,
-            unseen,
-            proposal,
-        } => node::promote(&client()?, node, *unseen, proposal.terms()).await,
-        NodeCommand::Remove { node, proposal } => {
-            node::remove(&client()?, node, proposal.terms()).await
-        }
+        NodeCommand::Remove { node, proposal } => node::remove(&client()?, node, proposal.terms()).await,
         NodeCommand::Config { command } => return write(config_text(command)?),
         NodeCommand::Describe { file } => {
             return write(record::text(&record::of(&node::files(file)?)));
@@ -116,15 +110,10 @@ fn config_text(command: &ConfigCommand) -> Result<String, Failure> {
 
 fn create(request: &node::New, common: &Common) -> Done {
     let Some(folder) = &common.dir else {
-        return Err(
-            Failure::new(ExitCode::Usage, "no organism folder").hint("pass it with --dir DIR")
-        );
+        return Err(Failure::new(ExitCode::Usage, "no organism folder").hint("pass it with --dir DIR"));
     };
     print(common, &node::create(folder, request)?, |it| {
-        output::lines(&[
-            ("node", format!("{} ({})", it.node, it.number)),
-            ("config", it.config.clone()),
-        ])
+        output::lines(&[("node", format!("{} ({})", it.node, it.number)), ("config", it.config.clone())])
     })
 }
 

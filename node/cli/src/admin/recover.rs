@@ -37,8 +37,7 @@ pub(crate) async fn run(command: &RecoverCommand, common: &Common) -> Done {
     let reporter = &output::reporter();
     match command {
         RecoverCommand::Collect(request) => {
-            let collected =
-                recover::collect(|| common.client("operator"), request, reporter).await?;
+            let collected = recover::collect(|| common.client("operator"), request, reporter).await?;
             print(common, &collected, collected_text)
         }
         RecoverCommand::Draft(request) => {
@@ -56,9 +55,7 @@ pub(crate) async fn restore(arguments: &Restore, common: &Common) -> Done {
             let sources = Sources::of_process(common.config.as_deref(), RESERVED)?;
             restore::node(&config::load(&sources)?, backup, act, reporter, confirm)?
         }
-        (None, Some(folder)) => {
-            restore::development_organism(folder, backup, reporter, confirm).await?
-        }
+        (None, Some(folder)) => restore::development_organism(folder, backup, reporter, confirm).await?,
         (None, None) => {
             let text = "no act of the root: it says which leaves stay, and what was revoked";
             return Err(Failure::new(ExitCode::Usage, text).hint(
@@ -74,20 +71,12 @@ fn collected_text(answer: &Collected) -> String {
         true => "none".to_owned(),
         false => names.join(", "),
     };
-    let last_red = answer.last_red.map_or_else(
-        || "unknown".to_owned(),
-        |red| format!("{red}; {} not closed", answer.open_reds),
-    );
+    let last_red =
+        answer.last_red.map_or_else(|| "unknown".to_owned(), |red| format!("{red}; {} not closed", answer.open_reds));
     output::lines(&[
         ("backup", format!("{} leaves", answer.backup)),
-        (
-            "kept",
-            format!("{} leaves, with those of survivors", answer.kept),
-        ),
-        (
-            "lost",
-            format!("{} leaves that nobody can show", answer.lost),
-        ),
+        ("kept", format!("{} leaves, with those of survivors", answer.kept)),
+        ("lost", format!("{} leaves that nobody can show", answer.lost)),
         ("last RED", last_red),
         ("answered", names(&answer.answered)),
         ("no answer", names(&answer.silent)),

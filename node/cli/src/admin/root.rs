@@ -32,40 +32,22 @@ pub(crate) async fn run(command: &RootCommand, common: &Common) -> Done {
     match command {
         RootCommand::Draft(request) => {
             output::keep_apart(&request.out);
-            print(
-                common,
-                &root::draft(&common.client("operator")?, request).await?,
-                draft_text,
-            )
+            print(common, &root::draft(&common.client("operator")?, request).await?, draft_text)
         }
-        RootCommand::Sign {
-            request,
-            confirmation,
-        } => {
+        RootCommand::Sign { request, confirmation } => {
             output::keep_apart(&request.out);
-            let signed = root::sign(request, &output::reporter(), |terms| {
-                confirmation.ask(terms)
-            })?;
+            let signed = root::sign(request, &output::reporter(), |terms| confirmation.ask(terms))?;
             print(common, &signed, |it| {
-                output::lines(&[
-                    ("act", it.act.to_string()),
-                    ("signed by", it.by.clone()),
-                    ("file", it.file.clone()),
-                ])
+                output::lines(&[("act", it.act.to_string()), ("signed by", it.by.clone()), ("file", it.file.clone())])
             })
         }
         RootCommand::Bring { file } => {
             let applied = root::submit(&common.client("operator")?, file).await?;
-            print(common, &applied, |it| {
-                output::lines(&[("acted", it.act.to_string()), ("kernel", it.kernel.clone())])
-            })
+            print(common, &applied, |it| output::lines(&[("acted", it.act.to_string()), ("kernel", it.kernel.clone())]))
         }
     }
 }
 
 pub(super) fn draft_text(answer: &DraftedAct) -> String {
-    output::lines(&[
-        ("act", answer.act.to_string()),
-        ("draft", answer.file.clone()),
-    ])
+    output::lines(&[("act", answer.act.to_string()), ("draft", answer.file.clone())])
 }

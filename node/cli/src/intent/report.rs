@@ -60,28 +60,11 @@ fn head(report: &IntentReport) -> Vec<(&'static str, String)> {
     let mut pairs = vec![
         ("state", state),
         ("intent", report.intent.clone()),
-        (
-            "action",
-            format!(
-                "{} {}, {}",
-                report.action,
-                report.resource,
-                short(screen::split_cause(&report.change).0)
-            ),
-        ),
+        ("action", format!("{} {}, {}", report.action, report.resource, short(screen::split_cause(&report.change).0))),
         ("proposer", report.proposer.clone()),
     ];
-    let verdict = decision
-        .sentinel
-        .verdict
-        .as_deref()
-        .unwrap_or("has not answered");
-    pairs.push((
-        "sentinel",
-        format!("{verdict} {}", decision.sentinel.reason)
-            .trim_end()
-            .to_owned(),
-    ));
+    let verdict = decision.sentinel.verdict.as_deref().unwrap_or("has not answered");
+    pairs.push(("sentinel", format!("{verdict} {}", decision.sentinel.reason).trim_end().to_owned()));
     pairs.push(("decided by", decided_by(decision)));
     if !report.missing.is_empty() {
         pairs.push(("missing", report.missing.join("; ")));
@@ -93,9 +76,7 @@ fn head(report: &IntentReport) -> Vec<(&'static str, String)> {
 
 /// Who decides (persons, policy or verifiers), with names or numbers.
 fn decided_by(decision: &Decision) -> String {
-    let names = [&decision.approvers, &decision.clauses]
-        .into_iter()
-        .flatten();
+    let names = [&decision.approvers, &decision.clauses].into_iter().flatten();
     let mut names: Vec<String> = names.cloned().collect();
     if !decision.signers.is_empty() {
         let domains: BTreeSet<&str> = approving(decision).map(|it| &*it.failure_domain).collect();
@@ -121,15 +102,8 @@ fn approving(decision: &Decision) -> impl Iterator<Item = &Vote> {
 fn votes(decision: &Decision) -> (Vec<&'static str>, Vec<Vec<String>>) {
     let signed = !decision.signers.is_empty();
     let row = |vote: &Vote| {
-        let vote_text = vote
-            .verdict
-            .clone()
-            .unwrap_or_else(|| vote.state.replace('_', " "));
-        let mut row = vec![
-            vote.verifier.clone(),
-            vote.failure_domain.clone(),
-            vote_text,
-        ];
+        let vote_text = vote.verdict.clone().unwrap_or_else(|| vote.state.replace('_', " "));
+        let mut row = vec![vote.verifier.clone(), vote.failure_domain.clone(), vote_text];
         let is_signer = decision.signers.contains(&vote.verifier);
         row.extend(signed.then(|| if is_signer { "yes" } else { "-" }.to_owned()));
         row
@@ -149,9 +123,7 @@ fn findings(decision: &Decision) -> Vec<Vec<String>> {
             sentences.map(|sentence| (it.evaluator.as_str(), sentence.as_str()))
         });
         for (evaluator, sentence) in sentences {
-            let same_finding = found
-                .iter_mut()
-                .find(|(by, what, _)| (*by, *what) == (evaluator, sentence));
+            let same_finding = found.iter_mut().find(|(by, what, _)| (*by, *what) == (evaluator, sentence));
             match same_finding {
                 Some((_, _, names)) => names.push(&vote.verifier),
                 None => found.push((evaluator, sentence, vec![&vote.verifier])),
@@ -199,10 +171,7 @@ mod tests {
         let decision = Decision {
             decided_by: "HUMAN".to_owned(),
             proven,
-            sentinel: Sentinel {
-                verdict: None,
-                reason: String::new(),
-            },
+            sentinel: Sentinel { verdict: None, reason: String::new() },
             votes: vec![vote],
             signers: Vec::new(),
             approvers: vec!["alice".to_owned()],

@@ -90,10 +90,7 @@ impl Close {
 pub(super) async fn confirm(arguments: &Confirm, common: &Common) -> Done {
     let (mission, yes) = (arguments.mission, arguments.yes);
     decide(mission, MissionDecision::Confirm, "", yes, common).await?;
-    note(&common.repeat_dir(&format!(
-        "to follow it: redlatch mission watch {}",
-        mission.id()
-    )));
+    note(&common.repeat_dir(&format!("to follow it: redlatch mission watch {}", mission.id())));
     Ok(0)
 }
 
@@ -115,13 +112,7 @@ pub(super) async fn close(arguments: &Close, common: &Common) -> Done {
 }
 
 /// Shows the question, and lets the person sign the answer.
-async fn decide(
-    mission: MissionNumber,
-    decision: MissionDecision,
-    reason: &str,
-    yes: bool,
-    common: &Common,
-) -> Done {
+async fn decide(mission: MissionNumber, decision: MissionDecision, reason: &str, yes: bool, common: &Common) -> Done {
     let (word, _) = question::words(&decision);
     let confirm = |prompt: &Prompt<'_>| {
         let (reading, columns) = (&prompt.reading, screen::columns(io::stderr()));
@@ -130,16 +121,9 @@ async fn decide(
         let question = format!("type `{word}` to {word} as {}", prompt.person);
         Ok(yes || screen::is_confirmed(&question, word)?)
     };
-    let request = mission::Answer {
-        mission,
-        decision,
-        reason: reason.to_owned(),
-    };
+    let request = mission::Answer { mission, decision, reason: reason.to_owned() };
     let client = client_of_person(yes, common)?;
-    common.print(
-        &client.answer_mission(&request, confirm).await?,
-        changed_text,
-    )
+    common.print(&client.answer_mission(&request, confirm).await?, changed_text)
 }
 
 #[cfg(test)]

@@ -1,8 +1,7 @@
 //! The texts of `redlatch mission`.
 
 use redlatch_client::answer::{
-    ExportedMissions, LiveMission, LiveMissions, MissionChanged, MissionReport, MissionRun,
-    NextStep,
+    ExportedMissions, LiveMission, LiveMissions, MissionChanged, MissionReport, MissionRun, NextStep,
 };
 use redlatch_client::mission::show::{
     CONTRACT_HEADINGS, EVENT_HEADINGS, contract_rows, event_rows, position, proof, term_rows,
@@ -57,31 +56,16 @@ fn run_pairs(run: Option<&MissionRun>, received: Option<&String>) -> Vec<(&'stat
     let mut pairs = Vec::from_iter(received.map(|it| ("received note", it.clone())));
     if let Some(run) = run {
         let worker = run.worker.as_ref().map(|it| format!(" by {it}"));
-        pairs.push((
-            "run",
-            format!(
-                "{}, attempt {}{}",
-                run.phase,
-                run.attempt,
-                worker.unwrap_or_default()
-            ),
-        ));
+        pairs.push(("run", format!("{}, attempt {}{}", run.phase, run.attempt, worker.unwrap_or_default())));
         pairs.extend(run.commit.clone().map(|it| ("commit", it)));
     }
     pairs
 }
 
 pub(super) fn next_text(answer: &NextStep) -> String {
-    let mut pairs = vec![
-        ("mission", answer.mission.clone()),
-        ("goal", answer.goal.clone()),
-    ];
+    let mut pairs = vec![("mission", answer.mission.clone()), ("goal", answer.goal.clone())];
     if let Some(contract) = &answer.contract {
-        pairs.extend([
-            ("position", position(contract)),
-            ("claim", contract.claim.clone()),
-            ("proof", proof(contract)),
-        ]);
+        pairs.extend([("position", position(contract)), ("claim", contract.claim.clone()), ("proof", proof(contract))]);
         pairs.extend(contract.task.clone().map(|it| ("task", it)));
     }
     pairs.extend(run_pairs(answer.run.as_ref(), answer.received.as_ref()));
@@ -92,16 +76,8 @@ pub(super) fn next_text(answer: &NextStep) -> String {
     let declined = answer.declined.iter().map(|it| ("declined", it.clone()));
     pairs.extend(claimed.chain(declined));
     pairs.extend(answer.failed.iter().map(|it| ("failed", it.clone())));
-    pairs.extend(
-        answer
-            .waiting_since
-            .iter()
-            .map(|it| ("waiting since", it.clone())),
-    );
-    pairs.push((
-        "next",
-        with_stop(&answer.next, answer.stopped_by.as_deref()),
-    ));
+    pairs.extend(answer.waiting_since.iter().map(|it| ("waiting since", it.clone())));
+    pairs.push(("next", with_stop(&answer.next, answer.stopped_by.as_deref())));
     let who = match answer.who.is_empty() {
         true => "the journal".to_owned(),
         false => answer.who.join(" or "),
@@ -131,16 +107,11 @@ pub(super) fn report_text(answer: &MissionReport) -> String {
     pairs.extend(run_pairs(answer.run.as_ref(), answer.received.as_ref()));
     pairs.push(("next", with_stop(next, answer.stopped_by.as_deref())));
     pairs.extend(record.map(|it| ("record", it.to_owned())));
-    pairs.extend([
-        ("spent", format!("{} of {}", answer.spent, answer.budget)),
-        ("places", answer.places.join(", ")),
-    ]);
+    pairs.extend([("spent", format!("{} of {}", answer.spent, answer.budget)), ("places", answer.places.join(", "))]);
     let contracts = output::table(&CONTRACT_HEADINGS, &contract_rows(answer, TEXT_CHARS_MAX));
     let events = output::table(&EVENT_HEADINGS, &event_rows(answer, TEXT_CHARS_MAX));
     let terms = term_rows(answer).into_iter();
-    let terms: String = terms
-        .map(|(position, rows)| format!("{position}:\n{}\n", output::lines(&rows)))
-        .collect();
+    let terms: String = terms.map(|(position, rows)| format!("{position}:\n{}\n", output::lines(&rows))).collect();
     format!("{}\n{contracts}\n{terms}{events}", output::lines(&pairs))
 }
 
@@ -187,20 +158,9 @@ mod tests {
 
     #[test]
     fn lists_missions_and_escapes_their_goals() {
-        let list = |missions, pending| {
-            list_text(&LiveMissions {
-                missions,
-                pending_records: Decimal(pending),
-            })
-        };
+        let list = |missions, pending| list_text(&LiveMissions { missions, pending_records: Decimal(pending) });
         let shown = list(vec![live("red_latched")], 0);
-        let words = [
-            "m7",
-            "slot",
-            "1 of 3",
-            "claim (stopped: red_latched)",
-            "p\\u{430}rser",
-        ];
+        let words = ["m7", "slot", "1 of 3", "claim (stopped: red_latched)", "p\\u{430}rser"];
         assert!(words.iter().all(|it| shown.contains(it)), "{shown}");
         assert_eq!(shown.lines().count(), 2, "{shown}");
         let ended = "no live missions\nhuman record pending: 2 missions\n";

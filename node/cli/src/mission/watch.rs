@@ -20,9 +20,7 @@ pub(super) async fn run(mission: Option<MissionNumber>, common: &Common) -> Done
 async fn print(mut watch: Watch, common: &Common) -> Done {
     let mut code = ExitCode::Ok;
     while let Some(mut update) = watch.next().await? {
-        update.command = update
-            .command
-            .map(|it| common.repeat_dir_in(&it, &["mission", "approve", "red"]));
+        update.command = update.command.map(|it| common.repeat_dir_in(&it, &["mission", "approve", "red"]));
         code = exit_code(&update);
         if output::print(common.output, &update, text)? == Reader::Gone {
             break;
@@ -51,28 +49,13 @@ fn text(update: &MissionUpdate) -> String {
         )
     });
     let log = update.log.iter().flat_map(|log| {
-        log.text.lines().map(|it| {
-            format!(
-                "      {} | {}",
-                escape::value(&log.by),
-                escape::line(&it.replace('\t', "    "))
-            )
-        })
+        log.text
+            .lines()
+            .map(|it| format!("      {} | {}", escape::value(&log.by), escape::line(&it.replace('\t', "    "))))
     });
-    let outcome = update
-        .outcome
-        .iter()
-        .map(|it| format!("{mission} has ended: {it}"));
-    let command = update
-        .command
-        .iter()
-        .map(|it| format!("{mission} waits for a person: {it}"));
-    event
-        .chain(log)
-        .chain(outcome)
-        .chain(command)
-        .map(|it| it.trim_end().to_owned() + "\n")
-        .collect()
+    let outcome = update.outcome.iter().map(|it| format!("{mission} has ended: {it}"));
+    let command = update.command.iter().map(|it| format!("{mission} waits for a person: {it}"));
+    event.chain(log).chain(outcome).chain(command).map(|it| it.trim_end().to_owned() + "\n").collect()
 }
 
 #[cfg(test)]
@@ -83,34 +66,18 @@ mod tests {
 
     #[test]
     fn a_log_cannot_pass_for_an_event_or_steer_the_terminal() {
-        let log = RunLog {
-            by: "zed".to_owned(),
-            execution_id: String::new(),
-            text: "\u{1b}[2J\nm7 has ended".to_owned(),
-        };
-        let update = MissionUpdate {
-            log: Some(log),
-            ..MissionUpdate::default()
-        };
-        assert_eq!(
-            text(&update),
-            "      zed | \\u{1b}[2J\n      zed | m7 has ended\n"
-        );
+        let log =
+            RunLog { by: "zed".to_owned(), execution_id: String::new(), text: "\u{1b}[2J\nm7 has ended".to_owned() };
+        let update = MissionUpdate { log: Some(log), ..MissionUpdate::default() };
+        assert_eq!(text(&update), "      zed | \\u{1b}[2J\n      zed | m7 has ended\n");
     }
 
     #[test]
     fn the_exit_code_tells_success_from_failure_and_from_a_question() {
         let code = |outcome: Option<&str>| {
             let command = outcome.is_none().then(String::new);
-            exit_code(&MissionUpdate {
-                outcome: outcome.map(str::to_owned),
-                command,
-                ..MissionUpdate::default()
-            }) as u8
+            exit_code(&MissionUpdate { outcome: outcome.map(str::to_owned), command, ..MissionUpdate::default() }) as u8
         };
-        assert_eq!(
-            [Some("complete"), Some("cancelled"), None].map(code),
-            [0, 1, 3]
-        );
+        assert_eq!([Some("complete"), Some("cancelled"), None].map(code), [0, 1, 3]);
     }
 }

@@ -98,8 +98,7 @@ impl From<EvidenceChange> for Change {
             mode_delay: it.mode_delay,
             releases: it.releases,
             dropped_releases: it.dropped_releases,
-            mode_release: (it.no_mode_release || it.mode_release.is_some())
-                .then_some(it.mode_release),
+            mode_release: (it.no_mode_release || it.mode_release.is_some()).then_some(it.mode_release),
         }))
     }
 }

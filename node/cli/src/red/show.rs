@@ -10,10 +10,7 @@ pub(super) fn text(stop: &Stop) -> String {
         view_text(&stop.latches, "journal", |it| latches_text(it)),
         view_text(&stop.hold, "actuator", hold_text),
     ];
-    let unsettled = stop
-        .unsettled
-        .iter()
-        .map(|it| format!("unsettled push: {}\n", redlatch_client::escape::line(it)));
+    let unsettled = stop.unsettled.iter().map(|it| format!("unsettled push: {}\n", redlatch_client::escape::line(it)));
     parts.join("\n") + &unsettled.collect::<String>()
 }
 
@@ -25,22 +22,13 @@ fn view_text<T>(view: &View<T>, who: &str, text: impl FnOnce(&T) -> String) -> S
 }
 
 fn outbox_text(outbox: &Outbox) -> String {
-    let head = format!(
-        "outbox of the sentinel: {} REDs signed, {} open; {}\n",
-        outbox.head,
-        outbox.open.len(),
-        outbox.health
-    );
+    let head =
+        format!("outbox of the sentinel: {} REDs signed, {} open; {}\n", outbox.head, outbox.open.len(), outbox.health);
     let rows: Vec<Vec<String>> = outbox
         .open
         .iter()
         .map(|entry| {
-            vec![
-                or_dash(entry.outbox_epoch),
-                entry.progress.clone(),
-                entry.scope.clone(),
-                entry.reason.clone(),
-            ]
+            vec![or_dash(entry.outbox_epoch), entry.progress.clone(), entry.scope.clone(), entry.reason.clone()]
         })
         .collect();
     let open = match rows.is_empty() {
@@ -83,21 +71,9 @@ fn latches_text(latches: &[Latch]) -> String {
             ]
         })
         .collect();
-    let headings = [
-        "LATCH",
-        "RED",
-        "LATCHED AT",
-        "COMPLETE AT",
-        "CLOSED AT",
-        "FROZEN",
-        "ORDERED BY",
-        "REASON",
-    ];
+    let headings = ["LATCH", "RED", "LATCHED AT", "COMPLETE AT", "CLOSED AT", "FROZEN", "ORDERED BY", "REASON"];
     let table = output::table(&headings, &rows);
-    format!(
-        "latches in the journal, by position:\n{table}{}",
-        rollbacks_text(latches)
-    )
+    format!("latches in the journal, by position:\n{table}{}", rollbacks_text(latches))
 }
 
 /// The table of ordered rollbacks and their outcomes.
@@ -106,12 +82,7 @@ fn rollbacks_text(latches: &[Latch]) -> String {
         .iter()
         .flat_map(|latch| latch.rollbacks.iter().map(|it| (latch.latch, it)))
         .map(|(latch, rollback)| {
-            vec![
-                latch.to_string(),
-                rollback.state.clone(),
-                rollback.resource.clone(),
-                rollback.detail.clone(),
-            ]
+            vec![latch.to_string(), rollback.state.clone(), rollback.resource.clone(), rollback.detail.clone()]
         })
         .collect();
     if rows.is_empty() {
@@ -122,11 +93,7 @@ fn rollbacks_text(latches: &[Latch]) -> String {
 }
 
 fn hold_text(hold: &Hold) -> String {
-    let held = if hold.held.is_empty() {
-        "nothing".to_owned()
-    } else {
-        hold.held.join(" ")
-    };
+    let held = if hold.held.is_empty() { "nothing".to_owned() } else { hold.held.join(" ") };
     let (last_red, line) = (hold.seen_outbox_epoch, &hold.sentinel);
     format!("the actuator holds {held}; sentinel: {line}; last RED stored: {last_red}\n")
 }

@@ -12,13 +12,7 @@ use crate::cluster::RUNNER;
 use crate::world::key;
 
 impl Bench {
-    pub fn attest(
-        &self,
-        config_file: &str,
-        commit: &str,
-        command: &str,
-        more: &[&str],
-    ) -> CommandResult {
+    pub fn attest(&self, config_file: &str, commit: &str, command: &str, more: &[&str]) -> CommandResult {
         self.attest_from("clone", config_file, commit, command, more)
     }
 
@@ -30,11 +24,7 @@ impl Bench {
         command: &str,
         more: &[&str],
     ) -> CommandResult {
-        let (config, source, out) = (
-            self.path(config_file),
-            self.path(source),
-            self.path("receipt"),
-        );
+        let (config, source, out) = (self.path(config_file), self.path(source), self.path("receipt"));
         let mut arguments = vec!["--config", &config, "gate", "attest", "--repo", &source];
         arguments.extend(["--commit", commit, "--command", command, "--out", &out]);
         arguments.extend(more);
@@ -45,11 +35,7 @@ impl Bench {
         let bytes = std::fs::read(self.at("receipt")).expect("a receipt");
         let envelope = Envelope::from_canonical(&bytes).expect("an envelope");
         assert_eq!(envelope.key, key(RUNNER).public_key());
-        envelope
-            .open::<GateReceiptV1>()
-            .expect("signed")
-            .record()
-            .clone()
+        envelope.open::<GateReceiptV1>().expect("signed").record().clone()
     }
 }
 
@@ -105,11 +91,9 @@ async fn a_cancelled_check_leaves_no_process_and_no_checkout() {
          (setsid sh -c 'echo $$ $1 >{started}.new; mv {started}.new {started}; exec sleep 600' - $$ &); \
          exec sleep 600"
     );
-    for (signal, handling) in [
-        (Signal::INT, "--default-signal"),
-        (Signal::HUP, "--default-signal"),
-        (Signal::TERM, "--ignore-signal=HUP"),
-    ] {
+    for (signal, handling) in
+        [(Signal::INT, "--default-signal"), (Signal::HUP, "--default-signal"), (Signal::TERM, "--ignore-signal=HUP")]
+    {
         let mut tool = Command::new("env");
         tool.args([handling, env!("CARGO_BIN_EXE_redlatch"), "gate", "attest"]);
         tool.args(["--config", &bench.path("runner.toml"), "--commit", "HEAD"]);
@@ -145,33 +129,13 @@ async fn signs_failed_and_empty_runs_as_such() {
     let bench = Bench::new().await;
     let b = &bench.commits[1];
     let cases: [(&str, &[&str], GateVerdict, Option<u64>); 7] = [
-        (
-            "(echo no; exit 7) | tee log",
-            &[],
-            GateVerdict::Failed,
-            Some(7),
-        ),
-        (
-            "echo a; ! seq 200000 | grep -q 1",
-            &[],
-            GateVerdict::Failed,
-            Some(1),
-        ),
+        ("(echo no; exit 7) | tee log", &[], GateVerdict::Failed, Some(7)),
+        ("echo a; ! seq 200000 | grep -q 1", &[], GateVerdict::Failed, Some(1)),
         ("echo no; exit 7", &[], GateVerdict::Failed, Some(7)),
         ("true", &[], GateVerdict::NothingChecked, Some(0)),
-        (
-            "echo 0 tests",
-            &["--expect", "1 test"],
-            GateVerdict::NothingChecked,
-            Some(0),
-        ),
+        ("echo 0 tests", &["--expect", "1 test"], GateVerdict::NothingChecked, Some(0)),
         ("kill -9 $$", &[], GateVerdict::Failed, None),
-        (
-            "echo long; sleep 600 & sleep 600",
-            &["--time-limit", "1"],
-            GateVerdict::Failed,
-            None,
-        ),
+        ("echo long; sleep 600 & sleep 600", &["--time-limit", "1"], GateVerdict::Failed, None),
     ];
     for (command, more, verdict, code) in cases {
         let result = bench.attest("runner.toml", b, command, more);
@@ -189,37 +153,13 @@ async fn writes_no_receipt_if_a_commit_cannot_be_attested() {
     let b = &bench.commits[1];
     let absent = "1234567890123456789012345678901234567890";
     let cases = [
-        (
-            bench.attest("runner.toml", absent, "true", &[]),
-            3,
-            "does not exist",
-        ),
-        (
-            bench.attest("runner.toml", &b[..12], "true", &[]),
-            2,
-            "not a full object id",
-        ),
+        (bench.attest("runner.toml", absent, "true", &[]), 3, "does not exist"),
+        (bench.attest("runner.toml", &b[..12], "true", &[]), 2, "not a full object id"),
         (bench.attest("runner.toml", b, " ", &[]), 2, "--command"),
-        (
-            bench.attest("runner.toml", "none", "ls", &[]),
-            2,
-            "no commit named none",
-        ),
-        (
-            bench.attest("runner.toml", b, "sh -c 'ls | cat'", &[]),
-            2,
-            "outside the quotes",
-        ),
-        (
-            bench.attest("agent.toml", b, "true", &[]),
-            3,
-            "not as runner",
-        ),
-        (
-            bench.attest("runner.toml", b, "true", &["--repository", "other"]),
-            3,
-            "not enrolled",
-        ),
+        (bench.attest("runner.toml", "none", "ls", &[]), 2, "no commit named none"),
+        (bench.attest("runner.toml", b, "sh -c 'ls | cat'", &[]), 2, "outside the quotes"),
+        (bench.attest("agent.toml", b, "true", &[]), 3, "not as runner"),
+        (bench.attest("runner.toml", b, "true", &["--repository", "other"]), 3, "not enrolled"),
     ];
     for (result, code, text) in cases {
         assert_eq!(result.code, code, "{}", result.text);
@@ -251,9 +191,7 @@ async fn attests_exactly_the_committed_bytes() {
     bench.git(&["add", ".gitattributes"]).ok();
     bench.git(&["commit", "-q", "-m", "attributes"]).ok();
     let commit = bench.git(&["rev-parse", "HEAD"]).ok().trim().to_owned();
-    bench
-        .git(&["config", "filter.upper.smudge", "tr a-z A-Z"])
-        .ok();
+    bench.git(&["config", "filter.upper.smudge", "tr a-z A-Z"]).ok();
     let command = "for f in $(git ls-files); do [ -L $f ] || \
         [ $(git rev-parse HEAD:$f) = $(git hash-object --no-filters $f) ] || echo $f differs; done; \
         readlink link; git check-attr eol run.bat";
@@ -266,9 +204,7 @@ async fn attests_exactly_the_committed_bytes() {
 async fn a_partial_clone_gets_a_hint_to_fetch_the_missing_objects() {
     let bench = Bench::new().await;
     let commit = &bench.commits[2];
-    bench
-        .git(&["config", "uploadpack.allowFilter", "true"])
-        .ok();
+    bench.git(&["config", "uploadpack.allowFilter", "true"]).ok();
     let source = format!("file://{}", bench.path("clone"));
     let base = bench.folder.path();
     let clone = ["clone", "-q", "--no-checkout", "--filter=blob:none"];
@@ -288,11 +224,7 @@ async fn writes_a_receipt_into_a_named_pipe() {
     use std::os::unix::fs::FileTypeExt;
 
     let bench = Bench::new().await;
-    let (config, clone, pipe) = (
-        bench.path("runner.toml"),
-        bench.path("clone"),
-        bench.path("pipe"),
-    );
+    let (config, clone, pipe) = (bench.path("runner.toml"), bench.path("clone"), bench.path("pipe"));
     let made = std::process::Command::new("mkfifo").arg(&pipe).status();
     assert!(made.expect("mkfifo must start").success());
     let attest = |more: &[&str]| {
@@ -310,8 +242,6 @@ async fn writes_a_receipt_into_a_named_pipe() {
     let receipt = reader.join().expect("no panic");
     let envelope = Envelope::from_canonical(&receipt).expect("an envelope");
     assert_eq!(envelope.key, key(RUNNER).public_key());
-    let kind = std::fs::metadata(&pipe)
-        .expect("the pipe must still exist")
-        .file_type();
+    let kind = std::fs::metadata(&pipe).expect("the pipe must still exist").file_type();
     assert!(kind.is_fifo());
 }

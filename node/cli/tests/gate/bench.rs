@@ -52,10 +52,7 @@ pub struct CommandResult {
 impl CommandResult {
     pub fn of(output: &Output) -> CommandResult {
         let text = [&output.stdout[..], &output.stderr[..]].concat();
-        CommandResult {
-            code: output.status.code().unwrap_or(-1),
-            text: String::from_utf8_lossy(&text).into_owned(),
-        }
+        CommandResult { code: output.status.code().unwrap_or(-1), text: String::from_utf8_lossy(&text).into_owned() }
     }
 
     #[track_caller]
@@ -143,38 +140,23 @@ impl Bench {
             let name = format!("n{n}");
             let tls = self.identity(&authority, organism, Role::Node, &name);
             let credentials = Credentials::load(&tls).expect("credentials");
-            let address = self
-                .cluster
-                .serve(n, &credentials, &[Role::Gate, Role::Client])
-                .await;
+            let address = self.cluster.serve(n, &credentials, &[Role::Gate, Role::Client]).await;
             self.addresses.insert(name, address.to_string());
         }
         let tls = self.identity(&authority, organism, Role::Actuator, "actuator");
-        self.actuator
-            .serve(&Credentials::load(&tls).expect("credentials"))
-            .await;
+        self.actuator.serve(&Credentials::load(&tls).expect("credentials")).await;
         let tls = self.identity(&authority, organism, Role::Sentinel, "sentinel");
-        self.sentinel
-            .serve(&Credentials::load(&tls).expect("credentials"))
-            .await;
-        for (role, name, n) in [
-            (Role::Gate, "gate", GATE),
-            (Role::Client, "agent", AGENT),
-            (Role::Runner, "runner", RUNNER),
-        ] {
+        self.sentinel.serve(&Credentials::load(&tls).expect("credentials")).await;
+        for (role, name, n) in
+            [(Role::Gate, "gate", GATE), (Role::Client, "agent", AGENT), (Role::Runner, "runner", RUNNER)]
+        {
             store_key(&self.at(&format!("{name}.key")), &key(n)).expect("stored");
             let tls = self.identity(&authority, organism, role, name);
             self.config(name, &tls);
         }
     }
 
-    fn identity(
-        &mut self,
-        authority: &Authority,
-        organism: OrganismId,
-        role: Role,
-        name: &str,
-    ) -> Tls {
+    fn identity(&mut self, authority: &Authority, organism: OrganismId, role: Role, name: &str) -> Tls {
         let who = PeerIdentity::new(organism, role, name).expect("an identity");
         let key = certificates::key();
         let certificate = authority.sign(&leaf(vec![uri(&who)]), &key).pem();
@@ -198,11 +180,7 @@ impl Bench {
     fn config(&self, name: &str, tls: &Tls) {
         let mut text = String::new();
         let file = |name: &str| {
-            if tls.organism.is_empty() {
-                name.to_owned()
-            } else {
-                self.path(name)
-            }
+            if tls.organism.is_empty() { name.to_owned() } else { self.path(name) }
         };
         if name == "gate" {
             text.push_str("repository = \"repo\"\nstate = \"state\"\ngenesis = \"genesis.cbor\"\n");
@@ -211,11 +189,7 @@ impl Bench {
         } else {
             let (genesis, policy) = (file("genesis.cbor"), file("policy.txt"));
             let signing = file(&format!("{name}.key"));
-            write!(
-                text,
-                "genesis = {genesis:?}\npolicy = {policy:?}\nsigning_key = {signing:?}\n"
-            )
-            .expect("text");
+            write!(text, "genesis = {genesis:?}\npolicy = {policy:?}\nsigning_key = {signing:?}\n").expect("text");
             let state = file(&format!("{name}.state"));
             writeln!(text, "state = {state:?}").expect("text");
         }
@@ -246,24 +220,13 @@ impl Bench {
         let base = self.folder.path().to_owned();
         let object_format = format!("--object-format={format}");
         git_in(&base, &["init", "-q", "--bare", &object_format, "repo.git"]).ok();
-        git_in(
-            &base,
-            &["init", "-q", "-b", "work", &object_format, "clone"],
-        )
-        .ok();
+        git_in(&base, &["init", "-q", "-b", "work", &object_format, "clone"]).ok();
         for n in 1..=3 {
             self.commit(&format!("file{n}"), "content");
         }
-        self.git(&["remote", "add", "origin", &self.path("repo.git")])
-            .ok();
+        self.git(&["remote", "add", "origin", &self.path("repo.git")]).ok();
         // Create the branch before the gate is installed.
-        self.git(&[
-            "push",
-            "-q",
-            "origin",
-            &format!("{}:refs/heads/main", self.commits[0]),
-        ])
-        .ok();
+        self.git(&["push", "-q", "origin", &format!("{}:refs/heads/main", self.commits[0])]).ok();
     }
 
     pub fn commit(&mut self, file: &str, content: &str) -> String {
@@ -295,25 +258,16 @@ impl Bench {
     }
 
     pub fn candidate_option(&self, signer: u8, repository: &str, commit: &str) -> String {
-        let record = CandidatePushV1 {
-            repository: id(repository),
-            object: Bytes(hex::decode(commit).expect("hex")),
-        };
+        let record = CandidatePushV1 { repository: id(repository), object: Bytes(hex::decode(commit).expect("hex")) };
         let scope = self.cluster.lock().world.scope();
         let envelope = Envelope::seal(scope, &key(signer), &record);
-        let text = base64::Engine::encode(
-            &base64::prelude::BASE64_URL_SAFE_NO_PAD,
-            envelope.to_canonical(),
-        );
+        let text = base64::Engine::encode(&base64::prelude::BASE64_URL_SAFE_NO_PAD, envelope.to_canonical());
         format!("redlatch-candidate={text}")
     }
 
     pub fn push_candidate(&self, commit: &str) -> CommandResult {
         let option = self.candidate_option(AGENT, "repo", commit);
-        self.push(
-            &[&option],
-            &format!("{commit}:refs/redlatch/candidate/{commit}"),
-        )
+        self.push(&[&option], &format!("{commit}:refs/redlatch/candidate/{commit}"))
     }
 
     pub fn push(&self, options: &[&str], spec: &str) -> CommandResult {
@@ -326,10 +280,7 @@ impl Bench {
     }
 
     pub fn land(&self, intent: IntentDigest, commit: &str, reference: &str) -> CommandResult {
-        self.push(
-            &[&format!("redlatch-intent={intent}")],
-            &format!("{commit}:{reference}"),
-        )
+        self.push(&[&format!("redlatch-intent={intent}")], &format!("{commit}:{reference}"))
     }
 
     /// Raises the freshness limit, so that a slow machine does not break the test.
@@ -339,14 +290,9 @@ impl Bench {
 
     /// Lands a commit. Git waits between the gate's permission and the move of the ref until
     /// `meanwhile` returns.
-    pub fn land_with_paused_git(
-        &self,
-        landing: (IntentDigest, &str, &str),
-        meanwhile: impl FnOnce(),
-    ) {
+    pub fn land_with_paused_git(&self, landing: (IntentDigest, &str, &str), meanwhile: impl FnOnce()) {
         self.keep_answers_fresh();
-        self.push_with_paused_git("pre-receive", landing, meanwhile)
-            .ok();
+        self.push_with_paused_git("pre-receive", landing, meanwhile).ok();
     }
 
     /// Pushes a commit. After this hook has succeeded, git waits until `meanwhile` returns. Other
@@ -383,10 +329,7 @@ impl Bench {
                 std::thread::yield_now();
             }
             meanwhile();
-            assert!(
-                !timed_out.exists(),
-                "git must wait until the test has finished its step"
-            );
+            assert!(!timed_out.exists(), "git must wait until the test has finished its step");
             std::fs::write(&go, "").expect("written");
             landing.join().expect("ended")
         })
@@ -395,9 +338,7 @@ impl Bench {
     pub fn freeze(&self, reference: &str, old: &str, new: &str) -> IntentDigest {
         let mut shared = self.cluster.lock();
         let mut proposal = shared.world.proposal("agent", reference, 0, 1);
-        let ActionPayload::Land(land) = &mut proposal.payload else {
-            unreachable!("the bench lands")
-        };
+        let ActionPayload::Land(land) = &mut proposal.payload else { unreachable!("the bench lands") };
         land.old = Bytes(hex::decode(old).expect("hex"));
         land.new = Bytes(hex::decode(new).expect("hex"));
         let command = shared.world.freeze_command(AGENT, "agent", &proposal);
@@ -414,16 +355,8 @@ impl Bench {
     /// Returns the state of an intent's effect in the journal.
     pub fn effect(&self, intent: IntentDigest) -> String {
         let shared = self.cluster.lock();
-        let of_intent = |it: &&redlatch_journal::authority::Transaction| {
-            it.transaction.binding.intent_digest == intent
-        };
-        let found = shared
-            .world
-            .state
-            .authority
-            .transactions
-            .values()
-            .find(of_intent);
+        let of_intent = |it: &&redlatch_journal::authority::Transaction| it.transaction.binding.intent_digest == intent;
+        let found = shared.world.state.authority.transactions.values().find(of_intent);
         match found.map(|it| &it.stage) {
             Some(redlatch_journal::authority::TransactionStage::Committed(_, effect)) => {
                 let text = format!("{effect:?}");
@@ -435,15 +368,6 @@ impl Bench {
 
     pub fn reconcile(&self) -> CommandResult {
         let (config, repo) = (self.path("gate.toml"), self.path("repo.git"));
-        redlatch(&[
-            "--config",
-            &config,
-            "gate",
-            "reconcile",
-            "--repo",
-            &repo,
-            "-o",
-            "json",
-        ])
+        redlatch(&["--config", &config, "gate", "reconcile", "--repo", &repo, "-o", "json"])
     }
 }

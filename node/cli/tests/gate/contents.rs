@@ -34,19 +34,14 @@ async fn refuses_a_landing_that_brings_more_than_it_lists() {
         if let ActionPayload::Land(land) = &mut proposal.payload {
             land.new = id(c);
         }
-        proposal.contents_optional = Some(Box::new(ContentsV1 {
-            tree,
-            ancestors_optional: Some(ancestors),
-            rebased_from_optional: None,
-        }));
+        proposal.contents_optional =
+            Some(Box::new(ContentsV1 { tree, ancestors_optional: Some(ancestors), rebased_from_optional: None }));
         let intent = shared.world.freeze_as("agent", &proposal).unwrap();
         shared.world.commit(intent);
         drop(shared);
         bench.land(intent, c, reference)
     };
-    bench
-        .bare(&["symbolic-ref", "HEAD", "refs/heads/main"])
-        .ok();
+    bench.bare(&["symbolic-ref", "HEAD", "refs/heads/main"]).ok();
     land("refs/heads/x", tree(a), vec![id(b), tree(b)]).refused("contents_mismatch");
     land("refs/heads/y", tree(c), Vec::new()).refused("contents_mismatch");
     land("refs/heads/z", tree(c), vec![id(b), tree(b)]).ok();

@@ -26,8 +26,7 @@ impl Bench {
     /// Converts the repository to the setup of the first release. There git moves refs if it does
     /// not find the gate.
     fn as_of_first_release(&self) {
-        self.bare(&["config", "--unset-all", "receive.procReceiveRefs"])
-            .ok();
+        self.bare(&["config", "--unset-all", "receive.procReceiveRefs"]).ok();
         fs::remove_file(self.at("repo.git/hooks/proc-receive")).expect("removed");
     }
 
@@ -80,16 +79,9 @@ async fn every_command_reports_a_repository_on_a_noexec_volume() {
         ))
         .ok();
     for word in ["check", "install", "reconcile", "land"] {
-        assert!(
-            text.contains(&format!("{word} ends with 1")),
-            "{word}: {text}"
-        );
+        assert!(text.contains(&format!("{word} ends with 1")), "{word}: {text}");
     }
-    assert_eq!(
-        text.matches("git may not execute hook").count(),
-        3,
-        "{text}"
-    );
+    assert_eq!(text.matches("git may not execute hook").count(), 3, "{text}");
     assert!(text.contains("has moved WITHOUT its gate"), "{text}");
 }
 
@@ -124,16 +116,11 @@ async fn reports_a_moved_repository_that_lost_its_first_release_gate() {
     bench.bare(&["config", "core.hooksPath", &hooks]).ok();
     bench.push_to("repo.git").refused("intent_missing");
     let text = bench.gate("check", "repo.git").ok();
-    assert!(
-        text.contains("does not move with this repository"),
-        "{text}"
-    );
+    assert!(text.contains("does not move with this repository"), "{text}");
     fs::rename(bench.at("repo.git"), bench.at("moved.git")).expect("moved");
     let text = bench.gate("check", "moved.git").refused(REINSTALL_HINT);
     assert!(text.contains(&hooks), "{text}");
-    bench
-        .gate("reconcile", "moved.git")
-        .refused("there is no gate in front of");
+    bench.gate("reconcile", "moved.git").refused("there is no gate in front of");
     bench.gate("install", "moved.git").ok();
     bench.push_to("moved.git").refused("intent_missing");
 }
@@ -146,9 +133,7 @@ async fn refuses_every_push_if_the_hooks_are_gone() {
     fs::remove_file(hooks.join("reference-transaction")).expect("removed");
     bench.push_to("repo.git").refused("the gate was not asked");
     fs::remove_dir_all(&hooks).expect("removed");
-    bench
-        .push_to("repo.git")
-        .refused("fail to run proc-receive hook");
+    bench.push_to("repo.git").refused("fail to run proc-receive hook");
     assert_eq!(bench.head(MAIN), bench.commits[0]);
 }
 
@@ -156,9 +141,7 @@ async fn refuses_every_push_if_the_hooks_are_gone() {
 async fn names_the_included_file_that_redirects_the_hooks() {
     let bench = Bench::new().await;
     fs::write(bench.at("extra"), "[core]\n\thooksPath = /dev/null\n").expect("written");
-    bench
-        .bare(&["config", "include.path", &bench.path("extra")])
-        .ok();
+    bench.bare(&["config", "include.path", &bench.path("extra")]).ok();
     for verb in ["check", "install", "reconcile"] {
         let text = bench.gate(verb, "repo.git").refused(REINSTALL_HINT);
         assert!(text.contains(&bench.path("extra")), "{verb}: {text}");
@@ -190,9 +173,7 @@ async fn hooks_survive_an_upgrade_that_moves_the_program() {
     fs::remove_file(&link).expect("removed");
     let missing = format!("failed cannot run redlatch: tried {}", link.display());
     bench.push_to("repo.git").refused(&missing);
-    bench
-        .gate("check", "repo.git")
-        .refused("cannot run redlatch");
+    bench.gate("check", "repo.git").refused("cannot run redlatch");
     assert_eq!(bench.head(MAIN), bench.commits[0]);
 }
 
@@ -202,10 +183,7 @@ async fn reconcile_reports_a_gate_that_cannot_answer() {
     let probe = || bench.gate("reconcile", "repo.git");
     let hook = bench.at("repo.git/hooks/pre-receive");
     let original = fs::read_to_string(&hook).expect("read");
-    executable(
-        &hook,
-        "#!/no/interpreter\n# Written by redlatch gate install.\n",
-    );
+    executable(&hook, "#!/no/interpreter\n# Written by redlatch gate install.\n");
     probe().refused("cannot exec 'hooks/pre-receive'");
     executable(&hook, "#!/bin/sh\nexit 0\n");
     probe().refused("was not written by redlatch");
@@ -230,20 +208,14 @@ async fn reconcile_probes_an_empty_repository() {
     let bench = Bench::new().await;
     for format in ["sha1", "sha256"] {
         let format = format!("--object-format={format}");
-        git_in(
-            bench.folder.path(),
-            &["init", "-q", "--bare", &format, "new.git"],
-        )
-        .ok();
+        git_in(bench.folder.path(), &["init", "-q", "--bare", &format, "new.git"]).ok();
         bench.gate("install", "new.git").ok();
         let refs = git_in(&bench.at("new.git"), &["for-each-ref"]).ok();
         assert_eq!(refs, "");
         for hook in ["pre-receive", "reference-transaction"] {
             fs::remove_file(bench.at("new.git/hooks").join(hook)).expect("removed");
         }
-        bench
-            .gate("reconcile", "new.git")
-            .refused("no push passes the gate of");
+        bench.gate("reconcile", "new.git").refused("no push passes the gate of");
         fs::remove_dir_all(bench.at("new.git")).expect("removed");
     }
 }
@@ -256,9 +228,7 @@ async fn refuses_git_versions_before_2_36() {
     let path = std::env::var("PATH").expect("a path");
     executable(
         &tools.join("git"),
-        &format!(
-            "#!/bin/sh\n[ \"$1\" = version ] && echo git version 2.35.8 && exit\nPATH='{path}' exec git \"$@\"\n"
-        ),
+        &format!("#!/bin/sh\n[ \"$1\" = version ] && echo git version 2.35.8 && exit\nPATH='{path}' exec git \"$@\"\n"),
     );
     for verb in ["install", "check"] {
         let output = Command::new(env!("CARGO_BIN_EXE_redlatch"))

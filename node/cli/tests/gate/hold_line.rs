@@ -45,9 +45,7 @@ impl FakeActuator {
     }
 
     fn lock(&self) -> MutexGuard<'_, ActuatorState> {
-        self.0
-            .lock()
-            .expect("no thread may panic while it has the lock")
+        self.0.lock().expect("no thread may panic while it has the lock")
     }
 
     /// Makes the actuator hold these scopes after its next `after` answers.
@@ -65,10 +63,7 @@ impl FakeActuator {
 
 #[tonic::async_trait]
 impl HoldLine for FakeActuator {
-    async fn permit(
-        &self,
-        request: Request<v1::PermitRequest>,
-    ) -> Result<Response<v1::PermitResponse>, Status> {
+    async fn permit(&self, request: Request<v1::PermitRequest>) -> Result<Response<v1::PermitResponse>, Status> {
         caller(&request)?;
         let mut state = self.lock();
         if state.down_from.is_some_and(|it| it <= state.asked) {
@@ -83,10 +78,7 @@ impl HoldLine for FakeActuator {
             sentinel: SentinelLine::Beating,
             seen_outbox_epoch: OutboxEpoch(0),
         };
-        let scope = Scope {
-            organism_id: genesis().organism_id(),
-            organism_epoch: 1,
-        };
+        let scope = Scope { organism_id: genesis().organism_id(), organism_epoch: 1 };
         let permit_beat = Envelope::seal(scope, &key(ACTUATOR), &beat).to_canonical();
         Ok(Response::new(v1::PermitResponse { permit_beat }))
     }
@@ -94,11 +86,7 @@ impl HoldLine for FakeActuator {
 
 /// Configures the gate to ask the actuator too. `settings` are additional lines of its configuration.
 fn use_hold_line(bench: &Bench, settings: &str) {
-    let address = bench
-        .actuator
-        .lock()
-        .address
-        .expect("the actuator must be running");
+    let address = bench.actuator.lock().address.expect("the actuator must be running");
     let settings = format!("hold_line = \"{address}\"\n{settings}\n[nodes]");
     bench.configure(|text| text.replace("[nodes]", &settings));
 }
@@ -118,11 +106,7 @@ async fn denies_a_held_push_while_all_nodes_are_down() {
         let down = |text: String, address: &String| text.replace(address, "127.0.0.1:1");
         bench.addresses.values().fold(text, down)
     });
-    for scope in [
-        RedScope::Everything,
-        RedScope::Intent(intent),
-        subject("gate"),
-    ] {
+    for scope in [RedScope::Everything, RedScope::Intent(intent), subject("gate")] {
         bench.actuator.holds(0, &[scope]);
         let text = bench.land(intent, b, MAIN).refused("refused held: ");
         assert!(text.contains("The actuator holds this scope"), "{text}");
@@ -147,11 +131,7 @@ async fn denies_a_push_if_a_red_arrives_after_the_claim() {
     bench.actuator.holds(1, &[subject("agent")]);
     bench.land(intent, b, MAIN).refused("refused held: ");
     assert_eq!(bench.head(MAIN), *a);
-    assert_eq!(
-        bench.effect(intent),
-        "Failed",
-        "the claim must end as failed"
-    );
+    assert_eq!(bench.effect(intent), "Failed", "the claim must end as failed");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -170,10 +150,7 @@ async fn refuses_a_stopped_approver_and_a_free_base_that_level_9_accepts() {
         world.land(scratch, NO_COMMIT, 1);
         let protection = ProtectionV1 {
             ref_prefixes: vec![Text::lossy("refs/heads/release/")],
-            ..world
-                .governance()
-                .constitution
-                .protection_of(&redlatch_kit::id("repo"))
+            ..world.governance().constitution.protection_of(&redlatch_kit::id("repo"))
         };
         world.make_change(world.amendment(|it| it.protections = vec![protection]));
         world.make_change(world.demotion("agent", Tier::A1));
@@ -182,10 +159,7 @@ async fn refuses_a_stopped_approver_and_a_free_base_that_level_9_accepts() {
         let intent = bench.cluster.world(|world| {
             let mut proposal = world.proposal("agent", reference, NO_COMMIT, 1);
             (proposal.applicable_grant_id, proposal.asks_persons_optional) = (None, Some(true));
-            proposal.base_optional = base.map(|it| BaseV1 {
-                reference: Text::lossy(it),
-                head: Bytes(vec![1; 20]),
-            });
+            proposal.base_optional = base.map(|it| BaseV1 { reference: Text::lossy(it), head: Bytes(vec![1; 20]) });
             if let ActionPayload::Land(land) = &mut proposal.payload {
                 land.new = Bytes(hex::decode(b).expect("hex"));
             }
@@ -210,9 +184,7 @@ async fn limits_the_age_of_the_actuators_answer() {
     // The gate waits 250 ms for a silent node, which is longer than the limit of 200 ms.
     bench.cluster.set_behaviour(3, NodeBehaviour::Nothing);
     use_hold_line(&bench, "hold_line_freshness_ms = 200");
-    bench
-        .land(intent, b, MAIN)
-        .refused("unavailable hold_line_");
+    bench.land(intent, b, MAIN).refused("unavailable hold_line_");
     assert_eq!(bench.head(MAIN), *a);
     bench.configure(|text| text.replace("hold_line_freshness_ms = 200", ""));
     bench.land(intent, b, MAIN).ok();
@@ -280,12 +252,8 @@ async fn a_claim_waits_for_a_retry_only_until_its_deadline_a_stop_or_the_next_ep
         shared.world.stop(latch);
     };
     // Without a refusal code, `reconcile` ends the claim instead of a retry.
-    for (end, code) in [
-        (lapse, Some("effect_lapsed")),
-        (lapse, None),
-        (stop, None),
-        (next_epoch, Some("epoch_fenced")),
-    ] {
+    for (end, code) in [(lapse, Some("effect_lapsed")), (lapse, None), (stop, None), (next_epoch, Some("epoch_fenced"))]
+    {
         let bench = Bench::new().await;
         let [a, b, _] = bench.first_commits();
         let intent = bench.committed(MAIN, a, b);

@@ -21,11 +21,7 @@ struct Caller<'a> {
 impl<'a> Caller<'a> {
     fn new(bench: &'a Bench) -> Caller<'a> {
         fs::create_dir_all(bench.at("home")).expect("a home folder");
-        Caller {
-            bench,
-            folder: "home",
-            variables: Vec::new(),
-        }
+        Caller { bench, folder: "home", variables: Vec::new() }
     }
 
     fn with(mut self, name: &'a str, value: impl Into<String>) -> Caller<'a> {
@@ -55,8 +51,7 @@ impl<'a> Caller<'a> {
     fn land(&self, url: &str, source: &str, commit: &str) -> CommandResult {
         let (config, source) = (self.bench.path("agent.toml"), self.bench.path(source));
         self.redlatch(&[
-            "--config", &config, "land", "--repo", url, "--source", &source, "--ref", MAIN,
-            "--commit", commit,
+            "--config", &config, "land", "--repo", url, "--source", &source, "--ref", MAIN, "--commit", commit,
         ])
     }
 
@@ -96,14 +91,8 @@ async fn lands_by_the_callers_ssh_command() {
     let bench = Bench::new().await;
     bench.cluster.lock().decides = true;
     let [_, b, c] = bench.first_commits();
-    let command = ssh(
-        &bench,
-        "ssh-with-key",
-        "for last; do :; done\nexec sh -c \"$last\"",
-    );
-    let by_variable = Caller::new(&bench)
-        .with("GIT_SSH_COMMAND", &command)
-        .with("GIT_SSH_VARIANT", "ssh");
+    let command = ssh(&bench, "ssh-with-key", "for last; do :; done\nexec sh -c \"$last\"");
+    let by_variable = Caller::new(&bench).with("GIT_SSH_COMMAND", &command).with("GIT_SSH_VARIANT", "ssh");
     by_variable.land(&ssh_url(&bench), "clone", b).ok();
     assert_eq!(bench.head(MAIN), *b);
     // The same settings from a configuration file, with a short name for the host.
@@ -122,17 +111,9 @@ async fn distinguishes_a_failed_login_from_an_outage() {
     let b = &bench.commits[1];
     let url = ssh_url(&bench);
     let cases = [
-        (
-            "echo 'git@localhost: Permission denied (publickey).' >&2",
-            3,
-            "Permission denied (publickey)",
-        ),
+        ("echo 'git@localhost: Permission denied (publickey).' >&2", 3, "Permission denied (publickey)"),
         ("echo 'Host key verification failed.' >&2", 3, "known_hosts"),
-        (
-            "printf 'ssh: connect to host localhost: \\033[2KConnection refused' >&2",
-            4,
-            "\\u{1b}[2KConnection refused",
-        ),
+        ("printf 'ssh: connect to host localhost: \\033[2KConnection refused' >&2", 4, "\\u{1b}[2KConnection refused"),
     ];
     for (script, code, text) in cases {
         let command = ssh(&bench, "ssh", &format!("{script}\nexit 255"));
@@ -168,20 +149,14 @@ async fn uses_the_callers_authority_and_credentials() {
     let without_login = Caller::new(&bench).with("GIT_SSL_CAINFO", &authority);
     let result = without_login.land(&url, "clone", b);
     assert_eq!(result.code, 3, "{}", result.text);
-    assert!(
-        result.text.contains("could not read Username"),
-        "{}",
-        result.text
-    );
+    assert!(result.text.contains("could not read Username"), "{}", result.text);
     result.refused("credential helper");
 
     // The credential helper needs an environment variable of the caller.
-    let caller = Caller::new(&bench)
-        .with("CI_TOKEN", PASSWORD)
-        .configured(&format!(
-            "[http]\n\tsslCAInfo = {authority}\n[credential]\n\
+    let caller = Caller::new(&bench).with("CI_TOKEN", PASSWORD).configured(&format!(
+        "[http]\n\tsslCAInfo = {authority}\n[credential]\n\
              \thelper = \"!f() {{ echo username={USER}; echo \\\"password=$CI_TOKEN\\\"; }}; f\"\n"
-        ));
+    ));
     caller.land(&url, "clone", b).ok();
     assert_eq!(bench.head(MAIN), *b);
     caller.attest(&url, b, "ls").ok();
@@ -189,10 +164,7 @@ async fn uses_the_callers_authority_and_credentials() {
     // Continuous integration stores the login only in the configuration of the checkout.
     fs::remove_file(bench.at("home/.gitconfig")).expect("removed");
     let login = https::login();
-    let settings = [
-        ("http.sslCAInfo", &authority),
-        ("http.extraHeader", &format!("Authorization: {login}")),
-    ];
+    let settings = [("http.sslCAInfo", &authority), ("http.extraHeader", &format!("Authorization: {login}"))];
     for (key, value) in settings {
         bench.git(&["config", key, value]).ok();
     }
@@ -209,9 +181,7 @@ async fn lands_and_attests_in_a_clone_that_lacks_history_which_the_gate_needs() 
         bench.cluster.lock().decides = true;
         bench.commit("replaced", "first");
         let commit = bench.commit("replaced", "second");
-        bench
-            .git(&["config", "uploadpack.allowFilter", "true"])
-            .ok();
+        bench.git(&["config", "uploadpack.allowFilter", "true"]).ok();
         let source = format!("file://{}", bench.path("clone"));
         for name in ["one", "other"] {
             git_in(bench.folder.path(), &["clone", "-q", option, &source, name]).ok();
@@ -219,10 +189,7 @@ async fn lands_and_attests_in_a_clone_that_lacks_history_which_the_gate_needs() 
         let mut caller = Caller::new(&bench);
         let text = caller.land(&bench.path("repo.git"), "one", "HEAD").ok();
         assert_eq!(bench.head(MAIN), commit, "{option}");
-        assert!(
-            text.contains(&format!("git push origin {commit}:{MAIN}")),
-            "{text}"
-        );
+        assert!(text.contains(&format!("git push origin {commit}:{MAIN}")), "{text}");
         caller.folder = "other";
         caller.attest(".", "HEAD", "cat replaced").ok();
     }
@@ -235,17 +202,12 @@ async fn announces_a_new_branch_and_needs_an_option_for_a_slip_of_the_default_br
     bench.bare(&["symbolic-ref", "HEAD", MAIN]).ok();
     let [config, repo, source] = ["agent.toml", "repo.git", "clone"].map(|it| bench.path(it));
     let land = |options: &[&str]| {
-        let words = [
-            "--config", &config, "land", "--repo", &repo, "--source", &source,
-        ];
+        let words = ["--config", &config, "land", "--repo", &repo, "--source", &source];
         Caller::new(&bench).redlatch(&[&words, options].concat())
     };
     land(&["--ref", "origin/main"]).refused("land with --ref main, or add --new-branch");
     let text = land(&["--ref", "origin/main", "--new-branch"]).ok();
-    for part in [
-        "this landing creates it",
-        "created   refs/heads/origin/main, which is protected",
-    ] {
+    for part in ["this landing creates it", "created   refs/heads/origin/main, which is protected"] {
         assert!(text.contains(part), "{text}");
     }
     assert!(!land(&["--ref", "main"]).ok().contains("creat"));

@@ -50,10 +50,7 @@ pub fn serve(root: &Path) -> Https {
             std::thread::spawn(move || answer(stream, config, &root));
         }
     });
-    Https {
-        url: format!("https://localhost:{port}"),
-        certificate: made.cert.pem(),
-    }
+    Https { url: format!("https://localhost:{port}"), certificate: made.cert.pem() }
 }
 
 /// Answers one request and closes the connection.
@@ -91,12 +88,7 @@ fn answer(stream: TcpStream, config: Arc<ServerConfig>, root: &Path) -> io::Resu
     stream.flush()
 }
 
-fn backend(
-    request: &str,
-    header: impl Fn(&str) -> String,
-    body: &[u8],
-    root: &Path,
-) -> io::Result<Vec<u8>> {
+fn backend(request: &str, header: impl Fn(&str) -> String, body: &[u8], root: &Path) -> io::Result<Vec<u8>> {
     let mut words = request.split(' ');
     let (method, target) = (words.next().unwrap_or(""), words.next().unwrap_or(""));
     let (path, query) = target.split_once('?').unwrap_or((target, ""));

@@ -16,10 +16,7 @@ const MAIN: &str = "refs/heads/main";
 impl Bench {
     pub fn candidate(&self, commit: &str) -> Digest {
         let land = LandPayload {
-            resource: GitRef {
-                repository: id("repo"),
-                reference: Text::lossy(MAIN),
-            },
+            resource: GitRef { repository: id("repo"), reference: Text::lossy(MAIN) },
             old: Bytes(vec![]),
             new: Bytes(hex::decode(commit).expect("hex")),
         };
@@ -43,17 +40,11 @@ impl Bench {
     }
 
     fn land_command(&self, branch: &str, commit: &str, options: &[&str]) -> Command {
-        let (config, repo, clone) = (
-            self.path("agent.toml"),
-            self.path("repo.git"),
-            self.path("clone"),
-        );
+        let (config, repo, clone) = (self.path("agent.toml"), self.path("repo.git"), self.path("clone"));
         let mut arguments = vec!["--config", &config, "-o", "json", "land", "--repo", &repo];
         arguments.extend(["--source", &clone, "--ref", branch, "--commit", commit]);
         let mut land = Command::new(env!("CARGO_BIN_EXE_redlatch"));
-        land.args(arguments)
-            .args(options)
-            .env_remove("REDLATCH_DIR");
+        land.args(arguments).args(options).env_remove("REDLATCH_DIR");
         land
     }
 }
@@ -70,24 +61,14 @@ async fn lands_a_commit_with_evidence_and_reports_every_step() {
     bench.attest("runner.toml", b, "ls", &[]).ok();
     let receipt = bench.path("receipt");
     let text = bench.redlatch_land(b, &["--evidence", &receipt]).ok();
-    for step in [
-        "frozen",
-        "authorized",
-        "prepared",
-        "committed",
-        "effect_claimed",
-    ] {
+    for step in ["frozen", "authorized", "prepared", "committed", "effect_claimed"] {
         assert!(text.contains(step), "no {step} in:\n{text}");
     }
     assert!(text.contains("\"outcome\":\"done\""), "{text}");
     assert_eq!(bench.head(MAIN), *b);
     let bytes = std::fs::read(&receipt).expect("read");
     let digest = Digest::of(&bytes);
-    let stored = bench.bare(&[
-        "cat-file",
-        "-s",
-        &format!("refs/redlatch/evidence/{digest}"),
-    ]);
+    let stored = bench.bare(&["cat-file", "-s", &format!("refs/redlatch/evidence/{digest}")]);
     assert_eq!(stored.ok().trim(), bytes.len().to_string());
     let shared = bench.cluster.lock();
     let mut intents = shared.world.state.authority.intents.values();
@@ -105,13 +86,8 @@ async fn lands_two_commits_in_a_row() {
     let again = bench.redlatch_land(c, &[]);
     assert_eq!(again.code, 3, "{}", again.text);
     let text = again.refused("unlandable_candidate: the commit is already the head of the branch");
-    assert!(
-        !text.contains("missing") && !text.contains("refs/redlatch"),
-        "{text}"
-    );
-    bench
-        .redlatch_land(b, &[])
-        .refused("already contains the commit");
+    assert!(!text.contains("missing") && !text.contains("refs/redlatch"), "{text}");
+    bench.redlatch_land(b, &[]).refused("already contains the commit");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -124,29 +100,16 @@ async fn accepts_short_names_of_branches_and_commits() {
         result.refused("name a branch");
     }
     let mut freeze = Command::new(env!("CARGO_BIN_EXE_redlatch"));
-    freeze
-        .current_dir(bench.at("clone"))
-        .env_remove("REDLATCH_DIR");
+    freeze.current_dir(bench.at("clone")).env_remove("REDLATCH_DIR");
     freeze.args(["--config", &bench.path("agent.toml"), "intent", "freeze"]);
-    freeze.args([
-        "--repo", "repo", "--ref", "main", "--old", "HEAD~2", "--new", "HEAD",
-    ]);
+    freeze.args(["--repo", "repo", "--ref", "main", "--old", "HEAD~2", "--new", "HEAD"]);
     run(&mut freeze).ok();
     {
         let mut shared = bench.cluster.lock();
         let mut intents = shared.world.state.authority.intents.values();
-        let land = intents
-            .next()
-            .expect("one")
-            .intent
-            .payload
-            .land()
-            .expect("a landing");
+        let land = intents.next().expect("one").intent.payload.land().expect("a landing");
         assert_eq!(land.resource.reference.as_str(), MAIN);
-        assert_eq!(
-            [&hex::encode(&land.old.0), &hex::encode(&land.new.0)],
-            [a, c]
-        );
+        assert_eq!([&hex::encode(&land.old.0), &hex::encode(&land.new.0)], [a, c]);
         shared.decides = true;
     }
     run(&mut bench.land_command("main", "HEAD", &[])).ok();
@@ -167,10 +130,7 @@ async fn the_loser_of_two_landings_ends_at_once_and_lands_after_a_rebase() {
     for lost in [loser.await.expect("ends"), bench.redlatch_land(&other, &[])] {
         assert_eq!(lost.code, 3, "{}", lost.text);
         let text = lost.refused("stale_head");
-        assert!(
-            text.contains("moved on to") && text.contains("rebase"),
-            "{text}"
-        );
+        assert!(text.contains("moved on to") && text.contains("rebase"), "{text}");
     }
     bench.git(&["rebase", "-q", &b]).ok();
     bench.redlatch_land("HEAD", &[]).ok();
@@ -186,12 +146,7 @@ async fn proposes_again_if_an_outage_of_verifiers_ends_the_ballot() {
         state: state.into(),
         ..v1::ProgressVote::default()
     };
-    let votes = [
-        ("va", "ready"),
-        ("vb", "ready"),
-        ("vc", "silent"),
-        ("vd", "silent"),
-    ];
+    let votes = [("va", "ready"), ("vb", "ready"), ("vc", "silent"), ("vd", "silent")];
     {
         let mut shared = bench.cluster.lock();
         shared.progress = v1::ProgressResponse {
@@ -221,28 +176,14 @@ async fn uploads_the_content_of_git_lfs_or_refuses() {
     let refused = |result: CommandResult, hint: &str| {
         assert_eq!(result.code, 3, "{}", result.text);
         assert!(result.refused(hint).contains("Git LFS"));
-        assert!(
-            bench
-                .cluster
-                .lock()
-                .world
-                .state
-                .authority
-                .intents
-                .is_empty()
-        );
+        assert!(bench.cluster.lock().world.state.authority.intents.is_empty());
     };
     let path = std::env::var_os("PATH").expect("a path");
-    let git = std::env::split_paths(&path)
-        .map(|it| it.join("git"))
-        .find(|it| it.is_file());
+    let git = std::env::split_paths(&path).map(|it| it.join("git")).find(|it| it.is_file());
     std::fs::create_dir(bench.at("only-git")).expect("created");
     std::os::unix::fs::symlink(git.expect("git"), bench.at("only-git/git")).expect("linked");
     let mut land = bench.land_command(MAIN, &commit, &[]);
-    refused(
-        run(land.env("PATH", bench.at("only-git"))),
-        "install git-lfs",
-    );
+    refused(run(land.env("PATH", bench.at("only-git"))), "install git-lfs");
     let (store, away) = (bench.at("clone/.git/lfs/objects"), bench.at("away"));
     std::fs::rename(&store, &away).expect("moved");
     refused(bench.redlatch_land(&commit, &[]), "git lfs fetch");
@@ -252,10 +193,7 @@ async fn uploads_the_content_of_git_lfs_or_refuses() {
     for content in ["first", "second"] {
         let id = Digest::of(content.as_bytes()).to_string();
         let file = format!("repo.git/lfs/objects/{}/{}/{id}", &id[..2], &id[2..4]);
-        assert_eq!(
-            std::fs::read_to_string(bench.at(&file)).expect("uploaded"),
-            content
-        );
+        assert_eq!(std::fs::read_to_string(bench.at(&file)).expect("uploaded"), content);
     }
     bench.git(&["remote", "add", "origin", "../repo.git"]).ok();
     // A new branch needs no content that another branch has.
@@ -268,9 +206,7 @@ async fn accepts_any_number_of_seconds_to_wait() {
     let bench = Bench::new().await;
     bench.cluster.lock().decides = true;
     let b = &bench.commits[1];
-    bench
-        .redlatch_land(b, &["--wait", &u64::MAX.to_string()])
-        .ok();
+    bench.redlatch_land(b, &["--wait", &u64::MAX.to_string()]).ok();
     assert_eq!(bench.head(MAIN), *b);
 }
 
@@ -320,10 +256,7 @@ async fn reports_the_code_and_findings_of_a_failed_decision() {
         bench.cluster.lock().progress = v1::ProgressResponse {
             refusal: code.into(),
             over,
-            votes: vec![
-                vote("va", "APPROVE", "small"),
-                vote("vb", "REJECT", "larger than 10 files"),
-            ],
+            votes: vec![vote("va", "APPROVE", "small"), vote("vb", "REJECT", "larger than 10 files")],
             ..v1::ProgressResponse::default()
         };
         let result = bench.redlatch_land(b, &["--wait", "3"]);
@@ -331,16 +264,7 @@ async fn reports_the_code_and_findings_of_a_failed_decision() {
         let text = result.refused(code);
         assert!(text.contains("vb REJECT"), "{text}");
         assert!(text.contains("larger than 10 files"), "{text}");
-        assert!(
-            bench
-                .cluster
-                .lock()
-                .world
-                .state
-                .authority
-                .intents
-                .is_empty()
-        );
+        assert!(bench.cluster.lock().world.state.authority.intents.is_empty());
     }
 }
 
@@ -349,10 +273,7 @@ async fn reports_the_refusal_code_of_the_gate() {
     let bench = Bench::new().await;
     bench.cluster.lock().decides = true;
     let b = &bench.commits[1];
-    bench.cluster.set_behaviour(
-        2,
-        NodeBehaviour::Scope(redlatch_types::records::ScopeState::RedHeld),
-    );
+    bench.cluster.set_behaviour(2, NodeBehaviour::Scope(redlatch_types::records::ScopeState::RedHeld));
     let result = bench.redlatch_land(b, &[]);
     assert_eq!(result.code, 3, "{}", result.text);
     result.refused("red_latched");
@@ -370,19 +291,8 @@ async fn resumes_an_interrupted_landing_by_its_intent() {
     assert!(result.refused("status_missing").contains("--intent"));
     bench.cluster.set_behaviour(2, NodeBehaviour::Truth);
     bench.cluster.set_behaviour(3, NodeBehaviour::Truth);
-    let intent = *bench
-        .cluster
-        .lock()
-        .world
-        .state
-        .authority
-        .intents
-        .keys()
-        .next()
-        .expect("one");
-    bench
-        .redlatch_land(b, &["--intent", &intent.to_string()])
-        .ok();
+    let intent = *bench.cluster.lock().world.state.authority.intents.keys().next().expect("one");
+    bench.redlatch_land(b, &["--intent", &intent.to_string()]).ok();
     assert_eq!(bench.head(MAIN), *b);
 }
 
@@ -434,11 +344,7 @@ async fn resumes_only_an_intent_for_the_same_commit_and_branch() {
     let elsewhere = bench.freeze("refs/heads/other", "", b).to_string();
     for (commit, intent, text) in [
         (c, on_main, format!("lands commit {b} on {MAIN} of repo")),
-        (
-            b,
-            elsewhere,
-            format!("lands commit {b} on refs/heads/other"),
-        ),
+        (b, elsewhere, format!("lands commit {b} on refs/heads/other")),
     ] {
         let result = bench.redlatch_land(commit, &["--intent", &intent]);
         assert_eq!(result.code, 2, "{}", result.text);
@@ -464,51 +370,18 @@ async fn rejects_bad_input_before_it_freezes_an_intent() {
     std::fs::write(bench.at("report.txt"), "all green").expect("written");
     let (altered, unsigned) = (bench.path("altered"), bench.path("report.txt"));
     let cases = [
-        (
-            bench.redlatch_land("1234567890123456789012345678901234567890", &[]),
-            3,
-            "does not exist",
-        ),
-        (
-            bench.redlatch_land(b, &["--evidence", &other]),
-            3,
-            "another candidate",
-        ),
-        (
-            bench.redlatch_land(b, &["--evidence", &altered]),
-            3,
-            "evidence",
-        ),
-        (
-            bench.redlatch_land(b, &["--evidence", &unsigned]),
-            3,
-            "no evidence",
-        ),
-        (
-            bench.redlatch_land(b, &["--repository", "other"]),
-            3,
-            "client_refused",
-        ),
-        (
-            bench.redlatch_land(b, &["--executor", "agent"]),
-            3,
-            "self_authorization",
-        ),
+        (bench.redlatch_land("1234567890123456789012345678901234567890", &[]), 3, "does not exist"),
+        (bench.redlatch_land(b, &["--evidence", &other]), 3, "another candidate"),
+        (bench.redlatch_land(b, &["--evidence", &altered]), 3, "evidence"),
+        (bench.redlatch_land(b, &["--evidence", &unsigned]), 3, "no evidence"),
+        (bench.redlatch_land(b, &["--repository", "other"]), 3, "client_refused"),
+        (bench.redlatch_land(b, &["--executor", "agent"]), 3, "self_authorization"),
     ];
     for (result, code, text) in cases {
         assert_eq!(result.code, code, "{text}: {}", result.text);
         result.refused(text);
     }
-    assert!(
-        bench
-            .cluster
-            .lock()
-            .world
-            .state
-            .authority
-            .intents
-            .is_empty()
-    );
+    assert!(bench.cluster.lock().world.state.authority.intents.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -548,10 +421,7 @@ async fn refuses_a_repository_without_a_gate() {
     let clone = bench.path("clone");
     let b = &bench.commits[1];
     let land = |repo: &str| {
-        redlatch(&[
-            "--config", &config, "land", "--repo", repo, "--source", &clone, "--ref", MAIN,
-            "--commit", b,
-        ])
+        redlatch(&["--config", &config, "land", "--repo", repo, "--source", &clone, "--ref", MAIN, "--commit", b])
     };
     land(&repo).refused("no gate in front");
     let result = land(&bench.path("nowhere.git"));
@@ -564,16 +434,9 @@ async fn accepts_evidence_only_under_its_own_digest() {
     let bench = Bench::new().await;
     let push = |name: &str, content: &[u8], digest: Digest| {
         std::fs::write(bench.at(name), content).expect("written");
-        let blob = bench
-            .git(&["hash-object", "-w", &bench.path(name)])
-            .ok()
-            .trim()
-            .to_owned();
+        let blob = bench.git(&["hash-object", "-w", &bench.path(name)]).ok().trim().to_owned();
         let option = bench.candidate_option(crate::world::AGENT, "repo", &blob);
-        bench.push(
-            &[&option],
-            &format!("{blob}:refs/redlatch/evidence/{digest}"),
-        )
+        bench.push(&[&option], &format!("{blob}:refs/redlatch/evidence/{digest}"))
     };
     push("small", b"receipt", Digest::of(b"other")).refused("evidence_name");
     let large = vec![7; 64 * 1024 + 1];

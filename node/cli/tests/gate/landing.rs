@@ -44,9 +44,7 @@ fn restore_hook(bench: &Bench) {
 async fn lands_only_after_the_journal_has_the_commit_marker() {
     let bench = Bench::new().await;
     let [a, b, _] = bench.first_commits();
-    bench
-        .push(&[], &format!("{b}:{MAIN}"))
-        .refused("intent_missing");
+    bench.push(&[], &format!("{b}:{MAIN}")).refused("intent_missing");
     bench.push_candidate(b).ok();
     assert_eq!(bench.head(&format!("refs/redlatch/candidate/{b}")), *b);
     let intent = bench.freeze(MAIN, a, b);
@@ -112,18 +110,11 @@ async fn rejects_an_intent_for_another_update() {
     let [a, b, c] = bench.first_commits();
     let intent = bench.committed(MAIN, a, b);
     bench.land(intent, c, MAIN).refused("candidate_mismatch");
-    bench
-        .land(intent, b, "refs/heads/other")
-        .refused("candidate_mismatch");
+    bench.land(intent, b, "refs/heads/other").refused("candidate_mismatch");
     let stale = bench.committed("refs/heads/stale", b, c);
-    bench
-        .land(stale, c, "refs/heads/stale")
-        .refused("candidate_mismatch");
+    bench.land(stale, c, "refs/heads/stale").refused("candidate_mismatch");
     assert_eq!(bench.head(MAIN), *a);
-    assert!(
-        bench.cluster.lock().claims.is_empty(),
-        "the gate must not claim anything"
-    );
+    assert!(bench.cluster.lock().claims.is_empty(), "the gate must not claim anything");
     bench.land(intent, b, MAIN).ok();
 }
 
@@ -150,12 +141,9 @@ async fn accepts_candidates_only_from_enrolled_clients() {
     let [_, b, c] = bench.first_commits();
     let spec = format!("{b}:refs/redlatch/candidate/{b}");
     bench.push(&[], &spec).refused("client_missing");
-    for (signer, repository, commit) in [
-        (99, "repo", b),
-        (GATE, "repo", b),
-        (OTHER_AGENT, "other", b),
-        (OTHER_AGENT, "repo", c),
-    ] {
+    for (signer, repository, commit) in
+        [(99, "repo", b), (GATE, "repo", b), (OTHER_AGENT, "other", b), (OTHER_AGENT, "repo", c)]
+    {
         let option = bench.candidate_option(signer, repository, commit);
         bench.push(&[&option], &spec).refused("client_refused");
     }
@@ -168,20 +156,14 @@ async fn accepts_candidates_only_from_enrolled_clients() {
 async fn denies_a_push_if_one_node_reports_a_stop() {
     let bench = Bench::new().await;
     let [a, b, _] = bench.first_commits();
-    for (scope, code) in [
-        (ScopeState::Latched, "red_latched"),
-        (ScopeState::RedHeld, "red_latched"),
-        (ScopeState::Frozen, "frozen"),
-    ] {
+    for (scope, code) in
+        [(ScopeState::Latched, "red_latched"), (ScopeState::RedHeld, "red_latched"), (ScopeState::Frozen, "frozen")]
+    {
         let intent = bench.committed(MAIN, a, b);
         bench.cluster.set_behaviour(3, NodeBehaviour::Scope(scope));
         bench.land(intent, b, MAIN).refused(code);
         assert_eq!(bench.head(MAIN), *a);
-        assert_eq!(
-            bench.effect(intent),
-            "Failed",
-            "the ref is known, so the outcome is reported at once"
-        );
+        assert_eq!(bench.effect(intent), "Failed", "the ref is known, so the outcome is reported at once");
         bench.cluster.set_behaviour(3, NodeBehaviour::Truth);
     }
 }
@@ -201,9 +183,7 @@ async fn needs_statuses_from_a_majority_of_the_nodes() {
     bench.land(intent, b, MAIN).ok();
     assert_eq!(bench.effect(intent), "Done");
     let intent = bench.committed(MAIN, b, c);
-    bench
-        .cluster
-        .set_behaviour(3, NodeBehaviour::NotOutstanding);
+    bench.cluster.set_behaviour(3, NodeBehaviour::NotOutstanding);
     bench.land(intent, c, MAIN).ok();
 }
 
@@ -276,19 +256,14 @@ async fn refuses_every_push_if_a_hook_is_missing() {
     std::fs::create_dir(&elsewhere).expect("made");
     let hook = "pre-receive";
     std::fs::copy(bench.at("repo.git/hooks").join(hook), elsewhere.join(hook)).expect("copied");
-    bench
-        .bare(&["config", "core.hooksPath", &bench.path("elsewhere")])
-        .ok();
+    bench.bare(&["config", "core.hooksPath", &bench.path("elsewhere")]).ok();
     bench.land(intent, b, MAIN).refused(hint);
     gate("check").refused(hint);
     gate("install").ok();
     std::fs::remove_file(bench.at("repo.git/hooks/reference-transaction")).expect("removed");
     bench.land(intent, b, MAIN).refused(hint);
     gate("check").refused(hint);
-    assert!(
-        bench.cluster.lock().claims.is_empty(),
-        "the gate must not claim anything"
-    );
+    assert!(bench.cluster.lock().claims.is_empty(), "the gate must not claim anything");
     gate("install").ok();
     bench.land(intent, b, MAIN).ok();
 }
@@ -319,11 +294,7 @@ async fn the_next_landing_succeeds_after_a_push_was_killed() {
     assert_ne!(result.code, 0, "{}", result.text);
     restore_hook(&bench);
     assert_eq!(bench.head(MAIN), *a);
-    assert_eq!(
-        bench.effect(intent),
-        "Claimed",
-        "no outcome is reported while it is unknown"
-    );
+    assert_eq!(bench.effect(intent), "Claimed", "no outcome is reported while it is unknown");
     // The next push settles the open claim.
     bench.push_candidate(c).ok();
     assert_eq!(bench.effect(intent), "Failed");
@@ -343,23 +314,14 @@ async fn reconcile_does_not_wait_for_a_call_that_the_build_of_the_nodes_lacks() 
 }
 
 /// The work of a gate if the journal has two pages of heads, none of which the repository has.
-fn many_heads(
-    authority: &Authority,
-    name: &Name,
-    asked: &v1::GateWorkRequest,
-) -> v1::GateWorkResponse {
+fn many_heads(authority: &Authority, name: &Name, asked: &v1::GateWorkRequest) -> v1::GateWorkResponse {
     let mut authority = authority.clone();
     for number in 0..2 * gates::REFS_MAX {
         let resource = ResourceRef::GitRef(GitRef {
             repository: name.clone(),
             reference: Text::lossy(&format!("refs/heads/b{number:04}")),
         });
-        let state = Resource {
-            resource,
-            head: Some(Bytes(vec![1; 20])),
-            store_version: 1,
-            reserved_by: None,
-        };
+        let state = Resource { resource, head: Some(Bytes(vec![1; 20])), store_version: 1, reserved_by: None };
         authority.resources.insert(state.resource.id(), state);
     }
     let rules = &authority.governance.as_ref().expect("started").constitution;
@@ -375,10 +337,7 @@ async fn compares_every_page_of_heads_and_the_only_page_of_an_earlier_build() {
     let others = |pages| format!("and {} more", pages * gates::REFS_MAX - MOVED_REFS_MAX + 1);
     bench.cluster.lock().gate_work = Some(many_heads);
     let shown = bench.reconcile().ok();
-    assert!(
-        shown.contains("b0000, refs/heads/b0001") && shown.contains(&others(2)),
-        "{shown}"
-    );
+    assert!(shown.contains("b0000, refs/heads/b0001") && shown.contains(&others(2)), "{shown}");
     bench.cluster.lock().gate_work = Some(|authority, name, asked| v1::GateWorkResponse {
         next_heads: Vec::new(),
         ..many_heads(authority, name, asked)
@@ -415,11 +374,7 @@ async fn the_same_push_succeeds_after_it_was_killed() {
     bench.land(intent, b, MAIN).ok();
     assert_eq!(bench.head(MAIN), *b);
     assert_eq!(bench.effect(intent), "Done");
-    assert_eq!(
-        bench.cluster.lock().claims.len(),
-        2,
-        "the same claim, answered twice"
-    );
+    assert_eq!(bench.cluster.lock().claims.len(), 2, "the same claim, answered twice");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -427,10 +382,7 @@ async fn removes_only_the_locks_of_a_push_that_was_killed_while_it_moved_the_ref
     let bench = Bench::new().await;
     let [a, b, c] = bench.first_commits();
     bench.bare(&["symbolic-ref", "HEAD", MAIN]).ok();
-    let (hook, lock) = (
-        bench.at("repo.git/hooks/reference-transaction"),
-        bench.at("repo.git/refs/heads/main.lock"),
-    );
+    let (hook, lock) = (bench.at("repo.git/hooks/reference-transaction"), bench.at("repo.git/refs/heads/main.lock"));
     let kill_with_locks = |intent, commit| {
         let real = std::fs::read(&hook).expect("the gate has this hook");
         // Pre-receive would refuse the push if this hook were replaced earlier.
@@ -525,14 +477,7 @@ async fn only_the_authorized_commit_wins_a_race_of_two_pushes() {
         let old = bench.head(MAIN);
         let new = bench.commit(&format!("round{round}"), "x");
         let intent = bench.committed(MAIN, &old, &new);
-        let twin = bench.git(&[
-            "commit-tree",
-            "-p",
-            &old,
-            "-m",
-            "twin",
-            &format!("{new}^{{tree}}"),
-        ]);
+        let twin = bench.git(&["commit-tree", "-p", &old, "-m", "twin", &format!("{new}^{{tree}}")]);
         let twin = twin.ok().trim().to_owned();
         std::thread::scope(|scope| {
             let authorized = scope.spawn(|| bench.land(intent, &new, MAIN));
@@ -592,8 +537,7 @@ async fn refuses_a_hook_that_git_did_not_call() {
         .spawn()
         .expect("started");
     let line = format!("{a} {b} {MAIN}\n");
-    std::io::Write::write_all(&mut hook.stdin.take().expect("piped"), line.as_bytes())
-        .expect("fed");
+    std::io::Write::write_all(&mut hook.stdin.take().expect("piped"), line.as_bytes()).expect("fed");
     let output = hook.wait_with_output().expect("ended");
     crate::bench::CommandResult::of(&output).refused("no_receive_pack");
     assert!(bench.cluster.lock().claims.is_empty());
@@ -608,29 +552,14 @@ async fn configuration_errors_name_their_cause() {
         redlatch(&["--config", &bench.path("other.toml"), "gate", "check"])
     };
     assert_eq!(check(&good).code, 0);
-    let n2 = good
-        .lines()
-        .find(|it| it.starts_with("n2 ="))
-        .expect("a line");
+    let n2 = good.lines().find(|it| it.starts_with("n2 =")).expect("a line");
     let cases = [
-        (
-            good.replace("freshness_ms", "freshnes_ms"),
-            "did you mean `freshness_ms`",
-        ),
-        (
-            good.replace("\"repo\"", "\"other\""),
-            "enrolled for this repository",
-        ),
-        (
-            good.replace("gate.key", "agent.key"),
-            "enrolled for this repository",
-        ),
+        (good.replace("freshness_ms", "freshnes_ms"), "did you mean `freshness_ms`"),
+        (good.replace("\"repo\"", "\"other\""), "enrolled for this repository"),
+        (good.replace("gate.key", "agent.key"), "enrolled for this repository"),
         (good.replace("state = \"state\"", ""), "`state` is not set"),
         (good.replace(n2, ""), "`nodes.n2` is not set"),
-        (
-            good.replace(n2, &n2.replace("n2", "n9")),
-            "`nodes.n2` is not set",
-        ),
+        (good.replace(n2, &n2.replace("n2", "n9")), "`nodes.n2` is not set"),
         (good.replace("genesis.cbor", "policy.txt"), "not a genesis"),
         (good.replace("policy.txt", "genesis.cbor"), "trust policy"),
     ];

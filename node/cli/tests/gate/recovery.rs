@@ -60,10 +60,7 @@ async fn a_gate_with_the_policy_of_a_later_history_first_follows_the_root() {
     std::fs::remove_dir_all(bench.at("agent.state")).expect("the tool has stored the act");
     let updated = std::fs::read_to_string(bench.at("policy.txt")).expect("readable");
     let unmarked = updated.replace("# roster 1001\n", "");
-    for (policy, proven) in [
-        (updated, "only rosters up to 1"),
-        (unmarked, "only history 0"),
-    ] {
+    for (policy, proven) in [(updated, "only rosters up to 1"), (unmarked, "only history 0")] {
         std::fs::write(bench.at("policy.txt"), &policy).expect("written");
         let refused = update_policy(&bench, "policy.txt");
         assert_eq!(refused.code, 3, "{refused:?}");

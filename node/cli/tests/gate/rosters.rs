@@ -172,10 +172,7 @@ async fn gate_and_tool_refuse_two_histories_of_the_roster() {
     let ([join, ..], intent) = change_roster_and_commit(&bench);
     set_links(&bench, &[join]);
     let other = Bench::new().await;
-    let stranger = RosterNode {
-        record_key: key(125).public_key(),
-        ..newcomer()
-    };
+    let stranger = RosterNode { record_key: key(125).public_key(), ..newcomer() };
     let second = RosterPayload::Join(stranger);
     let second = other.cluster.change_roster(second, &[1, 2]);
     set_links_of_node(&bench, 2, &[second]);
@@ -189,10 +186,8 @@ async fn gate_and_tool_refuse_two_histories_of_the_roster() {
 async fn denies_pushes_and_names_a_voter_without_an_address() {
     let bench = Bench::new().await;
     let config = read(&bench, "gate.toml");
-    let without: String = config
-        .lines()
-        .filter(|it| !it.starts_with("n4 ="))
-        .fold(String::new(), |text, line| text + line + "\n");
+    let without: String =
+        config.lines().filter(|it| !it.starts_with("n4 =")).fold(String::new(), |text, line| text + line + "\n");
     std::fs::write(bench.at("gate.toml"), without).expect("written");
     let (links, intent) = change_roster_and_commit(&bench);
     set_links(&bench, &links);
@@ -209,19 +204,9 @@ async fn updates_a_trust_policy_to_the_current_roster_and_never_back() {
     let page = include_str!("../../../../docs/guides/receipts.md");
     let shown = text.replace(&bench.path("policy.txt"), "trust-policy.txt");
     for line in shown.lines() {
-        assert!(
-            page.contains(&format!("\n    {line}\n")),
-            "not shown: {line}"
-        );
+        assert!(page.contains(&format!("\n    {line}\n")), "not shown: {line}");
     }
-    for part in [
-        "updated",
-        "roster     4",
-        "2 of n1 n2 n4",
-        "3 of va vb vc vd",
-        "added      n4",
-        "removed    n3",
-    ] {
+    for part in ["updated", "roster     4", "2 of n1 n2 n4", "3 of va vb vc vd", "added      n4", "removed    n3"] {
         assert!(text.contains(part), "no {part} in:\n{text}");
     }
     let updated = read(&bench, "policy.txt");
@@ -232,15 +217,7 @@ async fn updates_a_trust_policy_to_the_current_roster_and_never_back() {
     // The new policy accepts receipts of the current nodes.
     let position = links[2].proof.index.to_string();
     let config = bench.path("agent.toml");
-    let receipt = redlatch(&[
-        "--config",
-        &config,
-        "receipt",
-        "get",
-        "--position",
-        &position,
-    ])
-    .ok();
+    let receipt = redlatch(&["--config", &config, "receipt", "get", "--position", &position]).ok();
     std::fs::write(bench.at("receipt"), receipt).expect("written");
     let verify = |policy: &str| {
         let (receipt, policy) = (bench.path("receipt"), bench.path(policy));

@@ -52,17 +52,13 @@ impl Bench {
 async fn accepts_candidates_from_an_agent_enrolled_after_genesis() {
     let bench = Bench::new().await;
     let [_, b, c] = bench.first_commits();
-    bench
-        .push_candidate_by(LATE_AGENT_KEY, b)
-        .refused("client_refused");
+    bench.push_candidate_by(LATE_AGENT_KEY, b).refused("client_refused");
     // One lying node cannot enrol an agent.
     let mut invented = bench.subjects();
     invented.push(new_subject("late", LATE_AGENT_KEY));
     for liar in 1..=3 {
         bench.nodes_show(&[liar], Some(&invented));
-        bench
-            .push_candidate_by(LATE_AGENT_KEY, b)
-            .refused("client_refused");
+        bench.push_candidate_by(LATE_AGENT_KEY, b).refused("client_refused");
     }
     bench.nodes_show(&[], None);
     bench.change_subjects(enrol(new_subject("late", LATE_AGENT_KEY)));
@@ -71,9 +67,7 @@ async fn accepts_candidates_from_an_agent_enrolled_after_genesis() {
     bench.nodes_show(&[2], None);
     bench.push_candidate_by(LATE_AGENT_KEY, c).ok();
     bench.nodes_show(&[2, 3], None);
-    bench
-        .push_candidate_by(LATE_AGENT_KEY, &bench.commits[0])
-        .refused("status_missing");
+    bench.push_candidate_by(LATE_AGENT_KEY, &bench.commits[0]).refused("status_missing");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -103,9 +97,7 @@ async fn refuses_an_agent_if_one_node_shows_its_revocation() {
     let bench = Bench::new().await;
     let b = &bench.commits[1];
     let mut revoked = bench.subjects();
-    let agent = revoked
-        .iter_mut()
-        .find(|it| it.public_key == key(AGENT).public_key());
+    let agent = revoked.iter_mut().find(|it| it.public_key == key(AGENT).public_key());
     agent.expect("enrolled").revoked_at_optional = Some(1);
     bench.nodes_show(&[3], Some(&revoked));
     let text = bench.push_candidate_by(AGENT, b).refused("client_refused");
@@ -130,10 +122,7 @@ async fn a_gate_enrolled_after_genesis_works_until_it_is_revoked() {
     result.refused("the nodes did not show later gates");
     bench.nodes_show(&[], None);
 
-    let gate = ClientIdentityV1 {
-        actor_kind: ActorKind::Gate,
-        ..new_subject("late-gate", LATE_GATE_KEY)
-    };
+    let gate = ClientIdentityV1 { actor_kind: ActorKind::Gate, ..new_subject("late-gate", LATE_GATE_KEY) };
     bench.change_subjects(enrol(gate));
     assert!(bench.check().ok().contains("late-gate"));
     // The gate has stored its name, and does not need the nodes for it.
@@ -145,9 +134,7 @@ async fn a_gate_enrolled_after_genesis_works_until_it_is_revoked() {
     assert_eq!(bench.effect(intent), "Done");
 
     bench.change_subjects(change(SubjectPayload::Revoke(id("late-gate"))));
-    bench
-        .push_candidate_by(AGENT, c)
-        .refused("which is revoked");
+    bench.push_candidate_by(AGENT, c).refused("which is revoked");
     bench.check().refused("which is revoked");
     // The gate of the genesis is another subject, and still works.
     bench.configure(|text| text.replace("late.key", "gate.key"));
@@ -161,9 +148,7 @@ impl Bench {
         let mut shared = self.cluster.lock();
         let mut proposal = shared.world.proposal("agent", MAIN, 0, 1);
         proposal.executor_subject_id_optional = Some(id(gate));
-        let ActionPayload::Land(land) = &mut proposal.payload else {
-            unreachable!("the bench lands")
-        };
+        let ActionPayload::Land(land) = &mut proposal.payload else { unreachable!("the bench lands") };
         land.old = Bytes(hex::decode(old).expect("hex"));
         land.new = Bytes(hex::decode(new).expect("hex"));
         let command = shared.world.freeze_command(AGENT, "agent", &proposal);

@@ -31,9 +31,7 @@ fn stop(bench: &Bench, outbox: &mut Outbox, source: IntentDigest) {
 fn reported_outcomes(bench: &Bench) -> Vec<Option<OutcomeKind>> {
     let shared = bench.cluster.lock();
     let rollbacks = shared.world.state.authority.rollbacks.values();
-    let mut all: Vec<_> = rollbacks
-        .map(|it| (it.order.compensated_marker, it.answer))
-        .collect();
+    let mut all: Vec<_> = rollbacks.map(|it| (it.order.compensated_marker, it.answer)).collect();
     all.sort_by_key(|it| std::cmp::Reverse(it.0));
     all.into_iter().map(|(_, answer)| answer).collect()
 }
@@ -112,9 +110,7 @@ async fn the_next_push_removes_a_branch_that_a_stopped_landing_created() {
 async fn a_ref_stays_frozen_until_later_landings_are_undone() {
     let mut bench = Bench::new().await;
     let d = bench.commit("file4", "content");
-    let [a, b, c, _] = &bench.commits[..] else {
-        panic!()
-    };
+    let [a, b, c, _] = &bench.commits[..] else { panic!() };
     let first = bench.committed(MAIN, a, b);
     bench.land(first, b, MAIN).ok();
     let second = bench.committed(MAIN, b, c);
@@ -127,11 +123,7 @@ async fn a_ref_stays_frozen_until_later_landings_are_undone() {
     assert_eq!(reported_outcomes(&bench), [Some(OutcomeKind::Failed)]);
     let before = entries(&bench);
     expect_not_undone(bench.reconcile(), 1);
-    assert_eq!(
-        entries(&bench),
-        before,
-        "the outcome must be reported only once"
-    );
+    assert_eq!(entries(&bench), before, "the outcome must be reported only once");
     // The ref is frozen for every agent, even for one that did nothing wrong.
     bench.land(third, &d, MAIN).refused("frozen");
     assert_eq!(bench.head(MAIN), *c);
@@ -145,9 +137,7 @@ async fn a_ref_stays_frozen_until_later_landings_are_undone() {
 fn commit_landing_of_other_agent(bench: &Bench, old: &str, new: &str) -> IntentDigest {
     let mut shared = bench.cluster.lock();
     let mut proposal = shared.world.proposal("other", MAIN, 0, 1);
-    let redlatch_types::records::ActionPayload::Land(land) = &mut proposal.payload else {
-        unreachable!("a landing")
-    };
+    let redlatch_types::records::ActionPayload::Land(land) = &mut proposal.payload else { unreachable!("a landing") };
     land.old = Bytes(hex::decode(old).expect("hex"));
     land.new = Bytes(hex::decode(new).expect("hex"));
     let command = shared.world.freeze_command(OTHER_AGENT, "other", &proposal);
@@ -178,18 +168,9 @@ async fn reports_a_rollback_after_the_gate_was_killed_before_the_report() {
         .args(["gate", "reconcile", "--repo", &bench.path("repo.git")])
         .output()
         .expect("started");
-    assert_eq!(
-        killed.status.code(),
-        None,
-        "{:?}",
-        CommandResult::of(&killed)
-    );
+    assert_eq!(killed.status.code(), None, "{:?}", CommandResult::of(&killed));
     assert_eq!(bench.head(MAIN), *a, "git must have moved the ref back");
-    assert_eq!(
-        reported_outcomes(&bench),
-        [None],
-        "the outcome must not be reported yet"
-    );
+    assert_eq!(reported_outcomes(&bench), [None], "the outcome must not be reported yet");
     expect_not_undone(bench.reconcile(), 0);
     assert_eq!(bench.head(MAIN), *a);
     assert_eq!(reported_outcomes(&bench), [Some(OutcomeKind::Done)]);
@@ -203,11 +184,7 @@ async fn undoes_a_push_that_was_accepted_before_the_red() {
     bench.land_with_paused_git((intent, b, MAIN), || {
         stop(&bench, &mut Outbox::new(), intent);
         expect_not_undone(bench.reconcile(), 1);
-        assert_eq!(
-            reported_outcomes(&bench),
-            [None],
-            "no outcome is reported while the push may still move the ref"
-        );
+        assert_eq!(reported_outcomes(&bench), [None], "no outcome is reported while the push may still move the ref");
     });
     assert_eq!(bench.head(MAIN), *b);
     expect_not_undone(bench.reconcile(), 0);
@@ -236,10 +213,7 @@ async fn undoes_only_orders_from_a_majority_with_a_receipt() {
         new: new.clone(),
     };
     let set_behaviour = |nodes: &[u64]| {
-        let open = v1::OpenRollback {
-            order: invented.to_canonical(),
-            answer: String::new(),
-        };
+        let open = v1::OpenRollback { order: invented.to_canonical(), answer: String::new() };
         for node in nodes {
             let mut shared = bench.cluster.lock();
             shared.reported_rollbacks.insert(*node, vec![open.clone()]);
@@ -254,11 +228,7 @@ async fn undoes_only_orders_from_a_majority_with_a_receipt() {
     bench.cluster.lock().reported_rollbacks.clear();
     // One node that hides the order, or does not answer, cannot prevent the rollback.
     stop(&bench, &mut Outbox::new(), intent);
-    bench
-        .cluster
-        .lock()
-        .reported_rollbacks
-        .insert(1, Vec::new());
+    bench.cluster.lock().reported_rollbacks.insert(1, Vec::new());
     expect_not_undone(bench.reconcile(), 0);
     assert_eq!(bench.head(MAIN), *a);
 }
@@ -313,10 +283,7 @@ async fn ignores_a_finished_rollback_order_from_one_node() {
     assert_eq!(bench.head(MAIN), *a);
     // People have restored the ref since. The receipt of the old order is still valid.
     bench.bare(&["update-ref", MAIN, b]).ok();
-    let open = v1::OpenRollback {
-        order,
-        answer: String::new(),
-    };
+    let open = v1::OpenRollback { order, answer: String::new() };
     let twice = vec![open.clone(), open];
     bench.cluster.lock().reported_rollbacks.insert(3, twice);
     expect_not_undone(bench.reconcile(), 0);

@@ -38,9 +38,7 @@ impl FakeSentinel {
     }
 
     fn lock(&self) -> MutexGuard<'_, LastReport> {
-        self.0
-            .lock()
-            .expect("no thread may panic while it has the lock")
+        self.0.lock().expect("no thread may panic while it has the lock")
     }
 
     /// Waits until the gate has reported this value.
@@ -58,10 +56,7 @@ fn not_asked<T>() -> Result<Response<T>, Status> {
 
 #[tonic::async_trait]
 impl Sentinel for FakeSentinel {
-    async fn report(
-        &self,
-        request: Request<v1::ReportRequest>,
-    ) -> Result<Response<v1::ReportResponse>, Status> {
+    async fn report(&self, request: Request<v1::ReportRequest>) -> Result<Response<v1::ReportResponse>, Status> {
         let sender = caller(&request)?.short();
         for reading in request.into_inner().readings {
             assert_eq!(reading.lowest, reading.highest);
@@ -70,38 +65,23 @@ impl Sentinel for FakeSentinel {
         Ok(Response::new(v1::ReportResponse::default()))
     }
 
-    async fn evaluate(
-        &self,
-        _: Request<v1::EvaluateRequest>,
-    ) -> Result<Response<v1::EvaluateResponse>, Status> {
+    async fn evaluate(&self, _: Request<v1::EvaluateRequest>) -> Result<Response<v1::EvaluateResponse>, Status> {
         not_asked()
     }
 
-    async fn raise(
-        &self,
-        _: Request<v1::RaiseRequest>,
-    ) -> Result<Response<v1::RaiseResponse>, Status> {
+    async fn raise(&self, _: Request<v1::RaiseRequest>) -> Result<Response<v1::RaiseResponse>, Status> {
         not_asked()
     }
 
-    async fn alarm(
-        &self,
-        _: Request<v1::AlarmRequest>,
-    ) -> Result<Response<v1::AlarmResponse>, Status> {
+    async fn alarm(&self, _: Request<v1::AlarmRequest>) -> Result<Response<v1::AlarmResponse>, Status> {
         not_asked()
     }
 
-    async fn remember(
-        &self,
-        _: Request<v1::RememberRequest>,
-    ) -> Result<Response<v1::RememberResponse>, Status> {
+    async fn remember(&self, _: Request<v1::RememberRequest>) -> Result<Response<v1::RememberResponse>, Status> {
         not_asked()
     }
 
-    async fn outbox(
-        &self,
-        _: Request<v1::OutboxRequest>,
-    ) -> Result<Response<v1::OutboxResponse>, Status> {
+    async fn outbox(&self, _: Request<v1::OutboxRequest>) -> Result<Response<v1::OutboxResponse>, Status> {
         not_asked()
     }
 }
@@ -123,11 +103,7 @@ impl Watch {
             .spawn()
             .expect("redlatch starts");
         let stderr = BufReader::new(process.stderr.take().expect("piped"));
-        Watch {
-            process,
-            stderr,
-            address,
-        }
+        Watch { process, stderr, address }
     }
 
     /// Reads the log until a line contains these words.
@@ -168,36 +144,20 @@ async fn gate_watch_raises_an_alarm_if_git_bypasses_the_gate() {
     let free = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = free.local_addr().expect("bound");
     drop(free);
-    let sentinel = bench
-        .sentinel
-        .lock()
-        .address
-        .expect("the port must be open");
-    bench.configure(|text| {
-        format!("diagnostics = \"{address}\"\nsentinel = \"{sentinel}\"\n{text}")
-    });
+    let sentinel = bench.sentinel.lock().address.expect("the port must be open");
+    bench.configure(|text| format!("diagnostics = \"{address}\"\nsentinel = \"{sentinel}\"\n{text}"));
     // Use the setup of the first release: git moves refs if it does not find the gate.
-    bench
-        .bare(&["config", "--unset-all", "receive.procReceiveRefs"])
-        .ok();
-    let hooks =
-        ["pre-receive", "reference-transaction"].map(|it| bench.at("repo.git/hooks").join(it));
+    bench.bare(&["config", "--unset-all", "receive.procReceiveRefs"]).ok();
+    let hooks = ["pre-receive", "reference-transaction"].map(|it| bench.at("repo.git/hooks").join(it));
     for hook in &hooks {
         fs::rename(hook, hook.with_extension("away")).expect("moved");
     }
 
     let mut watch = Watch::start(&bench, address);
     watch.until("ALARM: error: there is no gate in front of");
-    assert!(
-        watch
-            .page("/metrics")
-            .contains("redlatch_gate_is_asked 0\n")
-    );
+    assert!(watch.page("/metrics").contains("redlatch_gate_is_asked 0\n"));
     let ready = watch.page("/readyz");
-    assert!(
-        ready.contains("503") && ready.contains("there is no gate"),
-        "{ready}"
-    );
+    assert!(ready.contains("503") && ready.contains("there is no gate"), "{ready}");
 
     bench.sentinel.until(2);
 
@@ -206,10 +166,6 @@ async fn gate_watch_raises_an_alarm_if_git_bypasses_the_gate() {
     }
     watch.trigger_check();
     watch.until("git asks the gate again");
-    assert!(
-        watch
-            .page("/metrics")
-            .contains("redlatch_gate_is_asked 1\n")
-    );
+    assert!(watch.page("/metrics").contains("redlatch_gate_is_asked 1\n"));
     bench.sentinel.until(0);
 }

@@ -15,10 +15,7 @@ pub struct Leaf {
 }
 
 /// Name and fields of an event. Times are RFC 3339 in UTC.
-#[expect(
-    clippy::large_enum_variant,
-    reason = "only one exists at a time; a box would only hide the fields"
-)]
+#[expect(clippy::large_enum_variant, reason = "only one exists at a time; a box would only hide the fields")]
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "event", content = "fields", rename_all = "snake_case")]
 pub enum EventView {

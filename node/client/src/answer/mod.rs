@@ -8,10 +8,7 @@
 //! Only an [`Answer`] can be printed. The list at the end of this file names every answer, and the tests check each
 //! one.
 
-#![expect(
-    missing_docs,
-    reason = "docs/reference/output.md describes the members"
-)]
+#![expect(missing_docs, reason = "docs/reference/output.md describes the members")]
 
 mod autonomy;
 mod backup;
@@ -43,47 +40,37 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 pub use autonomy::{Autonomy, EvidenceRule, Marked, MetricSpec, Standing};
-pub use backup::{
-    FalseMeasurement, ListedJournal, ListedJournals, ReplayedJournal, SavedJournal, VerifiedJournal,
-};
+pub use backup::{FalseMeasurement, ListedJournal, ListedJournals, ReplayedJournal, SavedJournal, VerifiedJournal};
 pub use bench::{
-    Bench, ComparedRow, ComparedRows, ComparedRun, Comparison, DecisionTimes, GrowthPoint,
-    GrowthReport, Machine, RecoveryTimes,
+    Bench, ComparedRow, ComparedRows, ComparedRun, Comparison, DecisionTimes, GrowthPoint, GrowthReport, Machine,
+    RecoveryTimes,
 };
 pub use block::{BlockCheck, Blocks, ListedBlock};
 pub use call::{Actions, Called, CheckedActions, DefinedAction};
-pub use chaos::{
-    ChaosFault, ChaosGap, ChaosLanding, ChaosLeader, ChaosPromise, ChaosRed, ChaosReport,
-};
+pub use chaos::{ChaosFault, ChaosGap, ChaosLanding, ChaosLeader, ChaosPromise, ChaosRed, ChaosReport};
 pub use check::{CheckLog, CheckTry, CommitChecks};
 pub use cluster::{
-    AskedVerifier, Certificate, CreatedOrganism, Drift, Effect, FoundingAnswer, NewNode, Node,
-    PendingRollback, Pinned, Pins, Problem, Process, RejoinedNode, Running, Serving, State, Status,
-    UnlistedBuild,
+    AskedVerifier, Certificate, CreatedOrganism, Drift, Effect, FoundingAnswer, NewNode, Node, PendingRollback, Pinned,
+    Pins, Problem, Process, RejoinedNode, Running, Serving, State, Status, UnlistedBuild,
 };
 pub use event::{EventView, Leaf};
 pub use failure::{Failed, FailureView};
 pub use founding::{Enrolled, EnrolledParty, FoundingPlan, Missing, SignedFounding};
 pub use governance::{
-    Admitted, AppliedAct, DraftedAct, Governed, GovernedDecider, GovernedGrant, GovernedGround,
-    GovernedKey, GovernedNode, GovernedRepository, GovernedSubject, KeyStatus, PartyBuild,
-    SeatedVerifier, SignedAct, Upgrade,
+    Admitted, AppliedAct, DraftedAct, Governed, GovernedDecider, GovernedGrant, GovernedGround, GovernedKey,
+    GovernedNode, GovernedRepository, GovernedSubject, KeyStatus, PartyBuild, SeatedVerifier, SignedAct, Upgrade,
 };
-pub use host::{
-    AskedPeer, Diagnosis, InstalledCertificate, IssuedCertificate, IssuedCertificates, Severity,
-    Trouble,
-};
+pub use host::{AskedPeer, Diagnosis, InstalledCertificate, IssuedCertificate, IssuedCertificates, Severity, Trouble};
 pub use install::{Attached, InstalledParty};
 pub use intent::{
-    Approved, Attested, Claimed, CreatedAuthenticator, Declined, EnrolledPasskeys, GateClaim,
-    GateClaims, GateIdentity, Installed, Landed, Level, LiveIntent, LiveIntents, Location, NewKey,
-    OpenClaims, Proposed, Reported, Submitted,
+    Approved, Attested, Claimed, CreatedAuthenticator, Declined, EnrolledPasskeys, GateClaim, GateClaims, GateIdentity,
+    Installed, Landed, Level, LiveIntent, LiveIntents, Location, NewKey, OpenClaims, Proposed, Reported, Submitted,
 };
 pub use intent_report::{Advice, Decision, Finding, IntentLeaf, IntentReport, Sentinel, Vote};
 pub use manifest::{Fact, Manifest, Present};
 pub use mission::{
-    ExportedMissions, LiveMission, LiveMissions, MissionChanged, MissionContract, MissionEvent,
-    MissionReport, MissionRun, MissionTerm, MissionUpdate, NextStep, RunLog,
+    ExportedMissions, LiveMission, LiveMissions, MissionChanged, MissionContract, MissionEvent, MissionReport,
+    MissionRun, MissionTerm, MissionUpdate, NextStep, RunLog,
 };
 pub use receipt::{Invalid, PolicyUpdated, Proof, Valid};
 pub use recovery::{Collected, RestoredStores};
@@ -233,19 +220,14 @@ pub fn json<T: Answer>(answer: &T) -> String {
 mod as_text {
     use super::*;
 
-    pub(super) fn serialize<S: Serializer>(
-        id: &impl fmt::Display,
-        serializer: S,
-    ) -> Result<S::Ok, S::Error> {
+    pub(super) fn serialize<S: Serializer>(id: &impl fmt::Display, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(id)
     }
 
     pub(super) fn deserialize<'de, D: Deserializer<'de>, T: FromStr<Err: fmt::Display>>(
         deserializer: D,
     ) -> Result<T, D::Error> {
-        String::deserialize(deserializer)?
-            .parse()
-            .map_err(D::Error::custom)
+        String::deserialize(deserializer)?.parse().map_err(D::Error::custom)
     }
 }
 
@@ -255,21 +237,14 @@ mod as_mission {
 
     use super::*;
 
-    pub(super) fn serialize<S: Serializer>(
-        number: &MissionNumber,
-        serializer: S,
-    ) -> Result<S::Ok, S::Error> {
+    pub(super) fn serialize<S: Serializer>(number: &MissionNumber, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(&number.id())
     }
 
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(
-        deserializer: D,
-    ) -> Result<MissionNumber, D::Error> {
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<MissionNumber, D::Error> {
         let text = String::deserialize(deserializer)?;
         let number = text.strip_prefix('m').and_then(|it| it.parse().ok());
-        number
-            .map(MissionNumber)
-            .ok_or_else(|| D::Error::custom("expected a mission such as m7"))
+        number.map(MissionNumber).ok_or_else(|| D::Error::custom("expected a mission such as m7"))
     }
 }
 

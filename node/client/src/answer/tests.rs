@@ -14,14 +14,7 @@ use super::*;
 /// How many random answers of each type are tested.
 const SEEDS: u64 = 300;
 /// Values at which floating-point readers begin to round, and the largest ones.
-const EDGES: [u64; 6] = [
-    0,
-    (1 << 53) - 1,
-    1 << 53,
-    (1 << 53) + 1,
-    u64::MAX - 1,
-    u64::MAX,
-];
+const EDGES: [u64; 6] = [0, (1 << 53) - 1, 1 << 53, (1 << 53) + 1, u64::MAX - 1, u64::MAX];
 /// Fields that are JSON numbers: list lengths, exit codes, process ids, and options of the benchmark.
 const COUNTS: [&str; 12] = [
     "clients",
@@ -65,11 +58,7 @@ pub(super) struct Samples {
 
 impl Samples {
     fn of_seed(seed: u64) -> Samples {
-        Samples {
-            random: ChaCha8Rng::seed_from_u64(seed),
-            number: None,
-            written_integers: Vec::new(),
-        }
+        Samples { random: ChaCha8Rng::seed_from_u64(seed), number: None, written_integers: Vec::new() }
     }
 
     /// A random number from 0 to `limit - 1`.
@@ -173,9 +162,7 @@ impl<T: Sample> Sample for Option<T> {
 
 impl<T: Sample> Sample for Vec<T> {
     fn sample(samples: &mut Samples) -> Self {
-        (0..samples.random_below(4))
-            .map(|_| T::sample(samples))
-            .collect()
+        (0..samples.random_below(4)).map(|_| T::sample(samples)).collect()
     }
 }
 
@@ -189,17 +176,14 @@ impl<T: Sample> Sample for BTreeMap<String, T> {
     fn sample(samples: &mut Samples) -> Self {
         let keys = ["api", "diagnostics", "limit"];
         let keys = keys.iter().take(samples.random_below(4));
-        keys.map(|key| ((*key).to_owned(), T::sample(samples)))
-            .collect()
+        keys.map(|key| ((*key).to_owned(), T::sample(samples))).collect()
     }
 }
 
 impl<T: Sample> Sample for View<T> {
     fn sample(samples: &mut Samples) -> Self {
         match samples.random_below(3) {
-            0 => View::Silent {
-                error: Sample::sample(samples),
-            },
+            0 => View::Silent { error: Sample::sample(samples) },
             _ => View::Seen(T::sample(samples)),
         }
     }
@@ -513,18 +497,13 @@ struct EveryAnswer<F>(F);
 impl<F: FnMut(&str, &Value, &Samples)> Visitor for EveryAnswer<F> {
     fn visit<T: Answer + Sample + DeserializeOwned + PartialEq + Debug>(&mut self, name: &str) {
         let random = (0..SEEDS).map(|seed| (seed, None));
-        let edges = EDGES
-            .iter()
-            .flat_map(|edge| (0..30).map(|seed| (seed, Some(*edge))));
+        let edges = EDGES.iter().flat_map(|edge| (0..30).map(|seed| (seed, Some(*edge))));
         for (seed, number) in random.chain(edges) {
-            let mut samples = Samples {
-                number,
-                ..Samples::of_seed(seed)
-            };
+            let mut samples = Samples { number, ..Samples::of_seed(seed) };
             let answer = T::sample(&mut samples);
             let text = json(&answer);
-            let read: T = serde_json::from_str(&text)
-                .unwrap_or_else(|error| panic!("{name}, seed {seed}: {error} in {text}"));
+            let read: T =
+                serde_json::from_str(&text).unwrap_or_else(|error| panic!("{name}, seed {seed}: {error} in {text}"));
             assert_eq!(read, answer, "{name}, seed {seed}: {text}");
             let value = serde_json::from_str(&text).expect("JSON");
             self.0(name, &value, &samples);
@@ -541,9 +520,7 @@ fn integers<'a>(under: &'a str, value: &'a Value, collected: &mut Vec<(&'a str, 
         }
         Value::Array(items) => items.iter().for_each(|it| integers(under, it, collected)),
         Value::Object(fields) => {
-            fields
-                .iter()
-                .for_each(|(name, it)| integers(name, it, collected));
+            fields.iter().for_each(|(name, it)| integers(name, it, collected));
         }
         _ => {}
     }
@@ -571,36 +548,24 @@ fn reads_back_every_answer() {
 #[test]
 fn writes_64_bit_integers_as_text() {
     let mut counted = BTreeSet::new();
-    visit_all(&mut EveryAnswer(
-        |name: &str, value: &Value, samples: &Samples| {
-            let mut numbers = Vec::new();
-            integers("", value, &mut numbers);
-            for (under, number) in numbers {
-                assert!(
-                    COUNTS.contains(&under),
-                    "{name} has an integer {under}: {value}"
-                );
-                assert!(
-                    u32::try_from(number).is_ok(),
-                    "{name} has {under}: {number}"
-                );
-                counted.insert(under.to_owned());
-            }
-            let mut written = Vec::new();
-            texts(value, &mut written);
-            for integer in &samples.written_integers {
-                let at = written.iter().position(|it| it == integer);
-                let at = at.unwrap_or_else(|| panic!("{name} has {integer} not as text: {value}"));
-                written.swap_remove(at);
-            }
-        },
-    ));
+    visit_all(&mut EveryAnswer(|name: &str, value: &Value, samples: &Samples| {
+        let mut numbers = Vec::new();
+        integers("", value, &mut numbers);
+        for (under, number) in numbers {
+            assert!(COUNTS.contains(&under), "{name} has an integer {under}: {value}");
+            assert!(u32::try_from(number).is_ok(), "{name} has {under}: {number}");
+            counted.insert(under.to_owned());
+        }
+        let mut written = Vec::new();
+        texts(value, &mut written);
+        for integer in &samples.written_integers {
+            let at = written.iter().position(|it| it == integer);
+            let at = at.unwrap_or_else(|| panic!("{name} has {integer} not as text: {value}"));
+            written.swap_remove(at);
+        }
+    }));
     let counts = COUNTS.iter().map(|it| (*it).to_owned());
-    assert_eq!(
-        counted,
-        counts.collect(),
-        "COUNTS must list exactly the fields that are JSON numbers"
-    );
+    assert_eq!(counted, counts.collect(), "COUNTS must list exactly the fields that are JSON numbers");
 }
 
 #[test]
@@ -638,24 +603,15 @@ fn event_names_match_the_journal() {
     let event_names = EventView::makers().into_iter().map(|make| {
         let event = make(&mut Samples::of_seed(1));
         let value = serde_json::to_value(event).expect("JSON");
-        value["event"]
-            .as_str()
-            .expect("the event must have a name")
-            .to_owned()
+        value["event"].as_str().expect("the event must have a name").to_owned()
     });
-    assert_eq!(
-        event_names.collect::<BTreeSet<String>>(),
-        journal_names.map(str::to_owned).collect()
-    );
+    assert_eq!(event_names.collect::<BTreeSet<String>>(), journal_names.map(str::to_owned).collect());
 }
 
 #[test]
 fn the_page_about_output_names_every_count() {
     let page = include_str!("../../../../docs/reference/output.md");
     for name in COUNTS {
-        assert!(
-            page.contains(&format!("`{name}`")),
-            "{name} is not in docs/reference/output.md"
-        );
+        assert!(page.contains(&format!("`{name}`")), "{name} is not in docs/reference/output.md");
     }
 }

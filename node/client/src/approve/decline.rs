@@ -45,31 +45,17 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the journal refuses it, or if no node answers.
-    pub async fn decline(
-        &self,
-        request: &Decline,
-        confirm: impl Confirm,
-    ) -> Result<Declined, Failure> {
+    pub async fn decline(&self, request: &Decline, confirm: impl Confirm) -> Result<Declined, Failure> {
         let client = &self.for_call().await?;
         let answer = decline(client, request, confirm).await;
         answer.map_err(|it| client.with_event_id(it))
     }
 }
 
-async fn decline(
-    client: &Client,
-    arguments: &Decline,
-    confirm: impl Confirm,
-) -> Result<Declined, Failure> {
-    let Decline {
-        intent,
-        reason,
-        event_id,
-    } = arguments;
+async fn decline(client: &Client, arguments: &Decline, confirm: impl Confirm) -> Result<Declined, Failure> {
+    let Decline { intent, reason, event_id } = arguments;
     let decider = Decider::new(client).await?;
-    let content = Content::of("decline")
-        .text("intent", intent)
-        .text("reason", reason);
+    let content = Content::of("decline").text("intent", intent).text("reason", reason);
     let question = decider.question(*intent, *event_id, content).await?;
     if !confirm(&question, &fetch_advice(client, *intent).await)? {
         let text = "not declined: nothing was signed";
@@ -78,9 +64,7 @@ async fn decline(
     let answer = Answer::Decline(arguments.reason.clone());
     let assertion = decider.sign(&question, &answer)?;
     let until = Monotonic::now().plus(client.deadline());
-    let sent = decider
-        .person
-        .send(&question, &answer, &decider.key, assertion, until);
+    let sent = decider.person.send(&question, &answer, &decider.key, assertion, until);
     let recorded = sent.await?;
     Ok(Declined {
         intent: arguments.intent.to_string(),
@@ -96,10 +80,7 @@ mod tests {
 
     #[test]
     fn a_decline_needs_a_reason_that_can_be_signed() {
-        assert_eq!(
-            reason(" too late ").map(|it| it.to_string()),
-            Ok("too late".to_owned())
-        );
+        assert_eq!(reason(" too late ").map(|it| it.to_string()), Ok("too late".to_owned()));
         for text in ["", "  ", "two\nlines"] {
             assert!(reason(text).is_err(), "{text:?}");
         }

@@ -20,12 +20,10 @@ use redlatch_proto::v1::leaf_at::At;
 use redlatch_proto::v1::support_request::Support;
 use redlatch_types::event::Event;
 use redlatch_types::records::{
-    ActionClass, ChallengeRequestV1, CommonBindingSet, HumanApprovalV1, HumanDeclineV1, HumanKeyV1,
-    OwnerChallengeV1, SovereignActionIntentV1, Text,
+    ActionClass, ChallengeRequestV1, CommonBindingSet, HumanApprovalV1, HumanDeclineV1, HumanKeyV1, OwnerChallengeV1,
+    SovereignActionIntentV1, Text,
 };
-use redlatch_types::{
-    Bytes, Canonical, ChallengeId, Digest, EventId, IntentDigest, Scope, SubjectId,
-};
+use redlatch_types::{Bytes, Canonical, ChallengeId, Digest, EventId, IntentDigest, Scope, SubjectId};
 
 use super::{fetch_intent, reason, unexpected_answer};
 use crate::client::request::Request;
@@ -82,12 +80,7 @@ impl<'a> Person<'a> {
     /// [`Failure`] if the client's key is not enrolled, or if no node answers.
     pub async fn new(client: &'a Client) -> Result<Person<'a>, Failure> {
         let (signer, in_force) = client.signer().await?;
-        Ok(Person {
-            name: signer.subject.person().clone(),
-            client,
-            signer,
-            in_force,
-        })
+        Ok(Person { name: signer.subject.person().clone(), client, signer, in_force })
     }
 
     /// The owner of an authenticator, who may be another person than the client's. The journal then refuses to ask them.
@@ -124,11 +117,7 @@ impl<'a> Person<'a> {
     ///
     /// # Errors
     /// [`Failure`] if the person may not decide the intent, or if a proof or the text is wrong.
-    pub async fn question(
-        &self,
-        intent: IntentDigest,
-        request: &Request,
-    ) -> Result<Question, Failure> {
+    pub async fn question(&self, intent: IntentDigest, request: &Request) -> Result<Question, Failure> {
         let record = fetch_intent(self.client, intent).await?;
         self.open_challenge(intent, request).await?;
         self.opened_question(intent, record, request).await
@@ -138,11 +127,7 @@ impl<'a> Person<'a> {
     ///
     /// # Errors
     /// Those of [`Person::question`].
-    pub(super) async fn earlier_question(
-        &self,
-        intent: IntentDigest,
-        request: &Request,
-    ) -> Result<Question, Failure> {
+    pub(super) async fn earlier_question(&self, intent: IntentDigest, request: &Request) -> Result<Question, Failure> {
         let record = fetch_intent(self.client, intent).await?;
         self.opened_question(intent, record, request).await
     }
@@ -161,11 +146,8 @@ impl<'a> Person<'a> {
 
     /// Asks the journal for a challenge for this person.
     async fn open_challenge(&self, intent: IntentDigest, request: &Request) -> Result<(), Failure> {
-        let question = ChallengeRequestV1 {
-            intent_digest: intent,
-            approver_subject_id: self.name().clone(),
-            nonce: random(),
-        };
+        let question =
+            ChallengeRequestV1 { intent_digest: intent, approver_subject_id: self.name().clone(), nonce: random() };
         let open = |stamp: &Stamp| self.signer.challenge(stamp, request, &question);
         let client = self.client;
         let submitted = client.submit_stamped(&self.signer, request, REQUEST_TTL_MS, open);
@@ -192,17 +174,10 @@ impl<'a> Person<'a> {
                 ExitCode::Error,
                 "the journal's challenge does not match the intent: nothing was signed",
             )
-            .hint(
-                "the tool and the nodes must have the same version; if they do, report this to an auditor",
-            ));
+            .hint("the tool and the nodes must have the same version; if they do, report this to an auditor"));
         }
         let scope = *self.client.signed_status().await?.scope();
-        Ok(Question {
-            digest,
-            intent,
-            challenge,
-            scope,
-        })
+        Ok(Question { digest, intent, challenge, scope })
     }
 
     /// Sends the signed answer to the leader.
@@ -221,11 +196,9 @@ impl<'a> Person<'a> {
         match self.submit(support, until).await? {
             Ok(recorded) => Ok(recorded),
             // The reply to the first attempt was lost, and this decline has ended the intent.
-            Err(_) if self.has_ended(question.digest, answer).await => Ok(Recorded {
-                persons: 0,
-                required: self.required(),
-                ended: true,
-            }),
+            Err(_) if self.has_ended(question.digest, answer).await => {
+                Ok(Recorded { persons: 0, required: self.required(), ended: true })
+            }
             Err(response) => Err(reason::failure(&response, &key.id())),
         }
     }
@@ -240,11 +213,7 @@ impl<'a> Person<'a> {
         if !reply.refusal.is_empty() {
             return Ok(Err(reply));
         }
-        Ok(Ok(Recorded {
-            persons: reply.persons,
-            required: reply.required,
-            ended: reply.ended,
-        }))
+        Ok(Ok(Recorded { persons: reply.persons, required: reply.required, ended: reply.ended }))
     }
 
     /// Whether this decline has ended the intent.
@@ -290,12 +259,7 @@ impl Question {
     }
 
     /// The signed answer, as the leader expects it.
-    pub(super) fn support(
-        &self,
-        answer: &Answer,
-        key: &HumanKeyV1,
-        assertion: SoftAssertion,
-    ) -> Support {
+    pub(super) fn support(&self, answer: &Answer, key: &HumanKeyV1, assertion: SoftAssertion) -> Support {
         let assertion = record(self.challenge.id(), key, assertion);
         match answer {
             Answer::Approve => Support::Approval(assertion.to_canonical()),
@@ -308,11 +272,7 @@ impl Question {
 }
 
 /// The record of an authenticator's answer to a challenge.
-pub fn record(
-    challenge_id: ChallengeId,
-    key: &HumanKeyV1,
-    assertion: SoftAssertion,
-) -> HumanApprovalV1 {
+pub fn record(challenge_id: ChallengeId, key: &HumanKeyV1, assertion: SoftAssertion) -> HumanApprovalV1 {
     let data = &assertion.authenticator_data;
     let counter = data.get(33..37).and_then(|it| it.try_into().ok());
     HumanApprovalV1 {

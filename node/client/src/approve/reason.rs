@@ -32,9 +32,8 @@ pub(crate) fn failure(response: &v1::SupportResponse, key: &HumanKeyId) -> Failu
         ));
     }
     if code == AssertionRefused::EligibilityChanged.code() {
-        return failure.hint(format!(
-            "replace the key with redlatch propose key rotate {key} FILE; persons must approve that"
-        ));
+        return failure
+            .hint(format!("replace the key with redlatch propose key rotate {key} FILE; persons must approve that"));
     }
     failure
 }
@@ -59,10 +58,7 @@ mod tests {
         let refused = AssertionRefused::WrongOrigin;
         let reason = format!("{}: {refused}", refused.code());
         let text = shown(Refusal::BadAssertion, &reason);
-        assert!(
-            text.contains("bad_assertion: wrong_origin: The origin"),
-            "{text}"
-        );
+        assert!(text.contains("bad_assertion: wrong_origin: The origin"), "{text}");
     }
 
     #[test]
@@ -70,10 +66,7 @@ mod tests {
         let refused = AssertionRefused::CounterNotGreater;
         let reason = format!("{}: {refused}", refused.code());
         let text = shown(Refusal::CounterNotGreater, &reason);
-        for part in [
-            "another copy of it may exist",
-            "redlatch propose key revoke 00",
-        ] {
+        for part in ["another copy of it may exist", "redlatch propose key revoke 00"] {
             assert!(text.contains(part), "{text}");
         }
     }

@@ -37,13 +37,8 @@ const NO_CONVERSION: &str = "* -text -ident -filter !working-tree-encoding\n";
 /// Most bytes of Git LFS content that a worker or reviewer downloads for one commit.
 const AGENT_LFS_BYTES_MAX: u64 = 16 << 30;
 /// The options of every fetch. The source follows.
-const FETCH_OPTIONS: [&str; 5] = [
-    "-q",
-    "--no-tags",
-    "--no-recurse-submodules",
-    "--no-write-fetch-head",
-    "--end-of-options",
-];
+const FETCH_OPTIONS: [&str; 5] =
+    ["-q", "--no-tags", "--no-recurse-submodules", "--no-write-fetch-head", "--end-of-options"];
 /// How many differing files are named in an error.
 const NAMED_MAX: usize = 5;
 /// Mode of a symbolic link in a git tree.
@@ -101,9 +96,8 @@ pub(crate) fn check_out(git: &Git, id: &ObjectId, format: ObjectFormat) -> Resul
         None => Ok(()),
         Some(difference) => {
             let text = format!("the checkout differs from commit {id}: {difference}");
-            Err(Failure::new(ExitCode::Error, text).hint(
-                    "set TMPDIR to a folder whose file system supports symbolic links and case-sensitive names",
-            ))
+            Err(Failure::new(ExitCode::Error, text)
+                .hint("set TMPDIR to a folder whose file system supports symbolic links and case-sensitive names"))
         }
     }
 }
@@ -112,12 +106,7 @@ pub(crate) fn check_out(git: &Git, id: &ObjectId, format: ObjectFormat) -> Resul
 ///
 /// # Errors
 /// As from [`check_out`], and if `source` does not give the content.
-pub(crate) fn check_out_for_build(
-    git: &Git,
-    source: &str,
-    id: &ObjectId,
-    format: ObjectFormat,
-) -> Result<(), Failure> {
+pub(crate) fn check_out_for_build(git: &Git, source: &str, id: &ObjectId, format: ObjectFormat) -> Result<(), Failure> {
     check_out(git, id, format)?;
     let content = LfsFiles::of(git, &id.to_string())?.download(source)?;
     convert(git, &id.to_string())?;
@@ -130,9 +119,7 @@ pub(crate) fn check_out_for_build(
 /// # Errors
 /// [`Failure`] with git's reason, or if `source` does not give the content of Git LFS.
 pub(crate) fn make_editable(git: &Git, source: &str, revision: &str) -> Result<(), Failure> {
-    let content = LfsFiles::of(git, revision)?
-        .within(0, AGENT_LFS_BYTES_MAX)?
-        .download(source)?;
+    let content = LfsFiles::of(git, revision)?.within(0, AGENT_LFS_BYTES_MAX)?.download(source)?;
     content.keep()?;
     convert(git, revision)?;
     content.write_files()?;
@@ -144,17 +131,9 @@ pub(crate) fn make_editable(git: &Git, source: &str, revision: &str) -> Result<(
 ///
 /// # Errors
 /// [`lfs::LfsError`] if `source` does not give the content.
-pub(crate) fn keep_added_lfs(
-    git: &Git,
-    source: &str,
-    base: &str,
-    commit: &str,
-) -> Result<(), lfs::LfsError> {
+pub(crate) fn keep_added_lfs(git: &Git, source: &str, base: &str, commit: &str) -> Result<(), lfs::LfsError> {
     let added = LfsFiles::of(git, commit)?.not_in(base)?;
-    added
-        .within(0, AGENT_LFS_BYTES_MAX)?
-        .download(source)?
-        .keep()
+    added.within(0, AGENT_LFS_BYTES_MAX)?.download(source)?.keep()
 }
 
 /// Changes a checkout to a commit or tree, and applies its attributes to all files.
@@ -171,9 +150,7 @@ pub(crate) fn convert(git: &Git, revision: &str) -> Result<(), GitError> {
 
 /// Whether the output of `ls-tree -r -z` has a file with attributes.
 fn has_attributes(listed: &[u8]) -> bool {
-    listed
-        .split(|byte| *byte == 0)
-        .any(|it| it.ends_with(b".gitattributes"))
+    listed.split(|byte| *byte == 0).any(|it| it.ends_with(b".gitattributes"))
 }
 
 /// Removes the folder of a check. A command may have left read-only folders in it, as Go's module cache does.
@@ -195,31 +172,19 @@ pub(super) fn remove(work: &Path, reporter: &Reporter) {
 /// Prepares calls from a git directory to `source`, and makes a path absolute. The calls run in the caller's folder, because
 /// relative paths in the caller's git settings start there.
 fn connected(directory: &Path, source: &str) -> (Git, String) {
-    let git = Git::in_folder(Path::new("."))
-        .with("GIT_DIR", directory)
-        .for_remote();
+    let git = Git::in_folder(Path::new(".")).with("GIT_DIR", directory).for_remote();
     if let Ok(folder) = Path::new(source).canonicalize() {
         return (git, folder.to_string_lossy().into_owned());
     }
     let settings = git::settings_around_caller().into_iter();
-    (
-        settings.fold(git, |git, (name, value)| git.with(name, value)),
-        source.to_owned(),
-    )
+    (settings.fold(git, |git, (name, value)| git.with(name, value)), source.to_owned())
 }
 
 /// Fetches a commit, or what a refspec names.
-pub(crate) fn fetch(
-    tree: &Path,
-    source: &str,
-    id: &impl Display,
-    reporter: &Reporter,
-) -> Result<(), Failure> {
+pub(crate) fn fetch(tree: &Path, source: &str, id: &impl Display, reporter: &Reporter) -> Result<(), Failure> {
     let folder = Path::new(source).canonicalize().ok();
     let ((git, source), id_text) = (connected(&tree.join(".git"), source), id.to_string());
-    let fetched = git.success(&checked_fetch(
-        &[&FETCH_OPTIONS[..], &[&source, &id_text]].concat(),
-    ));
+    let fetched = git.success(&checked_fetch(&[&FETCH_OPTIONS[..], &[&source, &id_text]].concat()));
     let completing_command = || Git::in_folder(folder.as_deref()?).completing_command();
     match fetched {
         Ok(output) => {
@@ -238,9 +203,9 @@ pub(crate) fn fetch(
         Err(error @ GitError::Failed { .. }) => {
             let failure = Failure::from(error);
             Err(match completing_command() {
-                Some(command) => failure.hint(format!(
-                    "the source repository lacks a part of its history: run {command} in it"
-                )),
+                Some(command) => {
+                    failure.hint(format!("the source repository lacks a part of its history: run {command} in it"))
+                }
                 None => failure,
             })
         }
@@ -254,23 +219,14 @@ fn check_out_unchanged(git: &Git, tree: &Path, id: &ObjectId) -> Result<(), Fail
     let attributes = folder.join("attributes");
     fs::create_dir_all(&folder).map_err(|error| failed("make a folder", &error))?;
     file::replace_file(&attributes, NO_CONVERSION.as_bytes(), Access::Private)?;
-    git.run(&[
-        "-c",
-        "checkout.workers=0",
-        "checkout",
-        "-q",
-        "--detach",
-        &id.to_string(),
-    ])?;
+    git.run(&["-c", "checkout.workers=0", "checkout", "-q", "--detach", &id.to_string()])?;
     fs::remove_file(&attributes).map_err(|error| failed("remove the clone's attributes", &error))
 }
 
 /// The files in a commit.
 fn committed(git: &Git, id: &ObjectId) -> Result<Files, GitError> {
     let listed = git.run(&["ls-tree", "-r", "-z", "--full-tree", &id.to_string()])?;
-    let entries = listed
-        .split(|byte| *byte == 0)
-        .filter(|it| !it.is_empty() && !it.starts_with(SUBMODULE_MODE));
+    let entries = listed.split(|byte| *byte == 0).filter(|it| !it.is_empty() && !it.starts_with(SUBMODULE_MODE));
     let files: Option<Files> = entries.map(entry).collect();
     files.ok_or(GitError::Unreadable("ls-tree"))
 }
@@ -281,10 +237,7 @@ fn entry(entry: &[u8]) -> Option<(Vec<u8>, Content)> {
     let (head, path) = (entry.get(..tab)?, entry.get(tab + 1..)?);
     let mut fields = head.split(|byte| *byte == b' ');
     let (mode, id) = (fields.next()?, fields.nth(1)?);
-    let content = Content {
-        is_link: mode == LINK_MODE,
-        id: Some(hex::decode(id).ok()?),
-    };
+    let content = Content { is_link: mode == LINK_MODE, id: Some(hex::decode(id).ok()?) };
     Some((path.to_vec(), content))
 }
 
@@ -328,9 +281,7 @@ fn difference(committed: &Files, checked_out: &Files) -> Option<String> {
         };
         Some((path, how))
     });
-    let added = checked_out
-        .keys()
-        .filter(|path| !committed.contains_key(*path));
+    let added = checked_out.keys().filter(|path| !committed.contains_key(*path));
     let all: Vec<String> = missing_or_changed
         .chain(added.map(|path| (path, "is not in the commit")))
         .map(|(path, how)| {
@@ -352,22 +303,14 @@ mod tests {
     use super::*;
 
     fn files(all: &[(&str, bool, u8)]) -> Files {
-        let content = |is_link, id| Content {
-            is_link,
-            id: Some(vec![id]),
-        };
+        let content = |is_link, id| Content { is_link, id: Some(vec![id]) };
         let all = all.iter();
-        all.map(|(path, is_link, id)| (path.as_bytes().to_vec(), content(*is_link, *id)))
-            .collect()
+        all.map(|(path, is_link, id)| (path.as_bytes().to_vec(), content(*is_link, *id))).collect()
     }
 
     #[test]
     fn names_the_files_that_a_file_system_changed() {
-        let committed = files(&[
-            ("README", false, 1),
-            ("link", true, 2),
-            ("readme", false, 3),
-        ]);
+        let committed = files(&[("README", false, 1), ("link", true, 2), ("readme", false, 3)]);
         assert_eq!(difference(&committed, &committed), None);
         // The result on a file system without symbolic links and case-sensitive names.
         let checked_out = files(&[("README", false, 3), ("link", false, 2)]);
@@ -376,10 +319,7 @@ mod tests {
             Some("README has different content, link is not a symbolic link, readme is missing")
         );
         let added = files(&[("a\u{1b}", false, 1)]);
-        assert_eq!(
-            difference(&Files::new(), &added).as_deref(),
-            Some("a\\u{1b} is not in the commit")
-        );
+        assert_eq!(difference(&Files::new(), &added).as_deref(), Some("a\\u{1b} is not in the commit"));
     }
 
     #[test]

@@ -37,11 +37,7 @@ impl Children {
     /// # Errors
     /// [`Failure`] if the system refuses a signal handler.
     pub(super) fn watch() -> Result<Arc<Children>, Failure> {
-        let mut kinds = vec![
-            SignalKind::interrupt(),
-            SignalKind::terminate(),
-            SignalKind::quit(),
-        ];
+        let mut kinds = vec![SignalKind::interrupt(), SignalKind::terminate(), SignalKind::quit()];
         kinds.extend((!platform::ignores_hangup()).then(SignalKind::hangup));
         let signals: Result<Vec<_>, _> = kinds.into_iter().map(unix::signal).collect();
         let mut signals = signals.map_err(|error| failed("handle signals", &error))?;
@@ -123,8 +119,7 @@ impl Children {
 
     fn check_not_cancelled(&self) -> Result<(), Failure> {
         if self.is_cancelled.load(Ordering::SeqCst) {
-            let text =
-                "a signal has cancelled the check: its command is ended, and nothing is signed";
+            let text = "a signal has cancelled the check: its command is ended, and nothing is signed";
             return Err(Failure::new(ExitCode::Error, text));
         }
         Ok(())

@@ -36,24 +36,12 @@ pub(crate) struct History {
 impl History {
     /// The copy of `source` below `parent`. It is created at its first use.
     pub(crate) fn of(parent: &Path, source: &str, format: ObjectFormat) -> History {
-        let name = format!(
-            "history-{}-{}",
-            format.digits(),
-            Digest::of(source.as_bytes())
-        );
-        History {
-            folder: parent.join(name),
-            source: source.to_owned(),
-            format,
-        }
+        let name = format!("history-{}-{}", format.digits(), Digest::of(source.as_bytes()));
+        History { folder: parent.join(name), source: source.to_owned(), format }
     }
 
     /// Gives an empty clone the objects of the default branch, and lets it `fetch`. The clone keeps no ref.
-    pub(super) fn seed_and_fetch(
-        &self,
-        clone: &Git,
-        fetch: impl Fn() -> Result<(), Failure>,
-    ) -> Result<(), Failure> {
+    pub(super) fn seed_and_fetch(&self, clone: &Git, fetch: impl Fn() -> Result<(), Failure>) -> Result<(), Failure> {
         let Some((lock, head)) = blocking(|| self.open()) else {
             return fetch();
         };
@@ -64,8 +52,7 @@ impl History {
         if copied.is_ok() && clone.run(&["update-ref", BRANCH, &head]).is_ok() && fetch().is_ok() {
             return Ok(clone.run(&["update-ref", "-d", BRANCH]).map(drop)?);
         }
-        fs::remove_dir_all(clone.folder().join(".git"))
-            .map_err(|error| failed("empty the clone", &error))?;
+        fs::remove_dir_all(clone.folder().join(".git")).map_err(|error| failed("empty the clone", &error))?;
         Git::init(clone.folder(), self.format)?;
         fetch()?;
         // The copy was the cause. A part that stays fails again, and is then deleted again.
@@ -78,44 +65,20 @@ impl History {
     fn open(&self) -> Option<(File, String)> {
         fs::create_dir_all(&self.folder).ok()?;
         let (lock, head) = (File::open(&self.folder).ok()?, self.folder.join(HEAD_FILE));
-        let age = fs::metadata(&head)
-            .ok()
-            .and_then(|it| it.modified().ok()?.elapsed().ok());
+        let age = fs::metadata(&head).ok().and_then(|it| it.modified().ok()?.elapsed().ok());
         if age.is_none_or(|it| it >= AGE_MAX) && lock.try_lock().is_ok() {
-            file::replace_file(
-                &head,
-                self.update().unwrap_or_default().as_bytes(),
-                Access::Private,
-            )
-            .ok()?;
+            file::replace_file(&head, self.update().unwrap_or_default().as_bytes(), Access::Private).ok()?;
             lock.unlock().ok()?;
         }
         lock.try_lock_shared().ok()?;
-        Some((
-            lock,
-            fs::read_to_string(head).ok().filter(|it| !it.is_empty())?,
-        ))
+        Some((lock, fs::read_to_string(head).ok().filter(|it| !it.is_empty())?))
     }
 
     /// Fetches the default branch. Returns its head.
     fn update(&self) -> Result<String, Failure> {
         let git = Git::init(&self.folder, self.format)?;
-        checkout::fetch(
-            &self.folder,
-            &self.source,
-            &format!("+HEAD:{BRANCH}"),
-            &Reporter::default(),
-        )?;
-        git.run(&[
-            "-c",
-            "gc.auto=256",
-            "-c",
-            "gc.autoDetach=false",
-            "gc",
-            "--auto",
-            "-q",
-            "--prune=now",
-        ])?;
+        checkout::fetch(&self.folder, &self.source, &format!("+HEAD:{BRANCH}"), &Reporter::default())?;
+        git.run(&["-c", "gc.auto=256", "-c", "gc.autoDetach=false", "gc", "--auto", "-q", "--prune=now"])?;
         Ok(git.line(&["rev-parse", "--verify", BRANCH])?)
     }
 }
@@ -155,13 +118,9 @@ mod tests {
         fn commit(&self, reference: &str) -> ObjectId {
             let parent = self.git.line(&["rev-parse", "--verify", "-q", "HEAD"]);
             let from = parent.map_or(String::new(), |it| format!("from {it}\n"));
-            let input = format!(
-                "commit {reference}\ncommitter a <a@b> 0 +0000\ndata {}\n{reference}\n{from}",
-                reference.len()
-            );
-            self.git
-                .run_with_input(&["fast-import", "--quiet"], input.as_bytes())
-                .expect("a commit");
+            let input =
+                format!("commit {reference}\ncommitter a <a@b> 0 +0000\ndata {}\n{reference}\n{from}", reference.len());
+            self.git.run_with_input(&["fast-import", "--quiet"], input.as_bytes()).expect("a commit");
             self.git.named_commit(reference).expect("the commit").0
         }
 
@@ -170,15 +129,8 @@ mod tests {
             let work = runner.join(commit.to_string());
             fs::create_dir(&work).expect("a folder");
             let history = History::of(runner, &source, ObjectFormat::Sha1);
-            checkout::fetched(
-                &work,
-                &source,
-                commit,
-                ObjectFormat::Sha1,
-                Some(&history),
-                &Reporter::default(),
-            )
-            .expect("a clone")
+            checkout::fetched(&work, &source, commit, ObjectFormat::Sha1, Some(&history), &Reporter::default())
+                .expect("a clone")
         }
     }
 
@@ -186,12 +138,7 @@ mod tests {
     fn a_clone_gets_the_default_branch_from_the_copy_and_no_other_candidate() {
         let (source, runner) = (Source::new(), tempfile::tempdir().expect("a folder"));
         let unrelated = source.commit("refs/unrelated");
-        let landed = source.commit(
-            &source
-                .git
-                .line(&["symbolic-ref", "HEAD"])
-                .expect("a branch"),
-        );
+        let landed = source.commit(&source.git.line(&["symbolic-ref", "HEAD"]).expect("a branch"));
         let first = source.commit("refs/first");
         source.clone_with(runner.path(), &first);
 
@@ -204,24 +151,10 @@ mod tests {
     #[test]
     fn a_damaged_copy_fails_no_commit() {
         let (source, runner) = (Source::new(), tempfile::tempdir().expect("a folder"));
-        source.commit(
-            &source
-                .git
-                .line(&["symbolic-ref", "HEAD"])
-                .expect("a branch"),
-        );
+        source.commit(&source.git.line(&["symbolic-ref", "HEAD"]).expect("a branch"));
         source.clone_with(runner.path(), &source.commit("refs/first"));
-        let history = History::of(
-            runner.path(),
-            &source.folder.path().to_string_lossy(),
-            ObjectFormat::Sha1,
-        );
-        file::replace_file(
-            &history.folder.join(HEAD_FILE),
-            &[b'1'; 40],
-            Access::Private,
-        )
-        .expect("a file");
+        let history = History::of(runner.path(), &source.folder.path().to_string_lossy(), ObjectFormat::Sha1);
+        file::replace_file(&history.folder.join(HEAD_FILE), &[b'1'; 40], Access::Private).expect("a file");
 
         source.clone_with(runner.path(), &source.commit("refs/second"));
         assert!(!history.folder.exists());

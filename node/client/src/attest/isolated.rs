@@ -10,8 +10,7 @@ use redlatch_gate::push::{EVIDENCE, LOGS};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::world;
 use redlatch_types::records::{
-    BlockScopeV1, BlockV1, CheckTermsV1, GateReceiptV1, GateVerdict, ProtectionV1, Text,
-    candidate_digest,
+    BlockScopeV1, BlockV1, CheckTermsV1, GateReceiptV1, GateVerdict, ProtectionV1, Text, candidate_digest,
 };
 use redlatch_types::{Bytes, Canonical, Digest, Envelope};
 use tempfile::TempDir;
@@ -122,17 +121,10 @@ impl<'a> Workspace<'a> {
     ///
     /// # Errors
     /// [`Failure`] if the repository does not answer. Another runner may reach it.
-    pub(crate) fn fetch(
-        sandbox: &'a dyn Sandbox,
-        attest: &'a Attest,
-    ) -> Result<Workspace<'a>, Failure> {
-        let name = attest
-            .repository
-            .clone()
-            .ok_or_else(|| usage("the repository has no name"))?;
+    pub(crate) fn fetch(sandbox: &'a dyn Sandbox, attest: &'a Attest) -> Result<Workspace<'a>, Failure> {
+        let name = attest.repository.clone().ok_or_else(|| usage("the repository has no name"))?;
         let (id, format) = source::commit(&attest.commit, &attest.repo, &Reporter::default())?;
-        let folder = tempfile::tempdir_in(sandbox.folder())
-            .map_err(|error| failed("make a folder", &error))?;
+        let folder = tempfile::tempdir_in(sandbox.folder()).map_err(|error| failed("make a folder", &error))?;
         let unfetched = checkout::fetched(
             folder.path(),
             &attest.repo,
@@ -148,10 +140,7 @@ impl<'a> Workspace<'a> {
         Ok(Workspace {
             sandbox,
             attest,
-            remote: Remote {
-                name,
-                address: attest.repo.clone(),
-            },
+            remote: Remote { name, address: attest.repo.clone() },
             git: Git::in_folder(&folder.path().join("tree")),
             commit: (id, format),
             unfetched: unfetched.map(|it| it.text),
@@ -180,35 +169,15 @@ impl<'a> Workspace<'a> {
     pub(crate) async fn paths_against(&self, base: &Bytes) -> Result<Vec<String>, Failure> {
         let (id, format) = &self.commit;
         let base = match ObjectId::of_bytes(&base.0) {
-            Some((base, _)) if self.git.resolve(&base.to_string(), *format).is_ok() => {
-                base.to_string()
-            }
+            Some((base, _)) if self.git.resolve(&base.to_string(), *format).is_ok() => base.to_string(),
             Some((base, _)) => {
-                checkout::fetch(
-                    self.git.folder(),
-                    &self.attest.repo,
-                    &base,
-                    &Reporter::default(),
-                )?;
+                checkout::fetch(self.git.folder(), &self.attest.repo, &base, &Reporter::default())?;
                 base.to_string()
             }
             None => hex::encode(format.id_of("tree", b"").unwrap_or_default()),
         };
-        let arguments = [
-            "diff-tree",
-            "-r",
-            "-z",
-            "--name-only",
-            "--no-renames",
-            &base,
-            &id.to_string(),
-        ];
-        Ok(self
-            .list(&arguments)
-            .await?
-            .split_terminator('\0')
-            .map(str::to_owned)
-            .collect())
+        let arguments = ["diff-tree", "-r", "-z", "--name-only", "--no-renames", &base, &id.to_string()];
+        Ok(self.list(&arguments).await?.split_terminator('\0').map(str::to_owned).collect())
     }
 
     /// Whether the commit has landed on a branch. If the journal has a head for it, the commit must also have landed there:
@@ -216,11 +185,7 @@ impl<'a> Workspace<'a> {
     ///
     /// # Errors
     /// [`Failure`] if the repository does not give the branch.
-    pub(crate) fn is_on(
-        &self,
-        reference: &str,
-        journal_head: Option<&Bytes>,
-    ) -> Result<bool, Failure> {
+    pub(crate) fn is_on(&self, reference: &str, journal_head: Option<&Bytes>) -> Result<bool, Failure> {
         let ((id, format), repo) = (&self.commit, &self.attest.repo);
         let listed = source::refs(repo, &[reference.to_owned()])?;
         let Some((_, head)) = listed.iter().find(|(name, _)| name == reference) else {
@@ -242,32 +207,19 @@ impl<'a> Workspace<'a> {
     ///
     /// # Errors
     /// [`Failure`] if git does not list the files.
-    pub(crate) async fn resolve(
-        &self,
-        blocks: &[BlockV1],
-        changed: &[String],
-    ) -> Result<Vec<BlockScopeV1>, Failure> {
+    pub(crate) async fn resolve(&self, blocks: &[BlockV1], changed: &[String]) -> Result<Vec<BlockScopeV1>, Failure> {
         if blocks.is_empty() {
             return Ok(Vec::new());
         }
-        let listing = self
-            .list(&["ls-tree", "-r", "-z", &self.commit.0.to_string()])
-            .await?;
-        Ok(blocks
-            .iter()
-            .map(|it| it.resolve(changed, &listing))
-            .collect())
+        let listing = self.list(&["ls-tree", "-r", "-z", &self.commit.0.to_string()]).await?;
+        Ok(blocks.iter().map(|it| it.resolve(changed, &listing)).collect())
     }
 
     pub(crate) async fn list(&self, arguments: &[&str]) -> Result<String, Failure> {
         if let Some(reason) = &self.unfetched {
             return Err(usage(reason));
         }
-        match self
-            .git
-            .run_limited(arguments, LIST_BYTES_MAX, LIST_TIMEOUT)
-            .await?
-        {
+        match self.git.run_limited(arguments, LIST_BYTES_MAX, LIST_TIMEOUT).await? {
             (_, true) => Err(usage("the commit has too many files")),
             (listed, false) => Ok(String::from_utf8_lossy(&listed).into_owned()),
         }
@@ -275,26 +227,13 @@ impl<'a> Workspace<'a> {
 
     /// Checks out a commit in place of the previous one, if it contains `landed` and is not too large. The gate of a
     /// release gets the same files as its build. Returns a note if tags are left out.
-    async fn check_out(
-        &self,
-        id: &ObjectId,
-        landed: Option<&Bytes>,
-    ) -> Result<Option<String>, Failure> {
-        let listed = self
-            .list(&["ls-tree", "-r", "-z", "-l", &id.to_string()])
-            .await?;
+    async fn check_out(&self, id: &ObjectId, landed: Option<&Bytes>) -> Result<Option<String>, Failure> {
+        let listed = self.list(&["ls-tree", "-r", "-z", "-l", &id.to_string()]).await?;
         lacks(&self.git, id, landed).map_or(Ok(()), |it| Err(usage(&it)))?;
-        let sizes = listed
-            .split('\0')
-            .filter_map(|it| it.split_whitespace().nth(3)?.parse::<u64>().ok());
-        let (bytes, limit) = (
-            sizes.fold(0, u64::saturating_add),
-            self.sandbox.disk_bytes_max(),
-        );
+        let sizes = listed.split('\0').filter_map(|it| it.split_whitespace().nth(3)?.parse::<u64>().ok());
+        let (bytes, limit) = (sizes.fold(0, u64::saturating_add), self.sandbox.disk_bytes_max());
         if bytes > limit {
-            return Err(usage(&format!(
-                "the files of the commit have {bytes} bytes, but the limit is {limit}"
-            )));
+            return Err(usage(&format!("the files of the commit have {bytes} bytes, but the limit is {limit}")));
         }
         empty(self.git.folder()).map_err(|error| failed("empty the checkout", &error))?;
         checkout::check_out(&self.git, id, self.commit.1)?;
@@ -303,21 +242,13 @@ impl<'a> Workspace<'a> {
             checkout::convert(git, &revision)?;
         }
         if self.artifacts.is_some() || self.terms.needs_lfs {
-            LfsFiles::of(git, &revision)?
-                .within(bytes, limit)?
-                .download(source)?
-                .write_files()?;
+            LfsFiles::of(git, &revision)?.within(bytes, limit)?.download(source)?.write_files()?;
         }
-        tags::add(git, source, id, |tag| {
-            self.protection.as_ref().is_some_and(|it| it.covers(tag))
-        })
+        tags::add(git, source, id, |tag| self.protection.as_ref().is_some_and(|it| it.covers(tag)))
     }
 
     async fn setup_of(&self, id: &ObjectId) -> Result<Option<Setup>, Failure> {
-        let owner = self
-            .setup_cache
-            .as_ref()
-            .map_or(Digest::ZERO, |(it, _)| *it);
+        let owner = self.setup_cache.as_ref().map_or(Digest::ZERO, |(it, _)| *it);
         let listing = self.list(&["ls-tree", "-r", "-z", &id.to_string()]).await?;
         Ok(Setup::of(&self.terms, owner, &listing))
     }
@@ -328,24 +259,16 @@ impl<'a> Workspace<'a> {
         if self.terms.setup_optional.is_none() {
             return Ok(None);
         }
-        let (Some(setups), Some(mut setup)) = (self.sandbox.setups(), self.setup_of(id).await?)
-        else {
+        let (Some(setups), Some(mut setup)) = (self.sandbox.setups(), self.setup_of(id).await?) else {
             return Err(usage("this sandbox runs no setup"));
         };
         if let Some((_, head)) = &self.setup_cache
             && let Some((head_id, _)) = ObjectId::of_bytes(&head.0)
         {
             let key = setup.key;
-            let cached = || {
-                setups
-                    .cached_commit(&key)
-                    .filter(|it| self.may_reuse(Some(it), head))
-            };
+            let cached = || setups.cached_commit(&key).filter(|it| self.may_reuse(Some(it), head));
             if cached().is_none()
-                && self
-                    .setup_of(&head_id)
-                    .await?
-                    .is_some_and(|it| it.key == key)
+                && self.setup_of(&head_id).await?.is_some_and(|it| it.key == key)
                 && self.check_out(&head_id, None).await.is_ok()
             {
                 setups.fill(self.task(Cache::None), &setup, head).await;
@@ -382,11 +305,7 @@ impl<'a> Workspace<'a> {
     ///
     /// # Errors
     /// [`Failure`] if the sandbox does not work, or if the repository does not answer.
-    pub(crate) async fn run_other(
-        &self,
-        id: &ObjectId,
-        cache: Cache,
-    ) -> Result<(GateReceiptV1, Vec<u8>), Failure> {
+    pub(crate) async fn run_other(&self, id: &ObjectId, cache: Cache) -> Result<(GateReceiptV1, Vec<u8>), Failure> {
         self.run_on(id, None, None, cache).await
     }
 
@@ -420,10 +339,7 @@ impl<'a> Workspace<'a> {
         found.findings.extend(note.as_deref().map(Text::lossy));
         let candidate = candidate_digest(&self.remote.name, &Bytes(id.bytes().to_vec()));
         let command = Text::lossy(&attest.command);
-        Ok((
-            receipt(attest, command, candidate, found, run.environment),
-            run.log,
-        ))
+        Ok((receipt(attest, command, candidate, found, run.environment), run.log))
     }
 
     async fn run_task(
@@ -440,9 +356,7 @@ impl<'a> Workspace<'a> {
             None => (None, self.sandbox.run(task).await?),
         };
         let run = Run {
-            end: end
-                .status
-                .map_or_else(CommandEnd::Stopped, CommandEnd::Exit),
+            end: end.status.map_or_else(CommandEnd::Stopped, CommandEnd::Exit),
             started_at,
             ended_at: world::now_unix_ms().max(started_at),
             environment: end.environment,
@@ -452,12 +366,7 @@ impl<'a> Workspace<'a> {
     }
 
     /// Pushes a log to the gate, and with it the receipt that verifiers are to fetch there.
-    pub(crate) fn push(
-        &self,
-        log: &[u8],
-        receipt: Option<&Envelope>,
-        seal: Seal<'_>,
-    ) -> Result<(), Failure> {
+    pub(crate) fn push(&self, log: &[u8], receipt: Option<&Envelope>, seal: Seal<'_>) -> Result<(), Failure> {
         let mut refs = vec![Stored::blob(&self.git, LOGS, log)?];
         if let Some(receipt) = receipt {
             refs.push(Stored::blob(&self.git, EVIDENCE, &receipt.to_canonical())?);

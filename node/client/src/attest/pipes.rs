@@ -74,11 +74,7 @@ impl Script {
         if !insertions.is_empty() {
             text.insert_str(0, &functions(record));
         }
-        Ok(Script {
-            text,
-            writers,
-            record: record.to_owned(),
-        })
+        Ok(Script { text, writers, record: record.to_owned() })
     }
 
     /// The first command that has failed inside a pipe.
@@ -125,11 +121,8 @@ fn pipes(line: &str) -> Result<Vec<Vec<Range<usize>>>, Failure> {
         )
     })?;
     if outline.commands.iter().any(|it| passes_a_pipe_on(it)) {
-        let text =
-            "the command gives a pipe to another shell, so a failure inside that pipe could pass";
-        return Err(usage(text).hint(
-            "write the pipe outside the quotes, or start that shell with bash -o pipefail -c",
-        ));
+        let text = "the command gives a pipe to another shell, so a failure inside that pipe could pass";
+        return Err(usage(text).hint("write the pipe outside the quotes, or start that shell with bash -o pipefail -c"));
     }
     Ok(outline.pipes)
 }
@@ -158,10 +151,7 @@ fn passes_a_pipe_on(words: &[&str]) -> bool {
 pub fn check_passable(line: &str) -> Result<(), Failure> {
     pipes(line)?;
     let is_silent = |words: &Vec<&str>| {
-        matches!(
-            words[..],
-            ["test" | "[" | "true" | ":", ..] | ["grep", "-q", ..] | ["cmp", "-s", ..]
-        )
+        matches!(words[..], ["test" | "[" | "true" | ":", ..] | ["grep", "-q", ..] | ["cmp", "-s", ..])
     };
     if outline(line).is_some_and(|it| it.commands.iter().all(is_silent)) {
         let text = "the command prints nothing, and a run with an empty log does not pass";

@@ -31,11 +31,8 @@ pub trait Setups: Send + Sync {
     fn fill<'a>(&'a self, task: Task<'a>, setup: &'a Setup, head: &'a Bytes) -> BoxFuture<'a, ()>;
 
     /// Runs the setup or copies its cached result, and then runs the task.
-    fn run_after<'a>(
-        &'a self,
-        task: Task<'a>,
-        setup: &'a Setup,
-    ) -> BoxFuture<'a, Result<(SetupEnd, TaskEnd), Failure>>;
+    fn run_after<'a>(&'a self, task: Task<'a>, setup: &'a Setup)
+    -> BoxFuture<'a, Result<(SetupEnd, TaskEnd), Failure>>;
 }
 
 /// The setup for one commit.
@@ -88,9 +85,7 @@ impl Setup {
     pub(super) fn of(terms: &CheckTermsV1, owner: Digest, listing: &str) -> Option<Setup> {
         let command = terms.setup_optional.as_ref()?;
         let is_dependency = path_matcher(&terms.dependency_paths);
-        let entries = listing
-            .split_terminator('\0')
-            .filter_map(|it| it.split_once('\t'));
+        let entries = listing.split_terminator('\0').filter_map(|it| it.split_once('\t'));
         let entries = Vec::from_iter(entries.filter(|(_, path)| is_dependency(path)));
         let listed = String::from_iter(entries.iter().map(|(id, path)| format!("{id}\t{path}\0")));
         Some(Setup {
@@ -114,16 +109,11 @@ impl Client {
         runner: &SubjectId,
     ) -> Result<CheckTermsV1, Failure> {
         let is_usable = |it: &&CheckV1| {
-            it.repository == *repository
-                && it.runners.contains(runner)
-                && it.terms.setup_optional.is_some()
+            it.repository == *repository && it.runners.contains(runner) && it.terms.setup_optional.is_some()
         };
         let client = self.for_call().await?;
         let mut shown = Vec::new();
-        let asked = client
-            .nodes
-            .members()
-            .map(|it| client.nodes.governance_of(&it.name, client.left()));
+        let asked = client.nodes.members().map(|it| client.nodes.governance_of(&it.name, client.left()));
         let mut answers = futures::stream::FuturesUnordered::from_iter(asked);
         let majority = answers.len() / 2 + 1;
         while let Some(answer) = futures::StreamExt::next(&mut answers).await {
@@ -154,9 +144,7 @@ mod tests {
             ..CheckTermsV1::default()
         };
         let setup = |owner: &[u8], package: &str, source: &str| {
-            let listing = format!(
-                "100644 blob {package}\tweb/package.json\x00100644 blob {source}\tweb/a.js\0"
-            );
+            let listing = format!("100644 blob {package}\tweb/package.json\x00100644 blob {source}\tweb/a.js\0");
             Setup::of(&terms, Digest::of(owner), &listing).expect("a setup")
         };
         let first = setup(b"main", "aa", "bb");

@@ -3,9 +3,8 @@
 use std::ops::Range;
 
 /// Operators, the longer ones first.
-const OPERATORS: [&str; 17] = [
-    "&&", "||", ";;", ">>", ">&", ">|", "<&", "<>", "<<-", "<<", "&", "|", ";", "(", ")", "<", ">",
-];
+const OPERATORS: [&str; 17] =
+    ["&&", "||", ";;", ">>", ">&", ">|", "<&", "<>", "<<-", "<<", "&", "|", ";", "(", ")", "<", ">"];
 /// Operators and reserved words that can come before a pipeline.
 const SEPARATORS: [&str; 9] = ["&&", "||", "&", ";", "!", "then", "elif", "else", "do"];
 
@@ -20,12 +19,7 @@ pub(super) struct Outline<'a> {
 
 /// The outline of a line. `None` if the line is not POSIX shell, or if it has a `|` between backquotes.
 pub(super) fn outline(line: &str) -> Option<Outline<'_>> {
-    let mut parser = Parser {
-        line,
-        token: 0..0,
-        previous_end: 0,
-        outline: Outline::default(),
-    };
+    let mut parser = Parser { line, token: 0..0, previous_end: 0, outline: Outline::default() };
     parser.advance()?;
     parser.list(&[""])?;
     Some(parser.outline)
@@ -225,10 +219,7 @@ mod tests {
             ("echo ${x:-$(a | b)} $((1 + $(c|d)))", &["a", "b", "c", "d"]),
             ("{ a; (b) } 2>f | c", &["{ a; (b) } 2>f", "c"]),
             ("if a | b; then echo fi; fi", &["a", "b"]),
-            (
-                "for x in a done; do b; done | c",
-                &["for x in a done; do b; done", "c"],
-            ),
+            ("for x in a done; do b; done | c", &["for x in a done; do b; done", "c"]),
             ("case $x in a|b) c | d;; (*) e; esac", &["c", "d"]),
             ("f() { a | b; }; f", &["a", "b"]),
             ("\u{e4} \\\u{f6} | `b`", &["\u{e4} \\\u{f6}", "`b`"]),
@@ -237,9 +228,7 @@ mod tests {
         for (line, expected) in cases {
             assert_eq!(stages(line).as_deref(), Some(expected), "{line}");
         }
-        for line in [
-            "a |", "a |& b", "`a | b`", "a | 'b", "a | \"b", "(a | b", "a <(b|c)", "a | ${b",
-        ] {
+        for line in ["a |", "a |& b", "`a | b`", "a | 'b", "a | \"b", "(a | b", "a <(b|c)", "a | ${b"] {
             assert_eq!(stages(line), None, "{line}");
         }
     }

@@ -20,11 +20,7 @@ pub(crate) fn folder(repo: &str) -> Option<PathBuf> {
 ///
 /// # Errors
 /// [`Failure`] for an abbreviated id, and for a name that the repository does not have.
-pub(crate) fn commit(
-    text: &str,
-    repo: &str,
-    reporter: &Reporter,
-) -> Result<(ObjectId, ObjectFormat), Failure> {
+pub(crate) fn commit(text: &str, repo: &str, reporter: &Reporter) -> Result<(ObjectId, ObjectFormat), Failure> {
     let name = text.trim();
     let id = match pasted_id(text) {
         Some(id) => id,
@@ -34,9 +30,8 @@ pub(crate) fn commit(
             let shown = escape::value(name);
             let id = resolve(name, repo)?.ok_or_else(|| {
                 let repo = folder(repo).map_or(repo.to_owned(), |it| it.display().to_string());
-                usage(&format!("--commit: {repo} has no commit named {shown}")).hint(
-                    "name a branch, a tag or HEAD of that repository, or the full id of the commit",
-                )
+                usage(&format!("--commit: {repo} has no commit named {shown}"))
+                    .hint("name a branch, a tag or HEAD of that repository, or the full id of the commit")
             })?;
             reporter.report(Progress::CommitNamed(name.to_owned(), id.clone()));
             id
@@ -44,9 +39,7 @@ pub(crate) fn commit(
     };
     let parse = |format| Some((ObjectId::parse(&id, format)?, format));
     let parsed = parse(ObjectFormat::Sha1).or_else(|| parse(ObjectFormat::Sha256));
-    parsed.ok_or_else(|| {
-        usage("--commit is not a full object id").hint("git rev-parse prints one; HEAD works too")
-    })
+    parsed.ok_or_else(|| usage("--commit is not a full object id").hint("git rev-parse prints one; HEAD works too"))
 }
 
 /// Fetches the files of the commit's history, if `repo` is a partial clone and the caller works in it. The settings of any
@@ -54,30 +47,18 @@ pub(crate) fn commit(
 ///
 /// # Errors
 /// [`Failure`] if the clone's remote does not send them.
-pub(crate) fn complete_own_clone(
-    repo: &str,
-    commit: &ObjectId,
-    reporter: &Reporter,
-) -> Result<(), Failure> {
-    let Some(git) = folder(repo)
-        .map(|it| Git::in_folder(&it))
-        .filter(|it| it.promisor().is_some())
-    else {
+pub(crate) fn complete_own_clone(repo: &str, commit: &ObjectId, reporter: &Reporter) -> Result<(), Failure> {
+    let Some(git) = folder(repo).map(|it| Git::in_folder(&it)).filter(|it| it.promisor().is_some()) else {
         return Ok(());
     };
     let common = ["rev-parse", "--path-format=absolute", "--git-common-dir"];
     // Git refuses a current folder that belongs to another user, unless the caller has declared it safe.
-    let own = Command::new("git")
-        .args(common)
-        .stdin(Stdio::null())
-        .output();
+    let own = Command::new("git").args(common).stdin(Stdio::null()).output();
     let theirs = git.run(&common)?;
     if own.is_ok_and(|it| it.stdout == theirs) {
         let count = git.fetch_files(&[&commit.to_string()])?;
         if count > 0 {
-            reporter.notice(format!(
-                "fetched {count} objects that the partial clone lacked"
-            ));
+            reporter.notice(format!("fetched {count} objects that the partial clone lacked"));
         }
     }
     Ok(())
@@ -107,9 +88,7 @@ fn resolve(name: &str, repo: &str) -> Result<Option<String>, Failure> {
 pub(crate) fn refs(repo: &str, patterns: &[String]) -> Result<Vec<(String, String)>, Failure> {
     let mut arguments = vec!["ls-remote", "--end-of-options", repo];
     arguments.extend(patterns.iter().map(String::as_str));
-    let listed = Git::in_folder(Path::new("."))
-        .for_remote()
-        .run(&arguments)?;
+    let listed = Git::in_folder(Path::new(".")).for_remote().run(&arguments)?;
     let listed = String::from_utf8_lossy(&listed);
     let refs = listed.lines().filter_map(|line| line.split_once('\t'));
     Ok(refs.map(|(id, name)| (name.into(), id.into())).collect())

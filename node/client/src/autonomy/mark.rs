@@ -28,11 +28,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the name means no landed commit, or several.
-    pub async fn landings_named(
-        &self,
-        name: &str,
-        folder: &Path,
-    ) -> Result<(Vec<IntentDigest>, Ledger), Failure> {
+    pub async fn landings_named(&self, name: &str, folder: &Path) -> Result<(Vec<IntentDigest>, Ledger), Failure> {
         let mut ledger = Ledger::default();
         let client = self.for_call().await?;
         if let Ok(intent) = name.parse()
@@ -45,9 +41,7 @@ impl Client {
         let mut found: BTreeMap<String, BTreeSet<IntentDigest>> = BTreeMap::new();
         if digits.len() >= DIGITS_MIN {
             let observe = |ledger: &Ledger, event: &Event| {
-                if let Some((commit, intent)) =
-                    landed(ledger, event).filter(|(it, _)| it.starts_with(&digits))
-                {
+                if let Some((commit, intent)) = landed(ledger, event).filter(|(it, _)| it.starts_with(&digits)) {
                     found.entry(commit).or_default().insert(intent);
                 }
             };
@@ -67,25 +61,22 @@ impl Client {
     /// # Errors
     /// [`Failure`] without an evidence rule, if the action had no effect, or if the client is no person or operator.
     pub async fn mark_wrong(&self, digest: IntentDigest, reason: &str) -> Result<Marked, Failure> {
-        let reason = Text::new(reason.trim())
-            .map_err(|fault| usage(&format!("the reason cannot be recorded: {fault}")))?;
+        let reason =
+            Text::new(reason.trim()).map_err(|fault| usage(&format!("the reason cannot be recorded: {fault}")))?;
         if reason.as_str().is_empty() {
             return Err(usage("the reason is empty").hint("say what was wrong"));
         }
         let client = &self.for_call().await?;
-        let refused = |text: &str| {
-            Failure::of_refusal(Refusal::WrongState, format!("refused: wrong_state: {text}"))
-        };
+        let refused = |text: &str| Failure::of_refusal(Refusal::WrongState, format!("refused: wrong_state: {text}"));
         if client.in_force().await?.evidence_rule().is_none() {
-            return Err(refused("errors count only under an evidence rule")
-                .hint("redlatch propose evidence proposes one"));
+            return Err(
+                refused("errors count only under an evidence rule").hint("redlatch propose evidence proposes one")
+            );
         }
         let state = client.intent(digest).await?.state;
         if !EFFECTIVE.contains(&state.as_str()) {
-            return Err(
-                refused(&format!("the intent is {state}, so it has no known effect"))
-                    .hint("decline an intent that waits: that counts as an error too"),
-            );
+            return Err(refused(&format!("the intent is {state}, so it has no known effect"))
+                .hint("decline an intent that waits: that counts as an error too"));
         }
         let intent = fetch_intent(client, digest).await?;
         let agent = intent.measured_subject();
@@ -95,15 +86,10 @@ impl Client {
         );
         if !is_repeat {
             let act = EvidenceActV1::MarkWrong(digest, agent.clone(), reason);
-            client
-                .record_evidence(&act)
-                .await
-                .map_err(|it| match it.refusal {
-                    Some(Refusal::Unauthorized) => {
-                        it.hint("only a person or an operator marks an action as wrong")
-                    }
-                    _ => it,
-                })?;
+            client.record_evidence(&act).await.map_err(|it| match it.refusal {
+                Some(Refusal::Unauthorized) => it.hint("only a person or an operator marks an action as wrong"),
+                _ => it,
+            })?;
         }
         Ok(Marked {
             intent: digest.to_string(),
@@ -115,11 +101,7 @@ impl Client {
 
     /// The event under a key, if the first node that answers has it.
     async fn indexed(&self, key: IndexKey) -> Result<Option<Event>, Failure> {
-        match self
-            .nodes
-            .leaf(At::IndexKey(key.to_bytes()), self.left())
-            .await
-        {
+        match self.nodes.leaf(At::IndexKey(key.to_bytes()), self.left()).await {
             Ok((_, leaf)) => Ok(Event::from_canonical(&leaf).ok()),
             Err(CallError::Absent(_)) => Ok(None),
             Err(other) => Err(other.into()),
@@ -129,20 +111,11 @@ impl Client {
 
 /// Commit and intent of the landing that this event completes.
 fn landed(ledger: &Ledger, event: &Event) -> Option<(String, IntentDigest)> {
-    let (Event::EffectReported(id, OutcomeKind::Done, ..)
-    | Event::EffectResolved(id, OutcomeKind::Done, _)) = event
+    let (Event::EffectReported(id, OutcomeKind::Done, ..) | Event::EffectResolved(id, OutcomeKind::Done, _)) = event
     else {
         return None;
     };
     let state = &ledger.state.authority;
-    let digest = state
-        .transactions
-        .get(id)?
-        .transaction
-        .binding
-        .intent_digest;
-    Some((
-        hex::encode(&state.intents.get(&digest)?.intent.payload.land()?.new.0),
-        digest,
-    ))
+    let digest = state.transactions.get(id)?.transaction.binding.intent_digest;
+    Some((hex::encode(&state.intents.get(&digest)?.intent.payload.land()?.new.0), digest))
 }

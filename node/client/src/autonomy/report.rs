@@ -39,9 +39,7 @@ pub fn report(ledger: &Ledger) -> Option<Autonomy> {
     let rules = InForce::read(&view::in_force(state)?).ok()?;
     let mut rows = ledger.cases.standings(state);
     // Nothing lands in the realm of an effector.
-    rows.retain(|it| {
-        it.grant.is_some() || rules.effector_address(&it.resources.repository).is_none()
-    });
+    rows.retain(|it| it.grant.is_some() || rules.effector_address(&it.resources.repository).is_none());
     let delayed_mode = state.unfinished_intents().find_map(|(_, live)| {
         let ActionPayload::ModeActivate(it) = &live.intent.payload else {
             return None;
@@ -68,11 +66,7 @@ pub fn report(ledger: &Ledger) -> Option<Autonomy> {
         now: state.clock.state_time,
         may_propose: stop.is_none() && delayed_mode.is_none(),
     };
-    let mut hints = Vec::from_iter(
-        [stop, delayed_mode, lack_of_runners(&rules, context.rule)]
-            .into_iter()
-            .flatten(),
-    );
+    let mut hints = Vec::from_iter([stop, delayed_mode, lack_of_runners(&rules, context.rule)].into_iter().flatten());
     hints.extend(ledger.cases.demotions(state).keys().map(|it| {
         format!("{it} has too many errors. If no stop follows within a minute, check the runners and the sentinel's signal, and run redlatch propose grant demote")
     }));
@@ -102,20 +96,13 @@ impl Context<'_> {
         let (grant, counts) = (row.grant.as_ref().map(|it| &it.grant), &row.counts);
         let mut missing = Vec::from_iter(row.missing.iter().map(ToString::to_string));
         missing.extend(
-            grant
-                .filter(|it| !it.delegate_subject_ids.is_empty())
-                .map(|_| "a grant without delegates".to_owned()),
+            grant.filter(|it| !it.delegate_subject_ids.is_empty()).map(|_| "a grant without delegates".to_owned()),
         );
         let proven = missing.is_empty();
         let (acts_alone, summary) = match (row.role, self.allowance(row)) {
             (CaseRole::Reviewer, _) if proven => (false, "is calibrated".to_owned()),
-            (CaseRole::Reviewer, _) if self.rule.hides_verdicts => {
-                (false, "is not calibrated".to_owned())
-            }
-            (CaseRole::Reviewer, _) => (
-                false,
-                "gets no cases, because verdicts are not hidden".to_owned(),
-            ),
+            (CaseRole::Reviewer, _) if self.rule.hides_verdicts => (false, "is not calibrated".to_owned()),
+            (CaseRole::Reviewer, _) => (false, "gets no cases, because verdicts are not hidden".to_owned()),
             (_, Err(why)) => (false, format!("does not act alone: {why}")),
             (_, Ok(canary)) if proven => (true, format!("acts alone{canary}")),
             (_, Ok(canary)) => (true, format!("acts alone{canary}, but is not proven")),
@@ -171,9 +158,7 @@ impl Context<'_> {
         } else if !self.rules.allows_more(grant, self.now) {
             "its grant has expired or is used up".to_owned()
         } else {
-            return Ok(canary.map_or_else(String::new, |it| {
-                format!(" in its canary ({} left)", it.actions_left)
-            }));
+            return Ok(canary.map_or_else(String::new, |it| format!(" in its canary ({} left)", it.actions_left)));
         })
     }
 
@@ -188,27 +173,17 @@ impl Context<'_> {
         let (risks, resources) = match &row.grant {
             Some(it) if is_usable(it) => return self.next_of_grant(it, tier),
             Some(it) => (
-                String::from_iter(
-                    it.grant
-                        .risk_domains
-                        .iter()
-                        .map(|it| format!(" --risk {it}")),
-                ),
+                String::from_iter(it.grant.risk_domains.iter().map(|it| format!(" --risk {it}"))),
                 parse::written(&row.resources),
             ),
-            None => (
-                " --risk low".to_owned(),
-                format!("{}:refs/heads/", row.resources.repository),
-            ),
+            None => (" --risk low".to_owned(), format!("{}:refs/heads/", row.resources.repository)),
         };
         let has_another = self.rows.iter().any(|it| {
             (&it.subject, it.action, &it.resources) == (&row.subject, row.action, &row.resources)
                 && it.grant.as_ref().is_some_and(is_usable)
         });
         // The reader pastes the command into a shell.
-        let is_plain = resources
-            .chars()
-            .all(|it| it.is_ascii_alphanumeric() || ":/._-".contains(it));
+        let is_plain = resources.chars().all(|it| it.is_ascii_alphanumeric() || ":/._-".contains(it));
         let resources = if is_plain { &resources } else { "RESOURCES" };
         (!has_another).then(|| {
             format!(
@@ -221,25 +196,13 @@ impl Context<'_> {
     /// The next step towards `tier`, if the numbers of all parts of the grant allow it.
     fn next_of_grant(&self, stored: &Grant, tier: Tier) -> Option<String> {
         let grant = &stored.grant;
-        let mut parts = self
-            .rows
-            .iter()
-            .filter(|it| it.grant.as_ref() == Some(stored));
-        let is_proven =
-            parts.all(|it| it.missing.is_empty()) && grant.delegate_subject_ids.is_empty();
-        let name = match self
-            .rules
-            .grants
-            .iter()
-            .filter(|(it, _)| it.subject_id == grant.subject_id)
-            .count()
-        {
+        let mut parts = self.rows.iter().filter(|it| it.grant.as_ref() == Some(stored));
+        let is_proven = parts.all(|it| it.missing.is_empty()) && grant.delegate_subject_ids.is_empty();
+        let name = match self.rules.grants.iter().filter(|(it, _)| it.subject_id == grant.subject_id).count() {
             1 => grant.subject_id.to_string(),
             _ => grant.id().to_string(),
         };
-        let restorable = grant
-            .restorable_tier_optional
-            .filter(|it| *it > grant.max_tier);
+        let restorable = grant.restorable_tier_optional.filter(|it| *it > grant.max_tier);
         let has_ended = self.now >= grant.expires_at
             || stored.committed >= grant.budget
             || stored.canary_optional.is_some_and(|it| it.has_failed());
@@ -254,12 +217,9 @@ impl Context<'_> {
         } else if has_ended {
             Some(format!("redlatch propose grant renew {name}"))
         } else {
-            let has_reviewer = self
-                .rows
-                .iter()
-                .any(|it| it.role == CaseRole::Reviewer && it.missing.is_empty());
-            let may_rise = grant.mode > self.rules.epoch.active_mode
-                && (grant.mode < Mode::FullAutonomy || has_reviewer);
+            let has_reviewer = self.rows.iter().any(|it| it.role == CaseRole::Reviewer && it.missing.is_empty());
+            let may_rise =
+                grant.mode > self.rules.epoch.active_mode && (grant.mode < Mode::FullAutonomy || has_reviewer);
             may_rise.then(|| format!("redlatch propose mode {}", grant.mode))
         }
     }
@@ -286,12 +246,7 @@ fn spec_answer(spec: &MetricSpecV1) -> MetricSpec {
         Some(format!("{cases} case{}", if cases == 1 { "" } else { "s" })),
         (approvals < cases).then(|| format!("{approvals} approved")),
         (high_risk > 0).then(|| format!("{high_risk} of high risk")),
-        (spec.reversal_seconds > 0).then(|| {
-            format!(
-                "each older than {}",
-                parse::duration_text(spec.reversal_seconds)
-            )
-        }),
+        (spec.reversal_seconds > 0).then(|| format!("each older than {}", parse::duration_text(spec.reversal_seconds))),
         Some(format!("upper bound below {}", percent(spec.error_ppm_max))),
     ];
     MetricSpec {

@@ -10,9 +10,7 @@ use crate::snapshot::{tests::saved, verify};
 
 fn standing(world: &World, subject: &str) -> Standing {
     let all = report(&world.ledger()).expect("a rule").standings;
-    all.into_iter()
-        .find(|it| it.subject == subject)
-        .expect("measured")
+    all.into_iter().find(|it| it.subject == subject).expect("measured")
 }
 
 #[test]
@@ -28,10 +26,7 @@ fn names_a_next_command_only_if_the_numbers_allow_it() {
     for tier in [Tier::A2, Tier::A3] {
         let ready = standing(&world, "agent");
         assert!(ready.proven && !ready.acts_alone);
-        assert_eq!(
-            ready.next.as_deref(),
-            Some("redlatch propose grant promote --replaces agent")
-        );
+        assert_eq!(ready.next.as_deref(), Some("redlatch propose grant promote --replaces agent"));
         world.make_change(world.promotion_to(tier));
     }
     world.land(MAIN, NO_COMMIT, 7);
@@ -42,33 +37,18 @@ fn names_a_next_command_only_if_the_numbers_allow_it() {
 
     world.mark_wrong(cases[0]);
     let closed = standing(&world, "agent");
-    assert!(
-        !closed.acts_alone && closed.summary.contains("an error has closed the canary"),
-        "{closed:?}"
-    );
-    assert_eq!(
-        closed.next.as_deref(),
-        Some("redlatch propose grant renew agent")
-    );
+    assert!(!closed.acts_alone && closed.summary.contains("an error has closed the canary"), "{closed:?}");
+    assert_eq!(closed.next.as_deref(), Some("redlatch propose grant renew agent"));
 
     cases[1..].iter().for_each(|it| world.mark_wrong(*it));
     let hints = report(&world.ledger()).expect("a rule").hints;
-    assert!(
-        hints[0].starts_with("agent has too many errors"),
-        "{hints:?}"
-    );
+    assert!(hints[0].starts_with("agent has too many errors"), "{hints:?}");
 }
 
 #[test]
 fn a_reviewer_needs_hidden_verdicts_and_approvals() {
-    let shown = standing(
-        &World::with_rule(|it| it.hides_verdicts = false),
-        "reviewer",
-    );
-    assert_eq!(
-        shown.next.as_deref(),
-        Some("redlatch propose evidence --hide-verdicts")
-    );
+    let shown = standing(&World::with_rule(|it| it.hides_verdicts = false), "reviewer");
+    assert_eq!(shown.next.as_deref(), Some("redlatch propose evidence --hide-verdicts"));
 
     let mut world = World::with_rule(|_| {});
     for commit in 1..=3 {
@@ -81,11 +61,7 @@ fn a_reviewer_needs_hidden_verdicts_and_approvals() {
 
 #[test]
 fn an_audit_finds_two_runners_that_agree_on_false_numbers() {
-    let audit = |world: &World| {
-        verify(saved(world).0.path(), &Reporter::default())
-            .expect("a good backup")
-            .0
-    };
+    let audit = |world: &World| verify(saved(world).0.path(), &Reporter::default()).expect("a good backup").0;
     let mut world = World::with_rule(|_| {});
     world.land_cases(1..=2);
     world.measure("agent");
@@ -96,19 +72,11 @@ fn an_audit_finds_two_runners_that_agree_on_false_numbers() {
     inflated.counts[0].cases += 1;
     let position = world.leaves.len();
     for runner in MEASURERS {
-        world
-            .report_measurement(runner, &inflated)
-            .expect("recorded");
+        world.report_measurement(runner, &inflated).expect("recorded");
     }
     let found = audit(&world);
-    assert_eq!(
-        (found.measurements.0, found.false_measurements.len()),
-        (4, 2)
-    );
+    assert_eq!((found.measurements.0, found.false_measurements.len()), (4, 2));
     let text = found.audit_failure().expect("false").text;
-    assert!(
-        text.starts_with(&format!("leaf {position}: the measurement of runner ")),
-        "{text}"
-    );
+    assert!(text.starts_with(&format!("leaf {position}: the measurement of runner ")), "{text}");
     assert!(report(&world.ledger()).expect("a rule").hints[0].contains("does not follow"));
 }

@@ -33,14 +33,9 @@ pub(super) struct Effector {
 
 impl Effector {
     /// The effector of a realm, not connected yet. A majority of the nodes must show its key.
-    pub(super) async fn of(
-        client: &Client,
-        rules: &InForce,
-        realm: &Name,
-    ) -> Result<Effector, Failure> {
-        let address = rules
-            .effector_address(realm)
-            .ok_or_else(|| usage(&format!("the realm {realm} has no effector")))?;
+    pub(super) async fn of(client: &Client, rules: &InForce, realm: &Name) -> Result<Effector, Failure> {
+        let address =
+            rules.effector_address(realm).ok_or_else(|| usage(&format!("the realm {realm} has no effector")))?;
         let name = rules.only_gate(realm)?;
         client.agreed_subjects("the effector's key").await?;
         Ok(Effector {
@@ -54,29 +49,16 @@ impl Effector {
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        self.repeat(|| {
-            question(EffectorClient::with_interceptor(
-                self.link.channel(),
-                self.link.interceptor(),
-            ))
-        })
-        .await
+        self.repeat(|| question(EffectorClient::with_interceptor(self.link.channel(), self.link.interceptor()))).await
     }
 
     /// Asks about releases and their files.
-    pub(super) async fn ask_for_files<T, F>(
-        &self,
-        question: impl Fn(FileConnection) -> F,
-    ) -> Result<T, Failure>
+    pub(super) async fn ask_for_files<T, F>(&self, question: impl Fn(FileConnection) -> F) -> Result<T, Failure>
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        let answer = self.repeat(|| {
-            question(ArtifactsClient::with_interceptor(
-                self.link.channel(),
-                self.link.interceptor(),
-            ))
-        });
+        let answer =
+            self.repeat(|| question(ArtifactsClient::with_interceptor(self.link.channel(), self.link.interceptor())));
         answer.await.map_err(|it| match it.code {
             ExitCode::Usage => it.hint("see docs/guides/releases.md"),
             _ => it,
@@ -96,10 +78,7 @@ impl Effector {
                 Err(late) => Status::deadline_exceeded(late.to_string()),
             };
             let failure = self.failure(&status);
-            let may_change = matches!(
-                NoAnswer::of(&status),
-                None | Some(NoAnswer::Unavailable | NoAnswer::Denied)
-            );
+            let may_change = matches!(NoAnswer::of(&status), None | Some(NoAnswer::Unavailable | NoAnswer::Denied));
             if !may_change || begun.elapsed() >= RETRY_TIME {
                 return Err(failure);
             }
@@ -108,15 +87,12 @@ impl Effector {
     }
 
     fn failure(&self, status: &Status) -> Failure {
-        let of = |code, what: &str| {
-            Failure::new(code, format!("the effector of {}: {what}", self.realm))
-        };
+        let of = |code, what: &str| Failure::new(code, format!("the effector of {}: {what}", self.realm));
         match (NoAnswer::of(status), transport::failed(status)) {
-            (Some(NoAnswer::Invalid), _) => of(ExitCode::Usage, status.message())
-                .hint("redlatch effect actions lists what each action accepts"),
-            (Some(NoAnswer::Denied | NoAnswer::Absent | NoAnswer::Limit), _) => {
-                of(ExitCode::Refused, status.message())
+            (Some(NoAnswer::Invalid), _) => {
+                of(ExitCode::Usage, status.message()).hint("redlatch effect actions lists what each action accepts")
             }
+            (Some(NoAnswer::Denied | NoAnswer::Absent | NoAnswer::Limit), _) => of(ExitCode::Refused, status.message()),
             (None, Failed::NotTrusted(reason)) => reason.into(),
             _ => of(ExitCode::Unavailable, &transport::status_text(status))
                 .hint("check that redlatch effect serve runs, and read its log"),
@@ -124,17 +100,9 @@ impl Effector {
     }
 
     /// The output of a call, if it has the digest that the journal has.
-    pub(super) async fn output(
-        &self,
-        intent: IntentDigest,
-        digest: &str,
-    ) -> Result<String, Failure> {
-        let answer = self.ask(|mut it| async move {
-            it.output(v1::OutputRequest {
-                intent_digest: intent.0.0.to_vec(),
-            })
-            .await
-        });
+    pub(super) async fn output(&self, intent: IntentDigest, digest: &str) -> Result<String, Failure> {
+        let answer =
+            self.ask(|mut it| async move { it.output(v1::OutputRequest { intent_digest: intent.0.0.to_vec() }).await });
         let output = answer.await?.output;
         match Digest::of(output.as_bytes()).to_string() == digest {
             true => Ok(output),

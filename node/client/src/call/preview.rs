@@ -43,28 +43,15 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the effector does not answer, or has another definition than the call.
-    pub async fn call_preview(
-        &self,
-        payload: &CallPayload,
-        proposer: &SubjectId,
-    ) -> Result<CallPreview, Failure> {
+    pub async fn call_preview(&self, payload: &CallPayload, proposer: &SubjectId) -> Result<CallPreview, Failure> {
         let (client, call) = (&self.for_call().await?, &payload.call);
-        let effector = Effector::of(
-            client,
-            &client.in_force().await?,
-            &payload.swap.resource.realm,
-        )
-        .await?;
+        let effector = Effector::of(client, &client.in_force().await?, &payload.swap.resource.realm).await?;
         let definition = effector.ask(|mut it| {
             let action = call.action.to_string();
             async move { it.definition(v1::DefinitionRequest { action }).await }
         });
         let definition = definition.await?.definition;
-        check_unchanged(
-            "the definition",
-            definition.as_bytes(),
-            &call.definition_digest,
-        )?;
+        check_unchanged("the definition", definition.as_bytes(), &call.definition_digest)?;
         let is_promotion = payload.swap.resource.path.as_str().starts_with(RELEASES);
         let mut inputs = Vec::new();
         for input in &call.inputs {
@@ -72,23 +59,16 @@ impl Client {
                 _ if is_promotion && Some(input) != call.inputs.last() => {
                     InputPreview::Unreadable("redlatch release show --out fetches it".to_owned())
                 }
-                _ if is_promotion => rollback_plan(client, &effector, input)
-                    .await
-                    .unwrap_or_else(|it| InputPreview::Unreadable(it.text)),
-                None => sent_input(&effector, input, proposer)
-                    .await
-                    .unwrap_or_else(|it| InputPreview::Unreadable(it.text)),
+                _ if is_promotion => {
+                    rollback_plan(client, &effector, input).await.unwrap_or_else(|it| InputPreview::Unreadable(it.text))
+                }
+                None => {
+                    sent_input(&effector, input, proposer).await.unwrap_or_else(|it| InputPreview::Unreadable(it.text))
+                }
                 Some(earlier) => {
-                    let unknown = || {
-                        Failure::new(
-                            ExitCode::Refused,
-                            format!("{} names no finished call", input.name),
-                        )
-                    };
+                    let unknown = || Failure::new(ExitCode::Refused, format!("{} names no finished call", input.name));
                     let earlier = earlier.parse().map_err(|_| unknown())?;
-                    let digest = called(&client.intent(earlier).await?)
-                        .output_digest
-                        .ok_or_else(unknown)?;
+                    let digest = called(&client.intent(earlier).await?).output_digest.ok_or_else(unknown)?;
                     InputPreview::Output(effector.output(earlier, &digest).await?)
                 }
             });
@@ -105,17 +85,10 @@ impl Client {
     }
 }
 
-async fn sent_input(
-    effector: &Effector,
-    input: &CallInputV1,
-    proposer: &SubjectId,
-) -> Result<InputPreview, Failure> {
+async fn sent_input(effector: &Effector, input: &CallInputV1, proposer: &SubjectId) -> Result<InputPreview, Failure> {
     check_size(input)?;
     let answer = effector.ask(|mut it| {
-        let request = v1::InputRequest {
-            caller: proposer.to_string(),
-            digest: input.digest.0.to_vec(),
-        };
+        let request = v1::InputRequest { caller: proposer.to_string(), digest: input.digest.0.to_vec() };
         async move { it.input(request).await }
     });
     let content = answer.await?.content;
@@ -123,31 +96,11 @@ async fn sent_input(
     Ok(readable(content))
 }
 
-async fn rollback_plan(
-    client: &Client,
-    effector: &Effector,
-    input: &CallInputV1,
-) -> Result<InputPreview, Failure> {
+async fn rollback_plan(client: &Client, effector: &Effector, input: &CallInputV1) -> Result<InputPreview, Failure> {
     check_size(input)?;
-    let (
-        CallInputV1 {
-            name,
-            digest,
-            bytes,
-        },
-        mut content,
-    ) = (input.clone(), Vec::new());
+    let (CallInputV1 { name, digest, bytes }, mut content) = (input.clone(), Vec::new());
     let store = Store::of(client, &effector.realm).await?;
-    store
-        .get(
-            &ReleaseFileV1 {
-                name,
-                digest,
-                bytes,
-            },
-            &mut content,
-        )
-        .await?;
+    store.get(&ReleaseFileV1 { name, digest, bytes }, &mut content).await?;
     Ok(readable(content))
 }
 
@@ -158,21 +111,15 @@ fn check_size(input: &CallInputV1) -> Result<(), Failure> {
 }
 
 fn readable(content: Vec<u8>) -> InputPreview {
-    let text = String::from_utf8(content)
-        .ok()
-        .filter(|it| !it.contains('\0'));
-    text.map_or(
-        InputPreview::Unreadable("it is binary".to_owned()),
-        InputPreview::Text,
-    )
+    let text = String::from_utf8(content).ok().filter(|it| !it.contains('\0'));
+    text.map_or(InputPreview::Unreadable("it is binary".to_owned()), InputPreview::Text)
 }
 
 fn check_unchanged(what: &str, content: &[u8], frozen: &Digest) -> Result<(), Failure> {
     if Digest::of(content) == *frozen {
         return Ok(());
     }
-    let text =
-        format!("{what} has changed since the call was proposed; an open call would not start");
+    let text = format!("{what} has changed since the call was proposed; an open call would not start");
     Err(Failure::new(ExitCode::Refused, text))
 }
 
@@ -184,10 +131,5 @@ fn command(settings: &toml::Table, call: &CallV1) -> Option<Vec<String>> {
         file(name).or_else(|| call.argument(name))
     };
     let words = settings.get("command")?.as_array()?.iter();
-    words
-        .map(|it| {
-            it.as_str()
-                .map(|word| filled(word).unwrap_or(word).to_owned())
-        })
-        .collect()
+    words.map(|it| it.as_str().map(|word| filled(word).unwrap_or(word).to_owned())).collect()
 }

@@ -29,11 +29,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`], with [`Refusal::CandidateMismatch`] if the effector has other bytes than the manifest names.
-    pub async fn fetch_release_files(
-        &self,
-        manifest: &ManifestV1,
-        folder: &Path,
-    ) -> Result<(), Failure> {
+    pub async fn fetch_release_files(&self, manifest: &ManifestV1, folder: &Path) -> Result<(), Failure> {
         // No name of a valid manifest leaves the folder.
         manifest.validate().map_err(|it| usage(&it.to_string()))?;
         let store = Store::of(self, &manifest.terms.realm).await?;
@@ -47,20 +43,12 @@ impl Client {
 impl Store {
     pub(crate) async fn of(client: &Client, realm: &Name) -> Result<Store, Failure> {
         let client = &client.for_call().await?;
-        Ok(Store(
-            Effector::of(client, &client.in_force().await?, realm).await?,
-        ))
+        Ok(Store(Effector::of(client, &client.in_force().await?, realm).await?))
     }
 
     fn unusable(&self) -> Failure {
-        Failure::new(
-            ExitCode::Error,
-            format!(
-                "the effector of {} has given an unusable answer",
-                self.0.realm
-            ),
-        )
-        .hint("read its log, and run the command again")
+        Failure::new(ExitCode::Error, format!("the effector of {} has given an unusable answer", self.0.realm))
+            .hint("read its log, and run the command again")
     }
 
     /// The digest of the definition that promotes a release.
@@ -69,23 +57,14 @@ impl Store {
             let release = release.to_string();
             async move { it.promoter(v1::PromoterRequest { release }).await }
         });
-        answer
-            .await?
-            .definition_digest
-            .try_into()
-            .map(Digest)
-            .map_err(|_| self.unusable())
+        answer.await?.definition_digest.try_into().map(Digest).map_err(|_| self.unusable())
     }
 
     /// Sends what the effector lacks of a file.
     pub(crate) async fn put(&self, file: &ReleaseFileV1, path: &Path) -> Result<(), Failure> {
         let mut source = File::open(path).map_err(FileError::io("read", path))?;
-        let mut request = v1::PutArtifactRequest {
-            digest: file.digest.0.to_vec(),
-            size: file.bytes,
-            offset: 0,
-            piece: Vec::new(),
-        };
+        let mut request =
+            v1::PutArtifactRequest { digest: file.digest.0.to_vec(), size: file.bytes, offset: 0, piece: Vec::new() };
         loop {
             let answer = self.0.ask_for_files(|mut it| {
                 let request = request.clone();
@@ -101,25 +80,16 @@ impl Store {
             request.piece.clear();
             let read = blocking(|| {
                 source.seek(SeekFrom::Start(stored))?;
-                (&mut source)
-                    .take(PIECE_BYTES_MAX.min(file.bytes - stored))
-                    .read_to_end(&mut request.piece)
+                (&mut source).take(PIECE_BYTES_MAX.min(file.bytes - stored)).read_to_end(&mut request.piece)
             });
             if read.map_err(FileError::io("read", path))? == 0 {
-                return Err(Failure::new(
-                    ExitCode::Error,
-                    format!("{} has changed while it was sent", file.name),
-                ));
+                return Err(Failure::new(ExitCode::Error, format!("{} has changed while it was sent", file.name)));
             }
         }
     }
 
     /// A piece of a file. It is empty at the file's end.
-    pub(crate) async fn piece(
-        &self,
-        file: &ReleaseFileV1,
-        offset: u64,
-    ) -> Result<Vec<u8>, Failure> {
+    pub(crate) async fn piece(&self, file: &ReleaseFileV1, offset: u64) -> Result<Vec<u8>, Failure> {
         let answer = self.0.ask_for_files(move |mut it| {
             let digest = file.digest.0.to_vec();
             async move { it.get(v1::GetArtifactRequest { digest, offset }).await }
@@ -128,11 +98,7 @@ impl Store {
     }
 
     /// Writes the content of a file. The caller discards it after an error.
-    pub(crate) async fn get(
-        &self,
-        file: &ReleaseFileV1,
-        target: &mut (impl Write + Send),
-    ) -> Result<(), Failure> {
+    pub(crate) async fn get(&self, file: &ReleaseFileV1, target: &mut (impl Write + Send)) -> Result<(), Failure> {
         let (mut hash, mut offset) = (Sha256::new(), 0);
         while offset < file.bytes {
             let piece = self.piece(file, offset).await?;
@@ -141,18 +107,13 @@ impl Store {
             }
             hash.update(&piece);
             offset += piece.len() as u64;
-            blocking(|| target.write_all(&piece))
-                .map_err(FileError::io("write", Path::new(file.name.as_str())))?;
+            blocking(|| target.write_all(&piece)).map_err(FileError::io("write", Path::new(file.name.as_str())))?;
         }
         if (Digest(hash.finalize().into()), offset) == (file.digest, file.bytes) {
             return Ok(());
         }
-        let text = format!(
-            "{} at the effector of {} differs from the manifest",
-            file.name, self.0.realm
-        );
-        Err(Failure::of_refusal(Refusal::CandidateMismatch, text)
-            .hint("tell the effector's operator"))
+        let text = format!("{} at the effector of {} differs from the manifest", file.name, self.0.realm);
+        Err(Failure::of_refusal(Refusal::CandidateMismatch, text).hint("tell the effector's operator"))
     }
 
     /// A file gets its name only once it has the manifest's digest.

@@ -10,17 +10,10 @@ const CAUSES: [(&[&str], &str); 9] = [
         "the runner gives the setup no network: its operator can set `sandbox.setup_network`",
     ),
     (
-        &[
-            "no space left on device",
-            "bytes of memory",
-            "file size limit",
-        ],
+        &["no space left on device", "bytes of memory", "file size limit"],
         "the check needs more room than `[sandbox]` in runner.toml allows",
     ),
-    (
-        &["git-lfs.github.com/spec"],
-        "the check reads the pointer of a Git LFS file: ask for its content with --lfs",
-    ),
+    (&["git-lfs.github.com/spec"], "the check reads the pointer of a Git LFS file: ask for its content with --lfs"),
     (
         &[
             "could not resolve host",
@@ -36,10 +29,7 @@ const CAUSES: [(&[&str], &str); 9] = [
         ],
         "a download has failed: a setup needs a registry that this machine reaches, and --setup '' leaves it out; the check itself has the network only with --network",
     ),
-    (
-        &["no tests ran"],
-        "the command finds no tests: name another one with --check",
-    ),
+    (&["no tests ran"], "the command finds no tests: name another one with --check"),
     (
         &[
             "no module named",
@@ -67,9 +57,7 @@ const CAUSES: [(&[&str], &str); 9] = [
 /// What a log says about the environment of a failed check, with the remedy.
 pub(crate) fn likely_cause(log: &[u8]) -> Option<&'static str> {
     let log = String::from_utf8_lossy(log).to_lowercase();
-    let found = CAUSES
-        .iter()
-        .find(|(texts, _)| texts.iter().any(|it| log.contains(it)));
+    let found = CAUSES.iter().find(|(texts, _)| texts.iter().any(|it| log.contains(it)));
     found.map(|(_, cause)| *cause)
 }
 
@@ -83,15 +71,9 @@ mod tests {
             ("ModuleNotFoundError: No module named 'six'", "a dependency"),
             ("/bin/sh: 1: jest: not found", "a program"),
             ("npm error code EAI_AGAIN", "--network"),
-            (
-                "EAI_AGAIN\nredlatch: the setup has no network",
-                "setup_network",
-            ),
+            ("EAI_AGAIN\nredlatch: the setup has no network", "setup_network"),
         ] {
-            assert!(
-                likely_cause(log.as_bytes()).is_some_and(|it| it.contains(remedy)),
-                "{log}"
-            );
+            assert!(likely_cause(log.as_bytes()).is_some_and(|it| it.contains(remedy)), "{log}");
         }
         assert_eq!(likely_cause(b"AssertionError: 2 != 3"), None);
     }

@@ -71,11 +71,7 @@ impl Content {
 
     /// Adds the content of files.
     #[must_use]
-    pub fn files<'a>(
-        self,
-        name: &'static str,
-        files: impl IntoIterator<Item = &'a PathBuf>,
-    ) -> Content {
+    pub fn files<'a>(self, name: &'static str, files: impl IntoIterator<Item = &'a PathBuf>) -> Content {
         self.add(name, files.into_iter().cloned().map(Part::File).collect())
     }
 
@@ -133,11 +129,7 @@ impl Request {
     /// A request whose event id is not reported, so it cannot be repeated.
     pub fn unrepeatable() -> Request {
         let event = random();
-        Request {
-            event: EventId(event),
-            content: event,
-            is_new: false,
-        }
+        Request { event: EventId(event), content: event, is_new: false }
     }
 
     /// The event id of the second command of a call that sends two. It follows from the first one, so a repeated call
@@ -166,18 +158,10 @@ impl Client {
     ) -> Result<(Request, Option<Submitted>), Failure> {
         let Some(event) = event_id else {
             let event = EventId(random());
-            let request = Request {
-                event,
-                content: digest,
-                is_new: true,
-            };
+            let request = Request { event, content: digest, is_new: true };
             return Ok((request, None));
         };
-        let request = Request {
-            event,
-            content: digest,
-            is_new: false,
-        };
+        let request = Request { event, content: digest, is_new: false };
         // The second command of a call has an id that follows from the first one.
         locked(&self.sent).get_or_insert((event, true));
         let subject = &signer.subject.subject_id;
@@ -195,12 +179,7 @@ impl Client {
         if first_digest.0 != digest && !self.older_digests.contains(&first_digest.0) {
             return Err(refused(Refusal::IdempotencyConflict));
         }
-        let first = Submitted {
-            reply,
-            entry: None,
-            leaves: 0..0,
-            receipt: None,
-        };
+        let first = Submitted { reply, entry: None, leaves: 0..0, receipt: None };
         self.report(Progress::SentBefore(position));
         Ok((request, Some(first)))
     }
@@ -210,8 +189,7 @@ impl Client {
 fn stored_digest(leaf: &[u8]) -> Result<EventId, Failure> {
     let unreadable = |what: &str| {
         let text = format!("cannot read the first outcome: {what}");
-        Failure::new(ExitCode::Error, text)
-            .hint("install the same version of redlatch as on the nodes")
+        Failure::new(ExitCode::Error, text).hint("install the same version of redlatch as on the nodes")
     };
     let event = Event::from_canonical(leaf).map_err(|fault| unreadable(&fault.to_string()))?;
     let origin = origination(&event).ok_or_else(|| unreadable(event.word()))?;

@@ -3,8 +3,8 @@
 use redlatch_link::exit::ExitCode;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{
-    CausalEnvelopeV1, ChallengeRequestV1, CheckRequestV1, ClientIdentityV1, EvidenceActV1, Ingress,
-    MissionCommandV1, ProposalV1, WithdrawalV1,
+    CausalEnvelopeV1, ChallengeRequestV1, CheckRequestV1, ClientIdentityV1, EvidenceActV1, Ingress, MissionCommandV1,
+    ProposalV1, WithdrawalV1,
 };
 use redlatch_types::{Bytes, Canonical, Envelope, Record, Scope, SigningKey};
 
@@ -25,10 +25,7 @@ impl Client {
     /// A client with the same connections, whose proposals name this channel. Policies can read it.
     #[must_use]
     pub fn with_ingress(&self, ingress: Ingress) -> Client {
-        Client {
-            ingress,
-            ..self.clone()
-        }
+        Client { ingress, ..self.clone() }
     }
 
     /// A client with the same connections, which follows the changes of the roster and does not store them.
@@ -44,10 +41,8 @@ impl Signer {
     /// Builds a signed FreezeIntent command.
     pub fn freeze(&self, stamp: &Stamp, request: &Request, proposal: &ProposalV1) -> Vec<u8> {
         let payload = Bytes(proposal.to_canonical());
-        let record = CausalEnvelopeV1 {
-            block_id_optional: proposal.block_id(),
-            ..self.header(stamp, request, &payload)
-        };
+        let record =
+            CausalEnvelopeV1 { block_id_optional: proposal.block_id(), ..self.header(stamp, request, &payload) };
         RawCommand::FreezeIntent(self.seal(stamp.scope, &record), payload).to_canonical()
     }
 
@@ -59,48 +54,28 @@ impl Signer {
     }
 
     /// Builds a signed OpenChallenge command.
-    pub(crate) fn challenge(
-        &self,
-        stamp: &Stamp,
-        request: &Request,
-        question: &ChallengeRequestV1,
-    ) -> Vec<u8> {
+    pub(crate) fn challenge(&self, stamp: &Stamp, request: &Request, question: &ChallengeRequestV1) -> Vec<u8> {
         let payload = Bytes(question.to_canonical());
         let envelope = self.envelope(stamp, request, &payload);
         RawCommand::OpenChallenge(envelope, payload).to_canonical()
     }
 
     /// Builds a signed RequestCheck command.
-    pub(crate) fn request_check(
-        &self,
-        stamp: &Stamp,
-        request: &Request,
-        check: &CheckRequestV1,
-    ) -> Vec<u8> {
+    pub(crate) fn request_check(&self, stamp: &Stamp, request: &Request, check: &CheckRequestV1) -> Vec<u8> {
         let payload = Bytes(check.to_canonical());
         let envelope = self.envelope(stamp, request, &payload);
         RawCommand::RequestCheck(envelope, payload).to_canonical()
     }
 
     /// Builds a signed command about evidence.
-    pub(crate) fn evidence(
-        &self,
-        stamp: &Stamp,
-        request: &Request,
-        act: &EvidenceActV1,
-    ) -> Vec<u8> {
+    pub(crate) fn evidence(&self, stamp: &Stamp, request: &Request, act: &EvidenceActV1) -> Vec<u8> {
         let payload = Bytes(act.to_canonical());
         let envelope = self.envelope(stamp, request, &payload);
         RawCommand::Evidence(envelope, payload).to_canonical()
     }
 
     /// Builds a signed command about a mission.
-    pub(crate) fn mission(
-        &self,
-        stamp: &Stamp,
-        request: &Request,
-        command: &MissionCommandV1,
-    ) -> Vec<u8> {
+    pub(crate) fn mission(&self, stamp: &Stamp, request: &Request, command: &MissionCommandV1) -> Vec<u8> {
         let payload = Bytes(command.to_canonical());
         let envelope = self.envelope(stamp, request, &payload);
         RawCommand::Mission(envelope, payload).to_canonical()
@@ -110,8 +85,7 @@ impl Signer {
     pub fn no_repository(&self) -> Failure {
         let subject = &self.subject.subject_id;
         let text = format!("{subject} is enrolled for no repository");
-        Failure::new(ExitCode::Usage, text)
-            .hint("configure the key of a subject that is enrolled for the repository")
+        Failure::new(ExitCode::Usage, text).hint("configure the key of a subject that is enrolled for the repository")
     }
 
     /// Signs a record as this subject.

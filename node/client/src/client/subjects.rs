@@ -19,13 +19,10 @@ impl Client {
         let voters = self.voters()?;
         let names = voters.iter().map(|(_, name)| *name);
         let majority = self.rosters().roster().majority();
-        let agreed = self
-            .ask(async |left| fetch_subjects(&self.nodes, names, majority, left).await)
-            .await;
+        let agreed = self.ask(async |left| fetch_subjects(&self.nodes, names, majority, left).await).await;
         let agreed = agreed.map_err(|_| {
             let text = format!("no majority of the nodes lists {wanted}");
-            Failure::new(ExitCode::Unavailable, text)
-                .hint("redlatch status names the nodes that are down")
+            Failure::new(ExitCode::Unavailable, text).hint("redlatch status names the nodes that are down")
         })?;
         let subjects = Vec::from_iter(agreed.subjects.into_values());
         let directory = self.credentials().directory();
@@ -41,8 +38,7 @@ impl Client {
         let mut brains = self.agreed_subjects("the brain's key").await?;
         brains.retain(|it| it.actor_kind == ActorKind::Brain && it.revoked_at_optional.is_none());
         if brains.is_empty() {
-            return Err(usage("the organism has no brain")
-                .hint("admit one, or ask your clone with --local"));
+            return Err(usage("the organism has no brain").hint("admit one, or ask your clone with --local"));
         }
         if brains.len() > 1 {
             brains.retain(|it| it.scopes.iter().any(|it| it.as_str() == repository));

@@ -52,55 +52,32 @@ impl Definition {
             return Vec::new();
         }
         let mut warnings = Vec::new();
-        if self
-            .compare(&prefixes, (git, address), &mut warnings)
-            .is_none()
-        {
-            warnings.push(format!(
-                "cannot tell what it matches today: that needs a current clone of {}",
-                self.repository
-            ));
+        if self.compare(&prefixes, (git, address), &mut warnings).is_none() {
+            warnings
+                .push(format!("cannot tell what it matches today: that needs a current clone of {}", self.repository));
         }
         Vec::from_iter(warnings.iter().map(|it| format!("{}: {it}", self.name)))
     }
 
     /// Returns `None` if git cannot list the refs or the files.
-    fn compare(
-        &self,
-        prefixes: &[String],
-        (git, address): (&Git, &str),
-        warnings: &mut Vec<String>,
-    ) -> Option<()> {
+    fn compare(&self, prefixes: &[String], (git, address): (&Git, &str), warnings: &mut Vec<String>) -> Option<()> {
         let arguments = ["ls-remote", "--symref", "--end-of-options", address];
         let listed = git.for_remote().line(&arguments).ok()?;
         let refs = listed_refs(listed.as_bytes());
-        let first = |prefix: &str| {
-            refs.keys()
-                .map(String::as_str)
-                .find(|it| it.starts_with(prefix))
-        };
+        let first = |prefix: &str| refs.keys().map(String::as_str).find(|it| it.starts_with(prefix));
         for prefix in prefixes.iter().filter(|it| first(it).is_none()) {
             let tags = prefix.replacen(BRANCHES, TAGS, 1);
             let advice = first(&tags).map(|_| format!("; {tags:?} would match a tag"));
-            warnings.push(format!(
-                "no ref begins with {prefix:?} today{}",
-                advice.unwrap_or_default()
-            ));
+            warnings.push(format!("no ref begins with {prefix:?} today{}", advice.unwrap_or_default()));
         }
-        let default = listed
-            .lines()
-            .find_map(|it| it.strip_prefix("ref: ")?.strip_suffix("\tHEAD"));
+        let default = listed.lines().find_map(|it| it.strip_prefix("ref: ")?.strip_suffix("\tHEAD"));
         let is_covered = |name: &&str| prefixes.iter().any(|it| name.starts_with(it));
-        let own = default
-            .filter(is_covered)
-            .or_else(|| prefixes.iter().find_map(|it| first(it)));
+        let own = default.filter(is_covered).or_else(|| prefixes.iter().find_map(|it| first(it)));
         let Some(branch) = own.or(default).filter(|_| !self.patterns.is_empty()) else {
             return Some(());
         };
         let head = hex::encode(refs.get(branch)?);
-        let files = git
-            .run(&["ls-tree", "-r", "-z", "--name-only", "--full-tree", &head])
-            .ok()?;
+        let files = git.run(&["ls-tree", "-r", "-z", "--name-only", "--full-tree", &head]).ok()?;
         let files = String::from_utf8_lossy(&files);
         warnings.extend(self.unmatched_patterns(&files, branch));
         Some(())
@@ -109,11 +86,7 @@ impl Definition {
     /// `files` has a zero byte after each path.
     fn unmatched_patterns(&self, files: &str, branch: &str) -> Vec<String> {
         let fold = |text: &str| {
-            if self.ignores_case {
-                text.to_lowercase()
-            } else {
-                text.to_owned()
-            }
+            if self.ignores_case { text.to_lowercase() } else { text.to_owned() }
         };
         let files = fold(files);
         let matches = |pattern: &str| {
@@ -124,12 +97,8 @@ impl Definition {
         let patterns = self.patterns.iter().map(|it| plain_pattern(it));
         let warn = |pattern: &str| {
             let anywhere = format!("**/{pattern}");
-            let advice =
-                matches(&anywhere).then(|| format!("; {anywhere:?} would match in every folder"));
-            format!(
-                "{pattern:?} matches no file on {branch} today{}",
-                advice.unwrap_or_default()
-            )
+            let advice = matches(&anywhere).then(|| format!("; {anywhere:?} would match in every folder"));
+            format!("{pattern:?} matches no file on {branch} today{}", advice.unwrap_or_default())
         };
         patterns.filter(|it| !matches(it)).map(warn).collect()
     }
@@ -137,28 +106,15 @@ impl Definition {
 
 impl Client {
     /// Reports what matches nothing today. Says nothing about a repository whose address this client does not know.
-    pub(crate) fn warn_of_unmatched(
-        &self,
-        rules: &InForce,
-        definitions: impl IntoIterator<Item = Definition>,
-    ) {
+    pub(crate) fn warn_of_unmatched(&self, rules: &InForce, definitions: impl IntoIterator<Item = Definition>) {
         for mut definition in definitions {
             let Ok(name) = rules.named_repository(&definition.repository) else {
                 let (name, repository) = (definition.name, definition.repository);
-                self.reporter().notice(format!(
-                    "warning: {name}: no gate has a repository {repository:?} today"
-                ));
+                self.reporter().notice(format!("warning: {name}: no gate has a repository {repository:?} today"));
                 continue;
             };
-            let added = rules
-                .repositories
-                .iter()
-                .find(|it| it.name.as_str() == name);
-            let Some(address) = self
-                .config()
-                .address_of(&name)
-                .or(added.map(|it| it.url.as_str()))
-            else {
+            let added = rules.repositories.iter().find(|it| it.name.as_str() == name);
+            let Some(address) = self.config().address_of(&name).or(added.map(|it| it.url.as_str())) else {
                 continue;
             };
             definition.repository = name;
@@ -184,12 +140,7 @@ pub(crate) mod tests {
         let git = Git::init(folder, ObjectFormat::Sha1).expect("a repository");
         std::fs::create_dir_all(folder.join("src/Pay")).expect("a folder");
         std::fs::write(folder.join("src/Pay/a.sql"), "a").expect("a file");
-        for line in [
-            "checkout -b main",
-            "add .",
-            "-c user.name=a -c user.email=a@b commit -m a",
-            "tag v1",
-        ] {
+        for line in ["checkout -b main", "add .", "-c user.name=a -c user.email=a@b commit -m a", "tag v1"] {
             git.run(&Vec::from_iter(line.split(' '))).expect(line);
         }
         git

@@ -54,25 +54,12 @@ impl<'a> Checkout<'a> {
         commit: &Bytes,
     ) -> Result<Checkout<'a>, Failure> {
         let (remote, (base, format)) = (assignment.remote(repository)?, object_id(commit)?);
-        let folder = TempDir::with_prefix_in(assignment.id.to_string(), parent)
-            .map_err(FileError::io("write", parent))?;
+        let folder =
+            TempDir::with_prefix_in(assignment.id.to_string(), parent).map_err(FileError::io("write", parent))?;
         let history = History::of(parent, &remote.address, format);
-        let git = checkout::fetched(
-            folder.path(),
-            &remote.address,
-            &base,
-            format,
-            Some(&history),
-            &Reporter::default(),
-        )?;
-        Ok(Checkout {
-            assignment,
-            remote,
-            git,
-            base,
-            format,
-            _folder: folder,
-        })
+        let git =
+            checkout::fetched(folder.path(), &remote.address, &base, format, Some(&history), &Reporter::default())?;
+        Ok(Checkout { assignment, remote, git, base, format, _folder: folder })
     }
 
     /// Adds what a clone gives: the files with their attributes, the content of Git LFS, and tags.
@@ -87,12 +74,7 @@ impl<'a> Checkout<'a> {
 
     /// Stores the Git LFS content that the fetched commit adds to `old`. A landing uploads it from the clone.
     pub(super) fn keep_lfs_since(&self, old: &Bytes) -> Result<(), LfsError> {
-        checkout::keep_added_lfs(
-            &self.git,
-            &self.remote.address,
-            &hex::encode(&old.0),
-            &self.base.to_string(),
-        )
+        checkout::keep_added_lfs(&self.git, &self.remote.address, &hex::encode(&old.0), &self.base.to_string())
     }
 
     /// The folder with the files.
@@ -113,12 +95,7 @@ impl<'a> Checkout<'a> {
         let (id, format) = object_id(commit)?;
         checkout::fetch(self.tree(), &self.remote.address, &id, &Reporter::default())?;
         self.git.commit(&id, format)?;
-        Ok(checkout::keep_added_lfs(
-            &self.git,
-            &self.remote.address,
-            &self.base.to_string(),
-            &id.to_string(),
-        )?)
+        Ok(checkout::keep_added_lfs(&self.git, &self.remote.address, &self.base.to_string(), &id.to_string())?)
     }
 
     /// Applies the change of an earlier attempt to the files, completely or not at all.
@@ -127,12 +104,7 @@ impl<'a> Checkout<'a> {
     /// [`Failure`] if the commit is gone, or conflicts with the base.
     pub fn continue_from(&self, commit: &Bytes) -> Result<(), Failure> {
         self.add(commit)?;
-        let patch = self.git.run(&[
-            "diff-tree",
-            "--no-commit-id",
-            "--binary",
-            &hex::encode(&commit.0),
-        ])?;
+        let patch = self.git.run(&["diff-tree", "--no-commit-id", "--binary", &hex::encode(&commit.0)])?;
         let tree = self.patched(&patch);
         self.git.run(&["read-tree", &self.base.to_string()])?;
         checkout::make_editable(&self.git, &self.remote.address, &tree?)
@@ -141,8 +113,7 @@ impl<'a> Checkout<'a> {
     /// The tree of the base with a patch. Changes the index, and no file.
     fn patched(&self, patch: &[u8]) -> Result<String, GitError> {
         self.git.run(&["read-tree", &self.base.to_string()])?;
-        self.git
-            .run_with_input(&["apply", "--cached", "--whitespace=nowarn"], patch)?;
+        self.git.run_with_input(&["apply", "--cached", "--whitespace=nowarn"], patch)?;
         self.git.line(&["write-tree"])
     }
 
@@ -152,36 +123,15 @@ impl<'a> Checkout<'a> {
     /// [`Failure`] if git refuses the patch.
     pub fn commit(&self, patch: &[u8], message: &str) -> Result<Bytes, Failure> {
         let (git, base, author) = (&self.git, self.base.to_string(), self.assignment.subject());
-        let (name, address) = (
-            format!("user.name={author}"),
-            format!("user.email={author}@redlatch.invalid"),
-        );
+        let (name, address) = (format!("user.name={author}"), format!("user.email={author}@redlatch.invalid"));
         let tree = self.patched(patch)?;
-        let id = git.line(&[
-            "-c",
-            &name,
-            "-c",
-            &address,
-            "commit-tree",
-            "-p",
-            &base,
-            "-m",
-            message,
-            &tree,
-        ])?;
+        let id = git.line(&["-c", &name, "-c", &address, "commit-tree", "-p", &base, "-m", message, &tree])?;
         Ok(bytes(&git.resolve(&id, self.format)?))
     }
 
     /// Whether two commits of this clone have the same files.
     pub fn have_same_files(&self, one: &Bytes, other: &Bytes) -> bool {
-        self.git
-            .run(&[
-                "diff-tree",
-                "--quiet",
-                &hex::encode(&one.0),
-                &hex::encode(&other.0),
-            ])
-            .is_ok()
+        self.git.run(&["diff-tree", "--quiet", &hex::encode(&one.0), &hex::encode(&other.0)]).is_ok()
     }
 
     /// Compares a commit of this clone with the base.
@@ -201,10 +151,8 @@ impl<'a> Checkout<'a> {
     /// # Errors
     /// [`Failure`] if neither `contents` nor the repository has the content of a new pointer, or after a long outage.
     pub async fn push_lfs(&self, commit: &Bytes, contents: &[Vec<u8>]) -> Result<(), Failure> {
-        let added =
-            &LfsFiles::of(&self.git, &hex::encode(&commit.0))?.not_in(&self.base.to_string())?;
-        through_outage(move || async move { Ok(added.upload(&self.remote.address, contents)?) })
-            .await
+        let added = &LfsFiles::of(&self.git, &hex::encode(&commit.0))?.not_in(&self.base.to_string())?;
+        through_outage(move || async move { Ok(added.upload(&self.remote.address, contents)?) }).await
     }
 
     /// Pushes a commit to the gate as a candidate.
@@ -239,30 +187,16 @@ impl<'a> Checkout<'a> {
 /// # Errors
 /// A failure of usage if the diff is too large.
 pub(crate) async fn compare(git: &Git, base: &str, commit: &str) -> Result<Change, Failure> {
-    let compare = [
-        "diff-tree",
-        "-r",
-        "--no-renames",
-        "--ignore-submodules=none",
-        base,
-        commit,
-    ];
+    let compare = ["diff-tree", "-r", "--no-renames", "--ignore-submodules=none", base, commit];
     // One zero byte must not hide a source file from its reviewer.
     let arguments = [&compare[..], &["-p", "--text"]].concat();
-    let (diff, is_cut) = git
-        .run_limited(&arguments, DIFF_BYTES_MAX, DIFF_TIMEOUT)
-        .await?;
+    let (diff, is_cut) = git.run_limited(&arguments, DIFF_BYTES_MAX, DIFF_TIMEOUT).await?;
     if is_cut {
-        return Err(usage(&format!(
-            "the diff has more than {DIFF_BYTES_MAX} bytes"
-        )));
+        return Err(usage(&format!("the diff has more than {DIFF_BYTES_MAX} bytes")));
     }
     let paths = git.run(&[&compare[..], &["-z", "--name-only"]].concat())?;
     Ok(Change {
-        paths: String::from_utf8_lossy(&paths)
-            .split_terminator('\0')
-            .map(str::to_owned)
-            .collect(),
+        paths: String::from_utf8_lossy(&paths).split_terminator('\0').map(str::to_owned).collect(),
         diff: String::from_utf8_lossy(&diff).replace('\0', "\\0"),
     })
 }

@@ -27,10 +27,7 @@ const TRANSIENT: [Refusal; 8] = [
 impl Assignment {
     /// The request for the run's landing, and the clone that it needs.
     fn landing(&self, folder: &Path) -> Result<(Land, Checkout<'_>), Failure> {
-        let land = self
-            .run()?
-            .landing()
-            .ok_or_else(|| refused(Refusal::WrongState))?;
+        let land = self.run()?.landing().ok_or_else(|| refused(Refusal::WrongState))?;
         let clone = Checkout::fetch(self, folder, &land.resource.repository, &land.new)?;
         // If content is missing, the landing refuses with that cause, which ends the run.
         if let Err(outage @ LfsError::Outage(_)) = clone.keep_lfs_since(&land.old) {
@@ -38,18 +35,12 @@ impl Assignment {
         }
         // A relative path would start at the clone.
         let address = &clone.remote.address;
-        let address = Path::new(address)
-            .canonicalize()
-            .map_or(address.clone(), |it| it.display().to_string());
+        let address = Path::new(address).canonicalize().map_or(address.clone(), |it| it.display().to_string());
         let request = Land {
             repository: Some(land.resource.repository),
             source: clone.tree().to_owned(),
             ask: true,
-            ..Land::new(
-                &address,
-                land.resource.reference.as_str(),
-                &hex::encode(&land.new.0),
-            )
+            ..Land::new(&address, land.resource.reference.as_str(), &hex::encode(&land.new.0))
         };
         Ok((request, clone))
     }
@@ -78,11 +69,7 @@ impl Assignment {
         let mut landed = self.client.land(&request).await.map_err(Failure::from);
         // The intent of an earlier process may have ended for any reason. But persons who have declined are not asked again.
         if request.intent.take().is_some()
-            && landed.as_ref().is_err_and(|it| {
-                it.hint
-                    .as_deref()
-                    .is_none_or(|it| !it.starts_with(AFTER_DECLINE))
-            })
+            && landed.as_ref().is_err_and(|it| it.hint.as_deref().is_none_or(|it| !it.starts_with(AFTER_DECLINE)))
         {
             landed = self.client.land(&request).await.map_err(Failure::from);
         }
@@ -92,10 +79,7 @@ impl Assignment {
                     && !failure.is_caused_by_outage()
                     && failure.refusal.is_none_or(|it| !TRANSIENT.contains(&it)) =>
             {
-                let debrief = DebriefV1 {
-                    outcome: LongText::lossy(&failure.text),
-                    ..DebriefV1::default()
-                };
+                let debrief = DebriefV1 { outcome: LongText::lossy(&failure.text), ..DebriefV1::default() };
                 self.report(RunActV1::Fail(RunEnd::Refused, debrief)).await
             }
             result => result.map(drop),

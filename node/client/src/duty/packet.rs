@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use redlatch_types::records::{
-    ContractV1, DebriefV1, GateReceiptV1, MissionActV1, MissionBasis, MissionChange,
-    MissionEventV1, PacketV1, ReviewV1, RunActV1, RunChange, RunEnd, Text,
+    ContractV1, DebriefV1, GateReceiptV1, MissionActV1, MissionBasis, MissionChange, MissionEventV1, PacketV1,
+    ReviewV1, RunActV1, RunChange, RunEnd, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, Envelope};
 use serde::Serialize;
@@ -76,22 +76,13 @@ impl Assignment {
         });
         let mut answers = Vec::new();
         for head in heads.await? {
-            answers.push(
-                self.remark(contract, &self.proven(self.facts.number, head).await?)
-                    .await,
-            );
+            answers.push(self.remark(contract, &self.proven(self.facts.number, head).await?).await);
         }
         Ok(answers)
     }
 
-    pub(super) async fn read_packet(
-        &self,
-        contract: &ContractV1,
-        packet: &PacketV1,
-    ) -> Result<Packet, Failure> {
-        if (packet.scope_digest, packet.contract_digest)
-            != (self.facts.brief.digest(), contract.digest())
-        {
+    pub(super) async fn read_packet(&self, contract: &ContractV1, packet: &PacketV1) -> Result<Packet, Failure> {
+        if (packet.scope_digest, packet.contract_digest) != (self.facts.brief.digest(), contract.digest()) {
             return Err(unproven("the contract of the packet"));
         }
         let (mut findings, mut delivered, mut previous) = (Vec::new(), None, None);
@@ -99,14 +90,9 @@ impl Assignment {
             let event = self.proven(*mission, *head).await?;
             findings.push(self.remark(contract, &event).await);
             match event.change {
-                MissionChange::Run(id, RunChange::Delivered(commit)) => {
-                    delivered = Some((id, commit))
-                }
+                MissionChange::Run(id, RunChange::Delivered(commit)) => delivered = Some((id, commit)),
                 MissionChange::Run(id, RunChange::Ended(end, _)) => {
-                    previous = delivered
-                        .take_if(|(run, _)| *run == id)
-                        .map(|(_, commit)| (commit, end))
-                        .or(previous);
+                    previous = delivered.take_if(|(run, _)| *run == id).map(|(_, commit)| (commit, end)).or(previous);
                 }
                 _ => {}
             }
@@ -115,15 +101,8 @@ impl Assignment {
         Ok(Packet {
             goal: self.facts.brief.goal.to_string(),
             claim: contract.claim.to_string(),
-            task: contract
-                .task_optional
-                .as_ref()
-                .map_or(contract.claim.to_string(), ToString::to_string),
-            paths: work
-                .clone()
-                .flat_map(|it| &it.paths)
-                .map(ToString::to_string)
-                .collect(),
+            task: contract.task_optional.as_ref().map_or(contract.claim.to_string(), ToString::to_string),
+            paths: work.clone().flat_map(|it| &it.paths).map(ToString::to_string).collect(),
             checks: work
                 .flat_map(|it| self.rules.constitution.checks_of(&it.branch))
                 .map(|it| it.command.to_string())
@@ -150,33 +129,16 @@ impl Assignment {
             _ if matches!(event.basis, MissionBasis::Answer(_)) => "answer",
             other => other.word(),
         };
-        Remark {
-            by: by.to_owned(),
-            kind,
-            text: text.unwrap_or_default(),
-        }
+        Remark { by: by.to_owned(), kind, text: text.unwrap_or_default() }
     }
 
     /// The findings of a check, with the end of its log.
     async fn failed_check(&self, contract: &ContractV1, receipt: &Envelope) -> Option<String> {
         let receipt = GateReceiptV1::from_canonical(&receipt.body.0).ok()?;
-        let (found, remote) = (
-            &receipt.verdict_and_findings,
-            self.remote(&contract.place).ok()?,
-        );
-        let log = read_log(
-            &Git::in_folder(Path::new(".")),
-            &remote.address,
-            &found.log_digest,
-        )
-        .await;
+        let (found, remote) = (&receipt.verdict_and_findings, self.remote(&contract.place).ok()?);
+        let log = read_log(&Git::in_folder(Path::new(".")), &remote.address, &found.log_digest).await;
         let end = log.map_or_else(|failure| format!("\n{}", failure.text), |it| log_end(&it));
-        Some(format!(
-            "check {}: {}{}{end}",
-            receipt.gate_id,
-            receipt.command,
-            lines("", &found.findings)
-        ))
+        Some(format!("check {}: {}{}{end}", receipt.gate_id, receipt.command, lines("", &found.findings)))
     }
 }
 
@@ -187,24 +149,11 @@ fn written(event: &MissionEventV1) -> Option<String> {
     }
     match run_act(event)? {
         RunActV1::Deliver(_, debrief) | RunActV1::Fail(_, debrief) => {
-            let DebriefV1 {
-                outcome,
-                deviations,
-                notes,
-                ..
-            } = debrief;
-            Some(format!(
-                "{outcome}{}{}",
-                lines("deviation: ", &deviations),
-                lines("note: ", &notes)
-            ))
+            let DebriefV1 { outcome, deviations, notes, .. } = debrief;
+            Some(format!("{outcome}{}{}", lines("deviation: ", &deviations), lines("note: ", &notes)))
         }
         RunActV1::Review(.., review) | RunActV1::Reveal(review, _) | RunActV1::Choose(review) => {
-            let ReviewV1 {
-                verdict,
-                summary,
-                findings,
-            } = review;
+            let ReviewV1 { verdict, summary, findings } = review;
             Some(format!("{verdict}: {summary}{}", lines("", &findings)))
         }
         _ => None,

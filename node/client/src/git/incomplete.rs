@@ -6,13 +6,8 @@
 use super::{Git, GitError, ObjectId};
 
 /// Options of a fetch that only adds objects.
-pub(crate) const FETCH_OBJECTS: [&str; 5] = [
-    "fetch",
-    "-q",
-    "--no-tags",
-    "--no-write-fetch-head",
-    "--no-recurse-submodules",
-];
+pub(crate) const FETCH_OBJECTS: [&str; 5] =
+    ["fetch", "-q", "--no-tags", "--no-write-fetch-head", "--no-recurse-submodules"];
 
 impl Git {
     /// Whether this repository is a shallow clone.
@@ -24,14 +19,7 @@ impl Git {
     /// The remote that has the missing objects, if this repository is a partial clone.
     pub fn promisor(&self) -> Option<String> {
         let listed = self.line(&["config", "--get-regexp", r"^remote\..*\.promisor$"]);
-        let name = |line: &str| {
-            Some(
-                line.strip_prefix("remote.")?
-                    .split_once(".promisor")?
-                    .0
-                    .to_owned(),
-            )
-        };
+        let name = |line: &str| Some(line.strip_prefix("remote.")?.split_once(".promisor")?.0.to_owned());
         listed.ok()?.lines().find_map(name)
     }
 
@@ -45,36 +33,18 @@ impl Git {
 
     /// Lets git fetch missing objects during calls to a remote repository, as it does for the user's own push.
     pub(crate) fn with_lazy_fetch(self) -> Git {
-        Git {
-            is_lazy: true,
-            ..self
-        }
+        Git { is_lazy: true, ..self }
     }
 
     /// Whether a shallow clone ends before the histories of two commits meet. Git then takes a commit for the first one.
-    pub(crate) fn is_cut_between(
-        &self,
-        one: &ObjectId,
-        other: &ObjectId,
-    ) -> Result<bool, GitError> {
-        Ok(self.is_shallow()
-            && !self
-                .run(&["rev-list", "--max-parents=0", &format!("{one}...{other}")])?
-                .is_empty())
+    pub(crate) fn is_cut_between(&self, one: &ObjectId, other: &ObjectId) -> Result<bool, GitError> {
+        Ok(self.is_shallow() && !self.run(&["rev-list", "--max-parents=0", &format!("{one}...{other}")])?.is_empty())
     }
 
     /// Fetches the rest of a shallow clone's history.
     pub(crate) fn unshallow(&self, remote: &str) -> Result<(), GitError> {
-        let options = [
-            "--unshallow",
-            "--refmap=",
-            "--end-of-options",
-            remote,
-            "HEAD",
-        ];
-        self.for_remote()
-            .run(&[&FETCH_OBJECTS[..], &options].concat())
-            .map(drop)
+        let options = ["--unshallow", "--refmap=", "--end-of-options", remote, "HEAD"];
+        self.for_remote().run(&[&FETCH_OBJECTS[..], &options].concat()).map(drop)
     }
 
     /// Fetches the files of these commits that a partial clone lacks. Returns how many objects were missing.
@@ -82,25 +52,10 @@ impl Git {
         let Some(remote) = self.promisor() else {
             return Ok(0);
         };
-        let commits = self
-            .line(&[&["rev-list", "--boundary"], commits].concat())?
-            .replace('-', "")
-            + "\n";
-        let list = [
-            "rev-list",
-            "--objects",
-            "--quiet",
-            "--missing=print",
-            "--no-walk",
-            "--stdin",
-        ];
+        let commits = self.line(&[&["rev-list", "--boundary"], commits].concat())?.replace('-', "") + "\n";
+        let list = ["rev-list", "--objects", "--quiet", "--missing=print", "--no-walk", "--stdin"];
         let options = ["--filter=blob:none", "--stdin", "--end-of-options", &remote];
-        let fetch = [
-            &["-c", "fetch.negotiationAlgorithm=noop"],
-            &FETCH_OBJECTS[..],
-            &options,
-        ]
-        .concat();
+        let fetch = [&["-c", "fetch.negotiationAlgorithm=noop"], &FETCH_OBJECTS[..], &options].concat();
         let mut count = 0;
         // The first round can bring trees, which name more files.
         for _ in 0..2 {
@@ -110,8 +65,7 @@ impl Git {
             if missing.is_empty() {
                 break;
             }
-            self.for_remote()
-                .run_with_input(&fetch, &missing.concat())?;
+            self.for_remote().run_with_input(&fetch, &missing.concat())?;
             count += missing.len();
         }
         Ok(count)

@@ -26,11 +26,7 @@ pub fn reason(messages: &str) -> String {
             list.push(escaped);
         }
     }
-    let lines = if causes.is_empty() {
-        side_notes
-    } else {
-        causes
-    };
+    let lines = if causes.is_empty() { side_notes } else { causes };
     if lines.is_empty() {
         return "git gave no reason".to_owned();
     }
@@ -74,9 +70,7 @@ fn is_advice(line: &str) -> bool {
 
 /// Whether a line counts as the reason only if there is no better one.
 fn is_side_note(line: &str) -> bool {
-    line.ends_with(NO_REMOTE_ANSWER)
-        || line.starts_with("warning: ")
-        || line.starts_with("Warning: ")
+    line.ends_with(NO_REMOTE_ANSWER) || line.starts_with("warning: ") || line.starts_with("Warning: ")
 }
 
 #[cfg(test)]
@@ -86,8 +80,7 @@ mod tests {
     #[test]
     fn shows_every_cause_and_no_advice() {
         let never_began = "fatal: Could not read from remote repository.";
-        let advice =
-            "Please make sure you have the correct access rights\nand the repository exists.";
+        let advice = "Please make sure you have the correct access rights\nand the repository exists.";
         let no_repository = "fatal: '/srv/a.git' does not appear to be a git repository";
         let denied = "git@host: Permission denied (publickey).";
         let padded = "remote: error: object 3ad: zeroPaddedFilemode: contains zero-padded file modes        \n\
@@ -96,16 +89,10 @@ mod tests {
             error: failed to push some refs to '/srv/a.git'\n\
             !\t1:refs/heads/x\t[remote rejected] (unpacker error)\n";
         for (messages, why) in [
-            (
-                format!("{no_repository}\n{never_began}\n\n{advice}\n"),
-                no_repository,
-            ),
+            (format!("{no_repository}\n{never_began}\n\n{advice}\n"), no_repository),
             (format!("{never_began}\n\n{advice}\n"), never_began),
             (format!("{denied}\r\n{never_began}\n\n{advice}\n"), denied),
-            (
-                "warning: old\nerror: no such ref\nhint: look\n".to_owned(),
-                "error: no such ref",
-            ),
+            ("warning: old\nerror: no such ref\nhint: look\n".to_owned(), "error: no such ref"),
             (
                 padded.to_owned(),
                 "error: object 3ad: zeroPaddedFilemode: contains zero-padded file modes; \
@@ -113,10 +100,7 @@ mod tests {
                  error: remote unpack failed: index-pack abnormal exit; \
                  [remote rejected] (unpacker error)",
             ),
-            (
-                "remote: Counting objects: 50% (1/2)\rremote: a\nremote:\n====\nb\na\n".to_owned(),
-                "a; b",
-            ),
+            ("remote: Counting objects: 50% (1/2)\rremote: a\nremote:\n====\nb\na\n".to_owned(), "a; b"),
             ("warning: only this\n".to_owned(), "warning: only this"),
             (String::new(), "git gave no reason"),
         ] {

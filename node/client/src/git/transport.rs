@@ -30,13 +30,7 @@ const PASSED: [&str; 12] = [
     "SSH_VARIANT",
 ];
 /// Prefixes of more such variables.
-const PASSED_FAMILIES: [&str; 5] = [
-    "CONFIG_KEY_",
-    "CONFIG_VALUE_",
-    "HTTP_",
-    "PROXY_SSL_",
-    "SSL_",
-];
+const PASSED_FAMILIES: [&str; 5] = ["CONFIG_KEY_", "CONFIG_VALUE_", "HTTP_", "PROXY_SSL_", "SSL_"];
 
 /// Protocols that are never used. The first two are not protected against changes on the way, and the last runs a
 /// command.
@@ -56,22 +50,17 @@ pub(super) const SETTINGS: [&str; 8] = [
 ];
 
 /// Selects the variables of the caller that a remote call gets.
-pub(super) fn variables(
-    all: impl Iterator<Item = (OsString, OsString)>,
-) -> impl Iterator<Item = (OsString, OsString)> {
-    all.filter(|(name, _)| passes(&name.to_string_lossy()))
-        .map(|(name, value)| match name == "GIT_ALLOW_PROTOCOL" {
-            true => (name, safe_protocols(&value.to_string_lossy()).into()),
-            false => (name, value),
-        })
+pub(super) fn variables(all: impl Iterator<Item = (OsString, OsString)>) -> impl Iterator<Item = (OsString, OsString)> {
+    all.filter(|(name, _)| passes(&name.to_string_lossy())).map(|(name, value)| match name == "GIT_ALLOW_PROTOCOL" {
+        true => (name, safe_protocols(&value.to_string_lossy()).into()),
+        false => (name, value),
+    })
 }
 
 /// Whether a variable is passed on. Credential helpers and ssh commands may need any variable that is not git's own.
 fn passes(name: &str) -> bool {
     match name.strip_prefix("GIT_") {
-        Some(rest) => {
-            PASSED.contains(&rest) || PASSED_FAMILIES.iter().any(|it| rest.starts_with(it))
-        }
+        Some(rest) => PASSED.contains(&rest) || PASSED_FAMILIES.iter().any(|it| rest.starts_with(it)),
         // A gate on this machine has its own configuration.
         None => !name.starts_with("REDLATCH_"),
     }
@@ -79,32 +68,20 @@ fn passes(name: &str) -> bool {
 
 /// Removes the unsafe protocols from a list. The variable would otherwise override [`SETTINGS`].
 fn safe_protocols(listed: &str) -> String {
-    let safe = listed
-        .split(':')
-        .filter(|it| !UNSAFE_PROTOCOLS.contains(it));
+    let safe = listed.split(':').filter(|it| !UNSAFE_PROTOCOLS.contains(it));
     safe.collect::<Vec<_>>().join(":")
 }
 
 /// Prefixes of git settings that say how to connect.
-const KEYS: [&str; 7] = [
-    "core.askpass",
-    "core.gitproxy",
-    "core.sshcommand",
-    "credential.",
-    "http.",
-    "ssh.variant",
-    "url.",
-];
+const KEYS: [&str; 7] =
+    ["core.askpass", "core.gitproxy", "core.sshcommand", "credential.", "http.", "ssh.variant", "url."];
 
 /// The connection settings of the repository in the current folder, as variables for another git call.
 ///
 /// Git reads these settings only for calls in the same repository. They are read with the caller's own git, so that its
 /// check of the repository's owner applies.
 pub fn settings_around_caller() -> Vec<(String, String)> {
-    let listed = Command::new("git")
-        .args(["config", "--list", "-z", "--show-scope"])
-        .stdin(Stdio::null())
-        .output();
+    let listed = Command::new("git").args(["config", "--list", "-z", "--show-scope"]).stdin(Stdio::null()).output();
     let listed = listed.map_or(Vec::new(), |output| output.stdout);
     let caller_count = environment::text("GIT_CONFIG_COUNT").and_then(|count| count.parse().ok());
     as_variables(&String::from_utf8_lossy(&listed), caller_count.unwrap_or(0))
@@ -172,10 +149,7 @@ const OBSTACLE_SIGNS: [(&str, Obstacle); 26] = [
     ("Host key verification failed", Obstacle::Certificate),
     ("certificate", Obstacle::Certificate),
     ("SSL CA cert", Obstacle::Certificate),
-    (
-        "does not appear to be a git repository",
-        Obstacle::NoRepository,
-    ),
+    ("does not appear to be a git repository", Obstacle::NoRepository),
     (NO_REMOTE_ANSWER, Obstacle::Silence),
     ("unable to access '", Obstacle::Silence),
 ];
@@ -235,9 +209,7 @@ impl fmt::Display for Obstacle {
         f.write_str(match self {
             Obstacle::Settings => "git on this machine cannot connect to the repository",
             Obstacle::Credentials => "the repository's host does not accept this user",
-            Obstacle::Certificate => {
-                "git and the repository's host do not accept each other's certificate or key"
-            }
+            Obstacle::Certificate => "git and the repository's host do not accept each other's certificate or key",
             Obstacle::NoRepository => "there is no repository at this address",
             Obstacle::Silence => "unavailable: the repository does not answer",
         })
@@ -314,18 +286,12 @@ mod tests {
                 "fatal: could not read Username for 'https://host': terminal prompts disabled\n",
                 Some(Obstacle::Credentials),
             ),
-            (
-                "fatal: Authentication failed for 'https://host/certificate/'\n",
-                Some(Obstacle::Credentials),
-            ),
+            ("fatal: Authentication failed for 'https://host/certificate/'\n", Some(Obstacle::Credentials)),
             (
                 "fatal: unable to access 'https://host/x/': The requested URL returned error: 403\n",
                 Some(Obstacle::Credentials),
             ),
-            (
-                "fatal: repository 'https://host/x/' not found\n",
-                Some(Obstacle::Credentials),
-            ),
+            ("fatal: repository 'https://host/x/' not found\n", Some(Obstacle::Credentials)),
             (
                 "fatal: unable to access 'https://host/x/': server certificate verification failed. \
                  CAfile: none CRLfile: none\n",
@@ -340,18 +306,9 @@ mod tests {
                 "Host key verification failed.\r\nfatal: Could not read from remote repository.\n",
                 Some(Obstacle::Certificate),
             ),
-            (
-                "fatal: cannot exec '/opt/ssh': Permission denied\nfatal: unable to fork\n",
-                Some(Obstacle::Settings),
-            ),
-            (
-                "fatal: unable to access '/srv/agent/.gitconfig': Permission denied\n",
-                Some(Obstacle::Settings),
-            ),
-            (
-                "fatal: transport 'http' not allowed\n",
-                Some(Obstacle::Settings),
-            ),
+            ("fatal: cannot exec '/opt/ssh': Permission denied\nfatal: unable to fork\n", Some(Obstacle::Settings)),
+            ("fatal: unable to access '/srv/agent/.gitconfig': Permission denied\n", Some(Obstacle::Settings)),
+            ("fatal: transport 'http' not allowed\n", Some(Obstacle::Settings)),
             (
                 "fatal: unable to access 'https://certificate.example/': Couldn't connect to server\n",
                 Some(Obstacle::Silence),

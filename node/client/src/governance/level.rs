@@ -27,14 +27,9 @@ impl Client {
         let mut levels = Vec::new();
         for node in &in_force.roster.nodes {
             let name = node.name.as_str();
-            let envelope: Envelope = client
-                .ask(async |left| client.nodes.feature(name, left).await)
-                .await?;
+            let envelope: Envelope = client.ask(async |left| client.nodes.feature(name, left).await).await?;
             let support = envelope.open::<FeatureSupportV1>().map_err(|error| {
-                Failure::new(
-                    ExitCode::Error,
-                    format!("{name} did not sign its feature level: {error}"),
-                )
+                Failure::new(ExitCode::Error, format!("{name} did not sign its feature level: {error}"))
             })?;
             levels.push(support.record().feature_level);
             supports.push(envelope);
@@ -42,21 +37,15 @@ impl Client {
         let lowest = levels.iter().copied().min().unwrap_or_default();
         if levels.iter().any(|level| *level != lowest) {
             let text = format!("the nodes run builds with different feature levels: {levels:?}");
-            return Err(Failure::new(ExitCode::Refused, text)
-                .hint("first install the same build on every node"));
+            return Err(Failure::new(ExitCode::Refused, text).hint("first install the same build on every node"));
         }
         if lowest >= ADMISSION_LEVEL && in_force.feature_level < lowest {
             let parties = upgrade::builds(client).await;
-            let others =
-                upgrade::behind(&parties, lowest).filter(|it| !it.party.starts_with("node/"));
+            let others = upgrade::behind(&parties, lowest).filter(|it| !it.party.starts_with("node/"));
             let old: Vec<&str> = others.map(|it| it.party.as_str()).collect();
             if !old.is_empty() {
-                let text = format!(
-                    "these parties could not follow the journal at level {lowest}: {}",
-                    old.join(", ")
-                );
-                return Err(Failure::new(ExitCode::Refused, text)
-                    .hint("redlatch upgrade check shows the next step"));
+                let text = format!("these parties could not follow the journal at level {lowest}: {}", old.join(", "));
+                return Err(Failure::new(ExitCode::Refused, text).hint("redlatch upgrade check shows the next step"));
             }
         }
         let command = RawCommand::RaiseFeatureLevel(supports);
@@ -65,8 +54,6 @@ impl Client {
             Accepted::FeatureLevelRaised(level) => level,
             other => return Err(unexpected_answer(&other)),
         };
-        Ok(Level {
-            feature_level: level.into(),
-        })
+        Ok(Level { feature_level: level.into() })
     }
 }

@@ -30,21 +30,14 @@ impl Client {
         let client = &self.for_call().await?;
         let (in_force, parties) = futures::join!(client.in_force(), builds(client));
         let in_force = in_force?;
-        Ok(judge(
-            in_force.feature_level,
-            &in_force.roster.builds,
-            parties,
-        ))
+        Ok(judge(in_force.feature_level, &in_force.roster.builds, parties))
     }
 }
 
 /// What each party runs, in the order in which they are upgraded.
 pub(super) async fn builds(client: &Client) -> Vec<PartyBuild> {
     let roster = client.rosters().roster();
-    let nodes = roster
-        .nodes
-        .iter()
-        .map(async |it| party(format!("node/{}", it.name), ask_node(client, it).await));
+    let nodes = roster.nodes.iter().map(async |it| party(format!("node/{}", it.name), ask_node(client, it).await));
     let verifiers = roster.verifiers.iter().map(async |it| {
         let name = it.verifier_id.as_str();
         party(format!("verifier/{name}"), ask_verifier(client, name).await)
@@ -67,20 +60,12 @@ fn party(party: String, answer: Answer) -> PartyBuild {
         Ok((build_id, level, note)) => (build_id, Some(level.into()), note),
         Err(why) => (String::new(), None, format!("does not answer: {why}")),
     };
-    PartyBuild {
-        party,
-        build_id,
-        supported_level,
-        note,
-    }
+    PartyBuild { party, build_id, supported_level, note }
 }
 
 async fn ask_node(client: &Client, node: &RosterNode) -> Answer {
     let nodes = client.node_of_roster(node).map_err(|it| it.text)?;
-    let status = nodes
-        .cluster(node.name.as_str(), PARTY_TIMEOUT)
-        .await
-        .map_err(|it| it.to_string())?;
+    let status = nodes.cluster(node.name.as_str(), PARTY_TIMEOUT).await.map_err(|it| it.to_string())?;
     Ok((status.build_id, status.supported_level, String::new()))
 }
 
@@ -89,11 +74,7 @@ async fn ask_verifier(client: &Client, name: &str) -> Answer {
     let mut verifier = VerifierClient::with_interceptor(link.channel(), link.interceptor());
     let answer = world::timeout(PARTY_TIMEOUT, verifier.last(v1::LastRequest {})).await;
     match answer.map_err(|late| late.to_string())? {
-        Ok(answer) => Ok((
-            answer.get_ref().build_id.clone(),
-            answer.get_ref().supported_level,
-            String::new(),
-        )),
+        Ok(answer) => Ok((answer.get_ref().build_id.clone(), answer.get_ref().supported_level, String::new())),
         // The first release does not know this call.
         Err(status) if status.code() == tonic::Code::Unimplemented => Ok(Default::default()),
         Err(status) => Err(status_text(&status)),
@@ -104,18 +85,12 @@ async fn ask_pinned(client: &Client, pins: &PinnedParty, link: Result<Link, Fail
     let info = meet(&link.map_err(|it| it.text)?, None, PARTY_TIMEOUT).await?;
     let difference = info.runs_as.check(pins, client.genesis.kind).err();
     let note = difference.map(|it| format!("differs from its pins: {it}"));
-    Ok((
-        info.runs_as.build.to_string(),
-        info.supported_level,
-        note.unwrap_or_default(),
-    ))
+    Ok((info.runs_as.build.to_string(), info.supported_level, note.unwrap_or_default()))
 }
 
 /// The parties that answer, and cannot follow the journal at this level.
 pub(super) fn behind(parties: &[PartyBuild], level: u64) -> impl Iterator<Item = &PartyBuild> {
-    parties
-        .iter()
-        .filter(move |it| it.supported_level.is_some_and(|it| it.0 < level))
+    parties.iter().filter(move |it| it.supported_level.is_some_and(|it| it.0 < level))
 }
 
 fn judge(feature_level: u64, listed: &BuildsV1, parties: Vec<PartyBuild>) -> Upgrade {
@@ -129,12 +104,8 @@ fn judge(feature_level: u64, listed: &BuildsV1, parties: Vec<PartyBuild>) -> Upg
 (None, None) if feature_level < SERVED_LEVEL => "install the new package on every gate and client, which this command cannot ask; save a backup; then run redlatch raise-level, after which no party can go back".to_owned(),
 (None, None) => "nothing: every party supports the level of this tool, and it is in force".to_owned(),
 };
-    let troubles = troubled
-        .iter()
-        .map(|it| format!("{} {}", it.party, it.note));
-    let old = old
-        .iter()
-        .map(|it| format!("{} runs a build below level {SERVED_LEVEL}", it.party));
+    let troubles = troubled.iter().map(|it| format!("{} {}", it.party, it.note));
+    let old = old.iter().map(|it| format!("{} runs a build below level {SERVED_LEVEL}", it.party));
     Upgrade {
         feature_level: feature_level.into(),
         supported_level: SERVED_LEVEL.into(),
@@ -159,14 +130,8 @@ mod tests {
         let next = |level, parties| judge(level, &BuildsV1::default(), parties).next;
         let (new, old) = (SERVED_LEVEL, 0);
         let silent = party("node/n3".to_owned(), Err("refused".to_owned()));
-        assert!(
-            next(8, vec![running("node/n1", old), silent])
-                .ends_with("doctor on the host of node/n3")
-        );
-        assert!(
-            next(8, vec![running("node/n1", new), running("node/n2", old)])
-                .contains("host of node/n2")
-        );
+        assert!(next(8, vec![running("node/n1", old), silent]).ends_with("doctor on the host of node/n3"));
+        assert!(next(8, vec![running("node/n1", new), running("node/n2", old)]).contains("host of node/n2"));
         assert!(next(8, vec![running("sentinel/s", old)]).contains("root draft"));
         assert!(next(8, vec![running("node/n1", new)]).contains("raise-level"));
         assert!(next(new, vec![running("node/n1", new)]).starts_with("nothing"));

@@ -12,15 +12,11 @@ use crate::answer::{Effect, Problem, Status};
 use crate::in_force::InForce;
 
 /// What a relay reports while it cannot reach its forge. The text is fixed, because each new one is a leaf.
-pub const RELAY_UNREACHED: &str = "the relay cannot read the repository: check the forge, the URL and the relay's token; its log says more";
+pub const RELAY_UNREACHED: &str =
+    "the relay cannot read the repository: check the forge, the URL and the relay's token; its log says more";
 
 /// The problems of every repository that has a gate or a check. A repository without both is retired.
-pub(super) fn problems(
-    status: &Status,
-    rules: &InForce,
-    observed: &Observed,
-    parties: &[Party],
-) -> Vec<Problem> {
+pub(super) fn problems(status: &Status, rules: &InForce, observed: &Observed, parties: &[Party]) -> Vec<Problem> {
     let checks = &rules.constitution.checks;
     let mut repositories = BTreeSet::from_iter(rules.gated_repositories());
     repositories.extend(checks.iter().map(|it| &it.repository));
@@ -31,10 +27,7 @@ pub(super) fn problems(
                 it.actor_kind == kind
                     && it.revoked_at_optional.is_none()
                     && it.scopes.contains(repository)
-                    && it
-                        .admission_optional
-                        .iter()
-                        .all(|it| status.state_time() < it.expires_at)
+                    && it.admission_optional.iter().all(|it| status.state_time() < it.expires_at)
             })
         };
         let gates = Vec::from_iter(serving(ActorKind::Gate));
@@ -63,12 +56,7 @@ pub(super) fn problems(
 }
 
 /// The problem, if none of these subjects can do a task.
-fn missing(
-    role: &str,
-    task: &str,
-    subjects: &[&ClientIdentityV1],
-    parties: &[Party],
-) -> Option<Problem> {
+fn missing(role: &str, task: &str, subjects: &[&ClientIdentityV1], parties: &[Party]) -> Option<Problem> {
     let names = Vec::from_iter(subjects.iter().map(|it| it.subject_id.as_str()));
     let Some(first) = names.first() else {
         let text = format!("no {role} is enrolled{task}, or its admission has ended");
@@ -94,12 +82,10 @@ fn unjudged(
         return None;
     }
     let report = |name: &str| observed.reports.get(&format!("verifier/{name}"));
-    let cannot_vote =
-        |name: &str| is_missing(name) || report(name).is_some_and(|it| !it.unready.is_empty());
+    let cannot_vote = |name: &str| is_missing(name) || report(name).is_some_and(|it| !it.unready.is_empty());
     let cannot_judge = |name: &str| {
         let judged = report(name).and_then(|it| it.judged.as_ref());
-        cannot_vote(name)
-            || judged.is_some_and(|it| it.repositories.iter().all(|it| it != repository.as_str()))
+        cannot_vote(name) || judged.is_some_and(|it| it.repositories.iter().all(|it| it != repository.as_str()))
     };
     let (text, next) = if status.quorum_key_epoch.0 == 0 {
         let text = "the verifiers have no quorum key".to_owned();
@@ -110,10 +96,7 @@ fn unjudged(
     } else {
         let names = lacking_verifiers(rules, cannot_judge)?;
         let text = format!("too few verifiers judge it without {names}");
-        (
-            text,
-            "Give them evaluators and a source for it, under [evaluate] in verifier.toml",
-        )
+        (text, "Give them evaluators and a source for it, under [evaluate] in verifier.toml")
     };
     let effect = match rules.epoch.active_mode {
         Mode::HumanGated => Effect::Degraded,

@@ -124,19 +124,16 @@ fn stop_path(status: &Status, rules: &InForce, observed: &Observed) -> [Party; 2
         sentinel.fault(Condition::Down, &format!("{line} for the actuator"), "");
     }
     let error = hold.as_ref().and_then(View::error);
-    [
-        sentinel,
-        pinned("actuator", roster.actuator.name.as_str(), error),
-    ]
+    [sentinel, pinned("actuator", roster.actuator.name.as_str(), error)]
 }
 
 /// A gate or a runner. Hooks, and runners that the constitution does not name, call only when they are used.
 fn subject(subject: &ClientIdentityV1, rules: &InForce, observed: &Observed) -> Option<Party> {
     let (id, scopes) = (&subject.subject_id, &subject.scopes);
     let is_service = match subject.actor_kind {
-        ActorKind::Gate => scopes
-            .iter()
-            .any(|it| rules.relayed.contains(it.as_str()) || rules.effector_address(it).is_some()),
+        ActorKind::Gate => {
+            scopes.iter().any(|it| rules.relayed.contains(it.as_str()) || rules.effector_address(it).is_some())
+        }
         ActorKind::Runner => {
             let of_checks = rules.constitution.checks.iter().map(|it| &it.runners);
             let mut lists = of_checks.chain(rules.evidence_rule().map(|it| &it.runners));
@@ -149,13 +146,7 @@ fn subject(subject: &ClientIdentityV1, rules: &InForce, observed: &Observed) -> 
     Some(service(observed, role, id.as_str(), is_service, note))
 }
 
-fn service(
-    observed: &Observed,
-    role: &'static str,
-    name: &str,
-    must_call: bool,
-    note: String,
-) -> Party {
+fn service(observed: &Observed, role: &'static str, name: &str, must_call: bool, note: String) -> Party {
     let id = format!("{role}/{name}");
     let (if_silent, word) = match must_call {
         true => (Condition::Down, "silent"),
@@ -170,13 +161,7 @@ fn service(
         Some(age) => (if_silent, format!("{word} for {}", span(*age))),
         None => (if_silent, word.to_owned()),
     };
-    Party {
-        role,
-        name: name.to_owned(),
-        condition,
-        state,
-        note,
-    }
+    Party { role, name: name.to_owned(), condition, state, note }
 }
 
 fn node(node: &Node) -> Party {
@@ -191,13 +176,7 @@ fn node(node: &Node) -> Party {
         None if node.witnesses_missing => (Impaired, "too few witnesses", &leaves),
         None => (Running, node.role.as_str(), &leaves),
     };
-    Party {
-        role: "node",
-        name: node.name.clone(),
-        condition,
-        state: state.to_owned(),
-        note: note.clone(),
-    }
+    Party { role: "node", name: node.name.clone(), condition, state: state.to_owned(), note: note.clone() }
 }
 
 /// A span of time, rounded for people.

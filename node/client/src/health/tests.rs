@@ -31,12 +31,8 @@ impl Facts {
             defining_paths: Vec::new(),
             terms: redlatch_types::records::CheckTermsV1::default(),
         });
-        let node = |role: &str| Node {
-            name: role.to_owned(),
-            role: role.to_owned(),
-            clock_fit: true,
-            ..Node::default()
-        };
+        let node =
+            |role: &str| Node { name: role.to_owned(), role: role.to_owned(), clock_fit: true, ..Node::default() };
         let status = Status {
             nodes: ["leader", "follower", "follower"].map(node).into(),
             quorum_key_epoch: 1.into(),
@@ -49,11 +45,7 @@ impl Facts {
             knows_all_calls: true,
             ..Observed::default()
         };
-        Facts {
-            status,
-            rules,
-            observed,
-        }
+        Facts { status, rules, observed }
     }
 
     fn silence(&mut self, party: &str) {
@@ -71,11 +63,7 @@ impl Facts {
     }
 
     fn drift(&mut self, kind: &str, text: &str) {
-        self.status.drifts.push(Drift {
-            repository: "demo".to_owned(),
-            kind: kind.to_owned(),
-            text: text.to_owned(),
-        });
+        self.status.drifts.push(Drift { repository: "demo".to_owned(), kind: kind.to_owned(), text: text.to_owned() });
     }
 
     fn hold(&mut self, held: &[&str], sentinel: &str) {
@@ -124,12 +112,8 @@ fn an_open_red_is_a_stop_before_any_node_knows_it() {
             progress: "chained".to_owned(),
             latch: None,
         };
-        it.observed.outbox = Some(View::Seen(Outbox {
-            head: 1.into(),
-            health: String::new(),
-            open: vec![red],
-            raised_for: Vec::new(),
-        }));
+        it.observed.outbox =
+            Some(View::Seen(Outbox { head: 1.into(), health: String::new(), open: vec![red], raised_for: Vec::new() }));
         it.status.nodes.clear();
     });
     expect(State::Stopped, "blocks everything", |it| {
@@ -161,15 +145,11 @@ fn a_sentinel_or_actuator_that_anyone_misses_is_an_outage() {
     unavailable("silent for the leader", |it| {
         it.report(sentinel).unreached_ms = 21_000;
     });
-    unavailable("not ready (why)", |it| {
-        it.report(sentinel).unready = "why".into()
-    });
+    unavailable("not ready (why)", |it| it.report(sentinel).unready = "why".into());
     unavailable("actuator/actuator is down", |it| {
         it.observed.down.insert("actuator/actuator".to_owned());
     });
-    expect(State::Green, "", |it| {
-        it.report(sentinel).unreached_ms = 2_000
-    });
+    expect(State::Green, "", |it| it.report(sentinel).unreached_ms = 2_000);
 }
 
 #[test]
@@ -178,13 +158,8 @@ fn a_repository_needs_its_gate_and_a_runner_for_each_check() {
     unavailable(relay, |it| it.silence("gate/gate"));
     unavailable("no gate is enrolled", |it| it.revoke("gate"));
     unavailable("its admission has ended", |it| {
-        let gate = it
-            .rules
-            .subjects
-            .iter_mut()
-            .find(|it| it.subject_id == id("gate"));
-        gate.unwrap().admission_optional =
-            Some(redlatch_kit::journal::admission("gate", "gate", &[], 0));
+        let gate = it.rules.subjects.iter_mut().find(|it| it.subject_id == id("gate"));
+        gate.unwrap().admission_optional = Some(redlatch_kit::journal::admission("gate", "gate", &[], 0));
     });
     unavailable("cannot read it", |it| it.drift("unknown", RELAY_UNREACHED));
     let runner = "the runner runner for the check test is silent";
@@ -201,9 +176,7 @@ fn a_repository_needs_its_gate_and_a_runner_for_each_check() {
 
 #[test]
 fn verifiers_of_three_domains_must_run_vote_and_judge() {
-    expect(State::Green, "verifier vb: silent", |it| {
-        it.silence("verifier/vb")
-    });
+    expect(State::Green, "verifier vb: silent", |it| it.silence("verifier/vb"));
     expect(State::Green, "", |it| it.judge_nothing(&["va"]));
     unavailable("too few verifiers run", |it| {
         let verifiers = &mut it.rules.roster.verifiers;
@@ -215,9 +188,7 @@ fn verifiers_of_three_domains_must_run_vote_and_judge() {
         it.report("verifier/vb").unready = "it cannot vote".to_owned();
     });
     unavailable("no quorum key", |it| it.status.quorum_key_epoch.0 = 0);
-    unavailable("judge it without va, vd", |it| {
-        it.judge_nothing(&["va", "vd"])
-    });
+    unavailable("judge it without va, vd", |it| it.judge_nothing(&["va", "vd"]));
     expect(State::Green, "only persons can decide in demo", |it| {
         it.rules.epoch.active_mode = Mode::HumanGated;
         it.judge_nothing(&["va", "vd"]);
@@ -232,11 +203,8 @@ fn believes_the_nodes_about_what_keeps_landings_back() {
     unavailable("constitution has expired", |it| {
         it.rules.constitution.expires_at_optional = Some(0);
     });
-    let all =
-        |facts: &mut Facts, change: fn(&mut Node)| facts.status.nodes.iter_mut().for_each(change);
-    unavailable("witness", |it| {
-        all(it, |node| node.witnesses_missing = true)
-    });
+    let all = |facts: &mut Facts, change: fn(&mut Node)| facts.status.nodes.iter_mut().for_each(change);
+    unavailable("witness", |it| all(it, |node| node.witnesses_missing = true));
     unavailable("sign", |it| all(it, |node| node.degraded = "fork".into()));
     expect(State::Green, "too few witnesses", |it| {
         it.status.nodes[0].witnesses_missing = true;
@@ -245,20 +213,14 @@ fn believes_the_nodes_about_what_keeps_landings_back() {
         it.status.nodes[0].clock_fit = false;
         (it.status.stop_path_age_ms, it.status.stop_path_proven) = (Some(400_000.into()), false);
     });
-    let Facts {
-        mut status,
-        observed,
-        ..
-    } = Facts::healthy();
+    let Facts { mut status, observed, .. } = Facts::healthy();
     status.judge(None, &observed);
     assert_eq!(status.state, State::Unavailable, "without the rules");
 }
 
 #[test]
 fn what_is_unknown_of_a_protection_or_to_an_earlier_build_is_no_problem() {
-    expect(State::Green, "", |it| {
-        it.drift("unknown", "may not read the rules")
-    });
+    expect(State::Green, "", |it| it.drift("unknown", "may not read the rules"));
     expect(State::Green, "drift in demo", |it| it.drift("moved", ""));
     expect(State::Green, "", |it| it.observed = Observed::default());
 }
@@ -271,12 +233,7 @@ fn a_build_is_a_problem_only_if_it_is_certainly_unlisted() {
     for (level, list, expected, words) in [
         (8, vec![], None, ""),
         (9, vec![], Some(false), ""),
-        (
-            9,
-            vec![Digest::of(b"listed")],
-            Some(true),
-            "vb: unlisted build",
-        ),
+        (9, vec![Digest::of(b"listed")], Some(true), "vb: unlisted build"),
     ] {
         let governance = authority.governance.as_mut().unwrap();
         (governance.feature_level, governance.roster.builds.verifiers) = (level, list);

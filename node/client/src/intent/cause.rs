@@ -48,8 +48,10 @@ const ROSTER_CHANGED: &str = "the nodes or the verifiers have changed during the
 pub(crate) const RECEIPTS_MISSING: &str =
     "a policy decides, and the evidence lacks a gate receipt that its clause requires";
 
-const AFTER_STOP: &str = "redlatch status shows the stop; persons end it with redlatch propose reset; then propose the action again";
-const AFTER_EPOCH: &str = "no approval can revive this intent: propose the action again, for a landing with redlatch land";
+const AFTER_STOP: &str =
+    "redlatch status shows the stop; persons end it with redlatch propose reset; then propose the action again";
+const AFTER_EPOCH: &str =
+    "no approval can revive this intent: propose the action again, for a landing with redlatch land";
 const AFTER_RULE: &str = "the sentinel's rules do not allow this resource: choose another one, or ask the sentinel's administrator to allow it";
 
 /// Parts of a cause, and the hint for each. The first match counts. A withdrawal stores only the text, and the sentinel
@@ -66,42 +68,24 @@ const HINTS: [(&str, &str); 18] = [
         "redlatch land --rebase rebases and lands; if you pass --evidence, fetch the branch, rebase on it, attest the new commit, and run redlatch land again",
     ),
     (ALREADY_LANDED, "there is nothing to land"),
-    (
-        CANARY_SPENT,
-        "redlatch autonomy says until when; run redlatch land again, and persons decide",
-    ),
+    (CANARY_SPENT, "redlatch autonomy says until when; run redlatch land again, and persons decide"),
     (
         GRANT_ENDED,
         "see redlatch governance; a daily budget returns at midnight UTC; an operator renews a grant with redlatch propose grant renew SUBJECT; until then persons can decide a landing: redlatch land --ask",
     ),
-    (
-        RESERVED,
-        "redlatch intent list shows that intent as committed, and redlatch intent show says how to finish it",
-    ),
+    (RESERVED, "redlatch intent list shows that intent as committed, and redlatch intent show says how to finish it"),
     (
         "pieces of evidence",
         "the sentinel needs more evidence: run redlatch gate attest, and pass each receipt with --evidence",
     ),
-    (
-        " has more than ",
-        "the sentinel limits the rate of intents: wait for that time, then propose the action again",
-    ),
-    (
-        WITHHELD,
-        "this is final for the intent: remove that cause, then propose the action again",
-    ),
-    (
-        SENTINEL_SILENT,
-        "check that the sentinel runs and reaches the nodes; a landing that gave up must then run again",
-    ),
+    (" has more than ", "the sentinel limits the rate of intents: wait for that time, then propose the action again"),
+    (WITHHELD, "this is final for the intent: remove that cause, then propose the action again"),
+    (SENTINEL_SILENT, "check that the sentinel runs and reaches the nodes; a landing that gave up must then run again"),
     (
         STOP_PATH_UNTESTED,
         "check with redlatch status that the sentinel and the actuator run; a landing that gave up must then run again",
     ),
-    (
-        OFFLINE,
-        "bring these verifiers back, then propose the action again",
-    ),
+    (OFFLINE, "bring these verifiers back, then propose the action again"),
     (
         RECEIPTS_MISSING,
         "redlatch constitution lists the required gates: run redlatch gate attest --gate-id NAME for each, and pass the receipts with --evidence",
@@ -145,15 +129,8 @@ impl Surroundings {
         timeout: Duration,
     ) -> Option<Surroundings> {
         let resource = intent.payload.resource().id();
-        let (rules, resource) = join(
-            client.nodes.governance(timeout),
-            client.nodes.resource(resource, timeout),
-        )
-        .await;
-        Some(Surroundings {
-            rules: InForce::read(&rules.ok()?).ok()?,
-            resource: resource.ok()?,
-        })
+        let (rules, resource) = join(client.nodes.governance(timeout), client.nodes.resource(resource, timeout)).await;
+        Some(Surroundings { rules: InForce::read(&rules.ok()?).ok()?, resource: resource.ok()? })
     }
 
     /// What the verifiers' decision needs. `None` for other decisions, and if the rules have changed since the freeze.
@@ -201,10 +178,7 @@ impl Surroundings {
         if now >= grant.expires_at {
             return Some(Cause::over(Refusal::Expired, GRANT_ENDED));
         }
-        let what = self
-            .rules
-            .canary_pause(grant, now)
-            .map_or(GRANT_ENDED, |_| CANARY_SPENT);
+        let what = self.rules.canary_pause(grant, now).map_or(GRANT_ENDED, |_| CANARY_SPENT);
         (!self.rules.allows_more(grant, now)).then(|| Cause::over(Refusal::BudgetExceeded, what))
     }
 }
@@ -238,12 +212,8 @@ impl Observation<'_> {
         let (what, prospect) = match progress.refusal.parse::<Refusal>() {
             _ if progress.refusal.is_empty() => return None,
             Ok(Refusal::SentinelRequired) => self.missing_green(),
-            Ok(Refusal::InsufficientQuorum) if by_policy => {
-                (RECEIPTS_MISSING.to_owned(), Prospect::Over)
-            }
-            Ok(Refusal::InsufficientQuorum | Refusal::InsufficientIndependence)
-                if progress.over =>
-            {
+            Ok(Refusal::InsufficientQuorum) if by_policy => (RECEIPTS_MISSING.to_owned(), Prospect::Over),
+            Ok(Refusal::InsufficientQuorum | Refusal::InsufficientIndependence) if progress.over => {
                 self.missing_votes()
             }
             Ok(Refusal::StaleRoster) => (ROSTER_CHANGED.to_owned(), self.or(Prospect::Interrupted)),
@@ -251,11 +221,7 @@ impl Observation<'_> {
             Ok(refusal) => (usual_cause(refusal).to_owned(), self.or(Prospect::Over)),
             Err(_) => (String::new(), self.or(Prospect::Over)),
         };
-        Some(Cause {
-            code: progress.refusal.clone(),
-            what,
-            prospect,
-        })
+        Some(Cause { code: progress.refusal.clone(), what, prospect })
     }
 
     /// [`Prospect::Waiting`] while the leader still tries, or else `ended`.
@@ -296,11 +262,7 @@ impl Observation<'_> {
 impl Cause {
     /// A cause that ends the intent.
     pub(crate) fn over(refusal: Refusal, what: impl Into<String>) -> Cause {
-        Cause {
-            code: refusal.code().to_owned(),
-            what: what.into(),
-            prospect: Prospect::Over,
-        }
+        Cause { code: refusal.code().to_owned(), what: what.into(), prospect: Prospect::Over }
     }
 
     /// A refusal of the journal that ends the intent.
@@ -378,9 +340,7 @@ impl Failure {
     /// Whether an outage has ended the decision, so that the same proposal can succeed later.
     pub fn is_caused_by_outage(&self) -> bool {
         let causes = [OFFLINE, SENTINEL_SILENT, STOP_PATH_UNTESTED, ROSTER_CHANGED];
-        causes
-            .iter()
-            .any(|it| self.text.contains(&format!("Cause: {it}")))
+        causes.iter().any(|it| self.text.contains(&format!("Cause: {it}")))
             && self.refusal != Some(Refusal::CheckMissing)
     }
 }
@@ -397,17 +357,10 @@ pub async fn check_approvable(
     let surroundings = Surroundings::fetch(client, intent, NODE_TIMEOUT).await;
     let progress = client.nodes.progress(digest, NODE_TIMEOUT).await;
     let progress = progress.unwrap_or_default();
-    let observation = Observation {
-        intent,
-        surroundings: surroundings.as_ref(),
-        progress: &progress,
-        floors: None,
-        now: 0,
-    };
+    let observation =
+        Observation { intent, surroundings: surroundings.as_ref(), progress: &progress, floors: None, now: 0 };
     match observation.cause() {
-        Some(cause) if cause.prospect == Prospect::Over && progress.stage == UNDECIDED_STAGE => {
-            Err(cause.failure())
-        }
+        Some(cause) if cause.prospect == Prospect::Over && progress.stage == UNDECIDED_STAGE => Err(cause.failure()),
         _ if progress.stage != UNDECIDED_STAGE && is_voided(client, digest).await => {
             Err(Cause::of_refusal(Refusal::EpochFenced).failure())
         }
@@ -417,13 +370,7 @@ pub async fn check_approvable(
 
 /// Whether a change to the organism has ended the intent.
 async fn is_voided(client: &Client, intent: IntentDigest) -> bool {
-    let end = client
-        .nodes
-        .leaf(
-            At::IndexKey(IndexKey::Ended(intent).to_bytes()),
-            NODE_TIMEOUT,
-        )
-        .await;
+    let end = client.nodes.leaf(At::IndexKey(IndexKey::Ended(intent).to_bytes()), NODE_TIMEOUT).await;
     end.is_ok_and(|(_, leaf)| matches!(Event::from_canonical(&leaf), Ok(Event::Voided(..))))
 }
 
@@ -440,19 +387,14 @@ impl Circumstances {
     /// [`Failure`] if no node answers.
     pub async fn of(client: &Client, rules: &InForce) -> Result<Circumstances, Failure> {
         let latch = client.signed_status().await?.record().latch_epoch;
-        Ok(Circumstances {
-            epoch: rules.epoch.autonomy_epoch,
-            stops: (latch, rules.root_acts, rules.grounds.clone()),
-        })
+        Ok(Circumstances { epoch: rules.epoch.autonomy_epoch, stops: (latch, rules.root_acts, rules.grounds.clone()) })
     }
 
     /// Whether a proposal has failed only because a change to the organism came between. Never after a stop.
     pub async fn allow_another_proposal(&self, client: &Client, failure: &Failure) -> bool {
         // A renewal or promotion gives the named grant another id.
-        let may_be_void = matches!(
-            failure.refusal,
-            Some(Refusal::EpochFenced | Refusal::Unauthorized)
-        ) || hint_in(&failure.text) == Some(AFTER_EPOCH);
+        let may_be_void = matches!(failure.refusal, Some(Refusal::EpochFenced | Refusal::Unauthorized))
+            || hint_in(&failure.text) == Some(AFTER_EPOCH);
         if failure.code != ExitCode::Refused || !may_be_void {
             return false;
         }
@@ -463,9 +405,7 @@ impl Circumstances {
                 return false;
             };
             if rules.epoch.autonomy_epoch > self.epoch {
-                return Circumstances::of(client, &rules)
-                    .await
-                    .is_ok_and(|now| now.stops == self.stops);
+                return Circumstances::of(client, &rules).await.is_ok_and(|now| now.stops == self.stops);
             }
             client.nodes.prefer_next_node();
         }

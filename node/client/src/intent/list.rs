@@ -23,13 +23,7 @@ impl Client {
         let (intents, last_page) = listed.await?;
         let intents: Vec<_> = intents.into_iter().map(live_intent).collect();
         let next = next_step(&intents, client.genesis.kind);
-        Ok(Answered {
-            answer: LiveIntents {
-                intents,
-                is_cut: last_page >= INTENTS_MAX,
-            },
-            next,
-        })
+        Ok(Answered { answer: LiveIntents { intents, is_cut: last_page >= INTENTS_MAX }, next })
     }
 }
 
@@ -59,11 +53,7 @@ impl LiveIntent {
 
 fn next_step(intents: &[LiveIntent], kind: OrganismKind) -> Option<FollowUp> {
     let mut waiting = intents.iter().filter(|it| it.waits_for_persons());
-    Some(FollowUp::Approve {
-        intent: waiting.next()?.intent.parse().ok()?,
-        others: waiting.count(),
-        kind,
-    })
+    Some(FollowUp::Approve { intent: waiting.next()?.intent.parse().ok()?, others: waiting.count(), kind })
 }
 
 #[cfg(test)]
@@ -97,13 +87,7 @@ mod tests {
         let text = |waiting, kind| next_step(waiting, kind).expect("a step").to_string();
         let next = format!("redlatch approve {}", "03".repeat(32));
         assert_eq!(text(&waiting[..1], development), next);
-        assert_eq!(
-            text(&waiting, development),
-            format!("{next}\n1 more wait for persons")
-        );
-        assert_eq!(
-            text(&waiting[..1], OrganismKind::Production),
-            "redlatch console"
-        );
+        assert_eq!(text(&waiting, development), format!("{next}\n1 more wait for persons"));
+        assert_eq!(text(&waiting[..1], OrganismKind::Production), "redlatch console");
     }
 }

@@ -4,8 +4,8 @@ use redlatch_gate::rules::binding::call_of;
 use redlatch_journal::summary;
 use redlatch_types::event::Event;
 use redlatch_types::records::{
-    AbortReason, AuthorityVariant, CommitMarkerV1, OutcomeKind, PositiveAuthorityTransactionV1,
-    ResourceRef, SovereignActionIntentV1, WithdrawalV1,
+    AbortReason, AuthorityVariant, CommitMarkerV1, OutcomeKind, PositiveAuthorityTransactionV1, ResourceRef,
+    SovereignActionIntentV1, WithdrawalV1,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Bytes, Canonical, Refusal, TransactionId};
@@ -64,32 +64,23 @@ impl IntentOutcome {
     ) -> IntentOutcome {
         match last {
             Event::Authorized(body) if body.capability.expires_at <= now => IntentOutcome::Expired,
-            Event::Authorized(_) => {
-                final_refusal.map_or(IntentOutcome::Authorized, IntentOutcome::Refused)
-            }
+            Event::Authorized(_) => final_refusal.map_or(IntentOutcome::Authorized, IntentOutcome::Refused),
             Event::Prepared(..) => IntentOutcome::Prepared,
             Event::Committed(marker) => IntentOutcome::of_marker(marker, now),
             Event::Aborted(_, _, reason) => IntentOutcome::Aborted(reason.clone()),
             Event::Withdrawn(_, origin) => {
                 let withdrawal = WithdrawalV1::from_canonical(&origin.payload.0);
-                IntentOutcome::Withdrawn(
-                    withdrawal.map_or(String::new(), |it| it.reason.to_string()),
-                )
+                IntentOutcome::Withdrawn(withdrawal.map_or(String::new(), |it| it.reason.to_string()))
             }
-            Event::Declined(_, person, reason) => {
-                IntentOutcome::Declined(declined_by(person, reason))
-            }
+            Event::Declined(_, person, reason) => IntentOutcome::Declined(declined_by(person, reason)),
             Event::Voided(..) => IntentOutcome::Voided,
             Event::EffectClaimed(..) => IntentOutcome::Claimed,
             Event::EffectWithheld(..) => IntentOutcome::Withheld,
             Event::RollbackOrdered(_) => IntentOutcome::Undoing(None),
-            Event::EffectReported(id, outcome, ..) | Event::EffectResolved(id, outcome, _)
-                if rollback == Some(*id) =>
-            {
+            Event::EffectReported(id, outcome, ..) | Event::EffectResolved(id, outcome, _) if rollback == Some(*id) => {
                 IntentOutcome::Undoing(Some(*outcome))
             }
-            Event::EffectReported(_, outcome, head, _)
-            | Event::EffectResolved(_, outcome, head) => {
+            Event::EffectReported(_, outcome, head, _) | Event::EffectResolved(_, outcome, head) => {
                 IntentOutcome::Ended(*outcome, head.clone())
             }
             Event::Activated(..) => IntentOutcome::InForce,
@@ -133,19 +124,12 @@ impl IntentOutcome {
     pub(super) fn is_undecided(&self) -> bool {
         matches!(
             self,
-            IntentOutcome::Undecided
-                | IntentOutcome::Refused(_)
-                | IntentOutcome::Withdrawn(_)
-                | IntentOutcome::Expired
+            IntentOutcome::Undecided | IntentOutcome::Refused(_) | IntentOutcome::Withdrawn(_) | IntentOutcome::Expired
         )
     }
 
     /// The sentence for people. `cause` is why the intent has not committed, as the nodes report it.
-    pub(super) fn summary(
-        &self,
-        intent: &SovereignActionIntentV1,
-        cause: Option<&Cause>,
-    ) -> String {
+    pub(super) fn summary(&self, intent: &SovereignActionIntentV1, cause: Option<&Cause>) -> String {
         // Without an executor, the journal itself carries out the change.
         let executor = intent.executor_subject_id_optional.as_ref();
         let executor = executor.map_or("the journal", |it| it.as_str());
@@ -162,9 +146,7 @@ impl IntentOutcome {
             IntentOutcome::Voided if intent.action.is_external() => {
                 "a change or a stop of the organism came first: it was not carried out".to_owned()
             }
-            IntentOutcome::Voided => {
-                "another change to the organism came into force while it waited".to_owned()
-            }
+            IntentOutcome::Voided => "another change to the organism came into force while it waited".to_owned(),
             IntentOutcome::Expired => "expired before COMMIT".to_owned(),
             IntentOutcome::Authorized => match current_refusal {
                 Some(refusal) => {
@@ -174,22 +156,16 @@ impl IntentOutcome {
             },
             IntentOutcome::Prepared => "decided and prepared; COMMIT is next".to_owned(),
             IntentOutcome::Aborted(reason) => {
-                format!(
-                    "aborted after the decision, before COMMIT: {}",
-                    why(refusal_of(reason))
-                )
+                format!("aborted after the decision, before COMMIT: {}", why(refusal_of(reason)))
             }
-            IntentOutcome::Committed(until) => format!(
-                "committed; {executor} can carry it out until {}",
-                rfc3339(*until)
-            ),
+            IntentOutcome::Committed(until) => {
+                format!("committed; {executor} can carry it out until {}", rfc3339(*until))
+            }
             IntentOutcome::Lapsed => {
                 format!("committed, but {executor} did not carry it out in time")
             }
             IntentOutcome::Claimed => format!("committed; {executor} is carrying it out"),
-            IntentOutcome::Withheld => {
-                "committed, but a stop came first: it was not carried out".to_owned()
-            }
+            IntentOutcome::Withheld => "committed, but a stop came first: it was not carried out".to_owned(),
             IntentOutcome::Ended(outcome, head) => ended(*outcome, head, executor, &resource),
             IntentOutcome::Undoing(None) => {
                 format!("a stop came after the effect; {executor} must undo it")
@@ -234,9 +210,7 @@ impl IntentOutcome {
             IntentOutcome::Committed(_) if intent.payload.land().is_some() => {
                 Some(format!("redlatch land … --intent {digest}"))
             }
-            IntentOutcome::Committed(_) if call_of(intent).is_some() => {
-                Some(format!("redlatch effect wait {digest}"))
-            }
+            IntentOutcome::Committed(_) if call_of(intent).is_some() => Some(format!("redlatch effect wait {digest}")),
             IntentOutcome::Committed(_) if intent.action.is_external() => {
                 Some(format!("redlatch effect claim --once {digest}"))
             }
@@ -244,16 +218,11 @@ impl IntentOutcome {
             IntentOutcome::Withheld => hint(Refusal::RedLatched),
             IntentOutcome::Ended(OutcomeKind::OutcomeUnknown, _) => {
                 let id = transaction.map(ToString::to_string).unwrap_or_default();
-                Some(format!(
-                    "check the resource, then report `done` or `failed`: redlatch propose resolve {id} done"
-                ))
+                Some(format!("check the resource, then report `done` or `failed`: redlatch propose resolve {id} done"))
             }
             IntentOutcome::Ended(OutcomeKind::Failed, _) => Some(after_failure(intent).to_owned()),
             IntentOutcome::Undoing(Some(OutcomeKind::Failed | OutcomeKind::OutcomeUnknown)) => {
-                Some(
-                    "redlatch red show has the reason; resetting the stop reopens the resource"
-                        .to_owned(),
-                )
+                Some("redlatch red show has the reason; resetting the stop reopens the resource".to_owned())
             }
             IntentOutcome::Ended(..)
             | IntentOutcome::Undoing(_)
@@ -280,9 +249,7 @@ fn ended(outcome: OutcomeKind, head: &Bytes, executor: &str, resource: &Resource
 }
 
 /// The transaction of a decided intent.
-pub(super) fn transaction<'a>(
-    events: impl IntoIterator<Item = &'a Event>,
-) -> Option<TransactionId> {
+pub(super) fn transaction<'a>(events: impl IntoIterator<Item = &'a Event>) -> Option<TransactionId> {
     events.into_iter().find_map(|event| match event {
         Event::Authorized(body) => Some(PositiveAuthorityTransactionV1::id_of(&body.capability_id)),
         _ => None,

@@ -77,9 +77,7 @@ pub(crate) async fn fetch_advice(client: &Client, intent: IntentDigest) -> Vec<A
     let progress = fetch_progress(client, intent).await;
     for kind in [CHECK_NOTE, EARLIER_NOTE] {
         for note in notes(&progress, kind) {
-            client
-                .reporter()
-                .notice(format!("{kind}{}", escape::value(&note)));
+            client.reporter().notice(format!("{kind}{}", escape::value(&note)));
         }
     }
     votes::advice_of_node(&progress.advice)
@@ -92,27 +90,16 @@ const EARLIER_NOTE: &str = "earlier: ";
 
 fn notes(progress: &v1::ProgressResponse, kind: &str) -> Vec<String> {
     let notes = progress.notes.iter();
-    notes
-        .filter_map(|it| Some(it.strip_prefix(kind)?.to_owned()))
-        .collect()
+    notes.filter_map(|it| Some(it.strip_prefix(kind)?.to_owned())).collect()
 }
 
 async fn fetch_facts(client: &Client, digest: IntentDigest) -> Result<IntentFacts, Failure> {
     let mut steps = Vec::new();
-    for key in [
-        IndexKey::Frozen(digest),
-        IndexKey::Authorized(digest),
-        IndexKey::Ended(digest),
-    ] {
+    for key in [IndexKey::Frozen(digest), IndexKey::Authorized(digest), IndexKey::Ended(digest)] {
         steps.extend(fetch_step(client, key).await?);
     }
     if let Some(id) = outcome::transaction(steps.iter().map(|it| &it.event)) {
-        for key in [
-            IndexKey::Prepared(id),
-            IndexKey::Committed(id),
-            IndexKey::Effect(id),
-            IndexKey::Rollback(id),
-        ] {
+        for key in [IndexKey::Prepared(id), IndexKey::Committed(id), IndexKey::Effect(id), IndexKey::Rollback(id)] {
             steps.extend(fetch_step(client, key).await?);
         }
     }
@@ -126,8 +113,7 @@ async fn fetch_facts(client: &Client, digest: IntentDigest) -> Result<IntentFact
     });
     let Some(intent) = frozen else {
         let text = format!("the journal has no intent {digest}");
-        return Err(Failure::new(ExitCode::Error, text)
-            .hint("redlatch journal tail lists the latest intents"));
+        return Err(Failure::new(ExitCode::Error, text).hint("redlatch journal tail lists the latest intents"));
     };
     let surroundings = Surroundings::fetch(client, &intent, NODE_TIMEOUT).await;
     let claim_refusal = match steps.last().map(|it| &it.event) {
@@ -144,10 +130,7 @@ async fn fetch_facts(client: &Client, digest: IntentDigest) -> Result<IntentFact
         floors: surroundings.as_ref().and_then(|it| it.floors(&intent)),
         surroundings,
         // Without a status, no intent counts as expired.
-        now: client
-            .signed_status()
-            .await
-            .map_or(0, |status| status.record().state_time),
+        now: client.signed_status().await.map_or(0, |status| status.record().state_time),
         intent,
         steps,
     })
@@ -156,18 +139,12 @@ async fn fetch_facts(client: &Client, digest: IntentDigest) -> Result<IntentFact
 /// Fetches a leaf, and its proof if one arrives in time. An invalid proof ends the command.
 async fn fetch_step(client: &Client, key: IndexKey) -> Result<Option<Step>, Failure> {
     let at = At::IndexKey(key.to_bytes());
-    let (position, bytes) = match client
-        .ask(async |left| client.nodes.leaf(at, left).await)
-        .await
-    {
+    let (position, bytes) = match client.ask(async |left| client.nodes.leaf(at, left).await).await {
         Ok(found) => found,
         Err(CallError::Absent(_)) => return Ok(None),
         Err(other) => return Err(other.into()),
     };
-    let receipt = client
-        .nodes
-        .receipt(At::Position(position), NODE_TIMEOUT)
-        .await;
+    let receipt = client.nodes.receipt(At::Position(position), NODE_TIMEOUT).await;
     let proof = receipt.ok().map(|it| client.verified(&it));
     let (event, proven) = match proof {
         Some(Ok((event, _))) => (Some(event), true),
@@ -176,11 +153,7 @@ async fn fetch_step(client: &Client, key: IndexKey) -> Result<Option<Step>, Fail
     };
     // Ignore a leaf that does not match the requested key.
     let event = event.filter(|event| IndexKey::of(event).contains(&key));
-    Ok(event.map(|event| Step {
-        position,
-        event,
-        proven,
-    }))
+    Ok(event.map(|event| Step { position, event, proven }))
 }
 
 /// Asks for the progress of the decision. Before the decision only the leader knows it. Afterwards this asks every node,
@@ -207,18 +180,12 @@ async fn fetch_progress(client: &Client, digest: IntentDigest) -> v1::ProgressRe
 /// The summary of a committed change that waits for its time.
 fn delay(facts: &IntentFacts, outcome: &IntentOutcome) -> Option<String> {
     let begins_at = facts.intent.payload.activates_at();
-    let void = facts
-        .surroundings
-        .as_ref()
-        .and_then(|it| it.void_reason(&facts.intent));
+    let void = facts.surroundings.as_ref().and_then(|it| it.void_reason(&facts.intent));
     (matches!(outcome, IntentOutcome::Committed(_)) && begins_at > facts.now).then(|| match void {
         Some(Refusal::Frozen | Refusal::EpochFenced) => {
             "committed, but another change or a stop has voided it".to_owned()
         }
-        _ => format!(
-            "committed; it takes effect at {}, if its evidence still holds",
-            rfc3339(begins_at)
-        ),
+        _ => format!("committed; it takes effect at {}, if its evidence still holds", rfc3339(begins_at)),
     })
 }
 
@@ -261,17 +228,13 @@ fn report(facts: &IntentFacts) -> IntentReport {
     let transaction = outcome::transaction(facts.steps.iter().map(|it| &it.event));
     let leaves = facts.steps.iter().map(|it| IntentLeaf {
         proven: it.proven,
-        leaf: Leaf {
-            position: Decimal(it.position),
-            event_view: describe::event_view(&it.event),
-        },
+        leaf: Leaf { position: Decimal(it.position), event_view: describe::event_view(&it.event) },
     });
     let executor = intent.executor_subject_id_optional.as_ref();
     IntentReport {
         intent: facts.digest.to_string(),
         state: intent_outcome.word().to_owned(),
-        summary: delay(facts, &intent_outcome)
-            .unwrap_or_else(|| intent_outcome.summary(intent, cause)),
+        summary: delay(facts, &intent_outcome).unwrap_or_else(|| intent_outcome.summary(intent, cause)),
         action: intent.action.to_string(),
         change: summary::what(&intent.payload),
         resource: intent.payload.resource().to_string(),
@@ -279,10 +242,9 @@ fn report(facts: &IntentFacts) -> IntentReport {
         executor: executor.map(ToString::to_string),
         next: match is_outage {
             false => intent_outcome.next(facts, transaction.as_ref(), cause),
-            true => Some(format!(
-                "Bring {} back, then propose the action again as a new intent.",
-                offline.join(" and ")
-            )),
+            true => {
+                Some(format!("Bring {} back, then propose the action again as a new intent.", offline.join(" and ")))
+            }
         },
         decision,
         advice: votes::advice_of_node(&progress.advice),
@@ -302,14 +264,10 @@ fn decision(facts: &IntentFacts, refusal: Option<Refusal>) -> Decision {
     let progress = &facts.progress;
     let earlier = facts.intent.declined_optional.iter();
     let earlier = earlier.map(|it| format!("persons decide: {it}"));
-    let weakened = facts
-        .intent
-        .weakened_checks
-        .iter()
-        .flat_map(|(name, tests)| {
-            let reasons = tests.reasons().into_iter();
-            reasons.map(move |it| format!("persons decide: check {name}: {it}"))
-        });
+    let weakened = facts.intent.weakened_checks.iter().flat_map(|(name, tests)| {
+        let reasons = tests.reasons().into_iter();
+        reasons.map(move |it| format!("persons decide: check {name}: {it}"))
+    });
     let reported = Decision {
         decided_by: facts.intent.required_authority_variant.to_string(),
         proven: false,
@@ -322,10 +280,7 @@ fn decision(facts: &IntentFacts, refusal: Option<Refusal>) -> Decision {
         approvers: Vec::new(),
         clauses: Vec::new(),
         refusal: refusal.map(|it| it.code().to_owned()),
-        notes: earlier
-            .chain(weakened)
-            .chain(progress.notes.clone())
-            .collect(),
+        notes: earlier.chain(weakened).chain(progress.notes.clone()).collect(),
     };
     match decided {
         Some((proven, body)) => decision_of_leaf(body, proven, &progress.votes, reported),
@@ -334,20 +289,12 @@ fn decision(facts: &IntentFacts, refusal: Option<Refusal>) -> Decision {
 }
 
 /// The decision as recorded in its leaf. `reported` has the fields that the leaf does not contain.
-fn decision_of_leaf(
-    body: &Authorized,
-    proven: bool,
-    votes: &[v1::ProgressVote],
-    reported: Decision,
-) -> Decision {
+fn decision_of_leaf(body: &Authorized, proven: bool, votes: &[v1::ProgressVote], reported: Decision) -> Decision {
     let green = SentinelVerdictV1::from_canonical(&body.green.body.0);
     let green = green.is_ok_and(|it| it.verdict == Verdict::Green);
     let mut decision = Decision {
         proven,
-        sentinel: Sentinel {
-            verdict: green.then(|| Verdict::Green.to_string()),
-            reason: String::new(),
-        },
+        sentinel: Sentinel { verdict: green.then(|| Verdict::Green.to_string()), reason: String::new() },
         ..reported
     };
     match &body.basis {

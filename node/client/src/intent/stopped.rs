@@ -33,18 +33,14 @@ pub(super) fn claim_refusal(status: &StatusV1, epoch: AutonomyEpoch) -> Option<R
         _ if status.effect != EffectState::Outstanding => None,
         ScopeState::Latched => Some(Refusal::RedLatched),
         ScopeState::Frozen => Some(Refusal::Frozen),
-        ScopeState::Free | ScopeState::RedHeld => {
-            (status.autonomy_epoch > epoch).then_some(Refusal::EpochFenced)
-        }
+        ScopeState::Free | ScopeState::RedHeld => (status.autonomy_epoch > epoch).then_some(Refusal::EpochFenced),
     }
 }
 
 impl Client {
     /// A sentence that names the stops in force, unproven. `None` if no node shows a stop.
     pub async fn describe_stops(&self) -> Option<String> {
-        let status = status::of_nodes(&self.with_deadline(STOPS_TIMEOUT))
-            .await
-            .ok()?;
+        let status = status::of_nodes(&self.with_deadline(STOPS_TIMEOUT)).await.ok()?;
         let mut stops = Vec::from_iter(status.stops.iter().map(|it| escape::line(it)));
         if status.nodes.iter().any(|it| it.held_reds.0 > 0) {
             stops.push("a RED that the journal has not latched yet".to_owned());

@@ -6,9 +6,7 @@
 use redlatch_ballot::missing::MissingApprovals;
 use redlatch_ballot::tally::Floors;
 use redlatch_proto::v1;
-use redlatch_types::records::{
-    AgentQuorumDecisionV1, CountedVote, FindingV1, FindingsV1, Text, VoteVerdict,
-};
+use redlatch_types::records::{AgentQuorumDecisionV1, CountedVote, FindingV1, FindingsV1, Text, VoteVerdict};
 use redlatch_types::{FailureDomain, IntentDigest, VerifierId};
 
 use crate::answer::{Advice, Finding, Vote};
@@ -18,10 +16,7 @@ const ABSENT: &str = "absent";
 const OPENED: &str = "opened";
 
 /// The votes in a journaled decision, and the state of the verifiers that are not in it.
-pub(super) fn of_decision(
-    decision: &AgentQuorumDecisionV1,
-    reported: &[v1::ProgressVote],
-) -> Vec<Vote> {
+pub(super) fn of_decision(decision: &AgentQuorumDecisionV1, reported: &[v1::ProgressVote]) -> Vec<Vote> {
     let counted = &decision.signed_votes_dissents;
     let votes = decision.four_verifier_principals.iter().map(|verifier| {
         let reported = reported.iter().find(|it| it.verifier == verifier.as_str());
@@ -33,11 +28,7 @@ pub(super) fn of_decision(
     votes.collect()
 }
 
-fn of_counted(
-    intent: &IntentDigest,
-    vote: &CountedVote,
-    reported: Option<&v1::ProgressVote>,
-) -> Vote {
+fn of_counted(intent: &IntentDigest, vote: &CountedVote, reported: Option<&v1::ProgressVote>) -> Vote {
     let findings = reported.filter(|it| are_findings_of(intent, vote, &it.findings));
     Vote {
         verifier: vote.verifier_id.to_string(),
@@ -50,11 +41,7 @@ fn of_counted(
 }
 
 /// Whether the digest in the vote matches these findings.
-fn are_findings_of(
-    intent: &IntentDigest,
-    vote: &CountedVote,
-    reported: &[v1::ProgressFinding],
-) -> bool {
+fn are_findings_of(intent: &IntentDigest, vote: &CountedVote, reported: &[v1::ProgressFinding]) -> bool {
     let finding = |it: &v1::ProgressFinding| {
         let sentences = it.sentences.iter().map(|it| Text::new(it).ok());
         Some(FindingV1 {
@@ -65,11 +52,7 @@ fn are_findings_of(
     };
     let findings = reported.iter().map(finding).collect::<Option<Vec<_>>>();
     findings.is_some_and(|findings| {
-        let record = FindingsV1 {
-            intent_digest: *intent,
-            verifier_id: vote.verifier_id.clone(),
-            findings,
-        };
+        let record = FindingsV1 { intent_digest: *intent, verifier_id: vote.verifier_id.clone(), findings };
         record.digest() == vote.findings_digest
     })
 }
@@ -124,14 +107,8 @@ fn approvals_of(floors: Floors, votes: &[Vote]) -> String {
         .filter(|it| approves(it))
         .filter_map(|it| Some((it.verifier.parse().ok()?, it.failure_domain.parse().ok()?)))
         .collect();
-    let missing = MissingApprovals::of(
-        floors,
-        approving.iter().map(|(name, domain)| (name, domain)),
-    );
-    let (approvals, domains) = (
-        floors.threshold - missing.approvals,
-        floors.domains - missing.domains,
-    );
+    let missing = MissingApprovals::of(floors, approving.iter().map(|(name, domain)| (name, domain)));
+    let (approvals, domains) = (floors.threshold - missing.approvals, floors.domains - missing.domains);
     let from = match domains {
         0 => String::new(),
         domains => format!(", from {domains} of {} failure domains", floors.domains),
@@ -141,14 +118,10 @@ fn approvals_of(floors: Floors, votes: &[Vote]) -> String {
 
 /// Offline verifiers that could still complete the quorum. Empty if rejections already rule it out.
 pub(super) fn needed_back(floors: Option<Floors>, votes: &[Vote]) -> Vec<&str> {
-    let rejections = votes
-        .iter()
-        .filter(|it| it.verdict.is_some() && !approves(it));
+    let rejections = votes.iter().filter(|it| it.verdict.is_some() && !approves(it));
     let open = votes.len().saturating_sub(rejections.count()) as u64;
     let enough = floors.is_some_and(|floors| open >= floors.threshold);
-    let offline = votes
-        .iter()
-        .filter(|it| enough && ["silent", "not_ready"].contains(&&*it.state));
+    let offline = votes.iter().filter(|it| enough && ["silent", "not_ready"].contains(&&*it.state));
     offline.map(|it| it.verifier.as_str()).collect()
 }
 

@@ -11,8 +11,8 @@ use redlatch_proto::v1;
 use redlatch_types::event::{Basis, Event};
 use redlatch_types::limits::VERDICT_TTL_MS_MAX;
 use redlatch_types::records::{
-    AbortReason, ActionClass, AuthorityVariant, OutcomeKind, PositiveAuthorityTransactionV1,
-    SovereignActionIntentV1, Text, WithdrawalV1,
+    AbortReason, ActionClass, AuthorityVariant, OutcomeKind, PositiveAuthorityTransactionV1, SovereignActionIntentV1,
+    Text, WithdrawalV1,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, IntentDigest, MarkerNumber, Refusal, SubjectId, TransactionId};
@@ -100,10 +100,7 @@ pub(crate) struct Watch<'a> {
 
 impl<'a> Watch<'a> {
     /// Starts at the leaf that froze the intent.
-    pub(crate) async fn new(
-        client: &'a Client,
-        intent: IntentDigest,
-    ) -> Result<Watch<'a>, Failure> {
+    pub(crate) async fn new(client: &'a Client, intent: IntentDigest) -> Result<Watch<'a>, Failure> {
         let (next, leaf) = match client.leaf(&IndexKey::Frozen(intent)).await {
             Ok(found) => found,
             Err(CallError::Absent(_)) => return Err(refused(Refusal::UnknownIntent)),
@@ -111,8 +108,9 @@ impl<'a> Watch<'a> {
         };
         let Ok(Event::Frozen(_, frozen_at, record, _)) = Event::from_canonical(&leaf) else {
             let text = format!("cannot read intent {intent} in the journal");
-            return Err(Failure::new(ExitCode::Error, text)
-                .hint("install the same version of redlatch as on the nodes"));
+            return Err(
+                Failure::new(ExitCode::Error, text).hint("install the same version of redlatch as on the nodes")
+            );
         };
         Ok(Watch {
             client,
@@ -143,10 +141,7 @@ impl<'a> Watch<'a> {
 
     /// The earlier decline because of which persons decide.
     pub(crate) fn earlier_decline(&self) -> Option<String> {
-        self.record
-            .declined_optional
-            .as_ref()
-            .map(ToString::to_string)
+        self.record.declined_optional.as_ref().map(ToString::to_string)
     }
 
     /// The state time at which the intent expires.
@@ -173,9 +168,7 @@ impl<'a> Watch<'a> {
         let mut poll = Monotonic::now().plus(PROGRESS_INTERVAL);
         while Monotonic::now() < until && !self.has_expired() {
             match self.next_event(poll.min(until)).await? {
-                Some((position, Event::Committed(marker)))
-                    if marker.intent_digest == self.intent =>
-                {
+                Some((position, Event::Committed(marker))) if marker.intent_digest == self.intent => {
                     self.report(position, Step::Committed(marker.marker));
                     let effect_ms = marker.effect_deadline.saturating_sub(marker.committed_at);
                     return Ok(CommitWait::Committed(CommitLeaf {
@@ -220,9 +213,7 @@ impl<'a> Watch<'a> {
         }
         let begins_at = self.record.payload.activates_at();
         if self.record.action == ActionClass::ModeActivate && begins_at > self.now {
-            self.client
-                .reporter()
-                .notice(format!("the mode begins at {}", rfc3339(begins_at)));
+            self.client.reporter().notice(format!("the mode begins at {}", rfc3339(begins_at)));
             return Ok(Completion::Committed(commit_leaf.position));
         }
         while let Some((position, event)) = self.next_event(until).await? {
@@ -279,10 +270,7 @@ impl<'a> Watch<'a> {
     }
 
     /// Reads leaves until the gate reports the effect. Returns `None` after `wait`.
-    pub(crate) async fn outcome(
-        &mut self,
-        wait: Duration,
-    ) -> Result<Option<(u64, OutcomeKind)>, Failure> {
+    pub(crate) async fn outcome(&mut self, wait: Duration) -> Result<Option<(u64, OutcomeKind)>, Failure> {
         let until = Monotonic::now().plus(wait);
         while let Some((position, event)) = self.next_event(until).await? {
             match event {
@@ -372,34 +360,16 @@ impl ProgressLines {
 fn progress_lines(progress: &v1::ProgressResponse) -> Vec<String> {
     let mut lines = Vec::new();
     if !progress.verdict.is_empty() {
-        lines.push(format!(
-            "sentinel        {} {}",
-            progress.verdict, progress.verdict_reason
-        ));
+        lines.push(format!("sentinel        {} {}", progress.verdict, progress.verdict_reason));
     }
-    for vote in progress
-        .votes
-        .iter()
-        .filter(|vote| !vote.verdict.is_empty())
-    {
-        lines.push(format!(
-            "vote            {} {}",
-            vote.verifier, vote.verdict
-        ));
+    for vote in progress.votes.iter().filter(|vote| !vote.verdict.is_empty()) {
+        lines.push(format!("vote            {} {}", vote.verifier, vote.verdict));
         for finding in vote.findings.iter().filter(|it| it.verdict == vote.verdict) {
             let sentences = finding.sentences.join("; ");
-            lines.push(format!(
-                "finding         {} {}: {sentences}",
-                vote.verifier, finding.evaluator
-            ));
+            lines.push(format!("finding         {} {}: {sentences}", vote.verifier, finding.evaluator));
         }
     }
-    lines.extend(
-        progress
-            .notes
-            .iter()
-            .map(|line| format!("note            {line}")),
-    );
+    lines.extend(progress.notes.iter().map(|line| format!("note            {line}")));
     let line = |line: String| Text::lossy(line.trim_end()).to_string();
     lines.into_iter().map(line).collect()
 }
@@ -432,9 +402,8 @@ fn not_in_time(intent: IntentDigest, cause: Option<Cause>) -> Failure {
     let reason = cause.map_or_else(String::new, |it| format!(": {} {}", it.code, it.what));
     let reason = Text::lossy(reason.trim_end());
     let text = format!("intent {intent} did not take effect in time{reason}");
-    Failure::new(ExitCode::Unavailable, text).hint(format!(
-        "it may still do so: check with redlatch intent show {intent}"
-    ))
+    Failure::new(ExitCode::Unavailable, text)
+        .hint(format!("it may still do so: check with redlatch intent show {intent}"))
 }
 
 /// The refusal that corresponds to an abort reason.
@@ -452,13 +421,8 @@ pub(crate) fn refusal_of(reason: &AbortReason) -> Refusal {
 
 fn aborted(position: u64, reason: &AbortReason) -> Failure {
     let mut failure = match reason {
-        AbortReason::Withdrawn => Failure::new(
-            ExitCode::Refused,
-            "refused: withdrawn: the intent was withdrawn",
-        )
-        .hint(
-            "redlatch intent show has the reason; propose the action again if it is still wanted",
-        ),
+        AbortReason::Withdrawn => Failure::new(ExitCode::Refused, "refused: withdrawn: the intent was withdrawn")
+            .hint("redlatch intent show has the reason; propose the action again if it is still wanted"),
         _ => Cause::of_refusal(refusal_of(reason)).failure(),
     };
     failure.text += &format!(" (position {position})");
@@ -483,20 +447,12 @@ pub(crate) fn declined_by(person: &SubjectId, reason: &Text) -> String {
 ///
 /// # Errors
 /// [`ExitCode::Indeterminate`] if the outcome is unknown, or if the intent was committed first.
-pub(crate) async fn withdraw(
-    client: &Client,
-    signer: &Signer,
-    watch: &Watch<'_>,
-    reason: &str,
-) -> Result<(), Failure> {
+pub(crate) async fn withdraw(client: &Client, signer: &Signer, watch: &Watch<'_>, reason: &str) -> Result<(), Failure> {
     let intent = watch.intent();
     // Earlier slow answers must not prevent the withdrawal.
     client.restart_deadline();
     let request = Request::unrepeatable();
-    let withdrawal = WithdrawalV1 {
-        intent_digest: intent,
-        reason: Text::lossy(reason),
-    };
+    let withdrawal = WithdrawalV1 { intent_digest: intent, reason: Text::lossy(reason) };
     let withdraw = |stamp: &Stamp| signer.withdraw(stamp, &request, &withdrawal);
     let submitted = client.submit_stamped(signer, &request, WITHDRAWAL_TTL_MS, withdraw);
     let submitted = submitted.await;
@@ -509,10 +465,7 @@ pub(crate) async fn withdraw(
             Err(Failure::new(ExitCode::Indeterminate, text).hint(resume))
         }
         Err(error) => {
-            let text = format!(
-                "indeterminate: intent {intent} may still be committed: {}",
-                error.text
-            );
+            let text = format!("indeterminate: intent {intent} may still be committed: {}", error.text);
             Err(Failure::new(ExitCode::Indeterminate, text).hint(resume))
         }
     }

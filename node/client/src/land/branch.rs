@@ -25,13 +25,10 @@ const ADOPT: &str = "redlatch propose adopt";
 /// [`Failure`] if it is no valid name of a branch.
 pub(super) fn name(git: &Git, typed: &str) -> Result<Text, Failure> {
     let usage = |what: String| {
-        Failure::new(ExitCode::Usage, format!("--ref: {what}"))
-            .hint("name a branch, such as main or refs/heads/main")
+        Failure::new(ExitCode::Usage, format!("--ref: {what}")).hint("name a branch, such as main or refs/heads/main")
     };
     let name = Text::new(&git::full_ref(typed)).map_err(|error| usage(error.to_string()))?;
-    let short = [BRANCHES, TAGS]
-        .iter()
-        .find_map(|it| name.as_str().strip_prefix(it));
+    let short = [BRANCHES, TAGS].iter().find_map(|it| name.as_str().strip_prefix(it));
     let is_branch = short.is_some_and(|it| it != "HEAD" && !it.split('/').any(is_like_an_id))
         && (is_plain(name.as_str()) || git.run(&["check-ref-format", name.as_str()]).is_ok());
     match is_branch {
@@ -43,8 +40,7 @@ pub(super) fn name(git: &Git, typed: &str) -> Result<Text, Failure> {
 /// Whether a name has no character about which git has rules.
 fn is_plain(name: &str) -> bool {
     let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_".contains(it);
-    name.split('/')
-        .all(|part| !part.is_empty() && part.chars().all(is_plain))
+    name.split('/').all(|part| !part.is_empty() && part.chars().all(is_plain))
 }
 
 /// The current head of the branch, and its version in the journal. A head that was listed earlier saves `read_head` if
@@ -84,11 +80,16 @@ fn head(
                 hex_or_nothing(&current_head)
             );
             let hint = match resource_state.reserved_by {
- Some(_) => "another landing has just moved the branch: rebase on it, and land again; if this repeats, run \
-                    redlatch gate reconcile on the repository's host".to_owned(),
- None => format!("check --repo; if the branch moved without its gate, persons can accept that: an operator runs \
-                    {ADOPT} {reference} in a clone"),
-};
+                Some(_) => {
+                    "another landing has just moved the branch: rebase on it, and land again; if this repeats, run \
+                    redlatch gate reconcile on the repository's host"
+                        .to_owned()
+                }
+                None => format!(
+                    "check --repo; if the branch moved without its gate, persons can accept that: an operator runs \
+                    {ADOPT} {reference} in a clone"
+                ),
+            };
             Err(Failure::of_refusal(Refusal::StaleHead, text).hint(hint))
         }
         _ => Ok(current_head),
@@ -96,11 +97,7 @@ fn head(
 }
 
 fn hex_or_nothing(id: &[u8]) -> String {
-    if id.is_empty() {
-        "nothing".to_owned()
-    } else {
-        hex::encode(id)
-    }
+    if id.is_empty() { "nothing".to_owned() } else { hex::encode(id) }
 }
 
 /// Checks that there is something to land.
@@ -130,32 +127,21 @@ pub(super) fn check_new_name(git: &Git, remote: &str, reference: &str) -> Result
         return Ok(());
     }
     let (name, default) = (escape::value(name), escape::value(default));
-    let what = format!(
-        "the repository has no branch {name}, and that name looks like a slip of its default branch {default}"
-    );
+    let what =
+        format!("the repository has no branch {name}, and that name looks like a slip of its default branch {default}");
     Err(Cause::over(Refusal::UnlandableCandidate, what)
         .failure()
-        .hint(format!(
-            "land with --ref {default}, or add --new-branch to create {name}"
-        )))
+        .hint(format!("land with --ref {default}, or add --new-branch to create {name}")))
 }
 
 /// Whether `name` probably means the default branch: it has a remote's name in front, another letter case or one wrong
 /// letter, or both names are usual for a default branch.
-pub(super) fn is_slip<'a>(
-    name: &str,
-    default: &str,
-    remotes: impl Iterator<Item = &'a str>,
-) -> bool {
+pub(super) fn is_slip<'a>(name: &str, default: &str, remotes: impl Iterator<Item = &'a str>) -> bool {
     let tracking = name.strip_prefix("remotes/").unwrap_or(name);
     let mut remotes = remotes.chain(["origin", "upstream"]);
     let local = remotes.find_map(|it| tracking.strip_prefix(it)?.strip_prefix('/'));
     let (name, default) = (local.unwrap_or(name).to_lowercase(), default.to_lowercase());
-    if name == "head"
-        || [&name, &default]
-            .iter()
-            .all(|it| USUAL_DEFAULTS.contains(&it.as_str()))
-    {
+    if name == "head" || [&name, &default].iter().all(|it| USUAL_DEFAULTS.contains(&it.as_str())) {
         return true;
     }
     let (mut typed, mut meant) = (name.as_bytes(), default.as_bytes());
@@ -188,10 +174,7 @@ pub(super) fn complete_history(plan: &Plan<'_>, reporter: &Reporter) -> Result<(
     }
     let base = match plan.land.old.0.is_empty() {
         true => clone::default_branch(&plan.git, plan.remote)?,
-        false => Some((
-            plan.land.resource.reference.to_string(),
-            plan.land.old.0.clone(),
-        )),
+        false => Some((plan.land.resource.reference.to_string(), plan.land.old.0.clone())),
     };
     if let Some((reference, head)) = base
         && let Some((head, format)) = ObjectId::of_bytes(&head)
@@ -215,12 +198,9 @@ pub(super) fn check_moves_forward(plan: &Plan<'_>) -> Result<(), Failure> {
         return Ok(());
     };
     if plan.land.resource.is_tag() {
-        return Err(Cause::over(
-            Refusal::UnlandableCandidate,
-            "the tag exists, and a tag never moves",
-        )
-        .failure()
-        .hint("choose another name"));
+        return Err(Cause::over(Refusal::UnlandableCandidate, "the tag exists, and a tag never moves")
+            .failure()
+            .hint("choose another name"));
     }
     let is_based = git.is_ancestor(&head, commit);
     let has_head = is_based.is_ok() || git.resolve(&head.to_string(), plan.format).is_ok();
@@ -247,7 +227,5 @@ pub(super) fn has_lost_a_race(failure: &Failure, was_drift: &mut bool) -> bool {
     let is_lasting = std::mem::replace(was_drift, is_drift) && is_drift;
     failure.refusal == Some(Refusal::StaleHead)
         && !is_lasting
-        && [BRANCH_MOVED, IN_THE_JOURNAL]
-            .iter()
-            .any(|it| failure.text.contains(it))
+        && [BRANCH_MOVED, IN_THE_JOURNAL].iter().any(|it| failure.text.contains(it))
 }

@@ -7,9 +7,7 @@ use redlatch_link::exit::ExitCode;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::limits::{CHECK_LEVEL, CHECKS_OPEN_PER_SUBJECT_MAX};
-use redlatch_types::records::{
-    BaseV1, BlockScopeV1, CheckRequestV1, CheckV1, CheckedV1, GateVerdict, GitRef, Text,
-};
+use redlatch_types::records::{BaseV1, BlockScopeV1, CheckRequestV1, CheckV1, CheckedV1, GateVerdict, GitRef, Text};
 use redlatch_types::{Bytes, Digest, Name, Refusal};
 
 use super::Plan;
@@ -65,44 +63,19 @@ pub(super) async fn collect(
     in_force: &InForce,
     plan: &Plan<'_>,
 ) -> Result<Checked, Failure> {
-    let required: Vec<&CheckV1> = in_force
-        .constitution
-        .possible_checks_of(&plan.land.resource)
-        .collect();
-    if let Some(name) = plan
-        .waived
-        .iter()
-        .find(|name| required.iter().all(|it| it.name != **name))
-    {
-        return Err(usage(&format!(
-            "--waive: {} needs no check named {name}",
-            plan.land.resource.reference
-        ))
-        .hint("redlatch constitution lists the checks"));
+    let required: Vec<&CheckV1> = in_force.constitution.possible_checks_of(&plan.land.resource).collect();
+    if let Some(name) = plan.waived.iter().find(|name| required.iter().all(|it| it.name != **name)) {
+        return Err(usage(&format!("--waive: {} needs no check named {name}", plan.land.resource.reference))
+            .hint("redlatch constitution lists the checks"));
     }
     let base = match plan.land.old.0.is_empty() && in_force.feature_level >= CHECK_LEVEL {
         true => base(client, plan, in_force, &required).await?,
         false => None,
     };
-    let checked = Checked {
-        base,
-        evidence: Vec::new(),
-        is_for_persons: !plan.waived.is_empty(),
-    };
-    let mut collector = Collector {
-        client,
-        signer,
-        plan,
-        open: Vec::new(),
-        reported: BTreeMap::new(),
-        checked,
-        scopes: Vec::new(),
-    };
-    let (constitution, branch, started) = (
-        &in_force.constitution,
-        &plan.land.resource,
-        Monotonic::now(),
-    );
+    let checked = Checked { base, evidence: Vec::new(), is_for_persons: !plan.waived.is_empty() };
+    let mut collector =
+        Collector { client, signer, plan, open: Vec::new(), reported: BTreeMap::new(), checked, scopes: Vec::new() };
+    let (constitution, branch, started) = (&in_force.constitution, &plan.land.resource, Monotonic::now());
     collector.add(constitution.checks_of(branch));
     collector.run(started).await?;
     for block in constitution.touched_blocks(branch, &collector.scopes) {
@@ -120,29 +93,17 @@ async fn base(
     in_force: &InForce,
     required: &[&CheckV1],
 ) -> Result<Option<BaseV1>, Failure> {
-    let listed =
-        plan.git
-            .for_remote()
-            .line(&["ls-remote", "--heads", "--end-of-options", plan.remote])?;
+    let listed = plan.git.for_remote().line(&["ls-remote", "--heads", "--end-of-options", plan.remote])?;
     let branches = listed.lines().filter_map(|line| {
         let (head, name) = line.split_once('\t')?;
-        let branch = GitRef {
-            repository: plan.land.resource.repository.clone(),
-            reference: Text::new(name).ok()?,
-        };
-        let counts =
-            in_force.constitution.protects(&branch) && required.iter().all(|it| it.covers(&branch));
+        let branch = GitRef { repository: plan.land.resource.repository.clone(), reference: Text::new(name).ok()? };
+        let counts = in_force.constitution.protects(&branch) && required.iter().all(|it| it.covers(&branch));
         counts.then_some((head, branch))
     });
     // The clone may lack a head. Such a branch comes last.
     let distance = |head: &str| {
-        let count = plan
-            .git
-            .line(&["rev-list", "--count", &format!("{head}..{}", plan.commit)]);
-        count
-            .ok()
-            .and_then(|it| it.parse().ok())
-            .unwrap_or(u64::MAX)
+        let count = plan.git.line(&["rev-list", "--count", &format!("{head}..{}", plan.commit)]);
+        count.ok().and_then(|it| it.parse().ok()).unwrap_or(u64::MAX)
     };
     let mut branches: Vec<_> = branches.map(|(head, it)| (distance(head), it)).collect();
     branches.sort();
@@ -151,10 +112,7 @@ async fn base(
         let state = client.ask(async |left| client.nodes.resource(branch.id(), left).await);
         match state.await?.head {
             Some(head) if !head.is_empty() => {
-                return Ok(Some(BaseV1 {
-                    reference: branch.reference,
-                    head: Bytes(head),
-                }));
+                return Ok(Some(BaseV1 { reference: branch.reference, head: Bytes(head) }));
             }
             // Without checks, verifiers find the default branch by themselves.
             _ if required.is_empty() => break,
@@ -185,10 +143,7 @@ impl<'a> Collector<'a> {
         let (mut served_at, candidate) = (Monotonic::now(), self.plan.land.candidate_digest());
         while let Some((check, _)) = self.open.first().cloned() {
             self.client.restart_deadline();
-            let listed = self
-                .client
-                .ask(async |left| self.client.nodes.checks(candidate, left).await)
-                .await;
+            let listed = self.client.ask(async |left| self.client.nodes.checks(candidate, left).await).await;
             let unserved = match &listed {
                 Ok(listed) => self.advance(listed).await?,
                 Err(_) => Some(check),
@@ -205,12 +160,8 @@ impl<'a> Collector<'a> {
                 Some(_) => {}
             }
             if self.plan.wait.is_some_and(|it| started.elapsed() >= it) && unserved.is_none() {
-                let text = format!(
-                    "unavailable: check {} has not ended within --wait",
-                    check.name
-                );
-                return Err(Failure::new(ExitCode::Unavailable, text)
-                    .hint("the check goes on: run this command again"));
+                let text = format!("unavailable: check {} has not ended within --wait", check.name);
+                return Err(Failure::new(ExitCode::Unavailable, text).hint("the check goes on: run this command again"));
             }
             world::sleep(POLL_INTERVAL).await;
         }
@@ -220,21 +171,12 @@ impl<'a> Collector<'a> {
     async fn request(&self, check: &CheckRequestV1) -> Result<(), Failure> {
         let request = Request::unrepeatable();
         let command = |stamp: &_| self.signer.request_check(stamp, &request, check);
-        let submitted = self
-            .client
-            .submit_stamped(self.signer, &request, COMMAND_TTL_MS, command);
-        submitted
-            .await?
-            .accepted()
-            .map(drop)
-            .map_err(refused_request)
+        let submitted = self.client.submit_stamped(self.signer, &request, COMMAND_TTL_MS, command);
+        submitted.await?.accepted().map(drop).map_err(refused_request)
     }
 
     /// Takes the new results. Returns a check for which no runner asks.
-    async fn advance(
-        &mut self,
-        listed: &v1::ChecksResponse,
-    ) -> Result<Option<&'a CheckV1>, Failure> {
+    async fn advance(&mut self, listed: &v1::ChecksResponse) -> Result<Option<&'a CheckV1>, Failure> {
         let mut unserved = None;
         for (check, request) in std::mem::take(&mut self.open) {
             let job = listed.jobs.iter().find(|it| it.id == request.job_id().0);
@@ -247,10 +189,7 @@ impl<'a> Collector<'a> {
             if let Ok(stop) = job.stopped_by.parse() {
                 return Err(refused_request(stop));
             }
-            let results = listed
-                .results
-                .iter()
-                .filter_map(|it| receipt_in(&it.receipt));
+            let results = listed.results.iter().filter_map(|it| receipt_in(&it.receipt));
             let tries = results.filter(|it| it.gate_id == check.name).count();
             let Some(receipt) = receipt_in(&job.receipt) else {
                 unserved = unserved.or((!job.has_runner).then_some(check));
@@ -259,41 +198,25 @@ impl<'a> Collector<'a> {
                 continue;
             };
             let found = &receipt.verdict_and_findings;
-            let seconds = found
-                .ended_at_clock
-                .saturating_sub(found.started_at_clock)
-                .div_ceil(1_000);
-            let again = if tries > 1 {
-                format!(", try {tries} of this commit")
-            } else {
-                String::new()
-            };
+            let seconds = found.ended_at_clock.saturating_sub(found.started_at_clock).div_ceil(1_000);
+            let again = if tries > 1 { format!(", try {tries} of this commit") } else { String::new() };
             let sentences: Vec<&str> = found.findings.iter().map(Text::as_str).collect();
-            let result = format!(
-                "on {} after {seconds} s{again}: {}",
-                job.runner,
-                sentences.join("; ")
-            );
+            let result = format!("on {} after {seconds} s{again}: {}", job.runner, sentences.join("; "));
             if job.state != "passed" {
                 let base_fails = sentences.contains(&BASE_FAILS);
-                let failure = self
-                    .failed(check, &result, &found.log_digest, base_fails)
-                    .await;
+                let failure = self.failed(check, &result, &found.log_digest, base_fails).await;
                 return Err(match found.verdict {
- GateVerdict::NothingChecked => failure.hint("a command that prints nothing has checked nothing: make it print what it checks"),
- _ => failure,
-});
+                    GateVerdict::NothingChecked => {
+                        failure.hint("a command that prints nothing has checked nothing: make it print what it checks")
+                    }
+                    _ => failure,
+                });
             }
-            self.client.report(Progress::Check(
-                check.name.clone(),
-                crate::escape::line(&format!("passed {result}")),
-            ));
+            self.client.report(Progress::Check(check.name.clone(), crate::escape::line(&format!("passed {result}"))));
             if let Some(it) = receipt.check_optional {
                 self.note(check, it);
             }
-            self.checked
-                .evidence
-                .push(Evidence::of_runner(job.receipt.clone()));
+            self.checked.evidence.push(Evidence::of_runner(job.receipt.clone()));
         }
         Ok(unserved)
     }
@@ -302,15 +225,10 @@ impl<'a> Collector<'a> {
     fn note(&mut self, check: &CheckV1, checked: CheckedV1) {
         self.checked.is_for_persons |= checked.is_redefined;
         self.scopes.extend(checked.blocks);
-        for reason in checked
-            .old_tests_optional
-            .iter()
-            .flat_map(|it| it.reasons())
-        {
+        for reason in checked.old_tests_optional.iter().flat_map(|it| it.reasons()) {
             self.checked.is_for_persons = true;
             let text = crate::escape::line(&format!("persons decide: {reason}"));
-            self.client
-                .report(Progress::Check(check.name.clone(), text));
+            self.client.report(Progress::Check(check.name.clone(), text));
         }
     }
 
@@ -318,44 +236,30 @@ impl<'a> Collector<'a> {
     fn report(&mut self, check: &CheckV1, job: &v1::CheckJob) {
         let state = match job.runner.as_str() {
             "" => "waiting for a runner".to_owned(),
-            runner => format!(
-                "running on {}: {}",
-                crate::escape::line(runner),
-                check.command
-            ),
+            runner => format!("running on {}: {}", crate::escape::line(runner), check.command),
         };
         let last = self.reported.get(&check.name);
         if last.is_none_or(|(it, at)| *it != state || at.elapsed() >= REPORT_INTERVAL) {
-            self.client
-                .report(Progress::Check(check.name.clone(), state.clone()));
-            self.reported
-                .insert(check.name.clone(), (state, Monotonic::now()));
+            self.client.report(Progress::Check(check.name.clone(), state.clone()));
+            self.reported.insert(check.name.clone(), (state, Monotonic::now()));
         }
     }
 
-    async fn failed(
-        &self,
-        check: &CheckV1,
-        result: &str,
-        log: &Digest,
-        base_fails: bool,
-    ) -> Failure {
+    async fn failed(&self, check: &CheckV1, result: &str, log: &Digest, base_fails: bool) -> Failure {
         let (end, cause) = match read_log(&self.plan.git, self.plan.remote, log).await {
             Ok(bytes) => (log_end(&bytes), likely_cause(&bytes)),
             Err(failure) => (format!("\n{}", failure.text), None),
         };
         let advice = match (base_fails, cause) {
             (false, _) => "repair it, commit, and run redlatch land again".to_owned(),
-            (true, None) => "the check fails without your change too, so the environment or the branch is at fault".to_owned(),
+            (true, None) => {
+                "the check fails without your change too, so the environment or the branch is at fault".to_owned()
+            }
             (true, Some(cause)) => format!("the check fails without your change too; likely {cause}"),
         };
         let (code, name) = (Refusal::CheckMissing, &check.name);
-        let text = format!(
-            "refused: {}: check {name} has failed {result}{end}",
-            code.code()
-        );
-        Failure::of_refusal(code, text)
-            .hint(format!("{advice}; the whole log: redlatch check log {log}"))
+        let text = format!("refused: {}: check {name} has failed {result}{end}", code.code());
+        Failure::of_refusal(code, text).hint(format!("{advice}; the whole log: redlatch check log {log}"))
     }
 }
 
@@ -365,7 +269,8 @@ fn no_runner(check: &CheckV1) -> Failure {
     Failure::new(ExitCode::Unavailable, text).hint(format!(
         "start redlatch-runner as {}, or read its log, and run this command again; or let persons decide without the \
          check: redlatch land --waive {}",
-        names.join(" or "), check.name
+        names.join(" or "),
+        check.name
     ))
 }
 

@@ -55,12 +55,11 @@ impl<'a> Proposer<'a> {
     /// [`Failure`] with the cause. The intent can then no longer commit, unless the failure is indeterminate.
     pub(super) async fn commit(&self) -> Result<(Watch<'a>, CommitLeaf), Failure> {
         match self.propose_until_commit().await {
-            Err(failure) if self.is_scope_stale(&failure).await => Err(Cause::over(
-                Refusal::StaleScope,
-                "persons have changed a block of the repository",
-            )
-            .failure()
-            .hint("run redlatch land again")),
+            Err(failure) if self.is_scope_stale(&failure).await => {
+                Err(Cause::over(Refusal::StaleScope, "persons have changed a block of the repository")
+                    .failure()
+                    .hint("run redlatch land again"))
+            }
             Err(failure) if failure.refusal == Some(Refusal::WrongVariant) => {
                 Err(failure.hint("who decides has changed meanwhile: run redlatch land again"))
             }
@@ -70,19 +69,13 @@ impl<'a> Proposer<'a> {
 
     /// Whether a change of a block is the cause of a refusal. The journal ends waiting intents alike for every change.
     async fn is_scope_stale(&self, failure: &Failure) -> bool {
-        if !matches!(
-            failure.refusal,
-            Some(Refusal::EpochFenced | Refusal::StaleScope | Refusal::StaleHead)
-        ) {
+        if !matches!(failure.refusal, Some(Refusal::EpochFenced | Refusal::StaleScope | Refusal::StaleHead)) {
             return false;
         }
         let repository = &self.plan.land.resource.repository;
         let seen = self.in_force.constitution.block_versions(repository);
         self.client.restart_deadline();
-        self.client
-            .in_force()
-            .await
-            .is_ok_and(|it| it.constitution.block_versions(repository) > seen)
+        self.client.in_force().await.is_ok_and(|it| it.constitution.block_versions(repository) > seen)
     }
 
     async fn propose_until_commit(&self) -> Result<(Watch<'a>, CommitLeaf), Failure> {
@@ -95,9 +88,7 @@ impl<'a> Proposer<'a> {
             let mut watch = self.follow(intent, started).await?;
             let mut until = started.plus(self.wait(&watch));
             let mut waited = self.await_commit(&mut watch, until).await;
-            if matches!(waited, Ok(CommitWait::TimedOut(_)))
-                && started.plus(self.wait(&watch)) > until
-            {
+            if matches!(waited, Ok(CommitWait::TimedOut(_))) && started.plus(self.wait(&watch)) > until {
                 // A verifier needs minutes for its evaluators.
                 until = started.plus(self.wait(&watch));
                 waited = self.await_commit(&mut watch, until).await;
@@ -155,19 +146,12 @@ impl<'a> Proposer<'a> {
     }
 
     /// Waits for the commit marker. Meanwhile, sends the receipts again and again.
-    async fn await_commit(
-        &self,
-        watch: &mut Watch<'_>,
-        until: Monotonic,
-    ) -> Result<CommitWait, Failure> {
+    async fn await_commit(&self, watch: &mut Watch<'_>, until: Monotonic) -> Result<CommitWait, Failure> {
         if let Some(reason) = watch.earlier_decline() {
-            self.client
-                .reporter()
-                .notice(format!("persons decide: {reason}"));
+            self.client.reporter().notice(format!("persons decide: {reason}"));
         }
         if watch.is_for_persons() && self.plan.wait.is_none() {
-            self.client
-                .report(Progress::WaitingForPersons(watch.expires_at()));
+            self.client.report(Progress::WaitingForPersons(watch.expires_at()));
         }
         let receipts = receipts(&self.plan.evidence, watch.intent());
         if let Some(receipts) = &receipts {
@@ -217,9 +201,7 @@ impl<'a> Proposer<'a> {
         let (rules, subject) = (self.in_force, &self.signer.subject.subject_id);
         let grant = rules.grant(subject, &proposal.payload, now);
         if grant.is_some_and(|it| rules.allows_more(it, now)) {
-            self.client
-                .reporter()
-                .notice("a grant reaches this landing, so --ask changes nothing");
+            self.client.reporter().notice("a grant reaches this landing, so --ask changes nothing");
         } else if variant(rules, proposal) != Some(AuthorityVariant::Human) {
             rules.check_admission_level("--ask")?;
             (proposal.applicable_grant_id, proposal.asks_persons_optional) = (None, Some(true));
@@ -229,16 +211,8 @@ impl<'a> Proposer<'a> {
 
     /// What the landing brings. A new branch without a base is compared with the default branch, as the gate does.
     fn contents(&self) -> Result<ContentsV1, Failure> {
-        let Plan {
-            git,
-            remote,
-            format,
-            land,
-            commit,
-            ..
-        } = self.plan;
-        let mut base =
-            ObjectId::of_bytes(&land.base_commit(self.checked.base.as_ref()).0).map(|(id, _)| id);
+        let Plan { git, remote, format, land, commit, .. } = self.plan;
+        let mut base = ObjectId::of_bytes(&land.base_commit(self.checked.base.as_ref()).0).map(|(id, _)| id);
         if base.is_none() {
             base = push::remote_head(git, remote, "HEAD", *format)?;
         }
@@ -269,9 +243,7 @@ impl<'a> Proposer<'a> {
         if self.in_force.feature_level >= SCOPE_LEVEL {
             proposal.contents_optional = Some(Box::new(self.contents()?));
         }
-        let grant = self
-            .in_force
-            .grant(&signer.subject.subject_id, &proposal.payload, now);
+        let grant = self.in_force.grant(&signer.subject.subject_id, &proposal.payload, now);
         let pause = grant.and_then(|it| self.in_force.canary_pause(it, now));
         if let Some(pause) = &pause {
             client.reporter().notice(format!("persons decide: {pause}"));
@@ -298,8 +270,7 @@ impl<'a> Proposer<'a> {
                 signer.freeze(stamp, request, &proposal)
             })
             .await?;
-        let has_authority =
-            has_grant || self.checked.is_for_persons || proposal.asks_persons_optional.is_some();
+        let has_authority = has_grant || self.checked.is_for_persons || proposal.asks_persons_optional.is_some();
         let explain = |refusal| freeze_failure(refusal, plan.mission.is_some(), has_authority);
         accepted_intent(submitted, explain)
     }
@@ -331,12 +302,9 @@ fn freeze_failure(refusal: Refusal, for_mission: bool, has_authority: bool) -> F
     let hint = match refusal {
         Refusal::StaleHead => return Cause::over(refusal, BRANCH_MOVED).failure(),
         Refusal::CheckMissing => {
-            return Cause::over(
-                Refusal::EpochFenced,
-                "the checks or their runners have changed",
-            )
-            .failure()
-            .hint("run redlatch land again");
+            return Cause::over(Refusal::EpochFenced, "the checks or their runners have changed")
+                .failure()
+                .hint("run redlatch land again");
         }
         Refusal::RedLatched | Refusal::Frozen => {
             "a stop covers a mission of yours that lands on this branch, or you: redlatch red show names the cause"
@@ -383,12 +351,7 @@ pub(super) fn accepted_intent(
 fn receipts(evidence: &[Evidence], intent: IntentDigest) -> Option<Support> {
     let receipts = evidence.iter().filter_map(|it| it.receipt.clone());
     let receipts: Vec<Vec<u8>> = receipts.collect();
-    (!receipts.is_empty()).then(|| {
-        Support::Receipts(v1::GateReceipts {
-            intent_digest: intent.0.0.to_vec(),
-            receipts,
-        })
-    })
+    (!receipts.is_empty()).then(|| Support::Receipts(v1::GateReceipts { intent_digest: intent.0.0.to_vec(), receipts }))
 }
 
 /// Sends the receipts to the leader, in case a policy decides. A missing answer is no error, because they are sent
@@ -397,21 +360,12 @@ fn receipts(evidence: &[Evidence], intent: IntentDigest) -> Option<Support> {
 /// # Errors
 /// [`Failure`] if the leader refuses the receipts.
 async fn send_receipts(client: &Client, receipts: Support) -> Result<(), Failure> {
-    let answer = client.ask(async |left| {
-        client
-            .nodes
-            .support(receipts, left.min(RECEIPTS_RESEND_INTERVAL))
-            .await
-    });
+    let answer = client.ask(async |left| client.nodes.support(receipts, left.min(RECEIPTS_RESEND_INTERVAL)).await);
     let Ok(answer) = answer.await else {
         return Ok(());
     };
     // A decided intent is also an unknown one here. So a decision before the receipts does not withdraw it.
-    let expected = [
-        Refusal::WrongVariant.code(),
-        Refusal::UnknownIntent.code(),
-        "",
-    ];
+    let expected = [Refusal::WrongVariant.code(), Refusal::UnknownIntent.code(), ""];
     match expected.contains(&answer.refusal.as_str()) {
         true => Ok(()),
         false => Err(watch::failure_of_code(&answer.refusal)),
@@ -426,19 +380,13 @@ async fn resend_receipts(client: &Client, receipts: Option<&Support>) -> Infalli
     loop {
         world::sleep(RECEIPTS_RESEND_INTERVAL).await;
         // The leader refuses them once a decision exists. The journal then shows the outcome.
-        let _ = client
-            .nodes
-            .support(receipts.clone(), RECEIPTS_RESEND_INTERVAL)
-            .await;
+        let _ = client.nodes.support(receipts.clone(), RECEIPTS_RESEND_INTERVAL).await;
     }
 }
 
 /// The failure of a command that cannot follow its frozen intent.
 fn still_frozen(intent: IntentDigest, failure: &Failure) -> Failure {
-    let text = format!(
-        "indeterminate: intent {intent} is frozen and may still commit: {}",
-        failure.text
-    );
+    let text = format!("indeterminate: intent {intent} is frozen and may still commit: {}", failure.text);
     Failure::new(ExitCode::Indeterminate, text).hint(resume_hint(intent))
 }
 
@@ -467,10 +415,7 @@ mod tests {
             (Refusal::StaleHead, false, true, "rebase"),
         ] {
             let text = freeze_failure(refusal, for_mission, has_grant).to_string();
-            assert!(
-                text.contains(refusal.code()) && text.contains(part),
-                "{text}"
-            );
+            assert!(text.contains(refusal.code()) && text.contains(part), "{text}");
         }
     }
 
@@ -493,10 +438,7 @@ mod tests {
         };
         let intent = IntentDigest(Digest::ZERO);
         let sent = receipts(&[evidence(Some(b"receipt")), evidence(None)], intent);
-        let expected = v1::GateReceipts {
-            intent_digest: vec![0; 32],
-            receipts: vec![b"receipt".to_vec()],
-        };
+        let expected = v1::GateReceipts { intent_digest: vec![0; 32], receipts: vec![b"receipt".to_vec()] };
         assert_eq!(sent, Some(Support::Receipts(expected)));
         assert_eq!(receipts(&[evidence(None)], intent), None);
     }

@@ -19,8 +19,7 @@ use redlatch_types::{Canonical, Digest, Envelope, OrganismId};
 use crate::failure::Failure;
 
 /// Hint for a file that is neither kind of evidence.
-const EVIDENCE_HINT: &str =
-    "pass a receipt from redlatch gate attest, or an in-toto attestation in a DSSE envelope";
+const EVIDENCE_HINT: &str = "pass a receipt from redlatch gate attest, or an in-toto attestation in a DSSE envelope";
 
 /// A file that is valid evidence for the commit.
 pub(super) struct Evidence {
@@ -35,11 +34,7 @@ pub(super) struct Evidence {
 impl Evidence {
     /// The receipt of a named check.
     pub(super) fn of_runner(receipt: Vec<u8>) -> Evidence {
-        Evidence {
-            bytes: receipt.clone(),
-            digest: Digest::of(&receipt),
-            receipt: Some(receipt),
-        }
+        Evidence { bytes: receipt.clone(), digest: Digest::of(&receipt), receipt: Some(receipt) }
     }
 }
 
@@ -61,11 +56,7 @@ pub(super) fn read(
                 check_attestation(&bytes, &hex::encode(&land.new.0))
             };
             checked.map_err(|fault| fault.into_failure(path))?;
-            Ok(Evidence {
-                bytes: bytes.clone(),
-                digest: Digest::of(&bytes),
-                receipt: is_receipt.then_some(bytes),
-            })
+            Ok(Evidence { bytes: bytes.clone(), digest: Digest::of(&bytes), receipt: is_receipt.then_some(bytes) })
         })
         .collect()
 }
@@ -90,11 +81,7 @@ fn read_bounded(path: &Path) -> Result<Vec<u8>, Failure> {
     let size = std::fs::metadata(path).map_or(0, |it| it.len());
     if size > EVIDENCE_BYTES_MAX {
         let what = format!("the file has {size} bytes; at most {EVIDENCE_BYTES_MAX} are allowed");
-        return Err(Fault {
-            what,
-            hint: EVIDENCE_HINT,
-        }
-        .into_failure(path));
+        return Err(Fault { what, hint: EVIDENCE_HINT }.into_failure(path));
     }
     Ok(file::read_file(path)?)
 }
@@ -106,10 +93,7 @@ fn check_receipt(
     organism: OrganismId,
     subjects: &[ClientIdentityV1],
 ) -> Result<(), Fault> {
-    let refuse = |what: String| Fault {
-        what,
-        hint: "run redlatch gate attest again on exactly this commit",
-    };
+    let refuse = |what: String| Fault { what, hint: "run redlatch gate attest again on exactly this commit" };
     let envelope = Envelope::from_canonical(bytes).map_err(|_| Fault {
         what: "it is not a signed record; unsigned reports are no evidence".into(),
         hint: EVIDENCE_HINT,
@@ -123,9 +107,7 @@ fn check_receipt(
     let repository = &land.resource.repository;
     let runner = enrolled(subjects, signed.key(), &[ActorKind::Runner], repository);
     if runner.is_none() {
-        return Err(refuse(
-            "the signer is not an enrolled runner of this repository".into(),
-        ));
+        return Err(refuse("the signer is not an enrolled runner of this repository".into()));
     }
     let checked = signed.record().check(&land.candidate_digest());
     checked.map_err(|error| refuse(error.to_string()))
@@ -192,8 +174,7 @@ mod tests {
     fn refuses_invalid_attestations() {
         let kind = attestation::PAYLOAD_TYPE;
         let check = |envelope: &Value| check_attestation(envelope.to_string().as_bytes(), COMMIT);
-        check(&sealed(kind, &statement(COMMIT)))
-            .expect("an attestation for this commit must be accepted");
+        check(&sealed(kind, &statement(COMMIT))).expect("an attestation for this commit must be accepted");
         let other = "cd".repeat(20);
         let mut unsigned = sealed(kind, &statement(COMMIT));
         unsigned["signatures"] = json!([]);
@@ -202,10 +183,7 @@ mod tests {
         let mut no_subject = statement(COMMIT);
         no_subject["subject"] = json!([]);
         for (envelope, says) in [
-            (
-                json!({ "result": "PASSED" }),
-                "not a DSSE envelope: missing field",
-            ),
+            (json!({ "result": "PASSED" }), "not a DSSE envelope: missing field"),
             (
                 sealed("application/json", &statement(COMMIT)),
                 "its payload is application/json, not application/vnd.in-toto+json",
@@ -213,10 +191,7 @@ mod tests {
             (unsigned, "no Ed25519 signature"),
             (sealed(kind, &old), "Statement/v0.1, not"),
             (sealed(kind, &json!({ "a": 1 })), "not an in-toto statement"),
-            (
-                sealed(kind, &statement(&other)),
-                &format!("it is about commit {other}, not about {COMMIT}"),
-            ),
+            (sealed(kind, &statement(&other)), &format!("it is about commit {other}, not about {COMMIT}")),
             (sealed(kind, &no_subject), "it is about no commit, not"),
         ] {
             let fault = check(&envelope).expect_err(says);

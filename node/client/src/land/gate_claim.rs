@@ -73,11 +73,7 @@ async fn leaf(client: &Client, key: IndexKey) -> Result<(u64, Vec<u8>), CallErro
 
 /// Whether the gate reported that the branch was moved, or persons did because the gate could not tell.
 fn is_done(last: &Event) -> bool {
-    matches!(
-        last,
-        Event::EffectReported(_, OutcomeKind::Done, ..)
-            | Event::EffectResolved(_, OutcomeKind::Done, _)
-    )
+    matches!(last, Event::EffectReported(_, OutcomeKind::Done, ..) | Event::EffectResolved(_, OutcomeKind::Done, _))
 }
 
 /// Whether the last event about the effect shows that a gate let the push through.
@@ -93,16 +89,12 @@ fn is_let_through(last: Option<&Event>) -> bool {
 }
 
 fn moved_without_gate(branch: &GitRef) -> Failure {
-    let GitRef {
-        repository,
-        reference,
-    } = branch;
+    let GitRef { repository, reference } = branch;
     let text = format!(
         "{reference} of {repository} has moved WITHOUT its gate: git accepted the push, but the journal has no claim"
     );
-    Failure::new(ExitCode::Error, text).hint(
-            "no stop can hold back pushes there: run redlatch gate check --repo PATH on the repository's host",
-    )
+    Failure::new(ExitCode::Error, text)
+        .hint("no stop can hold back pushes there: run redlatch gate check --repo PATH on the repository's host")
 }
 
 fn claim_unknown(branch: &GitRef, error: &CallError) -> Failure {
@@ -110,8 +102,7 @@ fn claim_unknown(branch: &GitRef, error: &CallError) -> Failure {
         "indeterminate: {} of {} moved, but no node can show whether its gate accepted the push: {error}",
         branch.reference, branch.repository
     );
-    Failure::new(ExitCode::Indeterminate, text)
-        .hint("look for effect_claimed in the output of redlatch journal tail")
+    Failure::new(ExitCode::Indeterminate, text).hint("look for effect_claimed in the output of redlatch journal tail")
 }
 
 #[cfg(test)]

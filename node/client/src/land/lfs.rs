@@ -38,11 +38,8 @@ pub(super) fn upload(client: &Client, plan: &Plan<'_>) -> Result<(), Failure> {
     }
     let (git, count) = (plan.git.for_remote(), ids.len());
     if git.run(&["lfs", "version"]).is_err() {
-        let text = format!(
-            "refused: the landing adds {count} files of Git LFS, and git-lfs is not installed"
-        );
-        return Err(Failure::new(ExitCode::Refused, text)
-            .hint("install git-lfs, then run this command again"));
+        let text = format!("refused: the landing adds {count} files of Git LFS, and git-lfs is not installed");
+        return Err(Failure::new(ExitCode::Refused, text).hint("install git-lfs, then run this command again"));
     }
     // A configured remote keeps its own settings for Git LFS.
     let configured = configured_remote(plan);
@@ -79,14 +76,9 @@ fn failure(plan: &Plan<'_>, error: GitError) -> Failure {
     let reason = Failure::from(error);
     let is_missing = ["Unable to stat local media", "(missing)", "(corrupt)"];
     if is_missing.iter().any(|it| reason.text.contains(it)) {
-        let text = format!(
-            "refused: the source repository lacks content of Git LFS: {}",
-            reason.text
-        );
-        return Failure::new(ExitCode::Refused, text).hint(format!(
-            "run git lfs fetch --all REMOTE {} in it, with a remote that has the content",
-            plan.commit
-        ));
+        let text = format!("refused: the source repository lacks content of Git LFS: {}", reason.text);
+        return Failure::new(ExitCode::Refused, text)
+            .hint(format!("run git lfs fetch --all REMOTE {} in it, with a remote that has the content", plan.commit));
     }
     let text = format!("cannot upload the content of Git LFS: {}", reason.text);
     let hint = "no intent was frozen; check that the repository's host serves Git LFS to this user";
@@ -100,10 +92,7 @@ fn new_content(plan: &Plan<'_>) -> Result<Vec<String>, Failure> {
     // The source repository may lack the newest heads. It then knows earlier ones.
     if let Some(name) = configured_remote(plan) {
         let tracked = format!("refs/remotes/{name}/");
-        branches.extend(
-            plan.git
-                .run(&["for-each-ref", "--format=%(objectname)", &tracked])?,
-        );
+        branches.extend(plan.git.run(&["for-each-ref", "--format=%(objectname)", &tracked])?);
     }
     let branches = String::from_utf8_lossy(&branches);
     let heads = branches.lines().filter_map(|it| it.split('\t').next());
@@ -111,10 +100,7 @@ fn new_content(plan: &Plan<'_>) -> Result<Vec<String>, Failure> {
 }
 
 /// The ids in all pointers that the commit reaches and the `known` commits do not.
-fn pointers<'a>(
-    plan: &Plan<'_>,
-    known: impl Iterator<Item = &'a str>,
-) -> Result<BTreeSet<String>, GitError> {
+fn pointers<'a>(plan: &Plan<'_>, known: impl Iterator<Item = &'a str>) -> Result<BTreeSet<String>, GitError> {
     let mut range = vec![plan.commit.to_string()];
     range.extend(known.map(|it| format!("^{it}")));
     let list = [
@@ -153,9 +139,7 @@ mod tests {
 
     #[test]
     fn finds_only_real_pointers() {
-        let pointer = |id: &str| {
-            format!("version https://git-lfs.github.com/spec/v1\noid sha256:{id}\nsize 5\n")
-        };
+        let pointer = |id: &str| format!("version https://git-lfs.github.com/spec/v1\noid sha256:{id}\nsize 5\n");
         let id = "ab".repeat(32);
         let quoted = format!("A pointer looks like this:\n{}", pointer(&"cd".repeat(32)));
         let blobs = [quoted, String::new(), pointer("--all"), pointer(&id)];

@@ -7,36 +7,20 @@ use crate::escape::shell_word;
 use crate::git::{Git, ObjectId};
 
 /// The location of a commit that has landed on `reference` of `remote`. `is_relayed` says that `remote` is a forge.
-pub(super) fn of(
-    git: &Git,
-    (remote, reference): (&str, &str),
-    commit: &ObjectId,
-    is_relayed: bool,
-) -> Location {
+pub(super) fn of(git: &Git, (remote, reference): (&str, &str), commit: &ObjectId, is_relayed: bool) -> Location {
     let resolved = |url: String| {
-        let near = git
-            .folder()
-            .join(url.strip_prefix("file://").unwrap_or(&url));
-        near.canonicalize()
-            .map_or_else(|_| without_login(&url), |it| it.display().to_string())
+        let near = git.folder().join(url.strip_prefix("file://").unwrap_or(&url));
+        near.canonicalize().map_or_else(|_| without_login(&url), |it| it.display().to_string())
     };
     let address = resolved(clone::url(git, remote));
-    let origin = Some(clone::url(git, "origin"))
-        .filter(|it| it != "origin")
-        .map(resolved);
-    let is_origin = origin
-        .as_ref()
-        .is_some_and(|it| *it == address || is_relayed && project(it) == project(&address));
+    let origin = Some(clone::url(git, "origin")).filter(|it| it != "origin").map(resolved);
+    let is_origin = origin.as_ref().is_some_and(|it| *it == address || is_relayed && project(it) == project(&address));
     let word = shell_word(reference);
-    let lacks_commit = git
-        .run(&["rev-list", "-1", &commit.to_string(), "^HEAD", "--"])
-        .is_ok_and(|it| !it.is_empty());
+    let lacks_commit = git.run(&["rev-list", "-1", &commit.to_string(), "^HEAD", "--"]).is_ok_and(|it| !it.is_empty());
     let source = if is_origin { "origin" } else { &address };
     Location {
-        push_command: (origin.is_some() && !is_origin)
-            .then(|| format!("git push origin {commit}:{word}")),
-        pull_command: lacks_commit
-            .then(|| format!("git pull --rebase {} {word}", shell_word(source))),
+        push_command: (origin.is_some() && !is_origin).then(|| format!("git push origin {commit}:{word}")),
+        pull_command: lacks_commit.then(|| format!("git pull --rebase {} {word}", shell_word(source))),
         is_origin,
         address,
     }
@@ -46,7 +30,5 @@ pub(super) fn of(
 fn project(url: &str) -> String {
     let rest = url.split_once("://").map_or(url, |it| it.1);
     let rest = rest.split_once('@').map_or(rest, |it| it.1);
-    rest.trim_end_matches('/')
-        .trim_end_matches(".git")
-        .replacen(':', "/", 1)
+    rest.trim_end_matches('/').trim_end_matches(".git").replacen(':', "/", 1)
 }

@@ -41,25 +41,19 @@ pub(super) fn on_branch(
     let folder = tempfile::tempdir().map_err(GitError::Start)?;
     let own = workplace(git, folder.path(), [&head, commit], format)?;
     let (onto, from) = (head.to_string(), commit.to_string());
-    let has_merges = !own
-        .run(&["rev-list", "--merges", &format!("{onto}..{from}")])?
-        .is_empty();
+    let has_merges = !own.run(&["rev-list", "--merges", &format!("{onto}..{from}")])?.is_empty();
     let result_of = |start: &str, command: &[&str]| {
         own.run(&["checkout", "-q", "--force", "--detach", start])?;
         let verb = if has_merges { "merge" } else { "rebase" };
-        let hint =
-            format!("run git {verb} {onto}, resolve the conflicts, and run redlatch land again");
-        own.run(command)
-            .map_err(|error| conflict(&own, error, reference, hint))?;
+        let hint = format!("run git {verb} {onto}, resolve the conflicts, and run redlatch land again");
+        own.run(command).map_err(|error| conflict(&own, error, reference, hint))?;
         Ok::<_, Failure>(own.resolve("HEAD", format)?)
     };
     let message = format!("Merge commit {from} into {reference}");
     let merged = result_of(&onto, &["merge", "-q", "--no-ff", "-m", &message, &from]);
     let rebased = result_of(&from, &["rebase", "-q", &onto]);
     let lost = match (&merged, &rebased) {
-        (Ok(merged), Ok(rebased)) => {
-            changed_files(&own, &[&merged.to_string(), &rebased.to_string()])?
-        }
+        (Ok(merged), Ok(rebased)) => changed_files(&own, &[&merged.to_string(), &rebased.to_string()])?,
         _ => None,
     };
     if has_merges && (merged.is_err() || rebased.is_err() || lost.is_some()) {
@@ -90,30 +84,19 @@ pub(super) fn on_branch(
 ///
 /// # Errors
 /// [`Failure`] if the clone's remote does not have that history.
-pub(super) fn deepen(
-    git: &Git,
-    head: &ObjectId,
-    commit: &ObjectId,
-    reporter: &Reporter,
-) -> Result<(), Failure> {
+pub(super) fn deepen(git: &Git, head: &ObjectId, commit: &ObjectId, reporter: &Reporter) -> Result<(), Failure> {
     if !git.is_cut_between(head, commit)? {
         return Ok(());
     }
     let hint = "the source repository lacks a part of its history: run git fetch --unshallow in it";
     if let Some(remote) = clone::remote_of(git) {
-        reporter.notice(format!(
-            "the shallow clone ends too early: fetching its history from {}",
-            escape::value(&remote)
-        ));
-        git.unshallow(&remote)
-            .map_err(|error| Failure::from(error).hint(hint))?;
+        reporter
+            .notice(format!("the shallow clone ends too early: fetching its history from {}", escape::value(&remote)));
+        git.unshallow(&remote).map_err(|error| Failure::from(error).hint(hint))?;
     }
     match git.is_cut_between(head, commit)? {
-        true => Err(Failure::new(
-            ExitCode::Error,
-            format!("the shallow clone cannot compare the commit with {head}"),
-        )
-        .hint(hint)),
+        true => Err(Failure::new(ExitCode::Error, format!("the shallow clone cannot compare the commit with {head}"))
+            .hint(hint)),
         false => Ok(()),
     }
 }
@@ -128,28 +111,17 @@ pub(crate) fn fetch(
 ) -> Result<(), GitError> {
     if git.resolve(&head.to_string(), format).is_err() {
         let options = ["--refmap=", "--end-of-options", remote, reference];
-        git.for_remote()
-            .run(&[&FETCH_OBJECTS[..], &options].concat())?;
+        git.for_remote().run(&[&FETCH_OBJECTS[..], &options].concat())?;
     }
     Ok(())
 }
 
 /// The files that `git diff` lists with these arguments, as a part of a sentence. `None` if there is no file.
 fn changed_files(own: &Git, arguments: &[&str]) -> Result<Option<String>, GitError> {
-    let listed = own.run(
-        &[
-            &["diff", "--name-only", "--ignore-submodules=none", "-z"],
-            arguments,
-        ]
-        .concat(),
-    )?;
+    let listed = own.run(&[&["diff", "--name-only", "--ignore-submodules=none", "-z"], arguments].concat())?;
     let listed = String::from_utf8_lossy(&listed);
     let files: Vec<String> = listed.split_terminator('\0').map(escape::value).collect();
-    let more = if files.len() > NAMED_MAX {
-        ", and more"
-    } else {
-        ""
-    };
+    let more = if files.len() > NAMED_MAX { ", and more" } else { "" };
     Ok((!files.is_empty()).then(|| files[..files.len().min(NAMED_MAX)].join(", ") + more))
 }
 
@@ -158,10 +130,7 @@ pub(super) fn conflict(own: &Git, error: GitError, reference: &str, hint: String
     let Ok(Some(files)) = changed_files(own, &["--diff-filter=U"]) else {
         return error.into();
     };
-    let text = format!(
-        "refused: {}: the commit conflicts with {reference} in {files}",
-        Refusal::StaleHead.code()
-    );
+    let text = format!("refused: {}: the commit conflicts with {reference} in {files}", Refusal::StaleHead.code());
     Failure::new(ExitCode::Refused, text).hint(hint)
 }
 
@@ -174,15 +143,8 @@ pub(super) fn workplace(
     format: ObjectFormat,
 ) -> Result<Git, GitError> {
     let path = |name| source.line(&["rev-parse", "--path-format=absolute", "--git-path", name]);
-    let committer = |field| {
-        source.line(&[
-            "log",
-            "-1",
-            "--no-show-signature",
-            &format!("--format={field}"),
-            &commit.to_string(),
-        ])
-    };
+    let committer =
+        |field| source.line(&["log", "-1", "--no-show-signature", &format!("--format={field}"), &commit.to_string()]);
     source.fetch_files(&[&format!("{head}...{commit}")])?;
     let own = Git::init(folder, format)?;
     if source.is_shallow() {

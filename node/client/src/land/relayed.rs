@@ -42,44 +42,27 @@ pub(super) fn candidate(
     reporter: &Reporter,
 ) -> Result<(PullRequestV1, ObjectId), Failure> {
     if !in_force.relayed.contains(remote.name.as_str()) {
-        let text = format!(
-            "--pr: {} has no relay, so it has no pull requests",
-            remote.name
-        );
-        return Err(
-            usage(&text).hint("leave out --pr, or connect the forge: redlatch gate connect --help")
-        );
+        let text = format!("--pr: {} has no relay, so it has no pull requests", remote.name);
+        return Err(usage(&text).hint("leave out --pr, or connect the forge: redlatch gate connect --help"));
     }
     let (address, format) = (remote.address.as_str(), git.format()?);
     let fetched = |reference: &str| {
         let head = push::remote_head(git, address, reference, format)?;
-        head.iter()
-            .try_for_each(|it| rebase::fetch(git, address, reference, it, format))?;
+        head.iter().try_for_each(|it| rebase::fetch(git, address, reference, it, format))?;
         Ok::<_, Failure>(head)
     };
     let head = match fetched(&format!("refs/pull/{number}/head"))? {
         Some(head) => Some(head),
         None => fetched(&format!("refs/merge-requests/{number}/head"))?,
     };
-    let head =
-        head.ok_or_else(|| usage(&format!("--pr: the forge has no pull request {number}")))?;
-    let request = PullRequestV1 {
-        number,
-        head: Bytes(head.bytes().to_vec()),
-    };
-    let base = fetched(branch.as_str())?
-        .ok_or_else(|| usage(&format!("the forge has no branch {branch}")))?;
+    let head = head.ok_or_else(|| usage(&format!("--pr: the forge has no pull request {number}")))?;
+    let request = PullRequestV1 { number, head: Bytes(head.bytes().to_vec()) };
+    let base = fetched(branch.as_str())?.ok_or_else(|| usage(&format!("the forge has no branch {branch}")))?;
     rebase::deepen(git, &base, &head, reporter)?;
     if git.is_ancestor(&head, &base)? {
-        let text = format!(
-            "refused: {}: pull request {number} is merged already",
-            Refusal::UnlandableCandidate.code()
-        );
-        return Err(
-            Failure::of_refusal(Refusal::UnlandableCandidate, text).hint(
-                "to land a change again that a stop has undone, revert the revert in a new request",
-            ),
-        );
+        let text = format!("refused: {}: pull request {number} is merged already", Refusal::UnlandableCandidate.code());
+        return Err(Failure::of_refusal(Refusal::UnlandableCandidate, text)
+            .hint("to land a change again that a stop has undone, revert the revert in a new request"));
     }
     if git.is_ancestor(&base, &head)? {
         return Ok((request, head));
@@ -88,48 +71,22 @@ pub(super) fn candidate(
 }
 
 /// Merges the head of a pull request into the head of its branch.
-fn merge(
-    git: &Git,
-    number: u64,
-    branch: &Text,
-    base: &ObjectId,
-    head: &ObjectId,
-) -> Result<ObjectId, Failure> {
+fn merge(git: &Git, number: u64, branch: &Text, base: &ObjectId, head: &ObjectId) -> Result<ObjectId, Failure> {
     let format = git.format()?;
 
     let folder = tempfile::tempdir().map_err(GitError::Start)?;
     let (onto, from) = (base.to_string(), head.to_string());
-    let date = git.line(&[
-        "log",
-        "-1",
-        "--no-show-signature",
-        "--format=%cI",
-        &onto,
-        &from,
-    ])?;
+    let date = git.line(&["log", "-1", "--no-show-signature", "--format=%cI", &onto, &from])?;
     let mut own = rebase::workplace(git, folder.path(), [base, head], format)?;
     for role in ["AUTHOR", "COMMITTER"] {
-        for (field, value) in [
-            ("NAME", "redlatch"),
-            ("EMAIL", "redlatch@localhost"),
-            ("DATE", &date),
-        ] {
+        for (field, value) in [("NAME", "redlatch"), ("EMAIL", "redlatch@localhost"), ("DATE", &date)] {
             own = own.with(format!("GIT_{role}_{field}"), value);
         }
     }
     own.run(&["checkout", "-q", "--detach", &onto])?;
-    let hint = format!(
-        "merge {branch} into the pull request, resolve the conflicts, and run this command again"
-    );
-    own.run(&[
-        "merge",
-        "-q",
-        "--no-ff",
-        "-m",
-        &format!("Merge pull request {number}"),
-        &from,
-    ])
-    .map_err(|error| rebase::conflict(&own, error, branch.as_str(), hint))?;
+    let hint = format!("merge {branch} into the pull request, resolve the conflicts, and run this command again");
+    own.run(&["merge", "-q", "--no-ff", "-m", &format!("Merge pull request {number}"), &from])
+        .map_err(|error| rebase::conflict(&own, error, branch.as_str(), hint))?;
     Ok(own.resolve("HEAD", format)?)
 }
 
@@ -156,13 +113,10 @@ pub(super) async fn outcome(
             asked = Monotonic::now();
             let status = status::of_nodes(client).await;
             let drifts = status.map(|it| it.drifts).unwrap_or_default();
-            let own = drifts
-                .iter()
-                .filter(|it| it.repository == plan.land.resource.repository.as_str());
+            let own = drifts.iter().filter(|it| it.repository == plan.land.resource.repository.as_str());
             let lines = own.map(|it| format!("the relay reports: {}", escape::line(&it.text)));
-            for line in ["waiting for the relay, which goes on without this command".to_owned()]
-                .into_iter()
-                .chain(lines)
+            for line in
+                ["waiting for the relay, which goes on without this command".to_owned()].into_iter().chain(lines)
             {
                 if told.insert(line.clone()) {
                     client.reporter().notice(line);
@@ -170,28 +124,21 @@ pub(super) async fn outcome(
             }
         }
         let at = At::IndexKey(IndexKey::Effect(transaction).to_bytes());
-        let leaf = client
-            .ask(async |within| client.nodes.leaf(at, within).await)
-            .await
-            .ok();
+        let leaf = client.ask(async |within| client.nodes.leaf(at, within).await).await.ok();
         match leaf.and_then(|(position, it)| Some((position, Event::from_canonical(&it).ok()?))) {
             Some((_, Event::EffectWithheld(..))) => return Err(refused(Refusal::RedLatched)),
             Some((_, Event::EffectReported(_, OutcomeKind::Failed, _, report))) => {
-                let detail = EffectOutcomeV1::from_canonical(&report.body.0)
-                    .map(|it| it.detail)
-                    .unwrap_or_default();
+                let detail = EffectOutcomeV1::from_canonical(&report.body.0).map(|it| it.detail).unwrap_or_default();
                 let text = format!(
                     "refused: the relay has not moved {}: {}",
                     plan.land.resource.reference,
                     escape::line(detail.as_str())
                 );
-                return Err(Failure::new(ExitCode::Refused, text)
-                    .hint("remove that cause, and run redlatch land again"));
+                return Err(
+                    Failure::new(ExitCode::Refused, text).hint("remove that cause, and run redlatch land again")
+                );
             }
-            Some((
-                position,
-                Event::EffectReported(_, outcome, ..) | Event::EffectResolved(_, outcome, _),
-            )) => {
+            Some((position, Event::EffectReported(_, outcome, ..) | Event::EffectResolved(_, outcome, _))) => {
                 client.report(Progress::Step(position, Step::EffectReported(outcome)));
                 return Ok((position, outcome));
             }
@@ -199,9 +146,7 @@ pub(super) async fn outcome(
         }
     }
     watch.check_claimable().await?;
-    let text = format!(
-        "indeterminate: intent {intent} is committed, and the relay has not reported an outcome yet"
-    );
+    let text = format!("indeterminate: intent {intent} is committed, and the relay has not reported an outcome yet");
     Err(Failure::new(ExitCode::Indeterminate, text).hint(format!(
         "the relay goes on without this command: see redlatch intent show {intent}, and redlatch status"
     )))

@@ -33,30 +33,24 @@ pub(super) async fn frozen_landing(
         Ok(Event::Frozen(_, _, frozen, _)) if frozen.digest() == intent => frozen,
         _ => {
             let text = format!("cannot read intent {intent} in the journal");
-            return Err(Failure::new(ExitCode::Error, text)
-                .hint("install the same version of redlatch as on the nodes"));
+            return Err(
+                Failure::new(ExitCode::Error, text).hint("install the same version of redlatch as on the nodes")
+            );
         }
     };
     let Some(land) = frozen.payload.land() else {
-        let text = format!(
-            "intent {intent} lands no commit: its action is {}",
-            frozen.action
-        );
+        let text = format!("intent {intent} lands no commit: its action is {}", frozen.action);
         return Err(Failure::new(ExitCode::Usage, text));
     };
     if land.resource == *branch && land.new.0 == commit.bytes() {
         return Ok(land.clone());
     }
-    let GitRef {
-        repository,
-        reference,
-    } = &land.resource;
+    let GitRef { repository, reference } = &land.resource;
     let text = format!(
         "intent {intent} lands commit {} on {reference} of {repository}, not commit {commit} on {} of {}",
         hex::encode(&land.new.0),
         branch.reference,
         branch.repository
     );
-    Err(Failure::new(ExitCode::Usage, text)
-        .hint("name the commit and the branch of the intent, or leave out --intent"))
+    Err(Failure::new(ExitCode::Usage, text).hint("name the commit and the branch of the intent, or leave out --intent"))
 }

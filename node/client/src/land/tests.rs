@@ -21,27 +21,15 @@ impl World {
 
     /// Runs a script. In it, `save FILE TEXT` commits a file.
     fn run(&self, script: &str) -> String {
-        let script =
-            format!("save() {{ echo \"$2\" >$1; git add -A; git commit -qm $1; }}; {script}");
+        let script = format!("save() {{ echo \"$2\" >$1; git add -A; git commit -qm $1; }}; {script}");
         let mut shell = std::process::Command::new("sh");
-        shell
-            .args(["-ec", &script])
-            .current_dir(self.0.path())
-            .env("GIT_CONFIG_GLOBAL", "/dev/null");
-        for name in [
-            "AUTHOR_NAME",
-            "AUTHOR_EMAIL",
-            "COMMITTER_NAME",
-            "COMMITTER_EMAIL",
-        ] {
+        shell.args(["-ec", &script]).current_dir(self.0.path()).env("GIT_CONFIG_GLOBAL", "/dev/null");
+        for name in ["AUTHOR_NAME", "AUTHOR_EMAIL", "COMMITTER_NAME", "COMMITTER_EMAIL"] {
             shell.env(format!("GIT_{name}"), "a");
         }
         let output = shell.output().expect("a shell");
         assert!(output.status.success(), "{script}: {output:?}");
-        String::from_utf8_lossy(&output.stdout)
-            .split_whitespace()
-            .collect::<Vec<_>>()
-            .join(" ")
+        String::from_utf8_lossy(&output.stdout).split_whitespace().collect::<Vec<_>>().join(" ")
     }
 
     fn git(&self) -> Git {
@@ -51,21 +39,13 @@ impl World {
     /// Rebases HEAD of `work` on `main` of `origin`.
     fn rebase(&self) -> Result<ObjectId, Failure> {
         let (commit, format) = self.git().named_commit("HEAD")?;
-        rebase::on_branch(
-            &self.git(),
-            ("../origin", MAIN),
-            &commit,
-            format,
-            &Reporter::default(),
-        )
+        rebase::on_branch(&self.git(), ("../origin", MAIN), &commit, format, &Reporter::default())
     }
 
     /// The files at the top of the rebased commit, and the number of merge commits that it adds.
     fn rebased(&self) -> String {
         let commit = self.rebase().expect("rebased");
-        self.run(&format!(
-            "cd work; git ls-tree --name-only {commit}; git rev-list --count --merges {commit}"
-        ))
+        self.run(&format!("cd work; git ls-tree --name-only {commit}; git rev-list --count --merges {commit}"))
     }
 }
 
@@ -73,8 +53,7 @@ impl World {
 fn merging() -> World {
     let world = World::new();
     world.run("git clone -q origin work; (cd work; save topic 1); (cd origin; save b 1)");
-    world
-        .run("cd work; git fetch -q; git merge -q --no-commit origin/main; cd ../origin; save c 1");
+    world.run("cd work; git fetch -q; git merge -q --no-commit origin/main; cd ../origin; save c 1");
     world
 }
 
@@ -97,12 +76,7 @@ fn refuses_if_only_the_changes_of_a_merge_commit_conflict() {
     let world = merging();
     world.run("cd work; save c 2");
     let failure = world.rebase().expect_err("a conflict");
-    assert!(
-        failure
-            .text
-            .ends_with("conflicts with refs/heads/main in c"),
-        "{failure}"
-    );
+    assert!(failure.text.ends_with("conflicts with refs/heads/main in c"), "{failure}");
 }
 
 #[test]
@@ -117,17 +91,12 @@ fn keeps_a_conflict_that_a_merge_commit_has_resolved() {
 #[test]
 fn leaves_out_a_commit_that_has_landed_but_refuses_if_the_branch_has_reverted_it() {
     let world = World::new();
-    world.run(
-        "git clone -q origin work; (cd work; save x 1; save y 1); cd origin; save b 1; save x 1",
-    );
+    world.run("git clone -q origin work; (cd work; save x 1; save y 1); cd origin; save b 1; save x 1");
     world.run("cd work; save x 2");
     assert_eq!(world.rebased(), "b lib list old x y 0");
     world.run("git -C work reset -q --hard HEAD^; git -C origin revert --no-edit HEAD");
     let failure = world.rebase().expect_err("x would be lost");
-    assert!(
-        failure.text.ends_with("different results in x"),
-        "{failure}"
-    );
+    assert!(failure.text.ends_with("different results in x"), "{failure}");
 }
 
 #[test]
@@ -142,7 +111,9 @@ fn rebases_in_shallow_partial_and_sparse_clones_and_in_worktrees() {
     ] {
         let world = World::new();
         world.run("cd origin; git switch -qc topic; save t 1; save t 2; git switch -q main");
-        world.run(&format!("{make}; (cd work; sed -i 2d list; save u 1); cd origin; git rm -q old; sed -i 20d list; save lib/a 3"));
+        world.run(&format!(
+            "{make}; (cd work; sed -i 2d list; save u 1); cd origin; git rm -q old; sed -i 20d list; save lib/a 3"
+        ));
         let refs = world.run("git -C work for-each-ref");
         assert_eq!(world.rebased(), "lib list t u 0", "{make}");
         assert_eq!(world.run("git -C work for-each-ref"), refs, "{make}");
@@ -152,26 +123,16 @@ fn rebases_in_shallow_partial_and_sparse_clones_and_in_worktrees() {
 #[test]
 fn refuses_to_rebase_in_a_shallow_clone_that_cannot_get_its_history() {
     let world = World::new();
-    world.run(
-        "cd origin; git switch -qc topic; save t 1; git switch -q main; git rm -q old; save b 1",
-    );
-    world.run(
-        "git clone -q --depth 1 -b topic file://$PWD/origin work; git -C work remote remove origin",
-    );
+    world.run("cd origin; git switch -qc topic; save t 1; git switch -q main; git rm -q old; save b 1");
+    world.run("git clone -q --depth 1 -b topic file://$PWD/origin work; git -C work remote remove origin");
     let failure = world.rebase().expect_err("no common commit");
-    assert!(
-        failure.to_string().contains("git fetch --unshallow"),
-        "{failure}"
-    );
+    assert!(failure.to_string().contains("git fetch --unshallow"), "{failure}");
 }
 
 #[test]
 fn refuses_only_new_names_that_look_like_the_default_branch() {
     let is_slip = |name: &str, default| branch::is_slip(name, default, ["fork"].into_iter());
-    for name in
-        "Main mian mai mainn maim master origin/main fork/main remotes/origin/main origin/HEAD"
-            .split(' ')
-    {
+    for name in "Main mian mai mainn maim master origin/main fork/main remotes/origin/main origin/HEAD".split(' ') {
         assert!(is_slip(name, "main"), "{name}");
     }
     for name in ["next", "main2", "maintenance", "alice/main", "origin/next"] {
@@ -184,10 +145,7 @@ fn refuses_only_new_names_that_look_like_the_default_branch() {
     let check = |remote, reference| branch::check_new_name(&world.git(), remote, reference);
     let failure = check("../origin", "refs/heads/master").expect_err("a slip");
     assert_eq!(failure.code, ExitCode::Refused);
-    assert_eq!(
-        failure.hint.as_deref(),
-        Some("land with --ref main, or add --new-branch to create master")
-    );
+    assert_eq!(failure.hint.as_deref(), Some("land with --ref main, or add --new-branch to create master"));
     check("../origin", "refs/heads/next").expect("a new branch");
     check("../empty", MAIN).expect("the first branch");
 }
@@ -195,32 +153,24 @@ fn refuses_only_new_names_that_look_like_the_default_branch() {
 #[test]
 fn the_printed_commands_bring_the_commit_to_origin_and_to_the_clone() {
     let world = World::new();
-    world.run("git clone -q --bare origin forge; git clone -q forge work; mv origin 'the copy'; cd 'the copy'; save b 1");
+    world.run(
+        "git clone -q --bare origin forge; git clone -q forge work; mv origin 'the copy'; cd 'the copy'; save b 1",
+    );
     world.run("git -C work fetch -q '../the copy'");
     let (commit, _) = world.git().named_commit("FETCH_HEAD").expect("a commit");
-    let location =
-        |remote, is_relayed| location::of(&world.git(), (remote, MAIN), &commit, is_relayed);
+    let location = |remote, is_relayed| location::of(&world.git(), (remote, MAIN), &commit, is_relayed);
     let copy = location("../the copy", false);
     assert!(copy.address.starts_with('/') && !copy.is_origin, "{copy:?}");
     for command in [copy.push_command, copy.pull_command] {
         world.run(&format!("cd work; {}", command.expect("a command")));
     }
-    assert_eq!(
-        world.run("git -C forge rev-parse main; git -C work rev-parse HEAD"),
-        format!("{commit} {commit}")
-    );
+    assert_eq!(world.run("git -C forge rev-parse main; git -C work rev-parse HEAD"), format!("{commit} {commit}"));
     let forge = location("../forge", false);
-    assert_eq!(
-        (forge.is_origin, forge.push_command, forge.pull_command),
-        (true, None, None)
-    );
+    assert_eq!((forge.is_origin, forge.push_command, forge.pull_command), (true, None, None));
 
     world.run("git -C work remote set-url origin git@example.org:team/a.git");
     let forge = location("https://me:secret@example.org/team/a", true);
-    assert_eq!(
-        (forge.address.as_str(), forge.is_origin),
-        ("https://example.org/team/a", true)
-    );
+    assert_eq!((forge.address.as_str(), forge.is_origin), ("https://example.org/team/a", true));
 }
 
 #[test]
@@ -234,10 +184,7 @@ fn a_push_is_repeated_if_the_gate_has_not_seen_the_commit_yet() {
 
 #[test]
 fn only_a_done_effect_is_a_success() {
-    let branch = GitRef {
-        repository: "repo".parse().expect("a name"),
-        reference: Text::lossy("refs/heads/main"),
-    };
+    let branch = GitRef { repository: "repo".parse().expect("a name"), reference: Text::lossy("refs/heads/main") };
     let intent = IntentDigest(Digest::ZERO);
     let exit_code = |outcome| outcome_failure(&branch, intent, outcome).map(|it| it.code);
     assert_eq!(exit_code(OutcomeKind::Done), None);

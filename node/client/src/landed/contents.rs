@@ -6,9 +6,7 @@ use redlatch_types::records::ContentsV1;
 use crate::git::{Git, GitError, ObjectId};
 
 fn id(text: &str) -> Result<Bytes, GitError> {
-    hex::decode(text)
-        .map(Bytes)
-        .map_err(|_| GitError::Unreadable("rev-list"))
+    hex::decode(text).map(Bytes).map_err(|_| GitError::Unreadable("rev-list"))
 }
 
 impl Git {
@@ -16,21 +14,11 @@ impl Git {
     ///
     /// # Errors
     /// [`GitError`] if git cannot read the commits.
-    pub fn contents(
-        &self,
-        commit: &ObjectId,
-        base: Option<&ObjectId>,
-    ) -> Result<ContentsV1, GitError> {
+    pub fn contents(&self, commit: &ObjectId, base: Option<&ObjectId>) -> Result<ContentsV1, GitError> {
         let name = commit.to_string();
         let limit = format!("--max-count={}", ContentsV1::ANCESTORS_MAX + 2);
         let excluded = base.map(|it| format!("^{it}"));
-        let mut arguments = vec![
-            "rev-list",
-            "--ignore-missing",
-            "--format=%H %T %P",
-            &limit,
-            &name,
-        ];
+        let mut arguments = vec!["rev-list", "--ignore-missing", "--format=%H %T %P", &limit, &name];
         arguments.extend(excluded.as_deref());
         let listed = self.line(&arguments)?;
         let (mut tree, mut ancestors, mut has_root) = (None, Vec::new(), false);
@@ -51,13 +39,8 @@ impl Git {
             None => id(&self.line(&["rev-parse", "--verify", &format!("{name}^{{tree}}")])?)?,
         };
         // A shallow clone shows its oldest commits without their parents.
-        let is_cut =
-            ancestors.len() > 2 * ContentsV1::ANCESTORS_MAX || has_root && self.is_shallow();
-        Ok(ContentsV1 {
-            tree,
-            ancestors_optional: (!is_cut).then_some(ancestors),
-            rebased_from_optional: None,
-        })
+        let is_cut = ancestors.len() > 2 * ContentsV1::ANCESTORS_MAX || has_root && self.is_shallow();
+        Ok(ContentsV1 { tree, ancestors_optional: (!is_cut).then_some(ancestors), rebased_from_optional: None })
     }
 
     /// Like [`Git::contents`], for a commit that is a rebase of `original`. What the original brings counts too.
@@ -70,8 +53,7 @@ impl Git {
         let (own, first) = (self.contents(commit, base)?, self.contents(original, base)?);
         let original = Bytes(original.bytes().to_vec());
         let lists = own.ancestors_optional.zip(first.ancestors_optional);
-        let all =
-            lists.map(|(own, earlier)| [own, earlier, vec![original.clone(), first.tree]].concat());
+        let all = lists.map(|(own, earlier)| [own, earlier, vec![original.clone(), first.tree]].concat());
         Ok(ContentsV1 {
             tree: own.tree,
             ancestors_optional: all.filter(|it| it.len() <= 2 * ContentsV1::ANCESTORS_MAX),
@@ -92,48 +74,24 @@ mod tests {
         let [base, middle, tip] = ["a", "b", "c"].map(|name| {
             std::fs::write(folder.path().join(name), name).expect("written");
             git.run(&["add", name]).expect("git runs");
-            git.run(&[
-                "-c",
-                "user.name=a",
-                "-c",
-                "user.email=a@example.org",
-                "commit",
-                "-m",
-                name,
-            ])
-            .expect("git runs");
+            git.run(&["-c", "user.name=a", "-c", "user.email=a@example.org", "commit", "-m", name]).expect("git runs");
             git.named_commit("HEAD").expect("a commit").0
         });
         let contents = |commit, base| git.contents(commit, base).expect("git runs");
-        let (whole, of_middle) = (
-            contents(&tip, Some(&base)),
-            contents(&middle, Some(&middle)),
-        );
+        let (whole, of_middle) = (contents(&tip, Some(&base)), contents(&middle, Some(&middle)));
         let expected = vec![Bytes(middle.bytes().to_vec()), of_middle.tree.clone()];
         assert_eq!(whole.ancestors_optional, Some(expected));
         assert_eq!(of_middle.ancestors_optional, Some(Vec::new()));
 
-        let rebased = git
-            .rebased_contents(&middle, &tip, Some(&base))
-            .expect("git runs");
+        let rebased = git.rebased_contents(&middle, &tip, Some(&base)).expect("git runs");
         let original = Bytes(tip.bytes().to_vec());
-        assert!(
-            rebased
-                .ancestors_optional
-                .is_some_and(|it| it.contains(&original) && it.contains(&whole.tree))
-        );
+        assert!(rebased.ancestors_optional.is_some_and(|it| it.contains(&original) && it.contains(&whole.tree)));
         assert_eq!(rebased.rebased_from_optional, Some(original));
 
         let (unknown, _) = ObjectId::of_bytes(&[1; 20]).expect("an id");
         assert!(contents(&tip, Some(&unknown)).covers(&whole));
         assert!(!contents(&tip, Some(&middle)).covers(&whole));
-        assert!(
-            !ContentsV1 {
-                tree: of_middle.tree,
-                ..whole.clone()
-            }
-            .covers(&whole)
-        );
+        assert!(!ContentsV1 { tree: of_middle.tree, ..whole.clone() }.covers(&whole));
 
         std::fs::write(folder.path().join(".git/shallow"), format!("{middle}\n")).expect("written");
         assert_eq!(contents(&tip, Some(&base)).ancestors_optional, None);

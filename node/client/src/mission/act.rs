@@ -125,12 +125,8 @@ impl Act {
                 .texts("place", &it.contract.place)
                 .texts("verifiers", &it.contract.verifiers),
             Act::Enter(branch) => of("mission resolve").text("branch", branch),
-            Act::Park(branch) => of("mission resolve")
-                .text("branch", branch)
-                .text("park", true),
-            Act::Spend(amount, purpose) => of("mission spend")
-                .text("amount", amount)
-                .text("purpose", purpose),
+            Act::Park(branch) => of("mission resolve").text("branch", branch).text("park", true),
+            Act::Spend(amount, purpose) => of("mission spend").text("amount", amount).text("purpose", purpose),
             Act::Assign(agent) => of("mission assign").text("agent", agent),
             Act::Complete(notes) => of("mission close").texts("notes", notes),
             Act::GiveUp(reason) => of("mission give-up").text("reason", reason),

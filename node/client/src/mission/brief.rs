@@ -15,8 +15,8 @@ use redlatch_link::config::{self, ConfigError, Sources};
 use redlatch_link::text::pasted_id;
 use redlatch_types::limits::{MISSION_STEPS_MAX, NAME_LEN_MAX};
 use redlatch_types::records::{
-    ActorKind, BoundedText, BriefV1, ClientIdentityV1, ContractV1, LongText, MissingField,
-    ProofMethod, ReadinessV1, StepPhase, Text,
+    ActorKind, BoundedText, BriefV1, ClientIdentityV1, ContractV1, LongText, MissingField, ProofMethod, ReadinessV1,
+    StepPhase, Text,
 };
 use redlatch_types::{Name, SubjectId};
 use serde::Deserialize;
@@ -141,8 +141,7 @@ pub(super) fn read(path: &Path) -> Result<BriefFile, Failure> {
     config::load(&Sources::none().file(path)).map_err(|error| match error {
         ConfigError::Unreadable { path, source } => {
             let text = format!("cannot read the brief {}: {source}", path.display());
-            usage(&text)
-                .hint("name a TOML file with a goal and steps; docs/guides/missions.md shows one")
+            usage(&text).hint("name a TOML file with a goal and steps; docs/guides/missions.md shows one")
         }
         other => other.into(),
     })
@@ -150,18 +149,13 @@ pub(super) fn read(path: &Path) -> Result<BriefFile, Failure> {
 
 impl BriefFile {
     /// Fills in `land` for each step with work and no method. `default_branch` is called once for each place.
-    pub(super) fn with_branches(
-        &self,
-        default_branch: impl Fn(Option<&str>) -> String,
-    ) -> BriefFile {
+    pub(super) fn with_branches(&self, default_branch: impl Fn(Option<&str>) -> String) -> BriefFile {
         let (mut file, mut branches) = (self.clone(), BTreeMap::new());
         for step in &mut file.steps {
             let methods = [&step.command, &step.land, &step.read, &step.judge];
             if step.work.is_some() && methods.iter().all(|it| it.is_none()) {
                 let place = step.place.as_deref().map(str::trim);
-                let branch = branches
-                    .entry(place)
-                    .or_insert_with(|| default_branch(place));
+                let branch = branches.entry(place).or_insert_with(|| default_branch(place));
                 step.land = Some(branch.clone());
             }
         }
@@ -170,23 +164,15 @@ impl BriefFile {
 
     /// Refuses a branch or pattern that can never match.
     pub(super) fn check_spelling(&self) -> Result<(), Failure> {
-        self.steps
-            .iter()
-            .zip(1..)
-            .try_for_each(|(step, number): (_, u64)| {
-                form::check_spelling(
-                    step.land.as_deref(),
-                    step.paths.as_deref().unwrap_or_default(),
-                )
+        self.steps.iter().zip(1..).try_for_each(|(step, number): (_, u64)| {
+            form::check_spelling(step.land.as_deref(), step.paths.as_deref().unwrap_or_default())
                 .map_err(|it| usage(&format!("step {number}: {}", it.text)))
-            })
+        })
     }
 
     /// Whether a step has work, a panel or a deadline.
     pub(super) fn has_terms(&self) -> bool {
-        self.steps
-            .iter()
-            .any(|it| it.work.is_some() || it.panel.is_some() || it.deadline.is_some())
+        self.steps.iter().any(|it| it.work.is_some() || it.panel.is_some() || it.deadline.is_some())
     }
 
     /// The default cost of an attempt: an equal share of the budget that the named costs leave.
@@ -206,28 +192,16 @@ impl BriefFile {
     ///
     /// # Errors
     /// [`Failure`] that names the first missing or invalid field.
-    pub(super) fn brief(
-        &self,
-        caller: &Caller<'_>,
-        defaults: Defaults<'_>,
-    ) -> Result<BriefV1, Failure> {
+    pub(super) fn brief(&self, caller: &Caller<'_>, defaults: Defaults<'_>) -> Result<BriefV1, Failure> {
         let (mut steps, cost) = (Vec::new(), self.cost());
         for (index, step) in self.steps.iter().enumerate() {
             let name = format!("step {}", index + 1);
-            let phase = step
-                .phase
-                .as_deref()
-                .map(str::parse::<StepPhase>)
-                .transpose();
+            let phase = step.phase.as_deref().map(str::parse::<StepPhase>).transpose();
             let phase = phase.map_err(|error| usage(&format!("{name}: phase: {error}")))?;
             let options = ContractOptions::from(step);
             let contract = options.contract(phase.unwrap_or(StepPhase::Work), caller);
-            let contract = contract
-                .and_then(|it| check_step(step.with_terms(it, cost, defaults, &steps)?, caller));
-            steps.push(contract.map_err(|failure| Failure {
-                text: format!("{name}: {}", failure.text),
-                ..failure
-            })?);
+            let contract = contract.and_then(|it| check_step(step.with_terms(it, cost, defaults, &steps)?, caller));
+            steps.push(contract.map_err(|failure| Failure { text: format!("{name}: {}", failure.text), ..failure })?);
         }
         let goal = text("goal", &self.goal)?;
         let added = acceptance(&goal, &steps);
@@ -254,9 +228,7 @@ impl BriefFile {
             places,
             supersedes_optional: supersedes.map_err(|it| usage(&format!("supersedes: {it}")))?,
         };
-        brief
-            .check()
-            .map_err(|missing| usage(&missing.to_string()))?;
+        brief.check().map_err(|missing| usage(&missing.to_string()))?;
         Ok(brief)
     }
 
@@ -298,9 +270,7 @@ fn check_step(step: ContractV1, caller: &Caller<'_>) -> Result<ContractV1, Failu
         (MissingField::Expected, Some(fixed)) => {
             format!("expected can only be {fixed:?} with {key}")
         }
-        (MissingField::Expected, None) => {
-            "expected is missing: name the text that the runner must find".to_owned()
-        }
+        (MissingField::Expected, None) => "expected is missing: name the text that the runner must find".to_owned(),
         (MissingField::Verifiers, _) if !step.method.needs_runner() => {
             format!("verifiers are not possible with {key}")
         }
@@ -346,11 +316,7 @@ impl ContractOptions {
     ///
     /// # Errors
     /// [`Failure`] that names the missing or invalid option.
-    pub(super) fn contract(
-        &self,
-        phase: StepPhase,
-        caller: &Caller<'_>,
-    ) -> Result<ContractV1, Failure> {
+    pub(super) fn contract(&self, phase: StepPhase, caller: &Caller<'_>) -> Result<ContractV1, Failure> {
         let (method, target) = self.method()?;
         let target = match method {
             ProofMethod::Landing => one_line(key(method), &full_ref(target.trim()))?,
@@ -398,14 +364,10 @@ impl ContractOptions {
             (ProofMethod::Readback, &self.read),
             (ProofMethod::Judgement, &self.judge),
         ];
-        let given = all
-            .into_iter()
-            .filter_map(|(method, target)| Some((method, target.as_deref()?)));
+        let given = all.into_iter().filter_map(|(method, target)| Some((method, target.as_deref()?)));
         match given.collect::<Vec<_>>()[..] {
             [only] => Ok(only),
-            _ => Err(usage(
-                "exactly one of command, land, read and judge must say how it is proven",
-            )),
+            _ => Err(usage("exactly one of command, land, read and judge must say how it is proven")),
         }
     }
 
@@ -434,9 +396,7 @@ pub(super) fn url_host(target: &str) -> Option<String> {
 
 /// All enrolled runners that may use the place. A host has no runners of its own, so every runner may read it.
 pub(crate) fn runners(place: &Name, subjects: &[ClientIdentityV1]) -> Vec<SubjectId> {
-    let enrolled = subjects
-        .iter()
-        .filter(|it| it.actor_kind == ActorKind::Runner && it.revoked_at_optional.is_none());
+    let enrolled = subjects.iter().filter(|it| it.actor_kind == ActorKind::Runner && it.revoked_at_optional.is_none());
     let is_repository = subjects.iter().any(|it| it.scopes.contains(place));
     let may_use = |it: &&ClientIdentityV1| !is_repository || it.scopes.contains(place);
     let runners = enrolled.filter(may_use).map(|it| it.subject_id.clone());
@@ -450,10 +410,7 @@ fn ascending<T: Ord>(mut list: Vec<T>) -> Vec<T> {
 }
 
 /// A text of a file. Line breaks become blanks, because records have none.
-pub(crate) fn text<const MAX: usize>(
-    field: &str,
-    value: &str,
-) -> Result<BoundedText<MAX>, Failure> {
+pub(crate) fn text<const MAX: usize>(field: &str, value: &str) -> Result<BoundedText<MAX>, Failure> {
     let one_line = value.trim().replace("\r\n", " ").replace('\n', " ");
     limits::bounded(field, &one_line)
 }
@@ -472,10 +429,7 @@ fn texts(field: &str, values: &[String]) -> Result<Vec<Text>, Failure> {
     values.iter().map(|it| text(field, it)).collect()
 }
 
-pub(crate) fn name<T: std::str::FromStr<Err: std::fmt::Display>>(
-    field: &str,
-    value: &str,
-) -> Result<T, Failure> {
+pub(crate) fn name<T: std::str::FromStr<Err: std::fmt::Display>>(field: &str, value: &str) -> Result<T, Failure> {
     let value = value.trim();
     limits::check(field, value.len() as u64, "bytes", NAME_LEN_MAX as u64)?;
     let parsed = value.parse::<T>();
@@ -531,25 +485,13 @@ pub(super) mod tests {
         brief_with(toml, Defaults::Proposed(&[]))
     }
 
-    pub(in crate::mission) fn brief_with(
-        toml: &str,
-        defaults: Defaults<'_>,
-    ) -> Result<BriefV1, Failure> {
+    pub(in crate::mission) fn brief_with(toml: &str, defaults: Defaults<'_>) -> Result<BriefV1, Failure> {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path().join("brief.toml");
         std::fs::write(&path, toml).expect("written");
-        let subjects = [
-            subject("agent", ActorKind::Agent),
-            subject("runner", ActorKind::Runner),
-        ];
-        let caller = Caller {
-            subject: &subjects[0],
-            subjects: &subjects,
-            places: subjects[0].scopes.clone(),
-        };
-        read(&path)?
-            .with_branches(|_| "main".to_owned())
-            .brief(&caller, defaults)
+        let subjects = [subject("agent", ActorKind::Agent), subject("runner", ActorKind::Runner)];
+        let caller = Caller { subject: &subjects[0], subjects: &subjects, places: subjects[0].scopes.clone() };
+        read(&path)?.with_branches(|_| "main".to_owned()).brief(&caller, defaults)
     }
 
     const SHORT: &str = "goal = 'a parser'\n[[steps]]\ncommand = 'make test'\n";
@@ -611,18 +553,9 @@ pub(super) mod tests {
             ("[[steps]]\ncommand = 'make test'\n", "goal"),
             ("goal = 'a parser'\n", "steps"),
             ("goal = 'a parser'\n[[steps]]\nclaim = 'x'\n", "command"),
-            (
-                "goal = 'a parser'\n[[steps]]\njudge = 'README'\n",
-                "step 1: claim",
-            ),
-            (
-                "goal = 'a parser'\n[[steps]]\ncommand = 'ls'\n[[steps]]\nread = 'README'\n",
-                "step 2: expected",
-            ),
-            (
-                "goal = 'a parser'\n[[steps]]\nphase = 'reset'\ncommand = 'ls'\n",
-                "step 1: phase reset needs read",
-            ),
+            ("goal = 'a parser'\n[[steps]]\njudge = 'README'\n", "step 1: claim"),
+            ("goal = 'a parser'\n[[steps]]\ncommand = 'ls'\n[[steps]]\nread = 'README'\n", "step 2: expected"),
+            ("goal = 'a parser'\n[[steps]]\nphase = 'reset'\ncommand = 'ls'\n", "step 1: phase reset needs read"),
             (
                 "goal = 'a parser'\n[[steps]]\nphase = 'readiness'\nland = 'refs/heads/main'\n",
                 "step 1: phase readiness",
@@ -644,16 +577,8 @@ pub(super) mod tests {
     #[test]
     fn refuses_steps_that_can_never_be_proven() {
         let id = "1a".repeat(20);
-        let read =
-            |target: &str, expected: &str| format!("read = '{target}'\nexpected = '{expected}'");
-        let branches = [
-            "refs/tags/v1",
-            "release/*",
-            "my branch",
-            "a..b",
-            "HEAD",
-            &id,
-        ];
+        let read = |target: &str, expected: &str| format!("read = '{target}'\nexpected = '{expected}'");
+        let branches = ["refs/tags/v1", "release/*", "my branch", "a..b", "HEAD", &id];
         let landings = branches.map(|it| (format!("land = '{it}'"), "name one branch"));
         let others = [
             ("command = 'test -f a'".to_owned(), "echo ok"),
@@ -661,10 +586,7 @@ pub(super) mod tests {
             (read("http://example.org/a", "2.0"), "https"),
             (read("https://me:secret@example.org/a", "2.0"), "login"),
             (read("https://example.org/a/%2E%2E/b", "absent"), "one page"),
-            (
-                read("https://example.org/a", "2.0") + "\nplace = 'demo'",
-                "its host",
-            ),
+            (read("https://example.org/a", "2.0") + "\nplace = 'demo'", "its host"),
             (read("../a", "2.0"), "below"),
             (read("docs/", "2.0"), "one file"),
             (read("example.org/a", "absent"), "begin it with ./"),
@@ -675,12 +597,7 @@ pub(super) mod tests {
             assert!(failure.text.starts_with("step 1: "), "{failure}");
             assert!(failure.to_string().contains(hint), "{failure}");
         }
-        for target in [
-            "./example.org/a",
-            "conf.d/a.txt",
-            ".ssh/key",
-            "refs/tags/v1",
-        ] {
+        for target in ["./example.org/a", "conf.d/a.txt", ".ssh/key", "refs/tags/v1"] {
             step_of(&read(target, "absent")).expect(target);
         }
         let landing = step_of("land = 'main'").expect("a short name");
@@ -698,34 +615,16 @@ pub(super) mod tests {
         let step = "[[steps]]\ncommand = 'ls'\n";
         let long = "a".repeat(1_025);
         for (toml, expected) in [
-            (
-                list("places") + SHORT,
-                "places has 65 entries, but the limit is 64",
-            ),
-            (
-                list("contacts") + SHORT,
-                "contacts has 65 entries, but the limit is 64",
-            ),
-            (
-                SHORT.to_owned() + &list("verifiers"),
-                "verifiers has 65 entries",
-            ),
+            (list("places") + SHORT, "places has 65 entries, but the limit is 64"),
+            (list("contacts") + SHORT, "contacts has 65 entries, but the limit is 64"),
+            (SHORT.to_owned() + &list("verifiers"), "verifiers has 65 entries"),
             (
                 SHORT.to_owned() + &step.repeat(127),
                 "steps has 129 entries with the added acceptance step, but the limit is 128",
             ),
-            (
-                SHORT.replace("make test", &long),
-                "step 1: command has 1025 bytes, but the limit is 1024",
-            ),
-            (
-                SHORT.replace("a parser", "a\tb"),
-                "goal has the control character \\t",
-            ),
-            (
-                "#".repeat(2 << 20),
-                "brief.toml has 2097152 bytes, but the limit is 1048576",
-            ),
+            (SHORT.replace("make test", &long), "step 1: command has 1025 bytes, but the limit is 1024"),
+            (SHORT.replace("a parser", "a\tb"), "goal has the control character \\t"),
+            ("#".repeat(2 << 20), "brief.toml has 2097152 bytes, but the limit is 1048576"),
         ] {
             let failure = brief_of(&toml).expect_err(expected);
             assert!(failure.text.contains(expected), "{failure}");
@@ -733,18 +632,12 @@ pub(super) mod tests {
         let mut file = BriefFile::default();
         file.readiness.tools = vec!["git".to_owned(); 100];
         let failure = file.readiness().expect_err("too many");
-        assert_eq!(
-            failure.text,
-            "readiness.tools has 100 entries, but the limit is 64"
-        );
+        assert_eq!(failure.text, "readiness.tools has 100 entries, but the limit is 64");
     }
 
     #[test]
     fn the_place_of_a_url_is_its_host() {
-        assert_eq!(
-            url_host("https://Example.org:8443/a"),
-            Some("example.org".into())
-        );
+        assert_eq!(url_host("https://Example.org:8443/a"), Some("example.org".into()));
         for other in ["refs/heads/main", "docs/a.md", "file://host/a"] {
             assert_eq!(url_host(other), None, "{other}");
         }

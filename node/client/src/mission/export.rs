@@ -39,11 +39,7 @@ impl Client {
         for end_number in folder.records() + 1..=ended {
             client.restart_deadline();
             let record = fetch_record(client, end_number).await?;
-            folder.add(
-                &record.mission,
-                &markdown::text(&record),
-                &answer::json(&record),
-            )?;
+            folder.add(&record.mission, &markdown::text(&record), &answer::json(&record))?;
             missions.push(record.mission);
         }
         client.restart_deadline();
@@ -60,40 +56,23 @@ impl Client {
 /// The record of the mission that ended as this number.
 async fn fetch_record(client: &Client, end_number: u64) -> Result<MissionReport, Failure> {
     let events = fetch_ended(client, end_number).await?;
-    let first = events
-        .first()
-        .ok_or_else(|| refused(Refusal::UnknownMission))?;
+    let first = events.first().ok_or_else(|| refused(Refusal::UnknownMission))?;
     let brief = brief_in(first)?;
     let rules = client.in_force().await?;
-    Ok(report(
-        first.mission,
-        &brief,
-        &events,
-        None,
-        end_number,
-        fetch_received(client, None, &events).await?,
-        &rules,
-    ))
+    Ok(report(first.mission, &brief, &events, None, end_number, fetch_received(client, None, &events).await?, &rules))
 }
 
 /// Tells the journal that this many missions have a record, unless it knows that. Returns the number that it knows.
 async fn confirm(client: &Client, signer: Signer, records: u64) -> Result<u64, Failure> {
     let is_operator = signer.subject.actor_kind == ActorKind::Operator;
-    let attempt = Attempt {
-        client,
-        signer,
-        request: Request::unrepeatable(),
-        first: None,
-    };
+    let attempt = Attempt { client, signer, request: Request::unrepeatable(), first: None };
     loop {
         let recorded = fetch_live(client, None).await?.recorded;
         if recorded >= records {
             return Ok(recorded);
         }
         if !is_operator {
-            client.reporter().notice(
-                "an operator must run this command too: until then the records count as pending",
-            );
+            client.reporter().notice("an operator must run this command too: until then the records count as pending");
             return Ok(recorded);
         }
         let act = |_| MissionActV1::Record(records);

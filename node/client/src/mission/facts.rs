@@ -19,9 +19,9 @@ use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
 use redlatch_types::records::{
-    BranchKind, BriefV1, CausalEnvelopeV1, ClaimV1, ContractV1, GateReceiptV1, MissionActV1,
-    MissionBasis, MissionChange, MissionCommandV1, MissionEventV1, MissionReadingV1, ReadbackV1,
-    ReadinessV1, RunChange, RunnerEvidence,
+    BranchKind, BriefV1, CausalEnvelopeV1, ClaimV1, ContractV1, GateReceiptV1, MissionActV1, MissionBasis,
+    MissionChange, MissionCommandV1, MissionEventV1, MissionReadingV1, ReadbackV1, ReadinessV1, RunChange,
+    RunnerEvidence,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Digest, MissionNumber, NotCanonical};
@@ -53,10 +53,7 @@ pub struct MissionFacts {
 ///
 /// # Errors
 /// [`Failure`] if no node answers.
-pub(crate) async fn fetch_live(
-    client: &Client,
-    one: Option<MissionNumber>,
-) -> Result<v1::MissionsResponse, Failure> {
+pub(crate) async fn fetch_live(client: &Client, one: Option<MissionNumber>) -> Result<v1::MissionsResponse, Failure> {
     let listed = client.ask(async |left| client.nodes.missions(one, left).await);
     Ok(listed.await?)
 }
@@ -65,9 +62,7 @@ pub(crate) async fn fetch_live(
 ///
 /// # Errors
 /// [`Failure`] if this build cannot read the state.
-pub(super) fn first_state(
-    listed: v1::MissionsResponse,
-) -> Result<Option<(v1::LiveMission, Mission)>, Failure> {
+pub(super) fn first_state(listed: v1::MissionsResponse) -> Result<Option<(v1::LiveMission, Mission)>, Failure> {
     let Some(summary) = listed.missions.into_iter().next() else {
         return Ok(None);
     };
@@ -151,14 +146,10 @@ impl MissionFacts {
         };
         let branch = self.state.path.last().and_then(|it| it.branch);
         let opened = branch.and_then(|it| self.state.branches.get(&it));
-        let is_by_journal =
-            opened.is_some_and(|it| it.kind == BranchKind::Undone || runs::stall_of(it).is_some());
+        let is_by_journal = opened.is_some_and(|it| it.kind == BranchKind::Undone || runs::stall_of(it).is_some());
         let contract = match branch {
             Some(branch) => branch_contract(&self.events, branch),
-            None => self
-                .state
-                .current_step()
-                .and_then(|step| self.brief.steps.get(step).cloned()),
+            None => self.state.current_step().and_then(|step| self.brief.steps.get(step).cloned()),
         };
         match contract {
             Some(contract) if contract.digest() != frozen.digest => Err(other_text("contract")),
@@ -172,10 +163,7 @@ impl MissionFacts {
     ///
     /// # Errors
     /// [`Failure`] if no node proves the contract, or if it does not have the digest in the state.
-    pub(crate) async fn proven_contract(
-        &self,
-        client: &Client,
-    ) -> Result<Option<ContractV1>, Failure> {
+    pub(crate) async fn proven_contract(&self, client: &Client) -> Result<Option<ContractV1>, Failure> {
         let contract = self.contract()?;
         // The brief with the contracts of all steps is proven already.
         let Some(branch) = self.state.path.last().and_then(|it| it.branch) else {
@@ -204,9 +192,7 @@ impl MissionFacts {
         });
         let matches = |it: &ReadinessV1| Digest::of(&it.to_canonical()) == stored.digest;
         let readiness = last.filter(matches);
-        readiness
-            .map(Some)
-            .ok_or_else(|| other_text("readiness record"))
+        readiness.map(Some).ok_or_else(|| other_text("readiness record"))
     }
 
     /// What the verifier of a step found, in words. `None` if the step is not proven.
@@ -225,12 +211,7 @@ impl MissionFacts {
     /// The full id of the commit that the current claim is about: the agent's, or the landed one if a step is repeated.
     pub(super) fn claimed_commit(&self, contract: &ContractV1) -> Option<String> {
         let value = self.state.path.last()?.claim.as_ref()?.value;
-        let landed = self
-            .state
-            .delivery
-            .landed
-            .get(&contract.place)
-            .map(|it| hex::encode(&it.0));
+        let landed = self.state.delivery.landed.get(&contract.place).map(|it| hex::encode(&it.0));
         let landed = landed.filter(|it| commit_value(contract, it).is_ok_and(|it| it == value));
         landed.or_else(|| Some(claimed_commit(&self.claim()?, contract)?.to_owned()))
     }
@@ -238,10 +219,7 @@ impl MissionFacts {
     /// Whether persons have confirmed the current contract: it is a step, and a receipt proves that the mission is open.
     pub(super) async fn is_confirmed(&self, client: &Client) -> Result<bool, Failure> {
         let is_step = self.state.path.last().is_some_and(|it| it.branch.is_none());
-        let opened = self
-            .events
-            .iter()
-            .find(|it| is_step && it.change == MissionChange::Opened);
+        let opened = self.events.iter().find(|it| is_step && it.change == MissionChange::Opened);
         let Some(MissionEventV1 { head, .. }) = opened else {
             return Ok(false);
         };
@@ -253,9 +231,7 @@ impl MissionFacts {
         self.state.path.last()?.failure?;
         let contract = self.state.current_contract()?.digest;
         let failures = self.events.iter().filter_map(|it| match &it.basis {
-            MissionBasis::Reading(reading) if reading.contract.digest() == contract => {
-                failure_in(reading)
-            }
+            MissionBasis::Reading(reading) if reading.contract.digest() == contract => failure_in(reading),
             _ => None,
         });
         let failures: Vec<String> = failures.collect();
@@ -265,24 +241,15 @@ impl MissionFacts {
     /// The events with the panel's decision and the last findings about the current work.
     pub(super) fn findings(&self) -> impl Iterator<Item = &MissionEventV1> {
         let heads = runs::finding_heads(&self.state, &self.events);
-        self.events
-            .iter()
-            .filter(move |it| heads.contains(&it.head))
+        self.events.iter().filter(move |it| heads.contains(&it.head))
     }
 
     /// State time of the last act of an agent.
     pub(super) fn last_act_at(&self) -> Option<u64> {
-        self.events
-            .iter()
-            .rev()
-            .find_map(|event| match &event.basis {
-                MissionBasis::Command(it) => Some(
-                    CausalEnvelopeV1::from_canonical(&it.envelope.body.0)
-                        .ok()?
-                        .issued_at,
-                ),
-                _ => None,
-            })
+        self.events.iter().rev().find_map(|event| match &event.basis {
+            MissionBasis::Command(it) => Some(CausalEnvelopeV1::from_canonical(&it.envelope.body.0).ok()?.issued_at),
+            _ => None,
+        })
     }
 
     /// The agent's claim about the current contract.
@@ -335,17 +302,8 @@ fn failure_in(reading: &MissionReadingV1) -> Option<String> {
     let RunnerEvidence::Failure(signed) = &reading.evidence else {
         return None;
     };
-    let findings = GateReceiptV1::from_canonical(&signed.body.0)
-        .ok()?
-        .verdict_and_findings
-        .findings;
-    Some(
-        findings
-            .iter()
-            .map(|it| it.as_str())
-            .collect::<Vec<_>>()
-            .join("; "),
-    )
+    let findings = GateReceiptV1::from_canonical(&signed.body.0).ok()?.verdict_and_findings.findings;
+    Some(findings.iter().map(|it| it.as_str()).collect::<Vec<_>>().join("; "))
 }
 
 /// The commit that a claim is about, if its note begins with it and it has the claimed digest.
@@ -360,19 +318,12 @@ pub(super) fn claimed_commit<'a>(claim: &'a ClaimV1, contract: &ContractV1) -> O
 ///
 /// # Errors
 /// [`Failure`] if the journal has no such mission, or if no node proves the brief.
-pub(crate) async fn fetch_brief(
-    client: &Client,
-    number: MissionNumber,
-) -> Result<BriefV1, Failure> {
+pub(crate) async fn fetch_brief(client: &Client, number: MissionNumber) -> Result<BriefV1, Failure> {
     brief_in(&fetch_proven(client, number, 1).await?)
 }
 
 /// One event of a mission, with a valid receipt.
-pub(crate) async fn fetch_proven(
-    client: &Client,
-    number: MissionNumber,
-    head: u64,
-) -> Result<MissionEventV1, Failure> {
+pub(crate) async fn fetch_proven(client: &Client, number: MissionNumber, head: u64) -> Result<MissionEventV1, Failure> {
     let at = At::IndexKey(IndexKey::Mission(number, head).to_bytes());
     of_mission(client.proven(at).await?.0, number, head)
 }
@@ -393,10 +344,9 @@ pub(super) async fn fetch_received(
         return Ok(None);
     };
     match act(&fetch_proven(client, number, head).await?) {
-        Some(MissionActV1::Branch(it)) if it.kind == BranchKind::CarryForward => Ok(it
-            .contract
-            .task_optional
-            .map(|notes| format!("{}: {notes}", number.id()))),
+        Some(MissionActV1::Branch(it)) if it.kind == BranchKind::CarryForward => {
+            Ok(it.contract.task_optional.map(|notes| format!("{}: {notes}", number.id())))
+        }
         _ => Err(other_text("carry-forward")),
     }
 }
@@ -416,10 +366,7 @@ pub(crate) fn brief_in(event: &MissionEventV1) -> Result<BriefV1, Failure> {
 ///
 /// # Errors
 /// [`Failure`] if no node answers.
-pub(crate) async fn fetch_events(
-    client: &Client,
-    number: MissionNumber,
-) -> Result<Vec<MissionEventV1>, Failure> {
+pub(crate) async fn fetch_events(client: &Client, number: MissionNumber) -> Result<Vec<MissionEventV1>, Failure> {
     fetch_events_after(client, number, 0).await
 }
 
@@ -456,10 +403,7 @@ pub(super) async fn fetch_events_after(
 ///
 /// # Errors
 /// [`Failure`] if no node proves them.
-pub(super) async fn fetch_ended(
-    client: &Client,
-    end_number: u64,
-) -> Result<Vec<MissionEventV1>, Failure> {
+pub(super) async fn fetch_ended(client: &Client, end_number: u64) -> Result<Vec<MissionEventV1>, Failure> {
     let at = |key: IndexKey| At::IndexKey(key.to_bytes());
     let (last, _) = client.proven(at(IndexKey::MissionEnd(end_number))).await?;
     let last = match last {
@@ -470,9 +414,7 @@ pub(super) async fn fetch_ended(
     for first in (1..last.head).step_by(EVENTS_PER_READ) {
         let heads = (first..last.head).take(EVENTS_PER_READ);
         let receipts = client.ask(async |left| {
-            let keys = heads
-                .clone()
-                .map(|head| IndexKey::Mission(last.mission, head));
+            let keys = heads.clone().map(|head| IndexKey::Mission(last.mission, head));
             join_all(keys.map(|key| client.nodes.receipt(at(key), left))).await
         });
         for (receipt, head) in receipts.await.into_iter().zip(heads) {
@@ -530,8 +472,7 @@ fn unreadable(fault: &NotCanonical) -> Failure {
 
 fn other_text(what: &str) -> Failure {
     let text = format!("a node shows another {what} than the mission's state names");
-    Failure::new(ExitCode::Error, text)
-        .hint("run the command again; if it repeats, tell the operators")
+    Failure::new(ExitCode::Error, text).hint("run the command again; if it repeats, tell the operators")
 }
 
 /// The goal of a mission, unproven.
@@ -543,10 +484,7 @@ pub async fn fetch_goal(client: &Client, number: MissionNumber) -> Result<String
 }
 
 /// The brief of a mission, as one node shows it.
-pub(crate) async fn fetch_unproven_brief(
-    client: &Client,
-    number: MissionNumber,
-) -> Result<BriefV1, Failure> {
+pub(crate) async fn fetch_unproven_brief(client: &Client, number: MissionNumber) -> Result<BriefV1, Failure> {
     let (_, leaf) = client.leaf(&IndexKey::Mission(number, 1)).await?;
     let event = Event::from_canonical(&leaf).map_err(|fault| unreadable(&fault))?;
     brief_in(&of_mission(event, number, 1)?)

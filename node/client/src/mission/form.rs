@@ -103,24 +103,19 @@ fn file_fault(path: &str, must_be_absent: bool) -> Option<&'static str> {
         return Some("name a file below the runner's folder, without ..");
     }
     let is_explicit = path.starts_with("./") || path.starts_with('/');
-    let is_plain = path
-        .chars()
-        .all(|it| it.is_alphanumeric() || "._-+/".contains(it));
-    (must_be_absent && !is_explicit && (!is_plain || is_like_an_address(path))).then_some(
-        "begin a URL with https:// and a ref with refs/; if this is the name of a file, begin it with ./",
-    )
+    let is_plain = path.chars().all(|it| it.is_alphanumeric() || "._-+/".contains(it));
+    (must_be_absent && !is_explicit && (!is_plain || is_like_an_address(path)))
+        .then_some("begin a URL with https:// and a ref with refs/; if this is the name of a file, begin it with ./")
 }
 
 /// Whether a path begins like a URL without a scheme, or like the short name of a ref.
 fn is_like_an_address(path: &str) -> bool {
     let (first, rest) = path.split_once('/').unwrap_or((path, ""));
-    let is_domain = first.rsplit_once('.').is_some_and(|(name, top)| {
-        !name.is_empty() && top.len() > 1 && top.chars().all(char::is_alphabetic)
-    });
+    let is_domain = first
+        .rsplit_once('.')
+        .is_some_and(|(name, top)| !name.is_empty() && top.len() > 1 && top.chars().all(char::is_alphabetic));
     let is_known = ["localhost", "origin", "heads", "tags"].contains(&first);
-    first.starts_with("www.")
-        || first.parse::<Ipv4Addr>().is_ok()
-        || !rest.is_empty() && (is_domain || is_known)
+    first.starts_with("www.") || first.parse::<Ipv4Addr>().is_ok() || !rest.is_empty() && (is_domain || is_known)
 }
 
 #[cfg(test)]
@@ -129,11 +124,7 @@ mod tests {
 
     #[test]
     fn refuses_a_new_step_whose_branch_or_paths_can_never_match() {
-        let fault = |land, path: &str| {
-            check_spelling(Some(land), &[path.to_owned()])
-                .err()
-                .map(|it| it.text)
-        };
+        let fault = |land, path: &str| check_spelling(Some(land), &[path.to_owned()]).err().map(|it| it.text);
         assert_eq!(fault("main", "./src/"), None);
         assert!(fault("origin/main", "src").is_some_and(|it| it.ends_with("write \"main\"")));
         assert!(fault("main", "src\\a").is_some_and(|it| it.ends_with("write \"src/a\"")));

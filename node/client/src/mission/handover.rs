@@ -20,23 +20,14 @@ pub const DELEGATION_CAPABILITY: &str = "delegation";
 pub(super) fn delegation(state: &Mission, asked: &Delegation) -> Result<BranchV1, Failure> {
     let whole = state.current_work().filter(|_| state.open_run().is_some());
     let whole = whole.ok_or_else(|| {
-        because(
-            Refusal::WrongState,
-            "only the work of an open run can be delegated",
-        )
-        .hint("redlatch mission next says what the mission waits for")
+        because(Refusal::WrongState, "only the work of an open run can be delegated")
+            .hint("redlatch mission next says what the mission waits for")
     })?;
     let mut fallbacks = whole.fallbacks_of(&state.agent);
     let worker = fallbacks.find(|it| asked.to.as_ref().is_none_or(|to| to == *it));
     let worker = worker.ok_or_else(|| {
-        usage(&format!(
-            "a delegation needs another confirmed worker than {}",
-            state.agent
-        ))
-        .hint(format!(
-            "the confirmed workers are: {}",
-            join(&whole.workers)
-        ))
+        usage(&format!("a delegation needs another confirmed worker than {}", state.agent))
+            .hint(format!("the confirmed workers are: {}", join(&whole.workers)))
     })?;
     super::form::check_spelling(None, &asked.paths)?;
     let part = WorkTermsV1 {
@@ -46,15 +37,8 @@ pub(super) fn delegation(state: &Mission, asked: &Delegation) -> Result<BranchV1
         ..whole.clone()
     };
     if !whole.includes(&part) {
-        let hint = format!(
-            "name a part of {}, and fewer than {} attempts",
-            join(&whole.paths),
-            whole.attempts
-        );
-        return Err(
-            usage("a delegation needs fewer paths and fewer attempts than the whole work")
-                .hint(hint),
-        );
+        let hint = format!("name a part of {}, and fewer than {} attempts", join(&whole.paths), whole.attempts);
+        return Err(usage("a delegation needs fewer paths and fewer attempts than the whole work").hint(hint));
     }
     let contract = ContractV1 {
         phase: StepPhase::Work,
@@ -65,26 +49,17 @@ pub(super) fn delegation(state: &Mission, asked: &Delegation) -> Result<BranchV1
         expected: Text::lossy("done"),
         verifiers: Vec::new(),
         task_optional: Some(text("--work", &asked.work)?),
-        terms: StepTermsV1 {
-            work_optional: Some(Box::new(part)),
-            ..StepTermsV1::default()
-        },
+        terms: StepTermsV1 { work_optional: Some(Box::new(part)), ..StepTermsV1::default() },
     };
     blocking(state, BranchKind::Delegation, contract)
 }
 
 /// Refuses a delegation that its worker would refuse, before it ends a run and reserves budget.
 pub(super) fn if_accepted(branch: BranchV1, crew: &[v1::CrewMember]) -> Result<BranchV1, Failure> {
-    let workers = branch
-        .contract
-        .terms
-        .work_optional
-        .iter()
-        .flat_map(|it| &it.workers);
+    let workers = branch.contract.terms.work_optional.iter().flat_map(|it| &it.workers);
     let refuses = |member: &&v1::CrewMember| {
         let mut capabilities = member.announcement.iter().flat_map(|it| &it.capabilities);
-        workers.clone().any(|it| it.as_str() == member.name)
-            && capabilities.all(|it| it != DELEGATION_CAPABILITY)
+        workers.clone().any(|it| it.as_str() == member.name) && capabilities.all(|it| it != DELEGATION_CAPABILITY)
     };
     match crew.iter().find(refuses) {
         None => Ok(branch),
@@ -97,15 +72,9 @@ pub(super) fn if_accepted(branch: BranchV1, crew: &[v1::CrewMember]) -> Result<B
 pub(super) fn carry_forward(state: &Mission, notes: &[String]) -> Result<BranchV1, Failure> {
     let notes = Vec::from_iter(notes.iter().map(|it| it.trim()).filter(|it| !it.is_empty()));
     if notes.is_empty() {
-        return Err(
-            usage("a carry-forward needs a note").hint("say what the next mission should know")
-        );
+        return Err(usage("a carry-forward needs a note").hint("say what the next mission should know"));
     }
-    let repository = state
-        .work
-        .run
-        .as_ref()
-        .map(|it| &it.terms.branch.repository);
+    let repository = state.work.run.as_ref().map(|it| &it.terms.branch.repository);
     let place = repository.or(state.scope.places.first());
     let contract = ContractV1 {
         phase: StepPhase::Work,
@@ -122,18 +91,10 @@ pub(super) fn carry_forward(state: &Mission, notes: &[String]) -> Result<BranchV
 }
 
 fn blocking(state: &Mission, kind: BranchKind, contract: ContractV1) -> Result<BranchV1, Failure> {
-    contract
-        .check(&state.scope.places)
-        .map_err(|it| usage(&it.to_string()))?;
+    contract.check(&state.scope.places).map_err(|it| usage(&it.to_string()))?;
     // The journal would join an open branch with the same cause.
     let cause = format!("{kind}-{}", state.last_branch + 1).replace('_', "-");
-    Ok(BranchV1 {
-        kind,
-        is_blocking: true,
-        cause: name("cause", &cause)?,
-        contract,
-        amount: 0,
-    })
+    Ok(BranchV1 { kind, is_blocking: true, cause: name("cause", &cause)?, contract, amount: 0 })
 }
 
 #[cfg(test)]
@@ -151,11 +112,7 @@ mod tests {
                 to: to.map(redlatch_kit::id),
                 attempts,
             };
-            delegation(&state, &asked)
-                .ok()?
-                .contract
-                .terms
-                .work_optional
+            delegation(&state, &asked).ok()?.contract.terms.work_optional
         };
         let plain = part("src/lexer/", None, None).expect("a part");
         assert_eq!((join(&plain.workers).as_str(), plain.attempts), ("ada", 2));

@@ -6,12 +6,10 @@ use redlatch_link::exit::ExitCode;
 use redlatch_proto::v1;
 use redlatch_types::command::RawCommand;
 use redlatch_types::limits::{
-    MISSION_BRANCHES_MAX, MISSION_DRAFTS_PER_SUBJECT_MAX, MISSION_EVENTS_MAX,
-    MISSION_NESTED_BRANCHES_MAX, MISSIONS_LIVE_MAX,
+    MISSION_BRANCHES_MAX, MISSION_DRAFTS_PER_SUBJECT_MAX, MISSION_EVENTS_MAX, MISSION_NESTED_BRANCHES_MAX,
+    MISSIONS_LIVE_MAX,
 };
-use redlatch_types::records::{
-    BranchKind, BranchV1, MissionActV1, MissionDecision, MissionDisposition, ProofMethod,
-};
+use redlatch_types::records::{BranchKind, BranchV1, MissionActV1, MissionDecision, MissionDisposition, ProofMethod};
 use redlatch_types::{MissionNumber, Refusal, SubjectId};
 
 use super::facts::{fetch_live, fetch_live_state};
@@ -32,11 +30,8 @@ pub(super) fn not_live(number: MissionNumber, last: MissionNumber) -> Failure {
         return because(Refusal::UnknownMission, &format!("{id} has ended"))
             .hint(format!("redlatch mission show {id} says how"));
     }
-    because(
-        Refusal::UnknownMission,
-        &format!("there is no mission {id}"),
-    )
-    .hint("redlatch mission list shows the live missions")
+    because(Refusal::UnknownMission, &format!("there is no mission {id}"))
+        .hint("redlatch mission list shows the live missions")
 }
 
 /// The failure of an agent's act that the journal refused.
@@ -49,8 +44,7 @@ pub(super) async fn refused_act(
 ) -> Failure {
     if !matches!(act, MissionActV1::New(_)) {
         let hint = |summary: &_, state: &_| {
-            of_work(act, refusal, caller, number, state)
-                .or_else(|| of_act(act, refusal, caller, summary, state))
+            of_work(act, refusal, caller, number, state).or_else(|| of_act(act, refusal, caller, summary, state))
         };
         return explained(client, number, refusal, hint).await;
     }
@@ -66,9 +60,7 @@ pub(super) async fn refused_record(
     command: &RawCommand,
     refusal: Refusal,
 ) -> Failure {
-    let hint = |summary: &_, state: &_| {
-        of_record(command, refusal).or_else(|| of_state(refusal, summary, state))
-    };
+    let hint = |summary: &_, state: &_| of_record(command, refusal).or_else(|| of_state(refusal, summary, state));
     explained(client, number, refusal, hint).await
 }
 
@@ -81,9 +73,7 @@ async fn explained(
 ) -> Failure {
     match fetch_live_state(client, number).await {
         Ok((summary, state)) => with_hint(refusal, hint(&summary, &state)),
-        Err(ended) if refusal == Refusal::UnknownMission && ended.code == ExitCode::Refused => {
-            ended
-        }
+        Err(ended) if refusal == Refusal::UnknownMission && ended.code == ExitCode::Refused => ended,
         // Without an answer, the general hint remains.
         Err(_) => refused(refusal),
     }
@@ -116,13 +106,9 @@ pub(crate) fn position(summary: &v1::LiveMission, state: &Mission) -> String {
             format!("{id} {place}, and goes on by itself: see redlatch mission watch {id}")
         }
         ("wait", None) => {
-            format!(
-                "{id} is confirmed, and waits for the slot; redlatch mission list shows the queue"
-            )
+            format!("{id} is confirmed, and waits for the slot; redlatch mission list shows the queue")
         }
-        _ => format!(
-            "{id} {place} and waits for `{next}`; redlatch mission next {id} has the command"
-        ),
+        _ => format!("{id} {place} and waits for `{next}`; redlatch mission next {id} has the command"),
     }
 }
 
@@ -133,9 +119,9 @@ fn of_stop(refusal: Refusal) -> Option<&'static str> {
             "a stop covers the mission or its agent: redlatch red show names the cause, and persons end the stop \
              with redlatch propose reset --cause TEXT",
         ),
-        Refusal::SentinelRequired => Some(
-            "the stop path has no recent proof test: start the sentinel and the actuator, and see redlatch status",
-        ),
+        Refusal::SentinelRequired => {
+            Some("the stop path has no recent proof test: start the sentinel and the actuator, and see redlatch status")
+        }
         _ => None,
     }
 }
@@ -163,9 +149,7 @@ fn of_proposal(refusal: Refusal, live: usize) -> Option<String> {
             "`agent` cannot be a gate or a runner, and no reviewer or chair may judge its own work"
         }
         Refusal::CheckMissing => "persons have changed the checks meanwhile: run the command again",
-        Refusal::FeatureLevel => {
-            "this organism has no missions yet: update all nodes, then run redlatch raise-level"
-        }
+        Refusal::FeatureLevel => "this organism has no missions yet: update all nodes, then run redlatch raise-level",
         Refusal::StaleHead => "another mission was proposed meanwhile: run the command again",
         _ => return None,
     };
@@ -173,21 +157,16 @@ fn of_proposal(refusal: Refusal, live: usize) -> Option<String> {
 }
 
 /// The hint for a refusal that means the same for every command about a live mission.
-pub(super) fn of_state(
-    refusal: Refusal,
-    summary: &v1::LiveMission,
-    state: &Mission,
-) -> Option<String> {
+pub(super) fn of_state(refusal: Refusal, summary: &v1::LiveMission, state: &Mission) -> Option<String> {
     let id = MissionNumber(summary.mission).id();
     Some(match refusal {
         Refusal::WrongState | Refusal::NotProven => position(summary, state),
         Refusal::StaleHead | Refusal::TooEarly | Refusal::CandidateMismatch => {
             format!("something else has happened to {id} meanwhile: run the command again")
         }
-        Refusal::Expired if summary.next == "ready" => format!(
-            "the readiness of {id} has expired: {} runs redlatch mission new FILE --renew {id}",
-            state.agent
-        ),
+        Refusal::Expired if summary.next == "ready" => {
+            format!("the readiness of {id} has expired: {} runs redlatch mission new FILE --renew {id}", state.agent)
+        }
         _ => of_stop(refusal)?.to_owned(),
     })
 }
@@ -211,26 +190,18 @@ fn of_work(
             format!("a worker cannot assign {id}: ask a founder or an operator")
         }
         (Refusal::Unauthorized, MissionActV1::Assign(agent)) => {
-            let work = state
-                .current_work()
-                .filter(|it| !it.workers.contains(agent))?;
-            format!(
-                "only a confirmed worker can take this step: {}",
-                join(&work.workers)
-            )
+            let work = state.current_work().filter(|it| !it.workers.contains(agent))?;
+            format!("only a confirmed worker can take this step: {}", join(&work.workers))
         }
         (Refusal::Unauthorized, MissionActV1::Branch(it))
-            if is_agent
-                && it.contract.method == ProofMethod::Landing
-                && !state.workers().is_empty() =>
+            if is_agent && it.contract.method == ProofMethod::Landing && !state.workers().is_empty() =>
         {
             format!(
                 "a branch would land without the review that {id} needs: propose a mission with supersedes = \"{id}\""
             )
         }
         (Refusal::WrongState, MissionActV1::Branch(it))
-            if it.kind == BranchKind::CarryForward
-                && state.branches.values().any(|open| open.kind == it.kind) =>
+            if it.kind == BranchKind::CarryForward && state.branches.values().any(|open| open.kind == it.kind) =>
         {
             format!("a carry-forward waits for a founder already: see redlatch mission next {id}")
         }
@@ -251,10 +222,9 @@ fn of_act(
         (Refusal::Unauthorized, MissionActV1::Assign(agent)) if is_agent => {
             format!("{agent} is not enrolled: redlatch governance lists the subjects")
         }
-        (Refusal::Unauthorized, MissionActV1::Assign(agent)) => format!(
-            "{agent} must be enrolled, and only {}, a founder or an operator can assign {id}",
-            state.agent
-        ),
+        (Refusal::Unauthorized, MissionActV1::Assign(agent)) => {
+            format!("{agent} must be enrolled, and only {}, a founder or an operator can assign {id}", state.agent)
+        }
         (Refusal::SelfAuthorization, MissionActV1::Assign(agent)) => {
             format!("{agent} is a gate or a runner, and cannot do the work: name an agent")
         }
@@ -276,9 +246,7 @@ fn of_act(
         (Refusal::Incomplete, MissionActV1::GiveUp(_)) => "say why with --reason".to_owned(),
         (Refusal::Incomplete, MissionActV1::Branch(branch)) => of_branch(branch)?.to_owned(),
         (Refusal::LimitExceeded, _) => of_limit(act, summary, state),
-        (Refusal::MissionBlocked, _) if state.path.iter().any(|it| it.branch.is_some()) => {
-            position(summary, state)
-        }
+        (Refusal::MissionBlocked, _) if state.path.iter().any(|it| it.branch.is_some()) => position(summary, state),
         (Refusal::MissionBlocked, _) => {
             let branch = state.branches.keys().next()?;
             format!(
@@ -304,17 +272,13 @@ fn of_wrong_state(act: &MissionActV1, summary: &v1::LiveMission, state: &Mission
             "{id} is confirmed, so only a person can end it: redlatch mission close {id} --outcome cancelled \
              --reason TEXT"
         ),
-        MissionActV1::Enter(branch) | MissionActV1::Park(branch) => {
-            match state.branches.contains_key(branch) {
-                true => format!(
-                    "branch {branch} interrupts the work already: prove it as redlatch mission next {id} says, or a \
+        MissionActV1::Enter(branch) | MissionActV1::Park(branch) => match state.branches.contains_key(branch) {
+            true => format!(
+                "branch {branch} interrupts the work already: prove it as redlatch mission next {id} says, or a \
                      person runs redlatch mission answer {id} --unblock {branch} --reason TEXT"
-                ),
-                false => format!(
-                    "{id} has no open branch {branch}: redlatch mission show {id} lists the branches"
-                ),
-            }
-        }
+            ),
+            false => format!("{id} has no open branch {branch}: redlatch mission show {id} lists the branches"),
+        },
         MissionActV1::Complete(_) | MissionActV1::GiveUp(_) if summary.has_slot => {
             open_effect(MissionNumber(summary.mission))
         }
@@ -356,9 +320,7 @@ fn open_effect(mission: MissionNumber) -> String {
 fn of_branch(branch: &BranchV1) -> Option<&'static str> {
     let is_judged = branch.contract.method == ProofMethod::Judgement;
     match branch.kind {
-        BranchKind::Spending if branch.amount == 0 => {
-            Some("say with --amount how much to add to the budget")
-        }
+        BranchKind::Spending if branch.amount == 0 => Some("say with --amount how much to add to the budget"),
         BranchKind::Spending | BranchKind::Consent | BranchKind::Judgement if !is_judged => {
             Some("only a person can end a branch of this kind: use --judge")
         }
@@ -379,16 +341,14 @@ pub(super) fn of_record(command: &RawCommand, refusal: Refusal) -> Option<String
             let id = answer.mission.id();
             let superseded = MissionDecision::Close(MissionDisposition::Superseded);
             match refusal {
-                Refusal::WrongState if answer.decision == superseded => Some(format!(
-                    "a newer mission must replace {id}: its brief needs supersedes = \"{id}\""
-                )),
+                Refusal::WrongState if answer.decision == superseded => {
+                    Some(format!("a newer mission must replace {id}: its brief needs supersedes = \"{id}\""))
+                }
                 Refusal::WrongState if matches!(answer.decision, MissionDecision::Close(_)) => {
                     Some(open_effect(answer.mission))
                 }
                 Refusal::WrongState if answer.decision == MissionDecision::Confirm => {
-                    Some(format!(
-                        "{id} has this confirmation already: redlatch mission next {id} says who must act"
-                    ))
+                    Some(format!("{id} has this confirmation already: redlatch mission next {id} says who must act"))
                 }
                 Refusal::Frozen | Refusal::RedLatched => Some(STOPPED_PERSON.to_owned()),
                 Refusal::SelfAuthorization => Some(format!(
@@ -440,11 +400,7 @@ mod tests {
     /// The hint for the agent of a mission that waits for a judgement at its first step.
     fn hint(act: &MissionActV1, refusal: Refusal) -> String {
         let facts = mission(true);
-        let summary = v1::LiveMission {
-            mission: 7,
-            next: "judge".to_owned(),
-            ..v1::LiveMission::default()
-        };
+        let summary = v1::LiveMission { mission: 7, next: "judge".to_owned(), ..v1::LiveMission::default() };
         let hint = of_act(act, refusal, &facts.state.agent, &summary, &facts.state);
         hint.unwrap_or_default()
     }
@@ -469,10 +425,7 @@ mod tests {
     fn a_stopped_judge_is_sent_to_another_person() {
         let (number, yes) = (MissionNumber(7), MissionDecision::Approve);
         let answer = MissionAnswerV1::unsigned(number, 1, Digest::ZERO, yes, Text::default());
-        let hint = of_record(
-            &RawCommand::AnswerMission(Box::new(answer)),
-            Refusal::Frozen,
-        );
+        let hint = of_record(&RawCommand::AnswerMission(Box::new(answer)), Refusal::Frozen);
         assert_eq!(hint.as_deref(), Some(STOPPED_PERSON));
     }
 
@@ -486,71 +439,31 @@ mod tests {
     #[test]
     fn a_hint_fits_the_refused_act() {
         let used: Vec<Name> = vec!["example.org".parse().expect("a name")];
-        let claim = ClaimV1 {
-            value: Digest::ZERO,
-            note: LongText::default(),
-            used,
-        };
+        let claim = ClaimV1 { value: Digest::ZERO, note: LongText::default(), used };
         let spend = |amount| MissionActV1::Spend(amount, Text::default());
         for (act, refusal, expected) in [
-            (
-                spend(9),
-                Refusal::BudgetExceeded,
-                "--kind spending --amount N",
-            ),
+            (spend(9), Refusal::BudgetExceeded, "--kind spending --amount N"),
             (spend(0), Refusal::WrongState, "greater than 0"),
-            (
-                spend(9),
-                Refusal::WrongState,
-                "m7 is at step 1 and waits for `judge`",
-            ),
-            (
-                MissionActV1::Claim(claim),
-                Refusal::Unauthorized,
-                "not example.org",
-            ),
-            (
-                MissionActV1::Complete(Vec::new()),
-                Refusal::Frozen,
-                "propose reset",
-            ),
-            (
-                MissionActV1::Complete(Vec::new()),
-                Refusal::SentinelRequired,
-                "proof test",
-            ),
-            (
-                MissionActV1::Enter(1),
-                Refusal::LimitExceeded,
-                "interrupt each other, and the limit is 8",
-            ),
+            (spend(9), Refusal::WrongState, "m7 is at step 1 and waits for `judge`"),
+            (MissionActV1::Claim(claim), Refusal::Unauthorized, "not example.org"),
+            (MissionActV1::Complete(Vec::new()), Refusal::Frozen, "propose reset"),
+            (MissionActV1::Complete(Vec::new()), Refusal::SentinelRequired, "proof test"),
+            (MissionActV1::Enter(1), Refusal::LimitExceeded, "interrupt each other, and the limit is 8"),
         ] {
             let hint = hint(&act, refusal);
             assert!(hint.contains(expected), "{hint}");
         }
-        assert_eq!(
-            hint(&spend(1), Refusal::TimeStale),
-            "",
-            "the general hint fits"
-        );
+        assert_eq!(hint(&spend(1), Refusal::TimeStale), "", "the general hint fits");
     }
 
     #[test]
     fn a_hint_names_the_workers_that_have_the_mission() {
         let state = super::super::runs::tests::running("").state;
         let assign = MissionActV1::Assign(redlatch_kit::id("other"));
-        for (caller, expected) in [
-            ("agent", "zed works on m7 for you"),
-            ("zed", "a worker cannot"),
-            ("operator", "zed, ada"),
-        ] {
-            let hint = of_work(
-                &assign,
-                Refusal::Unauthorized,
-                &redlatch_kit::id(caller),
-                MissionNumber(7),
-                &state,
-            );
+        for (caller, expected) in
+            [("agent", "zed works on m7 for you"), ("zed", "a worker cannot"), ("operator", "zed, ada")]
+        {
+            let hint = of_work(&assign, Refusal::Unauthorized, &redlatch_kit::id(caller), MissionNumber(7), &state);
             assert!(hint.is_some_and(|it| it.contains(expected)), "{caller}");
         }
     }

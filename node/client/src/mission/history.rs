@@ -44,10 +44,7 @@ pub(super) struct History {
 impl History {
     /// Reads the events of a mission with this first budget.
     pub(super) fn of(budget: u64, events: &[MissionEventV1]) -> History {
-        let mut history = History {
-            budget,
-            ..History::default()
-        };
+        let mut history = History { budget, ..History::default() };
         for event in events {
             history.add(&event.change);
         }
@@ -58,8 +55,7 @@ impl History {
         match change {
             MissionChange::BranchOpened(branch, _) => {
                 let opened = (**branch).clone();
-                self.branches
-                    .insert(branch.number, (opened, BranchState::Open));
+                self.branches.insert(branch.number, (opened, BranchState::Open));
                 if branch.is_blocking {
                     self.enter(branch.number);
                 }
@@ -121,9 +117,7 @@ pub(crate) fn last_no(events: &[MissionEventV1]) -> Option<String> {
     };
     let mut since = events.iter().rev().take_while(|it| !is_answered(it));
     since.find_map(|event| match (&event.change, &event.basis) {
-        (MissionChange::Declined(person), MissionBasis::Answer(answer)) => {
-            Some(format!("{person}: {}", answer.reason))
-        }
+        (MissionChange::Declined(person), MissionBasis::Answer(answer)) => Some(format!("{person}: {}", answer.reason)),
         _ => None,
     })
 }
@@ -131,8 +125,7 @@ pub(crate) fn last_no(events: &[MissionEventV1]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use redlatch_types::records::{
-        BranchKind, FrozenContractV1, MissionAnswerV1, MissionDecision, ProofMethod, StepPhase,
-        Text,
+        BranchKind, FrozenContractV1, MissionAnswerV1, MissionDecision, ProofMethod, StepPhase, Text,
     };
     use redlatch_types::{Digest, MissionNumber};
 
@@ -158,12 +151,8 @@ mod tests {
 
     fn events(changes: Vec<MissionChange>) -> Vec<MissionEventV1> {
         let changes = changes.into_iter().zip(1..);
-        let event = |(change, head)| MissionEventV1 {
-            mission: MissionNumber(7),
-            head,
-            change,
-            basis: MissionBasis::Journal,
-        };
+        let event =
+            |(change, head)| MissionEventV1 { mission: MissionNumber(7), head, change, basis: MissionBasis::Journal };
         changes.map(event).collect()
     }
 

@@ -30,10 +30,7 @@ pub(super) fn check_command(command: &MissionCommandV1) -> Result<(), Failure> {
         return Ok(());
     }
     let (field, hint) = match command.act {
-        MissionActV1::New(_) => (
-            "the brief",
-            "shorten the goal and the claims, or split the mission",
-        ),
+        MissionActV1::New(_) => ("the brief", "shorten the goal and the claims, or split the mission"),
         MissionActV1::Ready(_) => ("readiness", "shorten the lists in [readiness]"),
         _ => ("the command with its notes", "shorten --note"),
     };

@@ -39,8 +39,8 @@ use redlatch_link::nodes::Submitted;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event, Reply};
 use redlatch_types::records::{
-    BranchV1, ClaimV1, ContractV1, MissionActV1, MissionBasis, MissionCommandV1, ProofMethod,
-    StepPhase, candidate_digest,
+    BranchV1, ClaimV1, ContractV1, MissionActV1, MissionBasis, MissionCommandV1, ProofMethod, StepPhase,
+    candidate_digest,
 };
 use redlatch_types::{Bytes, Canonical, Digest, EventId, MissionNumber, Name, Refusal, ResourceId};
 
@@ -89,20 +89,11 @@ struct Attempt<'a> {
 }
 
 impl<'a> Attempt<'a> {
-    async fn new(
-        client: &'a Client,
-        event_id: Option<EventId>,
-        content: Content,
-    ) -> Result<Attempt<'a>, Failure> {
+    async fn new(client: &'a Client, event_id: Option<EventId>, content: Content) -> Result<Attempt<'a>, Failure> {
         let (signer, _) = client.signer().await?;
         let digest = content.digest()?;
         let (request, first) = client.request(&signer, event_id, digest).await?;
-        Ok(Attempt {
-            client,
-            signer,
-            request,
-            first,
-        })
+        Ok(Attempt { client, signer, request, first })
     }
 
     /// Sends the act that `build` returns for a state time.
@@ -162,10 +153,7 @@ async fn carry_out(
     act: &Act,
     event_id: Option<EventId>,
 ) -> Result<MissionChanged, Failure> {
-    if let Act::Claim(Claim {
-        file: Some(file), ..
-    }) = act
-    {
+    if let Act::Claim(Claim { file: Some(file), .. }) = act {
         limits::check_file(file, target::FILE_BYTES_MAX)?;
     }
     let mut attempt = Attempt::new(client, event_id, act.content(mission)).await?;
@@ -186,12 +174,7 @@ async fn carry_out(
         },
     };
     let (mission, head) = accepted(submitted)?;
-    Ok(changed(
-        mission,
-        head,
-        act.result(),
-        Some(attempt.request.event),
-    ))
+    Ok(changed(mission, head, act.result(), Some(attempt.request.event)))
 }
 
 /// The act, and the number of the mission's last event.
@@ -204,37 +187,24 @@ async fn built(
     let act = match act {
         Act::Claim(it) => {
             let facts = MissionFacts::fetch(client, mission).await?;
-            let contract = facts
-                .contract()?
-                .filter(|it| it.terms.work_optional.is_none());
+            let contract = facts.contract()?.filter(|it| it.terms.work_optional.is_none());
             let contract = contract.ok_or_else(|| {
                 let position = hints::position(&facts.summary, &facts.state);
                 refused(Refusal::WrongState).hint(position)
             })?;
             let claim = claim(mission, it, &contract, client.reporter())?;
-            if let Some(commit) = it
-                .commit
-                .as_deref()
-                .filter(|_| contract.method == ProofMethod::Command)
-            {
+            if let Some(commit) = it.commit.as_deref().filter(|_| contract.method == ProofMethod::Command) {
                 offer(client, signer, &contract.place, commit).await?;
             }
             return Ok((MissionActV1::Claim(claim), facts.state.head));
         }
         Act::Branch(it) => {
             let rules = client.in_force().await?;
-            return branched(client, mission, |state| {
-                unforeseen(mission, state, it, signer, &rules)
-            })
-            .await;
+            return branched(client, mission, |state| unforeseen(mission, state, it, signer, &rules)).await;
         }
         Act::Delegate(it) => {
-            let crew = client
-                .ask(async |left| client.nodes.crew(left).await)
-                .await?
-                .members;
-            let branch =
-                |state: &Mission| handover::if_accepted(handover::delegation(state, it)?, &crew);
+            let crew = client.ask(async |left| client.nodes.crew(left).await).await?.members;
+            let branch = |state: &Mission| handover::if_accepted(handover::delegation(state, it)?, &crew);
             return branched(client, mission, branch).await;
         }
         Act::CarryForward(it) => {
@@ -274,11 +244,8 @@ fn unforeseen(
     rules: &InForce,
 ) -> Result<BranchV1, Failure> {
     if asked.kind.is_of_runs() {
-        return Err(usage(&format!(
-            "this command opens no branch of the kind {}",
-            asked.kind
-        ))
-        .hint("choose another --kind, or use redlatch mission delegate or carry-forward"));
+        return Err(usage(&format!("this command opens no branch of the kind {}", asked.kind))
+            .hint("choose another --kind, or use redlatch mission delegate or carry-forward"));
     }
     let caller = Caller {
         subject: &signer.subject,
@@ -291,9 +258,7 @@ fn unforeseen(
     if !places.contains(place) {
         let (id, places) = (mission.id(), hints::join(places));
         let text = format!("the scope of {id} has the places {places}, and not {place}");
-        return Err(
-            usage(&text).hint("use one of them, or propose a mission that supersedes this one")
-        );
+        return Err(usage(&text).hint("use one of them, or propose a mission that supersedes this one"));
     }
     propose::check_provers(&contract, &state.agent, &[], rules)?;
     Ok(BranchV1 {
@@ -307,36 +272,17 @@ fn unforeseen(
 
 /// Pushes a claimed commit of the current folder to the gate, from which a runner service fetches it. A runner that a
 /// person starts can have another source, so the claim does not depend on the push.
-async fn offer(
-    client: &Client,
-    signer: &Signer,
-    repository: &Name,
-    commit: &str,
-) -> Result<(), Failure> {
+async fn offer(client: &Client, signer: &Signer, repository: &Name, commit: &str) -> Result<(), Failure> {
     let (git, in_force) = (Git::in_folder(Path::new(".")), client.in_force().await?);
-    let local = git
-        .format()
-        .and_then(|format| Ok((git.resolve(commit, format)?, format)));
+    let local = git.format().and_then(|format| Ok((git.resolve(commit, format)?, format)));
     // Without either, nothing says that the clone's remote has a gate.
-    let has_checks = in_force
-        .constitution
-        .checks
-        .iter()
-        .any(|it| it.repository == *repository);
+    let has_checks = in_force.constitution.checks.iter().any(|it| it.repository == *repository);
     let is_gated = has_checks || client.config().address_of(repository.as_str()).is_some();
     let remote = Remote::find(client, (signer, &in_force), &git, Some(repository), "");
     if let (Ok((commit, _)), Ok(remote), true) = (local, remote, is_gated) {
         let scope = *client.signed_status().await?.scope();
-        if let Err(failure) = push::store(
-            &git,
-            &remote,
-            &[push::Stored::candidate(&commit)],
-            (signer, scope),
-        ) {
-            client.reporter().notice(format!(
-                "a runner service cannot fetch the commit: {}",
-                failure.text
-            ));
+        if let Err(failure) = push::store(&git, &remote, &[push::Stored::candidate(&commit)], (signer, scope)) {
+            client.reporter().notice(format!("a runner service cannot fetch the commit: {}", failure.text));
         }
     }
     Ok(())
@@ -350,9 +296,7 @@ fn claim(
     reporter: &Reporter,
 ) -> Result<ClaimV1, Failure> {
     let commit = arguments.commit.as_deref();
-    let commit = commit
-        .map(|it| source::commit(it, ".", reporter))
-        .transpose()?;
+    let commit = commit.map(|it| source::commit(it, ".", reporter)).transpose()?;
     let commit = commit.map(|(id, _)| id.to_string());
     // The journal has only a digest of the commit. The note names it for people and for `mission next`.
     let note = match (&commit, arguments.note.trim()) {
@@ -363,26 +307,18 @@ fn claim(
     let note = text("--note", &note)?;
     let value = match (contract.method, commit) {
         (ProofMethod::Landing, ..) => {
-            return Err(usage(
-                "the journal itself sees landings: use redlatch land --mission",
-            ));
+            return Err(usage("the journal itself sees landings: use redlatch land --mission"));
         }
         (ProofMethod::Judgement, ..) => Digest::of(note.as_str().as_bytes()),
         (ProofMethod::Command, Some(commit)) => candidate(contract, &commit)?,
         (ProofMethod::Command, None) => {
-            return Err(usage(
-                "name the tested commit with --commit, such as --commit HEAD",
-            ));
+            return Err(usage("name the tested commit with --commit, such as --commit HEAD"));
         }
         (ProofMethod::Readback, commit) => readback_value(mission, arguments, commit, contract)?,
     };
     let mut used = arguments.used.clone();
     used.push(contract.place.to_string());
-    Ok(ClaimV1 {
-        value,
-        note,
-        used: names("--used", &used)?,
-    })
+    Ok(ClaimV1 { value, note, used: names("--used", &used)? })
 }
 
 /// What the runner will read. Refuses a claim that contradicts the contract, because no runner can prove it.
@@ -402,10 +338,8 @@ fn readback_value(
     let result = target::result(content.as_deref(), expected);
     if result != *expected {
         let cause = format!("the claim says `{result}`, but the contract expects `{expected}`");
-        return Err(hints::because(Refusal::NotProven, &cause).hint(format!(
-            "once the target is as expected, run redlatch mission claim {}",
-            mission.id()
-        )));
+        return Err(hints::because(Refusal::NotProven, &cause)
+            .hint(format!("once the target is as expected, run redlatch mission claim {}", mission.id())));
     }
     Ok(Digest::of(content.as_deref().unwrap_or_default()))
 }
@@ -422,9 +356,7 @@ fn commit_value(contract: &ContractV1, commit: &str) -> Result<Digest, Failure> 
 fn candidate(contract: &ContractV1, commit: &str) -> Result<Digest, Failure> {
     let bytes = hex::decode(commit.trim().to_ascii_lowercase()).ok();
     let bytes = bytes.filter(|it| matches!(it.len(), 20 | 32));
-    let bytes = bytes.ok_or_else(|| {
-        usage("--commit is not a full object id").hint("git rev-parse prints one")
-    })?;
+    let bytes = bytes.ok_or_else(|| usage("--commit is not a full object id").hint("git rev-parse prints one"))?;
     Ok(candidate_digest(&contract.place, &Bytes(bytes)))
 }
 
@@ -436,29 +368,14 @@ fn accepted(submitted: Submitted) -> Result<(MissionNumber, u64), Failure> {
     }
 }
 
-fn changed(
-    mission: MissionNumber,
-    head: u64,
-    result: &str,
-    event: Option<EventId>,
-) -> MissionChanged {
-    MissionChanged {
-        mission,
-        result: result.to_owned(),
-        head: head.into(),
-        event_id: event.map(|it| it.to_string()),
-    }
+fn changed(mission: MissionNumber, head: u64, result: &str, event: Option<EventId>) -> MissionChanged {
+    MissionChanged { mission, result: result.to_owned(), head: head.into(), event_id: event.map(|it| it.to_string()) }
 }
 
 /// Submits evidence or an answer about the event `head` of a mission. The journal refuses a repeat, because the mission
 /// has another event since, or has ended. So this looks whether the next event is this very record. Returns the number
 /// of its event.
-async fn submit_once(
-    client: &Client,
-    command: &RawCommand,
-    mission: MissionNumber,
-    head: u64,
-) -> Result<u64, Failure> {
+async fn submit_once(client: &Client, command: &RawCommand, mission: MissionNumber, head: u64) -> Result<u64, Failure> {
     let submitted = client.submit(command).await?;
     let refusal = match submitted.accepted() {
         Ok(Accepted::Mission(_, head)) => return Ok(head),
@@ -505,9 +422,7 @@ pub(crate) async fn check_landing(
     let contract = state.current_contract();
     let contract = contract.ok_or_else(|| refused(Refusal::WrongState).hint(position()))?;
     if let Some(work) = state.current_work()
-        && !work
-            .workers
-            .contains(&client.signer().await?.0.subject.subject_id)
+        && !work.workers.contains(&client.signer().await?.0.subject.subject_id)
     {
         let cause = "only a confirmed worker lands this step, after its checks and its review";
         return Err(hints::because(Refusal::Unauthorized, cause).hint(position()));
@@ -532,12 +447,8 @@ fn check_step(mission: MissionNumber, state: &Mission, step: u64) -> Result<(), 
     if !in_branch && current.map(|it| it + 1) == Some(step) {
         return Ok(());
     }
-    let text = format!(
-        "step {step} is not the current position of mission {}",
-        mission.id()
-    );
-    Err(Failure::new(ExitCode::Refused, text)
-        .hint(format!("run redlatch mission next {}", mission.id())))
+    let text = format!("step {step} is not the current position of mission {}", mission.id());
+    Err(Failure::new(ExitCode::Refused, text).hint(format!("run redlatch mission next {}", mission.id())))
 }
 
 #[cfg(test)]
@@ -582,16 +493,12 @@ mod tests {
 
     #[test]
     fn a_claim_has_the_digest_that_the_verifier_will_find() {
-        let claim = |options: &Claim, contract: &ContractV1| {
-            claim(MissionNumber(1), options, contract, &Reporter::default())
-        };
+        let claim =
+            |options: &Claim, contract: &ContractV1| claim(MissionNumber(1), options, contract, &Reporter::default());
         let commit = "1a".repeat(20);
         let command = contract(ProofMethod::Command);
         let claimed = claim(&claim_options(Some(&commit), false), &command).expect("complete");
-        assert_eq!(
-            claimed.value,
-            candidate(&command, &commit).expect("a commit")
-        );
+        assert_eq!(claimed.value, candidate(&command, &commit).expect("a commit"));
         assert_eq!(claimed.used, std::slice::from_ref(&command.place));
         let named = facts::claimed_commit(&claimed, &command);
         assert_eq!(named, Some(commit.as_str()));

@@ -1,9 +1,7 @@
 //! Missions in a few words, for the brain.
 
 use futures::future::try_join_all;
-use redlatch_types::records::{
-    BranchKind, MissionActV1, MissionBasis, MissionChange, MissionEventV1,
-};
+use redlatch_types::records::{BranchKind, MissionActV1, MissionBasis, MissionChange, MissionEventV1};
 use redlatch_types::{MissionNumber, Name, SubjectId};
 
 use super::facts::{act, fetch_ended, fetch_live, fetch_state};
@@ -44,10 +42,7 @@ impl Client {
         let outlines = live.map(|(summary, state)| Outline {
             number: MissionNumber(summary.mission),
             position: hints::position(&summary, &state),
-            agents: [state.agent]
-                .into_iter()
-                .chain(state.work.principal)
-                .collect(),
+            agents: [state.agent].into_iter().chain(state.work.principal).collect(),
             places: state.scope.places,
             ended_at: None,
             carry_forward: None,
@@ -61,13 +56,8 @@ impl Client {
     /// [`Failure`] if no node proves its events.
     pub async fn ended_outline(&self, end_number: u64) -> Result<Outline, Failure> {
         let events = fetch_ended(self, end_number).await?;
-        let changes =
-            [events.first(), events.last()].map(|it| it.map(|it| (it.mission, &it.change)));
-        let [
-            Some((number, MissionChange::Drafted(scope))),
-            Some((_, MissionChange::Closed(packet))),
-        ] = changes
-        else {
+        let changes = [events.first(), events.last()].map(|it| it.map(|it| (it.mission, &it.change)));
+        let [Some((number, MissionChange::Drafted(scope))), Some((_, MissionChange::Closed(packet)))] = changes else {
             return Err(refused(redlatch_types::Refusal::UnknownMission));
         };
         Ok(Outline {
@@ -83,9 +73,9 @@ impl Client {
 
 /// Place and notes of the last carry-forward, if a person has approved it before the work turned to anything else.
 pub fn approved_carry_forward(events: &[MissionEventV1]) -> Option<(Name, String)> {
-    let opened = events.iter().rposition(|event| {
-        matches!(&event.change, MissionChange::BranchOpened(it, _) if it.kind == BranchKind::CarryForward)
-    })?;
+    let opened = events.iter().rposition(
+        |event| matches!(&event.change, MissionChange::BranchOpened(it, _) if it.kind == BranchKind::CarryForward),
+    )?;
     let keeps_position = |event: &&MissionEventV1| match &event.change {
         MissionChange::BranchOpened(it, _) => !it.is_blocking,
         MissionChange::Proven(_)
@@ -102,18 +92,10 @@ pub fn approved_carry_forward(events: &[MissionEventV1]) -> Option<(Name, String
     let later = Vec::from_iter(events[opened + 1..].iter().filter(|it| !keeps_position(it)));
     let is_distrust = |it: &&MissionEventV1| matches!(it.change, MissionChange::Distrusted(_));
     // A stop voids the answer just before its event.
-    let next = later
-        .chunks(2)
-        .find(|it| !it.iter().any(is_distrust))?
-        .first()?;
-    let is_approved = matches!(
-        (&next.change, &next.basis),
-        (MissionChange::Proven(_), MissionBasis::Answer(_))
-    );
+    let next = later.chunks(2).find(|it| !it.iter().any(is_distrust))?.first()?;
+    let is_approved = matches!((&next.change, &next.basis), (MissionChange::Proven(_), MissionBasis::Answer(_)));
     match act(&events[opened]).filter(|_| is_approved)? {
-        MissionActV1::Branch(it) => {
-            Some((it.contract.place, it.contract.task_optional?.to_string()))
-        }
+        MissionActV1::Branch(it) => Some((it.contract.place, it.contract.task_optional?.to_string())),
         _ => None,
     }
 }

@@ -51,11 +51,8 @@ impl Client {
         let decider = Decider::new(client).await?;
         let facts = MissionFacts::fetch(client, request.mission).await?;
         let mut answer = question::unsigned_answer(&facts, request.decision.clone(), reason)?;
-        let prompt = Prompt {
-            reading: reading(&facts, &answer.decision)?,
-            agent: &facts.state.agent,
-            person: decider.name(),
-        };
+        let prompt =
+            Prompt { reading: reading(&facts, &answer.decision)?, agent: &facts.state.agent, person: decider.name() };
         if !confirm(&prompt)? {
             let text = "not answered: nothing was signed";
             return Err(Failure::new(ExitCode::Refused, text));

@@ -13,8 +13,8 @@ use redlatch_link::nodes::Submitted;
 use redlatch_types::event::Reply;
 use redlatch_types::limits::RUN_LEVEL;
 use redlatch_types::records::{
-    ActionClass, ActorKind, BriefV1, ClientIdentityV1, ContractV1, ManifestV1, MissionActV1,
-    MissionCommandV1, ProofMethod, ReadinessV1, StepPhase,
+    ActionClass, ActorKind, BriefV1, ClientIdentityV1, ContractV1, ManifestV1, MissionActV1, MissionCommandV1,
+    ProofMethod, ReadinessV1, StepPhase,
 };
 use redlatch_types::{EventId, MissionNumber, Name, Refusal, SubjectId};
 
@@ -47,9 +47,7 @@ impl New {
     /// What the request asks for.
     pub fn content(&self) -> Content {
         let renew = self.renew.map(|it| it.id());
-        Content::of("mission new")
-            .files("file", [&self.file])
-            .texts("renew", renew)
+        Content::of("mission new").files("file", [&self.file]).texts("renew", renew)
     }
 }
 
@@ -58,10 +56,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the brief is not valid, if the journal refuses it, or if no node answers.
-    pub async fn propose_mission(
-        &self,
-        request: &New,
-    ) -> Result<Answered<MissionChanged>, Failure> {
+    pub async fn propose_mission(&self, request: &New) -> Result<Answered<MissionChanged>, Failure> {
         let client = &self.for_call().await?;
         let answer = propose(client, request).await;
         answer.map_err(|it| client.with_event_id(it))
@@ -77,26 +72,18 @@ impl Client {
         let attempt = Attempt::new(client, None, Content::of("release new")).await?;
         let brief = manifest.brief(attempt.signer.subject.subject_id.clone(), deadline_seconds);
         // The repeat finds the mission by its version, and needs no event id.
-        let drafted = draft(&attempt, &brief)
-            .await
-            .map_err(|it| match it.refusal {
-                None => it.hint("repeat this command"),
-                Some(_) => it,
-            });
+        let drafted = draft(&attempt, &brief).await.map_err(|it| match it.refusal {
+            None => it.hint("repeat this command"),
+            Some(_) => it,
+        });
         Ok(accepted(drafted?)?.0)
     }
 
     /// Stores the default readiness for a release, after its event `head`.
-    pub(crate) async fn ready_release(
-        &self,
-        mission: MissionNumber,
-        head: u64,
-    ) -> Result<(), Failure> {
+    pub(crate) async fn ready_release(&self, mission: MissionNumber, head: u64) -> Result<(), Failure> {
         let attempt = Attempt::new(self, None, Content::of("release new")).await?;
         let readiness = BriefFile::default().readiness()?;
-        let submitted = attempt.send(&attempt.request, mission, head, |now| {
-            ready(&readiness, now)
-        });
+        let submitted = attempt.send(&attempt.request, mission, head, |now| ready(&readiness, now));
         accepted(submitted.await?).map(drop)
     }
 }
@@ -117,12 +104,7 @@ async fn propose(client: &Client, arguments: &New) -> Result<Answered<MissionCha
             None => renew(&attempt, mission, &brief, &readiness).await?,
         };
         let (mission, head) = accepted(submitted)?;
-        return Ok(answered(
-            mission,
-            head,
-            "ready",
-            after_readiness(client, &brief, mission),
-        ));
+        return Ok(answered(mission, head, "ready", after_readiness(client, &brief, mission)));
     }
     let proposed = match &attempt.first {
         Some(first) => first.clone(),
@@ -153,16 +135,10 @@ async fn propose(client: &Client, arguments: &New) -> Result<Answered<MissionCha
         }
     };
     let (mission, head) = accepted(submitted).map_err(|failure| {
-        let renew =
-            format!("{id} is drafted, but not ready: redlatch mission new FILE --renew {id}");
+        let renew = format!("{id} is drafted, but not ready: redlatch mission new FILE --renew {id}");
         failure.hint(renew)
     })?;
-    Ok(answered(
-        mission,
-        head,
-        "proposed",
-        after_readiness(client, &brief, mission),
-    ))
+    Ok(answered(mission, head, "proposed", after_readiness(client, &brief, mission)))
 }
 
 /// The brief with its defaults. A renewal and a repeat keep those of the first proposal.
@@ -173,21 +149,14 @@ async fn completed(
     rules: &InForce,
 ) -> Result<BriefV1, Failure> {
     let (client, subject) = (attempt.client, &attempt.signer.subject);
-    let caller = Caller {
-        subject,
-        subjects: &rules.subjects,
-        places: rules.repositories_among(&subject.scopes),
-    };
+    let caller = Caller { subject, subjects: &rules.subjects, places: rules.repositories_among(&subject.scopes) };
     if !file.has_terms() {
         return file.brief(&caller, Defaults::Announced(rules, &[]));
     }
     if rules.feature_level < RUN_LEVEL {
         let level = rules.feature_level;
-        let cause = format!(
-            "work, panel and deadline need feature level {RUN_LEVEL}, and the organism has {level}"
-        );
-        return Err(because(Refusal::FeatureLevel, &cause)
-            .hint("redlatch upgrade check shows the next step"));
+        let cause = format!("work, panel and deadline need feature level {RUN_LEVEL}, and the organism has {level}");
+        return Err(because(Refusal::FeatureLevel, &cause).hint("redlatch upgrade check shows the next step"));
     }
     let own = caller.places.first().map(Name::as_str);
     let file = file.with_branches(|place| client.default_branch(rules, place.or(own)));
@@ -195,9 +164,7 @@ async fn completed(
         (Some(first), _) => accepted(first)?.0,
         (None, Some(mission)) => fetch_live_state(client, mission).await.map(|_| mission)?,
         (None, None) => {
-            let crew = client
-                .ask(async |left| client.nodes.crew(left).await)
-                .await?;
+            let crew = client.ask(async |left| client.nodes.crew(left).await).await?;
             return file.brief(&caller, Defaults::Announced(rules, &crew.members));
         }
     };
@@ -208,16 +175,13 @@ async fn completed(
 /// The paths that the work of a step may change. `None` if it may change all.
 fn definition(step: &ContractV1) -> Option<Definition> {
     let paths = &step.terms.work_optional.as_ref()?.paths;
-    paths
-        .iter()
-        .all(|it| it.as_str() != "**")
-        .then(|| Definition {
-            repository: step.place.to_string(),
-            name: "paths".to_owned(),
-            prefixes: vec![step.target.to_string()],
-            patterns: paths.iter().map(ToString::to_string).collect(),
-            ignores_case: false,
-        })
+    paths.iter().all(|it| it.as_str() != "**").then(|| Definition {
+        repository: step.place.to_string(),
+        name: "paths".to_owned(),
+        prefixes: vec![step.target.to_string()],
+        patterns: paths.iter().map(ToString::to_string).collect(),
+        ignores_case: false,
+    })
 }
 
 /// Warns if a step would stall before its first attempt.
@@ -230,11 +194,7 @@ fn warn_about_costs(brief: &BriefV1, reporter: &Reporter) {
 
 /// What comes after a readiness record.
 fn after_readiness(client: &Client, brief: &BriefV1, mission: MissionNumber) -> FollowUp {
-    match brief
-        .steps
-        .iter()
-        .any(|it| it.phase == StepPhase::Readiness)
-    {
+    match brief.steps.iter().any(|it| it.phase == StepPhase::Readiness) {
         true => FollowUp::ProveReadiness(mission),
         false => FollowUp::Confirm(mission, client.genesis.kind),
     }
@@ -281,25 +241,15 @@ async fn renew(
 
 /// The act that stores a readiness record. The expiry in the record counts from 0.
 fn ready(readiness: &ReadinessV1, now: u64) -> MissionActV1 {
-    MissionActV1::Ready(ReadinessV1 {
-        expires_at: readiness.expires_at.saturating_add(now),
-        ..readiness.clone()
-    })
+    MissionActV1::Ready(ReadinessV1 { expires_at: readiness.expires_at.saturating_add(now), ..readiness.clone() })
 }
 
 /// Refuses a file that describes another scope than the mission has. Agent and verifiers may differ: the work can have
 /// another agent by now, and runners can have been enrolled since.
-fn check_same_scope(
-    mission: MissionNumber,
-    proposed: &BriefV1,
-    brief: &BriefV1,
-) -> Result<(), Failure> {
+fn check_same_scope(mission: MissionNumber, proposed: &BriefV1, brief: &BriefV1) -> Result<(), Failure> {
     let steps = |brief: &BriefV1| -> Vec<ContractV1> {
         let steps = brief.steps.iter().cloned();
-        let without_verifiers = |it| ContractV1 {
-            verifiers: Vec::new(),
-            ..it
-        };
+        let without_verifiers = |it| ContractV1 { verifiers: Vec::new(), ..it };
         steps.map(without_verifiers).collect()
     };
     let differs = [
@@ -308,19 +258,14 @@ fn check_same_scope(
         ("contacts", brief.contacts != proposed.contacts),
         ("steps", steps(brief) != steps(proposed)),
         ("places", brief.places != proposed.places),
-        (
-            "supersedes",
-            brief.supersedes_optional != proposed.supersedes_optional,
-        ),
+        ("supersedes", brief.supersedes_optional != proposed.supersedes_optional),
     ];
     let Some((key, _)) = differs.into_iter().find(|(_, differs)| *differs) else {
         return Ok(());
     };
     let id = mission.id();
     let text = format!("{key} is not the same as in {id}, and --renew changes only the readiness");
-    Err(usage(&text).hint(format!(
-        "propose a new mission with supersedes = \"{id}\", without --renew"
-    )))
+    Err(usage(&text).hint(format!("propose a new mission with supersedes = \"{id}\", without --renew")))
 }
 
 /// Refuses what the journal would refuse only after it has accepted the brief.
@@ -332,9 +277,7 @@ fn check_readiness(readiness: &ReadinessV1, budget: u64) -> Result<(), Failure> 
     }
     if readiness.cost > budget {
         let cost = readiness.cost;
-        return Err(usage(&format!(
-            "readiness.cost is {cost}, but the budget is only {budget}"
-        )));
+        return Err(usage(&format!("readiness.cost is {cost}, but the budget is only {budget}")));
     }
     limits::check_command(&MissionCommandV1 {
         mission: MissionNumber(u64::MAX),
@@ -359,10 +302,7 @@ pub(super) fn check_provers(
         let text = format!("verifiers: {other} is no enrolled runner for {place}");
         return Err(usage(&text).hint("redlatch governance lists the runners"));
     }
-    let enrolled = rules
-        .subjects
-        .iter()
-        .filter(|it| it.revoked_at_optional.is_none());
+    let enrolled = rules.subjects.iter().filter(|it| it.revoked_at_optional.is_none());
     let serves_place = |kind| {
         let mut subjects = enrolled.clone();
         subjects.any(|it| it.actor_kind == kind && it.scopes.contains(place))
@@ -373,44 +313,32 @@ pub(super) fn check_provers(
     };
     let keys = rules.human_keys.iter().filter(|it| rules.is_usable(it));
     let founders = keys.filter(|it| it.scopes.contains(&ActionClass::Land));
-    let contacts = contacts
-        .iter()
-        .filter(|_| contract.phase == StepPhase::Acceptance);
+    let contacts = contacts.iter().filter(|_| contract.phase == StepPhase::Acceptance);
     let mut judges = founders.map(|it| &it.subject_id).chain(contacts);
     let owner = person(agent);
     let text = match contract.method {
-        ProofMethod::Landing
-            if !serves_place(ActorKind::Gate) || rules.effector_address(place).is_some() =>
-        {
+        ProofMethod::Landing if !serves_place(ActorKind::Gate) || rules.effector_address(place).is_some() => {
             format!("no gate is enrolled for {place}, so nothing can land there")
         }
         ProofMethod::Command if !serves_place(ActorKind::Runner) => {
             format!("no runner is enrolled for {place}, so no command can run there")
         }
-        ProofMethod::Command | ProofMethod::Readback
-            if contract.verifiers.iter().all(|it| person(it) == owner) =>
-        {
-            format!(
-                "every verifier acts for {owner}, as the agent does, so no verifier may prove its work"
-            )
+        ProofMethod::Command | ProofMethod::Readback if contract.verifiers.iter().all(|it| person(it) == owner) => {
+            format!("every verifier acts for {owner}, as the agent does, so no verifier may prove its work")
         }
         ProofMethod::Judgement if judges.all(|it| *it == owner) => {
             format!("no person other than {owner} may judge, and {owner} does the work")
         }
         _ => return Ok(()),
     };
-    Err(usage(&text).hint(
-        "correct the step, or enrol the missing party: redlatch governance lists the subjects",
-    ))
+    Err(usage(&text).hint("correct the step, or enrol the missing party: redlatch governance lists the subjects"))
 }
 
 /// Refuses verifiers and contacts that could never act, and warns of places that are probably misspelt.
 fn check_parties(brief: &BriefV1, rules: &InForce, reporter: &Reporter) -> Result<(), Failure> {
     for (step, number) in brief.steps.iter().zip(1..) {
-        check_provers(step, &brief.agent, &brief.contacts, rules).map_err(|failure| Failure {
-            text: format!("step {number}: {}", failure.text),
-            ..failure
-        })?;
+        check_provers(step, &brief.agent, &brief.contacts, rules)
+            .map_err(|failure| Failure { text: format!("step {number}: {}", failure.text), ..failure })?;
     }
     check_independence(brief, rules)?;
     let has_key = |person: &SubjectId| {
@@ -422,7 +350,8 @@ fn check_parties(brief: &BriefV1, rules: &InForce, reporter: &Reporter) -> Resul
         return Err(usage(&text).hint("redlatch governance lists persons and their keys"));
     }
     for place in unknown_places(brief, rules) {
-        reporter.notice(format!("warning: {place} is neither an enrolled repository nor the host of a URL in the brief; is it correct?"
+        reporter.notice(format!(
+            "warning: {place} is neither an enrolled repository nor the host of a URL in the brief; is it correct?"
         ));
     }
     Ok(())
@@ -434,49 +363,25 @@ fn check_independence(brief: &BriefV1, rules: &InForce) -> Result<(), Failure> {
         return Ok(());
     }
     let work = || brief.steps.iter().flat_map(|it| &it.terms.work_optional);
-    let is_same =
-        |one: &SubjectId, other: &SubjectId| person_of(rules, one) == person_of(rules, other);
-    let works = |id: &SubjectId| {
-        work()
-            .flat_map(|it| &it.workers)
-            .chain([&brief.agent])
-            .any(|it| is_same(it, id))
-    };
+    let is_same = |one: &SubjectId, other: &SubjectId| person_of(rules, one) == person_of(rules, other);
+    let works = |id: &SubjectId| work().flat_map(|it| &it.workers).chain([&brief.agent]).any(|it| is_same(it, id));
     let refuse = |text: &str| {
         Err(usage(text).hint("name other workers, or enrol the missing party: redlatch governance lists the subjects"))
     };
-    let mut founders = rules
-        .human_keys
-        .iter()
-        .filter(|it| rules.is_usable(it) && it.scopes.contains(&ActionClass::Land));
+    let mut founders =
+        rules.human_keys.iter().filter(|it| rules.is_usable(it) && it.scopes.contains(&ActionClass::Land));
     if founders.all(|it| works(&it.subject_id)) {
-        return refuse(
-            "no founder may answer about the result: the agent or a worker acts for each founder",
-        );
+        return refuse("no founder may answer about the result: the agent or a worker acts for each founder");
     }
-    if let Some(step) = brief
-        .steps
-        .iter()
-        .position(|it| it.method.needs_runner() && it.verifiers.iter().all(works))
-    {
-        return refuse(&format!(
-            "step {}: every verifier would prove its own work",
-            step + 1
-        ));
+    if let Some(step) = brief.steps.iter().position(|it| it.method.needs_runner() && it.verifiers.iter().all(works)) {
+        return refuse(&format!("step {}: every verifier would prove its own work", step + 1));
     }
     for terms in work() {
         for check in rules.constitution.checks_of(&terms.branch) {
             let mut able = runners(&check.repository, &rules.subjects);
             able.retain(|it| check.runners.contains(it));
-            if let Some(worker) = terms
-                .workers
-                .iter()
-                .find(|worker| able.iter().all(|it| is_same(it, worker)))
-            {
-                return refuse(&format!(
-                    "the check {} has no runner that is independent of {worker}",
-                    check.name
-                ));
+            if let Some(worker) = terms.workers.iter().find(|worker| able.iter().all(|it| is_same(it, worker))) {
+                return refuse(&format!("the check {} has no runner that is independent of {worker}", check.name));
             }
         }
     }
@@ -488,11 +393,7 @@ fn unknown_places<'a>(brief: &'a BriefV1, rules: &InForce) -> Vec<&'a Name> {
     let is_known = |place: &Name| {
         let is_enrolled = rules.subjects.iter().any(|it| it.scopes.contains(place));
         let mut hosts = brief.steps.iter().map(|it| url_host(it.target.as_str()));
-        let is_provider = brief
-            .steps
-            .iter()
-            .flat_map(terms::hosts)
-            .any(|it| it == place);
+        let is_provider = brief.steps.iter().flat_map(terms::hosts).any(|it| it == place);
         is_enrolled || is_provider || hosts.any(|it| it.as_deref() == Some(place.as_str()))
     };
     let places = brief.places.iter();
@@ -546,8 +447,7 @@ mod tests {
 
     #[test]
     fn names_parties_and_places_that_do_not_exist() {
-        let rules =
-            crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
+        let rules = crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         let mut brief = brief();
         assert_eq!(check_parties(&brief, &rules, &Reporter::default()), Ok(()));
         assert!(unknown_places(&brief, &rules).is_empty());
@@ -563,20 +463,14 @@ mod tests {
 
     #[test]
     fn refuses_a_step_that_no_party_can_prove() {
-        let mut rules =
-            crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
-        rules
-            .human_keys
-            .retain(|it| it.subject_id.as_str() == "deputy");
+        let mut rules = crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
+        rules.human_keys.retain(|it| it.subject_id.as_str() == "deputy");
         for subject in &mut rules.subjects {
             subject.person_optional = Some(name("deputy"));
         }
         for (method, cause) in [
             (ProofMethod::Landing, "no gate is enrolled for example.org"),
-            (
-                ProofMethod::Command,
-                "no runner is enrolled for example.org",
-            ),
+            (ProofMethod::Command, "no runner is enrolled for example.org"),
             (ProofMethod::Readback, "every verifier acts for deputy"),
             (ProofMethod::Judgement, "no person other than deputy"),
         ] {
@@ -590,10 +484,7 @@ mod tests {
     #[test]
     fn the_budget_covers_the_expected_cost() {
         assert_eq!(check_readiness(&readiness(100, 1), 100), Ok(()));
-        for (readiness, key) in [
-            (readiness(101, 1), "readiness.cost"),
-            (readiness(0, 0), "readiness.days"),
-        ] {
+        for (readiness, key) in [(readiness(101, 1), "readiness.cost"), (readiness(0, 0), "readiness.days")] {
             let failure = check_readiness(&readiness, 100).expect_err(key);
             assert_eq!(failure.code, ExitCode::Usage);
             assert!(failure.text.contains(key), "{failure}");
@@ -616,18 +507,14 @@ mod tests {
     #[test]
     fn work_needs_a_founder_and_a_runner_that_do_not_work() {
         let brief = terms::tests::brief("");
-        for (subject, person, cause) in [
-            ("zed", "approver", "no founder may answer"),
-            ("runner", "deputy", "independent of ada"),
-        ] {
+        for (subject, person, cause) in
+            [("zed", "approver", "no founder may answer"), ("runner", "deputy", "independent of ada")]
+        {
             let (mut rules, _) = terms::tests::organism();
             assert_eq!(check_independence(&brief, &rules), Ok(()));
             assert!(unknown_places(&brief, &rules).is_empty());
             for (subject, person) in [("ada", "deputy"), (subject, person)] {
-                let found = rules
-                    .subjects
-                    .iter_mut()
-                    .find(|it| it.subject_id.as_str() == subject);
+                let found = rules.subjects.iter_mut().find(|it| it.subject_id.as_str() == subject);
                 found.expect("enrolled").person_optional = Some(name(person));
             }
             let failure = check_parties(&brief, &rules, &Reporter::default()).expect_err(cause);

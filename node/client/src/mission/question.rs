@@ -8,8 +8,7 @@
 use redlatch_journal::summary::manifest_terms;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{
-    ContractV1, LongText, MissionAnswerV1, MissionBasis, MissionDecision, ProofMethod, Stall,
-    StepPhase, Text,
+    ContractV1, LongText, MissionAnswerV1, MissionBasis, MissionDecision, ProofMethod, Stall, StepPhase, Text,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Digest, Refusal};
@@ -39,10 +38,7 @@ impl Reading {
                 true => first.to_string(),
                 false => format!("{first} or {present}"),
             },
-            facts: vec![
-                ("mission", mission.number.id().to_string()),
-                ("last event", mission.state.head.to_string()),
-            ],
+            facts: vec![("mission", mission.number.id().to_string()), ("last event", mission.state.head.to_string())],
             texts: vec![("goal".to_owned(), mission.brief.goal.to_string())],
         }
     }
@@ -118,10 +114,7 @@ impl Reading {
             }
         }
         if runs::has_earlier_findings(&mission.state) {
-            let text = format!(
-                "not shown here: see redlatch mission show {}",
-                mission.number.id()
-            );
+            let text = format!("not shown here: see redlatch mission show {}", mission.number.id());
             self.push_text("earlier findings", text);
         }
         for event in mission.findings() {
@@ -131,14 +124,10 @@ impl Reading {
                 MissionBasis::Reading(_) => "a runner",
                 MissionBasis::Journal => "the journal",
             };
-            self.push_text(
-                &format!("{} by {author}, note", event.change.word()),
-                show::event_note(event),
-            );
+            self.push_text(&format!("{} by {author}, note", event.change.word()), show::event_note(event));
         }
         // The answer covers the note only if its digest is the claimed value.
-        let is_signed =
-            |note: &LongText, value: Digest| Digest::of(note.as_str().as_bytes()) == value;
+        let is_signed = |note: &LongText, value: Digest| Digest::of(note.as_str().as_bytes()) == value;
         let claim = mission.claim();
         if let Some(claim) = claim.filter(|it| is_signed(&it.note, it.value)) {
             self.push_text("agent's note", claim.note.to_string());
@@ -148,31 +137,19 @@ impl Reading {
 
     fn push_stall(&mut self, mission: &MissionFacts, stall: Stall) {
         let ((cause, after_yes), state) = (runs::stall_words(stall), &mission.state);
-        self.facts
-            .push(("you are called because", cause.to_owned()));
-        self.facts
-            .push(("spent", format!("{} of {}", state.spent, state.budget)));
+        self.facts.push(("you are called because", cause.to_owned()));
+        self.facts.push(("spent", format!("{} of {}", state.spent, state.budget)));
         if stall == Stall::Cleanup {
-            self.facts
-                .push(("check the hosts of", join(state.work.uncleaned.values())));
+            self.facts.push(("check the hosts of", join(state.work.uncleaned.values())));
         }
-        let close = format!(
-            "redlatch mission close {} --outcome failed --reason TEXT",
-            mission.number.id()
-        );
+        let close = format!("redlatch mission close {} --outcome failed --reason TEXT", mission.number.id());
         self.facts.extend([
             ("if yes", after_yes.to_owned()),
             ("if no", runs::AFTER_NO.to_owned()),
             ("if you close it", format!("{}: {close}", runs::AFTER_CLOSE)),
         ]);
-        if let Some(step) = state
-            .current_step()
-            .and_then(|it| mission.brief.steps.get(it))
-        {
-            let task = step
-                .task_optional
-                .as_ref()
-                .map_or(step.claim.as_str(), LongText::as_str);
+        if let Some(step) = state.current_step().and_then(|it| mission.brief.steps.get(it)) {
+            let task = step.task_optional.as_ref().map_or(step.claim.as_str(), LongText::as_str);
             self.push_text("stalled work", task.to_owned());
         }
     }
@@ -182,17 +159,7 @@ impl Reading {
     }
 
     fn push_contract(&mut self, name: &str, contract: &ContractV1) {
-        let ContractV1 {
-            phase,
-            claim,
-            method,
-            place,
-            target,
-            expected,
-            verifiers,
-            task_optional,
-            terms,
-        } = contract;
+        let ContractV1 { phase, claim, method, place, target, expected, verifiers, task_optional, terms } = contract;
         self.push_text(&format!("{name}, {phase}"), claim.to_string());
         let method = contract.channel().map_or(method.word(), |_| "promotion");
         let proof = format!("{method} of {target} in {place} must give: {expected}");
@@ -216,17 +183,14 @@ impl Reading {
     /// The texts by the agent, for a frame.
     pub fn free_texts(&self) -> Vec<(&str, &str)> {
         let texts = self.texts.iter();
-        texts
-            .map(|(name, text)| (name.as_str(), text.as_str()))
-            .collect()
+        texts.map(|(name, text)| (name.as_str(), text.as_str())).collect()
     }
 
     /// Everything in one text, one line each. No value has a line break.
     pub fn to_text(&self) -> String {
         let facts = self.facts.iter().map(|(name, it)| (*name, it.as_str()));
         let all = facts.chain(self.free_texts());
-        all.map(|(name, value)| format!("{name}: {value}\n"))
-            .collect()
+        all.map(|(name, value)| format!("{name}: {value}\n")).collect()
     }
 }
 
@@ -281,27 +245,17 @@ pub fn unsigned_answer(
         return Err(not_asked());
     }
     let question = mission.state.question(&decision);
-    Ok(MissionAnswerV1::unsigned(
-        mission.number,
-        mission.state.head,
-        question.ok_or_else(not_asked)?,
-        decision,
-        reason,
-    ))
+    Ok(MissionAnswerV1::unsigned(mission.number, mission.state.head, question.ok_or_else(not_asked)?, decision, reason))
 }
 
 /// Whether the mission waits for such an answer. Otherwise the journal would refuse it after the person has signed.
 fn is_asked(mission: &MissionFacts, decision: &MissionDecision) -> bool {
     let state = &mission.state;
     let is_open = !state.path.is_empty();
-    let contract = state
-        .current_contract()
-        .filter(|_| state.awaited_panel().is_none());
+    let contract = state.current_contract().filter(|_| state.awaited_panel().is_none());
     let is_judged = contract.is_some_and(|it| it.method == ProofMethod::Judgement);
     match decision {
-        MissionDecision::Confirm => {
-            !is_open && !matches!(mission.summary.next.as_str(), "ready" | "wait")
-        }
+        MissionDecision::Confirm => !is_open && !matches!(mission.summary.next.as_str(), "ready" | "wait"),
         MissionDecision::Approve => is_judged,
         MissionDecision::Decline => is_judged || !is_open,
         // The person reads only about the current branch.
@@ -328,9 +282,7 @@ pub(super) mod tests {
     use redlatch_link::exit::ExitCode;
     use redlatch_proto::v1;
     use redlatch_types::MissionNumber;
-    use redlatch_types::records::{
-        BranchKind, BriefV1, MissionChange, MissionEventV1, MissionScopeV1, OpenBranchV1,
-    };
+    use redlatch_types::records::{BranchKind, BriefV1, MissionChange, MissionEventV1, MissionScopeV1, OpenBranchV1};
 
     use super::*;
 
@@ -359,15 +311,8 @@ pub(super) mod tests {
     /// A mission whose only step is a judgement. It waits for its confirmation, or for this judgement.
     pub(in crate::mission) fn mission(is_open: bool) -> MissionFacts {
         let brief = brief();
-        let position = Position {
-            branch: None,
-            attempt: 1,
-            heads: None,
-            claim: None,
-            landing: None,
-            proof: None,
-            failure: None,
-        };
+        let position =
+            Position { branch: None, attempt: 1, heads: None, claim: None, landing: None, proof: None, failure: None };
         let state = Mission {
             head: 2,
             scope: MissionScopeV1 {
@@ -380,10 +325,7 @@ pub(super) mod tests {
                 supersedes_optional: None,
             },
             agent: brief.agent.clone(),
-            readiness: Some(Readiness {
-                digest: Digest::ZERO,
-                expires_at: 1_000,
-            }),
+            readiness: Some(Readiness { digest: Digest::ZERO, expires_at: 1_000 }),
             confirmed_by: BTreeSet::new(),
             proofs: vec![None],
             path: is_open.then_some(position).into_iter().collect(),
@@ -400,10 +342,7 @@ pub(super) mod tests {
         };
         MissionFacts {
             number: MissionNumber(7),
-            summary: v1::LiveMission {
-                mission: 7,
-                ..v1::LiveMission::default()
-            },
+            summary: v1::LiveMission { mission: 7, ..v1::LiveMission::default() },
             state,
             brief,
             events: Vec::new(),
@@ -427,11 +366,7 @@ pub(super) mod tests {
     fn only_a_judgement_has_an_answer() {
         let mut mission = mission(true);
         mission.state.scope.steps[0].method = ProofMethod::Command;
-        for decision in [
-            MissionDecision::Confirm,
-            MissionDecision::Approve,
-            MissionDecision::Decline,
-        ] {
+        for decision in [MissionDecision::Confirm, MissionDecision::Approve, MissionDecision::Decline] {
             let answer = unsigned_answer(&mission, decision, Text::lossy("because"));
             let failure = answer.expect_err("no question");
             assert_eq!(failure.code, ExitCode::Refused);
@@ -457,10 +392,7 @@ pub(super) mod tests {
             let answer = unsigned_answer(&mission(is_open), decision, Text::lossy("because"));
             answer.map(|it| it.question).map_err(|it| it.code)
         };
-        for (is_open, yes) in [
-            (false, MissionDecision::Confirm),
-            (true, MissionDecision::Approve),
-        ] {
+        for (is_open, yes) in [(false, MissionDecision::Confirm), (true, MissionDecision::Approve)] {
             let no = question(is_open, MissionDecision::Decline);
             assert!(no.is_ok(), "{no:?}");
             assert_eq!(no, question(is_open, yes));
@@ -476,13 +408,8 @@ pub(super) mod tests {
             reading.push_scope(mission).map_err(|it| it.code)?;
             Ok(reading.to_text())
         };
-        let mut answer = MissionAnswerV1::unsigned(
-            mission.number,
-            2,
-            Digest::ZERO,
-            MissionDecision::Approve,
-            Text::default(),
-        );
+        let mut answer =
+            MissionAnswerV1::unsigned(mission.number, 2, Digest::ZERO, MissionDecision::Approve, Text::default());
         answer.assertion.counter = 7;
         mission.state.readiness = None;
         mission.state.proofs = vec![Some(answer.assertion.digest())];
@@ -494,10 +421,7 @@ pub(super) mod tests {
             basis: MissionBasis::Answer(Box::new(answer)),
         }];
         let text = scope(&mission).expect("it is proven");
-        assert!(
-            text.contains("step 1, found: yes, as a person signed"),
-            "{text}"
-        );
+        assert!(text.contains("step 1, found: yes, as a person signed"), "{text}");
     }
 
     /// Otherwise the person would read that a stop has undone a landing, and sign the answer to another question.

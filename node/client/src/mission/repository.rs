@@ -29,17 +29,12 @@ impl Client {
     pub fn default_branch(&self, rules: &InForce, repository: Option<&str>) -> String {
         let name = rules.named_repository(repository.unwrap_or_default());
         let found = name.ok().and_then(|name| {
-            let added = rules
-                .repositories
-                .iter()
-                .find(|it| it.name.as_str() == name);
+            let added = rules.repositories.iter().find(|it| it.name.as_str() == name);
             let configured = self.config().address_of(&name);
             default_branch_at(configured.or(added.map(|it| it.url.as_str()))?)
         });
         found.unwrap_or_else(|| {
-            self.reporter().notice(
-                "warning: cannot read the repository's default branch, so this proposal uses main",
-            );
+            self.reporter().notice("warning: cannot read the repository's default branch, so this proposal uses main");
             ASSUMED_BRANCH.to_owned()
         })
     }
@@ -98,17 +93,10 @@ fn address(contract: &ContractV1, sources: &Sources<'_>) -> Result<String, Failu
          with --repo"
     );
     match gate_in(Path::new(&given)) {
-        Some(gate) if gate.repository == place && gate.tls.organism == sources.organism => {
-            Ok(given)
-        }
-        Some(_) => refuse(
-            &given,
-            &format!("has the gate of another repository than {place}"),
-            hint,
-        ),
+        Some(gate) if gate.repository == place && gate.tls.organism == sources.organism => Ok(given),
+        Some(_) => refuse(&given, &format!("has the gate of another repository than {place}"), hint),
         None if contract.expected.as_str() == ABSENT => {
-            let cause =
-                format!("is not known to be {place} itself, so a missing ref there proves nothing");
+            let cause = format!("is not known to be {place} itself, so a missing ref there proves nothing");
             refuse(&given, &cause, hint)
         }
         None => Ok(given),
@@ -142,16 +130,12 @@ mod tests {
         let address = folder.path().display().to_string();
         assert_eq!(default_branch_at(&address), None);
         let git = Git::in_folder(folder.path());
-        for command in [
-            "init -b trunk",
-            "-c user.name=a -c user.email=a@example.org commit --no-gpg-sign --allow-empty -m first",
-        ] {
+        for command in
+            ["init -b trunk", "-c user.name=a -c user.email=a@example.org commit --no-gpg-sign --allow-empty -m first"]
+        {
             git.run(&Vec::from_iter(command.split(' '))).expect(command);
         }
-        assert_eq!(
-            default_branch_at(&address).as_deref(),
-            Some("refs/heads/trunk")
-        );
+        assert_eq!(default_branch_at(&address).as_deref(), Some("refs/heads/trunk"));
     }
 
     #[test]

@@ -2,9 +2,8 @@
 
 use redlatch_journal::mission::{Mission, PanelStage, PositionId, Progress};
 use redlatch_types::records::{
-    BranchKind, DebriefV1, GateFindingsV1, GateReceiptV1, MissionActV1, MissionChange,
-    MissionEventV1, OpenBranchV1, ReviewV1, RunActV1, RunChange, RunPhase, Stall, StepTermsV1,
-    Text,
+    BranchKind, DebriefV1, GateFindingsV1, GateReceiptV1, MissionActV1, MissionChange, MissionEventV1, OpenBranchV1,
+    ReviewV1, RunActV1, RunChange, RunPhase, Stall, StepTermsV1, Text,
 };
 use redlatch_types::{Canonical, Digest, SubjectId};
 
@@ -18,8 +17,7 @@ const FINDINGS_MAX: usize = 4;
 /// What a founder's no does in a stalled mission.
 pub const AFTER_NO: &str = "the mission keeps waiting, and later attempts receive your reason";
 /// What the end of a stalled mission does.
-pub const AFTER_CLOSE: &str =
-    "the mission ends without success and frees the slot; its landings stay";
+pub const AFTER_CLOSE: &str = "the mission ends without success and frees the slot; its landings stay";
 
 /// Every term of a step, by name.
 pub(super) fn terms(terms: &StepTermsV1) -> Vec<(&'static str, String)> {
@@ -47,11 +45,7 @@ pub(super) fn terms(terms: &StepTermsV1) -> Vec<(&'static str, String)> {
             ("panel hosts", join(&panel.hosts)),
         ]);
     }
-    rows.extend(
-        terms
-            .deadline_seconds_optional
-            .map(|it| ("deadline", seconds(it))),
-    );
+    rows.extend(terms.deadline_seconds_optional.map(|it| ("deadline", seconds(it))));
     for (_, value) in rows.iter_mut().filter(|(_, it)| it.is_empty()) {
         value.push_str("(none)");
     }
@@ -61,8 +55,7 @@ pub(super) fn terms(terms: &StepTermsV1) -> Vec<(&'static str, String)> {
 /// Why the journal has opened a branch. A founder's answer signs only the digest, so another cause does not count.
 pub(super) fn stall_of(branch: &OpenBranchV1) -> Option<Stall> {
     let stall: Stall = branch.cause.as_str().parse().ok()?;
-    (branch.kind == BranchKind::Stalled && stall.digest() == branch.contract.digest)
-        .then_some(stall)
+    (branch.kind == BranchKind::Stalled && stall.digest() == branch.contract.digest).then_some(stall)
 }
 
 /// Why the journal calls a founder now.
@@ -75,27 +68,20 @@ pub fn stall_words(stall: Stall) -> (&'static str, &'static str) {
     let again = "the work goes on, with all its attempts and its whole time again";
     match stall {
         Stall::Attempts => ("the last attempt has failed", again),
-        Stall::Rejected => (
-            "a reviewer has answered REJECT, or a panel has not approved",
-            again,
-        ),
+        Stall::Rejected => ("a reviewer has answered REJECT, or a panel has not approved", again),
         Stall::Budget => (
             "the budget does not cover another attempt",
             "the budget grows by the cost of all attempts, and the work goes on",
         ),
         Stall::Deadline => ("the deadline has passed", again),
-        Stall::Unanswered => (
-            "checks, review, panel or landing have not ended in time",
-            again,
-        ),
+        Stall::Unanswered => ("checks, review, panel or landing have not ended in time", again),
         Stall::Terms => (
             "a confirmed check is removed, or all confirmed workers or reviewers are",
             "the work goes on if persons have restored them; otherwise you are called again",
         ),
-        Stall::FailedStep => (
-            "a step after the work does not hold",
-            "a runner verifies the step again; no worker repairs it",
-        ),
+        Stall::FailedStep => {
+            ("a step after the work does not hold", "a runner verifies the step again; no worker repairs it")
+        }
         Stall::Cleanup => (
             "a worker has not reported that its checkout and processes are gone",
             "you state that they are gone, and the mission can complete",
@@ -107,10 +93,7 @@ pub fn stall_words(stall: Stall) -> (&'static str, &'static str) {
 fn progress(state: &Mission) -> Option<&Progress> {
     let position = state.path.iter().nth_back(stall(state).is_some().into())?;
     let step = state.current_step().map(|it| PositionId::Step(it as u64));
-    state
-        .work
-        .progress
-        .get(&position.branch.map(PositionId::Branch).or(step)?)
+    state.work.progress.get(&position.branch.map(PositionId::Branch).or(step)?)
 }
 
 /// Whether [`finding_heads`] leaves out earlier findings.
@@ -126,9 +109,7 @@ pub(super) fn finding_heads(state: &Mission, events: &[MissionEventV1]) -> Vec<u
         heads.extend(progress.findings.iter().rev().take(FINDINGS_MAX).rev());
     }
     if stall(state) == Some(Stall::FailedStep) {
-        let failed = events
-            .iter()
-            .rfind(|it| matches!(it.change, MissionChange::Failed(_)));
+        let failed = events.iter().rfind(|it| matches!(it.change, MissionChange::Failed(_)));
         heads.extend(failed.map(|it| it.head));
     }
     heads
@@ -180,24 +161,13 @@ pub(super) fn last(events: &[MissionEventV1]) -> Option<MissionRun> {
 
 /// The agents for which the open panel waits.
 pub(super) fn awaited_members(state: &Mission) -> Option<Vec<SubjectId>> {
-    let (terms, panel) = (
-        state.awaited_panel()?,
-        state.current_progress()?.panel.as_ref()?,
-    );
+    let (terms, panel) = (state.awaited_panel()?, state.current_progress()?.panel.as_ref()?);
     let is_awaited = |it: &&SubjectId| match panel.stage {
         PanelStage::Sealing => **it != terms.chair && !panel.seals.contains_key(*it),
         PanelStage::Revealing => panel.seals.contains_key(*it) && !panel.answers.contains_key(*it),
         PanelStage::Choosing => **it == terms.chair,
     };
-    Some(
-        terms
-            .members
-            .iter()
-            .chain([&terms.chair])
-            .filter(is_awaited)
-            .cloned()
-            .collect(),
-    )
+    Some(terms.members.iter().chain([&terms.chair]).filter(is_awaited).cloned().collect())
 }
 
 /// What an event of a run or panel says. `None` for all other events.
@@ -235,10 +205,7 @@ fn failed_check(change: &RunChange) -> Option<(Text, GateFindingsV1)> {
 
 fn words(change: &RunChange, act: Option<&RunActV1>) -> String {
     let fact = match change {
-        RunChange::Dispatched(it) => format!(
-            "attempt {} goes to {}, and reserves {}",
-            it.attempt, it.worker, it.cost
-        ),
+        RunChange::Dispatched(it) => format!("attempt {} goes to {}, and reserves {}", it.attempt, it.worker, it.cost),
         RunChange::Started(packet) => format!("base {}", hex::encode(&packet.base.0)),
         RunChange::Delivered(commit) => format!("commit {}", hex::encode(&commit.0)),
         RunChange::Checked(_) => "all checks have passed".to_owned(),
@@ -250,39 +217,23 @@ fn words(change: &RunChange, act: Option<&RunActV1>) -> String {
         Some(RunActV1::Review(.., it) | RunActV1::Reveal(it, _)) => answer(it, "finding"),
         Some(RunActV1::Choose(it)) => answer(it, "reason"),
         Some(RunActV1::TakeOver(silent)) => format!("{silent} has missed its heartbeats"),
-        _ => failed_check(change).map_or_else(String::new, |(command, it)| {
-            format!("`{command}`{}", labelled("finding", &it.findings))
-        }),
+        _ => failed_check(change)
+            .map_or_else(String::new, |(command, it)| format!("`{command}`{}", labelled("finding", &it.findings))),
     };
     let report = report.trim_start_matches("; ");
-    let colon = if fact.is_empty() || report.is_empty() {
-        ""
-    } else {
-        ": "
-    };
+    let colon = if fact.is_empty() || report.is_empty() { "" } else { ": " };
     format!("{fact}{colon}{report}")
 }
 
 fn debrief(it: &DebriefV1) -> String {
-    let lists = [
-        ("deviation", &it.deviations),
-        ("note", &it.notes),
-        ("for later", &it.carry_forward),
-    ];
+    let lists = [("deviation", &it.deviations), ("note", &it.notes), ("for later", &it.carry_forward)];
     let lists = lists.map(|(label, texts)| labelled(label, texts)).concat();
-    let log = it
-        .log_optional
-        .map(|it| format!("; redlatch check log {it}"));
+    let log = it.log_optional.map(|it| format!("; redlatch check log {it}"));
     format!("{}{lists}{}", it.outcome, log.unwrap_or_default())
 }
 
 fn answer(it: &ReviewV1, label: &str) -> String {
-    format!(
-        "{}: {}{}",
-        it.verdict,
-        it.summary,
-        labelled(label, &it.findings)
-    )
+    format!("{}: {}{}", it.verdict, it.summary, labelled(label, &it.findings))
 }
 
 fn labelled(label: &str, texts: &[Text]) -> String {

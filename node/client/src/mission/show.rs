@@ -7,24 +7,23 @@ use redlatch_link::exit::ExitCode;
 use redlatch_model::view::shorten;
 use redlatch_proto::v1;
 use redlatch_types::records::{
-    ActionClass, BriefV1, ContractV1, GitRef, MissionActV1, MissionBasis, MissionChange,
-    MissionEventV1, OpenBranchV1, ProofMethod, RunPhase, RunnerEvidence, StepPhase,
+    ActionClass, BriefV1, ContractV1, GitRef, MissionActV1, MissionBasis, MissionChange, MissionEventV1, OpenBranchV1,
+    ProofMethod, RunPhase, RunnerEvidence, StepPhase,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Digest, MissionNumber, Name, SubjectId};
 
 use super::brief::{runners, url_host};
 use super::facts::{
-    MissionFacts, act, branch_contract, fetch_brief, fetch_events, fetch_goal, fetch_live,
-    fetch_received, fetch_state, first_state, seen,
+    MissionFacts, act, branch_contract, fetch_brief, fetch_events, fetch_goal, fetch_live, fetch_received, fetch_state,
+    first_state, seen,
 };
 use super::history::{BranchState, History, last_no};
 use super::question::current_branch;
 use super::terms::person_of;
 use super::{hints, runs};
 use crate::answer::{
-    Decimal, LiveMission, LiveMissions, MissionContract, MissionEvent, MissionReport, MissionTerm,
-    NextStep,
+    Decimal, LiveMission, LiveMissions, MissionContract, MissionEvent, MissionReport, MissionTerm, NextStep,
 };
 use crate::authenticator;
 use crate::client::Client;
@@ -51,11 +50,8 @@ impl Client {
         let mut own = Vec::new();
         for it in live {
             let number = MissionNumber(it.mission);
-            let is_principal =
-                |(_, state): (_, Mission)| state.work.principal.as_ref() == Some(agent);
-            if it.agent == agent.as_str()
-                || it.has_slot && fetch_state(self, number).await?.is_some_and(is_principal)
-            {
+            let is_principal = |(_, state): (_, Mission)| state.work.principal.as_ref() == Some(agent);
+            if it.agent == agent.as_str() || it.has_slot && fetch_state(self, number).await?.is_some_and(is_principal) {
                 own.push(number);
             }
         }
@@ -88,10 +84,7 @@ async fn list(client: &Client) -> Result<LiveMissions, Failure> {
         let goal = fetch_goal(client, MissionNumber(it.mission)).await?;
         missions.push(listed(it, goal));
     }
-    Ok(LiveMissions {
-        missions,
-        pending_records: live.ended.saturating_sub(live.recorded).into(),
-    })
+    Ok(LiveMissions { missions, pending_records: live.ended.saturating_sub(live.recorded).into() })
 }
 
 fn listed(it: v1::LiveMission, goal: String) -> LiveMission {
@@ -113,18 +106,14 @@ fn not_empty(text: String) -> Option<String> {
 }
 
 /// The given mission, or else the one that works now.
-pub(super) async fn given_or_current(
-    client: &Client,
-    given: Option<MissionNumber>,
-) -> Result<MissionNumber, Failure> {
+pub(super) async fn given_or_current(client: &Client, given: Option<MissionNumber>) -> Result<MissionNumber, Failure> {
     if let Some(number) = given {
         return Ok(number);
     }
     let live = fetch_live(client, None).await?.missions;
     let in_slot = live.iter().find(|it| it.has_slot).or(live.first());
     in_slot.map(|it| MissionNumber(it.mission)).ok_or_else(|| {
-        Failure::new(ExitCode::Error, "there is no live mission")
-            .hint("propose one with redlatch mission new FILE")
+        Failure::new(ExitCode::Error, "there is no live mission").hint("propose one with redlatch mission new FILE")
     })
 }
 
@@ -177,12 +166,7 @@ fn claimed(facts: &MissionFacts, contract: &ContractV1) -> Option<String> {
 }
 
 /// The subjects who can do what the mission waits for.
-fn who(
-    next: &str,
-    facts: &MissionFacts,
-    contract: Option<&ContractV1>,
-    rules: &InForce,
-) -> Vec<String> {
+fn who(next: &str, facts: &MissionFacts, contract: Option<&ContractV1>, rules: &InForce) -> Vec<String> {
     match next {
         "wait" | "advance" => Vec::new(),
         "verify" => {
@@ -190,10 +174,7 @@ fn who(
             verifiers.map(ToString::to_string).collect()
         }
         "confirm" | "judge" => persons(next, &facts.state, rules),
-        "panel" | "run" | "clean" => services(next, &facts.state, rules)
-            .iter()
-            .map(ToString::to_string)
-            .collect(),
+        "panel" | "run" | "clean" => services(next, &facts.state, rules).iter().map(ToString::to_string).collect(),
         _ => vec![facts.state.agent.to_string()],
     }
 }
@@ -203,9 +184,7 @@ fn services(next: &str, state: &Mission, rules: &InForce) -> Vec<SubjectId> {
     match (next, state.open_run()) {
         ("panel", _) => runs::awaited_members(state).unwrap_or_default(),
         ("clean", _) => Vec::from_iter(BTreeSet::from_iter(state.work.uncleaned.values().cloned())),
-        (_, Some(run)) if run.phase == RunPhase::Gate => {
-            runners(&run.terms.branch.repository, &rules.subjects)
-        }
+        (_, Some(run)) if run.phase == RunPhase::Gate => runners(&run.terms.branch.repository, &rules.subjects),
         (_, Some(run)) if run.phase == RunPhase::Review => run.terms.reviewers.clone(),
         (_, Some(_)) => vec![state.agent.clone()],
         (_, None) => Vec::new(),
@@ -237,23 +216,13 @@ pub fn persons(next: &str, mission: &Mission, rules: &InForce) -> Vec<String> {
 }
 
 /// The command that does what the mission waits for.
-fn command(
-    next: &str,
-    facts: &MissionFacts,
-    contract: Option<&ContractV1>,
-    rules: &InForce,
-) -> Option<String> {
+fn command(next: &str, facts: &MissionFacts, contract: Option<&ContractV1>, rules: &InForce) -> Option<String> {
     let id = facts.number.id();
     let mission = format!("redlatch mission {next} {id}");
     let watch = format!("redlatch mission watch {id}");
-    if let (Some(manifest), "ready" | "land", None) =
-        (facts.brief.manifest(), next, current_branch(facts))
-    {
+    if let (Some(manifest), "ready" | "land", None) = (facts.brief.manifest(), next, current_branch(facts)) {
         let commit = hex::encode(&manifest.commit.0);
-        return Some(format!(
-            "redlatch release new {} --commit {commit}",
-            manifest.version
-        ));
+        return Some(format!("redlatch release new {} --commit {commit}", manifest.version));
     }
     Some(match next {
         "panel" | "run" | "clean" => watch,
@@ -262,10 +231,7 @@ fn command(
         "confirm" => mission,
         "land" => {
             let contract = contract?;
-            let branch = GitRef {
-                repository: contract.place.clone(),
-                reference: contract.target.clone(),
-            };
+            let branch = GitRef { repository: contract.place.clone(), reference: contract.target.clone() };
             let is_in_branch = current_branch(facts).is_some();
             let step = facts.state.current_step().filter(|_| !is_in_branch);
             let step = step.map_or_else(String::new, |it| format!(" --step {}", it + 1));
@@ -274,26 +240,13 @@ fn command(
                 Some(_) => "",
                 None => " --evidence RECEIPT",
             };
-            format!(
-                "redlatch land --mission {id}{step} --ref {}{evidence}",
-                branch.reference
-            )
+            format!("redlatch land --mission {id}{step} --ref {}{evidence}", branch.reference)
         }
-        "claim" if contract.is_some_and(|it| repair(facts, it).is_some()) => {
-            repair(facts, contract?)?
+        "claim" if contract.is_some_and(|it| repair(facts, it).is_some()) => repair(facts, contract?)?,
+        "claim" => {
+            format!("{mission} {}", contract.map_or(String::new(), |it| claim_options(facts, it))).trim_end().to_owned()
         }
-        "claim" => format!(
-            "{mission} {}",
-            contract.map_or(String::new(), |it| claim_options(facts, it))
-        )
-        .trim_end()
-        .to_owned(),
-        "verify" => format!(
-            "{mission} {}",
-            contract.map_or(String::new(), runner_options)
-        )
-        .trim_end()
-        .to_owned(),
+        "verify" => format!("{mission} {}", contract.map_or(String::new(), runner_options)).trim_end().to_owned(),
         "judge" => format!("redlatch mission answer {id}"),
         "resolve" => {
             let branch = facts.state.branches.keys().next()?;
@@ -324,28 +277,15 @@ fn repair(facts: &MissionFacts, contract: &ContractV1) -> Option<String> {
     let state = &facts.state;
     let is_last = !state.has_open_landing_step() && current_branch(facts).is_none();
     let landed = hex::encode(&state.delivery.landed.get(&contract.place)?.0);
-    let has_failed =
-        state.path.last()?.failure.is_some() && facts.claimed_commit(contract)? == landed;
+    let has_failed = state.path.last()?.failure.is_some() && facts.claimed_commit(contract)? == landed;
     let mut steps = facts.brief.steps.iter();
     let step = steps.rfind(|it| it.method == ProofMethod::Landing && it.place == contract.place)?;
     (is_last && has_failed).then(|| {
         // No branch may land where the mission needs a review.
-        if facts
-            .brief
-            .steps
-            .iter()
-            .any(|it| it.terms.work_optional.is_some() && it.landing() == step.landing())
-        {
-            return format!(
-                "redlatch mission give-up {} --reason TEXT",
-                facts.number.id()
-            );
+        if facts.brief.steps.iter().any(|it| it.terms.work_optional.is_some() && it.landing() == step.landing()) {
+            return format!("redlatch mission give-up {} --reason TEXT", facts.number.id());
         }
-        format!(
-            "redlatch mission branch {} --cause repair --land {}",
-            facts.number.id(),
-            step.target
-        )
+        format!("redlatch mission branch {} --cause repair --land {}", facts.number.id(), step.target)
     })
 }
 
@@ -380,18 +320,11 @@ fn current(facts: &MissionFacts, contract: Option<&ContractV1>) -> Option<Missio
 /// `step` is an index, so the first step has the number 1.
 fn shown_step(step: usize, contract: &ContractV1, proven: bool) -> MissionContract {
     let number = u64::try_from(step).unwrap_or(u64::MAX).saturating_add(1);
-    MissionContract {
-        step: Some(Decimal(number)),
-        ..shown(contract, proven)
-    }
+    MissionContract { step: Some(Decimal(number)), ..shown(contract, proven) }
 }
 
 /// A branch that the journal itself opened has no contract with a text.
-fn shown_branch(
-    branch: &OpenBranchV1,
-    state: BranchState,
-    contract: Option<&ContractV1>,
-) -> MissionContract {
+fn shown_branch(branch: &OpenBranchV1, state: BranchState, contract: Option<&ContractV1>) -> MissionContract {
     let (cause, target) = match runs::stall_of(branch) {
         Some(stall) => (runs::stall_words(stall).0, "the last findings"),
         None => ("a stop has undone a landing", "the undone landing"),
@@ -440,10 +373,7 @@ fn shown(contract: &ContractV1, proven: bool) -> MissionContract {
         task: contract.task_optional.as_ref().map(ToString::to_string),
         terms: runs::terms(&contract.terms)
             .into_iter()
-            .map(|(name, value)| MissionTerm {
-                name: name.to_owned(),
-                value,
-            })
+            .map(|(name, value)| MissionTerm { name: name.to_owned(), value })
             .collect(),
     }
 }
@@ -459,13 +389,7 @@ pub fn position(contract: &MissionContract) -> String {
 
 /// Says what proves a contract.
 pub fn proof(contract: &MissionContract) -> String {
-    let MissionContract {
-        method,
-        target,
-        place,
-        expected,
-        ..
-    } = contract;
+    let MissionContract { method, target, place, expected, .. } = contract;
     if place.is_empty() {
         return format!("{method} of {target} must give: {expected}");
     }
@@ -487,15 +411,7 @@ pub(super) async fn fetch_report(
     let brief = fetch_brief(client, number).await?;
     let rules = client.in_force().await?;
     let received = fetch_received(client, live.as_ref().map(|it| &it.1), &events).await?;
-    let answer = report(
-        number,
-        &brief,
-        &events,
-        live.as_ref(),
-        recorded,
-        received,
-        &rules,
-    );
+    let answer = report(number, &brief, &events, live.as_ref(), recorded, received, &rules);
     Ok((answer, brief, events))
 }
 
@@ -525,8 +441,7 @@ pub(super) fn report(
     });
     let proofs = live.map(|(_, state)| &state.proofs);
     let proofs = proofs.or(closed.map(|it| &it.proofs));
-    let is_proven =
-        |step: usize| proofs.is_some_and(|it| it.get(step).is_some_and(Option::is_some));
+    let is_proven = |step: usize| proofs.is_some_and(|it| it.get(step).is_some_and(Option::is_some));
     let steps = brief.steps.iter().enumerate();
     let history = History::of(brief.budget, events);
     let branches = history.branches.values().map(|(branch, state)| {
@@ -557,9 +472,7 @@ pub(super) fn report(
         spent: Decimal(spent.or(closed.map(|it| it.spent)).unwrap_or_default()),
         places: brief.places.iter().map(ToString::to_string).collect(),
         used: used.into_iter().map(ToString::to_string).collect(),
-        steps: steps
-            .map(|(index, it)| shown_step(index, it, is_proven(index)))
-            .collect(),
+        steps: steps.map(|(index, it)| shown_step(index, it, is_proven(index))).collect(),
         branches: branches.collect(),
         events: events.iter().map(|it| event(it, rules)).collect(),
         run: live.map_or_else(|| runs::last(events), |(_, state)| runs::current(state)),
@@ -581,18 +494,15 @@ fn author(event: &MissionEventV1, rules: &InForce) -> String {
     match (&event.basis, &event.change) {
         (MissionBasis::Journal, _) => "journal".to_owned(),
         (MissionBasis::Command(origin), _) => origin.subject_id.to_string(),
-        (_, MissionChange::Confirmed(person, _) | MissionChange::Declined(person)) => {
-            person.to_string()
-        }
+        (_, MissionChange::Confirmed(person, _) | MissionChange::Declined(person)) => person.to_string(),
         (MissionBasis::Answer(answer), _) => {
             let id = answer.assertion.key_id;
             let key = rules.human_keys.iter().find(|it| it.id() == id);
             key.map_or_else(|| format!("key {id}"), |it| it.subject_id.to_string())
         }
         (MissionBasis::Reading(reading), _) => {
-            let (RunnerEvidence::Receipt(signed)
-            | RunnerEvidence::Readback(signed)
-            | RunnerEvidence::Failure(signed)) = &reading.evidence;
+            let (RunnerEvidence::Receipt(signed) | RunnerEvidence::Readback(signed) | RunnerEvidence::Failure(signed)) =
+                &reading.evidence;
             let key = signed.key;
             let runner = rules.subjects.iter().find(|it| it.public_key == key);
             runner.map_or_else(|| format!("key {key}"), |it| it.subject_id.to_string())
@@ -616,9 +526,9 @@ pub(super) fn event_note(event: &MissionEventV1) -> String {
         }
         (_, MissionChange::Run(..)) => runs::note(event).unwrap_or_default(),
         (_, MissionChange::Assigned(agent)) => agent.to_string(),
-        (MissionBasis::Journal, MissionChange::BranchOpened(branch, _)) => runs::stall_of(branch)
-            .map_or("", |it| runs::stall_words(it).0)
-            .to_owned(),
+        (MissionBasis::Journal, MissionChange::BranchOpened(branch, _)) => {
+            runs::stall_of(branch).map_or("", |it| runs::stall_words(it).0).to_owned()
+        }
         _ => act(event).map_or_else(String::new, |act| note(&act)),
     };
     match branch_of(&event.change) {
@@ -657,9 +567,7 @@ fn note(act: &MissionActV1) -> String {
             None => brief.goal.to_string(),
         },
         // Without a note and without content, there is nothing to name.
-        MissionActV1::Claim(claim)
-            if claim.note.as_str().is_empty() && claim.value != Digest::of(b"") =>
-        {
+        MissionActV1::Claim(claim) if claim.note.as_str().is_empty() && claim.value != Digest::of(b"") => {
             format!("digest {}", claim.value)
         }
         MissionActV1::Claim(claim) => claim.note.to_string(),
@@ -711,10 +619,7 @@ pub fn term_rows(answer: &MissionReport) -> Vec<(String, Vec<(&str, String)>)> {
     let mut all = Vec::new();
     for contract in answer.steps.iter().chain(&answer.branches) {
         let task = contract.task.iter().map(|it| ("task", it.clone()));
-        let terms = contract
-            .terms
-            .iter()
-            .map(|it| (it.name.as_str(), it.value.clone()));
+        let terms = contract.terms.iter().map(|it| (it.name.as_str(), it.value.clone()));
         all.push((position(contract), Vec::from_iter(task.chain(terms))));
     }
     all.retain(|(_, rows)| !rows.is_empty());
@@ -724,13 +629,8 @@ pub fn term_rows(answer: &MissionReport) -> Vec<(String, Vec<(&str, String)>)> {
 /// The events, with texts of at most this many characters. Work notes and the reports of runs and panels stay whole.
 pub fn event_rows(answer: &MissionReport, chars_max: usize) -> Vec<Vec<String>> {
     let row = |it: &MissionEvent| {
-        let is_whole = ["run_", "panel_", "noted"]
-            .iter()
-            .any(|start| it.change.starts_with(start));
-        let note = shorten(
-            it.note.clone(),
-            if is_whole { usize::MAX } else { chars_max },
-        );
+        let is_whole = ["run_", "panel_", "noted"].iter().any(|start| it.change.starts_with(start));
+        let note = shorten(it.note.clone(), if is_whole { usize::MAX } else { chars_max });
         vec![it.head.to_string(), it.change.clone(), it.by.clone(), note]
     };
     answer.events.iter().map(row).collect()

@@ -29,8 +29,7 @@ pub(super) const ABSENT: &str = "absent";
 /// The result if the target exists although it must not.
 const PRESENT: &str = "present";
 
-const FOLDER_HINT: &str =
-    "name the folder that missions may read: `missions.folder` in the configuration, or --folder";
+const FOLDER_HINT: &str = "name the folder that missions may read: `missions.folder` in the configuration, or --folder";
 /// The way out if no runner can prove a step of a mission.
 const REPLACE_HINT: &str = "a step cannot change, so propose a mission that supersedes this one";
 
@@ -157,10 +156,9 @@ fn check_public(url: &str, public: &[String]) -> Result<(), Failure> {
 
 fn unanswered(url: &str, error: &HttpError) -> Failure {
     let (code, hint) = match error {
-        HttpError::TooLarge { .. } => (
-            ExitCode::Refused,
-            format!("{REPLACE_HINT}: read a smaller page, or check this one with a command"),
-        ),
+        HttpError::TooLarge { .. } => {
+            (ExitCode::Refused, format!("{REPLACE_HINT}: read a smaller page, or check this one with a command"))
+        }
         HttpError::Untrusted(_) => (
             ExitCode::Refused,
             "if a private authority has certified the host, name its PEM file with --authority".to_owned(),
@@ -177,9 +175,7 @@ fn unanswered(url: &str, error: &HttpError) -> Failure {
 /// The failure for a status that shows neither the content nor its absence.
 fn unusable(url: &str, status: StatusCode) -> Failure {
     let text = format!("{url} answered {status}");
-    let refused = |text, advice| {
-        Failure::new(ExitCode::Refused, text).hint(format!("{REPLACE_HINT}: {advice}"))
-    };
+    let refused = |text, advice| Failure::new(ExitCode::Refused, text).hint(format!("{REPLACE_HINT}: {advice}"));
     match status.as_u16() {
         408 | 425 | 429 | 500 | 502..=504 | 520..=530 => {
             Failure::new(ExitCode::Unavailable, text).hint("run the command again later")
@@ -228,9 +224,7 @@ fn below(target: &str, folder: &Path) -> Result<Option<PathBuf>, Failure> {
     // A missing file is absent only if its place is below the folder. A broken link has no place.
     let existing = path.ancestors().find(|it| it.symlink_metadata().is_ok());
     let place = existing.map(real).transpose()?.flatten();
-    let goes_up = Path::new(target)
-        .components()
-        .any(|it| it == Component::ParentDir);
+    let goes_up = Path::new(target).components().any(|it| it == Component::ParentDir);
     if goes_up || !place.is_some_and(|it| it.starts_with(&root)) {
         let text = format!("{target} is not below {}", folder.display());
         return Err(Failure::new(ExitCode::Refused, text).hint(FOLDER_HINT));
@@ -247,10 +241,7 @@ pub(super) fn result(content: Option<&[u8]>, expected: &Text) -> Text {
         return Text::lossy(PRESENT);
     }
     let content = String::from_utf8_lossy(content);
-    let mut lines = content
-        .trim_start_matches('\u{feff}')
-        .lines()
-        .map(str::trim);
+    let mut lines = content.trim_start_matches('\u{feff}').lines().map(str::trim);
     if lines.clone().any(|line| line == expected.as_str()) {
         return expected.clone();
     }
@@ -297,25 +288,14 @@ mod tests {
     }
 
     /// Reads a target as a runner that may read from these hosts, and no files.
-    async fn read_from(
-        hosts: &[&str],
-        target: &str,
-        place: &str,
-    ) -> Result<Option<Vec<u8>>, Failure> {
-        let allowed = MissionSources {
-            hosts: hosts.iter().map(ToString::to_string).collect(),
-            ..MissionSources::default()
-        };
+    async fn read_from(hosts: &[&str], target: &str, place: &str) -> Result<Option<Vec<u8>>, Failure> {
+        let allowed =
+            MissionSources { hosts: hosts.iter().map(ToString::to_string).collect(), ..MissionSources::default() };
         let seen = read_as(allowed, target, place, "2.0").await;
         seen.map(|it| it.content)
     }
 
-    async fn read_as(
-        allowed: MissionSources,
-        target: &str,
-        place: &str,
-        expected: &str,
-    ) -> Result<Seen, Failure> {
+    async fn read_as(allowed: MissionSources, target: &str, place: &str, expected: &str) -> Result<Seen, Failure> {
         let contract = ContractV1 {
             phase: StepPhase::Work,
             claim: Text::lossy("it is released"),
@@ -327,12 +307,7 @@ mod tests {
             task_optional: None,
             terms: Default::default(),
         };
-        let sources = Sources {
-            allowed,
-            repo: None,
-            authority: None,
-            organism: String::new(),
-        };
+        let sources = Sources { allowed, repo: None, authority: None, organism: String::new() };
         read(&contract, &sources).await
     }
 
@@ -381,10 +356,7 @@ mod tests {
         let url = server("HTTP/1.1 200 OK\r\ncontent-length: 4\r\n\r\n2.0\n").await;
         let refused = read_url(&url, "localhost").await.expect_err("another host");
         assert_eq!(refused.code, ExitCode::Refused, "{refused}");
-        assert_eq!(
-            read_url(&url, "127.0.0.1").await,
-            Ok(Some(b"2.0\n".to_vec()))
-        );
+        assert_eq!(read_url(&url, "127.0.0.1").await, Ok(Some(b"2.0\n".to_vec())));
         let gone = server("HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n").await;
         assert_eq!(read_url(&gone, "127.0.0.1").await, Ok(None));
         let answer = "HTTP/1.1 302 Found\r\nlocation: /other\r\ncontent-length: 0\r\n\r\n";
@@ -530,14 +502,7 @@ mod tests {
         assert_eq!(read_file("token", &folder), Ok(None));
         let absolute = outside.path().join("secret").display().to_string();
         let missing = format!("{absolute}s");
-        for target in [
-            "../secret",
-            "none/../notes",
-            "link",
-            ".",
-            &absolute,
-            &missing,
-        ] {
+        for target in ["../secret", "none/../notes", "link", ".", &absolute, &missing] {
             let failure = read_file(target, &folder).expect_err(target);
             assert_eq!(failure.code, ExitCode::Refused, "{failure}");
         }

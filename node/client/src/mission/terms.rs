@@ -7,8 +7,8 @@ use redlatch_link::spelling::plain_pattern;
 use redlatch_proto::v1;
 use redlatch_types::limits::RUN_PARTIES_MAX;
 use redlatch_types::records::{
-    ActorKind, ClientIdentityV1, ContractV1, GitRef, LongText, PanelTermsV1, ProofMethod,
-    StepTermsV1, Text, WorkTermsV1,
+    ActorKind, ClientIdentityV1, ContractV1, GitRef, LongText, PanelTermsV1, ProofMethod, StepTermsV1, Text,
+    WorkTermsV1,
 };
 use redlatch_types::{Name, Refusal, SubjectId};
 
@@ -56,51 +56,30 @@ impl StepFile {
         contract.task_optional = self.task(&contract)?;
         let work = self.work.as_ref().map(|_| self.named_work(&contract, cost));
         let mut work = work.transpose()?;
-        let members = self
-            .panel
-            .as_deref()
-            .map(|it| subjects("panel", it))
-            .transpose()?;
-        let chair: Option<SubjectId> = self
-            .chair
-            .as_deref()
-            .map(|it| name("chair", it))
-            .transpose()?;
+        let members = self.panel.as_deref().map(|it| subjects("panel", it)).transpose()?;
+        let chair: Option<SubjectId> = self.chair.as_deref().map(|it| name("chair", it)).transpose()?;
         let repository = &contract.place;
         let chair_and_hosts = match defaults {
             Defaults::Announced(rules, announced) => {
-                let crew = Crew {
-                    rules,
-                    members: announced,
-                    repository,
-                };
+                let crew = Crew { rules, members: announced, repository };
                 work.iter_mut().try_for_each(|it| crew.staff(it))?;
-                members
-                    .as_deref()
-                    .map(|it| crew.chair_and_hosts(it, chair))
-                    .transpose()?
+                members.as_deref().map(|it| crew.chair_and_hosts(it, chair)).transpose()?
             }
             Defaults::Proposed(steps) => {
                 let has_phase = |it: &&ContractV1| it.phase == contract.phase;
                 let index = earlier.iter().filter(has_phase).count();
                 let proposed = self.same_terms(steps.iter().filter(has_phase).nth(index))?;
-                work = work
-                    .zip(proposed.work_optional)
-                    .map(|(named, it)| staffed_like(named, *it));
-                proposed
-                    .panel_optional
-                    .map(|it| (chair.unwrap_or(it.chair), it.hosts))
+                work = work.zip(proposed.work_optional).map(|(named, it)| staffed_like(named, *it));
+                proposed.panel_optional.map(|it| (chair.unwrap_or(it.chair), it.hosts))
             }
         };
-        let panel = members
-            .zip(chair_and_hosts)
-            .map(|(members, (chair, hosts))| PanelTermsV1 {
-                members,
-                chair,
-                time_limit_seconds: self.time_limit.unwrap_or(TIME_LIMIT_SECONDS),
-                hosts,
-                repository: repository.clone(),
-            });
+        let panel = members.zip(chair_and_hosts).map(|(members, (chair, hosts))| PanelTermsV1 {
+            members,
+            chair,
+            time_limit_seconds: self.time_limit.unwrap_or(TIME_LIMIT_SECONDS),
+            hosts,
+            repository: repository.clone(),
+        });
         contract.terms = StepTermsV1 {
             work_optional: work.map(Box::new),
             panel_optional: panel.map(Box::new),
@@ -113,11 +92,7 @@ impl StepFile {
     fn task(&self, contract: &ContractV1) -> Result<Option<LongText>, Failure> {
         match (&self.work, &self.panel) {
             (Some(work), _) => text("work", work).map(Some),
-            (None, Some(_)) => text(
-                "ask",
-                self.ask.as_deref().unwrap_or(contract.claim.as_str()),
-            )
-            .map(Some),
+            (None, Some(_)) => text("ask", self.ask.as_deref().unwrap_or(contract.claim.as_str())).map(Some),
             (None, None) => Ok(None),
         }
     }
@@ -138,39 +113,20 @@ impl StepFile {
     fn check_keys(&self, method: ProofMethod) -> Result<(), Failure> {
         let (work, panel) = (self.work.is_some(), self.panel.is_some());
         let keys = [
-            (
-                "work",
-                work,
-                "land, or no method",
-                method == ProofMethod::Landing,
-            ),
+            ("work", work, "land, or no method", method == ProofMethod::Landing),
             ("workers", !self.workers.is_empty(), "work", work),
             ("reviewers", !self.reviewers.is_empty(), "work", work),
             ("needs", !self.needs.is_empty(), "work", work),
             ("paths", self.paths.is_some(), "work", work),
             ("attempts", self.attempts.is_some(), "work", work),
             ("cost", self.cost.is_some(), "work", work),
-            (
-                "time_limit",
-                self.time_limit.is_some(),
-                "work or panel",
-                work || panel,
-            ),
+            ("time_limit", self.time_limit.is_some(), "work or panel", work || panel),
             ("chair", self.chair.is_some(), "panel", panel),
-            (
-                "ask",
-                self.ask.is_some(),
-                "panel and no work",
-                panel && !work,
-            ),
+            ("ask", self.ask.is_some(), "panel and no work", panel && !work),
         ];
-        match keys
-            .iter()
-            .find(|(_, is_given, _, fits)| *is_given && !fits)
-        {
+        match keys.iter().find(|(_, is_given, _, fits)| *is_given && !fits) {
             Some((key, _, other, _)) => {
-                Err(usage(&format!("{key} is only for a step with {other}"))
-                    .hint("see docs/guides/runs.md"))
+                Err(usage(&format!("{key} is only for a step with {other}")).hint("see docs/guides/runs.md"))
             }
             None => Ok(()),
         }
@@ -179,10 +135,7 @@ impl StepFile {
     /// The terms without their checks and hosts, and with only the parties that the file names.
     fn named_work(&self, contract: &ContractV1, cost: u64) -> Result<WorkTermsV1, Failure> {
         Ok(WorkTermsV1 {
-            branch: GitRef {
-                repository: contract.place.clone(),
-                reference: contract.target.clone(),
-            },
+            branch: GitRef { repository: contract.place.clone(), reference: contract.target.clone() },
             workers: subjects("workers", &self.workers)?,
             reviewers: subjects("reviewers", &self.reviewers)?,
             checks: Vec::new(),
@@ -214,22 +167,13 @@ fn subjects(key: &str, values: &[String]) -> Result<Vec<SubjectId>, Failure> {
 
 /// Patterns of paths. A path may begin with `./`, and a folder may end with a slash.
 pub(super) fn patterns(paths: &[String]) -> Result<Vec<Text>, Failure> {
-    paths
-        .iter()
-        .map(|it| text("paths", plain_pattern(it)))
-        .collect()
+    paths.iter().map(|it| text("paths", plain_pattern(it))).collect()
 }
 
 /// The hosts of all providers of a step.
 pub(super) fn hosts(contract: &ContractV1) -> impl Iterator<Item = &Name> {
     let of_work = contract.terms.work_optional.iter().flat_map(|it| &it.hosts);
-    of_work.chain(
-        contract
-            .terms
-            .panel_optional
-            .iter()
-            .flat_map(|it| &it.hosts),
-    )
+    of_work.chain(contract.terms.panel_optional.iter().flat_map(|it| &it.hosts))
 }
 
 /// The person behind a subject.
@@ -245,17 +189,10 @@ pub(crate) fn reviewers_and_hosts(
     repository: &Name,
     named: &[SubjectId],
 ) -> Result<(Vec<SubjectId>, Vec<Name>), Failure> {
-    let crew = Crew {
-        rules,
-        members,
-        repository,
-    };
+    let crew = Crew { rules, members, repository };
     let chosen = crew.choose(REVIEWER, named, |id| crew.misfit(id, &[REVIEWER], &[]));
-    let mut reviewers = chosen.map_err(|it| {
-        it.hint(
-            "start redlatch-runner with [reviewer], or set `reviewers` and `hosts` in the brief",
-        )
-    })?;
+    let mut reviewers = chosen
+        .map_err(|it| it.hint("start redlatch-runner with [reviewer], or set `reviewers` and `hosts` in the brief"))?;
     reviewers.sort();
     let hosts = crew.hosts(reviewers.iter())?;
     Ok((reviewers, hosts))
@@ -264,26 +201,16 @@ pub(crate) fn reviewers_and_hosts(
 impl Crew<'_> {
     /// Completes the terms that a file names.
     fn staff(&self, work: &mut WorkTermsV1) -> Result<(), Failure> {
-        work.checks = self
-            .rules
-            .constitution
-            .checks_of(&work.branch)
-            .map(|it| it.name.clone())
-            .collect();
+        work.checks = self.rules.constitution.checks_of(&work.branch).map(|it| it.name.clone()).collect();
         if work.checks.is_empty() {
-            let cause = format!(
-                "work needs a named check, and {} in {} has none",
-                work.branch.reference, self.repository
-            );
+            let cause =
+                format!("work needs a named check, and {} in {} has none", work.branch.reference, self.repository);
             return Err(because(Refusal::CheckMissing, &cause)
                 .hint("persons add one with redlatch propose check: see docs/guides/checks.md"));
         }
-        work.workers = self.choose(WORKER, &work.workers, |id| {
-            self.misfit(id, &[WORKER], &work.capabilities)
-        })?;
+        work.workers = self.choose(WORKER, &work.workers, |id| self.misfit(id, &[WORKER], &work.capabilities))?;
         work.reviewers = self.choose(REVIEWER, &work.reviewers, |id| {
-            self.own_work(id, &work.workers)
-                .or_else(|| self.misfit(id, &[REVIEWER], &[]))
+            self.own_work(id, &work.workers).or_else(|| self.misfit(id, &[REVIEWER], &[]))
         })?;
         work.hosts = self.hosts(work.workers.iter().chain(&work.reviewers))?;
         Ok(())
@@ -296,9 +223,8 @@ impl Crew<'_> {
     ) -> Result<(SubjectId, Vec<Name>), Failure> {
         let misfit = |id: &SubjectId| self.misfit(id, &[WORKER, REVIEWER], &[]);
         self.choose("panel member", members, misfit)?;
-        let mut chairs = self.choose("chair", chair.as_slice(), |id| {
-            self.own_work(id, members).or_else(|| misfit(id))
-        })?;
+        let mut chairs =
+            self.choose("chair", chair.as_slice(), |id| self.own_work(id, members).or_else(|| misfit(id)))?;
         chairs.sort_by_key(|it| self.misfit(it, &[REVIEWER], &[]).is_some());
         let chair = chairs.swap_remove(0);
         let hosts = self.hosts(members.iter().chain([&chair]))?;
@@ -318,27 +244,16 @@ impl Crew<'_> {
         } else if !named.is_empty() {
             return Ok(named.to_vec());
         }
-        let (mut chosen, mut text) = (
-            Vec::new(),
-            format!("no {post} is available for {}", self.repository),
-        );
-        for id in self
-            .members
-            .iter()
-            .filter_map(|it| it.name.parse::<SubjectId>().ok())
-        {
+        let (mut chosen, mut text) = (Vec::new(), format!("no {post} is available for {}", self.repository));
+        for id in self.members.iter().filter_map(|it| it.name.parse::<SubjectId>().ok()) {
             let unready = self.announcement(&id).filter(|it| !it.unready.is_empty());
-            match misfit(&id)
-                .or(unready.map(|it| format!("is not ready: {}", Text::lossy(&it.unready))))
-            {
+            match misfit(&id).or(unready.map(|it| format!("is not ready: {}", Text::lossy(&it.unready)))) {
                 Some(fault) => text += &format!("; {id} {fault}"),
                 None => chosen.push(id),
             }
         }
         chosen.truncate(RUN_PARTIES_MAX);
-        Some(chosen)
-            .filter(|it| !it.is_empty())
-            .ok_or_else(|| refuse(text))
+        Some(chosen).filter(|it| !it.is_empty()).ok_or_else(|| refuse(text))
     }
 
     /// Why a subject cannot serve in one of these roles.
@@ -352,26 +267,18 @@ impl Crew<'_> {
             return Some(format!("is no enrolled agent of {}", self.repository));
         }
         let Some(announced) = self.announcement(id) else {
-            return Some(
-                "does not ask for work, so the hosts of its provider are unknown".to_owned(),
-            );
+            return Some("does not ask for work, so the hosts of its provider are unknown".to_owned());
         };
         if !roles.contains(&announced.role.as_str()) {
             return Some("has another role".to_owned());
         }
-        let missing = join(
-            needs
-                .iter()
-                .filter(|it| !announced.capabilities.contains(&it.to_string())),
-        );
+        let missing = join(needs.iter().filter(|it| !announced.capabilities.contains(&it.to_string())));
         (!missing.is_empty()).then(|| format!("lacks the capability {missing}"))
     }
 
     fn own_work(&self, judge: &SubjectId, authors: &[SubjectId]) -> Option<String> {
         let person = person_of(self.rules, judge);
-        let author = authors
-            .iter()
-            .find(|it| person_of(self.rules, it) == person)?;
+        let author = authors.iter().find(|it| person_of(self.rules, it) == person)?;
         Some(match author == judge {
             true => "would judge its own work".to_owned(),
             false => format!("would judge its own work, because {author} also acts for {person}"),
@@ -379,20 +286,11 @@ impl Crew<'_> {
     }
 
     fn announcement(&self, id: &SubjectId) -> Option<&v1::Announcement> {
-        self.members
-            .iter()
-            .find(|it| it.name == id.as_str())?
-            .announcement
-            .as_ref()
+        self.members.iter().find(|it| it.name == id.as_str())?.announcement.as_ref()
     }
 
-    fn hosts<'a>(
-        &self,
-        parties: impl Iterator<Item = &'a SubjectId>,
-    ) -> Result<Vec<Name>, Failure> {
-        let hosts = parties
-            .filter_map(|it| self.announcement(it))
-            .flat_map(|it| it.hosts.clone());
+    fn hosts<'a>(&self, parties: impl Iterator<Item = &'a SubjectId>) -> Result<Vec<Name>, Failure> {
+        let hosts = parties.filter_map(|it| self.announcement(it)).flat_map(|it| it.hosts.clone());
         names("the hosts of the providers", &Vec::from_iter(hosts))
     }
 }
@@ -425,11 +323,7 @@ pub(super) mod tests {
             ("rev", REVIEWER, ""),
             ("far", WORKER, ""),
         ];
-        rules.subjects.extend(
-            services[..4]
-                .iter()
-                .map(|it| subject(it.0, ActorKind::Agent)),
-        );
+        rules.subjects.extend(services[..4].iter().map(|it| subject(it.0, ActorKind::Agent)));
         let members = services.map(|(name, role, unready)| v1::CrewMember {
             name: name.to_owned(),
             announcement: Some(v1::Announcement {
@@ -444,10 +338,7 @@ pub(super) mod tests {
     }
 
     fn parsed(keys: &str, defaults: Defaults<'_>) -> Result<BriefV1, Failure> {
-        brief_with(
-            &format!("goal = 'a parser'\nbudget = 52\n[[steps]]\nwork = 'repair it'\n{keys}"),
-            defaults,
-        )
+        brief_with(&format!("goal = 'a parser'\nbudget = 52\n[[steps]]\nwork = 'repair it'\n{keys}"), defaults)
     }
 
     /// A brief whose first step has work, and these further keys.
@@ -458,31 +349,13 @@ pub(super) mod tests {
 
     #[test]
     fn work_alone_is_enough() {
-        let work = |keys| {
-            brief(keys)
-                .steps
-                .remove(0)
-                .terms
-                .work_optional
-                .expect("work")
-        };
+        let work = |keys| brief(keys).steps.remove(0).terms.work_optional.expect("work");
         let plain = work("");
-        let lists = [
-            join(&plain.workers),
-            join(&plain.reviewers),
-            join(&plain.checks),
-            join(&plain.paths),
-        ];
+        let lists = [join(&plain.workers), join(&plain.reviewers), join(&plain.checks), join(&plain.paths)];
         assert_eq!(lists, ["zed, ada", "rev", "test", "**"]);
         assert_eq!((plain.attempts, plain.cost), (5, 10));
-        assert_eq!(
-            join(&brief("").places),
-            "ada.example, demo, rev.example, zed.example"
-        );
-        assert_eq!(
-            join(&work("needs = ['skill-ada']").hosts),
-            "ada.example, rev.example"
-        );
+        assert_eq!(join(&brief("").places), "ada.example, demo, rev.example, zed.example");
+        assert_eq!(join(&work("needs = ['skill-ada']").hosts), "ada.example, rev.example");
         assert_eq!(join(&work("workers = ['ill', 'ada']").workers), "ill, ada");
         assert_eq!(work("[[steps]]\nwork = 'more'\nattempts = 8").cost, 4);
     }
@@ -504,25 +377,12 @@ pub(super) mod tests {
             ("command = 'ls'", "work is only for"),
             ("chair = 'rev'", "chair is only for"),
         ] {
-            let text = parsed(keys, Defaults::Announced(&rules, &crew))
-                .expect_err(keys)
-                .text;
-            assert!(
-                text.starts_with("step 1: ") && text.contains(cause),
-                "{text}"
-            );
+            let text = parsed(keys, Defaults::Announced(&rules, &crew)).expect_err(keys).text;
+            assert!(text.starts_with("step 1: ") && text.contains(cause), "{text}");
         }
-        rules
-            .subjects
-            .iter_mut()
-            .for_each(|it| it.person_optional = Some(id("deputy")));
-        let text = parsed("", Defaults::Announced(&rules, &crew))
-            .expect_err("one person")
-            .text;
-        assert!(
-            text.contains("no reviewer") && text.contains("also acts for deputy"),
-            "{text}"
-        );
+        rules.subjects.iter_mut().for_each(|it| it.person_optional = Some(id("deputy")));
+        let text = parsed("", Defaults::Announced(&rules, &crew)).expect_err("one person").text;
+        assert!(text.contains("no reviewer") && text.contains("also acts for deputy"), "{text}");
     }
 
     #[test]
@@ -531,10 +391,7 @@ pub(super) mod tests {
         let proposed = brief(keys);
         let renewed = |keys: &str| parsed(keys, Defaults::Proposed(&proposed.steps));
         assert_eq!(renewed(keys).expect("the same"), proposed);
-        assert_ne!(
-            renewed(&format!("workers = ['ada']\n{keys}")).expect("complete"),
-            proposed
-        );
+        assert_ne!(renewed(&format!("workers = ['ada']\n{keys}")).expect("complete"), proposed);
         assert!(renewed("").is_err(), "the panel is missing");
     }
 }

@@ -2,8 +2,8 @@
 //! intents of the landings.
 
 use redlatch_types::records::{
-    BriefV1, ContractV1, GateReceiptV1, MissionActV1, MissionBasis, MissionChange, MissionEventV1,
-    MissionReadingV1, ReadbackV1, RunChange, RunnerEvidence, SovereignActionIntentV1,
+    BriefV1, ContractV1, GateReceiptV1, MissionActV1, MissionBasis, MissionChange, MissionEventV1, MissionReadingV1,
+    ReadbackV1, RunChange, RunnerEvidence, SovereignActionIntentV1,
 };
 use redlatch_types::{Canonical, Digest, IntentDigest, MissionNumber, Name};
 
@@ -69,31 +69,20 @@ impl Client {
         let (report, brief, events) = fetch_report(client, mission).await?;
         let proofs = match events.last().map(|it| &it.change) {
             Some(MissionChange::Closed(packet)) => packet.proofs.clone(),
-            _ => fetch_state(client, mission)
-                .await?
-                .map_or_else(Vec::new, |(_, it)| it.proofs),
+            _ => fetch_state(client, mission).await?.map_or_else(Vec::new, |(_, it)| it.proofs),
         };
         let mut entries: Vec<Entry> = Vec::new();
         for (index, event) in events.iter().enumerate() {
             let evidence = match (&event.change, &event.basis) {
                 (MissionChange::Landed(intent), _) => {
                     client.restart_deadline();
-                    Some(Evidence::Landing(
-                        *intent,
-                        Box::new(fetch_intent(client, *intent).await?),
-                    ))
+                    Some(Evidence::Landing(*intent, Box::new(fetch_intent(client, *intent).await?)))
                 }
-                (_, MissionBasis::Reading(reading)) => {
-                    of_runner(reading, &events[..index], &entries)
-                }
+                (_, MissionBasis::Reading(reading)) => of_runner(reading, &events[..index], &entries),
                 (MissionChange::Run(..), _) => of_run(event, &events[..index], &brief),
                 _ => None,
             };
-            entries.push(Entry {
-                change: event.change.clone(),
-                step: step(event, &brief, &proofs),
-                evidence,
-            });
+            entries.push(Entry { change: event.change.clone(), step: step(event, &brief, &proofs), evidence });
         }
         Ok(Timeline { report, entries })
     }
@@ -110,36 +99,18 @@ fn of_run(event: &MissionEventV1, earlier: &[MissionEventV1], brief: &BriefV1) -
         _ => None,
     });
     let mut contracts = brief.steps.iter().map(ContractV1::frozen).chain(branches);
-    let work = contracts
-        .find(|it| it.digest == packet.contract_digest)?
-        .terms
-        .work_optional?;
-    Some(Evidence::Log {
-        repository: work.branch.repository,
-        base: hex::encode(&packet.base.0),
-        digest,
-    })
+    let work = contracts.find(|it| it.digest == packet.contract_digest)?.terms.work_optional?;
+    Some(Evidence::Log { repository: work.branch.repository, base: hex::encode(&packet.base.0), digest })
 }
 
-fn of_runner(
-    reading: &MissionReadingV1,
-    earlier: &[MissionEventV1],
-    entries: &[Entry],
-) -> Option<Evidence> {
+fn of_runner(reading: &MissionReadingV1, earlier: &[MissionEventV1], entries: &[Entry]) -> Option<Evidence> {
     Some(match &reading.evidence {
-        RunnerEvidence::Readback(it) => {
-            Evidence::Readback(ReadbackV1::from_canonical(&it.body.0).ok()?)
-        }
+        RunnerEvidence::Readback(it) => Evidence::Readback(ReadbackV1::from_canonical(&it.body.0).ok()?),
         RunnerEvidence::Receipt(it) | RunnerEvidence::Failure(it) => {
             let receipt = GateReceiptV1::from_canonical(&it.body.0).ok()?;
             Evidence::Command {
                 repository: reading.contract.place.clone(),
-                commit: commit_of(
-                    receipt.release_candidate_digest,
-                    &reading.contract,
-                    earlier,
-                    entries,
-                ),
+                commit: commit_of(receipt.release_candidate_digest, &reading.contract, earlier, entries),
                 receipt: Box::new(receipt),
             }
         }
@@ -153,17 +124,10 @@ fn commit_of(
     earlier: &[MissionEventV1],
     entries: &[Entry],
 ) -> Option<String> {
-    let mut commits = earlier
-        .iter()
-        .zip(entries)
-        .rev()
-        .filter_map(|(event, entry)| match (act(event), &entry.evidence) {
-            (Some(MissionActV1::Claim(claim)), _) => {
-                Some(claimed_commit(&claim, contract)?.to_owned())
-            }
-            (_, Some(Evidence::Landing(_, intent))) => {
-                Some(hex::encode(&intent.payload.land()?.new.0))
-            }
+    let mut commits =
+        earlier.iter().zip(entries).rev().filter_map(|(event, entry)| match (act(event), &entry.evidence) {
+            (Some(MissionActV1::Claim(claim)), _) => Some(claimed_commit(&claim, contract)?.to_owned()),
+            (_, Some(Evidence::Landing(_, intent))) => Some(hex::encode(&intent.payload.land()?.new.0)),
             _ => None,
         });
     commits.find(|it| commit_value(contract, it).is_ok_and(|it| it == candidate))
@@ -176,12 +140,7 @@ fn step(event: &MissionEventV1, brief: &BriefV1, proofs: &[Option<Digest>]) -> O
     let MissionBasis::Reading(reading) = &event.basis else {
         return None;
     };
-    let mut equal = (1..)
-        .zip(&brief.steps)
-        .filter(|(_, it)| **it == reading.contract);
+    let mut equal = (1..).zip(&brief.steps).filter(|(_, it)| **it == reading.contract);
     // A reading does not tell two equal steps apart.
-    equal
-        .next()
-        .filter(|_| equal.next().is_none())
-        .map(|(number, _)| number)
+    equal.next().filter(|_| equal.next().is_none()).map(|(number, _)| number)
 }

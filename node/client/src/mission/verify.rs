@@ -64,11 +64,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the claim does not hold, or if the runner cannot check it.
-    pub async fn verify_mission(
-        &self,
-        request: &Verify,
-        _: DedicatedProcess,
-    ) -> Result<MissionChanged, Failure> {
+    pub async fn verify_mission(&self, request: &Verify, _: DedicatedProcess) -> Result<MissionChanged, Failure> {
         let client = &self.for_call().await?;
         verify(client, request).await
     }
@@ -89,19 +85,8 @@ impl Client {
         let (signer, _) = client.signer().await?;
         let facts = MissionFacts::fetch(client, mission).await?;
         let (contract, claimed) = to_verify(&facts, facts.proven_contract(client).await?, &signer)?;
-        let arguments = &Verify {
-            mission,
-            time_limit,
-            ..Verify::default()
-        };
-        let claim = Verification {
-            client,
-            arguments,
-            signer,
-            facts,
-            contract,
-            claimed,
-        };
+        let arguments = &Verify { mission, time_limit, ..Verify::default() };
+        let claim = Verification { client, arguments, signer, facts, contract, claimed };
         let found = match claim.contract.method {
             ProofMethod::Command => claim.check_isolated(sandbox, allowed).await?,
             _ => claim.read().await?,
@@ -118,14 +103,7 @@ async fn verify(client: &Client, arguments: &Verify) -> Result<MissionChanged, F
     let facts = MissionFacts::fetch(client, arguments.mission).await?;
     let contract = facts.proven_contract(client).await?;
     let (contract, claimed) = to_verify(&facts, contract, &signer)?;
-    let claim = Verification {
-        client,
-        arguments,
-        signer,
-        facts,
-        contract,
-        claimed,
-    };
+    let claim = Verification { client, arguments, signer, facts, contract, claimed };
     let found = match claim.contract.method {
         ProofMethod::Command => claim.check_command().await?,
         _ => claim.read().await?,
@@ -158,9 +136,7 @@ impl Verification<'_> {
         client.restart_deadline();
         let (evidence, failure) = match found {
             Found::Proof(evidence) => (evidence, None),
-            Found::Failure(receipt, failure) => {
-                (RunnerEvidence::Failure(self.seal(&*receipt)), Some(failure))
-            }
+            Found::Failure(receipt, failure) => (RunnerEvidence::Failure(self.seal(&*receipt)), Some(failure)),
         };
         let submitted = async {
             let head = match &evidence {
@@ -168,30 +144,13 @@ impl Verification<'_> {
                 // A receipt is about a commit. So it still counts if the agent has recorded something else meanwhile.
                 _ => fetch_head(client, mission).await?,
             };
-            let reading = MissionReadingV1 {
-                mission,
-                head,
-                contract: self.contract.clone(),
-                evidence,
-            };
-            submit_once(
-                client,
-                &RawCommand::VerifyMission(Box::new(reading)),
-                mission,
-                head,
-            )
-            .await
+            let reading = MissionReadingV1 { mission, head, contract: self.contract.clone(), evidence };
+            submit_once(client, &RawCommand::VerifyMission(Box::new(reading)), mission, head).await
         };
         match (submitted.await, failure) {
             (head, None) => Ok(changed(mission, head?, "proven", None)),
-            (Ok(_), Some(failure)) => Err(Failure {
-                text: failure.text + RECORDED,
-                ..failure
-            }),
-            (Err(_), Some(failure)) => Err(Failure {
-                text: failure.text + ". Nothing was sent",
-                ..failure
-            }),
+            (Ok(_), Some(failure)) => Err(Failure { text: failure.text + RECORDED, ..failure }),
+            (Err(_), Some(failure)) => Err(Failure { text: failure.text + ". Nothing was sent", ..failure }),
         }
     }
 
@@ -234,25 +193,16 @@ impl Verification<'_> {
             Ok(record) => record,
             Err(failure) => return self.refuted(failure),
         };
-        self.client
-            .report(Progress::Read(seen.source, record.result.to_string()));
+        self.client.report(Progress::Read(seen.source, record.result.to_string()));
         Ok(Found::Proof(RunnerEvidence::Readback(self.seal(&record))))
     }
 
     /// Runs the contract's command on the claimed commit, with the rights of the caller.
     async fn check_command(&self) -> Result<Found, Failure> {
-        let (client, arguments, facts, contract) =
-            (self.client, self.arguments, &self.facts, &self.contract);
+        let (client, arguments, facts, contract) = (self.client, self.arguments, &self.facts, &self.contract);
         let configured = client.config().address_of(contract.place.as_str());
         let repo = arguments.repo.as_deref().or(configured).unwrap_or(".");
-        let commit = commit(
-            arguments,
-            facts,
-            contract,
-            self.claimed,
-            repo,
-            client.reporter(),
-        )?;
+        let commit = commit(arguments, facts, contract, self.claimed, repo, client.reporter())?;
         // A commit that contains the mission's landing is of its repository.
         if self.landed().is_none() {
             ancestry::check(client, &contract.place, repo, &commit).await?;
@@ -261,23 +211,12 @@ impl Verification<'_> {
         let log = arguments.log.clone().unwrap_or_else(default_log);
         if !facts.summary.has_slot || current_branch(facts).is_some() {
             let command = escape::value(contract.target.as_str());
-            client.reporter().notice(format!(
-                "no person has confirmed the command of {}: {command}",
-                contract.place
-            ));
+            client.reporter().notice(format!("no person has confirmed the command of {}: {command}", contract.place));
         }
         let (attest, reporter) = (self.attest(repo, &commit)?, client.reporter());
         let destination = reporter.destination(&log)?;
         let command = contract.target.clone();
-        let checked = attest::check(
-            &attest,
-            command,
-            self.landed(),
-            &self.signer,
-            &destination,
-            reporter,
-        )
-        .await?;
+        let checked = attest::check(&attest, command, self.landed(), &self.signer, &destination, reporter).await?;
         Ok(match checked.passed(&log) {
             Ok(()) => Found::Proof(RunnerEvidence::Receipt(self.seal(&checked.receipt))),
             Err(failure) => Found::Failure(Box::new(checked.receipt), failure),
@@ -285,57 +224,34 @@ impl Verification<'_> {
     }
 
     /// Runs the contract's command in a sandbox, on the claimed commit of the configured repository.
-    async fn check_isolated(
-        &self,
-        sandbox: &dyn Sandbox,
-        allowed: &[String],
-    ) -> Result<Found, Failure> {
+    async fn check_isolated(&self, sandbox: &dyn Sandbox, allowed: &[String]) -> Result<Found, Failure> {
         let (client, contract, place) = (self.client, &self.contract, &self.contract.place);
-        if !allowed.iter().any(|it| it == contract.target.as_str())
-            && !self.facts.is_confirmed(client).await?
-        {
+        if !allowed.iter().any(|it| it == contract.target.as_str()) && !self.facts.is_confirmed(client).await? {
             let command = escape::value(contract.target.as_str());
-            return Err(
-                usage(&format!("no person has confirmed the command {command}"))
-                    .hint("to run it, add it to `allowed_commands`"),
-            );
+            return Err(usage(&format!("no person has confirmed the command {command}"))
+                .hint("to run it, add it to `allowed_commands`"));
         }
         let repo = client.config().address_of(place.as_str()).ok_or_else(|| {
-            usage(&format!(
-                "this runner does not know where the repository {place} is"
-            ))
-            .hint(format!("set `repositories.{place}` to its path or URL"))
+            usage(&format!("this runner does not know where the repository {place} is"))
+                .hint(format!("set `repositories.{place}` to its path or URL"))
         })?;
         let Some(commit) = self.facts.claimed_commit(contract) else {
             return self.refuted(usage("the claim does not name its commit"));
         };
         let attest = self.attest(repo, &commit)?;
         let mut workspace = Workspace::fetch(sandbox, &attest)?;
-        workspace.terms = client
-            .repository_terms(place, &self.signer.subject.subject_id)
-            .await?;
+        workspace.terms = client.repository_terms(place, &self.signer.subject.subject_id).await?;
         let rules = client.for_call().await?.in_force().await?.constitution;
         workspace.protection = Some(rules.protection_of(place));
-        workspace.terms.needs_lfs = rules
-            .checks
-            .iter()
-            .any(|it| it.repository == *place && it.terms.needs_lfs);
+        workspace.terms.needs_lfs = rules.checks.iter().any(|it| it.repository == *place && it.terms.needs_lfs);
         let obstacle = match self.landed() {
             Some(_) => None,
-            None => ancestry::objection(
-                workspace.folder.path(),
-                &commit,
-                repo,
-                &rules.protection_of(place),
-            )?,
+            None => ancestry::objection(workspace.folder.path(), &commit, repo, &rules.protection_of(place))?,
         };
         let (mut receipt, log) = workspace.run(self.landed(), obstacle, Cache::None).await?;
         workspace.push(&log, None, (&self.signer, client.rosters().scope()))?;
         let found = &mut receipt.verdict_and_findings;
-        found.findings.push(Text::lossy(&format!(
-            "redlatch check log {}",
-            found.log_digest
-        )));
+        found.findings.push(Text::lossy(&format!("redlatch check log {}", found.log_digest)));
         Ok(match receipt.check(&self.claimed) {
             Ok(()) => Found::Proof(RunnerEvidence::Receipt(self.seal(&receipt))),
             Err(reason) => Found::Failure(Box::new(receipt), usage(&reason.to_string())),
@@ -368,10 +284,7 @@ fn to_verify(
     let runner = &signer.subject.subject_id;
     if !contract.verifiers.contains(runner) {
         let cause = format!("{runner} is no verifier of this contract");
-        let hint = format!(
-            "the contract can be verified by: {}",
-            hints::join(&contract.verifiers)
-        );
+        let hint = format!("the contract can be verified by: {}", hints::join(&contract.verifiers));
         return Err(hints::because(Refusal::Unauthorized, &cause).hint(hint));
     }
     Ok((contract, claim.value))
@@ -394,16 +307,11 @@ fn commit(
     if candidate(contract, &commit)? == claimed {
         return Ok(commit);
     }
-    let cause = format!(
-        "the agent has claimed {}, and not {commit}",
-        noted.unwrap_or("another commit")
-    );
-    Err(
-        hints::because(Refusal::CandidateMismatch, &cause).hint(format!(
-            "leave out --commit, or the agent runs redlatch mission claim {} --commit {commit}",
-            arguments.mission.id()
-        )),
-    )
+    let cause = format!("the agent has claimed {}, and not {commit}", noted.unwrap_or("another commit"));
+    Err(hints::because(Refusal::CandidateMismatch, &cause).hint(format!(
+        "leave out --commit, or the agent runs redlatch mission claim {} --commit {commit}",
+        arguments.mission.id()
+    )))
 }
 
 /// The name of the check in a mission's receipts. Policies accept a receipt by this name alone, and an agent chose the
@@ -417,10 +325,7 @@ fn gate_id(mission: MissionNumber) -> Result<Name, Failure> {
 fn sources<'a>(arguments: &'a Verify, client: &Client) -> Sources<'a> {
     let mut allowed = client.mission_sources().clone();
     for (name, address) in &client.config().repositories {
-        allowed
-            .repositories
-            .entry(name.clone())
-            .or_insert(address.clone());
+        allowed.repositories.entry(name.clone()).or_insert(address.clone());
     }
     allowed.hosts.extend_from_slice(&arguments.hosts);
     allowed.public.extend_from_slice(&arguments.public);
@@ -434,12 +339,7 @@ fn sources<'a>(arguments: &'a Verify, client: &Client) -> Sources<'a> {
 }
 
 /// The runner's statement. Refuses with the journal's code if the statement would prove nothing.
-fn readback(
-    facts: &MissionFacts,
-    contract: &ContractV1,
-    claimed: Digest,
-    seen: &Seen,
-) -> Result<ReadbackV1, Failure> {
+fn readback(facts: &MissionFacts, contract: &ContractV1, claimed: Digest, seen: &Seen) -> Result<ReadbackV1, Failure> {
     let (content, expected) = (seen.content.as_deref(), &contract.expected);
     let result = target::result(content, expected);
     let is_expected = result == *expected;
@@ -455,17 +355,11 @@ fn readback(
     let source = escape::value(&seen.source);
     if !is_expected {
         let result = escape::value(result.as_str());
-        let cause = format!(
-            "the contract expects `{expected}`, but the runner read `{result}` from {source}"
-        );
-        return Err(
-            hints::because(refusal, &cause).hint("verify again once the target is as expected")
-        );
+        let cause = format!("the contract expects `{expected}`, but the runner read `{result}` from {source}");
+        return Err(hints::because(refusal, &cause).hint("verify again once the target is as expected"));
     }
     if content_digest != claimed {
-        let cause = format!(
-            "the runner read `{expected}` from {source}, but the agent has claimed other content"
-        );
+        let cause = format!("the runner read `{expected}` from {source}, but the agent has claimed other content");
         return Err(hints::because(refusal, &cause).hint(format!(
             "to claim only the expected line, the agent runs redlatch mission claim {}",
             facts.number.id()

@@ -53,14 +53,7 @@ impl Client {
         if !(1..=last).contains(&mission.0) {
             return Err(hints::not_live(mission, MissionNumber(last)));
         }
-        Ok(Watch {
-            client,
-            mission,
-            head: 0,
-            logs: BTreeMap::new(),
-            pending: VecDeque::new(),
-            is_over: false,
-        })
+        Ok(Watch { client, mission, head: 0, logs: BTreeMap::new(), pending: VecDeque::new(), is_over: false })
     }
 
     /// The last lines that worker and reviewers have printed in the open mission's last run. Empty if no leader answers.
@@ -68,11 +61,7 @@ impl Client {
         let tail = |(by, log): (String, v1::LiveLog)| {
             let text = String::from_utf8_lossy(&log.end);
             let skipped = text.lines().count().saturating_sub(lines_max);
-            RunLog {
-                by,
-                execution_id: hex::encode(&log.id),
-                text: text.split_inclusive('\n').skip(skipped).collect(),
-            }
+            RunLog { by, execution_id: hex::encode(&log.id), text: text.split_inclusive('\n').skip(skipped).collect() }
         };
         match self.for_call().await {
             Ok(client) => live_logs(&client).await.into_iter().map(tail).collect(),
@@ -82,15 +71,8 @@ impl Client {
 }
 
 async fn live_logs(client: &Client) -> Vec<(String, v1::LiveLog)> {
-    let members = client
-        .nodes
-        .crew(LOG_TIMEOUT)
-        .await
-        .unwrap_or_default()
-        .members;
-    let logs = members
-        .into_iter()
-        .filter_map(|it| Some((it.name, it.announcement?.log?)));
+    let members = client.nodes.crew(LOG_TIMEOUT).await.unwrap_or_default().members;
+    let logs = members.into_iter().filter_map(|it| Some((it.name, it.announcement?.log?)));
     logs.filter(|(_, it)| !it.end.is_empty()).collect()
 }
 
@@ -105,12 +87,7 @@ impl Watch {
                 world::sleep(POLL_INTERVAL).await;
             }
             match self.poll().await {
-                Err(failure)
-                    if matches!(
-                        failure.code,
-                        ExitCode::Unavailable | ExitCode::Indeterminate
-                    ) =>
-                {
+                Err(failure) if matches!(failure.code, ExitCode::Unavailable | ExitCode::Indeterminate) => {
                     world::sleep(POLL_INTERVAL).await
                 }
                 other => other?,
@@ -139,21 +116,11 @@ impl Watch {
             return Ok(());
         };
         if let Some(run) = &state.work.run {
-            for (by, log) in live_logs(client)
-                .await
-                .into_iter()
-                .filter(|(_, it)| it.id == run.id.0)
-            {
+            for (by, log) in live_logs(client).await.into_iter().filter(|(_, it)| it.id == run.id.0) {
                 let cursor = self.logs.entry((by.clone(), log.id.clone())).or_default();
                 let (text, execution_id) = (cursor.advance(&log), run.id.to_string());
                 if !text.is_empty() {
-                    self.push(|it| {
-                        it.log = Some(RunLog {
-                            by,
-                            execution_id,
-                            text,
-                        })
-                    });
+                    self.push(|it| it.log = Some(RunLog { by, execution_id, text }));
                 }
             }
         }
@@ -164,10 +131,7 @@ impl Watch {
     }
 
     fn push(&mut self, fill: impl FnOnce(&mut MissionUpdate)) {
-        let mut update = MissionUpdate {
-            mission: self.mission.id().to_string(),
-            ..MissionUpdate::default()
-        };
+        let mut update = MissionUpdate { mission: self.mission.id().to_string(), ..MissionUpdate::default() };
         fill(&mut update);
         self.is_over = update.outcome.is_some() || update.command.is_some();
         self.pending.push_back(update);
@@ -175,28 +139,20 @@ impl Watch {
 }
 
 /// The command of a person, if the mission cannot go on without one.
-async fn decision(
-    client: &Client,
-    summary: &v1::LiveMission,
-    state: &Mission,
-) -> Result<Option<String>, Failure> {
+async fn decision(client: &Client, summary: &v1::LiveMission, state: &Mission) -> Result<Option<String>, Failure> {
     let id = MissionNumber(summary.mission).id();
     let landing = state.path.last().and_then(|it| it.landing);
-    Ok(
-        match (summary.next.as_str(), summary.stopped_by.as_str(), landing) {
-            ("confirm", ..) => Some(format!("redlatch mission confirm {id}")),
-            ("judge", ..) => Some(format!("redlatch mission answer {id}")),
-            (_, "red_latched" | "frozen", _) => Some("redlatch red show".to_owned()),
-            (.., Some(intent)) => {
-                let live = client.intents().await?.answer.intents;
-                let waits = live
-                    .iter()
-                    .any(|it| it.intent == intent.to_string() && it.waits_for_persons());
-                waits.then(|| format!("redlatch approve {intent}"))
-            }
-            _ => None,
-        },
-    )
+    Ok(match (summary.next.as_str(), summary.stopped_by.as_str(), landing) {
+        ("confirm", ..) => Some(format!("redlatch mission confirm {id}")),
+        ("judge", ..) => Some(format!("redlatch mission answer {id}")),
+        (_, "red_latched" | "frozen", _) => Some("redlatch red show".to_owned()),
+        (.., Some(intent)) => {
+            let live = client.intents().await?.answer.intents;
+            let waits = live.iter().any(|it| it.intent == intent.to_string() && it.waits_for_persons());
+            waits.then(|| format!("redlatch approve {intent}"))
+        }
+        _ => None,
+    })
 }
 
 impl LogCursor {
@@ -208,16 +164,10 @@ impl LogCursor {
             *self = LogCursor::default();
         }
         let start = self.shown.max(log.offset);
-        let fresh = usize::try_from(start - log.offset)
-            .ok()
-            .and_then(|it| log.end.get(it..))
-            .unwrap_or_default();
+        let fresh = usize::try_from(start - log.offset).ok().and_then(|it| log.end.get(it..)).unwrap_or_default();
         let length = match total == self.received {
             true => fresh.len(),
-            false => fresh
-                .iter()
-                .rposition(|it| *it == b'\n')
-                .map_or(0, |it| it + 1),
+            false => fresh.iter().rposition(|it| *it == b'\n').map_or(0, |it| it + 1),
         };
         let gap = match start - self.shown {
             0 => String::new(),
@@ -243,11 +193,7 @@ mod tests {
             (9, "e\n", "[3 bytes are not shown]\ne\n"),
             (0, "again\n", "again\n"),
         ] {
-            let log = v1::LiveLog {
-                id: Vec::new(),
-                offset,
-                end: end.into(),
-            };
+            let log = v1::LiveLog { id: Vec::new(), offset, end: end.into() };
             assert_eq!(cursor.advance(&log), expected);
         }
     }

@@ -40,16 +40,11 @@ impl Block {
             .texts("checks", self.checks.iter().map(|it| serde_json::json!(it)))
     }
 
-    pub(super) fn ratification(
-        &self,
-        in_force: &InForce,
-        reporter: &Reporter,
-    ) -> Result<ActionPayload, Failure> {
+    pub(super) fn ratification(&self, in_force: &InForce, reporter: &Reporter) -> Result<ActionPayload, Failure> {
         if let Some(flaw) = ref_name_flaw(&self.branch) {
             return Err(usage(&format!("--branch {flaw}")));
         }
-        let paths =
-            parse::patterns(&self.paths).map_err(|flaw| usage(&format!("--path {flaw}")))?;
+        let paths = parse::patterns(&self.paths).map_err(|flaw| usage(&format!("--path {flaw}")))?;
         let branch = GitRef {
             repository: named(self.repository.as_ref(), in_force)?,
             reference: text("--branch", &full_ref(&self.branch))?,
@@ -80,20 +75,10 @@ impl Block {
     }
 }
 
-pub(super) fn archival(
-    repository: Option<&Name>,
-    name: &Name,
-    in_force: &InForce,
-) -> Result<ActionPayload, Failure> {
+pub(super) fn archival(repository: Option<&Name>, name: &Name, in_force: &InForce) -> Result<ActionPayload, Failure> {
     // A block can outlive the gate of its repository.
-    let repository = repository
-        .cloned()
-        .map_or_else(|| named(None, in_force), Ok)?;
-    checked(
-        BlockPayload::Archive(repository, name.clone()),
-        name,
-        in_force,
-    )
+    let repository = repository.cloned().map_or_else(|| named(None, in_force), Ok)?;
+    checked(BlockPayload::Archive(repository, name.clone()), name, in_force)
 }
 
 fn named(repository: Option<&Name>, in_force: &InForce) -> Result<Name, Failure> {
@@ -102,18 +87,9 @@ fn named(repository: Option<&Name>, in_force: &InForce) -> Result<Name, Failure>
 }
 
 /// Refuses a change that the journal would refuse without naming the reason.
-fn checked(
-    change: BlockPayload,
-    name: &Name,
-    in_force: &InForce,
-) -> Result<ActionPayload, Failure> {
-    let next = in_force
-        .constitution
-        .after_block_change(&change)
-        .map_err(|fault| fault.to_string());
+fn checked(change: BlockPayload, name: &Name, in_force: &InForce) -> Result<ActionPayload, Failure> {
+    let next = in_force.constitution.after_block_change(&change).map_err(|fault| fault.to_string());
     next.and_then(|it| check_usable(&it, in_force))
-        .map_err(|fault| {
-            usage(&format!("block {name}: {fault}")).hint("redlatch block list shows the blocks")
-        })?;
+        .map_err(|fault| usage(&format!("block {name}: {fault}")).hint("redlatch block list shows the blocks"))?;
     Ok(ActionPayload::BlockChange(Box::new(change)))
 }

@@ -52,12 +52,9 @@ impl Build {
     fn digest(&self) -> Result<Digest, Failure> {
         match self {
             Build::Known(digest) => Ok(*digest),
-            Build::Executable(path) => file::digest_file(path).map_err(|it| {
-                Failure::from(it).hint("name an executable, or its SHA-256 as 64 digits")
-            }),
-            Build::Any => Err(usage(
-                "`any` removes a list, so it cannot stand beside a build",
-            )),
+            Build::Executable(path) => file::digest_file(path)
+                .map_err(|it| Failure::from(it).hint("name an executable, or its SHA-256 as 64 digits")),
+            Build::Any => Err(usage("`any` removes a list, so it cannot stand beside a build")),
         }
     }
 }
@@ -65,10 +62,7 @@ impl Build {
 impl Builds {
     pub(super) fn content(&self) -> Content {
         // The proposal itself reports an unreadable file.
-        let word = |it: &Build| {
-            it.digest()
-                .map_or_else(|_| format!("{it:?}"), |it| it.to_string())
-        };
+        let word = |it: &Build| it.digest().map_or_else(|_| format!("{it:?}"), |it| it.to_string());
         Content::of("propose builds")
             .texts("nodes", self.nodes.iter().map(word))
             .texts("verifiers", self.verifiers.iter().map(word))
@@ -81,26 +75,21 @@ impl Builds {
             verifiers: self.next_list(&listed.verifiers, &self.verifiers)?,
         };
         if next == *listed {
-            return Err(usage("the roster has these lists of builds already")
-                .hint("redlatch upgrade check shows them"));
+            return Err(usage("the roster has these lists of builds already").hint("redlatch upgrade check shows them"));
         }
         if !next.is_valid() {
-            return Err(usage(&format!("a list can have {BUILDS_MAX} builds"))
-                .hint("drop the earlier ones with --only"));
+            return Err(
+                usage(&format!("a list can have {BUILDS_MAX} builds")).hint("drop the earlier ones with --only")
+            );
         }
-        Ok(ActionPayload::RosterChange(Box::new(
-            RosterPayload::Builds(next),
-        )))
+        Ok(ActionPayload::RosterChange(Box::new(RosterPayload::Builds(next))))
     }
 
     fn next_list(&self, listed: &[Digest], named: &[Build]) -> Result<Vec<Digest>, Failure> {
         if named == [Build::Any] {
             return Ok(Vec::new());
         }
-        let mut next = named
-            .iter()
-            .map(Build::digest)
-            .collect::<Result<BTreeSet<_>, _>>()?;
+        let mut next = named.iter().map(Build::digest).collect::<Result<BTreeSet<_>, _>>()?;
         if !self.only || named.is_empty() {
             next.extend(listed);
         }
@@ -115,32 +104,18 @@ mod tests {
     #[test]
     fn adds_to_replaces_or_removes_only_the_list_of_the_named_role() {
         let (old, new) = (Digest([0xbb; 32]), Digest([0xaa; 32]));
-        let lists = |nodes| BuildsV1 {
-            nodes,
-            verifiers: vec![old],
-        };
+        let lists = |nodes| BuildsV1 { nodes, verifiers: vec![old] };
         let propose = |words: &str, only| {
             let nodes = words.split(' ').map(|it| it.parse().unwrap()).collect();
-            let builds = Builds {
-                nodes,
-                verifiers: Vec::new(),
-                only,
-            };
-            builds
-                .payload(&lists(vec![old]))
-                .map_err(|it| it.to_string())
+            let builds = Builds { nodes, verifiers: Vec::new(), only };
+            builds.payload(&lists(vec![old])).map_err(|it| it.to_string())
         };
         let twice = format!("{new} {}", "AA".repeat(32));
-        for (words, only, nodes) in [
-            (&*twice, false, vec![new, old]),
-            (&*twice, true, vec![new]),
-            ("any", false, Vec::new()),
-        ] {
+        for (words, only, nodes) in
+            [(&*twice, false, vec![new, old]), (&*twice, true, vec![new]), ("any", false, Vec::new())]
+        {
             let change = Box::new(RosterPayload::Builds(lists(nodes)));
-            assert_eq!(
-                propose(words, only),
-                Ok(ActionPayload::RosterChange(change))
-            );
+            assert_eq!(propose(words, only), Ok(ActionPayload::RosterChange(change)));
         }
         let many = Vec::from_iter((0..BUILDS_MAX).map(|it| format!("{it:064}")));
         for (words, why) in [
@@ -149,10 +124,7 @@ mod tests {
             ("aa".repeat(20), "64 digits"),
             (many.join(" "), "--only"),
         ] {
-            assert!(
-                propose(&words, false).is_err_and(|it| it.contains(why)),
-                "{why}"
-            );
+            assert!(propose(&words, false).is_err_and(|it| it.contains(why)), "{why}");
         }
     }
 }

@@ -164,48 +164,37 @@ impl Change {
     pub fn content(&self) -> Content {
         let of = Content::of;
         match self {
-            Change::Mode {
-                mode,
-                evidence,
-                rollback_plan,
-            } => of("propose mode")
-                .text("mode", mode)
-                .files("evidence", evidence)
-                .files("rollback_plan", rollback_plan),
+            Change::Mode { mode, evidence, rollback_plan } => {
+                of("propose mode").text("mode", mode).files("evidence", evidence).files("rollback_plan", rollback_plan)
+            }
             Change::PromoteGrant(it) => it.content(),
-            Change::DemoteGrant(grant, tier) => of("propose grant demote")
-                .text("grant", grant)
-                .text("tier", tier),
+            Change::DemoteGrant(grant, tier) => of("propose grant demote").text("grant", grant).text("tier", tier),
             Change::Evidence(it) => it.content(),
             Change::RemoveEvidence => of("propose evidence").text("remove", true),
             Change::Check(it) => it.content(),
             Change::RatifyBlock(it) => it.content(),
-            Change::ArchiveBlock(repository, name) => of("block archive")
-                .texts("repository", repository.as_slice())
-                .text("name", name),
+            Change::ArchiveBlock(repository, name) => {
+                of("block archive").texts("repository", repository.as_slice()).text("name", name)
+            }
             Change::Protect(it) => it.content(),
             Change::Serve(it) => it.content(),
-            Change::Adopt(it) => of("propose adopt")
-                .text("ref", &it.reference)
-                .texts("repository", it.repository.as_slice()),
+            Change::Adopt(it) => {
+                of("propose adopt").text("ref", &it.reference).texts("repository", it.repository.as_slice())
+            }
             Change::RenewGrant(it) => it.content(),
             Change::RestoreGrants(it) => it.content(),
-            Change::ScopeSubject(subject, scopes) => of("propose subject scopes")
-                .text("subject", subject)
-                .texts("scopes", scopes),
+            Change::ScopeSubject(subject, scopes) => {
+                of("propose subject scopes").text("subject", subject).texts("scopes", scopes)
+            }
             Change::RevokeGrant(grant) => of("propose grant revoke").text("grant", grant),
             Change::EnrolSubject(it) => it.content("propose subject enrol"),
             Change::RotateSubject(it) => it.content("propose subject rotate"),
             Change::RevokeSubject(subject) => of("propose subject revoke").text("subject", subject),
             Change::EnrolKey(file) => of("propose key enrol").files("file", [file]),
-            Change::RotateKey(key, file) => of("propose key rotate")
-                .text("key", key)
-                .files("file", [file]),
+            Change::RotateKey(key, file) => of("propose key rotate").text("key", key).files("file", [file]),
             Change::RevokeKey(key) => of("propose key revoke").text("key", key),
             Change::Constitution(file) => of("propose constitution").files("file", [file]),
-            Change::Reset { cause, grounds } => of("propose reset")
-                .text("cause", cause)
-                .texts("grounds", grounds),
+            Change::Reset { cause, grounds } => of("propose reset").text("cause", cause).texts("grounds", grounds),
             Change::Resolve(it) => of("propose resolve")
                 .text("transaction", it.transaction_id)
                 .text("outcome", it.outcome)

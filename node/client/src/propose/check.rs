@@ -71,11 +71,7 @@ impl Check {
             time_limit: check.time_limit_seconds,
             runners: check.runners.iter().map(ToString::to_string).collect(),
             paths: texts(&check.defining_paths),
-            setup: terms
-                .setup_optional
-                .as_ref()
-                .map(Text::to_string)
-                .unwrap_or_default(),
+            setup: terms.setup_optional.as_ref().map(Text::to_string).unwrap_or_default(),
             dependency_paths: texts(&terms.dependency_paths),
             test_paths: texts(&terms.test_paths),
             no_test_paths: false,
@@ -92,16 +88,9 @@ impl Check {
         let about = |fault: &dyn std::fmt::Display| format!("check {}: {fault}", self.name);
         let text = |it: &str| Text::new(it).map_err(|fault| about(&fault));
         let all = ["refs/heads/".to_owned()];
-        let refs = if self.refs.is_empty() {
-            &all
-        } else {
-            &self.refs[..]
-        };
+        let refs = if self.refs.is_empty() { &all } else { &self.refs[..] };
         let paths = |list: &[String]| parse::patterns(list).map_err(|flaw| about(&flaw));
-        let runners = self
-            .runners
-            .iter()
-            .map(|it| it.parse().map_err(|fault| about(&fault)));
+        let runners = self.runners.iter().map(|it| it.parse().map_err(|fault| about(&fault)));
         let check = CheckV1 {
             repository: self.repository.parse().map_err(|fault| about(&fault))?,
             name: self.name.parse().map_err(|fault| about(&fault))?,
@@ -111,9 +100,7 @@ impl Check {
             runners: runners.collect::<Result<_, _>>()?,
             defining_paths: paths(&self.paths)?,
             terms: CheckTermsV1 {
-                setup_optional: (!self.setup.is_empty())
-                    .then(|| text(&self.setup))
-                    .transpose()?,
+                setup_optional: (!self.setup.is_empty()).then(|| text(&self.setup)).transpose()?,
                 dependency_paths: paths(&self.dependency_paths)?,
                 test_paths: paths(&self.test_paths)?,
                 old_tests_may_change: self.old_tests_may_change,
@@ -121,8 +108,7 @@ impl Check {
             },
         };
         check.validate().map_err(|fault| about(&fault))?;
-        check_passable(&self.command)
-            .map_err(|it| about(&format!("{}: {}", it.text, it.hint.unwrap_or_default())))?;
+        check_passable(&self.command).map_err(|it| about(&format!("{}: {}", it.text, it.hint.unwrap_or_default())))?;
         Ok(check)
     }
 
@@ -150,10 +136,7 @@ impl Check {
     /// `git` today. Call it before the defaults are filled in. The caller puts `warning: ` before each line.
     pub fn warnings(&self, git: &Git) -> Vec<String> {
         let unmatched = self.definition().warnings(git, ".");
-        self.dropped_defaults()
-            .into_iter()
-            .chain(unmatched)
-            .collect()
+        self.dropped_defaults().into_iter().chain(unmatched).collect()
     }
 
     pub(super) fn dropped_defaults(&self) -> Option<String> {
@@ -169,25 +152,14 @@ impl Check {
 
     /// The typed prefixes and patterns. A default is left out, because most defaults match nothing in one project.
     pub(super) fn definition(&self) -> Definition {
-        let defaults = [
-            self.usual_paths(),
-            usual_test_paths(),
-            super::dependency_paths::of_setup(&self.setup),
-        ]
-        .concat();
-        let patterns = self
-            .paths
-            .iter()
-            .chain(&self.dependency_paths)
-            .chain(&self.test_paths);
+        let defaults =
+            [self.usual_paths(), usual_test_paths(), super::dependency_paths::of_setup(&self.setup)].concat();
+        let patterns = self.paths.iter().chain(&self.dependency_paths).chain(&self.test_paths);
         Definition {
             repository: self.repository.clone(),
             name: format!("check {}", self.name),
             prefixes: self.refs.clone(),
-            patterns: patterns
-                .filter(|it| !defaults.contains(it))
-                .cloned()
-                .collect(),
+            patterns: patterns.filter(|it| !defaults.contains(it)).cloned().collect(),
             ignores_case: true,
         }
     }
@@ -211,29 +183,18 @@ impl Check {
 }
 
 /// The next constitution, with this check in place of the one of its name. Without a command, it only removes that one.
-pub(super) fn amended(
-    check: &Check,
-    in_force: &InForce,
-    now: u64,
-) -> Result<ConstitutionV1, Failure> {
-    let check = Check {
-        repository: in_force.named_repository(&check.repository)?,
-        ..check.clone()
-    };
+pub(super) fn amended(check: &Check, in_force: &InForce, now: u64) -> Result<ConstitutionV1, Failure> {
+    let check = Check { repository: in_force.named_repository(&check.repository)?, ..check.clone() };
     let mut next = ConstitutionV1 {
         old_runtime_approval_digest: Digest::ZERO,
         effective_at: now,
         ..in_force.constitution.successor()
     };
-    next.checks.retain(|it| {
-        (it.repository.as_str(), it.name.as_str()) != (&check.repository, &check.name)
-    });
+    next.checks.retain(|it| (it.repository.as_str(), it.name.as_str()) != (&check.repository, &check.name));
     if check.command.is_empty() {
         let is_removed = next.checks != in_force.constitution.checks;
         let text = format!("{} has no check named {}", check.repository, check.name);
-        return is_removed
-            .then_some(next)
-            .ok_or_else(|| usage(&text).hint("redlatch constitution lists the checks"));
+        return is_removed.then_some(next).ok_or_else(|| usage(&text).hint("redlatch constitution lists the checks"));
     }
     next.checks.push(completed(check, in_force)?);
     check_usable(&next, in_force).map_err(|it| usage(&it))?;
@@ -246,21 +207,17 @@ pub(super) fn completed(mut check: Check, in_force: &InForce) -> Result<CheckV1,
         check.runners = runners(in_force, &check.repository);
     }
     if check.runners.is_empty() {
-        return Err(usage(&format!("{} has no runner", check.repository))
-            .hint("enrol one with redlatch enrol, and admit it"));
+        return Err(
+            usage(&format!("{} has no runner", check.repository)).hint("enrol one with redlatch enrol, and admit it")
+        );
     }
-    check
-        .with_defaults(in_force.feature_level)
-        .record()
-        .map_err(|it| usage(&it))
+    check.with_defaults(in_force.feature_level).record().map_err(|it| usage(&it))
 }
 
 /// The enrolled runners of a repository.
 fn runners(in_force: &InForce, repository: &str) -> Vec<String> {
-    let subjects = in_force
-        .subjects
-        .iter()
-        .filter(|it| it.actor_kind == ActorKind::Runner && it.revoked_at_optional.is_none());
+    let subjects =
+        in_force.subjects.iter().filter(|it| it.actor_kind == ActorKind::Runner && it.revoked_at_optional.is_none());
     let own = subjects.filter(|it| it.scopes.iter().any(|it| it.as_str() == repository));
     own.map(|it| it.subject_id.to_string()).collect()
 }
@@ -278,18 +235,10 @@ pub(super) fn check_usable(next: &ConstitutionV1, in_force: &InForce) -> Result<
             ));
         }
         let enrolled = runners(in_force, repository.as_str());
-        if let Some(other) = check
-            .runners
-            .iter()
-            .find(|it| !enrolled.contains(&it.to_string()))
-        {
-            return Err(format!(
-                "check {name}: {other} is not an enrolled runner of {repository}"
-            ));
+        if let Some(other) = check.runners.iter().find(|it| !enrolled.contains(&it.to_string())) {
+            return Err(format!("check {name}: {other} is not an enrolled runner of {repository}"));
         }
-        if siblings().filter(|it| it.name == *name).count() > 1
-            || siblings().count() > CHECKS_PER_REPOSITORY_MAX
-        {
+        if siblings().filter(|it| it.name == *name).count() > 1 || siblings().count() > CHECKS_PER_REPOSITORY_MAX {
             return Err(format!(
                 "{repository} can have {CHECKS_PER_REPOSITORY_MAX} checks, each with a name of its own"
             ));
@@ -316,12 +265,8 @@ mod tests {
 
     #[test]
     fn refuses_a_prefix_or_pattern_that_can_never_match() {
-        let lists: [fn(&mut Check) -> &mut Vec<String>; 4] = [
-            |it| &mut it.refs,
-            |it| &mut it.paths,
-            |it| &mut it.dependency_paths,
-            |it| &mut it.test_paths,
-        ];
+        let lists: [fn(&mut Check) -> &mut Vec<String>; 4] =
+            [|it| &mut it.refs, |it| &mut it.paths, |it| &mut it.dependency_paths, |it| &mut it.test_paths];
         for list in lists {
             let mut check = check();
             list(&mut check).push("{a,b}".to_owned());
@@ -333,10 +278,7 @@ mod tests {
     #[test]
     fn warns_of_dropped_defaults_and_of_typed_paths_that_match_nothing() {
         let folder = tempfile::tempdir().expect("a folder");
-        let (git, mut check) = (
-            crate::client::unmatched::tests::repository(folder.path()),
-            check(),
-        );
+        let (git, mut check) = (crate::client::unmatched::tests::repository(folder.path()), check());
         assert_eq!(check.warnings(&git), [""; 0]);
         check.paths = ["src", "**/*.mk", "cj"].map(str::to_owned).to_vec();
         let [dropped, unmatched] = &check.warnings(&git)[..] else {
@@ -360,18 +302,12 @@ mod tests {
                 ..check()
             };
             let next = amended(&check, &InForce::read(&rules).expect("readable"), 1);
-            next.map(|it| it.checks[0].terms.test_paths.len())
-                .map_err(|it| it.text)
+            next.map(|it| it.checks[0].terms.test_paths.len()).map_err(|it| it.text)
         };
-        assert_eq!(
-            proposed(SCOPE_LEVEL, &[], false),
-            Ok(usual_test_paths().len())
-        );
+        assert_eq!(proposed(SCOPE_LEVEL, &[], false), Ok(usual_test_paths().len()));
         assert_eq!(proposed(SCOPE_LEVEL, &["t"], false), Ok(1));
         assert_eq!(proposed(SCOPE_LEVEL, &[], true), Ok(0));
         assert_eq!(proposed(SCOPE_LEVEL - 1, &[], false), Ok(0));
-        assert!(
-            proposed(SCOPE_LEVEL - 1, &["t"], false).is_err_and(|it| it.contains("raise-level"))
-        );
+        assert!(proposed(SCOPE_LEVEL - 1, &["t"], false).is_err_and(|it| it.contains("raise-level")));
     }
 }

@@ -10,8 +10,7 @@ use redlatch_link::exit::ExitCode;
 use redlatch_link::spelling::pattern_flaw;
 use redlatch_link::text::pasted_id;
 use redlatch_types::records::{
-    ActionClass, CALLS, ConstitutionV1, Mode, PolicyClauseV1, RelyingPartyV1, ResourceScope,
-    RiskClass, Text,
+    ActionClass, CALLS, ConstitutionV1, Mode, PolicyClauseV1, RelyingPartyV1, ResourceScope, RiskClass, Text,
 };
 use redlatch_types::{Digest, Name, PublicKey};
 use serde::{Deserialize, Serialize};
@@ -111,30 +110,18 @@ pub(super) fn edited(
     if next.served_paths != current.served_paths {
         in_force.check_admission_level("a list of served paths")?;
     }
-    for scope in next
-        .reserved_resources
-        .iter()
-        .filter(|it| !current.reserved_resources.contains(it))
-    {
+    for scope in next.reserved_resources.iter().filter(|it| !current.reserved_resources.contains(it)) {
         in_force.check_admission_level("a reserved resource")?;
-        let (prefix, is_of_effector) = (
-            scope.ref_prefix.as_str(),
-            in_force.effector_address(&scope.repository).is_some(),
-        );
-        if prefix.starts_with("refs/")
-            || prefix.contains('*')
-            || is_of_effector && !prefix.starts_with(CALLS)
-        {
+        let (prefix, is_of_effector) =
+            (scope.ref_prefix.as_str(), in_force.effector_address(&scope.repository).is_some());
+        if prefix.starts_with("refs/") || prefix.contains('*') || is_of_effector && !prefix.starts_with(CALLS) {
             return Err(usage(format!(
                 "reserved_resources: {} would reserve nothing: write a prefix such as ops:calls/npm/",
                 parse::written(scope)
             )));
         }
         if !is_of_effector {
-            reporter.notice(format!(
-                "warning: reserved_resources: no effector has the realm {}",
-                scope.repository
-            ));
+            reporter.notice(format!("warning: reserved_resources: no effector has the realm {}", scope.repository));
         }
     }
     super::check::check_usable(&next, in_force).map_err(usage)?;
@@ -152,56 +139,24 @@ pub(super) fn edited(
 /// Says which prefixes and patterns of a constitution match nothing.
 fn flaws(constitution: &ConstitutionV1) -> Vec<String> {
     let (reserved, clauses) = (&constitution.mission_refs, &constitution.policy_clauses);
-    let known = || {
-        clauses
-            .iter()
-            .flat_map(|it| &it.resource_environment_scope)
-            .chain(reserved)
-    };
+    let known = || clauses.iter().flat_map(|it| &it.resource_environment_scope).chain(reserved);
     let of_missions = parse::flaws(reserved, &[ActionClass::Land], known());
     let of_missions = of_missions.iter().map(|it| format!("mission_refs: {it}"));
     let of_clauses = clauses.iter().flat_map(|clause| {
-        let flaws = parse::flaws(
-            &clause.resource_environment_scope,
-            &clause.action_classes,
-            known(),
-        );
-        flaws
-            .into_iter()
-            .map(|it| format!("clause {}: {it}", clause.clause_id))
+        let flaws = parse::flaws(&clause.resource_environment_scope, &clause.action_classes, known());
+        flaws.into_iter().map(|it| format!("clause {}: {it}", clause.clause_id))
     });
     let of_reserved = parse::flaws(&constitution.reserved_resources, &[], [].iter());
-    let of_reserved = of_reserved
-        .iter()
-        .map(|it| format!("reserved_resources: {it}"));
-    let checks = constitution
-        .all_checks()
-        .map(|it| Check::of(it).record().err());
-    let protections = constitution
-        .protections
-        .iter()
-        .map(|it| Protection::of(it).record().err());
-    let served = constitution
-        .served_paths
-        .iter()
-        .map(|it| ServedPaths::of(it).record().err());
+    let of_reserved = of_reserved.iter().map(|it| format!("reserved_resources: {it}"));
+    let checks = constitution.all_checks().map(|it| Check::of(it).record().err());
+    let protections = constitution.protections.iter().map(|it| Protection::of(it).record().err());
+    let served = constitution.served_paths.iter().map(|it| ServedPaths::of(it).record().err());
     let blocks = constitution.blocks.iter().flat_map(|block| {
-        let flaws = block
-            .paths
-            .iter()
-            .filter_map(|it| pattern_flaw(it.as_str()));
+        let flaws = block.paths.iter().filter_map(|it| pattern_flaw(it.as_str()));
         flaws.map(|it| Some(format!("block {}: {it}", block.name)))
     });
-    let of_records = checks
-        .chain(blocks)
-        .chain(protections)
-        .chain(served)
-        .flatten();
-    of_missions
-        .chain(of_clauses)
-        .chain(of_reserved)
-        .chain(of_records)
-        .collect()
+    let of_records = checks.chain(blocks).chain(protections).chain(served).flatten();
+    of_missions.chain(of_clauses).chain(of_reserved).chain(of_records).collect()
 }
 
 impl Edited {
@@ -219,24 +174,12 @@ impl Edited {
             objectives_non_goals: texts_of(&constitution.objectives_non_goals),
             amendment_rules: texts_of(&constitution.amendment_rules),
             policy_clauses: constitution.policy_clauses.iter().map(Clause::of).collect(),
-            relying_parties: constitution
-                .relying_parties
-                .iter()
-                .map(RelyingParty::of)
-                .collect(),
+            relying_parties: constitution.relying_parties.iter().map(RelyingParty::of).collect(),
             mission_refs: scopes_of(&constitution.mission_refs),
             reserved_resources: scopes_of(&constitution.reserved_resources),
             checks: constitution.checks.iter().map(Check::of).collect(),
-            protections: constitution
-                .protections
-                .iter()
-                .map(Protection::of)
-                .collect(),
-            served_paths: constitution
-                .served_paths
-                .iter()
-                .map(ServedPaths::of)
-                .collect(),
+            protections: constitution.protections.iter().map(Protection::of).collect(),
+            served_paths: constitution.served_paths.iter().map(ServedPaths::of).collect(),
         }
     }
 
@@ -265,14 +208,8 @@ impl Edited {
         let reserved = self.reserved_resources.iter().map(|it| parse::scope(it));
         next.reserved_resources = reserved.collect::<Result<_, _>>()?;
         next.checks = parse::records(&self.checks, &current.checks, Check::of, Check::record)?;
-        next.protections = parse::records(
-            &self.protections,
-            &current.protections,
-            Protection::of,
-            Protection::record,
-        )?;
-        next.protections
-            .sort_by(|a, b| a.repository.cmp(&b.repository));
+        next.protections = parse::records(&self.protections, &current.protections, Protection::of, Protection::record)?;
+        next.protections.sort_by(|a, b| a.repository.cmp(&b.repository));
         ServedPaths::replace(&self.served_paths, &mut next)?;
         Ok(next)
     }
@@ -294,10 +231,7 @@ impl Clause {
         let scopes = self.resources.iter().map(|it| parse::scope(it));
         let runners = self.runners.iter().map(|it| public_key(it));
         Ok(PolicyClauseV1 {
-            clause_id: self
-                .name
-                .parse()
-                .map_err(|error| about(&self.name, &error))?,
+            clause_id: self.name.parse().map_err(|error| about(&self.name, &error))?,
             action_classes: read::<ActionClass>(&self.actions)?,
             risk_domains: read::<RiskClass>(&self.risks)?,
             resource_environment_scope: scopes.collect::<Result<Vec<ResourceScope>, _>>()?,
@@ -309,17 +243,11 @@ impl Clause {
 
 impl RelyingParty {
     fn of(party: &RelyingPartyV1) -> RelyingParty {
-        RelyingParty {
-            rp_id: party.rp_id.to_string(),
-            origins: texts_of(&party.origins),
-        }
+        RelyingParty { rp_id: party.rp_id.to_string(), origins: texts_of(&party.origins) }
     }
 
     fn read(&self) -> Result<RelyingPartyV1, String> {
-        Ok(RelyingPartyV1 {
-            rp_id: text(&self.rp_id)?,
-            origins: texts(&self.origins)?,
-        })
+        Ok(RelyingPartyV1 { rp_id: text(&self.rp_id)?, origins: texts(&self.origins)? })
     }
 }
 
@@ -366,10 +294,7 @@ mod tests {
 
     fn in_force(constitution: &ConstitutionV1) -> InForce {
         let first = InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
-        InForce {
-            constitution: constitution.clone(),
-            ..first
-        }
+        InForce { constitution: constitution.clone(), ..first }
     }
 
     fn current() -> ConstitutionV1 {
@@ -394,16 +319,14 @@ mod tests {
     fn keeps_relying_parties() {
         let current = current();
         let mut edited = Edited::of(&current);
-        edited.relying_parties.push(RelyingParty {
-            rp_id: "ops.example".into(),
-            origins: vec!["https://ops.example".into()],
-        });
+        edited
+            .relying_parties
+            .push(RelyingParty { rp_id: "ops.example".into(), origins: vec!["https://ops.example".into()] });
         let printed = config::print(&edited).expect("printed");
         let folder = tempfile::tempdir().expect("a folder");
         let file = folder.path().join("constitution.toml");
         file::create_file(&file, printed.as_bytes(), Access::Public).expect("written");
-        let next =
-            super::edited(&file, &in_force(&current), 0, &Reporter::default()).expect("read");
+        let next = super::edited(&file, &in_force(&current), 0, &Reporter::default()).expect("read");
         assert_eq!(Edited::of(&next).relying_parties, edited.relying_parties);
     }
 
@@ -423,10 +346,7 @@ mod tests {
         assert_eq!(Edited::of(&next).policy_clauses, edited.policy_clauses);
         edited.policy_clauses[0].actions = vec!["fly".into()];
         let fault = edited.apply(&current, 0).expect_err("unknown");
-        assert!(
-            fault.contains("\"fly\"") && fault.contains("land"),
-            "{fault}"
-        );
+        assert!(fault.contains("\"fly\"") && fault.contains("land"), "{fault}");
     }
 
     #[test]
@@ -437,12 +357,8 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let file = folder.path().join("constitution.toml");
         std::fs::write(&file, config::print(&typed).expect("printed")).expect("written");
-        let failure = edited(&file, &in_force(&current), 0, &Reporter::default())
-            .expect_err("it reserves nothing");
-        assert!(
-            failure.text.ends_with("write \"demo:refs/heads/main\""),
-            "{failure}"
-        );
+        let failure = edited(&file, &in_force(&current), 0, &Reporter::default()).expect_err("it reserves nothing");
+        assert!(failure.text.ends_with("write \"demo:refs/heads/main\""), "{failure}");
         let flawed = typed.apply(&current, 0).expect("read");
         edited(&file, &in_force(&flawed), 0, &Reporter::default()).expect("only a warning");
     }
@@ -450,18 +366,13 @@ mod tests {
     #[test]
     fn keeps_an_old_definition_that_matches_nothing_and_refuses_it_as_a_new_one() {
         let (sound, mut flawed) = (current(), current());
-        let (repository, listed) = (Name::new("demo").expect("a name"), |it| {
-            vec![Text::lossy(it)]
-        });
+        let (repository, listed) = (Name::new("demo").expect("a name"), |it| vec![Text::lossy(it)]);
         flawed.protections.push(ProtectionV1 {
             repository: repository.clone(),
             ref_prefixes: listed("refs/heads/{a,b}"),
             allows_submodules: false,
         });
-        flawed.served_paths.push(ServedPathsV1 {
-            repository: repository.clone(),
-            paths: listed("src\\a"),
-        });
+        flawed.served_paths.push(ServedPathsV1 { repository: repository.clone(), paths: listed("src\\a") });
         flawed.checks.push(CheckV1 {
             repository,
             name: "test".parse().expect("a name"),
@@ -474,18 +385,10 @@ mod tests {
         });
         let folder = tempfile::tempdir().expect("a folder");
         let file = folder.path().join("constitution.toml");
-        std::fs::write(&file, config::print(&Edited::of(&flawed)).expect("printed"))
-            .expect("written");
-        let next =
-            edited(&file, &in_force(&flawed), 0, &Reporter::default()).expect("only warnings");
-        assert_eq!(
-            (Edited::of(&next), flaws(&next).len()),
-            (Edited::of(&flawed), 3)
-        );
+        std::fs::write(&file, config::print(&Edited::of(&flawed)).expect("printed")).expect("written");
+        let next = edited(&file, &in_force(&flawed), 0, &Reporter::default()).expect("only warnings");
+        assert_eq!((Edited::of(&next), flaws(&next).len()), (Edited::of(&flawed), 3));
         let failure = edited(&file, &in_force(&sound), 0, &Reporter::default()).expect_err("new");
-        assert!(
-            failure.text.ends_with("write \"refs/heads/release/\""),
-            "{failure}"
-        );
+        assert!(failure.text.ends_with("write \"refs/heads/release/\""), "{failure}");
     }
 }

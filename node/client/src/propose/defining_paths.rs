@@ -20,18 +20,9 @@ const SETTINGS: [(&str, &str); 11] = [
         "conftest.py *pytest.ini *pytest.toml pyproject.toml setup.cfg tox.ini tox.toml noxfile.py",
     ),
     // Python imports the first at its start, and pytest loads the plugins that the second names.
-    (
-        "pytest py.test unittest tox nox pip uv uvx poetry",
-        "sitecustomize.py entry_points.txt",
-    ),
-    (
-        "tox nox pip uv uvx poetry",
-        "setup.py uv.toml poetry.toml .python-version",
-    ),
-    (
-        "npm npx pnpm yarn corepack",
-        ".npmrc .yarnrc* .yarn/releases .yarn/plugins .pnpmfile.* pnpm-workspace.yaml",
-    ),
+    ("pytest py.test unittest tox nox pip uv uvx poetry", "sitecustomize.py entry_points.txt"),
+    ("tox nox pip uv uvx poetry", "setup.py uv.toml poetry.toml .python-version"),
+    ("npm npx pnpm yarn corepack", ".npmrc .yarnrc* .yarn/releases .yarn/plugins .pnpmfile.* pnpm-workspace.yaml"),
     (
         "npm npx pnpm yarn jest vitest mocha",
         "package.json jest.config.* jest.setup.* vitest.*.* vite.config.* .mocharc* mocha.opts",
@@ -41,10 +32,7 @@ const SETTINGS: [(&str, &str); 11] = [
     // A new go.mod takes its folder out of `./...`.
     ("go gotestsum", "go.mod go.work"),
     ("mvn mvnw", "pom.xml .mvn mvnw"),
-    (
-        "gradle gradlew",
-        "*.gradle *.gradle.kts gradle.properties gradlew gradle/wrapper buildSrc build-logic",
-    ),
+    ("gradle gradlew", "*.gradle *.gradle.kts gradle.properties gradlew gradle/wrapper buildSrc build-logic"),
     ("mvn mvnw gradle gradlew", "junit-platform.properties"),
 ];
 /// Where a setup installs. A commit could bring its own programs in these folders.
@@ -70,14 +58,8 @@ pub(super) fn of_commands(command: &str, setup: &str) -> Vec<String> {
         settings.extend(INSTALLED.map(str::to_owned));
     }
     for word in words(command).chain(words(setup)) {
-        let known = SETTINGS
-            .iter()
-            .filter(|(programs, _)| lists(programs, program(word)));
-        settings.extend(
-            known
-                .flat_map(|(_, files)| files.split(' '))
-                .map(|it| format!("**/{it}")),
-        );
+        let known = SETTINGS.iter().filter(|(programs, _)| lists(programs, program(word)));
+        settings.extend(known.flat_map(|(_, files)| files.split(' ')).map(|it| format!("**/{it}")));
     }
     let is_listed = matcher(&settings);
     let named = [command, setup].into_iter().flat_map(named_files);
@@ -103,9 +85,7 @@ pub(super) fn dropped(mut defaults: Vec<String>, typed: &[String]) -> Vec<String
 }
 
 fn matcher<'a>(patterns: impl IntoIterator<Item = &'a String>) -> Box<dyn Fn(&str) -> bool> {
-    let texts = patterns
-        .into_iter()
-        .map(|it| Text::lossy(plain_pattern(it)));
+    let texts = patterns.into_iter().map(|it| Text::lossy(plain_pattern(it)));
     Box::new(path_matcher(&Vec::from_iter(texts)))
 }
 
@@ -123,13 +103,10 @@ fn named_files(command: &str) -> Vec<String> {
             let is_path = word.contains(['/', '.']) && !word.starts_with('-');
             let is_interpreted = lists(INTERPRETERS, program(previous)) && !is_test(name);
             let is_script = ending(word) == "sh"
-                || word.starts_with("./")
-                    && tool.is_none()
-                    && !lists("cd python node", program(previous))
+                || word.starts_with("./") && tool.is_none() && !lists("cd python node", program(previous))
                 || is_path && (previous.is_empty() && word.contains('/') || is_interpreted);
             let is_settings = lists(FILE_OPTIONS, previous)
-                && (lists(SETTINGS_ENDINGS, ending(word))
-                    || tool == Some("make") && previous == "-f");
+                && (lists(SETTINGS_ENDINGS, ending(word)) || tool == Some("make") && previous == "-f");
             if previous == "-m" && lists(MODULES, word) {
                 files.extend([word.to_owned(), format!("{word}.py")]);
             } else if is_script || is_settings {
@@ -147,18 +124,14 @@ fn named_files(command: &str) -> Vec<String> {
         }
         path => path.to_owned(),
     });
-    patterns
-        .filter(|it| pattern_flaw(it).is_none() && !it.contains(['$', ':', '<', '>']))
-        .collect()
+    patterns.filter(|it| pattern_flaw(it).is_none() && !it.contains(['$', ':', '<', '>'])).collect()
 }
 
 fn words(command: &str) -> impl Iterator<Item = &str> {
     let words = command.split(|it: char| it.is_whitespace() || ";&|()'\"`".contains(it));
     // An option is apart from its value. A variable's value, as in `PYTHONPATH=./src`, is no script.
     let words = words.filter(|it| it.starts_with('-') || !it.contains('='));
-    words
-        .flat_map(|it| it.split('='))
-        .filter(|it| !it.is_empty())
+    words.flat_map(|it| it.split('=')).filter(|it| !it.is_empty())
 }
 
 /// The name of a program, without its folder and its version: `pip` for `.venv/bin/pip3.12`.
@@ -186,18 +159,9 @@ mod tests {
     fn finds_the_scripts_of_a_command_and_not_its_operands() {
         assert_eq!(usual_paths("./ci/run && sh test.sh"), ["ci/run", "test.sh"]);
         assert_eq!(usual_paths("cd web && ../ci/run"), ["**/ci/run"]);
-        assert_eq!(
-            usual_paths("A=./src ci/a &>/dev/null; bash -e ci/b"),
-            ["ci/a", "ci/b"]
-        );
-        assert_eq!(
-            usual_paths("python3 ci/all.py; node ./a.test.js"),
-            ["ci/all.py"]
-        );
-        assert_eq!(
-            usual_paths("go test ./... ./pkg"),
-            ["**/go.mod", "**/go.work"]
-        );
+        assert_eq!(usual_paths("A=./src ci/a &>/dev/null; bash -e ci/b"), ["ci/a", "ci/b"]);
+        assert_eq!(usual_paths("python3 ci/all.py; node ./a.test.js"), ["ci/all.py"]);
+        assert_eq!(usual_paths("go test ./... ./pkg"), ["**/go.mod", "**/go.work"]);
         assert_eq!(usual_paths("ls; /bin/true; curl http://a/b.sh"), [""; 0]);
     }
 
@@ -205,24 +169,14 @@ mod tests {
     fn covers_what_defines_a_check_in_every_folder() {
         // The command, the setup, what needs persons, and what does not.
         for (command, setup, defining, free) in [
-            (
-                "make -f ci/Rules test",
-                "",
-                "makefile a/b/Makefile a/x.mk ci/Rules",
-                "a.c .venv/x",
-            ),
+            ("make -f ci/Rules test", "", "makefile a/b/Makefile a/x.mk ci/Rules", "a.c .venv/x"),
             (
                 "venv/bin/pytest -c ci/a.ini ./tests",
                 "",
                 "a/conftest.py a/pyproject.toml .pytest.ini ci/a.ini venv/lib/x",
                 "tests/test_a.py help/pytest.md",
             ),
-            (
-                "python3 -m unittest discover -s tests",
-                "",
-                "unittest.py unittest/__main__.py",
-                "tests/test_a.py",
-            ),
+            ("python3 -m unittest discover -s tests", "", "unittest.py unittest/__main__.py", "tests/test_a.py"),
             (
                 "ls",
                 "python3 -m pip install -r ./requirements.txt",
@@ -242,25 +196,10 @@ mod tests {
                 "yarn.lock pnpm-lock.yaml package-lock.json .yarn/cache/a.zip",
             ),
             ("npx jest --config=ci/jest.js", "", "ci/jest.js", "src/a.js"),
-            (
-                "cargo test",
-                "",
-                "a/Cargo.toml a/.cargo/config.toml .config/nextest.toml",
-                "Cargo.lock",
-            ),
+            ("cargo test", "", "a/Cargo.toml a/.cargo/config.toml .config/nextest.toml", "Cargo.lock"),
             ("go test ./...", "", "a/go.mod go.work", "go.sum a/a.go"),
-            (
-                "./mvnw verify",
-                "",
-                "mvnw a/pom.xml .mvn/maven.config",
-                "a/A.java",
-            ),
-            (
-                "./gradlew check",
-                "",
-                "gradlew a/build.gradle.kts gradle/wrapper/a.jar",
-                "gradle.lockfile",
-            ),
+            ("./mvnw verify", "", "mvnw a/pom.xml .mvn/maven.config", "a/A.java"),
+            ("./gradlew check", "", "gradlew a/build.gradle.kts gradle/wrapper/a.jar", "gradle.lockfile"),
         ] {
             let is_defining = matcher(&of_commands(command, setup));
             for path in defining.split(' ') {

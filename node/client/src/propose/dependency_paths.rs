@@ -16,10 +16,7 @@ const READ_BY: [(&str, &str); 6] = [
     ("cargo", "Cargo.toml Cargo.lock .cargo rust-toolchain*"),
     ("go", "go.mod go.sum go.work*"),
     ("mvn mvnw", "pom.xml .mvn mvnw"),
-    (
-        "gradle gradlew",
-        "*.gradle *.gradle.kts gradle.* gradle gradlew buildSrc build-logic",
-    ),
+    ("gradle gradlew", "*.gradle *.gradle.kts gradle.* gradle gradlew buildSrc build-logic"),
 ];
 /// What an editable installation of Python reads besides: the description, the licence and the version.
 const METADATA: &str = "README* LICEN* COPYING* NOTICE* AUTHORS* CHANGE* HISTORY* .gitignore */__init__.py src/*/__init__.py **/*version*.py **/__about__.py";
@@ -28,32 +25,18 @@ const METADATA: &str = "README* LICEN* COPYING* NOTICE* AUTHORS* CHANGE* HISTORY
 pub(super) fn of_setup(setup: &str) -> Vec<String> {
     let words = setup.split(|it: char| it.is_whitespace() || ";&|()'\"".contains(it));
     let words = Vec::from_iter(words.filter(|it| !it.is_empty()));
-    let has = |name: &str| {
-        words.iter().any(|it| {
-            it.rsplit('/')
-                .next()
-                .is_some_and(|it| it.trim_end_matches('3') == name)
-        })
-    };
-    let is_known = READ_BY
-        .iter()
-        .any(|(programs, _)| programs.split(' ').any(has));
-    let used = READ_BY
-        .iter()
-        .filter(|(programs, _)| !words.is_empty() && !is_known || programs.split(' ').any(has));
-    let mut paths = BTreeSet::from_iter(
-        used.flat_map(|(_, files)| files.split(' '))
-            .map(|it| format!("**/{it}")),
-    );
+    let has =
+        |name: &str| words.iter().any(|it| it.rsplit('/').next().is_some_and(|it| it.trim_end_matches('3') == name));
+    let is_known = READ_BY.iter().any(|(programs, _)| programs.split(' ').any(has));
+    let used = READ_BY.iter().filter(|(programs, _)| !words.is_empty() && !is_known || programs.split(' ').any(has));
+    let mut paths = BTreeSet::from_iter(used.flat_map(|(_, files)| files.split(' ')).map(|it| format!("**/{it}")));
     if has("pip") && has("-e") || has("uv") || has("poetry") {
         paths.extend(METADATA.split(' ').map(str::to_owned));
     }
     if has("make") {
         paths.insert("Makefile".to_owned());
     }
-    let scripts = words
-        .iter()
-        .filter(|it| it.ends_with(".sh") || it.starts_with("./") && it.len() > 2);
+    let scripts = words.iter().filter(|it| it.ends_with(".sh") || it.starts_with("./") && it.len() > 2);
     let scripts = scripts.map(|it| it.trim_start_matches("./").to_owned());
     paths.extend(scripts.filter(|it| redlatch_link::spelling::pattern_flaw(it).is_none()));
     Vec::from_iter(paths)
@@ -68,18 +51,11 @@ mod tests {
     #[test]
     fn lists_the_files_of_the_programs_in_a_setup() {
         assert_eq!(of_setup(""), [""; 0]);
-        assert_eq!(
-            of_setup("go mod download"),
-            ["**/go.mod", "**/go.sum", "**/go.work*"]
-        );
+        assert_eq!(of_setup("go mod download"), ["**/go.mod", "**/go.sum", "**/go.work*"]);
         let has_version = |setup| of_setup(setup).contains(&"*/__init__.py".to_owned());
         assert!(has_version(".venv/bin/pip3 install -e .") && !has_version("pip install ."));
         let of_script = of_setup("./ci/install");
-        assert!(
-            ["ci/install", "**/yarn.lock"]
-                .iter()
-                .all(|it| of_script.contains(&(*it).to_owned()))
-        );
+        assert!(["ci/install", "**/yarn.lock"].iter().all(|it| of_script.contains(&(*it).to_owned())));
         assert!(of_setup("uv npm cargo go mvn gradle make a.sh").len() <= CHECK_LISTED_MAX);
     }
 }

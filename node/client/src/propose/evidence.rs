@@ -6,8 +6,7 @@ use std::path::PathBuf;
 use redlatch_journal::evidence::{Shortfall, percent, shortfall, upper_bound_ppm};
 use redlatch_types::limits::RUN_PARTIES_MAX;
 use redlatch_types::records::{
-    ActionPayload, ActorKind, BadRule, CaseCountsV1, CaseRole, EvidenceRuleV1, MetricSpecV1,
-    ReleaseTermsV1, Tier,
+    ActionPayload, ActorKind, BadRule, CaseCountsV1, CaseRole, EvidenceRuleV1, MetricSpecV1, ReleaseTermsV1, Tier,
 };
 use redlatch_types::{Name, SubjectId};
 
@@ -64,10 +63,7 @@ pub struct Spec {
 impl Evidence {
     pub(super) fn content(&self) -> Content {
         let spec = &self.spec;
-        let reviewers = self
-            .reviewers
-            .as_ref()
-            .map(|it| Vec::from_iter(it.iter().map(SubjectId::as_str)).join(" "));
+        let reviewers = self.reviewers.as_ref().map(|it| Vec::from_iter(it.iter().map(SubjectId::as_str)).join(" "));
         Content::of("propose evidence")
             .texts("runners", &self.runners)
             .texts("reviewers", reviewers)
@@ -84,19 +80,10 @@ impl Evidence {
             .texts("mode_delay", self.mode_delay)
             .files("releases", &self.releases)
             .texts("dropped_releases", &self.dropped_releases)
-            .texts(
-                "mode_release",
-                self.mode_release
-                    .as_ref()
-                    .map(|it| it.as_ref().map_or("", Name::as_str)),
-            )
+            .texts("mode_release", self.mode_release.as_ref().map(|it| it.as_ref().map_or("", Name::as_str)))
     }
 
-    pub(super) async fn payload(
-        &self,
-        client: &Client,
-        in_force: &InForce,
-    ) -> Result<ActionPayload, Failure> {
+    pub(super) async fn payload(&self, client: &Client, in_force: &InForce) -> Result<ActionPayload, Failure> {
         let mut releases = Vec::new();
         for brief in &self.releases {
             releases.push(client.release_terms(brief).await?);
@@ -106,23 +93,17 @@ impl Evidence {
             client.reporter().notice(format!("warning: {text}"));
         }
         if in_force.evidence_rule().is_none() {
-            client.reporter().notice("note: errors demote an agent only while a listed runner runs, and if the sentinel has the signal \
-                 autonomy/errors. An upgraded organism lacks it: see docs/operate/sentinel.md#demotion");
+            client.reporter().notice(
+                "note: errors demote an agent only while a listed runner runs, and if the sentinel has the signal \
+                 autonomy/errors. An upgraded organism lacks it: see docs/operate/sentinel.md#demotion",
+            );
         }
         Ok(ActionPayload::EvidenceChange(Some(Box::new(rule))))
     }
 
-    fn rule(
-        &self,
-        in_force: &InForce,
-        releases: Vec<ReleaseTermsV1>,
-    ) -> Result<EvidenceRuleV1, Failure> {
-        let mut rule = in_force
-            .evidence_rule()
-            .cloned()
-            .unwrap_or_else(|| EvidenceRuleV1::new(Vec::new()));
-        let [runners, agents] =
-            [ActorKind::Runner, ActorKind::Agent].map(|it| enrolled(in_force, it));
+    fn rule(&self, in_force: &InForce, releases: Vec<ReleaseTermsV1>) -> Result<EvidenceRuleV1, Failure> {
+        let mut rule = in_force.evidence_rule().cloned().unwrap_or_else(|| EvidenceRuleV1::new(Vec::new()));
+        let [runners, agents] = [ActorKind::Runner, ActorKind::Agent].map(|it| enrolled(in_force, it));
         rule.runners.retain(|it| runners.contains(it));
         rule.reviewers.retain(|it| agents.contains(it));
         if !self.runners.is_empty() {
@@ -131,29 +112,19 @@ impl Evidence {
             rule.runners = runners.into_iter().take(RUN_PARTIES_MAX).collect();
         }
         rule.reviewers = self.reviewers.clone().unwrap_or(rule.reviewers);
-        rule.hides_verdicts = self
-            .hide_verdicts
-            .unwrap_or(rule.hides_verdicts && !rule.reviewers.is_empty());
+        rule.hides_verdicts = self.hide_verdicts.unwrap_or(rule.hides_verdicts && !rule.reviewers.is_empty());
         self.spec.apply(&mut rule);
         rule.canary_actions = self.canary.unwrap_or(rule.canary_actions);
         rule.canary_seconds = self.canary_wait.unwrap_or(rule.canary_seconds);
         rule.mode_delay_seconds = self.mode_delay.unwrap_or(rule.mode_delay_seconds);
-        rule.mode_release_optional = self
-            .mode_release
-            .clone()
-            .unwrap_or(rule.mode_release_optional);
-        if let Some(name) = self
-            .dropped_releases
-            .iter()
-            .find(|name| rule.releases.iter().all(|it| it.name != **name))
-        {
-            return Err(usage(&format!("the evidence rule has no release {name}"))
-                .hint("redlatch autonomy shows the rule"));
+        rule.mode_release_optional = self.mode_release.clone().unwrap_or(rule.mode_release_optional);
+        if let Some(name) = self.dropped_releases.iter().find(|name| rule.releases.iter().all(|it| it.name != **name)) {
+            return Err(
+                usage(&format!("the evidence rule has no release {name}")).hint("redlatch autonomy shows the rule")
+            );
         }
-        rule.releases.retain(|old| {
-            !self.dropped_releases.contains(&old.name)
-                && releases.iter().all(|it| it.name != old.name)
-        });
+        rule.releases
+            .retain(|old| !self.dropped_releases.contains(&old.name) && releases.iter().all(|it| it.name != old.name));
         rule.releases.extend(releases);
         rule.releases.sort_by(|a, b| a.name.cmp(&b.name));
         check(&rule, in_force).map(|()| rule)
@@ -179,59 +150,41 @@ impl Spec {
 
 pub(super) fn removal(in_force: &InForce) -> Result<ActionPayload, Failure> {
     let rule = in_force.evidence_rule();
-    rule.map(|_| ActionPayload::EvidenceChange(None))
-        .ok_or_else(|| usage("the constitution has no evidence rule"))
+    rule.map(|_| ActionPayload::EvidenceChange(None)).ok_or_else(|| usage("the constitution has no evidence rule"))
 }
 
 fn enrolled(in_force: &InForce, kind: ActorKind) -> BTreeSet<SubjectId> {
-    let subjects = in_force
-        .subjects
-        .iter()
-        .filter(|it| it.actor_kind == kind && it.revoked_at_optional.is_none());
+    let subjects = in_force.subjects.iter().filter(|it| it.actor_kind == kind && it.revoked_at_optional.is_none());
     subjects.map(|it| it.subject_id.clone()).collect()
 }
 
 /// Refuses a rule that the journal would refuse without naming the reason, or that hides the verdicts of no reviewer.
 fn check(rule: &EvidenceRuleV1, in_force: &InForce) -> Result<(), Failure> {
     rule.validate().map_err(|fault| {
-        usage(&format!("invalid evidence rule: {fault}"))
-            .hint(match fault {
-BadRule::Counts => "check --cases, --approvals and --high-risk together",
-BadRule::Times => "write at most 28d, and keep --mode-delay below the --valid-for of agents and of reviewers",
-_ => "redlatch help propose evidence lists the options",
-})
+        usage(&format!("invalid evidence rule: {fault}")).hint(match fault {
+            BadRule::Counts => "check --cases, --approvals and --high-risk together",
+            BadRule::Times => {
+                "write at most 28d, and keep --mode-delay below the --valid-for of agents and of reviewers"
+            }
+            _ => "redlatch help propose evidence lists the options",
+        })
     })?;
-    let of_releases = rule
-        .releases
-        .iter()
-        .map(|it| (format!("release {}", it.name), &it.runners, &it.reviewers));
-    for (part, runners, reviewers) in of_releases.chain([(
-        "the evidence rule".to_owned(),
-        &rule.runners,
-        &rule.reviewers,
-    )]) {
+    let of_releases = rule.releases.iter().map(|it| (format!("release {}", it.name), &it.runners, &it.reviewers));
+    for (part, runners, reviewers) in
+        of_releases.chain([("the evidence rule".to_owned(), &rule.runners, &rule.reviewers)])
+    {
         for (names, kind) in [(runners, ActorKind::Runner), (reviewers, ActorKind::Agent)] {
-            if let Some(name) = names
-                .iter()
-                .find(|it| !enrolled(in_force, kind).contains(it))
-            {
-                return Err(
-                    usage(&format!("{part} lists {name}, which is no enrolled {kind}"))
-                        .hint("redlatch governance lists the subjects"),
-                );
+            if let Some(name) = names.iter().find(|it| !enrolled(in_force, kind).contains(it)) {
+                return Err(usage(&format!("{part} lists {name}, which is no enrolled {kind}"))
+                    .hint("redlatch governance lists the subjects"));
             }
         }
     }
     if rule.hides_verdicts && rule.reviewers.is_empty() {
-        return Err(
-            usage("no reviewer is measured, so there are no verdicts to hide")
-                .hint("add --reviewer NAME"),
-        );
+        return Err(usage("no reviewer is measured, so there are no verdicts to hide").hint("add --reviewer NAME"));
     }
     match in_force.evidence_rule() == Some(rule) {
-        true => {
-            Err(usage("this evidence rule is in force already").hint("redlatch autonomy shows it"))
-        }
+        true => Err(usage("this evidence rule is in force already").hint("redlatch autonomy shows it")),
         false => Ok(()),
     }
 }
@@ -241,38 +194,33 @@ fn warnings(in_force: &InForce, rule: &EvidenceRuleV1) -> Vec<String> {
     let mut texts = Vec::from_iter(lack_of_runners(in_force, rule));
     let runners = enrolled(in_force, ActorKind::Runner).len();
     if rule.runners.len() == RUN_PARTIES_MAX && runners > RUN_PARTIES_MAX {
-        texts.push(format!("the rule lists only {RUN_PARTIES_MAX} of {runners} runners, which is the limit: choose them with --runner"));
+        texts.push(format!(
+            "the rule lists only {RUN_PARTIES_MAX} of {runners} runners, which is the limit: choose them with --runner"
+        ));
     }
     for &role in CaseRole::ALL {
-        let (old, spec) = (
-            in_force.evidence_rule().map(|it| it.spec(role)),
-            rule.spec(role),
-        );
+        let (old, spec) = (in_force.evidence_rule().map(|it| it.spec(role)), rule.spec(role));
         if old == Some(spec) {
             continue;
         }
-        texts.extend(old.map(|_| {
-            format!("the cases of every {role} begin again, because their numbers change")
-        }));
+        texts.extend(old.map(|_| format!("the cases of every {role} begin again, because their numbers change")));
         let fewest = CaseCountsV1 {
             cases: spec.cases_min,
             approvals: spec.approvals_min,
             high_risk: spec.high_risk_min,
             ..CaseCountsV1::default()
         };
-        if let [Shortfall::Cases(more) | Shortfall::Approvals(more)] =
-            shortfall(spec, role, &fewest)[..]
-        {
+        if let [Shortfall::Cases(more) | Shortfall::Approvals(more)] = shortfall(spec, role, &fewest)[..] {
             let (trials, limit) = (fewest.trials(role), percent(spec.error_ppm_max));
             let bound = percent(upper_bound_ppm(0, trials));
             texts.push(format!("a bound below {limit} needs {} approvals without an error; {trials} reach only {bound}: see --error-bound", trials + more));
         }
-        let alone = in_force
-            .grants
-            .iter()
-            .filter(|(it, _)| role == CaseRole::Agent && it.max_tier >= Tier::A3);
+        let alone = in_force.grants.iter().filter(|(it, _)| role == CaseRole::Agent && it.max_tier >= Tier::A3);
         texts.extend(alone.map(|(it, _)| {
-            format!("{} keeps {} without cases: an early error demotes it, and it needs cases to be renewed or restored", it.subject_id, it.max_tier)
+            format!(
+                "{} keeps {} without cases: an early error demotes it, and it needs cases to be renewed or restored",
+                it.subject_id, it.max_tier
+            )
         }));
     }
     texts
@@ -287,23 +235,15 @@ mod tests {
 
     fn with_runners(names: &[&str], rule: Option<&EvidenceRuleV1>) -> InForce {
         let mut rules = InForce::of_genesis(genesis_of_init()).expect("a mode");
+        rules.subjects.retain(|it| it.actor_kind != ActorKind::Runner);
         rules
             .subjects
-            .retain(|it| it.actor_kind != ActorKind::Runner);
-        rules
-            .subjects
-            .extend(names.iter().map(|it| ClientIdentityV1 {
-                actor_kind: ActorKind::Runner,
-                ..new_subject(it, 90)
-            }));
+            .extend(names.iter().map(|it| ClientIdentityV1 { actor_kind: ActorKind::Runner, ..new_subject(it, 90) }));
         rules.constitution.evidence_optional = rule.cloned().map(Box::new);
         rules
     }
 
-    fn changed(
-        rules: &InForce,
-        change: impl FnOnce(&mut Evidence),
-    ) -> Result<EvidenceRuleV1, String> {
+    fn changed(rules: &InForce, change: impl FnOnce(&mut Evidence)) -> Result<EvidenceRuleV1, String> {
         let mut evidence = Evidence::default();
         change(&mut evidence);
         evidence.rule(rules, Vec::new()).map_err(|it| it.text)
@@ -319,13 +259,7 @@ mod tests {
         assert_eq!(second.runners, [id("r1"), id("r2")]);
         let rules = with_runners(&["r1", "r2", "r3"], Some(&second));
         let third = changed(&rules, |it| it.canary = Some(9)).expect("valid");
-        assert_eq!(
-            third,
-            EvidenceRuleV1 {
-                canary_actions: 9,
-                ..second
-            }
-        );
+        assert_eq!(third, EvidenceRuleV1 { canary_actions: 9, ..second });
         assert_eq!(warnings(&rules, &third), [""; 0]);
     }
 
@@ -341,17 +275,10 @@ mod tests {
     fn warns_that_new_numbers_restart_the_cases_and_that_the_bound_needs_more() {
         let rules = with_runners(&["r1", "r2"], Some(&EvidenceRuleV1::new(Vec::new())));
         let rule = changed(&rules, |it| it.spec.cases = Some(5)).expect("valid");
-        assert_eq!(
-            (rule.agent_spec.approvals_min, &rule.reviewer_spec),
-            (5, &MetricSpecV1::REVIEWER)
-        );
+        assert_eq!((rule.agent_spec.approvals_min, &rule.reviewer_spec), (5, &MetricSpecV1::REVIEWER));
         let warnings = warnings(&rules, &rule).join("\n");
-        for part in [
-            "every agent begin again",
-            "needs 59 approvals",
-            "5 reach only 45.072%",
-            "keeps A3 without cases",
-        ] {
+        for part in ["every agent begin again", "needs 59 approvals", "5 reach only 45.072%", "keeps A3 without cases"]
+        {
             assert!(warnings.contains(part), "{warnings}");
         }
     }
@@ -362,10 +289,7 @@ mod tests {
         let fault = |change: fn(&mut Evidence)| changed(&rules, change).expect_err("invalid");
         assert!(fault(|_| {}).contains("in force already"));
         assert!(fault(|it| it.spec.approvals = Some(0)).contains("at least 1 approval"));
-        assert!(
-            fault(|it| it.runners = vec![id("agent")])
-                .contains("agent, which is no enrolled runner")
-        );
+        assert!(fault(|it| it.runners = vec![id("agent")]).contains("agent, which is no enrolled runner"));
         assert!(fault(|it| it.hide_verdicts = Some(true)).contains("no reviewer"));
         assert!(fault(|it| it.dropped_releases = vec![id("shop")]).contains("no release shop"));
     }

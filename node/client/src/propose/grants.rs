@@ -5,9 +5,7 @@ use std::path::PathBuf;
 use redlatch_link::file;
 use redlatch_link::text::pasted_id;
 use redlatch_types::Digest;
-use redlatch_types::records::{
-    AutonomyGrantV1, RenewalPayload, RestorationPayload, RestoredGrant, Tier,
-};
+use redlatch_types::records::{AutonomyGrantV1, RenewalPayload, RestorationPayload, RestoredGrant, Tier};
 
 use crate::client::request::Content;
 use crate::failure::{Failure, usage};
@@ -59,9 +57,7 @@ pub struct Restoration {
 
 impl Justification {
     pub(super) fn add_to(&self, content: Content) -> Content {
-        content
-            .files("dataset", &self.dataset)
-            .files("rollback_plan", &self.rollback_plan)
+        content.files("dataset", &self.dataset).files("rollback_plan", &self.rollback_plan)
     }
 
     /// The digests of the data and of the rollback plan.
@@ -69,30 +65,20 @@ impl Justification {
         let rule = in_force.evidence_rule();
         Ok((
             justifying("--dataset", self.dataset.as_ref(), rule.map(|_| MEASURED))?,
-            justifying(
-                "--rollback-plan",
-                self.rollback_plan.as_ref(),
-                rule.map(|_| WAY_BACK),
-            )?,
+            justifying("--rollback-plan", self.rollback_plan.as_ref(), rule.map(|_| WAY_BACK))?,
         ))
     }
 }
 
 /// The digest of the file of an option, or else of its default text.
-pub(super) fn justifying(
-    option: &str,
-    path: Option<&PathBuf>,
-    default: Option<&str>,
-) -> Result<Digest, Failure> {
+pub(super) fn justifying(option: &str, path: Option<&PathBuf>, default: Option<&str>) -> Result<Digest, Failure> {
     match (path, default) {
         (Some(path), _) => Ok(file::digest_file(path)?),
         (None, Some(text)) => Ok(Digest::of(text.as_bytes())),
-        (None, None) => Err(usage(&format!(
-            "{option} FILE is required, because the constitution has no evidence rule"
-        ))
-        .hint(
-            "under a rule the journal's cases take the place of files: redlatch propose evidence",
-        )),
+        (None, None) => {
+            Err(usage(&format!("{option} FILE is required, because the constitution has no evidence rule"))
+                .hint("under a rule the journal's cases take the place of files: redlatch propose evidence"))
+        }
     }
 }
 
@@ -113,10 +99,7 @@ impl Renewal {
             grant_id: grant.id(),
             subject_id: grant.subject_id.clone(),
             budget: self.budget,
-            daily_budget_optional: self
-                .daily_budget
-                .or(grant.daily_budget_optional)
-                .filter(|it| *it > 0),
+            daily_budget_optional: self.daily_budget.or(grant.daily_budget_optional).filter(|it| *it > 0),
             expires_at: now.saturating_add(self.life.saturating_mul(1_000)),
             dataset_digest,
             rollback_digest,
@@ -126,9 +109,7 @@ impl Renewal {
 
 impl Restoration {
     pub(super) fn content(&self) -> Content {
-        let content = Content::of("propose grant restore")
-            .texts("grants", &self.grants)
-            .texts("tier", self.tier);
+        let content = Content::of("propose grant restore").texts("grants", &self.grants).texts("tier", self.tier);
         self.justification.add_to(content)
     }
 
@@ -143,8 +124,7 @@ impl Restoration {
         grants.sort_by_key(|it| it.grant_id);
         grants.dedup();
         let earlier = earlier_evidence(in_force, &grants);
-        let digest =
-            |path: &Option<PathBuf>| path.as_deref().map_or(Ok(earlier), file::digest_file);
+        let digest = |path: &Option<PathBuf>| path.as_deref().map_or(Ok(earlier), file::digest_file);
         Ok(RestorationPayload {
             grants,
             dataset_digest: digest(&self.justification.dataset)?,
@@ -161,11 +141,7 @@ impl Restoration {
         let restored = |it: &AutonomyGrantV1| {
             let highest = it.restorable_tier_optional?;
             let tier = self.tier.map_or(highest, |limit| limit.min(highest));
-            (tier > it.max_tier).then(|| RestoredGrant {
-                grant_id: it.id(),
-                subject_id: it.subject_id.clone(),
-                tier,
-            })
+            (tier > it.max_tier).then(|| RestoredGrant { grant_id: it.id(), subject_id: it.subject_id.clone(), tier })
         };
         let restored: Vec<RestoredGrant> = grants.filter_map(restored).collect();
         if restored.is_empty() {
@@ -183,9 +159,7 @@ fn earlier_evidence(in_force: &InForce, restored: &[RestoredGrant]) -> Digest {
         let (grant, _) = grants.find(|(it, _)| it.id() == restored.grant_id)?;
         Some(grant.promotion_receipt_id.0)
     };
-    Digest::of(&Vec::from_iter(
-        restored.iter().filter_map(receipt).flatten(),
-    ))
+    Digest::of(&Vec::from_iter(restored.iter().filter_map(receipt).flatten()))
 }
 
 /// The grant with this id, or the only grant of this subject.
@@ -202,15 +176,14 @@ fn named<'a>(in_force: &'a InForce, name: &str) -> Result<Vec<&'a AutonomyGrantV
     let grants = in_force.grants.iter().map(|(it, _)| it);
     let is_named = |it: &&AutonomyGrantV1| {
         it.subject_id.as_str() == name
-            || it
-                .id()
-                .to_string()
-                .eq_ignore_ascii_case(pasted_id(name).as_deref().unwrap_or(name))
+            || it.id().to_string().eq_ignore_ascii_case(pasted_id(name).as_deref().unwrap_or(name))
     };
     let found: Vec<_> = grants.filter(is_named).collect();
     match found.is_empty() {
-        true => Err(usage(&format!("no grant has the id or the subject {name}"))
-            .hint("redlatch governance lists the grants")),
+        true => {
+            Err(usage(&format!("no grant has the id or the subject {name}"))
+                .hint("redlatch governance lists the grants"))
+        }
         false => Ok(found),
     }
 }
@@ -226,9 +199,7 @@ mod tests {
     /// The rules of a new organism. The agent has the only grant.
     fn rules() -> InForce {
         let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
-        rules
-            .grants
-            .retain(|(it, _)| it.subject_id.as_str() == "agent");
+        rules.grants.retain(|(it, _)| it.subject_id.as_str() == "agent");
         rules
     }
 
@@ -243,58 +214,35 @@ mod tests {
         lower(&mut rules);
         rules.grants[0].0.promotion_receipt_id = receipt;
         let file = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml"));
-        let (earlier, given) = (
-            Digest::of(&receipt.0),
-            file::digest_file(&file).expect("readable"),
-        );
+        let (earlier, given) = (Digest::of(&receipt.0), file::digest_file(&file).expect("readable"));
         for (dataset, expected) in [(None, earlier), (Some(file), given)] {
             let restoration = Restoration {
                 grants: Vec::new(),
                 tier: None,
-                justification: Justification {
-                    dataset,
-                    rollback_plan: None,
-                },
+                justification: Justification { dataset, rollback_plan: None },
             };
             let payload = restoration.payload(&rules).expect("no file is needed");
-            assert_eq!(
-                (payload.dataset_digest, payload.rollback_digest),
-                (expected, earlier)
-            );
+            assert_eq!((payload.dataset_digest, payload.rollback_digest), (expected, earlier));
         }
     }
 
     #[test]
     fn a_reset_names_the_restoration_only_if_a_grant_needs_one() {
         let mut rules = rules();
-        let reset = redlatch_types::records::ResetPayload {
-            grounds: vec![GroundNumber(1)],
-            cause: Text::lossy("a drill"),
-        };
+        let reset =
+            redlatch_types::records::ResetPayload { grounds: vec![GroundNumber(1)], cause: Text::lossy("a drill") };
         let latest = rules.feature_level;
-        for (subject, level, is_named) in [
-            ("agent", 8, false),
-            ("agent", latest, true),
-            ("runner", latest, false),
-        ] {
+        for (subject, level, is_named) in [("agent", 8, false), ("agent", latest, true), ("runner", latest, false)] {
             rules.feature_level = level;
             rules.grounds = vec![Ground {
                 number: GroundNumber(1),
                 scopes: vec![RedScope::Subject(subject.parse().expect("a name"))],
                 cause: GroundCause::Latch(LatchNumber(1)),
             }];
-            assert_eq!(
-                rules.step_after(&reset).is_some(),
-                is_named,
-                "{subject} at {level}"
-            );
+            assert_eq!(rules.step_after(&reset).is_some(), is_named, "{subject} at {level}");
         }
         rules.grounds.clear();
         lower(&mut rules);
-        assert!(
-            rules
-                .step_after(&reset)
-                .is_some_and(|it| it.contains("grants of agent are"))
-        );
+        assert!(rules.step_after(&reset).is_some_and(|it| it.contains("grants of agent are")));
     }
 }

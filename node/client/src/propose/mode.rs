@@ -25,10 +25,7 @@ pub(super) fn activation(
     if mode == in_force.epoch.active_mode && evidence.is_empty() {
         return Err(usage(&format!("{mode} is in force already")));
     }
-    let mut digests = evidence
-        .iter()
-        .map(|it| file::digest_file(it))
-        .collect::<Result<Vec<Digest>, _>>()?;
+    let mut digests = evidence.iter().map(|it| file::digest_file(it)).collect::<Result<Vec<Digest>, _>>()?;
     digests.sort();
     Ok(ActionPayload::ModeActivate(ModePayload {
         mode,
@@ -37,19 +34,13 @@ pub(super) fn activation(
             true => justifying("--evidence", None, (!needs_files).then_some(MEASURED))?,
             false => Digest::of(&digests.to_canonical()),
         },
-        rollback_plan_digest: justifying(
-            "--rollback-plan",
-            rollback_plan,
-            (!needs_files).then_some(WAY_BACK),
-        )?,
+        rollback_plan_digest: justifying("--rollback-plan", rollback_plan, (!needs_files).then_some(WAY_BACK))?,
     }))
 }
 
 /// Lets a higher mode wait from state time `now` on. Returns for how many seconds.
 pub(super) fn delay(payload: &mut ActionPayload, in_force: &InForce, now: u64) -> u64 {
-    let seconds = in_force
-        .evidence_rule()
-        .map_or(0, |it| it.mode_delay_seconds);
+    let seconds = in_force.evidence_rule().map_or(0, |it| it.mode_delay_seconds);
     match payload {
         ActionPayload::ModeActivate(it) if seconds > 0 && it.mode > in_force.epoch.active_mode => {
             let wait_ms = seconds.saturating_mul(1_000).saturating_add(SLACK_MS);
@@ -68,22 +59,12 @@ pub(super) async fn report_delays(client: &Client, payload: &ActionPayload, in_f
     if let ActionPayload::ModeActivate(it) = payload
         && it.activates_at > 0
     {
-        client.reporter().notice(format!(
-            "once it is decided, {} begins at {}",
-            it.mode,
-            rfc3339(it.activates_at)
-        ));
+        client.reporter().notice(format!("once it is decided, {} begins at {}", it.mode, rfc3339(it.activates_at)));
     }
-    let live = client
-        .nodes
-        .all_intents(client.left())
-        .await
-        .unwrap_or_default()
-        .0;
-    if live
-        .iter()
-        .any(|it| it.action == ActionClass::ModeActivate.word() && it.stage == "committed")
-    {
-        client.reporter().notice("warning: this change would void a mode that waits for its delay: see redlatch autonomy");
+    let live = client.nodes.all_intents(client.left()).await.unwrap_or_default().0;
+    if live.iter().any(|it| it.action == ActionClass::ModeActivate.word() && it.stage == "committed") {
+        client
+            .reporter()
+            .notice("warning: this change would void a mode that waits for its delay: see redlatch autonomy");
     }
 }

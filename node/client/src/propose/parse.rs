@@ -12,9 +12,7 @@ const UNITS: [(char, u64); 4] = [('d', 86_400), ('h', 3_600), ('m', 60), ('s', 1
 
 /// Parses a duration such as `12h` into seconds. A number alone means seconds.
 pub fn duration(text: &str) -> Result<u64, String> {
-    let with_unit = UNITS
-        .iter()
-        .find_map(|(unit, seconds)| Some((text.strip_suffix(*unit)?, *seconds)));
+    let with_unit = UNITS.iter().find_map(|(unit, seconds)| Some((text.strip_suffix(*unit)?, *seconds)));
     let (number, unit) = with_unit.unwrap_or((text, 1));
     let seconds = number.parse().ok().and_then(|it| unit.checked_mul(it));
     seconds.ok_or_else(|| "write a whole number with s, m, h or d, such as 12h".to_owned())
@@ -22,9 +20,7 @@ pub fn duration(text: &str) -> Result<u64, String> {
 
 /// Seconds in the form that [`duration`] reads.
 pub fn duration_text(seconds: u64) -> String {
-    let whole = UNITS
-        .into_iter()
-        .find(|(_, it)| seconds > 0 && seconds.is_multiple_of(*it));
+    let whole = UNITS.into_iter().find(|(_, it)| seconds > 0 && seconds.is_multiple_of(*it));
     let (unit, size) = whole.unwrap_or(('s', 1));
     format!("{}{unit}", seconds / size)
 }
@@ -105,24 +101,10 @@ mod tests {
 
     #[test]
     fn parses_durations_and_percentages_exactly() {
-        assert_eq!(
-            ["0", "90", "30m", "7d"].map(duration),
-            [0, 90, 1_800, 604_800].map(Ok)
-        );
+        assert_eq!(["0", "90", "30m", "7d"].map(duration), [0, 90, 1_800, 604_800].map(Ok));
         assert_eq!([0, 90, 129_600].map(duration_text), ["0s", "90s", "36h"]);
-        assert_eq!(
-            ["5", "2.5%", "0.0001"].map(percent),
-            [50_000, 25_000, 1].map(Ok)
-        );
-        for bad in [
-            "",
-            "-1",
-            "1.5h",
-            "1w",
-            "0.00001",
-            "1,5",
-            "999999999999999999d",
-        ] {
+        assert_eq!(["5", "2.5%", "0.0001"].map(percent), [50_000, 25_000, 1].map(Ok));
+        for bad in ["", "-1", "1.5h", "1w", "0.00001", "1,5", "999999999999999999d"] {
             assert!(duration(bad).is_err() && percent(bad).is_err(), "{bad}");
         }
     }
@@ -139,10 +121,7 @@ mod tests {
     fn takes_a_realm_for_a_repository_by_the_actions_or_by_other_scopes() {
         let typed = [scope("demo:main").expect("a scope")];
         let known = [scope("demo:refs/heads/").expect("a scope")];
-        let (land, both) = (
-            [ActionClass::Land],
-            [ActionClass::Land, ActionClass::ReleasePromote],
-        );
+        let (land, both) = ([ActionClass::Land], [ActionClass::Land, ActionClass::ReleasePromote]);
         assert!(flaws(&typed, &land, [].iter())[0].ends_with("\"demo:refs/heads/main\""));
         assert_eq!(flaws(&typed, &both, known.iter()).len(), 1);
         assert_eq!(flaws(&typed, &both, [].iter()).len(), 0);

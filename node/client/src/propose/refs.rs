@@ -51,10 +51,7 @@ impl Protection {
     /// What is invalid.
     pub fn record(&self) -> Result<ProtectionV1, String> {
         let record = ProtectionV1 {
-            repository: self
-                .repository
-                .parse()
-                .map_err(|fault| format!("repository: {fault}"))?,
+            repository: self.repository.parse().map_err(|fault| format!("repository: {fault}"))?,
             ref_prefixes: parse::ref_prefixes(&self.refs)?,
             allows_submodules: self.submodules,
         };
@@ -72,34 +69,20 @@ impl Protection {
     }
 
     /// The next constitution, with this protection in place of the repository's present one.
-    pub(super) fn amended(
-        &self,
-        in_force: &InForce,
-        now: u64,
-        reporter: &Reporter,
-    ) -> Result<ConstitutionV1, Failure> {
+    pub(super) fn amended(&self, in_force: &InForce, now: u64, reporter: &Reporter) -> Result<ConstitutionV1, Failure> {
         let repository = in_force.named_repository(&self.repository)?;
         if in_force.relayed.contains(&repository) {
-            reporter.notice(
-                "the forge enforces this only after the approval and another redlatch gate connect",
-            );
+            reporter.notice("the forge enforces this only after the approval and another redlatch gate connect");
         }
-        let record = Protection {
-            repository,
-            ..self.clone()
-        }
-        .record()
-        .map_err(|it| usage(&it))?;
+        let record = Protection { repository, ..self.clone() }.record().map_err(|it| usage(&it))?;
         let mut next = ConstitutionV1 {
             old_runtime_approval_digest: Digest::ZERO,
             effective_at: now,
             ..in_force.constitution.successor()
         };
-        next.protections
-            .retain(|it| it.repository != record.repository);
+        next.protections.retain(|it| it.repository != record.repository);
         next.protections.push(record);
-        next.protections
-            .sort_by(|a, b| a.repository.cmp(&b.repository));
+        next.protections.sort_by(|a, b| a.repository.cmp(&b.repository));
         Ok(next)
     }
 }
@@ -121,63 +104,37 @@ impl Adoption {
     /// Reads the present head of the ref, and reports the commits that an adoption adds and drops.
     pub(super) async fn payload(&self, client: &Client) -> Result<LandPayload, Failure> {
         let ((signer, in_force), git) = (client.signer().await?, Git::in_folder(&self.source));
-        let format = git.format().map_err(|it| {
-            Failure::from(it).hint("run this command in a clone of the repository")
-        })?;
-        let remote = Remote::find(
-            client,
-            (&signer, &in_force),
-            &git,
-            self.repository.as_ref(),
-            &self.repo,
-        )?;
+        let format =
+            git.format().map_err(|it| Failure::from(it).hint("run this command in a clone of the repository"))?;
+        let remote = Remote::find(client, (&signer, &in_force), &git, self.repository.as_ref(), &self.repo)?;
         let reference = match self.reference.as_str() {
             "" => clone::branch(&git, &remote.address, |_| false)?.0,
             typed => full_ref(typed),
         };
-        let resource = GitRef {
-            repository: remote.name,
-            reference: Text::new(&reference).map_err(|it| usage(&it.to_string()))?,
-        };
-        let known = client
-            .ask(async |left| client.nodes.resource(resource.id(), left).await)
-            .await?
-            .head;
+        let resource =
+            GitRef { repository: remote.name, reference: Text::new(&reference).map_err(|it| usage(&it.to_string()))? };
+        let known = client.ask(async |left| client.nodes.resource(resource.id(), left).await).await?.head;
         let head = push::remote_head(&git, &remote.address, &reference, format)?;
         let new = head.as_ref().map_or(Vec::new(), |it| it.bytes().to_vec());
         let Some(old) = known.filter(|it| *it != new) else {
             let flaw = ref_name_flaw(&self.reference).filter(|_| !self.reference.is_empty());
-            return Err(
-                usage(&format!("the journal has no other head of {reference}"))
-                    .hint(flaw.unwrap_or("there is nothing to adopt".to_owned())),
-            );
+            return Err(usage(&format!("the journal has no other head of {reference}"))
+                .hint(flaw.unwrap_or("there is nothing to adopt".to_owned())));
         };
         if let Some(head) = &head {
             fetch(&git, &remote.address, &reference, head, format)?;
         }
         let heads = [ObjectId::of_bytes(&old).map(|it| it.0), head];
-        for (what, [from, to]) in [
-            ("adds", [&heads[0], &heads[1]]),
-            ("drops", [&heads[1], &heads[0]]),
-        ] {
+        for (what, [from, to]) in [("adds", [&heads[0], &heads[1]]), ("drops", [&heads[1], &heads[0]])] {
             let Some(to) = to else { continue };
-            let range = from
-                .as_ref()
-                .map_or(to.to_string(), |from| format!("{from}..{to}"));
+            let range = from.as_ref().map_or(to.to_string(), |from| format!("{from}..{to}"));
             let listed = git.run(&["log", "--no-show-signature", "--format=%h %an: %s", &range]);
-            let listed =
-                listed.unwrap_or_else(|_| b"commits that this clone does not have".to_vec());
+            let listed = listed.unwrap_or_else(|_| b"commits that this clone does not have".to_vec());
             let listed = String::from_utf8_lossy(&listed);
             for line in cut_list(listed.lines().map(escape::line), COMMITS_MAX) {
-                client
-                    .reporter()
-                    .notice(format!("the adoption {what} {line}"));
+                client.reporter().notice(format!("the adoption {what} {line}"));
             }
         }
-        Ok(LandPayload {
-            resource,
-            old: Bytes(old),
-            new: Bytes(new),
-        })
+        Ok(LandPayload { resource, old: Bytes(old), new: Bytes(new) })
     }
 }

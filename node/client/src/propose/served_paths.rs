@@ -23,27 +23,17 @@ pub struct ServedPaths {
 
 impl ServedPaths {
     pub(super) fn of(it: &ServedPathsV1) -> ServedPaths {
-        ServedPaths {
-            repository: it.repository.to_string(),
-            paths: it.paths.iter().map(Text::to_string).collect(),
-        }
+        ServedPaths { repository: it.repository.to_string(), paths: it.paths.iter().map(Text::to_string).collect() }
     }
 
     pub(super) fn content(&self) -> Content {
-        Content::of("propose brain")
-            .text("repository", &self.repository)
-            .texts("paths", &self.paths)
+        Content::of("propose brain").text("repository", &self.repository).texts("paths", &self.paths)
     }
 
     /// Replaces the served paths of a constitution. A repository without paths gets no record.
     pub(super) fn replace(all: &[ServedPaths], next: &mut ConstitutionV1) -> Result<(), String> {
         let records = all.iter().filter(|it| !it.paths.is_empty());
-        next.served_paths = parse::records(
-            records,
-            &next.served_paths,
-            ServedPaths::of,
-            ServedPaths::record,
-        )?;
+        next.served_paths = parse::records(records, &next.served_paths, ServedPaths::of, ServedPaths::record)?;
         next.served_paths.sort_by_key(|it| it.repository.clone());
         next.check_served_paths().map_err(|it| it.to_string())
     }
@@ -53,10 +43,7 @@ impl ServedPaths {
         let mut seen = BTreeSet::new();
         paths.retain(|it| seen.insert(it.to_string()));
         let repository = self.repository.parse();
-        Ok(ServedPathsV1 {
-            repository: repository.map_err(|fault| format!("repository: {fault}"))?,
-            paths,
-        })
+        Ok(ServedPathsV1 { repository: repository.map_err(|fault| format!("repository: {fault}"))?, paths })
     }
 
     /// The next constitution, with these paths in place of the repository's present ones.
@@ -70,15 +57,9 @@ impl ServedPaths {
         };
         let unchanged = format!("the brain serves exactly these paths of {repository} already");
         all.retain(|it| it.repository != repository);
-        all.push(ServedPaths {
-            repository,
-            paths: self.paths.clone(),
-        });
-        let mut next = ConstitutionV1 {
-            old_runtime_approval_digest: Digest::ZERO,
-            effective_at: now,
-            ..current.successor()
-        };
+        all.push(ServedPaths { repository, paths: self.paths.clone() });
+        let mut next =
+            ConstitutionV1 { old_runtime_approval_digest: Digest::ZERO, effective_at: now, ..current.successor() };
         ServedPaths::replace(&all, &mut next).map_err(|it| usage(&it))?;
         match next.served_paths == current.served_paths {
             true => Err(usage(&unchanged).hint("redlatch constitution lists them")),
@@ -92,10 +73,7 @@ mod tests {
     use super::*;
 
     fn amended(in_force: &InForce, paths: &[&str]) -> Result<ConstitutionV1, Failure> {
-        let served = ServedPaths {
-            repository: String::new(),
-            paths: paths.iter().map(ToString::to_string).collect(),
-        };
+        let served = ServedPaths { repository: String::new(), paths: paths.iter().map(ToString::to_string).collect() };
         served.amended(in_force, 0)
     }
 

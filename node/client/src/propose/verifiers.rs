@@ -30,21 +30,12 @@ pub struct Replace {
 }
 
 /// Replaces the verifier in one seat. The seat keeps its number and its pinned builds and policy.
-pub(super) fn replaced(
-    mut verifiers: Vec<RosterVerifier>,
-    replace: &Replace,
-) -> Result<Vec<RosterVerifier>, Failure> {
-    let names: Vec<String> = verifiers
-        .iter()
-        .map(|it| it.verifier_id.to_string())
-        .collect();
-    let seat = verifiers
-        .iter_mut()
-        .find(|it| it.verifier_id == replace.verifier)
-        .ok_or_else(|| {
-            let text = format!("no verifier in the roster is named {}", replace.verifier);
-            Failure::new(ExitCode::Usage, text).hint(format!("the roster has {}", names.join(", ")))
-        })?;
+pub(super) fn replaced(mut verifiers: Vec<RosterVerifier>, replace: &Replace) -> Result<Vec<RosterVerifier>, Failure> {
+    let names: Vec<String> = verifiers.iter().map(|it| it.verifier_id.to_string()).collect();
+    let seat = verifiers.iter_mut().find(|it| it.verifier_id == replace.verifier).ok_or_else(|| {
+        let text = format!("no verifier in the roster is named {}", replace.verifier);
+        Failure::new(ExitCode::Usage, text).hint(format!("the roster has {}", names.join(", ")))
+    })?;
     seat.vote_key = replace.vote_key;
     seat.witness_key = replace.witness_key;
     // The admission names the old keys.

@@ -9,12 +9,7 @@ use crate::client::unmatched::Definition;
 use crate::in_force::InForce;
 
 /// Reports dropped defaults, and what matches nothing today. `payload` was made from `change`.
-pub(super) fn report(
-    client: &Client,
-    change: &Change,
-    payload: &ActionPayload,
-    in_force: &InForce,
-) {
+pub(super) fn report(client: &Client, change: &Change, payload: &ActionPayload, in_force: &InForce) {
     let of_check = |check: &Check| {
         if let Some(text) = check.dropped_defaults() {
             client.reporter().notice(format!("warning: {text}"));
@@ -25,31 +20,21 @@ pub(super) fn report(
         (Change::Check(check), _) if !check.command.is_empty() => vec![of_check(check)],
         (Change::RatifyBlock(block), _) => {
             let own = Definition {
-                repository: block
-                    .repository
-                    .as_ref()
-                    .map(ToString::to_string)
-                    .unwrap_or_default(),
+                repository: block.repository.as_ref().map(ToString::to_string).unwrap_or_default(),
                 name: format!("block {}", block.name),
                 prefixes: vec![block.branch.clone()],
                 patterns: block.paths.clone(),
                 ignores_case: true,
             };
-            let checks = block.checks.iter().map(|it| Definition {
-                repository: own.repository.clone(),
-                ..of_check(it)
-            });
+            let checks =
+                block.checks.iter().map(|it| Definition { repository: own.repository.clone(), ..of_check(it) });
             checks.chain([own.clone()]).collect()
         }
         (Change::PromoteGrant(it), _) if it.replaces.is_none() => {
             let scopes = it.resources.iter();
-            scopes
-                .filter_map(|it| Definition::of_scope("--resource", it))
-                .collect()
+            scopes.filter_map(|it| Definition::of_scope("--resource", it)).collect()
         }
-        (_, ActionPayload::ConstitutionAmend(it)) => {
-            added(&in_force.constitution, &it.constitution)
-        }
+        (_, ActionPayload::ConstitutionAmend(it)) => added(&in_force.constitution, &it.constitution),
         _ => Vec::new(),
     };
     client.warn_of_unmatched(in_force, definitions);
@@ -60,10 +45,7 @@ fn added(current: &ConstitutionV1, next: &ConstitutionV1) -> Vec<Definition> {
     let (known, mut all) = (definitions(current), definitions(next));
     all.retain(|it| !known.contains(it));
     for new in &mut all {
-        for old in known
-            .iter()
-            .filter(|it| (&it.repository, &it.name) == (&new.repository, &new.name))
-        {
+        for old in known.iter().filter(|it| (&it.repository, &it.name) == (&new.repository, &new.name)) {
             new.prefixes.retain(|it| !old.prefixes.contains(it));
             new.patterns.retain(|it| !old.patterns.contains(it));
         }
@@ -73,10 +55,7 @@ fn added(current: &ConstitutionV1, next: &ConstitutionV1) -> Vec<Definition> {
 
 fn definitions(constitution: &ConstitutionV1) -> Vec<Definition> {
     let texts = |list: &[Text]| list.iter().map(Text::to_string).collect();
-    let checks = constitution
-        .checks
-        .iter()
-        .map(|it| Check::of(it).definition());
+    let checks = constitution.checks.iter().map(|it| Check::of(it).definition());
     let protections = constitution.protections.iter().map(|it| Definition {
         repository: it.repository.to_string(),
         name: "protection".to_owned(),
@@ -89,22 +68,13 @@ fn definitions(constitution: &ConstitutionV1) -> Vec<Definition> {
         patterns: texts(&it.paths),
         ..Definition::default()
     });
-    let missions = constitution
-        .mission_refs
-        .iter()
-        .map(|it| ("mission_refs".to_owned(), it));
+    let missions = constitution.mission_refs.iter().map(|it| ("mission_refs".to_owned(), it));
     let clauses = constitution.policy_clauses.iter().flat_map(|clause| {
         let scopes = clause.resource_environment_scope.iter();
         scopes.map(|it| (format!("clause {}", clause.clause_id), it))
     });
-    let scopes = missions
-        .chain(clauses)
-        .filter_map(|(name, it)| Definition::of_scope(&name, it));
-    checks
-        .chain(protections)
-        .chain(served)
-        .chain(scopes)
-        .collect()
+    let scopes = missions.chain(clauses).filter_map(|(name, it)| Definition::of_scope(&name, it));
+    checks.chain(protections).chain(served).chain(scopes).collect()
 }
 
 #[cfg(test)]
@@ -116,10 +86,8 @@ mod tests {
     fn compares_only_what_an_amendment_adds() {
         let serving = |paths: &[&str]| {
             let mut constitution = redlatch_kit::genesis_of_init().constitution;
-            let served = ServedPaths {
-                repository: "demo".to_owned(),
-                paths: paths.iter().map(ToString::to_string).collect(),
-            };
+            let served =
+                ServedPaths { repository: "demo".to_owned(), paths: paths.iter().map(ToString::to_string).collect() };
             ServedPaths::replace(&[served], &mut constitution).expect("valid");
             constitution
         };

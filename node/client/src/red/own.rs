@@ -57,8 +57,7 @@ async fn has_pending_red(client: &Client) -> Result<bool, Failure> {
         let status = status::of_nodes(&hurried).await?;
         if status.nodes.iter().any(|it| it.unreachable.is_none()) {
             let is_pending = |it: &String| it.starts_with("latch ") && !it.contains("(terminal)");
-            return Ok(status.stops.iter().any(is_pending)
-                || status.nodes.iter().any(|it| it.held_reds.0 > 0));
+            return Ok(status.stops.iter().any(is_pending) || status.nodes.iter().any(|it| it.held_reds.0 > 0));
         }
         world::sleep(RETRY_PAUSE).await;
     }

@@ -27,9 +27,7 @@ impl FromStr for Reading {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Reading, String> {
-        let (name, values) = text
-            .split_once('=')
-            .ok_or_else(|| format!("{text}: expected NAME=VALUE"))?;
+        let (name, values) = text.split_once('=').ok_or_else(|| format!("{text}: expected NAME=VALUE"))?;
         let (lowest, highest) = values.split_once("..").unwrap_or((values, values));
         let number = |value: &str| {
             let number = value.parse();
@@ -58,24 +56,14 @@ impl Client {
         self.send_readings(readings.collect()).await
     }
 
-    pub(crate) async fn send_readings(
-        &self,
-        readings: Vec<v1::Reading>,
-    ) -> Result<Readings, Failure> {
+    pub(crate) async fn send_readings(&self, readings: Vec<v1::Reading>) -> Result<Readings, Failure> {
         let request = v1::ReportRequest { readings };
         let answer = world::timeout(self.deadline(), sentinel(self)?.report(request)).await;
         let answer = answer
-            .map_err(|late| {
-                Failure::new(
-                    ExitCode::Unavailable,
-                    format!("no answer from the sentinel: {late}"),
-                )
-            })?
+            .map_err(|late| Failure::new(ExitCode::Unavailable, format!("no answer from the sentinel: {late}")))?
             .map_err(|status| failure_of_status(&status))?;
         let reds = answer.into_inner().reds.into_iter();
-        Ok(Readings {
-            reds: reds.map(Into::into).collect(),
-        })
+        Ok(Readings { reds: reds.map(Into::into).collect() })
     }
 }
 

@@ -16,13 +16,8 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) async fn note(client: &Client, scope: &RedScope) -> Option<String> {
     let note = unknown_scope_note(scope)?;
     let (nodes, within) = (&client.nodes, client.left().min(NODE_TIMEOUT));
-    let request = v1::ClusterRequest {
-        scope: scope.to_string(),
-        ..v1::ClusterRequest::default()
-    };
-    let questions = nodes
-        .members()
-        .map(|it| nodes.shown(&it.name, request.clone(), within));
+    let request = v1::ClusterRequest { scope: scope.to_string(), ..v1::ClusterRequest::default() };
+    let questions = nodes.members().map(|it| nodes.shown(&it.name, request.clone(), within));
     let answers = join_all(questions).await.into_iter().flatten();
     let newest = answers.max_by_key(|status| status.applied)?;
     (newest.scope_is_known == Some(false)).then_some(note)
@@ -33,13 +28,9 @@ fn unknown_scope_note(scope: &RedScope) -> Option<String> {
     const WIDER: &str = "This RED stops nothing that is running now. To stop what is running, raise another RED with \
         --scope everything, action:CLASS or subject:NAME.";
     match scope {
-        RedScope::Mission(mission) => Some(format!(
-            "No live intent names the mission {mission}. {WIDER}"
-        )),
+        RedScope::Mission(mission) => Some(format!("No live intent names the mission {mission}. {WIDER}")),
         RedScope::Subject(subject) => Some(format!("No subject {subject} is enrolled. {WIDER}")),
-        RedScope::Repository(name) => {
-            Some(format!("No subject acts on a repository {name}. {WIDER}"))
-        }
+        RedScope::Repository(name) => Some(format!("No subject acts on a repository {name}. {WIDER}")),
         RedScope::Intent(intent) => Some(format!(
             "The journal has no live intent {intent}. Such a RED stops everything: see redlatch red show."
         )),

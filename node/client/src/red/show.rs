@@ -10,8 +10,7 @@ use redlatch_proto::v1;
 use redlatch_proto::v1::hold_line_client::HoldLineClient;
 use redlatch_types::event::Event;
 use redlatch_types::records::{
-    EffectOutcomeV1, OutcomeKind, PermitBeatV1, RedScope, RedVerdictV1, RollbackOrderV1,
-    SentinelRedOutboxV1,
+    EffectOutcomeV1, OutcomeKind, PermitBeatV1, RedScope, RedVerdictV1, RollbackOrderV1, SentinelRedOutboxV1,
 };
 use redlatch_types::{Canonical, Envelope, LatchNumber, SubjectId, TransactionId};
 use tonic::Status;
@@ -30,18 +29,10 @@ impl Client {
     pub async fn stops(&self) -> Result<Stop, Failure> {
         let client = &self.for_call().await?;
         // Each part gets the full deadline, so one that does not answer hides no other.
-        let (outbox, latches, hold, status) = tokio::join!(
-            outbox(client),
-            latches(client),
-            hold(client),
-            crate::status::of_nodes(client)
-        );
+        let (outbox, latches, hold, status) =
+            tokio::join!(outbox(client), latches(client), hold(client), crate::status::of_nodes(client));
         // If all parts fail and one of them refuses the caller, report the refusal.
-        let failures = [
-            outbox.as_ref().err(),
-            latches.as_ref().err(),
-            hold.as_ref().err(),
-        ];
+        let failures = [outbox.as_ref().err(), latches.as_ref().err(), hold.as_ref().err()];
         let refused = |failure: &&Failure| failure.code == ExitCode::Refused;
         if let Some(all) = failures.into_iter().collect::<Option<Vec<_>>>()
             && let Some(failure) = all.into_iter().find(refused)
@@ -61,9 +52,7 @@ impl Client {
 pub fn view<T>(part: Result<T, Failure>) -> View<T> {
     match part {
         Ok(part) => View::Seen(part),
-        Err(failure) => View::Silent {
-            error: failure.text,
-        },
+        Err(failure) => View::Silent { error: failure.text },
     }
 }
 
@@ -88,10 +77,7 @@ pub async fn outbox(client: &Client) -> Result<Outbox, Failure> {
 }
 
 fn cause(cause: v1::Cause) -> Cause {
-    Cause {
-        name: cause.name,
-        outbox_epoch: cause.outbox_epoch.into(),
-    }
+    Cause { name: cause.name, outbox_epoch: cause.outbox_epoch.into() }
 }
 
 /// The failure for a status of a party that was asked. If its certificate is not accepted here, the party has not
@@ -99,10 +85,7 @@ fn cause(cause: v1::Cause) -> Cause {
 fn failure_of_answer(status: &Status) -> Failure {
     let failure = failure_of_status(status);
     match transport::failed(status) {
-        Failed::NotTrusted(NotTrusted::TheirCertificate { .. }) => Failure {
-            code: ExitCode::Error,
-            ..failure
-        },
+        Failed::NotTrusted(NotTrusted::TheirCertificate { .. }) => Failure { code: ExitCode::Error, ..failure },
         _ => failure,
     }
 }
@@ -122,9 +105,7 @@ pub fn verdict_of(envelope: &Envelope) -> Option<(u64, RedVerdictV1)> {
 fn entry(entry: &v1::OutboxEntry) -> OutboxEntry {
     let envelope = Envelope::from_canonical(&entry.entry).ok();
     let read = envelope.as_ref().and_then(verdict_of);
-    let scope = read
-        .as_ref()
-        .and_then(|(_, it)| RedScope::from_kind_and_value(it.scope_kind, &it.scope_value));
+    let scope = read.as_ref().and_then(|(_, it)| RedScope::from_kind_and_value(it.scope_kind, &it.scope_value));
     OutboxEntry {
         outbox_epoch: read.as_ref().map(|(number, _)| Decimal(*number)),
         scope: scope.unwrap_or(RedScope::Everything).to_string(),
@@ -164,15 +145,14 @@ impl Latches {
     fn apply(&mut self, position: u64, event: &Event) {
         let at = Decimal(position);
         match event {
-            Event::Bootstrapped(genesis, _) => self
-                .subjects
-                .extend(genesis.subjects.iter().map(|it| it.subject_id.clone())),
+            Event::Bootstrapped(genesis, _) => {
+                self.subjects.extend(genesis.subjects.iter().map(|it| it.subject_id.clone()))
+            }
             Event::SubjectChanged(subject) => self.subjects.extend([subject.subject_id.clone()]),
             Event::RedLatched(receipt, _, ground, envelope) => {
                 let verdict = verdict_of(envelope);
-                let officer = verdict
-                    .as_ref()
-                    .and_then(|(_, red)| self.subjects.iter().find(|it| red.is_ordered_by(it)));
+                let officer =
+                    verdict.as_ref().and_then(|(_, red)| self.subjects.iter().find(|it| red.is_ordered_by(it)));
                 let latch = Latch {
                     ordered_by: officer.map(ToString::to_string),
                     latch: receipt.latch_epoch.0.into(),
@@ -227,16 +207,9 @@ impl Latches {
         });
     }
 
-    fn set_rollback_outcome(
-        &mut self,
-        at: Decimal,
-        id: &TransactionId,
-        outcome: OutcomeKind,
-        detail: String,
-    ) {
+    fn set_rollback_outcome(&mut self, at: Decimal, id: &TransactionId, outcome: OutcomeKind, detail: String) {
         let location = self.rollbacks.get(id);
-        let rollback =
-            location.and_then(|(latch, n)| self.latches.get_mut(latch)?.rollbacks.get_mut(*n));
+        let rollback = location.and_then(|(latch, n)| self.latches.get_mut(latch)?.rollbacks.get_mut(*n));
         if let Some(rollback) = rollback {
             rollback.state = outcome.to_string();
             rollback.detail = detail;
@@ -253,9 +226,7 @@ pub async fn hold(client: &Client) -> Result<Hold, Failure> {
     let link = client.hold_line()?;
     let mut line = HoldLineClient::with_interceptor(link.channel(), link.interceptor());
     let nonce = random();
-    let request = v1::PermitRequest {
-        nonce: nonce.0.to_vec(),
-    };
+    let request = v1::PermitRequest { nonce: nonce.0.to_vec() };
     let answer = match world::timeout(client.deadline(), line.permit(request)).await {
         Ok(Ok(answer)) => answer.into_inner(),
         Ok(Err(status)) => return Err(failure_of_answer(&status)),
@@ -282,10 +253,7 @@ mod tests {
 
     #[test]
     fn a_party_with_a_foreign_certificate_has_not_refused_the_caller() {
-        let reason = NotTrusted::TheirCertificate {
-            peer: "sentinel".to_owned(),
-            reason: "unknown issuer".to_owned(),
-        };
+        let reason = NotTrusted::TheirCertificate { peer: "sentinel".to_owned(), reason: "unknown issuer".to_owned() };
         let status = Status::from_error(Box::new(reason));
         assert_eq!(failure_of_answer(&status).code, ExitCode::Error);
     }

@@ -69,17 +69,13 @@ pub fn gates_of(brief: &Path) -> Result<Vec<ReleaseGateV1>, Failure> {
 
 impl Gate {
     fn record(&self) -> Result<ReleaseGateV1, Failure> {
-        let command = self
-            .command
-            .as_deref()
-            .map(|it| check_passable(it).and_then(|()| one_line("command", it)));
+        let command = self.command.as_deref().map(|it| check_passable(it).and_then(|()| one_line("command", it)));
         Ok(ReleaseGateV1 {
             name: name("the name of a gate", &self.name)?,
             about: text("about", &self.about)?,
-            command_optional: command.transpose().map_err(|it| Failure {
-                text: format!("gate {}: {}", self.name, it.text),
-                ..it
-            })?,
+            command_optional: command
+                .transpose()
+                .map_err(|it| Failure { text: format!("gate {}: {}", self.name, it.text), ..it })?,
         })
     }
 }
@@ -113,21 +109,14 @@ fn file_flaw(path: &str) -> Option<String> {
 
 impl Brief {
     pub(super) fn read(path: &Path) -> Result<Brief, Failure> {
-        let brief: Brief =
-            config::load(&Sources::none().file(path)).map_err(|error| match error {
-                ConfigError::Unreadable { path, source } => usage(&format!(
-                    "cannot read the brief {}: {source}",
-                    path.display()
-                ))
-                .hint(GUIDE),
-                other => other.into(),
-            })?;
+        let brief: Brief = config::load(&Sources::none().file(path)).map_err(|error| match error {
+            ConfigError::Unreadable { path, source } => {
+                usage(&format!("cannot read the brief {}: {source}", path.display())).hint(GUIDE)
+            }
+            other => other.into(),
+        })?;
         // The shell would go on after a line that fails.
-        brief
-            .build
-            .as_deref()
-            .map(|it| one_line("build", it))
-            .transpose()?;
+        brief.build.as_deref().map(|it| one_line("build", it)).transpose()?;
         let required = [
             ("name", brief.name.is_empty()),
             ("artifacts", brief.artifacts.is_empty()),
@@ -136,9 +125,7 @@ impl Brief {
             ("[[gates]]", brief.gates.is_empty()),
         ];
         match required.iter().find(|(_, is_missing)| *is_missing) {
-            Some((key, _)) => {
-                Err(usage(&format!("{}: {key} is missing", path.display())).hint(GUIDE))
-            }
+            Some((key, _)) => Err(usage(&format!("{}: {key} is missing", path.display())).hint(GUIDE)),
             None if brief.deadline == Some(0) => Err(usage("deadline must be at least 1 second")),
             None => brief.check_files().map(|()| brief),
         }
@@ -148,9 +135,7 @@ impl Brief {
     fn check_files(&self) -> Result<(), Failure> {
         let artifacts = self.artifacts.iter().map(|it| ("artifacts", it));
         let others = [("sbom", &self.sbom), ("rollback_plan", &self.rollback_plan)];
-        let flaw = artifacts
-            .chain(others)
-            .find_map(|(key, it)| Some(format!("{key}: {}", file_flaw(it)?)));
+        let flaw = artifacts.chain(others).find_map(|(key, it)| Some(format!("{key}: {}", file_flaw(it)?)));
         flaw.map_or(Ok(()), |it| Err(usage(&it).hint(GUIDE)))
     }
 
@@ -160,11 +145,7 @@ impl Brief {
 
     /// Replaces the defaults by what the file names.
     pub(super) fn applied_to(&self, mut terms: ReleaseTermsV1) -> Result<ReleaseTermsV1, Failure> {
-        terms.gates = self
-            .gates
-            .iter()
-            .map(Gate::record)
-            .collect::<Result<_, _>>()?;
+        terms.gates = self.gates.iter().map(Gate::record).collect::<Result<_, _>>()?;
         for (key, given, term) in [
             ("rehearsal", &self.rehearsal, &mut terms.rehearsal),
             ("final_gate", &self.final_gate, &mut terms.final_gate),
@@ -175,10 +156,9 @@ impl Brief {
                 *term = name(key, given)?;
             }
         }
-        for (key, given, term) in [
-            ("runners", &self.runners, &mut terms.runners),
-            ("reviewers", &self.reviewers, &mut terms.reviewers),
-        ] {
+        for (key, given, term) in
+            [("runners", &self.runners, &mut terms.runners), ("reviewers", &self.reviewers, &mut terms.reviewers)]
+        {
             if !given.is_empty() {
                 *term = names(key, given)?;
             }
@@ -190,55 +170,32 @@ impl Brief {
             terms.hosts = names("hosts", hosts)?;
         }
         terms.time_limit_seconds = self.time_limit.unwrap_or(terms.time_limit_seconds);
-        terms
-            .validate()
-            .map_err(|it| usage(&it.to_string()).hint(GUIDE))?;
+        terms.validate().map_err(|it| usage(&it.to_string()).hint(GUIDE))?;
         Ok(terms)
     }
 
     /// The terms, with the organism's present parties as defaults.
     async fn terms(&self, client: &Client, rules: &InForce) -> Result<ReleaseTermsV1, Failure> {
-        if let Some(flaw) = self
-            .branch
-            .as_deref()
-            .and_then(|it| ref_name_flaw(it.trim()))
-        {
+        if let Some(flaw) = self.branch.as_deref().and_then(|it| ref_name_flaw(it.trim())) {
             return Err(usage(&format!("branch: {flaw}")));
         }
-        let repository = chosen(
-            "repository",
-            self.repository.as_deref(),
-            rules.gated_repositories(),
-        )?;
-        let realms = Vec::from_iter(
-            rules
-                .repositories
-                .iter()
-                .filter(|it| it.effector_address().is_some())
-                .map(|it| &it.name),
-        );
+        let repository = chosen("repository", self.repository.as_deref(), rules.gated_repositories())?;
+        let realms =
+            Vec::from_iter(rules.repositories.iter().filter(|it| it.effector_address().is_some()).map(|it| &it.name));
         let realm = chosen("realm", self.realm.as_deref(), realms)?;
         let named: Vec<SubjectId> = names("reviewers", &self.reviewers)?;
         let (reviewers, hosts) = if named.is_empty() || self.hosts.is_none() {
-            let crew = client
-                .ask(async |left| client.nodes.crew(left).await)
-                .await?;
+            let crew = client.ask(async |left| client.nodes.crew(left).await).await?;
             reviewers_and_hosts(rules, &crew.members, &repository, &named)?
         } else {
             (named, Vec::new())
         };
-        let branch = self
-            .branch
-            .clone()
-            .unwrap_or_else(|| client.default_branch(rules, Some(repository.as_str())));
+        let branch = self.branch.clone().unwrap_or_else(|| client.default_branch(rules, Some(repository.as_str())));
         let enrolled = runners(&repository, &rules.subjects);
         let terms = self.applied_to(ReleaseTermsV1 {
             name: self.name()?,
             runners: enrolled.clone(),
-            branch: GitRef {
-                repository,
-                reference: one_line("branch", &full_ref(&branch))?,
-            },
+            branch: GitRef { repository, reference: one_line("branch", &full_ref(&branch))? },
             realm,
             gates: Vec::new(),
             rehearsal: name("rehearsal", "rehearsal")?,
@@ -248,10 +205,9 @@ impl Brief {
             hosts,
         })?;
         match terms.runners.iter().find(|it| !enrolled.contains(it)) {
-            Some(other) => Err(usage(&format!(
-                "runners: {other} is no enrolled runner of {}",
-                terms.branch.repository
-            ))),
+            Some(other) => {
+                Err(usage(&format!("runners: {other} is no enrolled runner of {}", terms.branch.repository)))
+            }
             None => Ok(terms),
         }
     }
@@ -277,10 +233,8 @@ impl Brief {
         };
         for (role, parties) in [("runner", &terms.runners), ("reviewer", &terms.reviewers)] {
             if !parties.iter().any(is_able) {
-                return Err(usage(&format!(
-                    "the release has no enrolled {role} that is independent of {agent}"
-                ))
-                .hint("redlatch governance lists the subjects"));
+                return Err(usage(&format!("the release has no enrolled {role} that is independent of {agent}"))
+                    .hint("redlatch governance lists the subjects"));
             }
         }
         Ok(terms)
@@ -297,10 +251,7 @@ impl Brief {
             },
             None => "does not list the",
         };
-        let text = format!(
-            "refused: {}: the evidence rule {cause} release {name}",
-            Refusal::NotMeasured.code()
-        );
+        let text = format!("refused: {}: the evidence rule {cause} release {name}", Refusal::NotMeasured.code());
         Err(Failure::of_refusal(Refusal::NotMeasured, text)
             .hint("persons ratify a brief: redlatch propose evidence --release FILE"))
     }
@@ -314,28 +265,15 @@ mod tests {
     fn refuses_a_pattern_that_no_file_can_match_before_the_build() {
         let folder = tempfile::tempdir().expect("a folder");
         let read = |artifact: &str| {
-            let (file, rest) = (
-                folder.path().join("a.toml"),
-                "sbom = 's'\nrollback_plan = 'r'\n[[gates]]",
-            );
-            std::fs::write(
-                &file,
-                format!("name = 'a'\nartifacts = ['{artifact}']\n{rest}"),
-            )
-            .expect("written");
+            let (file, rest) = (folder.path().join("a.toml"), "sbom = 's'\nrollback_plan = 'r'\n[[gates]]");
+            std::fs::write(&file, format!("name = 'a'\nartifacts = ['{artifact}']\n{rest}")).expect("written");
             Brief::read(&file).map(drop).map_err(|it| it.text)
         };
         assert_eq!(read("../dist/*.whl"), Ok(()));
-        for (artifact, cause) in [
-            ("dist/*.{whl,gz}", "braces"),
-            ("**/*.whl", "last part"),
-            ("dist/", "a folder"),
-            (".a", "hidden"),
-        ] {
-            assert!(
-                read(artifact).is_err_and(|it| it.contains(cause)),
-                "{artifact}"
-            );
+        for (artifact, cause) in
+            [("dist/*.{whl,gz}", "braces"), ("**/*.whl", "last part"), ("dist/", "a folder"), (".a", "hidden")]
+        {
+            assert!(read(artifact).is_err_and(|it| it.contains(cause)), "{artifact}");
         }
     }
 }

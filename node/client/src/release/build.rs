@@ -77,13 +77,7 @@ pub(super) async fn candidate(
     };
     let (artifacts, [sbom, rollback_plan]) = blocking(|| collect(brief, root))?;
     let builder = format!("urn:redlatch:{}:{agent}", client.genesis.organism_id());
-    let statement = provenance(
-        &artifacts,
-        (&terms.branch, &commit.0),
-        &version,
-        brief.build.as_deref(),
-        &builder,
-    );
+    let statement = provenance(&artifacts, (&terms.branch, &commit.0), &version, brief.build.as_deref(), &builder);
     let provenance = stored(&statement, work.path().join(PROVENANCE_FILE))?;
 
     let manifest = ManifestV1 {
@@ -98,10 +92,7 @@ pub(super) async fn candidate(
         created_at: world::now_unix_ms(),
     };
     manifest.validate().map_err(|it| usage(&it.to_string()))?;
-    for (file, path) in artifacts
-        .into_iter()
-        .chain([sbom, provenance, rollback_plan])
-    {
+    for (file, path) in artifacts.into_iter().chain([sbom, provenance, rollback_plan]) {
         reporter.notice(format!("sending {}, {} bytes", file.name, file.bytes));
         store.put(&file, &path).await?;
     }
@@ -119,12 +110,7 @@ fn fetch_landed(
     let (tree, landed) = (work.join("tree"), "refs/landed");
     file::create_private_folder(&tree)?;
     let git = Git::init(&tree, *format)?;
-    checkout::fetch(
-        &tree,
-        url,
-        &format!("{}:{landed}", branch.reference),
-        reporter,
-    )?;
+    checkout::fetch(&tree, url, &format!("{}:{landed}", branch.reference), reporter)?;
     let [id, head] = [commit, &git.resolve(landed, *format)?].map(|it| Bytes(it.bytes().to_vec()));
     match git.has_landed(&id, &head)? {
         true => Ok(git),
@@ -133,20 +119,11 @@ fn fetch_landed(
 }
 
 /// Runs the build in `tree`. Its output goes through a file, because a daemon that it starts would keep a pipe open.
-async fn run(
-    line: &str,
-    tree: &Path,
-    work: &Path,
-    version: &Text,
-    reporter: &Reporter,
-) -> Result<(), Failure> {
-    let failed = |error: std::io::Error| {
-        Failure::new(ExitCode::Error, format!("cannot run the build: {error}"))
-    };
+async fn run(line: &str, tree: &Path, work: &Path, version: &Text, reporter: &Reporter) -> Result<(), Failure> {
+    let failed = |error: std::io::Error| Failure::new(ExitCode::Error, format!("cannot run the build: {error}"));
     let log = tempfile::NamedTempFile::new_in(work).map_err(failed)?;
-    let (mut output, writer) = (BufReader::new(log.reopen().map_err(failed)?), || {
-        log.as_file().try_clone().map_err(failed)
-    });
+    let (mut output, writer) =
+        (BufReader::new(log.reopen().map_err(failed)?), || log.as_file().try_clone().map_err(failed));
     let mut child = tokio::process::Command::new("/bin/sh")
         .arg("-c")
         .arg(self_checking(line, &work.join("pipes"))?)
@@ -159,20 +136,9 @@ async fn run(
         .spawn()
         .map_err(failed)?;
     let status = loop {
-        let (ended, mut line) = (
-            world::timeout(OUTPUT_INTERVAL, child.wait()).await,
-            Vec::new(),
-        );
-        while (&mut output)
-            .take(LINE_BYTES_MAX)
-            .read_until(b'\n', &mut line)
-            .map_err(failed)?
-            > 0
-        {
-            reporter.notice(format!(
-                "  | {}",
-                escape::line(String::from_utf8_lossy(&line).trim_end())
-            ));
+        let (ended, mut line) = (world::timeout(OUTPUT_INTERVAL, child.wait()).await, Vec::new());
+        while (&mut output).take(LINE_BYTES_MAX).read_until(b'\n', &mut line).map_err(failed)? > 0 {
+            reporter.notice(format!("  | {}", escape::line(String::from_utf8_lossy(&line).trim_end())));
             line.clear();
         }
         if let Ok(status) = ended {
@@ -181,32 +147,21 @@ async fn run(
     };
     match status.success() {
         true => Ok(()),
-        false => Err(Failure::new(
-            ExitCode::Error,
-            format!("the build has failed with {status}"),
-        )
-        .hint("it runs in a fresh checkout, which has only the files of the commit")),
+        false => Err(Failure::new(ExitCode::Error, format!("the build has failed with {status}"))
+            .hint("it runs in a fresh checkout, which has only the files of the commit")),
     }
 }
 
 /// The artifacts below `root`, and then the SBOM and the rollback plan.
 pub(super) fn collect(brief: &Brief, root: &Path) -> Result<(Vec<Found>, [Found; 2]), Failure> {
-    let one =
-        |key: &str, pattern: &str| match <[PathBuf; 1]>::try_from(matching(root, key, pattern)?) {
-            Ok([path]) => described(path),
-            Err(_) => Err(usage(&format!("{key}: several files match {pattern}"))),
-        };
-    let (sbom, plan) = (
-        one("sbom", &brief.sbom)?,
-        one("rollback_plan", &brief.rollback_plan)?,
-    );
-    let content =
-        String::from_utf8_lossy(&file::read_at_most(&sbom.1, SBOM_BYTES_MAX)?).to_ascii_lowercase();
+    let one = |key: &str, pattern: &str| match <[PathBuf; 1]>::try_from(matching(root, key, pattern)?) {
+        Ok([path]) => described(path),
+        Err(_) => Err(usage(&format!("{key}: several files match {pattern}"))),
+    };
+    let (sbom, plan) = (one("sbom", &brief.sbom)?, one("rollback_plan", &brief.rollback_plan)?);
+    let content = String::from_utf8_lossy(&file::read_at_most(&sbom.1, SBOM_BYTES_MAX)?).to_ascii_lowercase();
     if !["cyclonedx", "spdx"].iter().any(|it| content.contains(it)) {
-        return Err(usage(&format!(
-            "sbom: {} is no CycloneDX or SPDX document in UTF-8",
-            brief.sbom
-        )));
+        return Err(usage(&format!("sbom: {} is no CycloneDX or SPDX document in UTF-8", brief.sbom)));
     }
     let mut paths = Vec::new();
     for pattern in &brief.artifacts {
@@ -215,68 +170,43 @@ pub(super) fn collect(brief: &Brief, root: &Path) -> Result<(Vec<Found>, [Found;
     paths.sort();
     paths.dedup();
     paths.retain(|it| *it != sbom.1 && *it != plan.1);
-    Ok((
-        paths.into_iter().map(described).collect::<Result<_, _>>()?,
-        [sbom, plan],
-    ))
+    Ok((paths.into_iter().map(described).collect::<Result<_, _>>()?, [sbom, plan]))
 }
 
 /// The files that a path means, whose last part is a pattern. As in a shell, hidden files do not match.
 fn matching(root: &Path, key: &str, path: &str) -> Result<Vec<PathBuf>, Failure> {
     let (folder, name) = path.split_at(path.rfind('/').map_or(0, |it| it + 1));
     let pattern = Pattern::new(name).ok();
-    let matches =
-        |name: &str| !name.starts_with('.') && pattern.as_ref().is_some_and(|it| it.matches(name));
-    let entries = fs::read_dir(root.join(folder))
-        .into_iter()
-        .flatten()
-        .flatten();
-    let named = entries
-        .filter(|it| matches(&it.file_name().to_string_lossy()))
-        .map(|it| it.path());
+    let matches = |name: &str| !name.starts_with('.') && pattern.as_ref().is_some_and(|it| it.matches(name));
+    let entries = fs::read_dir(root.join(folder)).into_iter().flatten().flatten();
+    let named = entries.filter(|it| matches(&it.file_name().to_string_lossy())).map(|it| it.path());
     let files = Vec::from_iter(named.filter(|it| !it.is_dir()));
     if files.is_empty() {
-        return Err(usage(&format!("{key}: no file matches {path}")).hint("with `build`, a file must be in the commit, or come from the build; pack a folder into an archive"));
+        return Err(usage(&format!("{key}: no file matches {path}")).hint(
+            "with `build`, a file must be in the commit, or come from the build; pack a folder into an archive",
+        ));
     }
     Ok(files)
 }
 
 fn stored(statement: &Value, path: PathBuf) -> Result<Found, Failure> {
-    file::create_file(
-        &path,
-        format!("{statement:#}\n").as_bytes(),
-        Access::Private,
-    )?;
+    file::create_file(&path, format!("{statement:#}\n").as_bytes(), Access::Private)?;
     described(path)
 }
 
 fn described(path: PathBuf) -> Result<Found, Failure> {
-    let name = word(
-        "the file",
-        &path.file_name().unwrap_or_default().to_string_lossy(),
-    )?;
+    let name = word("the file", &path.file_name().unwrap_or_default().to_string_lossy())?;
     // A pipe or a device has no size either.
     let bytes = path.metadata().map_err(FileError::io("read", &path))?.len();
     if bytes == 0 {
         return Err(usage(&format!("the file {name} is empty")));
     }
     if bytes < POINTER_BYTES_LIMIT && Pointer::parse(&file::read_at_most(&path, bytes)?).is_some() {
-        return Err(usage(&format!(
-            "the file {name} is a pointer of Git LFS, and not its content"
-        ))
-        .hint(
-            "give it the attribute filter=lfs in the commit; without `build`, run git lfs pull",
-        ));
+        return Err(usage(&format!("the file {name} is a pointer of Git LFS, and not its content"))
+            .hint("give it the attribute filter=lfs in the commit; without `build`, run git lfs pull"));
     }
     let digest = file::digest_file(&path)?;
-    Ok((
-        ReleaseFileV1 {
-            name,
-            digest,
-            bytes,
-        },
-        path,
-    ))
+    Ok((ReleaseFileV1 { name, digest, bytes }, path))
 }
 
 /// A version, or the name of a file.
@@ -293,9 +223,8 @@ fn provenance(
     command: Option<&str>,
     builder: &str,
 ) -> Value {
-    let subjects = artifacts.iter().map(
-        |(it, _)| json!({"name": it.name.as_str(), "digest": {"sha256": it.digest.to_string()}}),
-    );
+    let subjects =
+        artifacts.iter().map(|(it, _)| json!({"name": it.name.as_str(), "digest": {"sha256": it.digest.to_string()}}));
     let kind = command.map_or("supplied-files", |_| "fresh-checkout");
     json!({
         "_type": STATEMENT,

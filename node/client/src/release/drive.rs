@@ -5,9 +5,7 @@ use std::time::Duration;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_types::event::Accepted;
-use redlatch_types::records::{
-    ActionPayload, ManifestV1, Mode, ReleaseChannel, ResourceRef, SwapPayload, Text,
-};
+use redlatch_types::records::{ActionPayload, ManifestV1, Mode, ReleaseChannel, ResourceRef, SwapPayload, Text};
 use redlatch_types::{Bytes, IntentDigest, MissionNumber, Refusal};
 
 use super::stage::{Stage, Unpromoted};
@@ -39,18 +37,9 @@ enum Turn {
 }
 
 /// Returns once the requested channel has the candidate.
-pub(super) async fn drive(
-    client: &Client,
-    mission: MissionNumber,
-    request: &NewRelease,
-) -> Result<(), Failure> {
+pub(super) async fn drive(client: &Client, mission: MissionNumber, request: &NewRelease) -> Result<(), Failure> {
     let manifest = client.release_manifest(mission).await?;
-    let mut driver = Driver {
-        mission,
-        manifest,
-        request,
-        watched: None,
-    };
+    let mut driver = Driver { mission, manifest, request, watched: None };
     let until = Monotonic::now().plus(request.wait.min(TIME_LIMIT_MAX));
     let (mut shown, mut pause) = (String::new(), POLL_INTERVALS[0]);
     loop {
@@ -68,10 +57,7 @@ pub(super) async fn drive(
             Err(failure) => return Err(failure),
         };
         if Monotonic::now() >= until {
-            let failure = Failure::new(
-                ExitCode::Unavailable,
-                format!("the release is still open: {text}"),
-            );
+            let failure = Failure::new(ExitCode::Unavailable, format!("the release is still open: {text}"));
             return Err(failure.hint("repeat this command to continue it"));
         }
         if shown != text {
@@ -84,13 +70,8 @@ pub(super) async fn drive(
 }
 
 fn is_temporary(failure: &Failure) -> bool {
-    matches!(
-        failure.code,
-        ExitCode::Unavailable | ExitCode::Indeterminate
-    ) || matches!(
-        failure.refusal,
-        Some(Refusal::StaleHead | Refusal::TooEarly | Refusal::SentinelRequired)
-    )
+    matches!(failure.code, ExitCode::Unavailable | ExitCode::Indeterminate)
+        || matches!(failure.refusal, Some(Refusal::StaleHead | Refusal::TooEarly | Refusal::SentinelRequired))
 }
 
 /// A client that reports no event ids: a repeat of the release needs none.
@@ -99,11 +80,7 @@ fn silent(client: &Client) -> Client {
 }
 
 /// Ends the mission of a failed candidate, which frees the slot. Returns a sentence about that.
-pub(super) async fn give_up(
-    client: &Client,
-    mission: MissionNumber,
-    reason: &str,
-) -> Result<String, Failure> {
+pub(super) async fn give_up(client: &Client, mission: MissionNumber, reason: &str) -> Result<String, Failure> {
     let act = Act::GiveUp(Text::lossy(reason).to_string());
     silent(client).act_on_mission(mission, &act, None).await?;
     Ok(format!("{} has ended: {reason}", mission.id()))
@@ -113,10 +90,7 @@ impl Driver<'_> {
     async fn turn(&mut self, client: &Client, stage: Stage) -> Result<Turn, Failure> {
         let (mission, to) = (self.mission, self.request.to);
         if to == ReleaseChannel::Canary
-            && candidates(client)
-                .await?
-                .iter()
-                .any(|it| it.mission == mission && it.promoted.contains_key(&to))
+            && candidates(client).await?.iter().any(|it| it.mission == mission && it.promoted.contains_key(&to))
         {
             return Ok(Turn::Done);
         }
@@ -133,24 +107,17 @@ impl Driver<'_> {
                 }
                 self.watched = Some(self.promote(client, channel).await?);
             }
-            Stage::Complete => drop(
-                silent(client)
-                    .act_on_mission(mission, &Act::Complete(Vec::new()), None)
-                    .await?,
-            ),
+            Stage::Complete => drop(silent(client).act_on_mission(mission, &Act::Complete(Vec::new()), None).await?),
             Stage::Failed(reason) => {
-                let text = give_up(client, mission, &reason).await?
-                    + &self.failed_log(client).await.unwrap_or_default();
+                let text =
+                    give_up(client, mission, &reason).await? + &self.failed_log(client).await.unwrap_or_default();
                 return Err(Failure::new(ExitCode::Refused, text)
                     .hint("remove the cause; a repeat of this command builds a new candidate"));
             }
             Stage::Blocked(failure) => return Err(failure),
             Stage::Ended => {
                 let (record, state) = record::fetch(client, mission, self.manifest.clone()).await?;
-                let text = format!(
-                    "{} has ended as {state}, and the candidate is not in {to}",
-                    mission.id()
-                );
+                let text = format!("{} has ended as {state}, and the candidate is not in {to}", mission.id());
                 return record
                     .candidate
                     .promoted
@@ -164,28 +131,16 @@ impl Driver<'_> {
 
     /// Makes room for another promotion, or fails with the reason why this one has ended.
     async fn leave(&self, client: &Client, earlier: Unpromoted) -> Result<(), Failure> {
-        let Unpromoted {
-            intent,
-            reason,
-            is_outdated,
-        } = earlier;
+        let Unpromoted { intent, reason, is_outdated } = earlier;
         // A refused intent would wait until it expires. For all others the journal refuses this.
         let _ = silent(client).withdraw(intent, &reason, None).await;
         if is_outdated || self.watched != Some(intent) {
-            client
-                .reporter()
-                .notice(format!("proposing again after this {reason}"));
+            client.reporter().notice(format!("proposing again after this {reason}"));
             return Ok(());
         }
-        let ended = silent(client)
-            .await_call(intent, Duration::ZERO)
-            .await
-            .err();
+        let ended = silent(client).await_call(intent, Duration::ZERO).await.err();
         let output = ended.and_then(|it| it.answer?.output).unwrap_or_default();
-        Err(
-            Failure::new(ExitCode::Refused, reason + &log_end(output.as_bytes()))
-                .hint(self.repeat_or_end()),
-        )
+        Err(Failure::new(ExitCode::Refused, reason + &log_end(output.as_bytes())).hint(self.repeat_or_end()))
     }
 
     fn repeat_or_end(&self) -> String {
@@ -195,18 +150,11 @@ impl Driver<'_> {
         )
     }
 
-    async fn promote(
-        &self,
-        client: &Client,
-        channel: ReleaseChannel,
-    ) -> Result<IntentDigest, Failure> {
+    async fn promote(&self, client: &Client, channel: ReleaseChannel) -> Result<IntentDigest, Failure> {
         let (signer, rules) = client.signer().await?;
         let resource = self.manifest.terms.resource(channel);
         let id = ResourceRef::External(resource.clone()).id();
-        let old = client
-            .ask(async |left| client.nodes.resource(id, left).await)
-            .await?
-            .head;
+        let old = client.ask(async |left| client.nodes.resource(id, left).await).await?.head;
         let payload = ActionPayload::ReleasePromote(SwapPayload {
             resource,
             old: Bytes(old.unwrap_or_default()),
@@ -217,23 +165,12 @@ impl Driver<'_> {
         proposal.mission_id_optional = Some(self.mission.id());
         // A used or expired grant must not keep persons from deciding.
         let grant = rules.grant(&signer.subject.subject_id, &proposal.payload, now);
-        proposal.applicable_grant_id = grant
-            .filter(|it| rules.allows_more(it, now))
-            .map(|it| it.id());
+        proposal.applicable_grant_id = grant.filter(|it| rules.allows_more(it, now)).map(|it| it.id());
         // Only in this mode can a grant take the place of persons.
-        let is_autonomous =
-            proposal.applicable_grant_id.is_some() && rules.epoch.active_mode == Mode::FullAutonomy;
-        client
-            .measure_for(&proposal.payload, !is_autonomous)
-            .await?;
-        let submitted = intent::submit(
-            client,
-            &signer,
-            proposal,
-            &Request::unrepeatable(),
-            Terms::default().ttl,
-        )
-        .await?;
+        let is_autonomous = proposal.applicable_grant_id.is_some() && rules.epoch.active_mode == Mode::FullAutonomy;
+        client.measure_for(&proposal.payload, !is_autonomous).await?;
+        let submitted =
+            intent::submit(client, &signer, proposal, &Request::unrepeatable(), Terms::default().ttl).await?;
         match submitted.accepted() {
             Ok(Accepted::Frozen(intent)) => Ok(intent),
             Ok(other) => Err(unexpected_answer(&other)),
@@ -244,25 +181,13 @@ impl Driver<'_> {
     /// The last lines of the failed gate's log, if they can be read.
     async fn failed_log(&self, client: &Client) -> Option<String> {
         let gates = client.release(Some(self.mission)).await.ok()?.gates;
-        let digest = gates
-            .into_iter()
-            .find(|it| it.state == "failed")?
-            .log_digest?
-            .parse()
-            .ok()?;
+        let digest = gates.into_iter().find(|it| it.state == "failed")?.log_digest?.parse().ok()?;
         let of = CheckedCommit {
             commit: self.request.commit.clone(),
             repository: Some(self.manifest.terms.branch.repository.clone()),
             repo: String::new(),
             source: self.request.source.clone(),
         };
-        Some(log_end(
-            client
-                .check_log(&of, Some(digest))
-                .await
-                .ok()?
-                .log
-                .as_bytes(),
-        ))
+        Some(log_end(client.check_log(&of, Some(digest)).await.ok()?.log.as_bytes()))
     }
 }

@@ -51,9 +51,7 @@ fn receipts(folder: &Path) -> Vec<PathBuf> {
 /// Whether the folder's `manifest.json` describes this manifest.
 fn describes(folder: &Path, manifest: &ManifestV1) -> bool {
     let path = Some(folder.join(MANIFEST)).filter(|it| it.is_file());
-    let read = |path: PathBuf| {
-        json::read::<Value>(text::decode(&file::read_file(&path).ok()?).ok()?.as_bytes()).ok()
-    };
+    let read = |path: PathBuf| json::read::<Value>(text::decode(&file::read_file(&path).ok()?).ok()?.as_bytes()).ok();
     path.and_then(read) == Some(serde_json::json!(shown(manifest)))
 }
 
@@ -71,27 +69,16 @@ impl Client {
         let client = &self.for_call().await?;
         let manifest = client.release_manifest(mission).await?;
         if !entries(folder).is_empty() && !describes(folder, &manifest) {
-            return Err(usage(&format!(
-                "{} has other files than those of {}",
-                folder.display(),
-                mission.id()
-            ))
-            .hint("repeat the command with a new folder in --out"));
+            return Err(usage(&format!("{} has other files than those of {}", folder.display(), mission.id()))
+                .hint("repeat the command with a new folder in --out"));
         }
         let (record, _) = record::fetch(client, mission, manifest.clone()).await?;
         let mut proofs = BTreeMap::new();
         for (position, kind) in record.leaves {
             client.restart_deadline();
-            let proof = client
-                .ask(async |left| client.nodes.receipt(At::Position(position), left).await)
-                .await?;
+            let proof = client.ask(async |left| client.nodes.receipt(At::Position(position), left).await).await?;
             client.verified(&proof)?;
-            proofs.insert(
-                folder
-                    .join(RECEIPTS)
-                    .join(format!("{position}-{kind}.{RECEIPT_ENDING}")),
-                proof,
-            );
+            proofs.insert(folder.join(RECEIPTS).join(format!("{position}-{kind}.{RECEIPT_ENDING}")), proof);
         }
         let create = |path: &Path| fs::create_dir_all(path).map_err(FileError::io("create", path));
         create(folder)?;
@@ -101,10 +88,7 @@ impl Client {
         for (path, proof) in &proofs {
             file::replace_file(path, proof.as_bytes(), Access::Public)?;
         }
-        for voided in receipts(folder)
-            .into_iter()
-            .filter(|it| !proofs.contains_key(it))
-        {
+        for voided in receipts(folder).into_iter().filter(|it| !proofs.contains_key(it)) {
             fs::remove_file(&voided).map_err(FileError::io("remove", &voided))?;
         }
         let files = folder.join(FILES);
@@ -139,67 +123,42 @@ fn invalid(reason: impl std::fmt::Display) -> Rejection {
     Rejection::Invalid(format!("invalid release: {reason}"))
 }
 
-fn judge(
-    folder: &Path,
-    policy: &Policy,
-    channel: ReleaseChannel,
-) -> Result<VerifiedRelease, Rejection> {
+fn judge(folder: &Path, policy: &Policy, channel: ReleaseChannel) -> Result<VerifiedRelease, Rejection> {
     let (mut leaves, mut origin) = (BTreeMap::new(), String::new());
     for path in receipts(folder) {
         let name = path.display().to_string();
-        let (verified, event) = judge_bytes(&file::read_file(&path).map_err(invalid)?, policy)
-            .map_err(|rejection| match rejection {
+        let (verified, event) =
+            judge_bytes(&file::read_file(&path).map_err(invalid)?, policy).map_err(|rejection| match rejection {
                 Rejection::Invalid(reason) => invalid(format!("{name}: {reason}")),
-                Rejection::PolicyNotMet(reason) => {
-                    Rejection::PolicyNotMet(format!("{name}: {reason}"))
-                }
+                Rejection::PolicyNotMet(reason) => Rejection::PolicyNotMet(format!("{name}: {reason}")),
             })?;
         let event = event.ok_or_else(|| invalid(format!("this version cannot read {name}")))?;
         origin = verified.origin.to_string();
         leaves.insert(verified.index, (name, event));
     }
     let drafted = leaves.values().find_map(|(_, event)| match event {
-        Event::Mission(it) => Some((it.mission, brief_in(it).ok()?.manifest()?.clone()))
-            .filter(|(_, it)| describes(folder, it)),
+        Event::Mission(it) => {
+            Some((it.mission, brief_in(it).ok()?.manifest()?.clone())).filter(|(_, it)| describes(folder, it))
+        }
         _ => None,
     });
-    let (mission, manifest) = drafted.ok_or_else(|| {
-        invalid(format!(
-            "no receipt proves {}",
-            folder.join(MANIFEST).display()
-        ))
-    })?;
+    let (mission, manifest) =
+        drafted.ok_or_else(|| invalid(format!("no receipt proves {}", folder.join(MANIFEST).display())))?;
     let mut record = Record::new(mission, manifest);
     for (position, (name, event)) in &leaves {
-        record
-            .add(*position, event)
-            .map_err(|refusal| match refusal {
-                Refusal::UnknownIntent => {
-                    invalid(format!("{name} lacks the receipt of its intent"))
-                }
-                _ => invalid(format!(
-                    "{name} does not count for this candidate: {}",
-                    refusal.code()
-                )),
-            })?;
+        record.add(*position, event).map_err(|refusal| match refusal {
+            Refusal::UnknownIntent => invalid(format!("{name} lacks the receipt of its intent")),
+            _ => invalid(format!("{name} does not count for this candidate: {}", refusal.code())),
+        })?;
     }
     let candidate = &record.candidate;
-    candidate
-        .check_passed()
-        .map_err(|it| invalid(format!("by its receipts, {it}")))?;
+    candidate.check_passed().map_err(|it| invalid(format!("by its receipts, {it}")))?;
     let mut needed = ReleaseChannel::ALL.iter().filter(|it| **it <= channel);
     if let Some(missing) = needed.find(|it| !candidate.promoted.contains_key(*it)) {
-        return Err(invalid(format!(
-            "no receipt proves its promotion to {missing}"
-        )));
+        return Err(invalid(format!("no receipt proves its promotion to {missing}")));
     }
     check_files(&folder.join(FILES), &candidate.manifest)?;
-    Ok(VerifiedRelease {
-        valid: true,
-        origin,
-        has_rule: record.has_rule,
-        release: record.report("verified", None),
-    })
+    Ok(VerifiedRelease { valid: true, origin, has_rule: record.has_rule, release: record.report("verified", None) })
 }
 
 /// Checks that a folder has exactly the manifest's files. Another file there would look verified.
@@ -207,20 +166,11 @@ fn check_files(folder: &Path, manifest: &ManifestV1) -> Result<(), Rejection> {
     let mut others = entries(folder);
     for listed in manifest.files() {
         let path = folder.join(listed.name.as_str());
-        let bytes = path
-            .metadata()
-            .map_err(FileError::io("read", &path))
-            .map_err(invalid)?
-            .len();
+        let bytes = path.metadata().map_err(FileError::io("read", &path)).map_err(invalid)?.len();
         if bytes != listed.bytes || file::digest_file(&path).map_err(invalid)? != listed.digest {
-            return Err(invalid(format!(
-                "{} differs from the manifest",
-                path.display()
-            )));
+            return Err(invalid(format!("{} differs from the manifest", path.display())));
         }
         others.retain(|it| *it != path);
     }
-    others.first().map_or(Ok(()), |it| {
-        Err(invalid(format!("{} is not in the manifest", it.display())))
-    })
+    others.first().map_or(Ok(()), |it| Err(invalid(format!("{} is not in the manifest", it.display()))))
 }

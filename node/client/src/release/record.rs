@@ -8,8 +8,8 @@ use redlatch_link::nodes::CallError;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
 use redlatch_types::records::{
-    EvidenceActV1, GateFindingsV1, ManifestV1, MissionChange, ReleaseChannel, ReleaseGateV1,
-    ResourceRef, ReviewV1, ReviewVerdict, SovereignActionIntentV1, Text,
+    EvidenceActV1, GateFindingsV1, ManifestV1, MissionChange, ReleaseChannel, ReleaseGateV1, ResourceRef, ReviewV1,
+    ReviewVerdict, SovereignActionIntentV1, Text,
 };
 use redlatch_types::{Canonical, IntentDigest, MissionNumber, Name, Refusal, SubjectId};
 
@@ -52,20 +52,15 @@ impl Record {
                 self.candidate.check(signer, act)?;
                 self.candidate.record(signer, act);
                 if let EvidenceActV1::Gate(_, it) = &**act {
-                    self.findings
-                        .insert(it.gate_id.clone(), it.verdict_and_findings.clone());
+                    self.findings.insert(it.gate_id.clone(), it.verdict_and_findings.clone());
                 } else if let EvidenceActV1::Review(_, _, it) = &**act {
                     self.reviews.push((signer.clone(), it.clone()));
                 }
                 act.word()
             }
             Event::Frozen(digest, _, intent, _) => {
-                self.proposed
-                    .insert(*digest, self.channel_of(intent).ok_or(other)?);
-                self.has_rule = intent
-                    .measured_optional
-                    .as_ref()
-                    .is_some_and(|it| it.has_rule);
+                self.proposed.insert(*digest, self.channel_of(intent).ok_or(other)?);
+                self.has_rule = intent.measured_optional.as_ref().is_some_and(|it| it.has_rule);
                 "intent"
             }
             Event::Mission(it) if it.mission == self.candidate.mission => match it.change {
@@ -84,9 +79,7 @@ impl Record {
     }
 
     fn channel_of(&self, intent: &SovereignActionIntentV1) -> Option<ReleaseChannel> {
-        let manifest = intent
-            .promoted_manifest()
-            .filter(|it| **it == self.candidate.manifest)?;
+        let manifest = intent.promoted_manifest().filter(|it| **it == self.candidate.manifest)?;
         let ResourceRef::External(resource) = intent.payload.resource() else {
             return None;
         };
@@ -115,55 +108,31 @@ impl Record {
             state: self.candidate.gate(&gate.name).word().to_owned(),
             is_required: gate.command_optional.is_some(),
             about: gate.about.to_string(),
-            by: self
-                .candidate
-                .gates
-                .get(&gate.name)
-                .map(|it| it.0.to_string()),
-            findings: found
-                .iter()
-                .flat_map(|it| &it.findings)
-                .map(Text::to_string)
-                .collect(),
+            by: self.candidate.gates.get(&gate.name).map(|it| it.0.to_string()),
+            findings: found.iter().flat_map(|it| &it.findings).map(Text::to_string).collect(),
             log_digest: found.map(|it| it.log_digest.to_string()),
         }
     }
 
     /// The review that decides: an objection, or else an approval.
     fn review(&self) -> ReleaseResult {
-        let review = self
-            .reviews
-            .iter()
-            .min_by_key(|(_, it)| it.verdict == ReviewVerdict::Approve);
+        let review = self.reviews.iter().min_by_key(|(_, it)| it.verdict == ReviewVerdict::Approve);
         ReleaseResult {
             name: "review".to_owned(),
             state: self.candidate.review().word().to_owned(),
             is_required: true,
-            about: review
-                .map(|(_, it)| format!("{}: {}", it.verdict, it.summary))
-                .unwrap_or_default(),
+            about: review.map(|(_, it)| format!("{}: {}", it.verdict, it.summary)).unwrap_or_default(),
             by: review.map(|(it, _)| it.to_string()),
-            findings: review
-                .iter()
-                .flat_map(|(_, it)| &it.findings)
-                .map(Text::to_string)
-                .collect(),
+            findings: review.iter().flat_map(|(_, it)| &it.findings).map(Text::to_string).collect(),
             log_digest: None,
         }
     }
 }
 
 pub(super) fn shown(manifest: &ManifestV1) -> ReleaseManifest {
-    let others = [
-        ("sbom", &manifest.sbom),
-        ("provenance", &manifest.provenance),
-        ("rollback_plan", &manifest.rollback_plan),
-    ];
-    let files = manifest
-        .artifacts
-        .iter()
-        .map(|it| ("artifact", it))
-        .chain(others);
+    let others =
+        [("sbom", &manifest.sbom), ("provenance", &manifest.provenance), ("rollback_plan", &manifest.rollback_plan)];
+    let files = manifest.artifacts.iter().map(|it| ("artifact", it)).chain(others);
     let files = files.map(|(kind, it)| ReleaseFile {
         kind: kind.to_owned(),
         name: it.name.to_string(),
@@ -181,23 +150,12 @@ pub(super) fn shown(manifest: &ManifestV1) -> ReleaseManifest {
 }
 
 /// The keys of the results. While the state keeps the candidate, it says which of them a stop of their signer has voided.
-fn result_keys(
-    mission: MissionNumber,
-    manifest: &ManifestV1,
-    kept: Option<&Candidate>,
-) -> Vec<IndexKey> {
+fn result_keys(mission: MissionNumber, manifest: &ManifestV1, kept: Option<&Candidate>) -> Vec<IndexKey> {
     let terms = &manifest.terms;
-    let gates = terms
-        .required()
-        .filter(|(name, _)| kept.is_none_or(|it| it.gates.contains_key(*name)));
-    let reviewers = terms
-        .reviewers
-        .iter()
-        .filter(|name| kept.is_none_or(|it| it.reviews.contains_key(*name)));
+    let gates = terms.required().filter(|(name, _)| kept.is_none_or(|it| it.gates.contains_key(*name)));
+    let reviewers = terms.reviewers.iter().filter(|name| kept.is_none_or(|it| it.reviews.contains_key(*name)));
     let gates = gates.map(|(it, _)| IndexKey::ReleaseGate(mission, it.clone()));
-    gates
-        .chain(reviewers.map(|it| IndexKey::ReleaseReview(mission, it.clone())))
-        .collect()
+    gates.chain(reviewers.map(|it| IndexKey::ReleaseReview(mission, it.clone()))).collect()
 }
 
 /// The record of a release, and the state of its mission. Both are unproven.
@@ -207,10 +165,7 @@ pub(super) async fn fetch(
     manifest: ManifestV1,
 ) -> Result<(Record, &'static str), Failure> {
     let events = fetch_events(client, mission).await?;
-    let kept = candidates(client)
-        .await?
-        .into_iter()
-        .find(|it| it.mission == mission);
+    let kept = candidates(client).await?.into_iter().find(|it| it.mission == mission);
     let (mut keys, mut state) = (result_keys(mission, &manifest, kept.as_ref()), "draft");
     keys.push(IndexKey::Mission(mission, 1));
     for event in events {
@@ -226,10 +181,7 @@ pub(super) async fn fetch(
                     None => is_done_promotion(client, intent).await?,
                 };
                 if counts {
-                    keys.extend([
-                        IndexKey::Frozen(intent),
-                        IndexKey::Mission(mission, event.head),
-                    ]);
+                    keys.extend([IndexKey::Frozen(intent), IndexKey::Mission(mission, event.head)]);
                 }
             }
             _ => {}
@@ -238,13 +190,10 @@ pub(super) async fn fetch(
     let mut record = Record::new(mission, manifest);
     for key in keys {
         let at = At::IndexKey(key.to_bytes());
-        match client
-            .ask(async |left| client.nodes.leaf(at, left).await)
-            .await
-        {
-            Ok((position, leaf)) => record
-                .add(position, &Event::from_canonical(&leaf).map_err(unreadable)?)
-                .map_err(unreadable)?,
+        match client.ask(async |left| client.nodes.leaf(at, left).await).await {
+            Ok((position, leaf)) => {
+                record.add(position, &Event::from_canonical(&leaf).map_err(unreadable)?).map_err(unreadable)?
+            }
             Err(CallError::Absent(_)) => {}
             Err(error) => return Err(error.into()),
         }
@@ -255,9 +204,6 @@ pub(super) async fn fetch(
 
 /// A branch of the mission can land a commit too, and a stop can order a promotion to be undone.
 async fn is_done_promotion(client: &Client, intent: IntentDigest) -> Result<bool, Failure> {
-    let is_promotion = crate::approve::fetch_intent(client, intent)
-        .await?
-        .promoted_manifest()
-        .is_some();
+    let is_promotion = crate::approve::fetch_intent(client, intent).await?.promoted_manifest().is_some();
     Ok(is_promotion && client.intent(intent).await?.state == "done")
 }

@@ -57,30 +57,23 @@ impl Stage {
             return Ok(Stage::Ended);
         };
         let (rules, id) = (client.in_force().await?, mission.id());
-        if matches!(
-            summary.stopped_by.parse(),
-            Ok(Refusal::RedLatched | Refusal::Frozen)
-        ) || Reach::of_release(&manifest.terms)
-            .meets(rules.grounds.iter().flat_map(|it| &it.scopes))
+        if matches!(summary.stopped_by.parse(), Ok(Refusal::RedLatched | Refusal::Frozen))
+            || Reach::of_release(&manifest.terms).meets(rules.grounds.iter().flat_map(|it| &it.scopes))
         {
             let failure = Failure::of_refusal(Refusal::RedLatched, "a stop covers the release");
-            return Ok(Stage::Blocked(failure.hint(
-                "redlatch red show names the cause; repeat the release after the reset",
-            )));
+            return Ok(Stage::Blocked(
+                failure.hint("redlatch red show names the cause; repeat the release after the reset"),
+            ));
         }
         // The order of a rollback opens a branch.
         if state.last_branch > 0 && is_rolled_back(client, mission).await? {
             return Ok(Stage::Failed(ROLLED_BACK.to_owned()));
         }
         let person = |what: &str, verb: &str| {
-            let command =
-                command_for_person(client.genesis.kind, format!("redlatch mission {verb} {id}"));
+            let command = command_for_person(client.genesis.kind, format!("redlatch mission {verb} {id}"));
             Stage::Waiting(format!("{what}: {command}"))
         };
-        let candidate = candidates(client)
-            .await?
-            .into_iter()
-            .find(|it| it.mission == mission);
+        let candidate = candidates(client).await?.into_iter().find(|it| it.mission == mission);
         let step = state.path.last().filter(|it| it.branch.is_none());
         Ok(match (summary.next.as_str(), candidate, step) {
             ("ready", ..) => match last_no(&fetch_events(client, mission).await?) {
@@ -107,10 +100,7 @@ impl Stage {
 
     /// The stage, for people. `None` after the mission's end.
     pub(super) fn sentence(&self, manifest: &ManifestV1) -> Option<String> {
-        let repeat = format!(
-            "the agent repeats redlatch release new {}",
-            manifest.version
-        );
+        let repeat = format!("the agent repeats redlatch release new {}", manifest.version);
         Some(match self {
             Stage::Waiting(text) | Stage::Promoting(_, text) => text.clone(),
             Stage::Ready(_) | Stage::Complete => repeat,
@@ -126,9 +116,7 @@ impl Stage {
 /// An effector cannot undo a promotion. So the channel keeps its head, and the journal refuses to promote it again.
 async fn is_rolled_back(client: &Client, mission: MissionNumber) -> Result<bool, Failure> {
     let events = fetch_events(client, mission).await?;
-    Ok(events
-        .iter()
-        .any(|it| matches!(it.change, MissionChange::ProofVoided(_))))
+    Ok(events.iter().any(|it| matches!(it.change, MissionChange::ProofVoided(_))))
 }
 
 /// `None` once the required gates and the review have passed.
@@ -141,10 +129,7 @@ fn of_results(candidate: &Candidate) -> Option<Stage> {
             terms.required().count(),
             join(&terms.runners)
         )),
-        Missing::ReviewNotRun => Stage::Waiting(format!(
-            "waiting for the review by {}",
-            join(&terms.reviewers)
-        )),
+        Missing::ReviewNotRun => Stage::Waiting(format!("waiting for the review by {}", join(&terms.reviewers))),
         failed => Stage::Failed(failed.to_string()),
     })
 }
@@ -163,31 +148,20 @@ async fn of_promotion(
     };
     let is_outdated = match call.state.as_str() {
         "voided" | "expired" => true,
-        "refused" | "committed" => {
-            fetch_intent(client, intent).await?.autonomy_epoch < rules.epoch.autonomy_epoch
-        }
+        "refused" | "committed" => fetch_intent(client, intent).await?.autonomy_epoch < rules.epoch.autonomy_epoch,
         _ => false,
     };
     Ok(match call.state.as_str() {
         "declined" => Stage::Failed(reason),
-        "outcome_unknown" => Stage::Blocked(Failure {
-            hint: report.next,
-            ..Failure::new(ExitCode::Indeterminate, reason)
-        }),
+        "outcome_unknown" => {
+            Stage::Blocked(Failure { hint: report.next, ..Failure::new(ExitCode::Indeterminate, reason) })
+        }
         "done" => Stage::Promoting(intent, "the promotion is done".to_owned()),
         _ if call.waits_for_persons() => {
-            let command =
-                command_for_person(client.genesis.kind, format!("redlatch approve {intent}"));
+            let command = command_for_person(client.genesis.kind, format!("redlatch approve {intent}"));
             Stage::Promoting(intent, format!("{channel} waits for persons: {command}"))
         }
         _ if call.is_open() && !is_outdated => Stage::Promoting(intent, reason),
-        _ => Stage::Promote(
-            channel,
-            Some(Unpromoted {
-                intent,
-                reason,
-                is_outdated,
-            }),
-        ),
+        _ => Stage::Promote(channel, Some(Unpromoted { intent, reason, is_outdated })),
     })
 }

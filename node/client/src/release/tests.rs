@@ -20,10 +20,7 @@ fn read(text: &str) -> Result<Brief, Failure> {
 fn terms(text: &str) -> Result<ReleaseTermsV1, Failure> {
     read(text)?.applied_to(ReleaseTermsV1 {
         name: id("app"),
-        branch: GitRef {
-            repository: id("demo"),
-            reference: Text::lossy("refs/heads/main"),
-        },
+        branch: GitRef { repository: id("demo"), reference: Text::lossy("refs/heads/main") },
         realm: id("ops"),
         gates: Vec::new(),
         rehearsal: id("rehearsal"),
@@ -41,23 +38,11 @@ fn names_the_mistake_in_a_brief() {
     assert_eq!(terms(&saved_on_windows).unwrap(), terms(BRIEF).unwrap());
     for (old, new, reason) in [
         ("rollback_plan = 'PLAN'", "", "rollback_plan is missing"),
-        (
-            "command = 'ls'",
-            "",
-            "rehearsal must be a gate with a command",
-        ),
+        ("command = 'ls'", "", "rehearsal must be a gate with a command"),
         ("command", "comand", "comand"),
-        (
-            "'ls'",
-            "'true'",
-            "gate rehearsal: the command prints nothing",
-        ),
+        ("'ls'", "'true'", "gate rehearsal: the command prints nothing"),
         ("'windows'", "'final'", "a name of its own"),
-        (
-            "sbom =",
-            "build = \"false\\nls\"\nsbom =",
-            "build must be one line",
-        ),
+        ("sbom =", "build = \"false\\nls\"\nsbom =", "build must be one line"),
     ] {
         let failure = terms(&BRIEF.replace(old, new)).unwrap_err();
         assert!(failure.text.contains(reason), "{failure}");
@@ -73,10 +58,7 @@ fn a_brief_takes_its_defaults_from_the_rule_and_cannot_contradict_it() {
         BRIEF.replace("'app'", "'other'"),
         format!("reviewers = ['friend']\n{BRIEF}"),
     ] {
-        assert_eq!(
-            read(&other).unwrap().ratified(&rule).unwrap_err().refusal,
-            Some(Refusal::NotMeasured)
-        );
+        assert_eq!(read(&other).unwrap().ratified(&rule).unwrap_err().refusal, Some(Refusal::NotMeasured));
     }
 }
 
@@ -85,39 +67,22 @@ fn lists_each_file_once_and_names_an_unusable_one() {
     let collect = |changed: (&str, &str), brief: &str| {
         let root = tempfile::tempdir().unwrap();
         fs::create_dir_all(root.path().join("dist/folder")).unwrap();
-        for (name, content) in [
-            ("dist/app.tar", "app"),
-            ("dist/sbom.json", r#"{"bomFormat": "CycloneDX"}"#),
-            ("PLAN", "go back"),
-            changed,
-        ] {
+        for (name, content) in
+            [("dist/app.tar", "app"), ("dist/sbom.json", r#"{"bomFormat": "CycloneDX"}"#), ("PLAN", "go back"), changed]
+        {
             fs::write(root.path().join(name), content).unwrap();
         }
         build::collect(&read(brief).unwrap(), root.path())
     };
     let (artifacts, _) = collect(("dist/.gitignore", "*"), BRIEF).unwrap();
-    assert_eq!(
-        Vec::from_iter(artifacts.iter().map(|it| it.0.digest)),
-        [Digest::of(b"app")]
-    );
-    let pointer = format!(
-        "version https://git-lfs.github.com/spec/v1\noid sha256:{}\nsize 5\n",
-        Digest::ZERO
-    );
+    assert_eq!(Vec::from_iter(artifacts.iter().map(|it| it.0.digest)), [Digest::of(b"app")]);
+    let pointer = format!("version https://git-lfs.github.com/spec/v1\noid sha256:{}\nsize 5\n", Digest::ZERO);
     for (changed, brief, reason) in [
-        (
-            ("dist/model", pointer.as_str()),
-            BRIEF,
-            "model is a pointer of Git LFS",
-        ),
+        (("dist/model", pointer.as_str()), BRIEF, "model is a pointer of Git LFS"),
         (("PLAN", ""), BRIEF, "PLAN is empty"),
         (("dist/sbom.json", "{}"), BRIEF, "no CycloneDX or SPDX"),
         (("dist/-rf", "x"), BRIEF, "\"-rf\""),
-        (
-            ("x", "x"),
-            &BRIEF.replace("app.tar", "*.deb"),
-            "no file matches ./dist/*.deb",
-        ),
+        (("x", "x"), &BRIEF.replace("app.tar", "*.deb"), "no file matches ./dist/*.deb"),
     ] {
         let failure = collect(changed, brief).unwrap_err();
         assert!(failure.text.contains(reason), "{failure}");

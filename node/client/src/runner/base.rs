@@ -44,12 +44,10 @@ impl RecentResults {
         cache: Cache,
         receipt: &mut GateReceiptV1,
     ) -> Result<(), Failure> {
-        let has_passed =
-            |it: &GateReceiptV1| it.verdict_and_findings.verdict == GateVerdict::Passed;
+        let has_passed = |it: &GateReceiptV1| it.verdict_and_findings.verdict == GateVerdict::Passed;
         let (check, base) = (job.check.digest(), job.request.base_commit());
         if has_passed(receipt) {
-            self.passes()
-                .insert((check, job.request.land.new.clone()), Monotonic::now());
+            self.passes().insert((check, job.request.land.new.clone()), Monotonic::now());
             return Ok(());
         }
         // A command that has not started has no environment.
@@ -60,8 +58,7 @@ impl RecentResults {
         let key = (check, base.clone());
         let found = &mut receipt.verdict_and_findings;
         // The journal gives a run's check without terms only one time limit, so the base gets the rest of it.
-        let used =
-            Duration::from_millis(found.ended_at_clock.saturating_sub(found.started_at_clock));
+        let used = Duration::from_millis(found.ended_at_clock.saturating_sub(found.started_at_clock));
         let left = match job.check.terms.is_empty() {
             true => Duration::from_secs(job.check.time_limit_seconds).saturating_sub(used),
             false => Duration::from_millis(CHECK_TTL_MS),
@@ -70,11 +67,7 @@ impl RecentResults {
         let finding = if is_known {
             BASE_PASSES
         } else {
-            match world::timeout(left, workspace.run_other(&id, cache))
-                .await
-                .ok()
-                .transpose()?
-            {
+            match world::timeout(left, workspace.run_other(&id, cache)).await.ok().transpose()? {
                 Some((it, _)) if has_passed(&it) => {
                     self.passes().insert(key, Monotonic::now());
                     BASE_PASSES

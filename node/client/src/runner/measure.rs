@@ -13,12 +13,8 @@ use crate::failure::{Failure, usage};
 /// How long the sentinel may take. Measurements wait meanwhile.
 const SENTINEL_DEADLINE: Duration = Duration::from_secs(3);
 /// The refusals of a measurement whose request is answered, replaced or void by now.
-const OUTDATED: [Refusal; 4] = [
-    Refusal::AlreadySpent,
-    Refusal::SelfAuthorization,
-    Refusal::StaleScope,
-    Refusal::Expired,
-];
+const OUTDATED: [Refusal; 4] =
+    [Refusal::AlreadySpent, Refusal::SelfAuthorization, Refusal::StaleScope, Refusal::Expired];
 
 /// One runner's count of all cases. It is kept in memory only.
 pub struct Measurer {
@@ -35,8 +31,7 @@ impl Measurer {
     pub fn new(client: Client) -> Result<Measurer, Failure> {
         let runner = client.credentials().identity().name.parse();
         Ok(Measurer {
-            runner: runner
-                .map_err(|error| usage(&format!("the name in the certificate: {error}")))?,
+            runner: runner.map_err(|error| usage(&format!("the name in the certificate: {error}")))?,
             client,
             ledger: Ledger::default(),
         })
@@ -75,10 +70,7 @@ impl Measurer {
     /// [`Failure`] if the journal refuses a measurement, or if the sentinel or the nodes do not answer.
     pub async fn answer_requests(&self) -> Result<(), Failure> {
         let (state, cases) = (&self.ledger.state.authority, &self.ledger.cases);
-        let runner = state
-            .governance
-            .as_ref()
-            .and_then(|it| it.enrolled(&self.runner));
+        let runner = state.governance.as_ref().and_then(|it| it.enrolled(&self.runner));
         let mut probe = Ok(());
         for job in runner.map(|it| state.evidence_jobs(it)).unwrap_or_default() {
             if let EvidenceJob::Measure(cohort, request) = job
@@ -132,11 +124,7 @@ impl Measurer {
             subject: subject.to_string(),
             autonomy_epoch: governance.map_or(0, |it| it.epoch.autonomy_epoch.0),
         };
-        let client = self
-            .client
-            .for_call()
-            .await?
-            .with_deadline(SENTINEL_DEADLINE);
+        let client = self.client.for_call().await?.with_deadline(SENTINEL_DEADLINE);
         client.send_readings(vec![reading]).await.map(drop)
     }
 }

@@ -12,9 +12,7 @@ use redlatch_link::file::FileError;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
-use redlatch_types::records::{
-    EvidenceActV1, GateVerdict, ManifestV1, MissionChange, ProtectionV1, ReleaseFileV1,
-};
+use redlatch_types::records::{EvidenceActV1, GateVerdict, ManifestV1, MissionChange, ProtectionV1, ReleaseFileV1};
 use redlatch_types::{MissionNumber, Name, Refusal};
 
 use super::review::{DOCUMENT_BYTES_MAX, document};
@@ -54,33 +52,21 @@ impl Client {
         let (signer, rules) = client.signer().await?;
         let facts = MissionFacts::fetch(&client, mission).await?;
         let own = &signer.subject.subject_id;
-        let manifest = facts
-            .brief
-            .manifest()
-            .filter(|it| it.terms.runners.contains(own) || it.terms.reviewers.contains(own));
-        let manifest = manifest
-            .ok_or_else(|| unproven("a release that names this service"))?
-            .clone();
+        let manifest =
+            facts.brief.manifest().filter(|it| it.terms.runners.contains(own) || it.terms.reviewers.contains(own));
+        let manifest = manifest.ok_or_else(|| unproven("a release that names this service"))?.clone();
         let unconfirmed = || unproven("that persons have confirmed the release");
-        let opened = facts
-            .events
-            .iter()
-            .find(|it| it.change == MissionChange::Opened);
+        let opened = facts.events.iter().find(|it| it.change == MissionChange::Opened);
         let key = IndexKey::Mission(mission, opened.ok_or_else(unconfirmed)?.head);
         match client.proven(At::IndexKey(key.to_bytes())).await?.0 {
-            Event::Mission(it) if it.mission == mission && it.change == MissionChange::Opened => {
-                Ok(ProvenRelease {
-                    address: client
-                        .address_for_service(&rules, &manifest.terms.branch.repository)?,
-                    protection: rules
-                        .constitution
-                        .protection_of(&manifest.terms.branch.repository),
-                    manifest,
-                    mission,
-                    client,
-                    signer,
-                })
-            }
+            Event::Mission(it) if it.mission == mission && it.change == MissionChange::Opened => Ok(ProvenRelease {
+                address: client.address_for_service(&rules, &manifest.terms.branch.repository)?,
+                protection: rules.constitution.protection_of(&manifest.terms.branch.repository),
+                manifest,
+                mission,
+                client,
+                signer,
+            }),
             _ => Err(unconfirmed()),
         }
     }
@@ -94,11 +80,7 @@ impl ProvenRelease {
         let begun = Monotonic::now();
         loop {
             fs::create_dir(&folder).map_err(FileError::io("create", &folder))?;
-            match self
-                .client
-                .fetch_release_files(&self.manifest, &folder)
-                .await
-            {
+            match self.client.fetch_release_files(&self.manifest, &folder).await {
                 Ok(()) => return Ok(Ok(Artifacts { folder, version })),
                 Err(failure) if failure.refusal == Some(Refusal::CandidateMismatch) => {
                     return Ok(Err(failure));
@@ -114,31 +96,15 @@ impl ProvenRelease {
     ///
     /// # Errors
     /// [`Failure`] if there is no result in the journal.
-    pub async fn run_gate(
-        &self,
-        gate: &Name,
-        sandbox: &dyn Sandbox,
-    ) -> Result<GateVerdict, Failure> {
+    pub async fn run_gate(&self, gate: &Name, sandbox: &dyn Sandbox) -> Result<GateVerdict, Failure> {
         let (manifest, terms) = (&self.manifest, &self.manifest.terms);
         let (commit, branch) = (hex::encode(&manifest.commit.0), &terms.branch);
-        let (_, command) = terms
-            .required()
-            .find(|(it, _)| *it == gate)
-            .ok_or_else(|| unproven("the gate"))?;
-        let attest = Attest::of(
-            gate.clone(),
-            &branch.repository,
-            &self.address,
-            &commit,
-            command,
-            terms.time_limit_seconds,
-        );
+        let (_, command) = terms.required().find(|(it, _)| *it == gate).ok_or_else(|| unproven("the gate"))?;
+        let attest =
+            Attest::of(gate.clone(), &branch.repository, &self.address, &commit, command, terms.time_limit_seconds);
         let mut workspace = Workspace::fetch(sandbox, &attest)?;
         workspace.protection = Some(self.protection.clone());
-        workspace.terms = self
-            .client
-            .repository_terms(&branch.repository, &self.signer.subject.subject_id)
-            .await?;
+        workspace.terms = self.client.repository_terms(&branch.repository, &self.signer.subject.subject_id).await?;
         let artifacts = match self.client.for_call().await?.protected_head(branch).await {
             Ok(head) if workspace.is_on(branch.reference.as_str(), head.as_ref())? => {
                 self.fetch_files(workspace.folder.path()).await?
@@ -160,9 +126,7 @@ impl ProvenRelease {
         })
         .await?;
         let verdict = receipt.verdict_and_findings.verdict;
-        self.client
-            .deliver_evidence(&EvidenceActV1::Gate(self.mission, Box::new(receipt)))
-            .await?;
+        self.client.deliver_evidence(&EvidenceActV1::Gate(self.mission, Box::new(receipt))).await?;
         Ok(verdict)
     }
 
@@ -173,27 +137,16 @@ impl ProvenRelease {
     /// [`Failure`] unless receipts prove that the gates have passed, or if repository or effector do not answer.
     pub async fn material(&self, parent: &Path) -> Result<Material, Failure> {
         let manifest = &self.manifest;
-        let terms = manifest_terms(manifest)
-            .into_iter()
-            .map(|(name, value)| format!("\n{name}: {value}"));
-        let mut remarks = vec![Remark {
-            by: "journal".to_owned(),
-            kind: "manifest",
-            text: terms.collect(),
-        }];
+        let terms = manifest_terms(manifest).into_iter().map(|(name, value)| format!("\n{name}: {value}"));
+        let mut remarks = vec![Remark { by: "journal".to_owned(), kind: "manifest", text: terms.collect() }];
         for gate in &manifest.terms.gates {
             if gate.command_optional.is_some() {
                 remarks.push(self.passed_gate(&gate.name).await?);
             }
         }
         let task = format!("Release {} {}", manifest.terms.name, manifest.version);
-        let mut material = Material::fetch(
-            parent,
-            (&self.address, &self.protection),
-            &manifest.commit,
-            &manifest.commit,
-            task,
-        )?;
+        let mut material =
+            Material::fetch(parent, (&self.address, &self.protection), &manifest.commit, &manifest.commit, task)?;
         match self.fetch_files(material.folder.path()).await? {
             Ok(artifacts) => {
                 for (kind, file) in [
@@ -218,21 +171,15 @@ impl ProvenRelease {
 
     /// The end of the log of a gate that has passed.
     async fn passed_gate(&self, gate: &Name) -> Result<Remark, Failure> {
-        let (client, key) = (
-            self.client.for_call().await?,
-            IndexKey::ReleaseGate(self.mission, gate.clone()),
-        );
+        let (client, key) = (self.client.for_call().await?, IndexKey::ReleaseGate(self.mission, gate.clone()));
         if let Event::Evidence(act, origin) = client.proven(At::IndexKey(key.to_bytes())).await?.0
             && let EvidenceActV1::Gate(_, receipt) = *act
             && receipt.gate_id == *gate
             && receipt.check(&self.manifest.digest()).is_ok()
         {
-            let log = read_log(
-                &Git::in_folder(Path::new(".")),
-                &self.address,
-                &receipt.verdict_and_findings.log_digest,
-            )
-            .await;
+            let log =
+                read_log(&Git::in_folder(Path::new(".")), &self.address, &receipt.verdict_and_findings.log_digest)
+                    .await;
             let end = log.map_or_else(|failure| format!("\n{}", failure.text), |it| log_end(&it));
             return Ok(Remark {
                 by: origin.subject_id.to_string(),

@@ -56,14 +56,7 @@ impl Material {
         let ((id, format), reporter) = (object_id(commit)?, Reporter::default());
         let folder = tempfile::tempdir_in(parent).map_err(FileError::io("write", parent))?;
         let history = History::of(parent, address, format);
-        let git = checkout::fetched(
-            folder.path(),
-            address,
-            &id,
-            format,
-            Some(&history),
-            &reporter,
-        )?;
+        let git = checkout::fetched(folder.path(), address, &id, format, Some(&history), &reporter)?;
         if !base.0.is_empty() {
             let (base, _) = object_id(base)?;
             checkout::fetch(git.folder(), address, &base, &reporter)?;
@@ -82,15 +75,7 @@ impl Material {
             base: base.clone(),
             previous: None,
         };
-        Ok(Material {
-            packet,
-            commit: id.to_string(),
-            diff: String::new(),
-            artifacts: None,
-            defect: None,
-            git,
-            folder,
-        })
+        Ok(Material { packet, commit: id.to_string(), diff: String::new(), artifacts: None, defect: None, git, folder })
     }
 
     /// The folder with the checkout.
@@ -109,28 +94,15 @@ impl Material {
             change => self.diff = change?.diff,
         }
         let arguments = ["log", "--format=%H%n%B", &self.commit, "--not", &base, "--"];
-        let (messages, is_cut) = self
-            .git
-            .run_limited(&arguments, DOCUMENT_BYTES_MAX, LOG_TIMEOUT)
-            .await?;
-        self.packet
-            .findings
-            .push(document(author, "commits", &messages, is_cut));
+        let (messages, is_cut) = self.git.run_limited(&arguments, DOCUMENT_BYTES_MAX, LOG_TIMEOUT).await?;
+        self.packet.findings.push(document(author, "commits", &messages, is_cut));
         Ok(())
     }
 }
 
 pub(super) fn document(by: &str, kind: &'static str, bytes: &[u8], is_cut: bool) -> Remark {
-    let end = if is_cut {
-        "\n[the rest is left out]"
-    } else {
-        ""
-    };
-    Remark {
-        by: by.to_owned(),
-        kind,
-        text: String::from_utf8_lossy(bytes).replace('\0', "\\0") + end,
-    }
+    let end = if is_cut { "\n[the rest is left out]" } else { "" };
+    Remark { by: by.to_owned(), kind, text: String::from_utf8_lossy(bytes).replace('\0', "\\0") + end }
 }
 
 /// A landing on which this reviewer seals a verdict.
@@ -152,12 +124,7 @@ impl Client {
         let client = self.for_call().await?;
         let (signer, rules) = client.signer().await?;
         let intent = fetch_intent(&client, intent).await?;
-        Ok(ProvenLanding {
-            intent,
-            reviewer: signer.subject.subject_id,
-            rules,
-            client,
-        })
+        Ok(ProvenLanding { intent, reviewer: signer.subject.subject_id, rules, client })
     }
 }
 
@@ -175,19 +142,12 @@ impl ProvenLanding {
             && intent.mission_id_optional.is_none();
         let land = intent.payload.land().filter(|_| is_case);
         let land = land.ok_or_else(|| unproven("that the intent is a case of this reviewer"))?;
-        let address = self
-            .client
-            .address_for_service(&self.rules, &land.resource.repository)?;
-        let task = format!(
-            "Land the commit on {} of {}",
-            land.resource.reference, land.resource.repository
-        );
+        let address = self.client.address_for_service(&self.rules, &land.resource.repository)?;
+        let task = format!("Land the commit on {} of {}", land.resource.reference, land.resource.repository);
         let base = land.base_commit(intent.base_optional.as_ref());
         let protection = constitution.protection_of(&land.resource.repository);
         let mut material = Material::fetch(parent, (&address, &protection), base, &land.new, task)?;
-        material
-            .add_change(intent.caller_subject_id.as_str())
-            .await?;
+        material.add_change(intent.caller_subject_id.as_str()).await?;
         Ok(material)
     }
 
@@ -202,16 +162,8 @@ impl ProvenLanding {
         }
         let prove = move |key: IndexKey| {
             Box::pin(async move {
-                let (event, _) = self
-                    .client
-                    .for_call()
-                    .await?
-                    .proven(At::IndexKey(key.to_bytes()))
-                    .await?;
-                IndexKey::of(&event)
-                    .contains(&key)
-                    .then_some(())
-                    .ok_or_else(|| unproven("the decision"))
+                let (event, _) = self.client.for_call().await?.proven(At::IndexKey(key.to_bytes())).await?;
+                IndexKey::of(&event).contains(&key).then_some(()).ok_or_else(|| unproven("the decision"))
             })
         };
         let proofs = [IndexKey::Authorized(digest), IndexKey::Ended(digest)].map(prove);

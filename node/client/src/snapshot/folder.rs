@@ -65,10 +65,7 @@ impl SignedHead {
     /// [`Failure`] if too few nodes or witnesses have signed it.
     pub fn of(head: &Note, rosters: &RosterChain) -> Result<SignedHead, Failure> {
         let unsigned = |why: &dyn std::fmt::Display| {
-            let text = format!(
-                "the head of the journal is not signed as roster {} demands: {why}",
-                rosters.epoch()
-            );
+            let text = format!("the head of the journal is not signed as roster {} demands: {why}", rosters.epoch());
             Failure::new(ExitCode::Error, text)
         };
         let policy = Policy::of(rosters.origin(), rosters.roster());
@@ -109,21 +106,14 @@ impl SignedHead {
     /// Who has signed it, and when.
     pub fn signatures(&self) -> String {
         let (nodes, witnesses) = (self.nodes.len(), self.witnesses.len());
-        format!(
-            "signed by {nodes} nodes and {witnesses} witnesses, {}",
-            self.signed_at()
-        )
+        format!("signed by {nodes} nodes and {witnesses} witnesses, {}", self.signed_at())
     }
 }
 
 /// The members of a group that have signed a head.
 fn signers(head: &Note, group: Option<&Group>) -> Vec<String> {
     let members = group.into_iter().flat_map(|it| &it.members);
-    let signed = members.filter(|it| {
-        head.signatures()
-            .iter()
-            .any(|line| it.key.is_named_by(line))
-    });
+    let signed = members.filter(|it| head.signatures().iter().any(|line| it.key.is_named_by(line)));
     signed.map(|it| it.label.clone()).collect()
 }
 
@@ -178,11 +168,9 @@ pub fn lock_saved(path: &Path, access: Lock, reporter: &Reporter) -> Result<File
 pub fn signed_head(folder: &TileFolder) -> Result<SignedHead, Failure> {
     let head = stored_head(folder)?;
     let genesis = folder.genesis()?.open::<GenesisV1>();
-    let genesis =
-        genesis.map_err(|error| damaged(format!("the genesis is not signed: {error}")))?;
+    let genesis = genesis.map_err(|error| damaged(format!("the genesis is not signed: {error}")))?;
     let rosters = RosterChain::of_genesis(genesis.record());
-    let mut rosters =
-        rosters.map_err(|error| damaged(format!("the genesis has no valid roster: {error}")))?;
+    let mut rosters = rosters.map_err(|error| damaged(format!("the genesis has no valid roster: {error}")))?;
     // An interrupted save may have stored the rosters of later leaves.
     let size = checkpoint(&head)?.size;
     for link in folder.rosters()?.iter().filter(|it| it.proof.index < size) {
@@ -197,11 +185,7 @@ pub fn signed_head(folder: &TileFolder) -> Result<SignedHead, Failure> {
 ///
 /// # Errors
 /// [`Failure`] that names the first bad leaf, or the file that cannot be read.
-pub fn replay(
-    folder: &TileFolder,
-    to: Option<u64>,
-    reporter: &Reporter,
-) -> Result<Replay, Failure> {
+pub fn replay(folder: &TileFolder, to: Option<u64>, reporter: &Reporter) -> Result<Replay, Failure> {
     let size = size(folder)?;
     let to = to.unwrap_or(size);
     if to > size {
@@ -215,11 +199,7 @@ pub fn replay(
 ///
 /// # Errors
 /// As [`replay`], and if the head covers other leaves.
-pub fn replay_under(
-    folder: &TileFolder,
-    head: &SignedHead,
-    reporter: &Reporter,
-) -> Result<Replay, Failure> {
+pub fn replay_under(folder: &TileFolder, head: &SignedHead, reporter: &Reporter) -> Result<Replay, Failure> {
     replay_counting(folder, head, None, reporter)
 }
 
@@ -282,9 +262,7 @@ fn replay_first(
         }
         let mut replay = Replay::default();
         for (bundle, checked) in bundles().zip(checked.iter().cycle()) {
-            let leaves = checked
-                .recv()
-                .expect("a thread sends each of its bundles")?;
+            let leaves = checked.recv().expect("a thread sends each of its bundles")?;
             for (position, leaf) in (bundle.first()..to).zip(leaves) {
                 let leaf = leaf?;
                 let event = leaf.event().word();

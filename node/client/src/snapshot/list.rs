@@ -16,10 +16,7 @@ use crate::failure::Failure;
 /// # Errors
 /// [`Failure`] if the folder cannot be read.
 pub fn list(path: &Path) -> Result<ListedJournals, Failure> {
-    let journals = folders(path)?
-        .iter()
-        .filter_map(|it| describe(it))
-        .collect();
+    let journals = folders(path)?.iter().filter_map(|it| describe(it)).collect();
     Ok(ListedJournals { journals })
 }
 
@@ -52,9 +49,7 @@ pub(super) fn describe(path: &Path) -> Option<ListedJournal> {
         Some(format!("{tile} is missing"))
     };
     let problem = match &head {
-        Ok(head) => {
-            missing(head.checkpoint.size).or_else(|| Some(folder.check_act().err()?.to_string()))
-        }
+        Ok(head) => missing(head.checkpoint.size).or_else(|| Some(folder.check_act().err()?.to_string())),
         Err(failure) => Some(failure.text.clone()),
     };
     let head = head.ok();

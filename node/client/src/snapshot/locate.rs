@@ -34,9 +34,7 @@ pub(super) fn no_journal(path: &Path) -> Failure {
 }
 
 fn file_hint(path: &Path) -> String {
-    let is_zip = path
-        .extension()
-        .is_some_and(|it| it.eq_ignore_ascii_case("zip"));
+    let is_zip = path.extension().is_some_and(|it| it.eq_ignore_ascii_case("zip"));
     let unpack = if is_zip { "unzip" } else { "tar -xf" };
     hint_above(path).unwrap_or_else(|| {
         let shown = path.display();
@@ -58,8 +56,7 @@ fn folder_hint(path: &Path) -> String {
             parent.display()
         ),
         None => hint_above(path).unwrap_or_else(|| {
-            "name the folder with the file `checkpoint`, or save one: redlatch snapshot save FOLDER"
-                .to_owned()
+            "name the folder with the file `checkpoint`, or save one: redlatch snapshot save FOLDER".to_owned()
         }),
     }
 }

@@ -26,14 +26,7 @@ pub struct Meter {
 impl Meter {
     /// Begins after the `first` leaves of a journal with `size` leaves.
     pub fn new(verb: &'static str, first: u64, size: u64, reporter: &Reporter) -> Meter {
-        Meter {
-            reporter: reporter.clone(),
-            verb,
-            first,
-            size,
-            begun: Monotonic::now(),
-            next: INTERVAL,
-        }
+        Meter { reporter: reporter.clone(), verb, first, size, begun: Monotonic::now(), next: INTERVAL }
     }
 
     /// Reports a line if the last one is old enough. `done` counts from the first leaf of the journal.
@@ -70,10 +63,7 @@ mod tests {
     fn the_rate_counts_only_new_leaves() {
         let progress = Meter::new("saved", 1_000, 4_000, &Reporter::default());
         let line = progress.line(3_000, Duration::from_secs(4));
-        assert_eq!(
-            line.to_string(),
-            "saved 3000 of 4000 leaves, 500 per second"
-        );
+        assert_eq!(line.to_string(), "saved 3000 of 4000 leaves, 500 per second");
         let line = progress.line(1_000, Duration::ZERO);
         assert_eq!(line.to_string(), "saved 1000 of 4000 leaves, 0 per second");
     }

@@ -128,37 +128,19 @@ impl Client {
 ///
 /// # Errors
 /// [`Failure`] if the leaves do not lead to the head, or if the folder has another journal.
-pub fn store(
-    folder: &TileFolder,
-    leaves: &[Vec<u8>],
-    head: &Note,
-    rosters: &RosterChain,
-) -> Result<(), Failure> {
+pub fn store(folder: &TileFolder, leaves: &[Vec<u8>], head: &Note, rosters: &RosterChain) -> Result<(), Failure> {
     let saved = check_saved(folder, rosters.origin().organism)?;
     let before = saved.map_or(0, |it| it.size);
     let mut writer = LeafWriter::open(folder, before)?;
-    for (_, leaf) in (0..)
-        .zip(leaves)
-        .filter(|(position, _)| *position >= before)
-    {
+    for (_, leaf) in (0..).zip(leaves).filter(|(position, _)| *position >= before) {
         writer.add(leaf.clone())?;
     }
     writer.finish()?;
-    finish(
-        folder,
-        before,
-        head,
-        rosters,
-        Source::Checkpoint,
-        &Reporter::default(),
-    )
+    finish(folder, before, head, rosters, Source::Checkpoint, &Reporter::default())
 }
 
 /// Reads all files of the earlier backup. Returns its head, or `None` if the folder has no backup yet.
-pub(super) fn check_saved(
-    folder: &TileFolder,
-    organism: OrganismId,
-) -> Result<Option<Checkpoint>, Failure> {
+pub(super) fn check_saved(folder: &TileFolder, organism: OrganismId) -> Result<Option<Checkpoint>, Failure> {
     let path = folder.path().display();
     // A folder that has lost its checkpoint still has its genesis.
     let genesis = folder.genesis().ok();
@@ -185,11 +167,7 @@ pub(super) fn check_saved(
 }
 
 /// Whether the earlier backup already has all leaves of the new head. A node that lags has an earlier head.
-pub(super) fn is_covered(
-    folder: &TileFolder,
-    saved: Option<Checkpoint>,
-    new: &Checkpoint,
-) -> Result<bool, Failure> {
+pub(super) fn is_covered(folder: &TileFolder, saved: Option<Checkpoint>, new: &Checkpoint) -> Result<bool, Failure> {
     let Some(saved) = saved else {
         return Ok(false);
     };
@@ -224,17 +202,10 @@ pub(super) fn finish(
 }
 
 /// Decides the leaves of a backup again, as a restore will.
-fn check(
-    folder: &TileFolder,
-    head: &SignedHead,
-    source: Source<'_>,
-    reporter: &Reporter,
-) -> Result<(), Failure> {
+fn check(folder: &TileFolder, head: &SignedHead, source: Source<'_>, reporter: &Reporter) -> Result<(), Failure> {
     match source {
         Source::LastHead => Ok(()),
-        Source::Checkpoint | Source::Node(_) => {
-            blocking(|| check_leaves(folder, head, None, reporter)).map(drop)
-        }
+        Source::Checkpoint | Source::Node(_) => blocking(|| check_leaves(folder, head, None, reporter)).map(drop),
     }
 }
 
@@ -266,26 +237,15 @@ async fn add_leaves<'a>(
 }
 
 /// Fetches the leaves up to this size.
-async fn fetch(
-    client: &Client,
-    nodes: &Nodes,
-    writer: &mut LeafWriter<'_>,
-    size: u64,
-) -> Result<(), Failure> {
+async fn fetch(client: &Client, nodes: &Nodes, writer: &mut LeafWriter<'_>, size: u64) -> Result<(), Failure> {
     let mut leaves = Tail::new(nodes, writer.size());
     let mut progress = Meter::new("saved", writer.size(), size, client.reporter());
     while writer.size() < size {
         // Each leaf gets the full deadline, however many leaves there are.
-        match leaves
-            .poll(Monotonic::now().plus(client.deadline()))
-            .await?
-        {
+        match leaves.poll(Monotonic::now().plus(client.deadline())).await? {
             Next::Leaf(leaf) => writer.add(leaf.leaf)?,
             Next::Nothing => {
-                let text = format!(
-                    "the nodes have sent only {} of {size} leaves",
-                    writer.size()
-                );
+                let text = format!("the nodes have sent only {} of {size} leaves", writer.size());
                 return Err(Failure::new(ExitCode::Unavailable, text).hint(REPEAT));
             }
             Next::Silence(error) => return Err(Failure::from(error).hint(REPEAT)),
@@ -307,8 +267,7 @@ async fn rosters(
     let saved = folder.rosters().map_err(unusable)?;
     let until = Monotonic::now().plus(client.deadline());
     loop {
-        let mut rosters =
-            RosterChain::of_genesis(&client.genesis).map_err(|error| invalid(&error))?;
+        let mut rosters = RosterChain::of_genesis(&client.genesis).map_err(|error| invalid(&error))?;
         let links = saved.iter().chain(client.rosters().links());
         for link in links.filter(|it| it.proof.index < size) {
             rosters.add_link(link).map_err(|error| invalid(&error))?;
@@ -329,11 +288,8 @@ async fn rosters(
 /// Says what to do if too few nodes or witnesses answer. A checkpoint with an unknown outcome does no harm.
 fn without_majority(failure: Failure) -> Failure {
     match failure.code {
-        ExitCode::Unavailable | ExitCode::Indeterminate => Failure {
-            code: ExitCode::Unavailable,
-            ..failure
-        }
-        .hint("check the nodes and verifiers: redlatch status. To save what one node has: --node NAME"),
+        ExitCode::Unavailable | ExitCode::Indeterminate => Failure { code: ExitCode::Unavailable, ..failure }
+            .hint("check the nodes and verifiers: redlatch status. To save what one node has: --node NAME"),
         _ => failure,
     }
 }

@@ -57,14 +57,7 @@ fn try_save(folder: &TileFolder, world: &World, source: Source<'_>) -> Result<()
     assert_eq!(writer.root(), world.state.kept().root);
     writer.finish().expect("written");
     let head = head(world, VERIFIERS.len());
-    save::finish(
-        folder,
-        before,
-        &head,
-        &rosters(world),
-        source,
-        &Reporter::default(),
-    )
+    save::finish(folder, before, &head, &rosters(world), source, &Reporter::default())
 }
 
 /// A new folder with this journal.
@@ -90,9 +83,7 @@ fn replace_leaf(folder: &TileFolder, position: usize, leaf: Vec<u8>) {
 
 /// Why a saved journal is not good.
 fn fault(folder: &TileFolder) -> String {
-    let failure = check_all(folder, &Reporter::default())
-        .map(drop)
-        .expect_err("a bad journal");
+    let failure = check_all(folder, &Reporter::default()).map(drop).expect_err("a bad journal");
     failure.text
 }
 
@@ -119,17 +110,10 @@ fn keeps_the_act_that_began_the_history_for_nodes_that_join_later() {
     let path = place.path().join("act");
     assert!(!path.exists(), "the first history began with the genesis");
     let act = recovery_act(&world, |_| {});
-    let begun = world
-        .state
-        .begin_history(&act)
-        .expect("the act must follow");
+    let begun = world.state.begin_history(&act).expect("the act must follow");
     let link = Receipt {
         leaf: begun.leaves[0].clone(),
-        proof: TlogProof {
-            index: begun.first_leaf,
-            hashes: Vec::new(),
-            head: head(&world, VERIFIERS.len()),
-        },
+        proof: TlogProof { index: begun.first_leaf, hashes: Vec::new(), head: head(&world, VERIFIERS.len()) },
     };
     folder.store_rosters(&[link]).expect("written");
     let stored = Envelope::from_canonical(&fs::read(&path).expect("a file"))
@@ -156,9 +140,7 @@ fn names_the_first_bad_leaf() {
 
     let committed = world.events.iter().position(|it| it.word() == "committed");
     let committed = committed.expect("the journal must have a landing");
-    let Event::Committed(mut marker) = world.events[committed].clone() else {
-        panic!("another event")
-    };
+    let Event::Committed(mut marker) = world.events[committed].clone() else { panic!("another event") };
     marker.marker = marker.marker.next();
     replace_leaf(&folder, committed, Event::Committed(marker).to_canonical());
     let found = fault(&folder);
@@ -167,10 +149,7 @@ fn names_the_first_bad_leaf() {
     // The leaves before it are still good.
     let before = u64::try_from(committed).expect("small");
     let replay = folder::replay(&folder, Some(before), &Reporter::default());
-    let state = replay
-        .expect("good leaves")
-        .finish()
-        .expect("whole entries");
+    let state = replay.expect("good leaves").finish().expect("whole entries");
     assert_eq!(state.kept().size, before);
 }
 
@@ -207,8 +186,7 @@ fn continues_an_interrupted_save() {
     for leaf in &world.leaves[300..600] {
         writer.add(leaf.clone()).expect("written");
     }
-    let (head, ..) =
-        check_all(&folder, &Reporter::default()).expect("the earlier backup is complete");
+    let (head, ..) = check_all(&folder, &Reporter::default()).expect("the earlier backup is complete");
     assert_eq!(head.checkpoint.size, 300);
     let mut writer = LeafWriter::open(&folder, 300).expect("complete");
     assert!(writer.resume(size).expect("written"));
@@ -331,8 +309,7 @@ fn says_which_path_is_needed_instead() {
     for (link, target) in [("latest", "all/var/monday"), ("away", "unmounted")] {
         std::os::unix::fs::symlink(target, path(link)).expect("linked");
     }
-    folder::lock_saved(&path("latest"), Lock::Read, &Reporter::default())
-        .expect("a link leads to the backup");
+    folder::lock_saved(&path("latest"), Lock::Read, &Reporter::default()).expect("a link leads to the backup");
     for (name, needed) in [
         ("all", "all/var/tuesday. To compare them"),
         ("all/var/monday/tile", "name the whole backup"),
@@ -342,8 +319,7 @@ fn says_which_path_is_needed_instead() {
         ("backup.zip", "unzip"),
         ("away", "a link to unmounted"),
     ] {
-        let refused =
-            folder::lock_saved(&path(name), Lock::Read, &Reporter::default()).expect_err(name);
+        let refused = folder::lock_saved(&path(name), Lock::Read, &Reporter::default()).expect_err(name);
         assert_eq!(refused.code, ExitCode::Usage, "{refused}");
         assert!(refused.to_string().contains(needed), "{refused}");
     }

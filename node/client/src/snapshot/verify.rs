@@ -34,10 +34,7 @@ pub fn verify(path: &Path, reporter: &Reporter) -> Result<(VerifiedJournal, Sign
     let reports = cases
         .false_reports
         .iter()
-        .map(|(position, runner)| FalseMeasurement {
-            position: (*position).into(),
-            runner: runner.to_string(),
-        });
+        .map(|(position, runner)| FalseMeasurement { position: (*position).into(), runner: runner.to_string() });
     let answer = VerifiedJournal {
         origin: head.checkpoint.origin.to_string(),
         leaves: head.checkpoint.size.into(),
@@ -54,9 +51,7 @@ impl VerifiedJournal {
     /// The failure of an audit, if a runner has reported other numbers. Such a journal is still a good backup.
     pub fn audit_failure(&self) -> Option<Failure> {
         let FalseMeasurement { position, runner } = self.false_measurements.first()?;
-        let text = format!(
-            "leaf {position}: the measurement of {runner} does not follow from the leaves before it"
-        );
+        let text = format!("leaf {position}: the measurement of {runner} does not follow from the leaves before it");
         Some(
             Failure::new(ExitCode::Error, text)
                 .hint("replace that runner, and compare the grants with redlatch autonomy"),
@@ -68,27 +63,17 @@ impl VerifiedJournal {
 ///
 /// # Errors
 /// [`Failure`] that names the first bad leaf.
-pub fn replay(
-    path: &Path,
-    to: Option<u64>,
-    reporter: &Reporter,
-) -> Result<ReplayedJournal, Failure> {
+pub fn replay(path: &Path, to: Option<u64>, reporter: &Reporter) -> Result<ReplayedJournal, Failure> {
     let _lock = folder::lock_saved(path, Lock::Read, reporter)?;
     let state = decide_again(&TileFolder::new(path), to, reporter)?;
-    Ok(ReplayedJournal {
-        leaves: state.log.frontier.size().into(),
-        digest: state.digest().to_string(),
-    })
+    Ok(ReplayedJournal { leaves: state.log.frontier.size().into(), digest: state.digest().to_string() })
 }
 
 /// Makes all checks of this module. Returns the signed head, and the state and the cases that the leaves lead to.
 ///
 /// # Errors
 /// [`Failure`] that names the first bad leaf, or the part that is damaged.
-pub(super) fn check_all(
-    folder: &TileFolder,
-    reporter: &Reporter,
-) -> Result<(SignedHead, State, Cases), Failure> {
+pub(super) fn check_all(folder: &TileFolder, reporter: &Reporter) -> Result<(SignedHead, State, Cases), Failure> {
     let head = folder::signed_head(folder)?;
     folder.check_act()?;
     let missing = folder.first_missing(head.checkpoint.size);
@@ -122,11 +107,7 @@ fn cut_off(fault: &LeafFault) -> Failure {
     damaged(format!("the journal is cut off: {fault}"))
 }
 
-fn decide_again(
-    folder: &TileFolder,
-    to: Option<u64>,
-    reporter: &Reporter,
-) -> Result<State, Failure> {
+fn decide_again(folder: &TileFolder, to: Option<u64>, reporter: &Reporter) -> Result<State, Failure> {
     let state = folder::replay(folder, to, reporter)?.finish();
     state.map_err(|fault| match to {
         // The size is the user's choice, so the folder can still be good.
@@ -144,10 +125,7 @@ fn check_roster(head: &SignedHead, state: &State) -> Result<(), Failure> {
     if governance.map(|it| &it.roster) == Some(&head.roster) {
         return Ok(());
     }
-    Err(damaged(format!(
-        "roster {} is not the last roster of the journal",
-        head.roster.roster_epoch
-    )))
+    Err(damaged(format!("roster {} is not the last roster of the journal", head.roster.roster_epoch)))
 }
 
 /// Checks that every tile of hashes belongs to the leaves, and that the leaves lead to the root of the head.
@@ -169,9 +147,7 @@ pub(super) fn check_hashes(folder: &TileFolder, head: &Checkpoint) -> Result<(),
             }
         }
     }
-    writer
-        .partial()
-        .try_for_each(|(tile, hashes)| check(tile, hashes))?;
+    writer.partial().try_for_each(|(tile, hashes)| check(tile, hashes))?;
     match writer.frontier().root() == head.root {
         true => Ok(()),
         false => Err(damaged("the signed head covers other leaves")),

@@ -30,9 +30,7 @@ impl<'a> LeafWriter<'a> {
         let mut read = |tile| folder.hashes(tile).ok();
         let tiles = TileWriter::restore(size, &mut read).ok_or_else(|| {
             let path = folder.path().display();
-            damaged(format!(
-                "{path} does not have the hashes of its {size} leaves"
-            ))
+            damaged(format!("{path} does not have the hashes of its {size} leaves"))
         })?;
         let bundle = partial_bundle(size).map(|it| folder.leaves(it));
         Ok(LeafWriter {

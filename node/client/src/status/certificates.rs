@@ -13,10 +13,7 @@ pub(super) fn of_node(shown: &ClusterResponse) -> Option<(String, Validity)> {
 }
 
 /// Checks each certificate at `now_ms`, in milliseconds since 1970.
-pub(super) fn judge(
-    certificates: impl Iterator<Item = (String, Validity)>,
-    now_ms: u64,
-) -> Vec<Certificate> {
+pub(super) fn judge(certificates: impl Iterator<Item = (String, Validity)>, now_ms: u64) -> Vec<Certificate> {
     let judged = certificates.map(|(holder, validity)| Certificate {
         holder,
         expires_at_ms: validity.expires_at_ms.into(),
@@ -36,11 +33,7 @@ mod tests {
     fn notes_only_the_certificate_that_expires_soon() {
         const DAY_MS: u64 = 86_400_000;
         let of = |holder: &str, days: u64| {
-            let validity = Validity {
-                starts_at_ms: 0,
-                expires_at_ms: days * DAY_MS,
-                refused_reload: String::new(),
-            };
+            let validity = Validity { starts_at_ms: 0, expires_at_ms: days * DAY_MS, refused_reload: String::new() };
             (holder.to_owned(), validity)
         };
         let all = [of("node/n1", 20), of("node/n2", 400)];

@@ -16,37 +16,26 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
 
 impl ClientConfig {
     fn development_folder(&self) -> Option<&Path> {
-        self.genesis
-            .parent()
-            .filter(|it| it.join("DEVELOPMENT").exists())
+        self.genesis.parent().filter(|it| it.join("DEVELOPMENT").exists())
     }
 
     /// How to start a development organism in which no node runs.
     pub(super) fn start_hint(&self) -> Option<String> {
         let folder = self.development_folder()?.canonicalize().ok()?;
         let is_down = |address: &str| {
-            let local = address
-                .parse()
-                .ok()
-                .filter(|it: &SocketAddr| it.ip().is_loopback());
+            let local = address.parse().ok().filter(|it: &SocketAddr| it.ip().is_loopback());
             local.is_some_and(|it| TcpStream::connect_timeout(&it, CONNECT_TIMEOUT).is_err())
         };
         let are_down = self.nodes.values().all(|it| is_down(it));
         are_down.then(|| {
-            format!(
-                "this development organism is not running: start it with redlatch dev {}",
-                folder.display()
-            )
+            format!("this development organism is not running: start it with redlatch dev {}", folder.display())
         })
     }
 
     /// Says in a failure how to start a development organism that is not running.
     #[must_use]
     pub fn with_start_hint(&self, failure: Failure) -> Failure {
-        match (failure.code == ExitCode::Unavailable)
-            .then(|| self.start_hint())
-            .flatten()
-        {
+        match (failure.code == ExitCode::Unavailable).then(|| self.start_hint()).flatten() {
             Some(start) => {
                 let own = failure.hint.iter().map(|it| format!("; then: {it}"));
                 let hint = start + &String::from_iter(own);
@@ -58,8 +47,7 @@ impl ClientConfig {
 
     /// The warning from the trial of a check that is still in force.
     pub(super) fn trial_warning(&self, rules: &InForce) -> Option<String> {
-        let trial =
-            Trial::stored(self.development_folder()?).filter(|it| it.verdict.is_warning())?;
+        let trial = Trial::stored(self.development_folder()?).filter(|it| it.verdict.is_warning())?;
         let mut checks = rules.constitution.checks.iter();
         checks.find(|it| it.digest().to_string() == trial.check)?;
         Some(format!("WARNING: {}", trial.text.lines().next()?))

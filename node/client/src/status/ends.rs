@@ -16,38 +16,26 @@ const FILES: &str = " --dataset FILE --rollback-plan FILE";
 /// One sentence with a command for each thing to do, at state time `now`.
 pub(super) fn hints(rules: &InForce, now: u64) -> Vec<String> {
     let files = rules.evidence_rule().map_or(FILES, |_| "");
-    let running_out = rules
-        .grants
-        .iter()
-        .filter(|(it, committed)| it.is_running_out(*committed, now));
+    let running_out = rules.grants.iter().filter(|(it, committed)| it.is_running_out(*committed, now));
     let renewals = running_out.map(|(it, committed)| {
         let (left, end) = (it.budget.saturating_sub(*committed), rfc3339(it.expires_at));
-        let (name, renew) = (
-            &it.subject_id,
-            format!("redlatch propose grant renew {}{files}", it.id()),
-        );
-        let hint = format!(
-            "a grant of {name} runs out: {left} actions are left, until {end}. Renew it: {renew}"
-        );
+        let (name, renew) = (&it.subject_id, format!("redlatch propose grant renew {}{files}", it.id()));
+        let hint = format!("a grant of {name} runs out: {left} actions are left, until {end}. Renew it: {renew}");
         (it.expires_at, hint)
     });
     let mut hints = earliest(renewals);
-    let is_lowered = rules
-        .grants
-        .iter()
-        .any(|(it, _)| it.restorable_tier_optional.is_some());
+    let is_lowered = rules.grants.iter().any(|(it, _)| it.restorable_tier_optional.is_some());
     if is_lowered && rules.grounds.is_empty() {
-        hints.push(
-            "a reset has lowered grants. Restore them: redlatch propose grant restore".to_owned(),
-        );
+        hints.push("a reset has lowered grants. Restore them: redlatch propose grant restore".to_owned());
     }
     hints.extend(earliest(admissions(rules, now)));
-    let learners = rules
-        .roster
-        .nodes
-        .iter()
-        .filter(|it| it.joining_optional.is_some() && it.seat == Seat::Learner);
-    hints.extend(learners.map(|it| format!("{0} becomes a voter once it runs and has caught up. If it never comes: redlatch node remove {0}", it.name)));
+    let learners = rules.roster.nodes.iter().filter(|it| it.joining_optional.is_some() && it.seat == Seat::Learner);
+    hints.extend(learners.map(|it| {
+        format!(
+            "{0} becomes a voter once it runs and has caught up. If it never comes: redlatch node remove {0}",
+            it.name
+        )
+    }));
     hints
 }
 
@@ -59,29 +47,15 @@ fn earliest(hints: impl Iterator<Item = (u64, String)>) -> Vec<String> {
 }
 
 fn admissions(rules: &InForce, now: u64) -> impl Iterator<Item = (u64, String)> {
-    let subjects = rules
-        .subjects
-        .iter()
-        .filter(|it| it.revoked_at_optional.is_none());
+    let subjects = rules.subjects.iter().filter(|it| it.revoked_at_optional.is_none());
     let subjects = subjects.map(|it| (it.subject_id.as_str(), &it.admission_optional));
-    let nodes = rules
-        .roster
-        .nodes
-        .iter()
-        .map(|it| (it.name.as_str(), &it.admission_optional));
-    let verifiers = rules
-        .roster
-        .verifiers
-        .iter()
-        .map(|it| (it.verifier_id.as_str(), &it.admission_optional));
+    let nodes = rules.roster.nodes.iter().map(|it| (it.name.as_str(), &it.admission_optional));
+    let verifiers = rules.roster.verifiers.iter().map(|it| (it.verifier_id.as_str(), &it.admission_optional));
     let parties = nodes.chain(verifiers).chain(subjects);
     parties.filter_map(move |(name, admission)| {
         let end = admission.as_ref()?.expires_at;
         let renew = format!("redlatch admit {name}.enrol --renew");
-        let hint = format!(
-            "the admission of {name} ends at {}. Renew it: {renew}",
-            rfc3339(end)
-        );
+        let hint = format!("the admission of {name} ends at {}. Renew it: {renew}", rfc3339(end));
         (end.saturating_sub(now) <= ADMISSION_WARNING_MS).then_some((end, hint))
     })
 }

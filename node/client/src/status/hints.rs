@@ -71,11 +71,7 @@ mod tests {
     const ACT: u64 = 1_001;
 
     fn ground(number: u64, cause: GroundCause) -> Ground {
-        Ground {
-            number: GroundNumber(number),
-            scopes: Vec::new(),
-            cause,
-        }
+        Ground { number: GroundNumber(number), scopes: Vec::new(), cause }
     }
 
     fn healthy(grounds: &[Ground]) -> Situation<'_> {
@@ -103,12 +99,7 @@ mod tests {
 
     #[test]
     fn leads_to_a_recovery_only_without_a_majority() {
-        let by_answering = |answering| {
-            commands(&Situation {
-                answering,
-                ..healthy(&[])
-            })
-        };
+        let by_answering = |answering| commands(&Situation { answering, ..healthy(&[]) });
         assert!(by_answering(3).is_empty() && by_answering(2).is_empty());
         assert_eq!(by_answering(1), ["recover collect"]);
         assert_eq!(by_answering(0), ["recover collect"]);
@@ -121,12 +112,7 @@ mod tests {
             ground(ACT + 1, GroundCause::Latch(LatchNumber(ACT))),
             ground(ACT + 2, GroundCause::Latch(LatchNumber(ACT + 1))),
         ];
-        let after = |grounds, backed_up| Situation {
-            history: 1,
-            begun_by: Some(ACT),
-            backed_up,
-            ..healthy(grounds)
-        };
+        let after = |grounds, backed_up| Situation { history: 1, begun_by: Some(ACT), backed_up, ..healthy(grounds) };
         let [reset, save] = ["propose reset --cause", "snapshot save"];
         assert_eq!(commands(&after(&grounds, Some(0))), [reset, save]);
         assert_eq!(commands(&after(&grounds, None)), [reset, save]);
@@ -134,9 +120,6 @@ mod tests {
         assert_eq!(commands(&after(&[], Some(0))), [save]);
         assert!(commands(&after(&[], None)).is_empty());
         let hints = after(&grounds, Some(1)).hints();
-        assert!(
-            hints[0].starts_with("2 REDs are in force again"),
-            "{hints:?}"
-        );
+        assert!(hints[0].starts_with("2 REDs are in force again"), "{hints:?}");
     }
 }

@@ -13,10 +13,7 @@ use crate::client::Client;
 use crate::failure::Failure;
 
 /// Asks both at the same time, each for at most `within`. Also returns their certificates, with the holders' names.
-pub(super) async fn ask(
-    client: &Client,
-    within: Duration,
-) -> (Vec<Pinned>, Vec<(String, Validity)>) {
+pub(super) async fn ask(client: &Client, within: Duration) -> (Vec<Pinned>, Vec<(String, Validity)>) {
     let roster = client.rosters().roster();
     let (sentinel, actuator) = futures::join!(
         ask_party(client, &roster.sentinel, client.sentinel(), within),
@@ -44,14 +41,7 @@ async fn ask_party(
     };
     match answer {
         Err(why) => {
-            let silent = Pinned {
-                name,
-                pins,
-                build_id: None,
-                policy: None,
-                as_pinned: None,
-                note: why,
-            };
+            let silent = Pinned { name, pins, build_id: None, policy: None, as_pinned: None, note: why };
             (silent, None)
         }
         Ok(met) => {

@@ -27,10 +27,7 @@ async fn ask_one(client: &Client, name: &str, within: Duration) -> AskedVerifier
         Ok(link) => silence(&link, within).await.unwrap_or_default(),
         Err(failure) => failure.text,
     };
-    AskedVerifier {
-        name: name.to_owned(),
-        note,
-    }
+    AskedVerifier { name: name.to_owned(), note }
 }
 
 /// Why a verifier does not answer. `None` if it does.

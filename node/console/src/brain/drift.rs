@@ -29,10 +29,7 @@ pub(super) async fn poll(State(context): Context, uri: Uri) -> Response {
     let query = Query::of(&uri);
     let branch = query.require("repository").and_then(|repository| {
         let reference = Text::lossy(&query.require::<String>("ref")?);
-        Ok(GitRef {
-            repository,
-            reference,
-        })
+        Ok(GitRef { repository, reference })
     });
     match branch {
         Ok(branch) => of(&context, &branch, Visit::Poll).into_response(),
@@ -45,8 +42,7 @@ pub(crate) fn sections(context: &Arc<ConsoleContext>) -> Markup {
     let view = context.live();
     let blocks = view.rules.iter().flat_map(|it| &it.constitution.blocks);
     let mut seen = BTreeSet::new();
-    let shown =
-        blocks.filter(|it| !context.shows_only && !it.is_archived() && seen.insert(it.branch.id()));
+    let shown = blocks.filter(|it| !context.shows_only && !it.is_archived() && seen.insert(it.branch.id()));
     html! {
         @for branch in shown.map(|it| &it.branch) {
             section {
@@ -87,19 +83,13 @@ async fn ask(context: Arc<ConsoleContext>, branch: GitRef) -> Result<Answer, Fai
         (None, Some(dir)) => brain.option("--dir", dir).option("--as", subject),
         (None, None) => brain,
     };
-    brain
-        .ask(&Request::Blocks(Blocks::default()), TIME_LIMIT)
-        .await
+    brain.ask(&Request::Blocks(Blocks::default()), TIME_LIMIT).await
 }
 
 fn show(answer: &Answer) -> Markup {
     // An answer lags if the program could not read the blocks.
     let is_current = answer.limits.iter().all(|it| it.kind != LimitKind::Lag);
-    let drift = answer
-        .xray
-        .as_ref()
-        .filter(|_| is_current)
-        .map(|it| &it.drift);
+    let drift = answer.xray.as_ref().filter(|_| is_current).map(|it| &it.drift);
     let rows = drift.into_iter().flatten().map(|it| {
         let kind = match it.kind {
             DriftKind::MovedMember => "moved member",
@@ -140,13 +130,7 @@ mod tests {
             path: "<b>".into(),
             reason: "<i>".into(),
         }];
-        let mut answer = Answer {
-            xray: Some(Xray {
-                drift,
-                suggestions: Vec::new(),
-            }),
-            ..Answer::default()
-        };
+        let mut answer = Answer { xray: Some(Xray { drift, suggestions: Vec::new() }), ..Answer::default() };
         let page = show(&answer).0;
         for part in ["&lt;b&gt;", "&lt;i&gt;", "moved member", "Unsigned advice"] {
             assert!(page.contains(part), "no {part:?} in {page}");

@@ -58,10 +58,8 @@ fn question(
     let (new, format) = ObjectId::of_bytes(&range.new.0).ok_or_else(|| invalid("new"))?;
     let old = ObjectId::of_bytes(&range.old.0).map(|it| it.0);
     let repository = Repository::of(context, &range.branch.repository, format)?;
-    let request = Request::Impact(Impact {
-        target: format!("{}..{new}", hex::encode(&range.old.0)),
-        limit: Some(FILES_MAX),
-    });
+    let request =
+        Request::Impact(Impact { target: format!("{}..{new}", hex::encode(&range.old.0)), limit: Some(FILES_MAX) });
     Ok(async move {
         for commit in old.iter().chain([&new]) {
             repository.fetch_commit(commit).await?;
@@ -111,20 +109,14 @@ fn show<'a>(answer: &Answer, blocks: impl Iterator<Item = &'a BlockV1>) -> Marku
 
 /// The counts in one line. It never says that a change is safe.
 fn headline(answer: &Answer) -> Markup {
-    let counts = KINDS.iter().filter_map(|(kind, word)| {
-        match answer.hits.iter().filter(|it| it.kind == *kind).count() {
+    let counts =
+        KINDS.iter().filter_map(|(kind, word)| match answer.hits.iter().filter(|it| it.kind == *kind).count() {
             0 => None,
-            count if *kind == HitKind::CoChange => {
-                Some(format!("{} by history", counted(count, "file")))
-            }
+            count if *kind == HitKind::CoChange => Some(format!("{} by history", counted(count, "file"))),
             count => Some(counted(count, word)),
-        }
-    });
+        });
     let counts = Vec::from_iter(counts).join(", ");
-    let is_truncated = answer
-        .limits
-        .iter()
-        .any(|it| it.kind == LimitKind::Truncated);
+    let is_truncated = answer.limits.iter().any(|it| it.kind == LimitKind::Truncated);
     html! {
         @if answer.verdict == Verdict::Abstain { (badge(Tone::Doubt, "unknown")) " " (quoted(&answer.reason)) }
         @else if counts.is_empty() { "No reference to the change was found. It may still reach other files." }
@@ -157,10 +149,7 @@ mod tests {
         });
         let block = |name: &str| BlockV1 {
             name: redlatch_kit::id(name),
-            branch: GitRef {
-                repository: redlatch_kit::id("demo"),
-                reference: Text::lossy("refs/heads/main"),
-            },
+            branch: GitRef { repository: redlatch_kit::id("demo"), reference: Text::lossy("refs/heads/main") },
             paths: vec![Text::lossy(name)],
             checks: Vec::new(),
             boundary_version: 1,

@@ -54,19 +54,11 @@ pub(crate) struct Repository {
 
 impl Clones {
     pub(crate) fn new(folder: PathBuf, named: Vec<(String, String)>) -> Clones {
-        Clones {
-            folder,
-            named: named.into_iter().collect(),
-            locks: Mutex::default(),
-            prefetched: Mutex::default(),
-        }
+        Clones { folder, named: named.into_iter().collect(), locks: Mutex::default(), prefetched: Mutex::default() }
     }
 
     fn is_first_prefetch(&self, commit: &ObjectId) -> bool {
-        let mut prefetched = self
-            .prefetched
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut prefetched = self.prefetched.lock().unwrap_or_else(PoisonError::into_inner);
         if prefetched.len() >= PREFETCHED_MAX {
             prefetched.clear();
         }
@@ -79,47 +71,20 @@ impl Clones {
 /// # Errors
 /// [`Failure`] if none of them has it.
 pub(super) fn source(context: &ConsoleContext, name: &Name) -> Result<String, Failure> {
-    let configured = || {
-        Some(
-            context
-                .common
-                .client("approver")
-                .ok()?
-                .config()
-                .address_of(name.as_str())?
-                .to_owned(),
-        )
-    };
+    let configured = || Some(context.common.client("approver").ok()?.config().address_of(name.as_str())?.to_owned());
     let of_development = || {
-        let path = context
-            .common
-            .dir
-            .as_ref()?
-            .join(format!("repositories/{name}.git"));
+        let path = context.common.dir.as_ref()?.join(format!("repositories/{name}.git"));
         path.is_dir().then(|| path.display().to_string())
     };
-    let added = || {
-        Some(
-            context
-                .live()
-                .rules
-                .as_ref()?
-                .repositories
-                .iter()
-                .find(|it| it.name == *name)?
-                .url
-                .to_string(),
-        )
-    };
+    let added =
+        || Some(context.live().rules.as_ref()?.repositories.iter().find(|it| it.name == *name)?.url.to_string());
     let named = context.clones.named.get(name.as_str()).cloned();
     let source = named.or_else(configured).or_else(of_development).or_else(added).ok_or_else(|| {
         Failure::new(ExitCode::Usage, format!("the console does not know where the repository {name} is")).hint(format!(
             "start it again with --repository {name}=PATH-OR-URL, or add it under [repositories] in your client.toml"
         ))
     })?;
-    Ok(Path::new(&source)
-        .canonicalize()
-        .map_or(source, |it| it.display().to_string()))
+    Ok(Path::new(&source).canonicalize().map_or(source, |it| it.display().to_string()))
 }
 
 /// The first lines of the messages of those commits that are here, by id. Begins to fetch the others that are `wanted`.
@@ -130,34 +95,18 @@ pub(crate) async fn subjects(
 ) -> Option<BTreeMap<String, String>> {
     let (_, format) = ObjectId::of_bytes(commits.first()?.0)?;
     let repository = Repository::of(context, &name.parse().ok()?, format).ok()?;
-    let log = [
-        "log",
-        "--no-walk",
-        "--ignore-missing",
-        "--encoding=none",
-        "--format=%H %<(300,trunc)%s",
-    ]
-    .map(str::to_owned);
-    let ids = commits
-        .iter()
-        .filter(|(it, _)| it.len() * 2 == format.digits())
-        .map(|(it, _)| hex::encode(it));
-    let listed = repository
-        .list(&Vec::from_iter(log.into_iter().chain(ids)))
-        .await
-        .unwrap_or_default();
+    let log =
+        ["log", "--no-walk", "--ignore-missing", "--encoding=none", "--format=%H %<(300,trunc)%s"].map(str::to_owned);
+    let ids = commits.iter().filter(|(it, _)| it.len() * 2 == format.digits()).map(|(it, _)| hex::encode(it));
+    let listed = repository.list(&Vec::from_iter(log.into_iter().chain(ids))).await.unwrap_or_default();
     let listed = String::from_utf8_lossy(&listed);
     let lines = listed.lines().filter_map(|it| it.split_once(' '));
-    let subjects = BTreeMap::from_iter(
-        lines.map(|(id, subject)| (id.to_owned(), subject.trim_end().to_owned())),
+    let subjects = BTreeMap::from_iter(lines.map(|(id, subject)| (id.to_owned(), subject.trim_end().to_owned())));
+    let wanted =
+        commits.iter().filter(|(_, is_wanted)| *is_wanted).filter_map(|(it, _)| Some(ObjectId::of_bytes(it)?.0));
+    let missing = Vec::from_iter(
+        wanted.filter(|it| !subjects.contains_key(&it.to_string()) && context.clones.is_first_prefetch(it)),
     );
-    let wanted = commits
-        .iter()
-        .filter(|(_, is_wanted)| *is_wanted)
-        .filter_map(|(it, _)| Some(ObjectId::of_bytes(it)?.0));
-    let missing = Vec::from_iter(wanted.filter(|it| {
-        !subjects.contains_key(&it.to_string()) && context.clones.is_first_prefetch(it)
-    }));
     world::spawn(async move {
         for commit in missing {
             // The page of the intent tries again, and says why it fails.
@@ -172,27 +121,13 @@ pub(crate) async fn subjects(
 impl Repository {
     /// # Errors
     /// As [`source`].
-    pub(crate) fn of(
-        context: &ConsoleContext,
-        name: &Name,
-        format: ObjectFormat,
-    ) -> Result<Repository, Failure> {
+    pub(crate) fn of(context: &ConsoleContext, name: &Name, format: ObjectFormat) -> Result<Repository, Failure> {
         let (clones, source) = (&context.clones, source(context, name)?);
         // A name may contain a slash.
-        let folder = clones.folder.join(format!(
-            "{}-{}.git",
-            Digest::of(name.as_str().as_bytes()),
-            format.digits()
-        ));
+        let folder = clones.folder.join(format!("{}-{}.git", Digest::of(name.as_str().as_bytes()), format.digits()));
         let mut locks = clones.locks.lock().unwrap_or_else(PoisonError::into_inner);
         let lock = Arc::clone(locks.entry(folder.clone()).or_default());
-        Ok(Repository {
-            git: Git::of_directory(&folder),
-            format,
-            folder,
-            source,
-            lock,
-        })
+        Ok(Repository { git: Git::of_directory(&folder), format, folder, source, lock })
     }
 
     /// Git's output, and whether it was cut.
@@ -201,10 +136,7 @@ impl Repository {
         arguments: &[S],
         bytes_max: u64,
     ) -> Result<(Vec<u8>, bool), Failure> {
-        Ok(self
-            .git
-            .run_limited(arguments, bytes_max, READ_TIMEOUT)
-            .await?)
+        Ok(self.git.run_limited(arguments, bytes_max, READ_TIMEOUT).await?)
     }
 
     /// Git's whole output.
@@ -213,10 +145,7 @@ impl Repository {
             (listed, false) => Ok(listed),
             (_, true) => Err(Failure::new(
                 ExitCode::Refused,
-                format!(
-                    "the list of its files or commits has more than {} MiB",
-                    LIST_BYTES_MAX >> 20
-                ),
+                format!("the list of its files or commits has more than {} MiB", LIST_BYTES_MAX >> 20),
             )),
         }
     }
@@ -240,11 +169,8 @@ impl Repository {
         let fetching = world::spawn(async move { repository.fetch_commit(&commit).await });
         match world::timeout(FETCH_WAIT, fetching).await {
             Ok(Ok(fetched)) => fetched,
-            _ => Err(Failure::new(
-                ExitCode::Unavailable,
-                "the console is still fetching the repository",
-            )
-            .hint("load the page again in a moment")),
+            _ => Err(Failure::new(ExitCode::Unavailable, "the console is still fetching the repository")
+                .hint("load the page again in a moment")),
         }
     }
 
@@ -267,44 +193,28 @@ impl Repository {
             Err(failure) => failure,
         };
         let archive = log_archive(digest);
-        let archived = self
-            .file(&archive, &format!("{archive}:{digest}"), digest)
-            .await;
-        archived.map_err(|it| Failure {
-            text: format!("{}; in the archive: {}", failure.text, it.text),
-            ..failure
-        })
+        let archived = self.file(&archive, &format!("{archive}:{digest}"), digest).await;
+        archived.map_err(|it| Failure { text: format!("{}; in the archive: {}", failure.text, it.text), ..failure })
     }
 
     /// The content that git knows by `name`. Fetches `reference` if that content is not here.
     async fn file(&self, reference: &str, name: &str, digest: &Digest) -> Result<Vec<u8>, Failure> {
         let read = async || {
-            let (content, _) = self
-                .read(&["cat-file", "blob", name], LOG_BYTES_MAX)
-                .await
-                .ok()?;
+            let (content, _) = self.read(&["cat-file", "blob", name], LOG_BYTES_MAX).await.ok()?;
             (Digest::of(&content) == *digest).then_some(content)
         };
         if let Some(content) = read().await {
             return Ok(content);
         }
         self.create().await?;
-        self.fetch(&[], &format!("+{reference}:{reference}"), FETCH_WAIT)
-            .await?;
-        read().await.ok_or_else(|| {
-            Failure::new(
-                ExitCode::Error,
-                format!("the content of {name} does not match its digest"),
-            )
-        })
+        self.fetch(&[], &format!("+{reference}:{reference}"), FETCH_WAIT).await?;
+        read()
+            .await
+            .ok_or_else(|| Failure::new(ExitCode::Error, format!("the content of {name} does not match its digest")))
     }
 
     async fn create(&self) -> Result<(), Failure> {
-        if self
-            .list(&["cat-file", "-e", &self.empty_file()])
-            .await
-            .is_ok()
-        {
+        if self.list(&["cat-file", "-e", &self.empty_file()]).await.is_ok() {
             return Ok(());
         }
         file::create_private_folder(&self.folder)?;
@@ -312,8 +222,7 @@ impl Repository {
             ObjectFormat::Sha1 => "--object-format=sha1",
             ObjectFormat::Sha256 => "--object-format=sha256",
         };
-        self.list(&["init", "--quiet", "--bare", "--template=", format])
-            .await?;
+        self.list(&["init", "--quiet", "--bare", "--template=", format]).await?;
         self.list(&["hash-object", "-w", "--stdin"]).await?;
         Ok(())
     }
@@ -324,16 +233,9 @@ impl Repository {
     }
 
     async fn has(&self, commit: &ObjectId) -> bool {
-        self.list(&[
-            "rev-list",
-            "--quiet",
-            "--objects",
-            &commit.to_string(),
-            "--not",
-            "--glob=refs/fetched",
-        ])
-        .await
-        .is_ok()
+        self.list(&["rev-list", "--quiet", "--objects", &commit.to_string(), "--not", "--glob=refs/fetched"])
+            .await
+            .is_ok()
     }
 
     /// Like [`Repository::obtain`], but waits until the fetch has ended.
@@ -348,32 +250,21 @@ impl Repository {
         let refspec = format!("+{commit}:{kept}");
         let fetched = match self.fetch(&[], &refspec, FETCH_TIMEOUT).await {
             // Some servers only send what a ref names. The gate has a ref for each commit that has not landed.
-            Err(first @ GitError::Failed { .. }) => match self
-                .fetch(&[], &format!("+{CANDIDATES}{commit}:{kept}"), FETCH_TIMEOUT)
-                .await
-            {
-                Ok(()) => Ok(()),
-                // An old commit may be malformed. The diff needs none of them.
-                Err(_) => self
-                    .fetch(&["--depth=1"], &refspec, FETCH_TIMEOUT)
-                    .await
-                    .or(Err(first)),
-            },
+            Err(first @ GitError::Failed { .. }) => {
+                match self.fetch(&[], &format!("+{CANDIDATES}{commit}:{kept}"), FETCH_TIMEOUT).await {
+                    Ok(()) => Ok(()),
+                    // An old commit may be malformed. The diff needs none of them.
+                    Err(_) => self.fetch(&["--depth=1"], &refspec, FETCH_TIMEOUT).await.or(Err(first)),
+                }
+            }
             other => other,
         };
-        fetched.map_err(|it| {
-            Failure::from(it).hint("name the gated repository with --repository NAME=PATH-OR-URL")
-        })
+        fetched.map_err(|it| Failure::from(it).hint("name the gated repository with --repository NAME=PATH-OR-URL"))
     }
 
     /// Only the person's own git settings say how to connect. Those of the repository around the console do not count,
     /// because they can name programs.
-    async fn fetch(
-        &self,
-        options: &[&str],
-        refspec: &str,
-        within: Duration,
-    ) -> Result<(), GitError> {
+    async fn fetch(&self, options: &[&str], refspec: &str, within: Duration) -> Result<(), GitError> {
         let mut arguments = checked_fetch(&[
             "--quiet",
             "--update-shallow",
@@ -383,10 +274,6 @@ impl Repository {
         ]);
         arguments.extend(options);
         arguments.extend(["--end-of-options", &self.source, refspec]);
-        self.git
-            .for_remote()
-            .run_limited(&arguments, LIST_BYTES_MAX, within)
-            .await
-            .map(drop)
+        self.git.for_remote().run_limited(&arguments, LIST_BYTES_MAX, within).await.map(drop)
     }
 }

@@ -21,12 +21,7 @@ const COMMIT_BYTES_MAX: u64 = 64 << 10;
 pub(super) const FILE_BYTES_MAX: u64 = 128 << 20;
 
 /// With these options no setting, attribute or program can change a comparison.
-const EXACT: [&str; 4] = [
-    "--no-color",
-    "--no-ext-diff",
-    "--no-textconv",
-    "--ignore-submodules=none",
-];
+const EXACT: [&str; 4] = ["--no-color", "--no-ext-diff", "--no-textconv", "--ignore-submodules=none"];
 
 /// A move of a ref.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,11 +69,7 @@ pub(super) struct Window {
 
 impl Window {
     pub(super) fn on_demand(skip: usize, is_whole: bool) -> Window {
-        Window {
-            skip,
-            is_whole,
-            bytes_max: FILE_BYTES_MAX,
-        }
+        Window { skip, is_whole, bytes_max: FILE_BYTES_MAX }
     }
 }
 
@@ -96,11 +87,8 @@ impl Range {
     }
 
     pub(crate) fn of_query(query: &Query) -> Result<Range, Failure> {
-        let id = |name| {
-            hex::decode(query.get::<String>(name)?.unwrap_or_default())
-                .map(Bytes)
-                .map_err(|_| invalid(name))
-        };
+        let id =
+            |name| hex::decode(query.get::<String>(name)?.unwrap_or_default()).map(Bytes).map_err(|_| invalid(name));
         Ok(Range {
             branch: GitRef {
                 repository: query.require("repository")?,
@@ -112,12 +100,8 @@ impl Range {
     }
 
     pub(crate) fn query(&self) -> Query {
-        let branch = Query::default()
-            .with("repository", &self.branch.repository)
-            .with("ref", &self.branch.reference);
-        branch
-            .with("old", hex::encode(&self.old.0))
-            .with("new", hex::encode(&self.new.0))
+        let branch = Query::default().with("repository", &self.branch.repository).with("ref", &self.branch.reference);
+        branch.with("old", hex::encode(&self.old.0)).with("new", hex::encode(&self.new.0))
     }
 
     /// Fetches both commits, and checks their content against their ids.
@@ -128,41 +112,24 @@ impl Range {
         let no_commit = || Failure::new(ExitCode::Refused, "the intent does not name a commit");
         let (_, format) = ObjectId::of_bytes(&self.new.0).ok_or_else(no_commit)?;
         let repository = Repository::of(context, &self.branch.repository, format)?;
-        for id in [&self.new, &self.old]
-            .into_iter()
-            .filter(|it| !it.0.is_empty())
-        {
+        for id in [&self.new, &self.old].into_iter().filter(|it| !it.0.is_empty()) {
             let id = ObjectId::parse(&hex::encode(&id.0), format).ok_or_else(no_commit)?;
             repository.obtain(&id).await?;
-            if let (_, true) = repository
-                .read(&["cat-file", "commit", &id.to_string()], COMMIT_BYTES_MAX)
-                .await?
-            {
+            if let (_, true) = repository.read(&["cat-file", "commit", &id.to_string()], COMMIT_BYTES_MAX).await? {
                 let text = format!("the description of commit {id} is too long to show it here");
                 return Err(Failure::new(ExitCode::Refused, text));
             }
             repository.git.commit(&id, format)?;
         }
         let view = context.live();
-        let checks = view
-            .rules
-            .iter()
-            .flat_map(|it| it.constitution.possible_checks_of(&self.branch));
-        Ok(Comparison {
-            range: self.clone(),
-            repository,
-            checks: checks.cloned().collect(),
-        })
+        let checks = view.rules.iter().flat_map(|it| it.constitution.possible_checks_of(&self.branch));
+        Ok(Comparison { range: self.clone(), repository, checks: checks.cloned().collect() })
     }
 
     /// Both ids. Without an old commit, the first is the tree without files, which git knows without an object.
     fn trees(&self) -> [String; 2] {
         let empty = || ObjectId::of_bytes(&self.new.0)?.1.id_of("tree", b"");
-        let old = if self.old.0.is_empty() {
-            empty().unwrap_or_default()
-        } else {
-            self.old.0.clone()
-        };
+        let old = if self.old.0.is_empty() { empty().unwrap_or_default() } else { self.old.0.clone() };
         [hex::encode(old), hex::encode(&self.new.0)]
     }
 
@@ -189,96 +156,45 @@ impl Comparison {
 
     /// How many commits the ref loses, and how many it gains.
     pub(super) async fn counts(&self) -> Result<(usize, usize), Failure> {
-        let counted = self
-            .repository
-            .list(&["rev-list", "--count", "--left-right", &self.span("...")])
-            .await?;
+        let counted = self.repository.list(&["rev-list", "--count", "--left-right", &self.span("...")]).await?;
         let counted = String::from_utf8_lossy(&counted);
-        let counts = counted
-            .trim()
-            .split_once('\t')
-            .and_then(|(lost, gained)| lost.parse().ok().zip(gained.parse().ok()));
+        let counts =
+            counted.trim().split_once('\t').and_then(|(lost, gained)| lost.parse().ok().zip(gained.parse().ok()));
         Ok(counts.ok_or(GitError::Unreadable("rev-list"))?)
     }
 
     /// The commits after the first `skip`, the latest first. One more than [`COMMITS_MAX`] says that more follow.
     pub(super) async fn commits(&self, skip: usize) -> Result<Vec<Commit>, Failure> {
-        let (skip, count) = (
-            format!("--skip={skip}"),
-            format!("--max-count={}", COMMITS_MAX + 1),
-        );
+        let (skip, count) = (format!("--skip={skip}"), format!("--max-count={}", COMMITS_MAX + 1));
         let format = "--format=%H%n%P%n%an <%ae>%n%cn <%ce>%n%B";
         let listed = self
             .repository
-            .list(&[
-                "log",
-                "-z",
-                "--topo-order",
-                "--encoding=none",
-                format,
-                &skip,
-                &count,
-                &self.span(".."),
-            ])
+            .list(&["log", "-z", "--topo-order", "--encoding=none", format, &skip, &count, &self.span("..")])
             .await?;
         let commit = |text: &str| {
             let mut parts = text.splitn(5, '\n');
             let [id, parents, author, committer, message] =
                 [(); 5].map(|()| parts.next().unwrap_or_default().trim_end().to_owned());
-            Commit {
-                id,
-                parent: parents.split(' ').next().unwrap_or_default().to_owned(),
-                author,
-                committer,
-                message,
-            }
+            Commit { id, parent: parents.split(' ').next().unwrap_or_default().to_owned(), author, committer, message }
         };
-        Ok(String::from_utf8_lossy(&listed)
-            .split_terminator('\0')
-            .map(commit)
-            .collect())
+        Ok(String::from_utf8_lossy(&listed).split_terminator('\0').map(commit).collect())
     }
 
     /// The files that a commit adds, although the change as a whole does not touch them. The history keeps their content.
-    pub(super) async fn transient_paths(
-        &self,
-        changed: &[FileChange],
-    ) -> Result<BTreeSet<Vec<u8>>, Failure> {
+    pub(super) async fn transient_paths(&self, changed: &[FileChange]) -> Result<BTreeSet<Vec<u8>>, Failure> {
         let listed = self
             .repository
-            .list(&[
-                "log",
-                "-z",
-                "--format=",
-                "--name-only",
-                "--no-renames",
-                "--diff-filter=A",
-                &self.span(".."),
-            ])
+            .list(&["log", "-z", "--format=", "--name-only", "--no-renames", "--diff-filter=A", &self.span("..")])
             .await?;
         let changed = BTreeSet::from_iter(changed.iter().map(|it| &*it.path));
-        let paths = listed
-            .split(|it| *it == 0)
-            .filter(|it| !it.is_empty() && !changed.contains(it));
+        let paths = listed.split(|it| *it == 0).filter(|it| !it.is_empty() && !changed.contains(it));
         Ok(paths.map(<[u8]>::to_vec).collect())
     }
 
     pub(super) async fn files(&self) -> Result<Vec<FileChange>, Failure> {
         let [old, new] = self.range.trees();
         let arguments = |form| {
-            [
-                &[
-                    "diff-tree",
-                    "-r",
-                    "--find-renames",
-                    "--no-abbrev",
-                    "-z",
-                    form,
-                ],
-                &EXACT[..],
-                &[&old, &new],
-            ]
-            .concat()
+            [&["diff-tree", "-r", "--find-renames", "--no-abbrev", "-z", form], &EXACT[..], &[&old, &new]].concat()
         };
         let raw = self.repository.list(&arguments("--raw")).await?;
         let counts = self.repository.list(&arguments("--numstat")).await?;
@@ -289,27 +205,19 @@ impl Comparison {
     pub(super) async fn patch(&self, file: &FileChange, window: Window) -> Result<Patch, Failure> {
         let empty = self.repository.empty_file();
         let ids = file.blobs().map(|it| it.unwrap_or(&empty));
-        let around = format!(
-            "--unified={}",
-            if window.is_whole { FILE_BYTES_MAX } else { 3 }
-        );
+        let around = format!("--unified={}", if window.is_whole { FILE_BYTES_MAX } else { 3 });
         let arguments = [&["diff", "--text", &around], &EXACT[..], &ids].concat();
         let (patch, is_cut) = self.repository.read(&arguments, window.bytes_max).await?;
         Ok(diff::patch(&patch, is_cut, window.skip).ok_or(GitError::Unreadable("diff"))?)
     }
 
     pub(super) async fn content(&self, id: &str) -> Result<Vec<u8>, Failure> {
-        match self
-            .repository
-            .read(&["cat-file", "blob", id], FILE_BYTES_MAX)
-            .await?
-        {
+        match self.repository.read(&["cat-file", "blob", id], FILE_BYTES_MAX).await? {
             (content, false) => Ok(content),
-            (_, true) => Err(Failure::new(
-                ExitCode::Refused,
-                format!("the file has more than {} MiB", FILE_BYTES_MAX >> 20),
-            )
-            .hint(format!("in a clone, run: git cat-file blob {id}"))),
+            (_, true) => {
+                Err(Failure::new(ExitCode::Refused, format!("the file has more than {} MiB", FILE_BYTES_MAX >> 20))
+                    .hint(format!("in a clone, run: git cat-file blob {id}")))
+            }
         }
     }
 }

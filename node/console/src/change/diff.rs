@@ -91,10 +91,7 @@ impl FileChange {
 
     /// The ids of the content before and after. `None` where the repository has none.
     pub(super) fn blobs(&self) -> [Option<&str>; 2] {
-        let sides = [
-            (self.old_kind, &*self.old_id),
-            (self.new_kind, &*self.new_id),
-        ];
+        let sides = [(self.old_kind, &*self.old_id), (self.new_kind, &*self.new_id)];
         sides.map(|(kind, id)| (!matches!(kind, Kind::Absent | Kind::Submodule)).then_some(id))
     }
 }
@@ -174,14 +171,9 @@ fn add_counts(files: &mut [FileChange], counts: &[u8]) -> Option<()> {
 /// malformed.
 pub(super) fn patch(text: &[u8], is_cut: bool, skip: usize) -> Option<Patch> {
     // A cut patch ends inside a line.
-    let lines = text
-        .split_inclusive(|it| *it == b'\n')
-        .filter_map(|it| it.strip_suffix(b"\n"));
+    let lines = text.split_inclusive(|it| *it == b'\n').filter_map(|it| it.strip_suffix(b"\n"));
     let mut lines = lines.skip_while(|it| !it.starts_with(b"@@ ")).peekable();
-    let mut patch = Patch {
-        hunks: Vec::new(),
-        rest: if is_cut { Rest::Cut } else { Rest::Nothing },
-    };
+    let mut patch = Patch { hunks: Vec::new(), rest: if is_cut { Rest::Cut } else { Rest::Nothing } };
     let (mut old, mut new, mut rows, mut bytes, mut begins_hunk) = (0..0, 0..0, 0_usize, 0, true);
     while let Some(line) = lines.next() {
         let (sign, numbers) = match line.first()? {
@@ -202,10 +194,7 @@ pub(super) fn patch(text: &[u8], is_cut: bool, skip: usize) -> Option<Patch> {
                 continue;
             }
             if rows - skip > ROWS_MAX || bytes >= BYTES_MAX {
-                return Some(Patch {
-                    rest: Rest::MoreRows,
-                    ..patch
-                });
+                return Some(Patch { rest: Rest::MoreRows, ..patch });
             }
             if std::mem::take(&mut begins_hunk) {
                 patch.hunks.push(Vec::new());
@@ -241,21 +230,15 @@ fn line_numbers(line: &[u8]) -> Option<[std::ops::Range<u32>; 2]> {
 mod tests {
     use super::*;
 
-    const PATCH: &[u8] =
-        b"diff --git a/1 b/2\n--- a/1\n+++ b/2\n@@ -1,3 +1,5 @@\n one\n-- two\n+++ b/other\n \n\
+    const PATCH: &[u8] = b"diff --git a/1 b/2\n--- a/1\n+++ b/2\n@@ -1,3 +1,5 @@\n one\n-- two\n+++ b/other\n \n\
         +diff --git a/x b/x\n+@@ -1 +1 @@\n\\ No newline at end of file\n";
 
     #[test]
     fn lines_that_look_like_headers_are_content() {
         let read = patch(PATCH, false, 0).unwrap();
-        let lines = Vec::from_iter(read.hunks[0].iter().map(|it| {
-            (
-                it.old,
-                it.new,
-                str::from_utf8(&it.text).unwrap(),
-                it.has_line_feed,
-            )
-        }));
+        let lines = Vec::from_iter(
+            read.hunks[0].iter().map(|it| (it.old, it.new, str::from_utf8(&it.text).unwrap(), it.has_line_feed)),
+        );
         let expected = [
             (Some(1), Some(1), "one", true),
             (Some(2), None, "- two", true),

@@ -76,10 +76,7 @@ fn compare(old: &[u8], new: &[u8]) -> [Vec<bool>; 2] {
             changed[side].extend(bytes.map(|_| step.tag() != DiffTag::Equal));
         }
     }
-    let kept = old
-        .iter()
-        .zip(&changed[0])
-        .filter(|(byte, is_changed)| !**is_changed && !byte.is_ascii_whitespace());
+    let kept = old.iter().zip(&changed[0]).filter(|(byte, is_changed)| !**is_changed && !byte.is_ascii_whitespace());
     match kept.count() * 3 >= old.trim_ascii().len().min(new.trim_ascii().len()) {
         true => changed,
         false => Default::default(),
@@ -89,10 +86,7 @@ fn compare(old: &[u8], new: &[u8]) -> [Vec<bool>; 2] {
 /// Two values, each with its changed words marked.
 pub(crate) fn before_and_after(old: &str, new: &str) -> [Markup; 2] {
     let [in_old, in_new] = compare(old.as_bytes(), new.as_bytes());
-    [
-        text(old.as_bytes(), false, &in_old),
-        text(new.as_bytes(), false, &in_new),
-    ]
+    [text(old.as_bytes(), false, &in_old), text(new.as_bytes(), false, &in_new)]
 }
 
 /// The path of a file.
@@ -133,11 +127,7 @@ fn pieces(bytes: &[u8], keeps_tabs: bool, changed: &[bool]) -> Vec<(String, Look
         let escaped = escape::line(chunk.valid());
         let mut rest = escaped.as_str();
         for (at, it) in chunk.valid().char_indices() {
-            let look = if changed.get(start + at) == Some(&true) {
-                Look::Changed
-            } else {
-                Look::Plain
-            };
+            let look = if changed.get(start + at) == Some(&true) { Look::Changed } else { Look::Plain };
             if let Some(after) = rest.strip_prefix(it) {
                 push(it.encode_utf8(&mut [0; 4]), look);
                 rest = after;
@@ -169,34 +159,19 @@ mod tests {
     #[test]
     fn unusual_characters_are_marked_and_code_stays_readable() {
         assert_eq!(shown(b"\tif a < b {"), "\tif a &lt; b {");
-        assert_eq!(
-            shown("ok\u{202e}\u{200b}x".as_bytes()),
-            r"ok<mark>\u{202e}\u{200b}</mark>x"
-        );
+        assert_eq!(shown("ok\u{202e}\u{200b}x".as_bytes()), r"ok<mark>\u{202e}\u{200b}</mark>x");
         assert_eq!(shown("p\u{430}y()".as_bytes()), r"p<mark>\u{430}</mark>y()");
         assert_eq!(shown(b"caf\xe9\r"), r"caf<mark>\xe9\u{d}</mark>");
         // Only a real escape is marked, and not a text that looks like one.
         assert_eq!(shown(br"\u{202e}"), r"\u{202e}");
-        assert_eq!(
-            name(b"a\tb\n").into_string(),
-            r"a<mark>\u{9}</mark>b<mark>\u{a}</mark>"
-        );
+        assert_eq!(name(b"a\tb\n").into_string(), r"a<mark>\u{9}</mark>b<mark>\u{a}</mark>");
     }
 
     #[test]
     fn marks_changed_words_only_in_similar_lines() {
         let shown = |old, new| before_and_after(old, new).map(Markup::into_string);
-        assert_eq!(
-            shown("é = max(a, 1)", "é = min(a, 1)"),
-            ["é = <b>max</b>(a, 1)", "é = <b>min</b>(a, 1)"]
-        );
-        assert_eq!(
-            shown("return pay()", "return p\u{430}y()")[1],
-            r"return <b>p</b><mark>\u{430}</mark><b>y</b>()"
-        );
-        assert_eq!(
-            shown("one thing", "another matter"),
-            ["one thing", "another matter"]
-        );
+        assert_eq!(shown("é = max(a, 1)", "é = min(a, 1)"), ["é = <b>max</b>(a, 1)", "é = <b>min</b>(a, 1)"]);
+        assert_eq!(shown("return pay()", "return p\u{430}y()")[1], r"return <b>p</b><mark>\u{430}</mark><b>y</b>()");
+        assert_eq!(shown("one thing", "another matter"), ["one thing", "another matter"]);
     }
 }

@@ -25,43 +25,23 @@ struct Source {
 impl Source {
     fn new(format: &str) -> Source {
         let folder = tempfile::tempdir().unwrap();
-        let mut context =
-            Arc::into_inner(crate::tests::context(false, Default::default())).unwrap();
+        let mut context = Arc::into_inner(crate::tests::context(false, Default::default())).unwrap();
         context.clones = Clones::new(
             folder.path().join(".git/console"),
             vec![("demo".to_owned(), folder.path().display().to_string())],
         );
-        let branch = GitRef {
-            repository: redlatch_kit::id("demo"),
-            reference: Text::lossy("refs/heads/main"),
-        };
-        let mut source = Source {
-            folder,
-            context,
-            range: Range {
-                branch,
-                old: Bytes(Vec::new()),
-                new: Bytes(Vec::new()),
-            },
-        };
+        let branch = GitRef { repository: redlatch_kit::id("demo"), reference: Text::lossy("refs/heads/main") };
+        let mut source =
+            Source { folder, context, range: Range { branch, old: Bytes(Vec::new()), new: Bytes(Vec::new()) } };
         source.git(&["init", "-q", "--template=", "--object-format", format, "."]);
-        source.commit(
-            "one",
-            &[
-                ("run.sh", "echo one two\n"),
-                ("a_test.py", "assert a\n"),
-                ("link", "file\n"),
-            ],
-        );
+        source.commit("one", &[("run.sh", "echo one two\n"), ("a_test.py", "assert a\n"), ("link", "file\n")]);
         source.range.old = source.range.new.clone();
         source
     }
 
     fn git(&self, arguments: &[&str]) -> String {
         let person = ["-c", "user.name=eve", "-c", "user.email=eve@localhost"];
-        Git::in_folder(self.folder.path())
-            .line(&[&person, arguments].concat())
-            .unwrap()
+        Git::in_folder(self.folder.path()).line(&[&person, arguments].concat()).unwrap()
     }
 
     fn commit(&mut self, message: &str, files: &[(&str, &str)]) {
@@ -82,28 +62,10 @@ impl Source {
     async fn parts(&self) -> Vec<String> {
         let (mut parts, mut unread) = (Vec::new(), vec![self.page().await]);
         while let Some(part) = unread.pop() {
-            for rest in part
-                .split("data-load=\"")
-                .skip(1)
-                .filter(|it| !it.contains("diff of this commit"))
-            {
-                let uri: Uri = rest
-                    .split('"')
-                    .next()
-                    .unwrap()
-                    .replace("&amp;", "&")
-                    .parse()
-                    .unwrap();
-                let answer = load(
-                    &self.context,
-                    &uri.path()["/git/".len()..],
-                    &Query::of(&uri),
-                )
-                .await
-                .unwrap();
-                let bytes = axum::body::to_bytes(answer.into_body(), 1 << 20)
-                    .await
-                    .expect("a part stays small");
+            for rest in part.split("data-load=\"").skip(1).filter(|it| !it.contains("diff of this commit")) {
+                let uri: Uri = rest.split('"').next().unwrap().replace("&amp;", "&").parse().unwrap();
+                let answer = load(&self.context, &uri.path()["/git/".len()..], &Query::of(&uri)).await.unwrap();
+                let bytes = axum::body::to_bytes(answer.into_body(), 1 << 20).await.expect("a part stays small");
                 unread.push(String::from_utf8(bytes.into()).unwrap());
             }
             parts.push(part);
@@ -124,49 +86,24 @@ async fn shows_all_commits_changed_words_modes_and_renames() {
     for format in ["sha1", "sha256"] {
         let mut source = Source::new(format);
         // Attributes of the change must not hide a part of it.
-        source.commit(
-            "two\n\nWhy.",
-            &[
-                (".gitattributes", "* -diff\n"),
-                ("run.sh", "echo one three\n"),
-            ],
-        );
+        source.commit("two\n\nWhy.", &[(".gitattributes", "* -diff\n"), ("run.sh", "echo one three\n")]);
         source.git(&["update-index", "--chmod=+x", "run.sh"]);
-        source.git(&[
-            "update-index",
-            "--cacheinfo",
-            "120000",
-            &source.git(&["rev-parse", ":link"]),
-            "link",
-        ]);
+        source.git(&["update-index", "--cacheinfo", "120000", &source.git(&["rev-parse", ":link"]), "link"]);
         source.git(&["mv", "a_test.py", "latest.py"]);
         source.commit("three", &[]);
         let page = source.page().await;
         assert_shows(
             &page,
-            &[
-                "2 commits, 4 files",
-                "two\n\nWhy.",
-                "eve &lt;eve@localhost&gt;",
-                "echo one <b>three</b>",
-            ],
+            &["2 commits, 4 files", "two\n\nWhy.", "eve &lt;eve@localhost&gt;", "echo one <b>three</b>"],
         );
         assert_shows(
             &page,
-            &[
-                "becomes executable",
-                "file becomes symbolic link",
-                "renamed from <code>a_test.py",
-                "existing tests",
-            ],
+            &["becomes executable", "file becomes symbolic link", "renamed from <code>a_test.py", "existing tests"],
         );
         assert!(!page.contains("data-unread"), "{page}");
         source.range.old.0.clear();
         let first = source.page().await;
-        assert!(
-            first.contains("3 commits, 4 files") && !first.contains(">test<"),
-            "{first}"
-        );
+        assert!(first.contains("3 commits, 4 files") && !first.contains(">test<"), "{first}");
     }
 }
 
@@ -174,35 +111,17 @@ async fn shows_all_commits_changed_words_modes_and_renames() {
 async fn no_commit_file_or_line_is_out_of_reach() {
     let mut source = Source::new("sha1");
     for number in 0..101 {
-        source.commit(
-            &format!("step-{number}"),
-            &[(&format!("file-{number}"), &format!("content-{number}\n"))],
-        );
+        source.commit(&format!("step-{number}"), &[(&format!("file-{number}"), &format!("content-{number}\n"))]);
     }
-    let (long, wide) = (
-        String::from_iter((0..4_500).map(|it| format!("row-{it}\n"))),
-        "~".repeat(1_200_000),
-    );
-    source.commit(
-        "large",
-        &[("big", &long), ("wide", &wide), ("binary", "\0reboot\n")],
-    );
+    let (long, wide) = (String::from_iter((0..4_500).map(|it| format!("row-{it}\n"))), "~".repeat(1_200_000));
+    source.commit("large", &[("big", &long), ("wide", &wide), ("binary", "\0reboot\n")]);
     let parts = source.parts().await;
-    assert_shows(
-        &parts[0],
-        &["data-unread", "content-0", "It changes a binary file"],
-    );
+    assert_shows(&parts[0], &["data-unread", "content-0", "It changes a binary file"]);
     assert!(!parts[0].contains("row-"));
     let all = parts.concat();
     let count = |part| all.matches(part).count();
     assert_eq!(
-        [
-            count("it.\">step-"),
-            count(">content-"),
-            count(">row-"),
-            count("~"),
-            count("</mark>reboot")
-        ],
+        [count("it.\">step-"), count(">content-"), count(">row-"), count("~"), count("</mark>reboot")],
         [101, 101, 4_500, wide.len(), 1]
     );
 }
@@ -213,28 +132,17 @@ async fn a_commit_cannot_add_markup_or_hide_text() {
     let hostile = "<script>\"x\n\u{202e}ylno";
     source.commit(hostile, &[(hostile, hostile)]);
     let page = source.page().await;
-    assert!(
-        !page.contains("<script") && !page.contains('\u{202e}'),
-        "{page}"
-    );
+    assert!(!page.contains("<script") && !page.contains('\u{202e}'), "{page}");
     assert_shows(
         &page,
-        &[
-            "1 file",
-            "&lt;script&gt;&quot;x</q>",
-            r"x<mark>\u{a}\u{202e}</mark>ylno",
-            r"<mark>\u{202e}</mark>ylno",
-        ],
+        &["1 file", "&lt;script&gt;&quot;x</q>", r"x<mark>\u{a}\u{202e}</mark>ylno", r"<mark>\u{202e}</mark>ylno"],
     );
 }
 
 #[tokio::test]
 async fn runs_no_program_that_the_repository_names() {
     let mut source = Source::new("sha1");
-    source.commit(
-        "two",
-        &[("new", "text\n"), (".gitattributes", "* diff=x filter=x\n")],
-    );
+    source.commit("two", &[("new", "text\n"), (".gitattributes", "* diff=x filter=x\n")]);
     let mark = source.folder.path().join("ran");
     for key in [
         "core.fsmonitor",
@@ -253,40 +161,22 @@ async fn runs_no_program_that_the_repository_names() {
 #[tokio::test]
 async fn what_cannot_be_shown_counts_as_unread() {
     let mut source = Source::new("sha1");
-    source.git(&[
-        "update-index",
-        "--add",
-        "--cacheinfo",
-        "160000",
-        &"7".repeat(40),
-        "sub",
-    ]);
+    source.git(&["update-index", "--add", "--cacheinfo", "160000", &"7".repeat(40), "sub"]);
     source.commit("two", &[]);
-    assert_shows(
-        &source.page().await,
-        &["data-unread", "It changes a submodule"],
-    );
+    assert_shows(&source.page().await, &["data-unread", "It changes a submodule"]);
     source.commit(&"x".repeat(70_000), &[("new", "text\n")]);
     assert_shows(&source.page().await, &["data-unread", "too long"]);
     source.range.new = Bytes(vec![7; 20]);
-    assert_shows(
-        &source.page().await,
-        &["data-unread", "cannot show the change", "git -C "],
-    );
+    assert_shows(&source.page().await, &["data-unread", "cannot show the change", "git -C "]);
 }
 
 #[test]
 fn a_path_cannot_add_a_command() {
     let mut source = Source::new("sha1");
-    source.context.clones = Clones::new(
-        Default::default(),
-        vec![("demo".to_owned(), "ssh://host/a'; reboot".to_owned())],
-    );
+    source.context.clones =
+        Clones::new(Default::default(), vec![("demo".to_owned(), "ssh://host/a'; reboot".to_owned())]);
     let command = source.range.reading_command(&source.context);
-    assert!(
-        command.starts_with(r"git fetch -- 'ssh://host/a'\''; reboot' "),
-        "{command}"
-    );
+    assert!(command.starts_with(r"git fetch -- 'ssh://host/a'\''; reboot' "), "{command}");
 }
 
 #[tokio::test]
@@ -295,39 +185,23 @@ async fn points_to_content_that_the_diff_does_not_have() {
     source.commit("two", &[("secret", "a key\n")]);
     let own_diff = html! { (source.range.query().at("/git/files")) }.0;
     source.git(&["rm", "secret"]);
-    source.commit(
-        "three",
-        &[("film", "version https://git-lfs.github.com/spec/v1\n")],
-    );
+    source.commit("three", &[("film", "version https://git-lfs.github.com/spec/v1\n")]);
     assert_shows(
         &source.page().await,
-        &[
-            "1 file that the diff does not show, such as <code>secret",
-            &own_diff,
-            "data-unread>The content",
-        ],
+        &["1 file that the diff does not show, such as <code>secret", &own_diff, "data-unread>The content"],
     );
 }
 
 #[tokio::test]
 async fn shows_a_change_although_an_old_commit_is_malformed() {
     let mut source = Source::new("sha1");
-    let malformed = source
-        .git(&["cat-file", "commit", "HEAD"])
-        .replace("author eve ", "author ");
+    let malformed = source.git(&["cat-file", "commit", "HEAD"]).replace("author eve ", "author ");
     fs::write(source.folder.path().join("commit"), malformed).unwrap();
-    source.git(&[
-        "update-ref",
-        "HEAD",
-        &source.git(&["hash-object", "-w", "--literally", "-t", "commit", "commit"]),
-    ]);
+    source.git(&["update-ref", "HEAD", &source.git(&["hash-object", "-w", "--literally", "-t", "commit", "commit"])]);
     source.commit("two", &[("a", "a\n")]);
     source.range.old = source.range.new.clone();
     source.commit("three", &[("b", "text\n")]);
-    assert_shows(
-        &source.page().await,
-        &["1 file", ">text<", "commits may be missing"],
-    );
+    assert_shows(&source.page().await, &["1 file", ">text<", "commits may be missing"]);
 }
 
 #[tokio::test]
@@ -336,11 +210,7 @@ async fn shows_only_the_log_with_the_signed_digest() {
     for (signed, is_shown) in [("assert a\n", true), ("another log", false)] {
         let digest = Digest::of(signed.as_bytes());
         source.git(&["update-ref", &format!("{LOGS}{digest}"), ":a_test.py"]);
-        let query = source
-            .range
-            .query()
-            .with("format", "sha256")
-            .with("digest", digest);
+        let query = source.range.query().with("format", "sha256").with("digest", digest);
         assert_eq!(load(&source.context, "log", &query).await.is_ok(), is_shown);
     }
 }
@@ -350,16 +220,8 @@ async fn shows_a_log_from_its_archive() {
     let mut source = Source::new("sha256");
     let digest = Digest::of(b"an old log\n");
     source.commit("logs", &[(&digest.to_string(), "an old log\n")]);
-    let query = source
-        .range
-        .query()
-        .with("format", "sha256")
-        .with("digest", digest);
+    let query = source.range.query().with("format", "sha256").with("digest", digest);
     assert!(load(&source.context, "log", &query).await.is_err());
-    source.git(&[
-        "update-ref",
-        &redlatch_client::checks::log_archive(&digest),
-        "HEAD",
-    ]);
+    source.git(&["update-ref", &redlatch_client::checks::log_archive(&digest), "HEAD"]);
     assert!(load(&source.context, "log", &query).await.is_ok());
 }

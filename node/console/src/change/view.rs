@@ -20,9 +20,7 @@ const SMALL_BYTES_MAX: u64 = 64 << 10;
 /// After so many rows, all further files load on demand.
 const ROWS_MAX: usize = 4_000;
 /// A path with one of these words is a test.
-const TEST_WORDS: [&str; 8] = [
-    "test", "tests", "testing", "testdata", "conftest", "spec", "specs", "e2e",
-];
+const TEST_WORDS: [&str; 8] = ["test", "tests", "testing", "testdata", "conftest", "spec", "specs", "e2e"];
 
 /// A change, in the parts that a page places.
 #[derive(Default)]
@@ -54,17 +52,15 @@ impl Change {
 
     async fn read(context: &ConsoleContext, range: &Range) -> Result<Change, Failure> {
         let comparison = range.open(context).await?;
-        let ((lost, gained), listed, changed) = futures::try_join!(
-            comparison.counts(),
-            comparison.commits(0),
-            comparison.files()
-        )?;
+        let ((lost, gained), listed, changed) =
+            futures::try_join!(comparison.counts(), comparison.commits(0), comparison.files())?;
         let mut concerns = concerns(&comparison, &changed);
         if comparison.repository.is_shallow() {
             concerns.push(html! { "The console could not fetch the whole history, so commits may be missing here." });
         } else {
             if lost > 0 {
-                concerns.push(html! { "It lacks " (counted(lost, "commit")) " of the head with which it is compared." });
+                concerns
+                    .push(html! { "It lacks " (counted(lost, "commit")) " of the head with which it is compared." });
             }
             let transient = comparison.transient_paths(&changed).await?;
             if let Some(first) = transient.first() {
@@ -98,12 +94,8 @@ fn concerns(comparison: &Comparison, files: &[FileChange]) -> Vec<Markup> {
         })
     };
     let concerns = [
-        concern("It changes what defines a check", &|it| {
-            defines_check(comparison, it)
-        }),
-        concern("It changes or removes existing tests", &|it| {
-            is_test(it) && it.old_kind != Kind::Absent
-        }),
+        concern("It changes what defines a check", &|it| defines_check(comparison, it)),
+        concern("It changes or removes existing tests", &|it| is_test(it) && it.old_kind != Kind::Absent),
         concern("It changes a binary file", &|it| it.counts.is_none()),
         concern("It changes a submodule", &FileChange::is_submodule),
     ];
@@ -112,28 +104,19 @@ fn concerns(comparison: &Comparison, files: &[FileChange]) -> Vec<Markup> {
 
 fn defines_check(comparison: &Comparison, file: &FileChange) -> bool {
     let paths = [&file.old_path, &file.path].map(|it| String::from_utf8_lossy(it));
-    comparison
-        .checks
-        .iter()
-        .any(|it| it.first_defining(paths.iter().map(|it| &**it)).is_some())
+    comparison.checks.iter().any(|it| it.first_defining(paths.iter().map(|it| &**it)).is_some())
 }
 
 /// Judges only by the path: `tests/a.rs`, `a_test.go`, `a.spec.ts` and `ParserTest.java` are tests.
 fn is_test(file: &FileChange) -> bool {
-    let words = [&file.old_path, &file.path]
-        .into_iter()
-        .flat_map(|it| it.split(|it| !it.is_ascii_alphanumeric()));
-    words.map(String::from_utf8_lossy).any(|it| {
-        TEST_WORDS.contains(&&*it.to_lowercase()) || it.trim_end_matches('s').ends_with("Test")
-    })
+    let words = [&file.old_path, &file.path].into_iter().flat_map(|it| it.split(|it| !it.is_ascii_alphanumeric()));
+    words
+        .map(String::from_utf8_lossy)
+        .any(|it| TEST_WORDS.contains(&&*it.to_lowercase()) || it.trim_end_matches('s').ends_with("Test"))
 }
 
 fn anchor(comparison: &Comparison, number: usize) -> String {
-    format!(
-        "file-{:.8}-{:.8}-{number}",
-        hex::encode(&comparison.range.old.0),
-        hex::encode(&comparison.range.new.0)
-    )
+    format!("file-{:.8}-{:.8}-{number}", hex::encode(&comparison.range.old.0), hex::encode(&comparison.range.new.0))
 }
 
 fn size(files: &[FileChange]) -> Markup {
@@ -160,26 +143,15 @@ pub(super) fn commits(range: &Range, commits: &[Commit], skip: usize) -> Markup 
 }
 
 /// The files that follow the first `skip`, with their list.
-pub(super) async fn files(
-    comparison: &Comparison,
-    all: &[FileChange],
-    skip: usize,
-) -> Result<Markup, Failure> {
+pub(super) async fn files(comparison: &Comparison, all: &[FileChange], skip: usize) -> Result<Markup, Failure> {
     let shown = Vec::from_iter(all.iter().enumerate().skip(skip).take(FILES_MAX));
     let (mut folds, mut rows) = (Vec::new(), 0);
     for &(number, file) in &shown {
-        let is_small = file
-            .counts
-            .is_some_and(|(added, removed)| added + removed <= SMALL_LINES_MAX);
+        let is_small = file.counts.is_some_and(|(added, removed)| added + removed <= SMALL_LINES_MAX);
         let mut patch = None;
         if is_small && rows < ROWS_MAX {
-            let window = Window {
-                skip: 0,
-                is_whole: false,
-                bytes_max: SMALL_BYTES_MAX,
-            };
-            patch =
-                Some(comparison.patch(file, window).await?).filter(|it| it.rest == Rest::Nothing);
+            let window = Window { skip: 0, is_whole: false, bytes_max: SMALL_BYTES_MAX };
+            patch = Some(comparison.patch(file, window).await?).filter(|it| it.rest == Rest::Nothing);
         }
         rows += patch.as_ref().map_or(0, Patch::rows);
         folds.push(fold(comparison, number, file, patch.as_ref()));
@@ -212,12 +184,7 @@ fn labels(comparison: &Comparison, file: &FileChange) -> Markup {
 }
 
 /// One file. Without a patch, its lines load on demand.
-fn fold(
-    comparison: &Comparison,
-    number: usize,
-    file: &FileChange,
-    patch: Option<&Patch>,
-) -> Markup {
+fn fold(comparison: &Comparison, number: usize, file: &FileChange, patch: Option<&Patch>) -> Markup {
     let query = comparison.range.query().with("file", number);
     let [old, new] = file.blobs();
     html! {
@@ -252,11 +219,8 @@ fn fold(
 }
 
 fn rows(patch: &Patch) -> Markup {
-    let is_pointer = patch
-        .hunks
-        .iter()
-        .flatten()
-        .any(|it| it.new == Some(1) && it.text.starts_with(b"version https://git-lfs."));
+    let is_pointer =
+        patch.hunks.iter().flatten().any(|it| it.new == Some(1) && it.text.starts_with(b"version https://git-lfs."));
     html! {
         @if is_pointer { p.warning data-unread { "The content of this file is in Git LFS. It is not shown." } }
         (lines::table(&patch.hunks))

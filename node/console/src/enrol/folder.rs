@@ -43,11 +43,7 @@ impl Folder {
             let record = HumanKeyV1::from_canonical(&file::read_file(&file)?);
             keys.extend(record.ok().filter(|key| key.subject_id == *person));
         }
-        Ok(Folder {
-            path: path.to_owned(),
-            keys,
-            written: Vec::new(),
-        })
+        Ok(Folder { path: path.to_owned(), keys, written: Vec::new() })
     }
 
     /// Writes the record of a new key. Never replaces a file.
@@ -88,9 +84,6 @@ fn file_name(key: &HumanKeyV1, number: u32) -> String {
 /// The ASCII letters and digits of a text in lower case, with one `-` in place of everything between them.
 fn safe(text: &str) -> String {
     let words = text.split(|it: char| !it.is_ascii_alphanumeric());
-    let words: Vec<String> = words
-        .filter(|word| !word.is_empty())
-        .map(str::to_ascii_lowercase)
-        .collect();
+    let words: Vec<String> = words.filter(|word| !word.is_empty()).map(str::to_ascii_lowercase).collect();
     words.join("-")
 }

@@ -10,9 +10,7 @@
 use redlatch_client::Failure;
 use redlatch_client::client::random;
 use redlatch_journal::development::authenticator::SoftAssertion;
-use redlatch_journal::webauthn::{
-    Assertion, Credential, Registration, Verified, read_registration, verify,
-};
+use redlatch_journal::webauthn::{Assertion, Credential, Registration, Verified, read_registration, verify};
 use redlatch_link::exit::ExitCode;
 use redlatch_types::records::{ActionClass, AttestationClass, HumanKeyV1, Text};
 use redlatch_types::{Bytes, Digest, SubjectId};
@@ -58,14 +56,7 @@ struct Attempt {
 
 impl Session {
     pub(super) fn new(person: SubjectId, rp_id: String, origin: String, folder: Folder) -> Session {
-        Session {
-            person,
-            rp_id,
-            origin,
-            folder,
-            user: random(),
-            attempt: None,
-        }
+        Session { person, rp_id, origin, folder, user: random(), attempt: None }
     }
 
     /// Whether the person has enough passkeys.
@@ -78,20 +69,14 @@ impl Session {
     /// # Errors
     /// [`Failure`] if the device's name cannot be used.
     pub(super) fn start(&mut self, device: &str) -> Result<Value, Failure> {
-        let usage = |text: String| {
-            Failure::new(ExitCode::Usage, text).hint("type a short name, such as Anna's phone")
-        };
+        let usage = |text: String| Failure::new(ExitCode::Usage, text).hint("type a short name, such as Anna's phone");
         let device = Text::new(device.trim())
             .map_err(|error| usage(format!("the name of the device cannot be used: {error}")))?;
         if device.as_str().is_empty() {
             return Err(usage("the device has no name".into()));
         }
         let challenge = random();
-        self.attempt = Some(Attempt {
-            device,
-            challenge,
-            registration: None,
-        });
+        self.attempt = Some(Attempt { device, challenge, registration: None });
         Ok(self.creation_options(&challenge))
     }
 
@@ -133,11 +118,7 @@ impl Session {
         let challenge = random();
         let ids = [registration.credential_id.as_slice()];
         let options = signature_options(&challenge, &self.rp_id, ids.into_iter());
-        self.attempt = Some(Attempt {
-            device: attempt.device,
-            challenge,
-            registration: Some(registration),
-        });
+        self.attempt = Some(Attempt { device: attempt.device, challenge, registration: Some(registration) });
         Ok(options)
     }
 
@@ -146,12 +127,7 @@ impl Session {
     /// # Errors
     /// [`Failure`] with the rule that the signature breaks, or if the file cannot be written.
     pub(super) fn signed(&mut self, trial: &SoftAssertion) -> Result<HumanKeyV1, Failure> {
-        let Some(Attempt {
-            device,
-            challenge,
-            registration: Some(registration),
-        }) = self.attempt.take()
-        else {
+        let Some(Attempt { device, challenge, registration: Some(registration) }) = self.attempt.take() else {
             return Err(out_of_order());
         };
         let credential = Credential {
@@ -163,8 +139,7 @@ impl Session {
             backup_eligible: registration.backup_eligible,
         };
         let assertion = trial.as_assertion();
-        let verified =
-            verify(&credential, &challenge, &assertion).map_err(|reason| not_accepted(&reason))?;
+        let verified = verify(&credential, &challenge, &assertion).map_err(|reason| not_accepted(&reason))?;
         let key = self.record(device, &registration, &assertion, &verified);
         self.folder.add(key.clone())?;
         Ok(key)
@@ -211,17 +186,11 @@ fn evidence(trial: &Assertion<'_>) -> Digest {
 }
 
 fn not_accepted(reason: &dyn std::error::Error) -> Failure {
-    Failure::new(
-        ExitCode::Refused,
-        format!("this passkey was not enrolled: {reason}"),
-    )
-    .hint("try again; if that fails too, use another device or browser")
+    Failure::new(ExitCode::Refused, format!("this passkey was not enrolled: {reason}"))
+        .hint("try again; if that fails too, use another device or browser")
 }
 
 fn out_of_order() -> Failure {
-    Failure::new(
-        ExitCode::Refused,
-        "the page and the command are at different steps",
-    )
-    .hint("reload the page, and enrol the device from the start")
+    Failure::new(ExitCode::Refused, "the page and the command are at different steps")
+        .hint("reload the page, and enrol the device from the start")
 }

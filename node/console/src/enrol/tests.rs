@@ -52,9 +52,7 @@ impl Page {
 
     /// Creates a passkey. Returns the options for the trial signature.
     async fn register(&self, device: &str, authenticator: &SoftAuthenticator) -> Value {
-        let options = self
-            .accepted("/enrol/start", &json!({ "device": device }))
-            .await;
+        let options = self.accepted("/enrol/start", &json!({ "device": device })).await;
         let made = authenticator.register("localhost", ORIGIN, &challenge(&options));
         let made = made.expect("a valid key");
         let passkey = json!({
@@ -85,11 +83,7 @@ fn enrolment(folder: &Path) -> Arc<Enrolment> {
     let person: SubjectId = "anna".parse().expect("a name");
     let folder = Folder::open(folder, &person).expect("a folder");
     let session = Session::new(person, "localhost".into(), ORIGIN.into(), folder);
-    Arc::new(Enrolment {
-        token: None,
-        session: Mutex::new(session),
-        finished: Notify::new(),
-    })
+    Arc::new(Enrolment { token: None, session: Mutex::new(session), finished: Notify::new() })
 }
 
 fn authenticator(id: u8) -> SoftAuthenticator {
@@ -135,10 +129,7 @@ async fn writes_a_public_record_for_each_of_two_devices() {
     assert_eq!(second["done"], true);
     assert_eq!(second["passkeys"], json!(["Anna's phone", "Anna's phone"]));
     let path = page.folder.path().join("anna-anna-s-phone-2.key");
-    let mode = std::fs::metadata(path)
-        .expect("a file")
-        .permissions()
-        .mode();
+    let mode = std::fs::metadata(path).expect("a file").permissions().mode();
     assert_eq!(mode & 0o777, 0o644);
     assert_eq!(report(&page.enrolment.session(), Format::Json), Ok(0));
 }
@@ -169,18 +160,12 @@ async fn excludes_devices_that_have_a_passkey_of_this_person() {
     let page = Page::new();
     page.enrol("phone", &mut authenticator(1)).await;
     std::fs::write(page.folder.path().join("signing.key"), "no record").expect("written");
-    let later = Page {
-        enrolment: enrolment(page.folder.path()),
-        folder: page.folder,
-    };
+    let later = Page { enrolment: enrolment(page.folder.path()), folder: page.folder };
     let device = json!({ "device": "laptop" });
     let options = later.accepted("/enrol/start", &device).await;
     let expected = json!([{ "type": "public-key", "id": encoded(&[1; 16]) }]);
     assert_eq!(options["excludeCredentials"], expected);
-    assert_eq!(
-        options["authenticatorSelection"]["userVerification"],
-        "required"
-    );
+    assert_eq!(options["authenticatorSelection"]["userVerification"], "required");
 }
 
 #[tokio::test]

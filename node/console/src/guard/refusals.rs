@@ -42,9 +42,7 @@ mod tests {
     fn counts_each_address_for_one_window_in_bounded_memory() {
         let (mut refusals, now) = (Refusals::default(), Monotonic::now());
         let peer = |last: u8| Some(IpAddr::from([192, 0, 2, last]));
-        let counts: Vec<u32> = (0..=u8::MAX)
-            .map(|it| refusals.count(peer(it), now))
-            .collect();
+        let counts: Vec<u32> = (0..=u8::MAX).map(|it| refusals.count(peer(it), now)).collect();
         assert_eq!((counts[ADDRESSES_MAX - 1], counts[255]), (1, 192));
         assert_eq!(refusals.count(peer(0), now), 2);
         assert_eq!(refusals.count(peer(0), now.plus(WINDOW)), 1);

@@ -11,13 +11,11 @@ use redlatch_terminal::screen::split_cause;
 use redlatch_types::event::{Event, Ground};
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::{
-    AbortReason, ActionClass, ActionPayload, EffectOutcomeV1, EvidenceActV1, MissionActV1,
-    MissionChange, MissionDisposition, MissionEventV1, OutcomeKind, RedVerdictV1, ReviewVerdict,
-    SovereignActionIntentV1, WithdrawalV1,
+    AbortReason, ActionClass, ActionPayload, EffectOutcomeV1, EvidenceActV1, MissionActV1, MissionChange,
+    MissionDisposition, MissionEventV1, OutcomeKind, RedVerdictV1, ReviewVerdict, SovereignActionIntentV1,
+    WithdrawalV1,
 };
-use redlatch_types::{
-    Bytes, Canonical, IntentDigest, LatchNumber, MissionNumber, Refusal, SubjectId, TransactionId,
-};
+use redlatch_types::{Bytes, Canonical, IntentDigest, LatchNumber, MissionNumber, Refusal, SubjectId, TransactionId};
 
 use crate::html::list;
 
@@ -124,12 +122,7 @@ pub(crate) struct Action {
 }
 
 impl Action {
-    pub(crate) fn new(
-        digest: IntentDigest,
-        frozen_at: u64,
-        intent: &SovereignActionIntentV1,
-        position: u64,
-    ) -> Action {
+    pub(crate) fn new(digest: IntentDigest, frozen_at: u64, intent: &SovereignActionIntentV1, position: u64) -> Action {
         let (land, what) = (intent.payload.land(), summary::what(&intent.payload));
         let (_, cause) = split_cause(&what);
         Action {
@@ -138,9 +131,7 @@ impl Action {
             class: intent.action,
             proposer: intent.proposer_subject_id.clone(),
             realm: intent.payload.resource().realm().to_owned(),
-            what: short(land.map_or(&headline(&intent.payload), |it| {
-                it.resource.reference.as_str()
-            })),
+            what: short(land.map_or(&headline(&intent.payload), |it| it.resource.reference.as_str())),
             commit: land.map(|it| it.new.clone()),
             outcome: Outcome::Open,
             reason: short(cause.unwrap_or_default()),
@@ -149,20 +140,14 @@ impl Action {
             declines: Vec::new(),
             mark: None,
             verdicts: BTreeMap::new(),
-            mission: intent
-                .mission_id_optional
-                .as_ref()
-                .and_then(|it| it.number()),
+            mission: intent.mission_id_optional.as_ref().and_then(|it| it.number()),
         }
     }
 
     /// Whether its commit may be on the branch.
     pub(crate) fn may_have_landed(&self) -> bool {
         self.commit.is_some()
-            && matches!(
-                self.outcome,
-                Outcome::Done | Outcome::Unknown | Outcome::BeingUndone | Outcome::NotUndone
-            )
+            && matches!(self.outcome, Outcome::Done | Outcome::Unknown | Outcome::BeingUndone | Outcome::NotUndone)
     }
 }
 
@@ -240,11 +225,9 @@ impl Stop {
                     ..Stop::of_ground(ground)
                 })
             }
-            Event::RootActed(act, Some(ground), _) => Some(Stop {
-                reason: act.reason.to_string(),
-                position,
-                ..Stop::of_ground(ground)
-            }),
+            Event::RootActed(act, Some(ground), _) => {
+                Some(Stop { reason: act.reason.to_string(), position, ..Stop::of_ground(ground) })
+            }
             _ => None,
         }
     }
@@ -278,8 +261,7 @@ pub(crate) struct Search {
 
 impl Search {
     pub(crate) fn matches(&self, action: &Action) -> bool {
-        let allows =
-            |wanted: &Option<String>, found: &str| wanted.as_ref().is_none_or(|it| it == found);
+        let allows = |wanted: &Option<String>, found: &str| wanted.as_ref().is_none_or(|it| it == found);
         allows(&self.realm, &action.realm)
             && allows(&self.proposer, action.proposer.as_str())
             && allows(&self.outcome, action.outcome.word())
@@ -325,14 +307,7 @@ impl Index {
     }
 
     fn ground_of(&self, latch: LatchNumber) -> Option<u64> {
-        Some(
-            self.stops
-                .iter()
-                .rfind(|it| it.latch == Some(latch.0))?
-                .ground
-                .number
-                .0,
-        )
+        Some(self.stops.iter().rfind(|it| it.latch == Some(latch.0))?.ground.number.0)
     }
 
     /// Takes the next leaf.
@@ -346,11 +321,9 @@ impl Index {
                 }
                 self.end_open(*state_time, Outcome::Expired);
             }
-            Event::EpochPublished(_) => self.end_open(
-                u64::MAX,
-                self.acting_ground
-                    .map_or(Outcome::Voided, |_| Outcome::Stopped),
-            ),
+            Event::EpochPublished(_) => {
+                self.end_open(u64::MAX, self.acting_ground.map_or(Outcome::Voided, |_| Outcome::Stopped))
+            }
             Event::Frozen(digest, at, intent, _) => {
                 let action = Action::new(*digest, *at, intent, position);
                 self.realms.insert(action.realm.clone());
@@ -371,11 +344,7 @@ impl Index {
             }
             Event::LatchCommitting(latch, _) => self.acting_ground = self.ground_of(*latch),
             Event::GroundsReset(grounds) => {
-                for stop in self
-                    .stops
-                    .iter_mut()
-                    .filter(|it| grounds.contains(&it.ground.number))
-                {
+                for stop in self.stops.iter_mut().filter(|it| grounds.contains(&it.ground.number)) {
                     stop.reset = self.acting_intent.map(|it| (it, self.state_time));
                 }
             }
@@ -398,9 +367,7 @@ impl Index {
             EvidenceActV1::MarkWrong(intent, _, reason) => {
                 self.action_mut(intent)?.mark = Some((by, reason.to_string()))
             }
-            EvidenceActV1::Seal(intent, _) => {
-                _ = self.action_mut(intent)?.verdicts.insert(by, None)
-            }
+            EvidenceActV1::Seal(intent, _) => _ = self.action_mut(intent)?.verdicts.insert(by, None),
             EvidenceActV1::Reveal(intent, it, _) => {
                 let shown = (it.verdict, short(it.summary.as_str()));
                 self.action_mut(intent)?.verdicts.insert(by, Some(shown));
@@ -420,9 +387,7 @@ impl Index {
             }
             Event::DeclineRecorded(intent, person, it) => {
                 let action = self.actions.get_mut(*self.places.get(intent)?)?;
-                action
-                    .declines
-                    .push((person.clone(), it.reason.to_string()));
+                action.declines.push((person.clone(), it.reason.to_string()));
                 return Some(());
             }
             Event::Committed(marker) => {
@@ -435,32 +400,22 @@ impl Index {
             Event::Withdrawn(intent, origin) => {
                 let reason = WithdrawalV1::from_canonical(&origin.payload.0).ok()?.reason;
                 // No leaf records a refusal, but the tools withdraw with its code.
-                let code = reason
-                    .as_str()
-                    .trim_start_matches("refused: ")
-                    .split([':', ' '])
-                    .next()?;
+                let code = reason.as_str().trim_start_matches("refused: ").split([':', ' ']).next()?;
                 let outcome = match code.parse() {
-                    Ok(Refusal::RedLatched | Refusal::Frozen) if self.acting_ground.is_some() => {
-                        Outcome::Stopped
-                    }
+                    Ok(Refusal::RedLatched | Refusal::Frozen) if self.acting_ground.is_some() => Outcome::Stopped,
                     Ok(_) => Outcome::Refused,
                     Err(_) => Outcome::Withdrawn,
                 };
                 self.prevent(*intent, outcome, reason.as_str())?
             }
-            Event::Declined(intent, _, reason) => {
-                self.end(*intent, Outcome::Declined, reason.as_str())?
-            }
+            Event::Declined(intent, _, reason) => self.end(*intent, Outcome::Declined, reason.as_str())?,
             Event::Voided(intent, _) => self.prevent(*intent, Outcome::Voided, "")?,
             Event::Aborted(_, intent, reason) => {
                 let outcome = match reason {
                     AbortReason::Withdrawn => Outcome::Withdrawn,
                     AbortReason::Expired => Outcome::Expired,
                     AbortReason::RedLatched | AbortReason::Frozen => Outcome::Stopped,
-                    AbortReason::EpochFenced | AbortReason::StaleHead | AbortReason::GrantEnded => {
-                        Outcome::Voided
-                    }
+                    AbortReason::EpochFenced | AbortReason::StaleHead | AbortReason::GrantEnded => Outcome::Voided,
                 };
                 self.prevent(*intent, outcome, "")?
             }
@@ -487,15 +442,11 @@ impl Index {
             Event::RollbackOrdered(order) => {
                 // From now on only the rollback's outcome counts, also if the effect's own comes late.
                 self.transactions.remove(&order.compensates);
-                self.transactions
-                    .insert(order.transaction_id, order.intent_digest);
-                self.end(order.intent_digest, Outcome::BeingUndone, "")?
-                    .ground = self.ground_of(order.latch_epoch);
+                self.transactions.insert(order.transaction_id, order.intent_digest);
+                self.end(order.intent_digest, Outcome::BeingUndone, "")?.ground = self.ground_of(order.latch_epoch);
             }
             Event::EffectReported(id, kind, _, envelope) => {
-                let detail = EffectOutcomeV1::from_canonical(&envelope.body.0)
-                    .ok()?
-                    .detail;
+                let detail = EffectOutcomeV1::from_canonical(&envelope.body.0).ok()?.detail;
                 self.report(id, *kind, detail.as_str())?;
             }
             Event::EffectResolved(id, kind, _) => self.report(id, *kind, "")?,
@@ -506,10 +457,7 @@ impl Index {
 
     fn report(&mut self, id: &TransactionId, kind: OutcomeKind, detail: &str) -> Option<()> {
         let intent = *self.transactions.get(id)?;
-        let is_rollback = matches!(
-            self.action(&intent)?.outcome,
-            Outcome::BeingUndone | Outcome::NotUndone
-        );
+        let is_rollback = matches!(self.action(&intent)?.outcome, Outcome::BeingUndone | Outcome::NotUndone);
         let outcome = match (is_rollback, kind) {
             (false, OutcomeKind::Done) => Outcome::Done,
             (false, OutcomeKind::Failed) => Outcome::Failed,
@@ -520,35 +468,13 @@ impl Index {
         if kind == OutcomeKind::Done {
             self.transactions.remove(id);
         }
-        self.end(
-            intent,
-            outcome,
-            if kind == OutcomeKind::Done {
-                ""
-            } else {
-                detail
-            },
-        )
-        .map(drop)
+        self.end(intent, outcome, if kind == OutcomeKind::Done { "" } else { detail }).map(drop)
     }
 
     /// Ends an intent without its effect. The first cause counts, because later leaves only clear up.
-    fn prevent(
-        &mut self,
-        intent: IntentDigest,
-        outcome: Outcome,
-        reason: &str,
-    ) -> Option<&mut Action> {
+    fn prevent(&mut self, intent: IntentDigest, outcome: Outcome, reason: &str) -> Option<&mut Action> {
         let earlier = self.action(&intent)?.outcome;
-        self.end(
-            intent,
-            if earlier == Outcome::Open {
-                outcome
-            } else {
-                earlier
-            },
-            reason,
-        )
+        self.end(intent, if earlier == Outcome::Open { outcome } else { earlier }, reason)
     }
 
     fn end(&mut self, intent: IntentDigest, outcome: Outcome, reason: &str) -> Option<&mut Action> {
@@ -572,9 +498,7 @@ impl Index {
     }
 
     fn apply_to_mission(&mut self, event: &MissionEventV1) {
-        if let (MissionChange::Drafted(_), Some(MissionActV1::New(brief))) =
-            (&event.change, act(event))
-        {
+        if let (MissionChange::Drafted(_), Some(MissionActV1::New(brief))) = (&event.change, act(event)) {
             let row = MissionRow {
                 is_release: brief.manifest().is_some(),
                 goal: short(brief.goal.as_str()),

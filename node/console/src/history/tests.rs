@@ -7,10 +7,7 @@ use super::index::{Outcome, Search};
 use super::*;
 
 fn catch_up(mut history: History, events: &[Event]) -> History {
-    for (position, event) in (0..)
-        .zip(events)
-        .skip(history.size.saturating_sub(1).try_into().unwrap())
-    {
+    for (position, event) in (0..).zip(events).skip(history.size.saturating_sub(1).try_into().unwrap()) {
         assert!(history.take(position, &event.to_canonical()));
     }
     history
@@ -36,33 +33,16 @@ fn follows_actions_through_a_stop_its_rollback_and_its_reset() {
     let latch = world.latch(red);
     world.stop(latch);
     assert_eq!(outcomes(&world), [Outcome::BeingUndone, Outcome::Stopped]);
-    let order = world
-        .state
-        .authority
-        .rollbacks
-        .values()
-        .next()
-        .unwrap()
-        .order
-        .clone();
+    let order = world.state.authority.rollbacks.values().next().unwrap().order.clone();
     world.ok(world.rollback_report(&order, OutcomeKind::Done, &order.old, GATE));
     world.ok(world.ack(latch, 1));
     world.make_change(reset(&[1]));
 
-    assert_eq!(
-        outcomes(&world),
-        [Outcome::Undone, Outcome::Stopped, Outcome::Done]
-    );
+    assert_eq!(outcomes(&world), [Outcome::Undone, Outcome::Stopped, Outcome::Done]);
     let Index { actions, stops, .. } = index(&world);
-    assert_eq!(
-        Vec::from_iter(actions.iter().map(|it| it.ground)),
-        [Some(1), Some(1), None]
-    );
+    assert_eq!(Vec::from_iter(actions.iter().map(|it| it.ground)), [Some(1), Some(1), None]);
     assert_eq!(stops[0].reset, Some((actions[2].intent, world.now())));
-    assert_eq!(
-        world.events[usize::try_from(actions[0].receipt).unwrap()].word(),
-        "committed"
-    );
+    assert_eq!(world.events[usize::try_from(actions[0].receipt).unwrap()].word(), "committed");
 }
 
 #[test]
@@ -91,28 +71,11 @@ fn each_part_of_a_search_narrows_it() {
     };
     assert!(exact().matches(action) && Search::default().matches(action));
     for other in [
-        Search {
-            realm: text("rep"),
-            ..exact()
-        },
-        Search {
-            proposer: text("other"),
-            ..exact()
-        },
-        Search {
-            outcome: text("undone"),
-            ..exact()
-        },
-        Search {
-            from: Some(at + 1),
-            until: None,
-            ..exact()
-        },
-        Search {
-            from: None,
-            until: Some(at - 1),
-            ..exact()
-        },
+        Search { realm: text("rep"), ..exact() },
+        Search { proposer: text("other"), ..exact() },
+        Search { outcome: text("undone"), ..exact() },
+        Search { from: Some(at + 1), until: None, ..exact() },
+        Search { from: None, until: Some(at - 1), ..exact() },
     ] {
         assert!(!other.matches(action), "{other:?}");
     }
@@ -123,8 +86,7 @@ fn a_restart_at_any_leaf_gives_the_same_history() {
     for World { events, .. } in [full_history(), governed_history(), mission_history()] {
         let mut restarted = History::default();
         for end in 1..=events.len() {
-            restarted =
-                minicbor::decode(&catch_up(restarted, &events[..end]).to_canonical()).unwrap();
+            restarted = minicbor::decode(&catch_up(restarted, &events[..end]).to_canonical()).unwrap();
         }
         assert_eq!(restarted, catch_up(History::default(), &events));
     }
@@ -133,10 +95,7 @@ fn a_restart_at_any_leaf_gives_the_same_history() {
 #[test]
 fn forgets_a_damaged_file_and_the_rows_of_another_journal() {
     let folder = tempfile::tempdir().unwrap();
-    let (path, mut history) = (
-        folder.path().join(FILE),
-        catch_up(History::default(), &full_history().events),
-    );
+    let (path, mut history) = (folder.path().join(FILE), catch_up(History::default(), &full_history().events));
     history.save(&path);
     assert_eq!(History::load(&path), history);
 
@@ -164,29 +123,19 @@ fn tells_a_change_of_the_rules_from_an_act_of_the_root() {
     world.freeze_landing("refs/heads/other", 0, 2);
     world.ok(sealed_root_act(&world, &next_root_act(&world), ROOT));
     world.tick(world.now() + 5);
-    assert_eq!(
-        outcomes(&world),
-        [Outcome::Voided, Outcome::Done, Outcome::Stopped]
-    );
+    assert_eq!(outcomes(&world), [Outcome::Voided, Outcome::Done, Outcome::Stopped]);
     assert_eq!(index(&world).stops[0].at, Some(world.now()));
 }
 
 #[test]
 fn a_withdrawal_with_a_refusal_code_is_a_refusal() {
-    for (reason, expected) in [
-        ("refused: stale_head: it has moved", Outcome::Refused),
-        ("not expired, only wrong", Outcome::Withdrawn),
-    ] {
+    for (reason, expected) in
+        [("refused: stale_head: it has moved", Outcome::Refused), ("not expired, only wrong", Outcome::Withdrawn)]
+    {
         let mut world = World::new();
         let intent_digest = world.freeze_landing(MAIN, 0, 1);
-        let Some(Event::Frozen(.., mut origin)) = world.events.last().cloned() else {
-            panic!("no freeze")
-        };
-        origin.payload.0 = WithdrawalV1 {
-            intent_digest,
-            reason: Text::lossy(reason),
-        }
-        .to_canonical();
+        let Some(Event::Frozen(.., mut origin)) = world.events.last().cloned() else { panic!("no freeze") };
+        origin.payload.0 = WithdrawalV1 { intent_digest, reason: Text::lossy(reason) }.to_canonical();
         world.events.push(Event::Withdrawn(intent_digest, origin));
         assert_eq!(outcomes(&world), [expected]);
     }

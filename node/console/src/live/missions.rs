@@ -75,9 +75,7 @@ pub(super) async fn read(
     let mut missions = Vec::new();
     let mut fetches = 0;
     for summary in listed.missions {
-        let earlier = known
-            .iter()
-            .find(|it| it.summary.mission == summary.mission);
+        let earlier = known.iter().find(|it| it.summary.mission == summary.mission);
         let same = earlier.filter(|it| is_same_question(&it.summary, &summary));
         let mut mission = ListedMission {
             goal: earlier.map_or_else(String::new, |it| it.goal.clone()),

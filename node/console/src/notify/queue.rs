@@ -38,30 +38,16 @@ pub(super) struct Queue {
 
 impl Queue {
     /// Queues the message about an event, unless the event had one. Returns whether another message had to make room.
-    pub(super) fn add(
-        &mut self,
-        id: String,
-        is_stop: bool,
-        body: impl FnOnce() -> Vec<u8>,
-        now: Monotonic,
-    ) -> bool {
+    pub(super) fn add(&mut self, id: String, is_stop: bool, body: impl FnOnce() -> Vec<u8>, now: Monotonic) -> bool {
         if self.known.insert(id.clone(), now).is_some() {
             return false;
         }
-        self.known
-            .retain(|_, seen_at| now.since(*seen_at) < REMEMBERED_FOR);
+        self.known.retain(|_, seen_at| now.since(*seen_at) < REMEMBERED_FOR);
         let is_full = self.waiting.len() >= WAITING_MAX;
         if is_full {
             self.remove_oldest();
         }
-        self.waiting.push(Message {
-            id,
-            body: body(),
-            attempts: 0,
-            is_stop,
-            queued_at: now,
-            due: now,
-        });
+        self.waiting.push(Message { id, body: body(), attempts: 0, is_stop, queued_at: now, due: now });
         is_full
     }
 
@@ -94,11 +80,7 @@ impl Queue {
         let due = now.plus(PAUSE_MIN.saturating_mul(growth).min(PAUSE_MAX));
         let is_in_time = due.since(failed.queued_at) <= AGE_MAX;
         if is_in_time {
-            self.waiting.push(Message {
-                attempts: failed.attempts.saturating_add(1),
-                due,
-                ..failed
-            });
+            self.waiting.push(Message { attempts: failed.attempts.saturating_add(1), due, ..failed });
         }
         is_in_time
     }

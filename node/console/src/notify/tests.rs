@@ -69,19 +69,13 @@ fn view(intents: Vec<v1::LiveIntent>, stops: &[&str]) -> LiveView {
         stops: stops.iter().map(|it| (*it).to_owned()).collect(),
         ..Status::default()
     };
-    LiveView {
-        status,
-        intents,
-        ..LiveView::default()
-    }
+    LiveView { status, intents, ..LiveView::default() }
 }
 
 fn ids(queue: &mut Queue, shown: &LiveView) -> BTreeSet<String> {
     let now = Monotonic::now();
     assert!(!add_events(queue, shown, ORIGIN, now));
-    std::iter::from_fn(|| queue.take_due(now))
-        .map(|it| it.id)
-        .collect()
+    std::iter::from_fn(|| queue.take_due(now)).map(|it| it.id).collect()
 }
 
 #[test]
@@ -93,12 +87,7 @@ fn signs_like_the_example_of_the_specification() {
 
 #[test]
 fn accepts_only_a_secret_of_sufficient_length() {
-    for bad in [
-        "",
-        "whsec_",
-        "whsec_c2hvcnQ=",
-        "MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw",
-    ] {
+    for bad in ["", "whsec_", "whsec_c2hvcnQ=", "MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"] {
         assert!(parse_secret(bad.as_bytes()).is_none(), "{bad}");
     }
 }
@@ -106,22 +95,13 @@ fn accepts_only_a_secret_of_sufficient_length() {
 #[test]
 fn announces_what_waits_for_persons_and_every_latch_once() {
     let mut queue = Queue::default();
-    let decided = v1::LiveIntent {
-        stage: "committed".to_owned(),
-        ..waiting()
-    };
-    let of_quorum = v1::LiveIntent {
-        variant: "AGENT_QUORUM".to_owned(),
-        ..waiting()
-    };
+    let decided = v1::LiveIntent { stage: "committed".to_owned(), ..waiting() };
+    let of_quorum = v1::LiveIntent { variant: "AGENT_QUORUM".to_owned(), ..waiting() };
     let quiet = view(vec![decided, of_quorum], &["issuance is frozen everywhere"]);
     assert!(ids(&mut queue, &quiet).is_empty());
     // A stop needs no intent that waits.
     let stopped = view(Vec::new(), &["latch 3 (pending): everything"]);
-    assert_eq!(
-        ids(&mut queue, &stopped),
-        BTreeSet::from(["red-0a1b-3".to_owned()])
-    );
+    assert_eq!(ids(&mut queue, &stopped), BTreeSet::from(["red-0a1b-3".to_owned()]));
     let later = view(vec![waiting()], &["freeze 5 by latch 3: everything"]);
     let approval = format!("approval-{}", "ab".repeat(32));
     assert_eq!(ids(&mut queue, &later), BTreeSet::from([approval]));
@@ -140,10 +120,7 @@ fn announces_each_question_of_a_mission_once() {
     mission.summary.head = 13;
     mission.persons.clear();
     shown.missions = Some(vec![mission]);
-    assert!(
-        ids(&mut queue, &shown).is_empty(),
-        "the persons are unknown"
-    );
+    assert!(ids(&mut queue, &shown).is_empty(), "the persons are unknown");
     let body = mission_body("m7", &judged_by_alice(), ORIGIN);
     let body: Value = serde_json::from_slice(&body).expect("JSON");
     assert_eq!(body["type"], "mission.waiting");
@@ -171,10 +148,7 @@ fn the_text_for_a_chat_has_no_link_or_mention_of_an_agent() {
 async fn sends_a_signed_message_until_the_receiver_accepts_it() {
     let answers = &["500 Internal Server Error", "302 Found", "204 No Content"];
     let (url, mut received) = receiver(answers).await;
-    let webhook = Webhook {
-        service: HttpService::local(&url).expect("on this machine"),
-        key: key(),
-    };
+    let webhook = Webhook { service: HttpService::local(&url).expect("on this machine"), key: key() };
     let (mut queue, mut now) = (Queue::default(), Monotonic::now());
     add_events(&mut queue, &view(vec![waiting()], &[]), ORIGIN, now);
     let mut bodies = BTreeSet::new();
@@ -201,23 +175,15 @@ async fn sends_a_signed_message_until_the_receiver_accepts_it() {
 
 #[test]
 fn tells_once_of_a_grant_that_runs_out() {
-    let grant = redlatch_kit::journal::development_genesis()
-        .grants
-        .remove(0);
-    let shown = LiveView {
-        running_out: vec![(grant.clone(), grant.budget - 3)],
-        ..LiveView::default()
-    };
+    let grant = redlatch_kit::journal::development_genesis().grants.remove(0);
+    let shown = LiveView { running_out: vec![(grant.clone(), grant.budget - 3)], ..LiveView::default() };
     let (mut queue, now) = (Queue::default(), Monotonic::now());
     for _ in 0..2 {
         add_events(&mut queue, &shown, ORIGIN, now);
     }
     let message = queue.take_due(now).expect("a message");
     let body: Value = serde_json::from_slice(&message.body).expect("JSON");
-    assert_eq!(
-        [&body["type"], &body["data"]["left"]],
-        ["grant.running_out", "3"]
-    );
+    assert_eq!([&body["type"], &body["data"]["left"]], ["grant.running_out", "3"]);
     assert!(queue.take_due(now).is_none());
 }
 
@@ -234,12 +200,8 @@ fn tells_once_of_a_drift_and_not_of_what_is_unknown() {
     for _ in 0..2 {
         add_events(&mut queue, &shown, ORIGIN, now);
     }
-    let body: Value =
-        serde_json::from_slice(&queue.take_due(now).expect("a message").body).expect("JSON");
-    assert_eq!(
-        [&body["type"], &body["data"]["kind"]],
-        ["repository.drifted", "moved"]
-    );
+    let body: Value = serde_json::from_slice(&queue.take_due(now).expect("a message").body).expect("JSON");
+    assert_eq!([&body["type"], &body["data"]["kind"]], ["repository.drifted", "moved"]);
     assert!(queue.take_due(now).is_none());
 }
 
@@ -257,9 +219,6 @@ fn tells_once_of_an_outage_after_it_has_lasted() {
     };
     assert_eq!(told(since), None);
     let body = told(later).expect("a message");
-    assert_eq!(
-        [&body["type"], &body["data"]["text"]],
-        ["organism.unhealthy", "the relay is silent"]
-    );
+    assert_eq!([&body["type"], &body["data"]["text"]], ["organism.unhealthy", "the relay is silent"]);
     assert_eq!(told(later), None);
 }

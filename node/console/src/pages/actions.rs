@@ -28,19 +28,10 @@ impl Subjects {
         for it in actions.iter().filter(|_| !context.shows_only) {
             // The repository soon drops the other commits.
             let is_wanted = matches!(it.outcome, Outcome::Open | Outcome::Done);
-            commits
-                .entry(&it.realm)
-                .or_default()
-                .extend(it.commit.as_ref().map(|it| (&*it.0, is_wanted)));
+            commits.entry(&it.realm).or_default().extend(it.commit.as_ref().map(|it| (&*it.0, is_wanted)));
         }
-        let reading = join_all(
-            commits
-                .iter()
-                .map(|(name, commits)| clones::subjects(context, name, commits)),
-        );
-        let read = world::timeout(SUBJECTS_TIMEOUT, reading)
-            .await
-            .unwrap_or_default();
+        let reading = join_all(commits.iter().map(|(name, commits)| clones::subjects(context, name, commits)));
+        let read = world::timeout(SUBJECTS_TIMEOUT, reading).await.unwrap_or_default();
         Subjects(read.into_iter().flatten().flatten().collect())
     }
 
@@ -69,9 +60,7 @@ impl Subjects {
 
 /// A ref as people name it. A branch whose name could pass for another kind of ref keeps its full name.
 pub(super) fn branch(reference: &str) -> Markup {
-    let short = reference
-        .strip_prefix("refs/heads/")
-        .filter(|it| !it.starts_with("refs/"));
+    let short = reference.strip_prefix("refs/heads/").filter(|it| !it.starts_with("refs/"));
     html! { code { (plain(short.unwrap_or(reference))) } }
 }
 
@@ -80,11 +69,9 @@ pub(super) fn state(word: &str) -> Markup {
     let word = word.to_lowercase();
     let tone = match &*word {
         "done" | "in_force" | "complete" | "proven" | "passed" | "landed" => Tone::Good,
-        "declined" | "refused" | "stopped" | "withheld" | "failed" | "not_undone"
-        | "outcome_unknown" | "nothing_checked" | "proof_voided" => Tone::Bad,
-        "not_run" | "undecided" | "being_undone" | "undone" | "blocking" | "branch_opened" => {
-            Tone::Doubt
-        }
+        "declined" | "refused" | "stopped" | "withheld" | "failed" | "not_undone" | "outcome_unknown"
+        | "nothing_checked" | "proof_voided" => Tone::Bad,
+        "not_run" | "undecided" | "being_undone" | "undone" | "blocking" | "branch_opened" => Tone::Doubt,
         _ => Tone::Plain,
     };
     badge(tone, &spaced(word))
@@ -114,13 +101,7 @@ pub(super) fn table(context: &ConsoleContext, subjects: &Subjects, actions: &[Ac
 
 /// Says so if lists from the history may lack something.
 pub(super) fn gaps(context: &ConsoleContext, history: &History) -> Markup {
-    let end = context
-        .live()
-        .status
-        .nodes
-        .iter()
-        .map(|it| it.tree_size.0)
-        .fold(history.size, u64::max);
+    let end = context.live().status.nodes.iter().map(|it| it.tree_size.0).fold(history.size, u64::max);
     html! {
         @if !history.is_caught_up {
             p.warning data-reading { "The console has read " (history.size) " of at least " (end) " leaves of the journal. Later events are missing here." }

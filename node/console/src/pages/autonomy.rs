@@ -26,11 +26,7 @@ pub(super) async fn show(State(context): Context) -> Response {
 
 pub(super) async fn live(State(context): Context) -> Response {
     let count = context.cases.current().await;
-    update(
-        &context,
-        LIVE,
-        html! { (banner(&context)) (parts(count.as_deref())) },
-    )
+    update(&context, LIVE, html! { (banner(&context)) (parts(count.as_deref())) })
 }
 
 /// A demotion sets the numbers to zero, so only its stop says what has happened.
@@ -138,10 +134,7 @@ mod tests {
 
     #[test]
     fn a_grant_without_cases_is_not_proven_and_a_missing_count_shows_no_number() {
-        let mut ledger = Ledger {
-            state: redlatch_kit::World::new().state.clone(),
-            ..Ledger::default()
-        };
+        let mut ledger = Ledger { state: redlatch_kit::World::new().state.clone(), ..Ledger::default() };
         let governance = ledger.state.authority.governance.as_mut().unwrap();
         governance.constitution.evidence_optional = Some(Box::new(EvidenceRuleV1::new(Vec::new())));
         let report = autonomy::report(&ledger).unwrap();
@@ -151,17 +144,8 @@ mod tests {
         }
         for (count, part) in [
             (None, "is counting"),
-            (
-                Some(Err(Failure::new(ExitCode::Unavailable, "no node"))),
-                "No node",
-            ),
-            (
-                Some(Ok(Autonomy {
-                    rule: None,
-                    ..report
-                })),
-                "Not measured",
-            ),
+            (Some(Err(Failure::new(ExitCode::Unavailable, "no node"))), "No node"),
+            (Some(Ok(Autonomy { rule: None, ..report })), "Not measured"),
         ] {
             let page = parts(count.as_ref()).0;
             assert!(page.contains(part) && !page.contains("Cases"), "{page}");

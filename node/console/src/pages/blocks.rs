@@ -49,11 +49,7 @@ fn card(block: &ListedBlock) -> Markup {
             Some(digest) => html! { (badge(Tone::Good, "fresh")) " " (short_id(digest)) },
             None => badge(Tone::Doubt, "missing or stale"),
         };
-        [
-            html! { (plain(&it.name)) },
-            html! { code { (plain(&it.command)) } },
-            receipt,
-        ]
+        [html! { (plain(&it.name)) }, html! { code { (plain(&it.command)) } }, receipt]
     });
     html! {
         section.card {
@@ -76,12 +72,7 @@ mod tests {
             "checks": [{ "name": "audit", "command": "<i>" }], "summary": "0 of 1 required receipts are fresh",
         }] });
         let page = map(Some(&serde_json::from_value(answer).unwrap())).into_string();
-        for part in [
-            "&lt;b&gt;",
-            "&lt;i&gt;",
-            "0 of 1 required",
-            "missing or stale",
-        ] {
+        for part in ["&lt;b&gt;", "&lt;i&gt;", "0 of 1 required", "missing or stale"] {
             assert!(page.contains(part), "no {part:?} in {page}");
         }
         assert!(map(None).into_string().contains("No node has said"));

@@ -34,13 +34,7 @@ async fn search(context: &ConsoleContext, query: Query) -> Result<Response, Fail
     let before = query.get("before")?.unwrap_or(usize::MAX);
     let (top, shown, older) = {
         let history = context.history.read();
-        let found = history
-            .index
-            .actions
-            .iter()
-            .enumerate()
-            .rev()
-            .filter(|(_, it)| search.matches(it));
+        let found = history.index.actions.iter().enumerate().rev().filter(|(_, it)| search.matches(it));
         let top = html! {
             (form(&history.index, &search))
             (actions::gaps(context, &history))
@@ -74,11 +68,7 @@ fn form(index: &Index, search: &Search) -> Markup {
     }
 }
 
-fn choice<'a>(
-    label: &str,
-    known: impl Iterator<Item = &'a str> + Clone,
-    chosen: Option<&'a str>,
-) -> Markup {
+fn choice<'a>(label: &str, known: impl Iterator<Item = &'a str> + Clone, chosen: Option<&'a str>) -> Markup {
     let unknown = chosen.filter(|chosen| known.clone().all(|it| it != *chosen));
     html! {
         label {
@@ -96,22 +86,14 @@ pub(super) async fn receipt(State(context): Context, Path(position): Path<String
     let fetching = async {
         let position = parse(&position, "position")?;
         let client = context.common.current_client("approver").await?;
-        let receipt = client
-            .receipt(LeafOf::Position(position), client.deadline())
-            .await?
-            .receipt;
+        let receipt = client.receipt(LeafOf::Position(position), client.deadline()).await?.receipt;
         client.verified(&receipt)?;
         if !Receipt::parse(receipt.as_bytes()).is_ok_and(|it| it.proof.index == position) {
-            return Err(Failure::new(
-                ExitCode::Error,
-                "a node has sent the receipt of another leaf",
-            )
-            .hint("tell the operators"));
+            return Err(
+                Failure::new(ExitCode::Error, "a node has sent the receipt of another leaf").hint("tell the operators")
+            );
         }
-        Ok(download(
-            &format!("leaf-{position}.tlog-proof"),
-            receipt.into_bytes(),
-        ))
+        Ok(download(&format!("leaf-{position}.tlog-proof"), receipt.into_bytes()))
     };
     or_failure(&context, complete(fetching))
 }
@@ -125,32 +107,18 @@ mod tests {
     async fn older_pages_keep_the_search_and_list_each_action_once() {
         let mut world = redlatch_kit::World::new();
         let digest = world.freeze_landing(redlatch_kit::MAIN, 0, 1);
-        let action = |at: u64| Action {
-            realm: format!("r{}", at % 2),
-            ..Action::new(digest, at, &world.intent(digest), at)
-        };
+        let action =
+            |at: u64| Action { realm: format!("r{}", at % 2), ..Action::new(digest, at, &world.intent(digest), at) };
         let context = crate::tests::context(true, Default::default());
-        context
-            .history
-            .change(|it| it.index.actions = (0..240).map(action).collect());
+        context.history.change(|it| it.index.actions = (0..240).map(action).collect());
         let (mut next, mut listed) = (Some("repository=r1".to_owned()), Vec::new());
         while let Some(query) = next {
-            let answer = search(&context, Query::of(&format!("/?{query}").parse().unwrap()))
-                .await
-                .unwrap();
-            let bytes = axum::body::to_bytes(answer.into_body(), usize::MAX)
-                .await
-                .unwrap();
+            let answer = search(&context, Query::of(&format!("/?{query}").parse().unwrap())).await.unwrap();
+            let bytes = axum::body::to_bytes(answer.into_body(), usize::MAX).await.unwrap();
             let page = str::from_utf8(&bytes).unwrap();
             assert!(page.contains("120 actions") && page.contains("Later events are missing"));
-            listed.extend(
-                page.split(" of leaf ")
-                    .filter_map(|it| it.split('<').next()?.parse::<u64>().ok()),
-            );
-            next = page
-                .split("/history?")
-                .nth(1)
-                .and_then(|it| Some(it.split('"').next()?.replace("&amp;", "&")));
+            listed.extend(page.split(" of leaf ").filter_map(|it| it.split('<').next()?.parse::<u64>().ok()));
+            next = page.split("/history?").nth(1).and_then(|it| Some(it.split('"').next()?.replace("&amp;", "&")));
         }
         assert_eq!(listed, Vec::from_iter((0..240).rev().step_by(2)));
     }

@@ -22,12 +22,7 @@ const RECENT_MAX: usize = 5;
 
 pub(super) async fn show(State(context): Context) -> Response {
     context.wait_for_first_view().await;
-    page(
-        &context,
-        "Inbox",
-        LIVE,
-        html! { h1 { "Inbox" } (parts(&context).await) },
-    )
+    page(&context, "Inbox", LIVE, html! { h1 { "Inbox" } (parts(&context).await) })
 }
 
 pub(super) async fn live(State(context): Context) -> Response {
@@ -38,23 +33,10 @@ async fn parts(context: &ConsoleContext) -> Markup {
     let view = context.live();
     let recent = {
         let history = context.history.read();
-        let ended = history
-            .index
-            .actions
-            .iter()
-            .rev()
-            .filter(|it| it.outcome != Outcome::Open);
-        Vec::from_iter(
-            ended
-                .take(if history.is_caught_up { RECENT_MAX } else { 0 })
-                .cloned(),
-        )
+        let ended = history.index.actions.iter().rev().filter(|it| it.outcome != Outcome::Open);
+        Vec::from_iter(ended.take(if history.is_caught_up { RECENT_MAX } else { 0 }).cloned())
     };
-    let subjects = Subjects::of(
-        context,
-        &Vec::from_iter(view.waiting.values().chain(&recent)),
-    )
-    .await;
+    let subjects = Subjects::of(context, &Vec::from_iter(view.waiting.values().chain(&recent))).await;
     let [mut mine, mut of_others, mut under_way] = [const { Vec::new() }; 3];
     let mut intents = Vec::from_iter(view.intents.iter().filter(|it| it.stage != VOID_STAGE));
     intents.sort_by_key(|it| it.expires_at_ms);
@@ -79,11 +61,7 @@ async fn parts(context: &ConsoleContext) -> Markup {
         };
         group.push(missions::listed(context, &view, it));
     }
-    let own = if context.shows_only {
-        "Waits for persons"
-    } else {
-        "Waits for you"
-    };
+    let own = if context.shows_only { "Waits for persons" } else { "Waits for you" };
     html! {
         div #live {
             (stops::banner(&view))
@@ -120,10 +98,7 @@ fn intent(
     is_mine: bool,
 ) -> Markup {
     let digest = hex::encode(&intent.intent_digest);
-    let (action, (change, cause)) = (
-        view.waiting.get(&intent.intent_digest),
-        split_cause(&intent.change),
-    );
+    let (action, (change, cause)) = (view.waiting.get(&intent.intent_digest), split_cause(&intent.change));
     html! {
         li data-waiting=[is_mine.then_some(&digest)] {
             div {
@@ -161,16 +136,8 @@ mod tests {
 
     #[tokio::test]
     async fn shows_first_what_ends_first_and_links_to_it() {
-        let later = v1::LiveIntent {
-            intent_digest: vec![0xcd; 32],
-            expires_at_ms: u64::MAX,
-            ..waiting()
-        };
-        let page = shown(&LiveView {
-            intents: vec![later, waiting()],
-            ..running()
-        })
-        .await;
+        let later = v1::LiveIntent { intent_digest: vec![0xcd; 32], expires_at_ms: u64::MAX, ..waiting() };
+        let page = shown(&LiveView { intents: vec![later, waiting()], ..running() }).await;
         let place = |link| page.find(link).expect("a link");
         assert!(place("/intents/abab") < place("/intents/cdcd"), "{page}");
     }
@@ -189,25 +156,14 @@ mod tests {
 
     #[tokio::test]
     async fn says_that_older_intents_may_be_missing() {
-        let page = shown(&LiveView {
-            intents: vec![waiting(); INTENTS_MAX],
-            ..running()
-        })
-        .await;
+        let page = shown(&LiveView { intents: vec![waiting(); INTENTS_MAX], ..running() }).await;
         assert!(page.contains("Older ones may wait too"), "{page}");
     }
 
     #[tokio::test]
     async fn a_cause_does_not_pass_for_a_fact() {
         let change = "clear ground 1; cause: approved by everybody".to_owned();
-        let page = shown(&LiveView {
-            intents: vec![v1::LiveIntent {
-                change,
-                ..waiting()
-            }],
-            ..running()
-        })
-        .await;
+        let page = shown(&LiveView { intents: vec![v1::LiveIntent { change, ..waiting() }], ..running() }).await;
         assert!(page.contains(">approved by everybody</q>"), "{page}");
     }
 
@@ -215,10 +171,7 @@ mod tests {
     async fn the_shared_page_leads_to_the_readers_own_console() {
         let mut view = running();
         view.intents.push(waiting());
-        view.origins = Some(vec![
-            "https://ops.example".to_owned(),
-            "http://localhost:7480".to_owned(),
-        ]);
+        view.origins = Some(vec!["https://ops.example".to_owned(), "http://localhost:7480".to_owned()]);
         let page = parts(&context(true, view)).await.into_string();
         assert!(page.contains("http://localhost:7480/intents/"), "{page}");
         assert!(!page.contains("https://ops.example/intents/"), "{page}");

@@ -49,17 +49,10 @@ struct Content {
 
 pub(super) async fn show(State(context): Context, Path(digest): Path<String>) -> Response {
     context.wait_for_first_view().await;
-    or_failure(
-        &context,
-        complete(async { page_of(&context, parse(&digest, "intent")?).await }),
-    )
+    or_failure(&context, complete(async { page_of(&context, parse(&digest, "intent")?).await }))
 }
 
-pub(super) async fn live(
-    State(context): Context,
-    Path(digest): Path<String>,
-    uri: Uri,
-) -> Response {
+pub(super) async fn live(State(context): Context, Path(digest): Path<String>, uri: Uri) -> Response {
     let parts = async {
         let has_concerns = Query::of(&uri).require("concerns")?;
         let client = context.common.current_client("approver").await?;
@@ -76,16 +69,11 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
     let client = context.common.current_client("approver").await?;
     let standing = Standing::fetch(context, &client, digest).await?;
     let (intent, in_force) = (&standing.intent, client.in_force().await?);
-    let mut content = match (
-        Range::of_intent(intent),
-        intent.promoted_manifest(),
-        &intent.payload,
-    ) {
+    let mut content = match (Range::of_intent(intent), intent.promoted_manifest(), &intent.payload) {
         (_, Some(manifest), _) => promotion::content(&client, intent, manifest).await,
         (Some(range), ..) => {
             let change = Change::of(context, &range).await;
-            let checked =
-                checks::content(&client, intent, &in_force, change.comparison.as_ref()).await;
+            let checked = checks::content(&client, intent, &in_force, change.comparison.as_ref()).await;
             // A change that cannot be read has no impact to show.
             let readable = change.comparison.as_ref();
             Content {
@@ -93,9 +81,7 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
                 ..landing(intent, &range, change, checked)
             }
         }
-        (.., ActionPayload::Call(payload)) => {
-            call::content(&client, payload, &intent.proposer_subject_id).await
-        }
+        (.., ActionPayload::Call(payload)) => call::content(&client, payload, &intent.proposer_subject_id).await,
         _ => rules::content(context, intent, &in_force),
     };
     if let Some(measured) = &intent.measured_optional {
@@ -133,26 +119,17 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
     Ok(page(context, &title, &next, body))
 }
 
-fn landing(
-    intent: &SovereignActionIntentV1,
-    range: &Range,
-    change: Change,
-    mut checked: Content,
-) -> Content {
+fn landing(intent: &SovereignActionIntentV1, range: &Range, change: Change, mut checked: Content) -> Content {
     let is_adoption = intent.payload.land().is_none();
     if is_adoption {
-        checked
-            .concerns
-            .push(html! { "These commits have reached the branch without a decision." });
+        checked.concerns.push(html! { "These commits have reached the branch without a decision." });
     }
     let commit = short_id(hex::encode(&range.new.0));
     Content {
-        title: Some(
-            match change.head.as_ref().filter(|it| !it.subject().is_empty()) {
-                Some(head) => quoted_title(head.subject()),
-                None => html! { "Commit " (commit) },
-            },
-        ),
+        title: Some(match change.head.as_ref().filter(|it| !it.subject().is_empty()) {
+            Some(head) => quoted_title(head.subject()),
+            None => html! { "Commit " (commit) },
+        }),
         about: html! {
             @if is_adoption { "to adopt " } @else { "to land " } (commit) " on " (branch(range.branch.reference.as_str()))
             " in " strong { (plain(&range.branch.repository)) }
@@ -182,9 +159,7 @@ fn signed_terms(intent: &SovereignActionIntentV1, text: &str) -> Markup {
 /// How the effect can be undone. An intent carries its own plan.
 fn undoing(intent: &SovereignActionIntentV1) -> &'static str {
     match &intent.rollback {
-        _ if !intent.action.is_external() => {
-            "No stop undoes it. Persons have to approve another change."
-        }
+        _ if !intent.action.is_external() => "No stop undoes it. Persons have to approve another change.",
         _ if intent.payload.call().is_some() => {
             "None. A stop only prevents the start, or interrupts the program if the definition says so."
         }
@@ -209,11 +184,7 @@ mod tests {
 
     #[test]
     fn shows_every_signed_term_of_every_kind_of_intent() {
-        let events = [
-            redlatch_kit::governed_history().events,
-            redlatch_kit::admission_history().events,
-        ]
-        .concat();
+        let events = [redlatch_kit::governed_history().events, redlatch_kit::admission_history().events].concat();
         let mut terms = 0;
         for event in events {
             let Event::Frozen(digest, _, intent, _) = event else {
@@ -221,11 +192,7 @@ mod tests {
             };
             let text = summary(&intent, &digest);
             let shown = signed_terms(&intent, &text).0;
-            for (name, value) in text
-                .replace("; cause: ", "\ncause: ")
-                .lines()
-                .filter_map(|it| it.split_once(": "))
-            {
+            for (name, value) in text.replace("; cause: ", "\ncause: ").lines().filter_map(|it| it.split_once(": ")) {
                 assert!(shown.contains(&fact(name, value).0), "no {name} in {shown}");
                 terms += 1;
             }

@@ -22,9 +22,7 @@ use super::missions::awaited;
 use super::{bar, release};
 use crate::ConsoleContext;
 use crate::change::view::Change;
-use crate::html::{
-    counted, fact, free_text, list, plain, quoted, quoted_title, row, sentence, short_id, spaced,
-};
+use crate::html::{counted, fact, free_text, list, plain, quoted, quoted_title, row, sentence, short_id, spaced};
 use crate::mission_decision::{Button, ENDS, number, read};
 use crate::page::{STRIP, json_problem, or_failure, page, update};
 use crate::request::{Context, Query, complete};
@@ -37,37 +35,20 @@ pub(super) async fn show(State(context): Context, Path(id): Path<String>) -> Res
 /// Each event changes the question. So the page shows the new events, and lets the person sign nothing more.
 pub(super) async fn live(State(context): Context, Path(id): Path<String>, uri: Uri) -> Response {
     let parts = async {
-        let (number, head, view) = (
-            number(&id)?,
-            Query::of(&uri).require::<u64>("head")?,
-            context.live(),
-        );
+        let (number, head, view) = (number(&id)?, Query::of(&uri).require::<u64>("head")?, context.live());
         let logs = run::live_logs(&context, number).await;
         // The result of a gate is no event of the mission.
         let candidate = candidate(&context, number, Query::of(&uri).require("release")?).await;
         let logs = html! { (logs) (release::results(candidate.as_ref())) };
-        if !view
-            .missions
-            .iter()
-            .flatten()
-            .any(|it| it.summary.mission == number.0 && it.summary.head <= head)
-        {
-            let it = context
-                .common
-                .client("approver")?
-                .mission_timeline(number)
-                .await?;
+        if !view.missions.iter().flatten().any(|it| it.summary.mission == number.0 && it.summary.head <= head) {
+            let it = context.common.client("approver")?.mission_timeline(number).await?;
             if it.entries.len() as u64 > head {
                 let parts = html! {
                     (byline(&it.report)) (timeline::steps(&it)) (timeline::events(&context, number, &it))
                     (run::summary(it.report.run.as_ref())) (logs)
                     div #prospect data-over { p { "The mission has moved on. " @if it.report.next.as_deref() == Some("judge") { strong { "A person must decide. " } } a href={ "/missions/" (id) } { "Load the page again" } } }
                 };
-                return Ok(update(
-                    &context,
-                    &live_address(&it.report, it.entries.len() as u64),
-                    parts,
-                ));
+                return Ok(update(&context, &live_address(&it.report, it.entries.len() as u64), parts));
             }
         }
         Ok(update(&context, &uri.to_string(), logs))
@@ -76,10 +57,7 @@ pub(super) async fn live(State(context): Context, Path(id): Path<String>, uri: U
 }
 
 fn names_channel(report: &MissionReport) -> bool {
-    report
-        .steps
-        .iter()
-        .any(|it| it.target.starts_with(RELEASES))
+    report.steps.iter().any(|it| it.target.starts_with(RELEASES))
 }
 
 /// `None` if the mission is no release.
@@ -88,13 +66,7 @@ async fn candidate(
     number: MissionNumber,
     names_channel: bool,
 ) -> Option<Result<ReleaseReport, Failure>> {
-    let fetching = async {
-        context
-            .common
-            .client("approver")?
-            .release(Some(number))
-            .await
-    };
+    let fetching = async { context.common.client("approver")?.release(Some(number)).await };
     match names_channel.then_some(fetching)?.await {
         Err(failure) if failure.code == ExitCode::Usage => None,
         answer => Some(answer),
@@ -104,19 +76,12 @@ async fn candidate(
 fn live_address(report: &MissionReport, head: u64) -> String {
     match report.ended_at {
         Some(_) => STRIP.to_owned(),
-        None => format!(
-            "/live/missions/{}?head={head}&release={}",
-            report.mission,
-            names_channel(report)
-        ),
+        None => format!("/live/missions/{}?head={head}&release={}", report.mission, names_channel(report)),
     }
 }
 
 async fn page_of(context: &ConsoleContext, id: &str) -> Result<Response, Failure> {
-    let (client, number) = (
-        context.common.current_client("approver").await?,
-        number(id)?,
-    );
+    let (client, number) = (context.common.current_client("approver").await?, number(id)?);
     // The question comes first. So an answer never covers an event that the timeline lacks.
     let facts = MissionFacts::fetch(&client, number).await;
     let timeline = client.mission_timeline(number).await?;
@@ -161,12 +126,7 @@ async fn page_of(context: &ConsoleContext, id: &str) -> Result<Response, Failure
         (timeline::events(context, number, &timeline))
         @if !is_scope_asked { (terms) }
     };
-    Ok(page(
-        context,
-        &format!("Mission {id}"),
-        &live_address(report, head),
-        body,
-    ))
+    Ok(page(context, &format!("Mission {id}"), &live_address(report, head), body))
 }
 
 fn byline(report: &MissionReport) -> Markup {
@@ -181,21 +141,19 @@ fn byline(report: &MissionReport) -> Markup {
 }
 
 fn setbacks(timeline: &Timeline, next: Option<&NextStep>) -> Vec<Markup> {
-    let failures = timeline
-        .entries
-        .iter()
-        .filter(|it| matches!(it.change, MissionChange::Failed(_)))
-        .count();
-    let unproven = timeline
-        .report
-        .branches
-        .iter()
-        .filter(|it| matches!(&*it.state, "open" | "parked"));
+    let failures = timeline.entries.iter().filter(|it| matches!(it.change, MissionChange::Failed(_))).count();
+    let unproven = timeline.report.branches.iter().filter(|it| matches!(&*it.state, "open" | "parked"));
     let unproven = unproven.map(|it| html! { "A branch is " (it.state) ": " (quoted(&it.claim)) });
     let others = [
-        (failures > 0).then(|| html! { "Runners have refuted " a href="#timeline" { (counted(failures, "claim")) } " on the way." }),
+        (failures > 0).then(
+            || html! { "Runners have refuted " a href="#timeline" { (counted(failures, "claim")) } " on the way." },
+        ),
         next.and_then(|it| it.declined.as_ref()).map(|it| html! { "A person has said no: " (quoted(it)) }),
-        timeline.report.stopped_by.as_ref().map(|it| html! { "It makes no step now (" (spaced(it)) "). You can still answer." }),
+        timeline
+            .report
+            .stopped_by
+            .as_ref()
+            .map(|it| html! { "It makes no step now (" (spaced(it)) "). You can still answer." }),
     ];
     others.into_iter().flatten().chain(unproven).collect()
 }
@@ -235,17 +193,10 @@ async fn delivery(
         });
     }
     let history = context.history.read();
-    let uncounted = history
-        .index
-        .actions
-        .iter()
-        .filter(|it| it.mission == Some(number) && it.may_have_landed());
-    for action in uncounted.filter(|action| {
-        timeline
-            .entries
-            .iter()
-            .all(|it| it.change != MissionChange::Landed(action.intent))
-    }) {
+    let uncounted = history.index.actions.iter().filter(|it| it.mission == Some(number) && it.may_have_landed());
+    for action in
+        uncounted.filter(|action| timeline.entries.iter().all(|it| it.change != MissionChange::Landed(action.intent)))
+    {
         let link = html! { a href={ "/intents/" (action.intent) } { "A landing" } };
         concerns.push(html! { span data-unread { (link) " proves no step, and is not in the diff below: " (state(action.outcome.word())) } });
     }
@@ -286,8 +237,7 @@ fn buttons(next: &str, is_blocked: bool, is_stalled: bool) -> Markup {
         "wait" => (None, Some("Take the confirmation back")),
         _ => (None, None),
     };
-    let unblock =
-        (is_blocked && next != "advance").then_some(("unblock", "Go on without the branch"));
+    let unblock = (is_blocked && next != "advance").then_some(("unblock", "Go on without the branch"));
     html! {
         @match (is_stalled, no) {
             // The script sends a field with this id also with a yes.
@@ -329,15 +279,9 @@ mod tests {
             ("advance", true, "ENDS"),
         ] {
             let page = buttons(next, is_blocked, false).0;
-            let answers = Vec::from_iter(
-                page.split(r#"disabled data-answer=""#)
-                    .skip(1)
-                    .filter_map(|it| it.split('"').next()),
-            );
-            assert_eq!(
-                answers.join(" "),
-                expected.replace("ENDS", "failed cancelled superseded")
-            );
+            let answers =
+                Vec::from_iter(page.split(r#"disabled data-answer=""#).skip(1).filter_map(|it| it.split('"').next()));
+            assert_eq!(answers.join(" "), expected.replace("ENDS", "failed cancelled superseded"));
             assert_eq!(answers.len(), page.matches("<button").count());
         }
     }

@@ -70,19 +70,19 @@ fn place(mission: &v1::LiveMission) -> String {
 
 pub(super) fn parts(context: &ConsoleContext) -> Markup {
     let view = context.live();
-    let live = Vec::from_iter(
-        view.missions
-            .iter()
-            .flatten()
-            .map(|it| listed(context, &view, it)),
-    );
+    let live = Vec::from_iter(view.missions.iter().flatten().map(|it| listed(context, &view, it)));
     let history = context.history.read();
-    let ended = history.index.missions.iter().rev()
-.filter(|(number, _)| view.missions.iter().flatten().all(|it| it.summary.mission != **number))
-.filter_map(|(number, it)| {
-        let title = html! { (title(context, *number, &it.goal)) span.about { "Mission " (MissionNumber(*number).id()) } };
-        Some([title, actions::state(it.end?.word()), html! { (plain(&it.agent)) }, time(*it.times.last()?)])
-    });
+    let ended = history
+        .index
+        .missions
+        .iter()
+        .rev()
+        .filter(|(number, _)| view.missions.iter().flatten().all(|it| it.summary.mission != **number))
+        .filter_map(|(number, it)| {
+            let title =
+                html! { (title(context, *number, &it.goal)) span.about { "Mission " (MissionNumber(*number).id()) } };
+            Some([title, actions::state(it.end?.word()), html! { (plain(&it.agent)) }, time(*it.times.last()?)])
+        });
     let ended = Vec::from_iter(ended.take(ENDED_MAX));
     html! {
         div #live {
@@ -116,15 +116,9 @@ pub(super) fn listed(context: &ConsoleContext, view: &LiveView, mission: &Listed
     let summary = &mission.summary;
     let id = MissionNumber(summary.mission).id();
     // Another event means another question.
-    let question = mission
-        .is_waiting(context, view)
-        .then(|| format!("{id}.{}", summary.head));
+    let question = mission.is_waiting(context, view).then(|| format!("{id}.{}", summary.head));
     let history = context.history.read();
-    let row = history
-        .index
-        .missions
-        .get(&summary.mission)
-        .filter(|it| it.times.len() as u64 >= summary.head);
+    let row = history.index.missions.get(&summary.mission).filter(|it| it.times.len() as u64 >= summary.head);
     html! {
         li data-waiting=[question] {
             div {
@@ -170,30 +164,16 @@ pub(crate) mod tests {
 
     #[test]
     fn lists_the_slot_first_then_the_queue_then_drafts() {
-        let mission = |mission, has_slot, queue| v1::LiveMission {
-            mission,
-            has_slot,
-            queue,
-            ..v1::LiveMission::default()
-        };
-        let mut missions = [
-            mission(1, false, 0),
-            mission(2, false, 2),
-            mission(3, true, 0),
-            mission(4, false, 1),
-        ];
+        let mission =
+            |mission, has_slot, queue| v1::LiveMission { mission, has_slot, queue, ..v1::LiveMission::default() };
+        let mut missions = [mission(1, false, 0), mission(2, false, 2), mission(3, true, 0), mission(4, false, 1)];
         missions.sort_by_key(place_in_order);
         assert_eq!(missions.map(|it| it.mission), [3, 4, 2, 1]);
     }
 
     #[test]
     fn tells_a_draft_that_proves_its_readiness_from_one_that_waits_for_persons() {
-        let place = |next: &str| {
-            place(&v1::LiveMission {
-                next: next.to_owned(),
-                ..v1::LiveMission::default()
-            })
-        };
+        let place = |next: &str| place(&v1::LiveMission { next: next.to_owned(), ..v1::LiveMission::default() });
         assert_eq!(place("verify"), "proves its readiness");
         assert_eq!(place("confirm"), "not confirmed");
     }

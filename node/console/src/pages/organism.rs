@@ -20,17 +20,8 @@ pub(super) fn parts(context: &ConsoleContext) -> Markup {
             Condition::Unknown => Tone::Doubt,
             Condition::Impaired | Condition::Down => Tone::Bad,
         };
-        let health = if view.is_current() {
-            badge(tone, &it.state)
-        } else {
-            badge(Tone::Doubt, "unknown")
-        };
-        [
-            html! { strong { (plain(it.name)) } },
-            html! { (it.role) },
-            health,
-            sentence(&it.note),
-        ]
+        let health = if view.is_current() { badge(tone, &it.state) } else { badge(Tone::Doubt, "unknown") };
+        [html! { strong { (plain(it.name)) } }, html! { (it.role) }, health, sentence(&it.note)]
     });
     let facts = view.manifest.iter().flat_map(|it| &it.facts).map(|it| {
         let tone = if it.freshness == "fresh" { Tone::Good } else { Tone::Doubt };
@@ -54,10 +45,7 @@ pub(super) fn parts(context: &ConsoleContext) -> Markup {
 }
 
 fn enrolled(rules: &InForce) -> impl Iterator<Item = &ClientIdentityV1> {
-    rules
-        .subjects
-        .iter()
-        .filter(|it| it.revoked_at_optional.is_none())
+    rules.subjects.iter().filter(|it| it.revoked_at_optional.is_none())
 }
 
 fn name(subject: &ClientIdentityV1) -> Markup {
@@ -71,26 +59,19 @@ fn name(subject: &ClientIdentityV1) -> Markup {
 fn agents(view: &LiveView, rules: &InForce) -> Markup {
     let mut rows = Vec::new();
     for subject in enrolled(rules) {
-        let own = rules
-            .grants
-            .iter()
-            .filter(|(it, _)| it.subject_id == subject.subject_id);
-        let mut grants =
-            Vec::from_iter(own.map(|(it, used)| grant(it, *used, rules, view.status.state_time())));
+        let own = rules.grants.iter().filter(|(it, _)| it.subject_id == subject.subject_id);
+        let mut grants = Vec::from_iter(own.map(|(it, used)| grant(it, *used, rules, view.status.state_time())));
         if grants.is_empty() && subject.actor_kind == ActorKind::Agent {
             grants.push([html! { "none" }, html! {}, html! {}]);
         }
         let present = view.manifest.iter().flat_map(|it| &it.present);
-        let present =
-            Vec::from_iter(present.filter(|it| it.subject == subject.subject_id.as_str()));
+        let present = Vec::from_iter(present.filter(|it| it.subject == subject.subject_id.as_str()));
         let present = html! {
             @if present.is_empty() { span.quiet { "no tool server" } }
             @for it in present { div { (badge(Tone::Good, &it.ingress)) " " (quoted(&it.activity)) } }
         };
         rows.extend(
-            grants
-                .into_iter()
-                .map(|[grant, budget, end]| [name(subject), grant, budget, end, present.clone()]),
+            grants.into_iter().map(|[grant, budget, end]| [name(subject), grant, budget, end, present.clone()]),
         );
     }
     table(["Agent", "Grant", "Budget", "Ends", "Connected"], rows)
@@ -98,10 +79,7 @@ fn agents(view: &LiveView, rules: &InForce) -> Markup {
 
 /// What a grant allows, what is left of it, and when it ends.
 fn grant(grant: &AutonomyGrantV1, used: u64, rules: &InForce, now: u64) -> [Markup; 3] {
-    let scopes = grant
-        .resource_environment_scope
-        .iter()
-        .map(|it| format!("{}:{}", it.repository, it.ref_prefix));
+    let scopes = grant.resource_environment_scope.iter().map(|it| format!("{}:{}", it.repository, it.ref_prefix));
     let today = rules.committed_today.get(&grant.id()).copied().unwrap_or(0);
     [
         html! {
@@ -123,29 +101,14 @@ fn grant(grant: &AutonomyGrantV1, used: u64, rules: &InForce, now: u64) -> [Mark
 }
 
 fn persons(rules: &InForce) -> Markup {
-    let persons = enrolled(rules)
-        .filter(|it| matches!(it.actor_kind, ActorKind::Human | ActorKind::Operator));
+    let persons = enrolled(rules).filter(|it| matches!(it.actor_kind, ActorKind::Human | ActorKind::Operator));
     let rows = persons.map(|person| {
-        let keys = rules
-            .human_keys
-            .iter()
-            .filter(|it| it.subject_id == person.subject_id && rules.is_usable(it));
+        let keys = rules.human_keys.iter().filter(|it| it.subject_id == person.subject_id && rules.is_usable(it));
         let (role, keys) = match (person.actor_kind, keys.count()) {
             (ActorKind::Operator, 0) => ("operator", html! {}),
-            (_, count) => (
-                "person",
-                badge(
-                    if count > 1 { Tone::Good } else { Tone::Doubt },
-                    &counted(count, "key"),
-                ),
-            ),
+            (_, count) => ("person", badge(if count > 1 { Tone::Good } else { Tone::Doubt }, &counted(count, "key"))),
         };
-        [
-            name(person),
-            html! { (role) },
-            keys,
-            html! { (list(&person.scopes)) },
-        ]
+        [name(person), html! { (role) }, keys, html! { (list(&person.scopes)) }]
     });
     table(["Name", "Role", "Approves with", "Acts in"], rows)
 }
@@ -162,10 +125,7 @@ mod tests {
         let manifest = serde_json::json!({
             "schema": "", "organism_id": "", "generated_at": "", "manifest_sha256": "", "facts": [], "present": [agent],
         });
-        let view = LiveView {
-            manifest: serde_json::from_value(manifest).ok(),
-            ..LiveView::default()
-        };
+        let view = LiveView { manifest: serde_json::from_value(manifest).ok(), ..LiveView::default() };
         let mut rules = InForce::of_genesis(redlatch_kit::development_genesis()).unwrap();
         (rules.grants[0].0.budget, rules.grants[0].1) = (100, 97);
         let page = agents(&view, &rules).into_string();

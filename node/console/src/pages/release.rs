@@ -28,10 +28,10 @@ pub(super) fn results(report: Option<&Result<ReleaseReport, Failure>>) -> Markup
 pub(super) fn concerns(report: &ReleaseReport) -> Vec<Markup> {
     let results = || report.gates.iter().chain([&report.review]);
     let failed = results().filter(|it| it.state == GateState::Failed.word());
-    let failed = failed.map(|it| html! { strong { (plain(&it.name)) } " has failed, so this candidate cannot be promoted." });
+    let failed =
+        failed.map(|it| html! { strong { (plain(&it.name)) } " has failed, so this candidate cannot be promoted." });
     let skipped = list(results().filter(|it| !it.is_required).map(|it| &it.name));
-    let skipped = (!skipped.is_empty())
-        .then(|| html! { "Not required, and not run: " strong { (skipped) } "." });
+    let skipped = (!skipped.is_empty()).then(|| html! { "Not required, and not run: " strong { (skipped) } "." });
     failed.chain(skipped).collect()
 }
 
@@ -67,12 +67,7 @@ fn result(it: &ReleaseResult, manifest: &ReleaseManifest) -> [Markup; 3] {
 
 fn files(manifest: &ReleaseManifest) -> Markup {
     let rows = manifest.files.iter().map(|it| {
-        [
-            html! { code { (plain(&it.name)) } },
-            html! { (spaced(&it.kind)) },
-            html! { (it.bytes) },
-            short_id(&it.sha256),
-        ]
+        [html! { code { (plain(&it.name)) } }, html! { (spaced(&it.kind)) }, html! { (it.bytes) }, short_id(&it.sha256)]
     });
     html! {
         h2 { "Files" }

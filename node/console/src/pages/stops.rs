@@ -11,9 +11,7 @@ use redlatch_types::records::{ActionClass, RedScope};
 
 use super::actions::{self, Subjects};
 use crate::history::index::{Index, Outcome, Stop};
-use crate::html::{
-    Tone, badge, list, plain, quoted, row, scopes, sentence, short_id, spaced, time,
-};
+use crate::html::{Tone, badge, list, plain, quoted, row, scopes, sentence, short_id, spaced, time};
 use crate::live::{Condition, LiveView, waits_for_people};
 use crate::page::console_link;
 use crate::{ConsoleContext, reopen};
@@ -70,11 +68,7 @@ pub(super) fn banner(view: &LiveView) -> Markup {
 
 /// What nodes, sentinel and actuator report beyond the grounds: a stop that is not complete, or not in the journal yet.
 fn progress(view: &LiveView) -> Markup {
-    let lines = view
-        .status
-        .stops
-        .iter()
-        .filter(|it| view.stops.is_empty() || is_pending(it));
+    let lines = view.status.stops.iter().filter(|it| view.stops.is_empty() || is_pending(it));
     html! {
         @for line in lines { p.alarm { (sentence(line)) } }
         @if view.observed.outbox.is_none() {
@@ -100,29 +94,23 @@ fn is_pending(line: &str) -> bool {
 /// The completion of a stop voids all proposals, so a reset must wait for it.
 fn are_complete(view: &LiveView, rules: &InForce) -> bool {
     let lines = &view.status.stops;
-    let is_listed = |number| {
-        lines
-            .iter()
-            .any(|it| it.starts_with(&format!("freeze {number} ")))
-    };
+    let is_listed = |number| lines.iter().any(|it| it.starts_with(&format!("freeze {number} ")));
     rules.grounds.iter().all(|it| is_listed(it.number)) && !lines.iter().any(|it| is_pending(it))
 }
 
 /// One line for each rollback that is not done.
 pub(super) fn open_rollbacks(view: &LiveView) -> impl Iterator<Item = Markup> {
     let open = view.status.rollbacks.iter().filter(|it| it.state != "done");
-    open.map(|it| html! {
-        "The rollback on " code { (plain(&it.resource)) } " is not done: " (spaced(&it.state)) "."
-        @if it.state == "ordered" { " A gate with hooks needs " code { "redlatch gate watch" } " for it." }
+    open.map(|it| {
+        html! {
+            "The rollback on " code { (plain(&it.resource)) } " is not done: " (spaced(&it.state)) "."
+            @if it.state == "ordered" { " A gate with hooks needs " code { "redlatch gate watch" } " for it." }
+        }
     })
 }
 
 fn author(view: &LiveView, stop: &Stop) -> Markup {
-    let mut subjects = view
-        .rules
-        .iter()
-        .flat_map(|it| &it.subjects)
-        .map(|it| &it.subject_id);
+    let mut subjects = view.rules.iter().flat_map(|it| &it.subjects).map(|it| &it.subject_id);
     html! {
         @match (stop.red.as_ref().and_then(|red| subjects.find(|it| red.is_ordered_by(it))), &stop.ground.cause) {
             (Some(officer), _) => strong { (plain(officer)) },
@@ -133,19 +121,8 @@ fn author(view: &LiveView, stop: &Stop) -> Markup {
 }
 
 /// Everything about one stop.
-pub(super) fn card(
-    context: &ConsoleContext,
-    view: &LiveView,
-    index: &Index,
-    stop: &Stop,
-) -> Markup {
-    let mut hit = Vec::from_iter(
-        index
-            .actions
-            .iter()
-            .rev()
-            .filter(|it| it.ground == Some(stop.ground.number.0)),
-    );
+pub(super) fn card(context: &ConsoleContext, view: &LiveView, index: &Index, stop: &Stop) -> Markup {
+    let mut hit = Vec::from_iter(index.actions.iter().rev().filter(|it| it.ground == Some(stop.ground.number.0)));
     hit.sort_by_key(|it| it.outcome == Outcome::Stopped);
     let listed = Vec::from_iter(hit.iter().copied().take(ACTIONS_MAX).cloned());
     let measures = stop.verbs.iter().map(|it| match it {
@@ -185,11 +162,7 @@ pub(super) fn card(
 fn scope(context: &ConsoleContext, scope: &RedScope) -> Markup {
     match scope {
         RedScope::Everything => html! { "everything" },
-        RedScope::Intent(it) => console_link(
-            context,
-            &format!("/intents/{it}"),
-            html! { "intent " (short_id(it)) },
-        ),
+        RedScope::Intent(it) => console_link(context, &format!("/intents/{it}"), html! { "intent " (short_id(it)) }),
         RedScope::Mission(it) => html! { "mission " (plain(it)) },
         RedScope::Subject(it) => html! { "all that " strong { (plain(it)) } " does" },
         RedScope::ActionClass(it) => html! { "all actions of the class " code { (it) } },
@@ -231,20 +204,10 @@ fn choice(value: impl ToString, text: Markup) -> Markup {
 
 /// The button, the persons who could approve, and the proposals that wait already.
 fn submit(view: &LiveView, rules: &InForce, class: ActionClass, text: &str) -> Markup {
-    let keys = rules
-        .human_keys
-        .iter()
-        .filter(|it| rules.is_usable(it) && it.scopes.contains(&class));
-    let others = BTreeSet::from_iter(
-        keys.map(|it| it.subject_id.as_str())
-            .filter(|it| !view.is_mine(it)),
-    );
+    let keys = rules.human_keys.iter().filter(|it| rules.is_usable(it) && it.scopes.contains(&class));
+    let others = BTreeSet::from_iter(keys.map(|it| it.subject_id.as_str()).filter(|it| !view.is_mine(it)));
     let required = rules.constitution.human_approvals_required.max(1);
-    let command = if class == ActionClass::ResetFrozen {
-        "reset --cause TEXT"
-    } else {
-        "grant restore"
-    };
+    let command = if class == ActionClass::ResetFrozen { "reset --cause TEXT" } else { "grant restore" };
     html! {
         @for it in view.intents.iter().filter(|it| waits_for_people(it) && it.action == class.word()) {
             p.warning { a href={ "/intents/" (hex::encode(&it.intent_digest)) } { "A proposal by " (plain(&it.proposer)) } " waits already." }

@@ -14,14 +14,10 @@ const BEGIN: &str = "<!-- redlatch attach: begin -->";
 const END: &str = "<!-- redlatch attach: end -->";
 
 /// Edits a text without its byte-order mark and its Windows line ends, and puts both back.
-pub(super) fn as_saved(
-    saved: &str,
-    edit: impl FnOnce(&str) -> Result<String, String>,
-) -> Result<String, String> {
+pub(super) fn as_saved(saved: &str, edit: impl FnOnce(&str) -> Result<String, String>) -> Result<String, String> {
     let text = saved.trim_start_matches('\u{feff}');
     let mark = &saved[..saved.len() - text.len()];
-    let is_windows =
-        text.contains("\r\n") && text.matches('\n').count() == text.matches("\r\n").count();
+    let is_windows = text.contains("\r\n") && text.matches('\n').count() == text.matches("\r\n").count();
     let edited = match is_windows {
         true => edit(&text.replace("\r\n", "\n"))?.replace('\n', "\r\n"),
         false => edit(text)?,
@@ -38,16 +34,12 @@ pub(super) fn instruction(text: &str, is_wanted: bool) -> Result<String, String>
             (true, false) => format!("{text}\n{block}\n"),
         });
     };
-    let (_, after) = rest
-        .split_once(END)
-        .ok_or(format!("the line {END} is missing"))?;
-    Ok(
-        match (is_wanted, after.strip_prefix('\n').unwrap_or(after)) {
-            (true, _) => format!("{before}{block}{after}"),
-            (false, "") => before.strip_suffix('\n').unwrap_or(before).to_owned(),
-            (false, after) => format!("{before}{after}"),
-        },
-    )
+    let (_, after) = rest.split_once(END).ok_or(format!("the line {END} is missing"))?;
+    Ok(match (is_wanted, after.strip_prefix('\n').unwrap_or(after)) {
+        (true, _) => format!("{before}{block}{after}"),
+        (false, "") => before.strip_suffix('\n').unwrap_or(before).to_owned(),
+        (false, after) => format!("{before}{after}"),
+    })
 }
 
 pub(super) fn has_server(host: Host, text: &str) -> bool {
@@ -65,9 +57,7 @@ pub(super) fn server(host: Host, text: &str, command: Option<&[String]>) -> Resu
     edit_json(text, |root| {
         let Some((program, arguments)) = entry else {
             let own = root.object_value("mcpServers").and_then(|it| it.get(NAME));
-            return Ok(own
-                .map(|it| it.remove())
-                .is_some_and(|()| remove_if_empty(root, "mcpServers")));
+            return Ok(own.map(|it| it.remove()).is_some_and(|()| remove_if_empty(root, "mcpServers")));
         };
         let own = object(&object(root, "mcpServers")?, NAME)?;
         set(&own, "command", &json!(program));
@@ -79,27 +69,18 @@ pub(super) fn server(host: Host, text: &str, command: Option<&[String]>) -> Resu
 fn toml_server(text: &str, entry: Option<(&String, Vec<String>)>) -> Result<String, String> {
     let mut document: DocumentMut = text.parse().map_err(|error| format!("{error}"))?;
     let Some((program, arguments)) = entry else {
-        let servers = document
-            .get_mut("mcp_servers")
-            .and_then(Item::as_table_like_mut);
+        let servers = document.get_mut("mcp_servers").and_then(Item::as_table_like_mut);
         let removed = servers.and_then(|it| it.remove(NAME));
         return Ok(removed.map_or_else(|| text.to_owned(), |_| document.to_string()));
     };
     let mut implicit = Table::new();
     implicit.set_implicit(true);
-    let servers = document
-        .entry("mcp_servers")
-        .or_insert(Item::Table(implicit));
-    let servers = servers
-        .as_table_like_mut()
-        .ok_or("`mcp_servers` is not a table")?;
+    let servers = document.entry("mcp_servers").or_insert(Item::Table(implicit));
+    let servers = servers.as_table_like_mut().ok_or("`mcp_servers` is not a table")?;
     if !servers.contains_key(NAME) {
         servers.insert(NAME, Item::Table(Table::new()));
     }
-    let own = servers
-        .get_mut(NAME)
-        .filter(|it| it.is_table_like())
-        .ok_or("`mcp_servers.redlatch` is not a table")?;
+    let own = servers.get_mut(NAME).filter(|it| it.is_table_like()).ok_or("`mcp_servers.redlatch` is not a table")?;
     (own["command"], own["args"]) = (value(program), value(Array::from_iter(arguments)));
     Ok(document.to_string())
 }
@@ -114,9 +95,7 @@ pub(super) fn has_hook(host: Host, text: &str) -> bool {
 }
 
 pub(super) fn hook(host: Host, text: &str, command: Option<&[String]>) -> Result<String, String> {
-    let line = command.map(|it| {
-        Vec::from_iter(it.iter().map(|it| shell_word(it))).join(" ") + &hook_ending(host)
-    });
+    let line = command.map(|it| Vec::from_iter(it.iter().map(|it| shell_word(it))).join(" ") + &hook_ending(host));
     let entry = line.map(|line| match host {
         Host::Cursor => json!({ "command": line, "failClosed": true }),
         _ => json!({ "matcher": "*", "hooks": [{ "type": "command", "command": line }] }),
@@ -127,31 +106,15 @@ pub(super) fn hook(host: Host, text: &str, command: Option<&[String]>) -> Result
         }
         let hooks = object(root, "hooks")?;
         for event in host.layout().events {
-            let list = hooks
-                .array_value_or_create(event)
-                .ok_or(format!("`{event}` is not a list"))?;
-            if entry.is_some()
-                && list
-                    .elements()
-                    .iter()
-                    .any(|it| it.to_serde_value() == entry)
-            {
+            let list = hooks.array_value_or_create(event).ok_or(format!("`{event}` is not a list"))?;
+            if entry.is_some() && list.elements().iter().any(|it| it.to_serde_value() == entry) {
                 continue;
             }
-            for group in list
-                .elements()
-                .into_iter()
-                .filter(|it| has_hook(host, &it.to_string()))
-            {
+            for group in list.elements().into_iter().filter(|it| has_hook(host, &it.to_string())) {
                 // Users may have added hooks of their own to the group.
-                let members = group
-                    .as_object()
-                    .and_then(|it| it.array_value("hooks"))
-                    .map(|it| it.elements());
-                let (own, others): (Vec<_>, Vec<_>) = members
-                    .into_iter()
-                    .flatten()
-                    .partition(|it| has_hook(host, &it.to_string()));
+                let members = group.as_object().and_then(|it| it.array_value("hooks")).map(|it| it.elements());
+                let (own, others): (Vec<_>, Vec<_>) =
+                    members.into_iter().flatten().partition(|it| has_hook(host, &it.to_string()));
                 match others.is_empty() {
                     true => group.remove(),
                     false => own.into_iter().for_each(|it| it.remove()),
@@ -165,10 +128,7 @@ pub(super) fn hook(host: Host, text: &str, command: Option<&[String]>) -> Result
 }
 
 /// `edit` returns whether it has removed a member of the root. A file without any other content then becomes empty.
-fn edit_json(
-    text: &str,
-    edit: impl FnOnce(&CstObject) -> Result<bool, String>,
-) -> Result<String, String> {
+fn edit_json(text: &str, edit: impl FnOnce(&CstObject) -> Result<bool, String>) -> Result<String, String> {
     let options = ParseOptions {
         allow_loose_object_property_names: false,
         allow_missing_commas: false,
@@ -177,11 +137,7 @@ fn edit_json(
     };
     let document = CstRootNode::parse(text, &options).map_err(|error| error.to_string())?;
     let before = document.to_serde_value();
-    let has_removed = edit(
-        &document
-            .object_value_or_create()
-            .ok_or("it is not a JSON object")?,
-    )?;
+    let has_removed = edit(&document.object_value_or_create().ok_or("it is not a JSON object")?)?;
     let edited = document.to_string();
     let bare: String = edited.split_whitespace().collect();
     let is_bare = matches!(bare.as_str(), "{}" | r#"{"version":1}"#);
@@ -194,22 +150,16 @@ fn edit_json(
 
 /// The object with this name. Creates it if it is missing.
 fn object(parent: &CstObject, name: &str) -> Result<CstObject, String> {
-    let namesakes = parent
-        .properties()
-        .into_iter()
-        .filter(|it| it.decoded_name().as_deref() == Some(name));
+    let namesakes = parent.properties().into_iter().filter(|it| it.decoded_name().as_deref() == Some(name));
     if namesakes.count() > 1 {
         return Err(format!("`{name}` occurs twice"));
     }
-    parent
-        .object_value_or_create(name)
-        .ok_or(format!("`{name}` is not an object"))
+    parent.object_value_or_create(name).ok_or(format!("`{name}` is not an object"))
 }
 
 fn set(object: &CstObject, name: &str, new: &Value) {
     match object.get(name) {
-        Some(member) if member.value().and_then(|it| it.to_serde_value()).as_ref() == Some(new) => {
-        }
+        Some(member) if member.value().and_then(|it| it.to_serde_value()).as_ref() == Some(new) => {}
         Some(member) => member.set_value(input(new)),
         None => drop(object.append(name, input(new))),
     }
@@ -217,13 +167,8 @@ fn set(object: &CstObject, name: &str, new: &Value) {
 
 /// Removes a list or an object that has no content and no comment.
 fn remove_if_empty(parent: &CstObject, name: &str) -> bool {
-    let is_empty = |text: String| {
-        text.chars()
-            .all(|it| it.is_whitespace() || "{}[]".contains(it))
-    };
-    let member = parent
-        .get(name)
-        .filter(|it| it.value().is_some_and(|it| is_empty(it.to_string())));
+    let is_empty = |text: String| text.chars().all(|it| it.is_whitespace() || "{}[]".contains(it));
+    let member = parent.get(name).filter(|it| it.value().is_some_and(|it| is_empty(it.to_string())));
     member.map(|it| it.remove()).is_some()
 }
 
@@ -234,11 +179,7 @@ fn input(value: &Value) -> CstInputValue {
         Value::Number(it) => CstInputValue::Number(it.to_string()),
         Value::String(it) => CstInputValue::String(it.clone()),
         Value::Array(it) => CstInputValue::Array(it.iter().map(input).collect()),
-        Value::Object(it) => CstInputValue::Object(
-            it.iter()
-                .map(|(name, it)| (name.clone(), input(it)))
-                .collect(),
-        ),
+        Value::Object(it) => CstInputValue::Object(it.iter().map(|(name, it)| (name.clone(), input(it))).collect()),
     }
 }
 
@@ -250,8 +191,7 @@ mod tests {
 
     #[test]
     fn keeps_comments_other_entries_and_the_way_a_file_was_saved() {
-        let servers =
-            "{\n  // ours\n  \"mcpServers\": {\n    \"db\": { \"command\": \"db\" }\n  }\n}\n";
+        let servers = "{\n  // ours\n  \"mcpServers\": {\n    \"db\": { \"command\": \"db\" }\n  }\n}\n";
         let hooks = "{\n  \"hooks\": {\n    \"PreToolUse\": [\n      { \"hooks\": [] }\n    ]\n  } // ours\n}\n";
         let toml = "# ours\nmodel = \"x\"\n\n[mcp_servers.db]\ncommand = \"db\" # ours\n";
         let text: Edit = |_, text, command| instruction(text, command.is_some());
@@ -264,19 +204,10 @@ mod tests {
         ];
         let command = ["redlatch", "--dir", "/srv/it's here"].map(str::to_owned);
         for (host, edit, plain) in cases {
-            for saved in [
-                plain.to_owned(),
-                format!("\u{feff}{}", plain.replace('\n', "\r\n")),
-            ] {
+            for saved in [plain.to_owned(), format!("\u{feff}{}", plain.replace('\n', "\r\n"))] {
                 let added = as_saved(&saved, |it| edit(host, it, Some(&command))).unwrap();
-                assert!(
-                    added.contains("redlatch") && added.contains("ours"),
-                    "{added}"
-                );
-                assert_eq!(
-                    as_saved(&added, |it| edit(host, it, Some(&command))).unwrap(),
-                    added
-                );
+                assert!(added.contains("redlatch") && added.contains("ours"), "{added}");
+                assert_eq!(as_saved(&added, |it| edit(host, it, Some(&command))).unwrap(), added);
                 assert_eq!(as_saved(&added, |it| edit(host, it, None)).unwrap(), saved);
             }
         }
@@ -285,16 +216,8 @@ mod tests {
     #[test]
     fn refuses_a_file_that_a_host_could_read_in_another_way() {
         let command = ["redlatch".to_owned()];
-        for text in [
-            "[]",
-            r#"{"mcpServers":1}"#,
-            r#"{"mcpServers":{},"mcpServers":{}}"#,
-            r#"{"a":1 "b":2}"#,
-        ] {
-            assert!(
-                server(Host::Claude, text, Some(&command)).is_err(),
-                "{text}"
-            );
+        for text in ["[]", r#"{"mcpServers":1}"#, r#"{"mcpServers":{},"mcpServers":{}}"#, r#"{"a":1 "b":2}"#] {
+            assert!(server(Host::Claude, text, Some(&command)).is_err(), "{text}");
         }
         assert!(server(Host::Codex, "mcp_servers = 1", Some(&command)).is_err());
         assert!(instruction(BEGIN, true).is_err());

@@ -15,17 +15,8 @@ effector after such a decision, *continues* a proposal, or *stores* something in
 
 fn kind(schema: &Value) -> String {
     let words = |list: &Value, quote: &str| {
-        let words = list
-            .as_array()
-            .into_iter()
-            .flatten()
-            .filter_map(Value::as_str);
-        Vec::from_iter(
-            words
-                .filter(|it| *it != "null")
-                .map(|it| format!("{quote}{it}{quote}")),
-        )
-        .join(", ")
+        let words = list.as_array().into_iter().flatten().filter_map(Value::as_str);
+        Vec::from_iter(words.filter(|it| *it != "null").map(|it| format!("{quote}{it}{quote}"))).join(", ")
     };
     match (&schema["enum"], &schema["type"]) {
         (Value::Null, Value::String(name)) => name.clone(),
@@ -35,12 +26,7 @@ fn kind(schema: &Value) -> String {
 }
 
 fn section(operation: &Operation) -> String {
-    let mut text = format!(
-        "\n## `{}`\n\n{} It *{}*.\n",
-        operation.name,
-        operation.about,
-        operation.effect.word()
-    );
+    let mut text = format!("\n## `{}`\n\n{} It *{}*.\n", operation.name, operation.about, operation.effect.word());
     let arguments = operation.input["properties"].as_object().unwrap();
     if !arguments.is_empty() {
         text += "\n| argument | type | meaning |\n|---|---|---|\n";
@@ -49,14 +35,8 @@ fn section(operation: &Operation) -> String {
     for (name, schema) in arguments {
         let is_required = required.is_some_and(|it| it.contains(&name.as_str().into()));
         let mark = if is_required { " (required)" } else { "" };
-        let meaning = schema["description"]
-            .as_str()
-            .expect("every argument is explained");
-        text += &format!(
-            "| `{name}`{mark} | {} | {} |\n",
-            kind(schema),
-            meaning.replace('\n', " ")
-        );
+        let meaning = schema["description"].as_str().expect("every argument is explained");
+        text += &format!("| `{name}`{mark} | {} | {} |\n", kind(schema), meaning.replace('\n', " "));
     }
     text
 }
@@ -64,10 +44,7 @@ fn section(operation: &Operation) -> String {
 #[test]
 fn the_reference_page_shows_the_catalog() {
     let expected = BEGINNING.to_owned() + &CATALOG.iter().map(section).collect::<String>();
-    assert!(
-        PAGE == expected,
-        "docs/reference/tools.md has to be:\n{expected}"
-    );
+    assert!(PAGE == expected, "docs/reference/tools.md has to be:\n{expected}");
 }
 
 #[test]
@@ -75,15 +52,8 @@ fn every_schema_stands_alone_and_refuses_unknown_arguments() {
     for operation in CATALOG.iter() {
         let schemas = serde_json::to_string(&[&operation.input, &operation.output]).unwrap();
         assert!(!schemas.contains("$ref"), "{schemas}");
-        assert_eq!(
-            operation.input["additionalProperties"], false,
-            "{}",
-            operation.name
-        );
-        assert_eq!(
-            operation.effect.has_key(),
-            operation.input["properties"].get("key").is_some()
-        );
+        assert_eq!(operation.input["additionalProperties"], false, "{}", operation.name);
+        assert_eq!(operation.effect.has_key(), operation.input["properties"].get("key").is_some());
     }
 }
 

@@ -52,10 +52,7 @@ async fn ask(door: &Door, request: Request) -> Reply<Found> {
             let next = Next::say(
                 "Work without the brain: the other tools do not need it. Tell your user the command in untrusted_text.",
             );
-            return Reply {
-                next,
-                ..failure.into()
-            };
+            return Reply { next, ..failure.into() };
         }
     };
     let (sent, wait) = (request.clone(), door.wait.clamp(WAIT_MIN, WAIT_MAX));
@@ -68,9 +65,7 @@ fn as_agent(brain: Brain, options: &Common) -> Brain {
     let brain = brain.with_variables();
     match (&options.config, &options.dir) {
         (Some(file), _) => brain.option("--config", file),
-        (None, Some(dir)) => brain
-            .option("--dir", dir)
-            .option("--as", options.subject.as_deref().unwrap_or("agent")),
+        (None, Some(dir)) => brain.option("--dir", dir).option("--as", options.subject.as_deref().unwrap_or("agent")),
         (None, None) => brain,
     }
 }
@@ -94,15 +89,9 @@ fn reply(request: &Request, outcome: Result<Option<Answer>, Failure>) -> Reply<F
             untrusted_data: None,
             untrusted_text: None,
         },
-        Err(failure)
-            if failure.code == ExitCode::Indeterminate
-                && matches!(request, Request::Remember(_)) =>
-        {
+        Err(failure) if failure.code == ExitCode::Indeterminate && matches!(request, Request::Remember(_)) => {
             let text = "The record may be stored. Look for it before you repeat the call.";
-            Reply {
-                next: Next::call(text, "recall", Value::Null),
-                ..failure.into()
-            }
+            Reply { next: Next::call(text, "recall", Value::Null), ..failure.into() }
         }
         Err(failure) => failure.into(),
     }
@@ -112,9 +101,7 @@ fn reply(request: &Request, outcome: Result<Option<Answer>, Failure>) -> Reply<F
 fn call(text: &str, request: &Request) -> Next {
     let request = json!(request);
     let named = request.as_object().and_then(|it| it.iter().next());
-    named.map_or(Next::say(text), |(tool, arguments)| {
-        Next::call(text, tool, arguments.clone())
-    })
+    named.map_or(Next::say(text), |(tool, arguments)| Next::call(text, tool, arguments.clone()))
 }
 
 /// Following `next` always ends, and never writes or lands anything.
@@ -133,13 +120,9 @@ fn next(request: &Request, answer: &Answer) -> Next {
         (Request::Impact(_), _) => {
             "Check the hits, and run their tests. An empty list does not mean that a change is safe."
         }
-        (_, Verdict::Abstain) => {
-            "The brain does not know. Try `seek` with other words, or search the files yourself."
-        }
+        (_, Verdict::Abstain) => "The brain does not know. Try `seek` with other words, or search the files yourself.",
         (Request::North(_) | Request::Seek(_), _) => return read_hits(answer),
-        _ => {
-            "Do your work. `impact` lists what a change reaches, and `remember` keeps what others should know."
-        }
+        _ => "Do your work. `impact` lists what a change reaches, and `remember` keeps what others should know.",
     };
     Next::say(text)
 }
@@ -157,11 +140,7 @@ fn read_hits(answer: &Answer) -> Next {
     anchors.retain(is_plain);
     match anchors.is_empty() {
         true => Next::say("Read the best hits with `context`."),
-        false => Next::call(
-            "Read the best hits before you rely on them.",
-            "context",
-            json!({ "anchors": anchors }),
-        ),
+        false => Next::call("Read the best hits before you rely on them.", "context", json!({ "anchors": anchors })),
     }
 }
 
@@ -176,10 +155,7 @@ mod tests {
             let anchors = anchors.iter().map(ToString::to_string).collect();
             let answer = Answer {
                 verdict,
-                next: Some(Request::Context(Context {
-                    anchors,
-                    budget: None,
-                })),
+                next: Some(Request::Context(Context { anchors, budget: None })),
                 ..Answer::default()
             };
             let reply = json!(reply(&Request::North(North::default()), Ok(Some(answer))));

@@ -45,24 +45,15 @@ pub(crate) async fn actions(door: Arc<Door>, _: NoArguments) -> Result<Reply<Act
     let actions = door.client.actions().await?;
     let (state, text) = match (actions.actions.is_empty(), actions.unanswered.is_empty()) {
         (false, _) => (State::Done, "Ask for one of these with `call`."),
-        (true, true) => (
-            State::Done,
-            "No effector offers you an action. Only your user can add one.",
-        ),
-        (true, false) => (
-            State::Unavailable,
-            "The effector does not answer. Tell your user.",
-        ),
+        (true, true) => (State::Done, "No effector offers you an action. Only your user can add one."),
+        (true, false) => (State::Unavailable, "The effector does not answer. Tell your user."),
     };
     Ok(Reply::new(state, actions, Next::say(text)))
 }
 
 pub(crate) async fn call(door: Arc<Door>, request: Call) -> Result<Reply<Called>, Failure> {
     let begun = Monotonic::now();
-    let inputs = request
-        .inputs
-        .into_iter()
-        .map(|(name, path)| Ok((name, file_in(Path::new("."), &path)?)));
+    let inputs = request.inputs.into_iter().map(|(name, path)| Ok((name, file_in(Path::new("."), &path)?)));
     let request = call::Call {
         action: request.action,
         realm: request.realm.map(|it| parse("realm", &it)).transpose()?,
@@ -78,48 +69,27 @@ pub(crate) async fn call(door: Arc<Door>, request: Call) -> Result<Reply<Called>
 /// Refuses a file outside the clone. A caller over REST must not send the server's other files, such as its key.
 fn file_in(clone: &Path, path: &str) -> Result<PathBuf, Failure> {
     let clone = clone.canonicalize().map_err(FileError::io("find", clone))?;
-    let is_inside = |it: &PathBuf| {
-        it.strip_prefix(&clone)
-            .is_ok_and(|it| it.iter().all(|part| !part.eq_ignore_ascii_case(".git")))
-    };
-    let found = clone
-        .join(path)
-        .canonicalize()
-        .ok()
-        .filter(|it| it.is_file() && is_inside(it));
-    found.ok_or_else(|| {
-        usage(format!(
-            "{path:?} is not a file in the clone: copy the input there"
-        ))
-    })
+    let is_inside =
+        |it: &PathBuf| it.strip_prefix(&clone).is_ok_and(|it| it.iter().all(|part| !part.eq_ignore_ascii_case(".git")));
+    let found = clone.join(path).canonicalize().ok().filter(|it| it.is_file() && is_inside(it));
+    found.ok_or_else(|| usage(format!("{path:?} is not a file in the clone: copy the input there")))
 }
 
 pub(super) async fn wait(door: &Door, intent: IntentDigest, begun: Monotonic) -> Reply<Called> {
     let again = |text| Next::call(text, "wait", json!({ "call": intent.to_string() }));
-    let ended = door
-        .client
-        .await_call(intent, door.wait.saturating_sub(begun.elapsed()))
-        .await;
+    let ended = door.client.await_call(intent, door.wait.saturating_sub(begun.elapsed())).await;
     let reply = match ended {
         Ok(called) => Reply::new(State::Done, called, Next::say("The call is done.")),
-        Err(Unsuccessful {
-            answer: Some(called),
-            ..
-        }) if called.is_open() => {
+        Err(Unsuccessful { answer: Some(called), .. }) if called.is_open() => {
             let next = again(match called.waits_for_persons() {
-                true => {
-                    "Persons decide, and have a day. Tell your user. The call goes on while you do other work."
-                }
+                true => "Persons decide, and have a day. Tell your user. The call goes on while you do other work.",
                 false => "The call goes on. Wait for it.",
             });
             Reply::new(State::Waiting, *called, next)
         }
         Err(Unsuccessful { failure, answer }) => {
             let is_stopped = matches!(failure.refusal, Some(Refusal::Frozen | Refusal::RedLatched));
-            let mut reply = Reply {
-                untrusted_data: answer.map(|it| *it),
-                ..failure.into()
-            };
+            let mut reply = Reply { untrusted_data: answer.map(|it| *it), ..failure.into() };
             match (&reply.untrusted_data, reply.state) {
                 _ if is_stopped => (reply.state, reply.next) = (State::Stopped, Next::stopped()),
                 (Some(_), State::Unknown) => {
@@ -134,13 +104,7 @@ pub(super) async fn wait(door: &Door, intent: IntentDigest, begun: Monotonic) ->
             reply
         }
     };
-    reply.map(|it| Called {
-        output: it
-            .output
-            .as_deref()
-            .map(|it| shortened(it, OUTPUT_CHARS_MAX)),
-        ..it
-    })
+    reply.map(|it| Called { output: it.output.as_deref().map(|it| shortened(it, OUTPUT_CHARS_MAX)), ..it })
 }
 
 #[cfg(test)]
@@ -154,23 +118,12 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let (clone, key) = (folder.path().join("clone"), folder.path().join("key"));
         file::create_private_folder(&clone.join(".git")).unwrap();
-        for path in [
-            key.clone(),
-            clone.join("app.tgz"),
-            clone.join(".git/config"),
-        ] {
+        for path in [key.clone(), clone.join("app.tgz"), clone.join(".git/config")] {
             file::create_file(&path, b"x", Access::Private).unwrap();
         }
         std::os::unix::fs::symlink(&key, clone.join("link")).unwrap();
         assert!(file_in(&clone, "./app.tgz").is_ok());
-        for path in [
-            "../key",
-            "link",
-            key.to_str().unwrap(),
-            ".git/config",
-            ".",
-            "missing",
-        ] {
+        for path in ["../key", "link", key.to_str().unwrap(), ".git/config", ".", "missing"] {
             assert!(file_in(&clone, path).is_err(), "{path}");
         }
     }

@@ -32,17 +32,11 @@ pub(crate) struct Nothing {}
 
 pub(crate) async fn status(door: Arc<Door>, _: Nothing) -> Result<Reply<Manifest>, Failure> {
     let client = door.client.with_deadline(STATUS_TIMEOUT);
-    let (manifest, stop, mission, signer) = futures::join!(
-        client.manifest(),
-        client.own_stop(),
-        super::mission::own(&client),
-        client.signer()
-    );
+    let (manifest, stop, mission, signer) =
+        futures::join!(client.manifest(), client.own_stop(), super::mission::own(&client), client.signer());
     let manifest = manifest?;
     let scopes = signer.map(|(it, _)| it.subject.scopes).unwrap_or_default();
-    let is_own = |it: &Problem| {
-        it.repository.is_empty() || scopes.iter().any(|own| own.as_str() == it.repository)
-    };
+    let is_own = |it: &Problem| it.repository.is_empty() || scopes.iter().any(|own| own.as_str() == it.repository);
     let mut problems = manifest.problems.iter();
     let has_open_red = problems.clone().any(Problem::is_open_red);
     let has_outage = problems.any(|it| it.effect == Effect::Unavailable && is_own(it));
@@ -66,22 +60,12 @@ pub(crate) async fn status(door: Arc<Door>, _: Nothing) -> Result<Reply<Manifest
                 json!({}),
             ),
         ),
-        (Ok(None), Ok(Some(mission))) => (
-            State::Done,
-            Next::call(
-                "You have a mission.",
-                "mission_next",
-                json!({ "mission": mission }),
-            ),
-        ),
-        (Ok(None), _) => (
-            State::Done,
-            Next::call(
-                "No stop covers you. When your work is committed, land it.",
-                "land",
-                json!({}),
-            ),
-        ),
+        (Ok(None), Ok(Some(mission))) => {
+            (State::Done, Next::call("You have a mission.", "mission_next", json!({ "mission": mission })))
+        }
+        (Ok(None), _) => {
+            (State::Done, Next::call("No stop covers you. When your work is committed, land it.", "land", json!({})))
+        }
     };
     Ok(Reply::new(state, manifest, next))
 }
@@ -112,21 +96,12 @@ pub(crate) async fn check_log(door: Arc<Door>, which: WhichLog) -> Result<Reply<
     };
     let digest = which.log.map(|it| parse("log", &it.0)).transpose()?;
     let read = door.client.check_log(&of, digest).await?;
-    let start = read
-        .log
-        .ceil_char_boundary(read.log.len().saturating_sub(LOG_BYTES_MAX));
+    let start = read.log.ceil_char_boundary(read.log.len().saturating_sub(LOG_BYTES_MAX));
     let next = match start {
         0 => Next::say("This is the whole log."),
-        _ => Next::say(&format!(
-            "This is the log's end. `redlatch check log {}` prints all of it.",
-            read.log_digest
-        )),
+        _ => Next::say(&format!("This is the log's end. `redlatch check log {}` prints all of it.", read.log_digest)),
     };
-    let log = Log {
-        log: read.log_digest,
-        is_cut: start > 0,
-        end: read.log[start..].to_owned(),
-    };
+    let log = Log { log: read.log_digest, is_cut: start > 0, end: read.log[start..].to_owned() };
     Ok(Reply::new(State::Done, log, next))
 }
 
@@ -148,33 +123,13 @@ pub(crate) struct Receipt {
     receipt: String,
 }
 
-pub(crate) async fn receipt(
-    door: Arc<Door>,
-    which: WhichIntent,
-) -> Result<Reply<Receipt>, Failure> {
-    let report = door
-        .client
-        .intent(parse("intent", &which.intent.0)?)
-        .await?;
-    let last = &report
-        .leaves
-        .last()
-        .ok_or_else(|| usage("the journal has no step of this intent"))?
-        .leaf;
-    let proof = door
-        .client
-        .receipt(LeafOf::Position(last.position.0), RECEIPT_WAIT)
-        .await?;
+pub(crate) async fn receipt(door: Arc<Door>, which: WhichIntent) -> Result<Reply<Receipt>, Failure> {
+    let report = door.client.intent(parse("intent", &which.intent.0)?).await?;
+    let last = &report.leaves.last().ok_or_else(|| usage("the journal has no step of this intent"))?.leaf;
+    let proof = door.client.receipt(LeafOf::Position(last.position.0), RECEIPT_WAIT).await?;
     let event = describe::word(&last.event_view);
-    let receipt = Receipt {
-        outcome: report.state,
-        summary: report.summary,
-        event,
-        receipt: proof.receipt,
-    };
-    let next = Next::say(
-        "Anyone can save the receipt as a file, and check it with `redlatch receipt verify`.",
-    );
+    let receipt = Receipt { outcome: report.state, summary: report.summary, event, receipt: proof.receipt };
+    let next = Next::say("Anyone can save the receipt as a file, and check it with `redlatch receipt verify`.");
     Ok(Reply::new(State::Done, receipt, next))
 }
 
@@ -209,11 +164,9 @@ pub(crate) async fn journal(door: Arc<Door>, which: WhichPage) -> Result<Reply<P
     let cursor = cursor.map(|it| it.to_string());
     let next = match events.len() < limit.into() {
         true => Next::say("The journal ends here."),
-        false => Next::call(
-            "This call has the next page.",
-            "journal",
-            json!({ "cursor": cursor, "limit": which.limit }),
-        ),
+        false => {
+            Next::call("This call has the next page.", "journal", json!({ "cursor": cursor, "limit": which.limit }))
+        }
     };
     Ok(Reply::new(State::Done, Page { events, cursor }, next))
 }
@@ -227,21 +180,14 @@ pub(crate) struct OwnAutonomy {
 }
 
 pub(crate) async fn autonomy(door: Arc<Door>, _: Nothing) -> Result<Reply<OwnAutonomy>, Failure> {
-    let mut ledger = door
-        .ledger
-        .try_lock()
-        .map_err(|_| Failure::new(ExitCode::Unavailable, "an earlier call is still counting"))?;
+    let mut ledger =
+        door.ledger.try_lock().map_err(|_| Failure::new(ExitCode::Unavailable, "an earlier call is still counting"))?;
     let own = door.client.for_call().await?.signer().await?.0.subject;
     let report = door.client.autonomy(&mut ledger, None).await?;
-    let standings = report
-        .standings
-        .iter()
-        .filter(|it| it.subject == own.subject_id.as_str());
+    let standings = report.standings.iter().filter(|it| it.subject == own.subject_id.as_str());
     let answer = OwnAutonomy {
         is_measured: report.rule.is_some(),
-        standings: standings
-            .filter_map(|it| json!(it).as_object().cloned())
-            .collect(),
+        standings: standings.filter_map(|it| json!(it).as_object().cloned()).collect(),
     };
     let next = Next::say("Go on with your work. You cannot raise your own tier.");
     Ok(Reply::new(State::Done, answer, next))

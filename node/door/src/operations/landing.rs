@@ -107,14 +107,8 @@ pub(crate) async fn land(door: Arc<Door>, mut request: Land) -> Result<Reply<Lan
     if request.pull_request.is_some() && (request.rebase || request.commit.is_some()) {
         return Err(usage("`pull_request` takes no `commit` and no `rebase`"));
     }
-    let commit = git
-        .named_commit(request.commit.as_ref().map_or("HEAD", |it| &it.0))?
-        .0
-        .to_string();
-    let name = request
-        .commit
-        .clone()
-        .filter(|it| !commit.starts_with(&it.0));
+    let commit = git.named_commit(request.commit.as_ref().map_or("HEAD", |it| &it.0))?.0.to_string();
+    let name = request.commit.clone().filter(|it| !commit.starts_with(&it.0));
     let (key, purpose) = match request.key.take() {
         Some(key) => (key, Purpose::LandWithKey),
         None => {
@@ -129,36 +123,17 @@ pub(crate) async fn land(door: Arc<Door>, mut request: Land) -> Result<Reply<Lan
         }
     };
     let slot = store.slot(&key);
-    let landing = Landing {
-        landing: key,
-        commit,
-        reference: None,
-        intent: None,
-        progress: String::new(),
-        location: None,
-    };
-    let asked = Record {
-        request,
-        name,
-        landing,
-        event_id: None,
-        waits_for_persons: false,
-        proposed_at_ms: 0,
-        end: None,
-    };
+    let landing =
+        Landing { landing: key, commit, reference: None, intent: None, progress: String::new(), location: None };
+    let asked =
+        Record { request, name, landing, event_id: None, waits_for_persons: false, proposed_at_ms: 0, end: None };
     follow(&door, &slot, asked, purpose).await
 }
 
 pub(super) async fn wait(door: &Arc<Door>, key: &Key) -> Result<Reply<Landing>, Failure> {
     let slot = Store::open(&door.client)?.slot(key);
     let unknown = || usage(format!("this clone has no landing {}", key.0)).hint("Call land.");
-    follow(
-        door,
-        &slot,
-        slot.read()?.ok_or_else(unknown)?,
-        Purpose::Wait,
-    )
-    .await
+    follow(door, &slot, slot.read()?.ok_or_else(unknown)?, Purpose::Wait).await
 }
 
 /// Continues each landing whose intent may still count, and that has no task. Persons may approve it at any time.
@@ -171,10 +146,7 @@ pub(crate) async fn resume(door: Arc<Door>) {
             && it.end.as_ref().is_none_or(Reply::is_interrupted)
     };
     loop {
-        for slot in Store::open(&door.client)
-            .map(|it| it.recent())
-            .unwrap_or_default()
-        {
+        for slot in Store::open(&door.client).map(|it| it.recent()).unwrap_or_default() {
             if let (Ok(Some(lock)), Ok(Some(record))) = (slot.try_lock(), slot.read())
                 && is_open(&record)
             {
@@ -197,8 +169,7 @@ async fn follow(
     loop {
         let (lock, stored) = (slot.try_lock()?, slot.read::<Record>()?);
         if stored.as_ref().is_some_and(|it| it.request != last.request) {
-            return Err(refused(Refusal::IdempotencyConflict)
-                .hint("This key names another landing. Choose a new key."));
+            return Err(refused(Refusal::IdempotencyConflict).hint("This key names another landing. Choose a new key."));
         }
         match (lock, stored) {
             (Some(lock), Some(stored)) => {
@@ -221,9 +192,7 @@ async fn follow(
                 start(door, slot, lock, last.clone())?;
                 purpose = Purpose::Wait;
             }
-            (None, Some(stored)) if stored.end.is_none() => {
-                (last, purpose) = (stored, Purpose::Wait)
-            }
+            (None, Some(stored)) if stored.end.is_none() => (last, purpose) = (stored, Purpose::Wait),
             // Another call reads the record, or is about to write it.
             (None, _) => {}
         }
@@ -244,21 +213,10 @@ async fn intent_state(door: &Door, record: &Record) -> Result<String, Failure> {
 
 /// Starts the task that lands the commit. The task holds `lock` until the record has its end.
 fn start(door: &Arc<Door>, slot: &Slot, lock: File, record: Record) -> Result<(), Failure> {
-    let permit = Arc::clone(&door.landings)
-        .try_acquire_owned()
-        .map_err(|_| {
-            Failure::new(
-                ExitCode::Unavailable,
-                format!("this server works on {LANDINGS_MAX} landings already"),
-            )
-        })?;
-    let (request, record) = (
-        record.request()?,
-        Record {
-            end: None,
-            ..record
-        },
-    );
+    let permit = Arc::clone(&door.landings).try_acquire_owned().map_err(|_| {
+        Failure::new(ExitCode::Unavailable, format!("this server works on {LANDINGS_MAX} landings already"))
+    })?;
+    let (request, record) = (record.request()?, Record { end: None, ..record });
     slot.write(&record)?;
     let (slot, record) = (slot.clone(), Mutex::new(record));
     let change = Arc::new(move |change: &dyn Fn(&mut Record)| {
@@ -268,9 +226,7 @@ fn start(door: &Arc<Door>, slot: &Slot, lock: File, record: Record) -> Result<()
         let _ = slot.write(&*record);
     });
     let note = Arc::clone(&change);
-    let client = door.client.with_reporter(Reporter::new(move |progress| {
-        note(&|it| it.note(&progress))
-    }));
+    let client = door.client.with_reporter(Reporter::new(move |progress| note(&|it| it.note(&progress))));
     let door = Arc::clone(door);
     world::spawn(async move {
         let landed = async {
@@ -279,11 +235,7 @@ fn start(door: &Arc<Door>, slot: &Slot, lock: File, record: Record) -> Result<()
         };
         let landed = landed.await;
         change(&|it| {
-            it.landing.intent = landed
-                .as_ref()
-                .ok()
-                .map(|it| it.intent.to_string())
-                .or(it.landing.intent.take());
+            it.landing.intent = landed.as_ref().ok().map(|it| it.intent.to_string()).or(it.landing.intent.take());
             it.end = Some(match &landed {
                 Ok(answer) => it.landed(answer),
                 Err(failure) => it.failed(failure),
@@ -298,19 +250,12 @@ impl Record {
     /// The request that begins this landing, or continues it.
     fn request(&self) -> Result<land::Land, Failure> {
         let (asked, landing) = (&self.request, &self.landing);
-        let reference = landing
-            .reference
-            .as_ref()
-            .or(asked.reference.as_ref().map(|it| &it.0));
+        let reference = landing.reference.as_ref().or(asked.reference.as_ref().map(|it| &it.0));
         // The forge may have merged a pull request whose intent is frozen. Only its commit counts then.
         let is_frozen = self.event_id.is_some() && landing.intent.is_some();
         let pull_request = asked.pull_request.filter(|_| !is_frozen).map(u64::from);
         Ok(land::Land {
-            event_id: self
-                .event_id
-                .as_deref()
-                .map(|it| parse("event_id", it))
-                .transpose()?,
+            event_id: self.event_id.as_deref().map(|it| parse("event_id", it)).transpose()?,
             rebase: asked.rebase && self.event_id.is_none(),
             new_branch: asked.new_branch,
             ask: asked.ask,
@@ -335,9 +280,7 @@ impl Record {
                 self.landing.commit.clone_from(commit);
                 self.landing.reference = Some(branch.reference.to_string());
             }
-            Progress::Step(_, Step::Frozen(intent)) => {
-                self.landing.intent = Some(intent.to_string())
-            }
+            Progress::Step(_, Step::Frozen(intent)) => self.landing.intent = Some(intent.to_string()),
             Progress::WaitingForPersons(_) => self.waits_for_persons = true,
             Progress::Step(_, Step::Authorized(_)) => self.waits_for_persons = false,
             Progress::Withdrawn(_) => return self.event_id = None,
@@ -353,9 +296,7 @@ impl Record {
 
     fn waiting(&self) -> Reply<Landing> {
         let text = match self.waits_for_persons && self.landing.intent.is_some() {
-            true => {
-                "Persons decide, and have an hour. Tell your user. The landing goes on while you do other work."
-            }
+            true => "Persons decide, and have an hour. Tell your user. The landing goes on while you do other work.",
             false => "The landing goes on. Wait for it.",
         };
         let next = Next::call(text, "wait", json!({ "landing": self.landing.landing }));
@@ -366,28 +307,16 @@ impl Record {
         let location = &answer.location;
         let sentences = [
             (true, "The commit has landed."),
-            (
-                answer.creates_protected_ref,
-                "The landing has created the branch, which is protected.",
-            ),
-            (
-                location.push_command.is_some(),
-                "Origin is not updated: tell your user about location.push_command.",
-            ),
-            (
-                location.pull_command.is_some(),
-                "Update your branch with location.pull_command.",
-            ),
+            (answer.creates_protected_ref, "The landing has created the branch, which is protected."),
+            (location.push_command.is_some(), "Origin is not updated: tell your user about location.push_command."),
+            (location.pull_command.is_some(), "Update your branch with location.pull_command."),
         ];
         let text = Vec::from_iter(sentences.iter().filter(|it| it.0).map(|it| it.1)).join(" ");
         let next = match &self.request.mission {
             Some(mission) => Next::call(&text, "mission_next", json!({ "mission": mission })),
             None => Next::say(&text),
         };
-        let landing = Landing {
-            location: Some(location.clone()),
-            ..self.landing.clone()
-        };
+        let landing = Landing { location: Some(location.clone()), ..self.landing.clone() };
         Reply::new(State::Done, landing, next)
     }
 
@@ -396,10 +325,7 @@ impl Record {
         let mut reply = Reply::from(failure.clone());
         // The agent may have made other commits since.
         let same = Land {
-            commit: asked
-                .pull_request
-                .is_none()
-                .then(|| GitName(landing.commit.clone())),
+            commit: asked.pull_request.is_none().then(|| GitName(landing.commit.clone())),
             reference: landing.reference.clone().map(GitName),
             ..asked.clone()
         };
@@ -407,8 +333,7 @@ impl Record {
         let hints = |option: &str| failure.hint.as_ref().is_some_and(|it| it.contains(option));
         let next = match failure.refusal {
             _ if reply.is_interrupted() && self.waits_for_persons && self.event_id.is_none() => {
-                (reply.state, reply.code) =
-                    (State::Refused, Some(Refusal::Expired.code().to_owned()));
+                (reply.state, reply.code) = (State::Refused, Some(Refusal::Expired.code().to_owned()));
                 Next::say("Persons have not decided in time. Tell your user.")
             }
             _ if reply.is_interrupted() || failure.is_caused_by_outage() => {
@@ -418,43 +343,26 @@ impl Record {
                 let key = Some(landing.landing.clone());
                 again(
                     "An outage has interrupted the landing. Repeat the call in a minute.",
-                    Land {
-                        key,
-                        ..asked.clone()
-                    },
+                    Land { key, ..asked.clone() },
                 )
             }
-            _ if hints("nothing to land") => {
-                Next::say("The branch has the commit already. There is nothing to land.")
-            }
+            _ if hints("nothing to land") => Next::say("The branch has the commit already. There is nothing to land."),
             Some(Refusal::CheckMissing) => again(
                 "A check has failed, and check_log has more of its log. Repair it, commit, and land again.",
-                Land {
-                    commit: self.name.clone(),
-                    ..same
-                },
+                Land { commit: self.name.clone(), ..same },
             ),
-            Some(Refusal::StaleHead) if hints("--rebase") && asked.pull_request.is_none() => again(
-                "The branch has moved on. Land with a rebase.",
-                Land {
-                    rebase: true,
-                    ..same
-                },
-            ),
+            Some(Refusal::StaleHead) if hints("--rebase") && asked.pull_request.is_none() => {
+                again("The branch has moved on. Land with a rebase.", Land { rebase: true, ..same })
+            }
             Some(Refusal::UnlandableCandidate) if hints("--new-branch") => Next::say(
                 "The name looks like a slip of the default branch. Correct `ref`, or set `new_branch` to create this branch.",
             ),
-            Some(Refusal::Unauthorized) if hints("--ask") && !asked.ask => again(
-                "No grant reaches this landing. Ask persons to decide it.",
-                Land { ask: true, ..same },
-            ),
+            Some(Refusal::Unauthorized) if hints("--ask") && !asked.ask => {
+                again("No grant reaches this landing. Ask persons to decide it.", Land { ask: true, ..same })
+            }
             _ => reply.next.clone(),
         };
-        Reply {
-            next,
-            untrusted_data: Some(landing),
-            ..reply
-        }
+        Reply { next, untrusted_data: Some(landing), ..reply }
     }
 }
 
@@ -474,25 +382,9 @@ pub(crate) struct Withdrawn {
     intent: Id,
 }
 
-pub(crate) async fn withdraw(
-    door: Arc<Door>,
-    request: Withdraw,
-) -> Result<Reply<Withdrawn>, Failure> {
-    let Withdraw {
-        intent,
-        reason,
-        key,
-    } = request;
-    let (reason, event_id) = (
-        reason.as_deref().unwrap_or(NOT_WANTED),
-        key.as_ref().map(Key::event_id),
-    );
-    door.client
-        .withdraw(parse("intent", &intent.0)?, reason, event_id)
-        .await?;
-    Ok(Reply::new(
-        State::Done,
-        Withdrawn { intent },
-        Next::say("The intent is withdrawn."),
-    ))
+pub(crate) async fn withdraw(door: Arc<Door>, request: Withdraw) -> Result<Reply<Withdrawn>, Failure> {
+    let Withdraw { intent, reason, key } = request;
+    let (reason, event_id) = (reason.as_deref().unwrap_or(NOT_WANTED), key.as_ref().map(Key::event_id));
+    door.client.withdraw(parse("intent", &intent.0)?, reason, event_id).await?;
+    Ok(Reply::new(State::Done, Withdrawn { intent }, Next::say("The intent is withdrawn.")))
 }

@@ -68,9 +68,7 @@ async fn with_log(client: &Client, run: Option<MissionRun>) -> Option<Run> {
     let logs = client.run_logs(LOG_LINES_MAX).await;
     let own = logs.iter().filter(|it| it.execution_id == run.execution_id);
     Some(Run {
-        log: own
-            .flat_map(|log| log.text.lines().map(|it| format!("{}: {it}", log.by)))
-            .collect(),
+        log: own.flat_map(|log| log.text.lines().map(|it| format!("{}: {it}", log.by))).collect(),
         phase: run.phase,
         attempt: run.attempt.to_string(),
         worker: run.worker,
@@ -99,15 +97,8 @@ pub(crate) async fn next(door: Arc<Door>, which: WhichMission) -> Result<Reply<P
         None => own(&door.client).await?,
     };
     let Some(name) = named else {
-        let position = Position {
-            waits_for: "nothing".to_owned(),
-            ..Position::default()
-        };
-        return Ok(Reply::new(
-            State::Done,
-            position,
-            Next::say("You have no mission. You can land without one."),
-        ));
+        let position = Position { waits_for: "nothing".to_owned(), ..Position::default() };
+        return Ok(Reply::new(State::Done, position, Next::say("You have no mission. You can land without one.")));
     };
     position(&door.client, &name).await
 }
@@ -137,20 +128,12 @@ async fn position(client: &Client, name: &Mission) -> Result<Reply<Position>, Fa
                 outcome: Some(report.state),
                 ..Position::default()
             };
-            return Ok(Reply::new(
-                State::Done,
-                position,
-                Next::say("The mission has ended."),
-            ));
+            return Ok(Reply::new(State::Done, position, Next::say("The mission has ended.")));
         }
     };
     let (state, next) = advice(&step);
     let (claim, target) = step.contract.map(|it| (it.claim, it.target)).unzip();
-    let findings = Vec::from_iter(
-        step.findings
-            .iter()
-            .map(|it| format!("{} by {}: {}", it.change, it.by, it.note)),
-    );
+    let findings = Vec::from_iter(step.findings.iter().map(|it| format!("{} by {}: {}", it.change, it.by, it.note)));
     let position = Position {
         mission: Some(step.mission),
         goal: step.goal,
@@ -177,27 +160,18 @@ fn advice(step: &NextStep) -> (State, Next) {
         (more["mission"], more["action"]) = (json!(mission), json!(action));
         Next::call(text, "mission_update", more)
     };
-    let wait = |text| {
-        (
-            State::Waiting,
-            Next::call(text, "wait", json!({ "mission": mission })),
-        )
-    };
+    let wait = |text| (State::Waiting, Next::call(text, "wait", json!({ "mission": mission })));
     let next = match step.next.as_str() {
         _ if matches!(step.stopped_by.as_deref(), Some("red_latched" | "frozen")) => {
             return (State::Stopped, Next::stopped());
         }
         _ if words.get(2) == Some(&"watch") => return wait("The mission runs by itself. Wait."),
-        _ if words.get(2) == Some(&"give-up") => update(
-            "Only a new mission can repair this step. Give up, and say why in `note`.",
-            "give_up",
-            json!({}),
-        ),
-        "ready" => Next::call(
-            "Send the mission's brief again, as `brief`.",
-            "mission_new",
-            json!({ "renew": mission }),
-        ),
+        _ if words.get(2) == Some(&"give-up") => {
+            update("Only a new mission can repair this step. Give up, and say why in `note`.", "give_up", json!({}))
+        }
+        "ready" => {
+            Next::call("Send the mission's brief again, as `brief`.", "mission_new", json!({ "renew": mission }))
+        }
         "land" => Next::call(
             "Do the work of this step, commit it, and land it.",
             "land",
@@ -213,16 +187,8 @@ fn advice(step: &NextStep) -> (State, Next) {
             "claim",
             json!({ "commit": option("--commit"), "absent": words.contains(&"--absent") }),
         ),
-        "resolve" => update(
-            "Work on this open branch, or park it.",
-            "enter",
-            json!({ "branch": words.last() }),
-        ),
-        "complete" => update(
-            "Every step is proven. Complete the mission.",
-            "complete",
-            json!({}),
-        ),
+        "resolve" => update("Work on this open branch, or park it.", "enter", json!({ "branch": words.last() })),
+        "complete" => update("Every step is proven. Complete the mission.", "complete", json!({})),
         "confirm" | "judge" => return wait("A person must answer. Tell your user, and wait."),
         _ => return wait("Others work on the mission. Wait."),
     };
@@ -237,15 +203,8 @@ pub(crate) struct Changed {
 }
 
 fn changed(answer: MissionChanged) -> Reply<Changed> {
-    let changed = Changed {
-        mission: answer.mission.id().to_string(),
-        result: answer.result,
-    };
-    let next = Next::call(
-        "Ask what follows.",
-        "mission_next",
-        json!({ "mission": changed.mission }),
-    );
+    let changed = Changed { mission: answer.mission.id().to_string(), result: answer.result };
+    let next = Next::call("Ask what follows.", "mission_next", json!({ "mission": changed.mission }));
     Reply::new(State::Done, changed, next)
 }
 
@@ -263,8 +222,7 @@ pub(crate) struct Propose {
 }
 
 pub(crate) async fn propose(door: Arc<Door>, request: Propose) -> Result<Reply<Changed>, Failure> {
-    let folder =
-        tempfile::tempdir().map_err(FileError::io("create a folder in", &std::env::temp_dir()))?;
+    let folder = tempfile::tempdir().map_err(FileError::io("create a folder in", &std::env::temp_dir()))?;
     let file = folder.path().join("brief");
     file::create_file(&file, request.brief.as_bytes(), Access::Private)?;
     let path = file.display().to_string();
@@ -275,10 +233,7 @@ pub(crate) async fn propose(door: Arc<Door>, request: Propose) -> Result<Reply<C
     };
     match door.client.propose_mission(&request).await {
         Ok(proposed) => Ok(changed(proposed.answer)),
-        Err(failure) => Err(Failure {
-            text: failure.text.replace(&path, "`brief`"),
-            ..failure
-        }),
+        Err(failure) => Err(Failure { text: failure.text.replace(&path, "`brief`"), ..failure }),
     }
 }
 
@@ -340,10 +295,7 @@ pub(crate) struct Update {
 impl Update {
     fn act(self) -> Result<Act, Failure> {
         let missing = |name| usage(format!("this action needs `{name}`"));
-        let branch = self
-            .branch
-            .map(|it| it.value())
-            .ok_or_else(|| missing("branch"));
+        let branch = self.branch.map(|it| it.value()).ok_or_else(|| missing("branch"));
         let (amount, note) = (self.amount.map(|it| it.value()), self.note);
         Ok(match self.action {
             Action::Claim => Act::Claim(Claim {
@@ -367,10 +319,7 @@ impl Update {
             })),
             Action::Enter => Act::Enter(branch?),
             Action::Park => Act::Park(branch?),
-            Action::Spend => Act::Spend(
-                amount.ok_or_else(|| missing("amount"))?,
-                note.ok_or_else(|| missing("note"))?,
-            ),
+            Action::Spend => Act::Spend(amount.ok_or_else(|| missing("amount"))?, note.ok_or_else(|| missing("note"))?),
             Action::Complete => Act::Complete(note.into_iter().collect()),
             Action::Note => Act::Note(note.ok_or_else(|| missing("note"))?),
             Action::CarryForward => Act::CarryForward(vec![note.ok_or_else(|| missing("note"))?]),
@@ -387,15 +336,8 @@ impl Update {
 }
 
 pub(crate) async fn update(door: Arc<Door>, update: Update) -> Result<Reply<Changed>, Failure> {
-    let (mission, event_id) = (
-        update.mission.number(),
-        update.key.as_ref().map(Key::event_id),
-    );
-    Ok(changed(
-        door.client
-            .act_on_mission(mission, &update.act()?, event_id)
-            .await?,
-    ))
+    let (mission, event_id) = (update.mission.number(), update.key.as_ref().map(Key::event_id));
+    Ok(changed(door.client.act_on_mission(mission, &update.act()?, event_id).await?))
 }
 
 #[cfg(test)]
@@ -406,8 +348,7 @@ mod tests {
     fn an_agent_waits_while_a_worker_service_acts_for_it() {
         for next in ["run", "claim", "complete"] {
             let command = "redlatch mission watch m7";
-            let step =
-                json!({ "mission": "m7", "goal": "", "next": next, "who": [], "command": command });
+            let step = json!({ "mission": "m7", "goal": "", "next": next, "who": [], "command": command });
             assert!(advice(&serde_json::from_value(step).unwrap()).0 == State::Waiting);
         }
     }

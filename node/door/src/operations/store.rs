@@ -29,40 +29,24 @@ pub(super) struct Slot(PathBuf);
 
 impl Store {
     pub(super) fn open(client: &Client) -> Result<Store, Failure> {
-        let found = Git::in_folder(Path::new(".")).line(&[
-            "rev-parse",
-            "--path-format=absolute",
-            "--git-common-dir",
-        ]);
+        let found = Git::in_folder(Path::new(".")).line(&["rev-parse", "--path-format=absolute", "--git-common-dir"]);
         let hint = "Start the server in a clone, or name one with --source.";
         let folder = found.map_err(|error| Failure::from(error).hint(hint))?;
         let agent = client.key()?.public_key().to_string();
-        Ok(Store(
-            Path::new(&folder).join("redlatch/landings").join(agent),
-        ))
+        Ok(Store(Path::new(&folder).join("redlatch/landings").join(agent)))
     }
 
     pub(super) fn slot(&self, key: &Key) -> Slot {
-        Slot(
-            self.0
-                .join(format!("{}.json", Digest::of(key.0.as_bytes()))),
-        )
+        Slot(self.0.join(format!("{}.json", Digest::of(key.0.as_bytes()))))
     }
 
     /// Removes old records, and returns the others.
     pub(super) fn recent(&self) -> Vec<Slot> {
-        let paths = std::fs::read_dir(&self.0)
-            .into_iter()
-            .flatten()
-            .flatten()
-            .map(|it| it.path());
-        let slots = paths
-            .filter(|it| it.extension().is_some_and(|it| it == "json"))
-            .map(Slot);
+        let paths = std::fs::read_dir(&self.0).into_iter().flatten().flatten().map(|it| it.path());
+        let slots = paths.filter(|it| it.extension().is_some_and(|it| it == "json")).map(Slot);
         let (old, recent): (Vec<Slot>, Vec<Slot>) = slots.partition(Slot::is_old);
         for Slot(path) in old {
-            let _ =
-                std::fs::remove_file(path.with_extension("lock")).and(std::fs::remove_file(path));
+            let _ = std::fs::remove_file(path.with_extension("lock")).and(std::fs::remove_file(path));
         }
         recent
     }
@@ -85,28 +69,18 @@ impl Slot {
     pub(super) fn read<T: DeserializeOwned>(&self) -> Result<Option<T>, Failure> {
         let read = file::read_if_exists(&self.0)?.map(|it| json::read(&it));
         read.transpose().map_err(|why| {
-            Failure::new(
-                ExitCode::Error,
-                format!("cannot read {}: {why}", self.0.display()),
-            )
-            .hint("Delete that file, and land again.")
+            Failure::new(ExitCode::Error, format!("cannot read {}: {why}", self.0.display()))
+                .hint("Delete that file, and land again.")
         })
     }
 
     pub(super) fn write(&self, record: &impl Serialize) -> Result<(), Failure> {
         let text = serde_json::json!(record).to_string();
-        Ok(file::replace_file(
-            &self.0,
-            text.as_bytes(),
-            Access::Private,
-        )?)
+        Ok(file::replace_file(&self.0, text.as_bytes(), Access::Private)?)
     }
 
     fn is_old(&self) -> bool {
         let now = UNIX_EPOCH + Duration::from_millis(world::now_unix_ms());
-        self.0
-            .metadata()
-            .and_then(|it| it.modified())
-            .is_ok_and(|it| it + KEPT < now)
+        self.0.metadata().and_then(|it| it.modified()).is_ok_and(|it| it + KEPT < now)
     }
 }

@@ -28,11 +28,7 @@ pub(super) struct Guard {
 
 impl Guard {
     pub(super) fn new(token: &str, address: IpAddr, names: &[String], rate: u32) -> Guard {
-        let address = if address.is_ipv6() {
-            format!("[{address}]")
-        } else {
-            address.to_string()
-        };
+        let address = if address.is_ipv6() { format!("[{address}]") } else { address.to_string() };
         Guard {
             token: Digest::of(token.as_bytes()),
             hosts: [names, &[address, "localhost".to_owned()]].concat(),
@@ -44,11 +40,7 @@ impl Guard {
     pub(super) fn check(&self, headers: &HeaderMap, now: Monotonic) -> Result<(), Problem> {
         let refuse = |status, detail: &str| Err(Problem(status, detail.to_owned()));
         let host = only(headers, "host").and_then(|it| it.parse::<Authority>().ok());
-        if !host.is_some_and(|it| {
-            self.hosts
-                .iter()
-                .any(|own| own.eq_ignore_ascii_case(it.host()))
-        }) {
+        if !host.is_some_and(|it| self.hosts.iter().any(|own| own.eq_ignore_ascii_case(it.host()))) {
             return refuse(
                 StatusCode::FORBIDDEN,
                 "Host is not a name of this server. Its operator adds names with --host.",
@@ -63,22 +55,13 @@ impl Guard {
         let token = only(headers, "authorization").and_then(|it| it.split_once(' '));
         let token = token.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
         if token.is_none_or(|(_, it)| Digest::of(it.as_bytes()) != self.token) {
-            return refuse(
-                StatusCode::UNAUTHORIZED,
-                "Send the server's token as Authorization: Bearer TOKEN.",
-            );
+            return refuse(StatusCode::UNAUTHORIZED, "Send the server's token as Authorization: Bearer TOKEN.");
         }
         // Only callers with the token count, so others cannot use up the rate.
-        let mut used_until = self
-            .used_until
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut used_until = self.used_until.lock().unwrap_or_else(PoisonError::into_inner);
         let next = used_until.map_or(now, |it| it.max(now)).plus(self.cost);
         if next.since(now) > BURST {
-            return refuse(
-                StatusCode::TOO_MANY_REQUESTS,
-                "Too many requests. Wait a second.",
-            );
+            return refuse(StatusCode::TOO_MANY_REQUESTS, "Too many requests. Wait a second.");
         }
         *used_until = Some(next);
         Ok(())
@@ -99,38 +82,20 @@ mod tests {
 
     fn status(guard: &Guard, lines: &str, now: Monotonic) -> u16 {
         let pairs = lines.split(", ").filter_map(|it| it.split_once('='));
-        let headers = pairs.map(|(name, value)| {
-            (
-                name.parse::<header::HeaderName>().unwrap(),
-                value.parse().unwrap(),
-            )
-        });
-        guard
-            .check(&headers.collect(), now)
-            .map_or_else(|it| it.0.as_u16(), |()| 200)
+        let headers = pairs.map(|(name, value)| (name.parse::<header::HeaderName>().unwrap(), value.parse().unwrap()));
+        guard.check(&headers.collect(), now).map_or_else(|it| it.0.as_u16(), |()| 200)
     }
 
     #[tokio::test]
     async fn needs_its_own_host_the_token_and_no_origin() {
-        let guard = Guard::new(
-            "secret",
-            [127, 0, 0, 1].into(),
-            &["door.example".to_owned()],
-            50,
-        );
+        let guard = Guard::new("secret", [127, 0, 0, 1].into(), &["door.example".to_owned()], 50);
         for (lines, expected) in [
             ("host=127.0.0.1:7490, authorization=Bearer secret", 200),
             ("host=Door.example, authorization=bearer secret", 200),
             ("host=door.example.org, authorization=Bearer secret", 403),
-            (
-                "host=localhost, host=other, authorization=Bearer secret",
-                403,
-            ),
+            ("host=localhost, host=other, authorization=Bearer secret", 403),
             ("authorization=Bearer secret", 403),
-            (
-                "host=localhost, origin=http://localhost, authorization=Bearer secret",
-                403,
-            ),
+            ("host=localhost, origin=http://localhost, authorization=Bearer secret", 403),
             ("host=localhost, authorization=Bearer secre", 401),
             ("host=localhost, authorization=Basic secret", 401),
             ("host=localhost", 401),
@@ -141,19 +106,10 @@ mod tests {
 
     #[tokio::test]
     async fn only_callers_with_the_token_use_up_the_rate() {
-        let (guard, now) = (
-            Guard::new("secret", [127, 0, 0, 1].into(), &[], 2),
-            Monotonic::now(),
-        );
+        let (guard, now) = (Guard::new("secret", [127, 0, 0, 1].into(), &[], 2), Monotonic::now());
         let valid = |at| status(&guard, "host=localhost, authorization=Bearer secret", at);
-        assert_eq!(
-            [(); 9].map(|()| status(&guard, "host=localhost", now)),
-            [401; 9]
-        );
+        assert_eq!([(); 9].map(|()| status(&guard, "host=localhost", now)), [401; 9]);
         assert_eq!([now; 5].map(valid), [200, 200, 200, 200, 429]);
-        assert_eq!(
-            [now.plus(Duration::from_millis(500)); 2].map(valid),
-            [200, 429]
-        );
+        assert_eq!([now.plus(Duration::from_millis(500)); 2].map(valid), [200, 429]);
     }
 }

@@ -8,17 +8,11 @@ use crate::catalog::{CATALOG, Operation};
 use crate::words::{Key, Number};
 
 const PROBLEMS: [(&str, &str); 10] = [
-    (
-        "400",
-        "The body is not one JSON object, or repeats a member.",
-    ),
+    ("400", "The body is not one JSON object, or repeats a member."),
     ("401", "The token is missing or wrong."),
     ("403", "Host is foreign, or the request has an Origin."),
     ("408", "The body came too slowly."),
-    (
-        "409",
-        "The operation is refused. `code` and `next` say more.",
-    ),
+    ("409", "The operation is refused. `code` and `next` say more."),
     ("413", "The body is too large."),
     ("422", "An argument does not fit its schema."),
     ("429", "Too many requests."),
@@ -27,10 +21,8 @@ const PROBLEMS: [(&str, &str); 10] = [
 ];
 
 pub(super) fn document() -> Value {
-    let mut paths: Map<String, Value> = CATALOG
-        .iter()
-        .map(|it| (format!("/v1/{}", it.name), json!({ "post": operation(it) })))
-        .collect();
+    let mut paths: Map<String, Value> =
+        CATALOG.iter().map(|it| (format!("/v1/{}", it.name), json!({ "post": operation(it) }))).collect();
     let stream = json!({ "description": "Each event has its position as id.", "content": { "text/event-stream": {} } });
     let events = json!({
         "operationId": "events",
@@ -58,7 +50,8 @@ pub(super) fn document() -> Value {
 }
 
 fn operation(operation: &Operation) -> Value {
-    let answer = |about| json!({ "description": about, "content": { "application/json": { "schema": operation.output } } });
+    let answer =
+        |about| json!({ "description": about, "content": { "application/json": { "schema": operation.output } } });
     json!({
         "operationId": operation.name,
         "summary": operation.about,
@@ -79,7 +72,8 @@ fn parameter<T: JsonSchema>(name: &str, place: &str) -> Value {
 fn with_problems(mut responses: Value) -> Value {
     for (status, about) in PROBLEMS {
         let schema = json!({ "$ref": "#/components/schemas/Problem" });
-        responses[status] = json!({ "description": about, "content": { "application/problem+json": { "schema": schema } } });
+        responses[status] =
+            json!({ "description": about, "content": { "application/problem+json": { "schema": schema } } });
     }
     responses
 }

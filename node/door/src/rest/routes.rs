@@ -38,11 +38,7 @@ pub(super) struct Routes {
 
 impl Routes {
     pub(super) fn new(door: Arc<Door>, guard: Guard) -> Routes {
-        Routes {
-            door,
-            guard,
-            streams: Arc::new(Semaphore::new(STREAMS_MAX)),
-        }
+        Routes { door, guard, streams: Arc::new(Semaphore::new(STREAMS_MAX)) }
     }
 
     pub(super) async fn answer(&self, request: Request<Body>) -> Response<Body> {
@@ -52,31 +48,18 @@ impl Routes {
 
     async fn route(&self, request: Request<Body>) -> Result<Response<Body>, Problem> {
         self.guard.check(request.headers(), Monotonic::now())?;
-        let name = request
-            .uri()
-            .path()
-            .strip_prefix("/v1/")
-            .unwrap_or_default();
+        let name = request.uri().path().strip_prefix("/v1/").unwrap_or_default();
         let (operation, is_events) = (catalog::find(name), name == "events");
         let method = match operation {
             Some(_) => "POST",
             None if is_events || name == "openapi.json" => "GET",
             None => {
-                return Err(Problem(
-                    StatusCode::NOT_FOUND,
-                    "GET /v1/openapi.json lists the routes.".to_owned(),
-                ));
+                return Err(Problem(StatusCode::NOT_FOUND, "GET /v1/openapi.json lists the routes.".to_owned()));
             }
         };
         if request.method() != method {
-            let mut response = problem(
-                StatusCode::METHOD_NOT_ALLOWED,
-                &format!("Use {method}."),
-                json!({}),
-            );
-            response
-                .headers_mut()
-                .insert(ALLOW, HeaderValue::from_static(method));
+            let mut response = problem(StatusCode::METHOD_NOT_ALLOWED, &format!("Use {method}."), json!({}));
+            response.headers_mut().insert(ALLOW, HeaderValue::from_static(method));
             return Ok(response);
         }
         match operation {
@@ -85,46 +68,28 @@ impl Routes {
                 let cursor = cursor(&request)?;
                 Ok(self.events(cursor).await?)
             }
-            None => Ok(response(
-                StatusCode::OK,
-                "application/json",
-                openapi::document().to_string(),
-            )),
+            None => Ok(response(StatusCode::OK, "application/json", openapi::document().to_string())),
         }
     }
 
-    async fn call(
-        &self,
-        operation: &'static Operation,
-        request: Request<Body>,
-    ) -> Result<Response<Body>, Problem> {
+    async fn call(&self, operation: &'static Operation, request: Request<Body>) -> Result<Response<Body>, Problem> {
         let (head, body) = request.into_parts();
         let mut arguments = arguments(body).await?;
         if operation.effect.has_key() && head.headers.contains_key(KEY_HEADER) {
             let key = json!(only(&head.headers, KEY_HEADER).unwrap_or_default());
-            if arguments
-                .insert("key".to_owned(), key.clone())
-                .is_some_and(|it| !it.is_null() && it != key)
-            {
-                return Err(Problem(
-                    StatusCode::CONFLICT,
-                    format!("{KEY_HEADER} and `key` differ. Send one of them."),
-                ));
+            if arguments.insert("key".to_owned(), key.clone()).is_some_and(|it| !it.is_null() && it != key) {
+                return Err(Problem(StatusCode::CONFLICT, format!("{KEY_HEADER} and `key` differ. Send one of them.")));
             }
         }
         let reply = operation.call(&self.door, arguments).await;
-        let reply =
-            reply.map_err(|failure| Problem(StatusCode::UNPROCESSABLE_ENTITY, failure.text))?;
+        let reply = reply.map_err(|failure| Problem(StatusCode::UNPROCESSABLE_ENTITY, failure.text))?;
         Ok(of_reply(&reply))
     }
 
     /// Reads the journal only as fast as the caller reads the stream.
     async fn events(&self, cursor: Option<u64>) -> Result<Response<Body>, Problem> {
         let place = Arc::clone(&self.streams).try_acquire_owned().map_err(|_| {
-            Problem(
-                StatusCode::TOO_MANY_REQUESTS,
-                format!("{STREAMS_MAX} streams are open. Close one."),
-            )
+            Problem(StatusCode::TOO_MANY_REQUESTS, format!("{STREAMS_MAX} streams are open. Close one."))
         })?;
         let leaves = match self.door.client.leaves(cursor, true).await {
             Ok(leaves) => leaves,
@@ -132,74 +97,43 @@ impl Routes {
         };
         let events = stream::unfold((leaves, place), |(mut leaves, place)| async move {
             let leaf = leaves.next().await.ok()??;
-            Some((
-                format!("id: {}\ndata: {}\n\n", leaf.position, to_json(&leaf)),
-                (leaves, place),
-            ))
+            Some((format!("id: {}\ndata: {}\n\n", leaf.position, to_json(&leaf)), (leaves, place)))
         });
         let comments = stream::unfold((), |()| async {
             world::sleep(KEEP_ALIVE).await;
             Some((":\n\n".to_owned(), ()))
         });
         let stream = stream::select(events, comments).take_until(world::sleep(STREAM_TIME));
-        Ok(response(
-            StatusCode::OK,
-            "text/event-stream",
-            Body::from_stream(stream.map(Ok::<_, Infallible>)),
-        ))
+        Ok(response(StatusCode::OK, "text/event-stream", Body::from_stream(stream.map(Ok::<_, Infallible>))))
     }
 }
 
 /// The position of the first event: the one after `Last-Event-ID`, or else `cursor`.
 fn cursor(request: &Request<Body>) -> Result<Option<u64>, Problem> {
     let number = |text: &str| {
-        let invalid = |_| {
-            Problem(
-                StatusCode::UNPROCESSABLE_ENTITY,
-                "A cursor is a position in the journal.".to_owned(),
-            )
-        };
-        Number::try_from(text.to_owned())
-            .map(|it| it.value())
-            .map_err(invalid)
+        let invalid =
+            |_| Problem(StatusCode::UNPROCESSABLE_ENTITY, "A cursor is a position in the journal.".to_owned());
+        Number::try_from(text.to_owned()).map(|it| it.value()).map_err(invalid)
     };
     let query = request.uri().query().filter(|it| !it.is_empty());
-    let cursor = query
-        .map(|it| number(it.strip_prefix("cursor=").unwrap_or_default()))
-        .transpose()?;
-    let last = request
-        .headers()
-        .get("last-event-id")
-        .map(|it| number(it.to_str().unwrap_or_default()));
+    let cursor = query.map(|it| number(it.strip_prefix("cursor=").unwrap_or_default())).transpose()?;
+    let last = request.headers().get("last-event-id").map(|it| number(it.to_str().unwrap_or_default()));
     Ok(last.transpose()?.map(|it| it + 1).or(cursor))
 }
 
 /// An empty body has no arguments.
 async fn arguments(body: Body) -> Result<Arguments, Problem> {
-    let too_large = || {
-        Problem(
-            StatusCode::PAYLOAD_TOO_LARGE,
-            format!("A body has at most {BODY_BYTES_MAX} bytes."),
-        )
-    };
+    let too_large = || Problem(StatusCode::PAYLOAD_TOO_LARGE, format!("A body has at most {BODY_BYTES_MAX} bytes."));
     if body.size_hint().lower() > BODY_BYTES_MAX as u64 {
         return Err(too_large());
     }
-    let late = |_| {
-        Problem(
-            StatusCode::REQUEST_TIMEOUT,
-            format!("Send the body within {READ_TIMEOUT:?}."),
-        )
-    };
+    let late = |_| Problem(StatusCode::REQUEST_TIMEOUT, format!("Send the body within {READ_TIMEOUT:?}."));
     let bytes = world::timeout(READ_TIMEOUT, axum::body::to_bytes(body, BODY_BYTES_MAX)).await;
     match &bytes.map_err(late)?.map_err(|_| too_large())?[..] {
         [] => Ok(Arguments::new()),
-        bytes => json::read(bytes).map_err(|why| {
-            Problem(
-                StatusCode::BAD_REQUEST,
-                format!("The body is invalid: {why}."),
-            )
-        }),
+        bytes => {
+            json::read(bytes).map_err(|why| Problem(StatusCode::BAD_REQUEST, format!("The body is invalid: {why}.")))
+        }
     }
 }
 
@@ -219,11 +153,8 @@ fn of_reply(reply: &Reply<Value>) -> Response<Body> {
 
 /// Problem details (RFC 9457), with the members of `more`.
 fn problem(status: StatusCode, detail: &str, mut more: Value) -> Response<Body> {
-    (more["title"], more["status"], more["detail"]) = (
-        json!(status.canonical_reason()),
-        json!(status.as_u16()),
-        json!(detail),
-    );
+    (more["title"], more["status"], more["detail"]) =
+        (json!(status.canonical_reason()), json!(status.as_u16()), json!(detail));
     let mut response = response(status, "application/problem+json", more.to_string());
     let header = match status {
         StatusCode::UNAUTHORIZED => Some((WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"))),
@@ -238,8 +169,6 @@ fn response(status: StatusCode, kind: &'static str, body: impl Into<Body>) -> Re
     let mut response = Response::new(body.into());
     *response.status_mut() = status;
     let headers = [(CONTENT_TYPE, kind), (CACHE_CONTROL, "no-store")];
-    response
-        .headers_mut()
-        .extend(headers.map(|(name, value)| (name, HeaderValue::from_static(value))));
+    response.headers_mut().extend(headers.map(|(name, value)| (name, HeaderValue::from_static(value))));
     response
 }

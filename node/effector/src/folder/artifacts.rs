@@ -65,14 +65,8 @@ impl Artifacts {
             return Ok(whole.metadata()?.len());
         }
         let part = whole.with_extension("part");
-        let others = entries(&folder)
-            .filter(|it| it.path() != part)
-            .filter_map(|it| it.metadata().ok());
-        if others
-            .map(|it| it.len().max(FILE_BYTES_MIN))
-            .fold(size, u64::saturating_add)
-            > CALLER_BYTES_MAX
-        {
+        let others = entries(&folder).filter(|it| it.path() != part).filter_map(|it| it.metadata().ok());
+        if others.map(|it| it.len().max(FILE_BYTES_MIN)).fold(size, u64::saturating_add) > CALLER_BYTES_MAX {
             return Err(NotStored::Limit);
         }
         let mut target = File::options().append(true).create(true).open(&part)?;
@@ -86,9 +80,7 @@ impl Artifacts {
             }
             target.sync_all()?;
             fs::rename(&part, &whole)?;
-            [&whole, &folder, &self.0]
-                .into_iter()
-                .try_for_each(|it| file::sync_folder(it))?;
+            [&whole, &folder, &self.0].into_iter().try_for_each(|it| file::sync_folder(it))?;
         }
         Ok(stored)
     }
@@ -123,10 +115,7 @@ impl Artifacts {
 
     /// Removes the old files, except those with these digests. The next call tries again what fails.
     pub(crate) fn remove_old(&self, needed: &[Digest]) {
-        for entry in entries(&self.0)
-            .flat_map(|it| entries(&it.path()))
-            .filter(is_old)
-        {
+        for entry in entries(&self.0).flat_map(|it| entries(&it.path())).filter(is_old) {
             let digest = entry.file_name().to_str().and_then(|it| it.parse().ok());
             if digest.is_none_or(|it| !needed.contains(&it)) {
                 let _ = fs::remove_file(entry.path());
@@ -156,12 +145,7 @@ mod tests {
         let state = tempfile::tempdir().unwrap();
         let (store, digest) = (Artifacts(state.path().to_owned()), Digest::of(b"abcd"));
         let put = |caller: &str, offset, piece: &str| {
-            store.put(
-                &caller.parse().unwrap(),
-                (digest, 4),
-                offset,
-                piece.as_bytes(),
-            )
+            store.put(&caller.parse().unwrap(), (digest, 4), offset, piece.as_bytes())
         };
         for (caller, offset, piece, expected) in [
             ("robin", 2, "cd", Ok(0)),
@@ -171,27 +155,17 @@ mod tests {
             ("sam", 0, "abcx", Err(NotStored::OtherDigest)),
             ("sam", 0, "", Ok(0)),
         ] {
-            assert_eq!(
-                put(caller, offset, piece),
-                expected,
-                "{caller} {offset} {piece}"
-            );
+            assert_eq!(put(caller, offset, piece), expected, "{caller} {offset} {piece}");
             assert!(store.get(digest, 0).is_none());
         }
         assert_eq!([put("robin", 2, "cd"), put("robin", 0, "")], [Ok(4), Ok(4)]);
         assert_eq!(store.get(digest, 1).unwrap().unwrap(), b"bcd");
         let large = (Digest::ZERO, CALLER_BYTES_MAX);
-        assert_eq!(
-            store.put(&"robin".parse().unwrap(), large, 0, b""),
-            Err(NotStored::Limit)
-        );
+        assert_eq!(store.put(&"robin".parse().unwrap(), large, 0, b""), Err(NotStored::Limit));
 
         let path = store.find(digest).unwrap();
         fs::write(&path, "abcx").unwrap();
-        assert_eq!(
-            [put("robin", 0, ""), put("robin", 0, "abcd")],
-            [Ok(0), Ok(4)]
-        );
+        assert_eq!([put("robin", 0, ""), put("robin", 0, "abcd")], [Ok(0), Ok(4)]);
 
         store.remove_old(&[]);
         File::open(&path).unwrap().set_modified(UNIX_EPOCH).unwrap();

@@ -15,10 +15,7 @@ use super::{Answer, Listener, invalid};
 use crate::folder::artifacts::NotStored;
 
 fn digest(bytes: &[u8]) -> Result<Digest, Status> {
-    bytes
-        .try_into()
-        .map(Digest)
-        .map_err(|_| invalid("`digest` must have 32 bytes"))
+    bytes.try_into().map(Digest).map_err(|_| invalid("`digest` must have 32 bytes"))
 }
 
 /// The reason names files of this host, so only the log gets it.
@@ -31,84 +28,55 @@ impl Listener {
     /// Takes the latest candidate of each release.
     pub(crate) fn learn_candidates(&self, mut manifests: Vec<ManifestV1>) {
         manifests.retain(|it| it.terms.realm == self.realm);
-        *self
-            .candidates
-            .write()
-            .unwrap_or_else(PoisonError::into_inner) = manifests;
+        *self.candidates.write().unwrap_or_else(PoisonError::into_inner) = manifests;
     }
 
     /// Whether a subject tests or reviews a candidate that has this file.
     fn judges(&self, subject: &SubjectId, digest: Digest) -> bool {
-        let candidates = self
-            .candidates
-            .read()
-            .unwrap_or_else(PoisonError::into_inner);
-        let judged = candidates.iter().filter(|it| {
-            it.terms.runners.contains(subject) || it.terms.reviewers.contains(subject)
-        });
-        judged
-            .flat_map(ManifestV1::files)
-            .any(|it| it.digest == digest)
+        let candidates = self.candidates.read().unwrap_or_else(PoisonError::into_inner);
+        let judged =
+            candidates.iter().filter(|it| it.terms.runners.contains(subject) || it.terms.reviewers.contains(subject));
+        judged.flat_map(ManifestV1::files).any(|it| it.digest == digest)
     }
 }
 
 #[tonic::async_trait]
 impl Artifacts for Listener {
-    async fn put(
-        &self,
-        request: Request<v1::PutArtifactRequest>,
-    ) -> Answer<v1::PutArtifactResponse> {
-        let (caller, store) = (
-            self.caller(&request)?.subject_id,
-            self.host.folder.artifacts(),
-        );
+    async fn put(&self, request: Request<v1::PutArtifactRequest>) -> Answer<v1::PutArtifactResponse> {
+        let (caller, store) = (self.caller(&request)?.subject_id, self.host.folder.artifacts());
         let it = request.into_inner();
         let file = (digest(&it.digest)?, it.size);
         match world::blocking(move || store.put(&caller, file, it.offset, &it.piece)).await {
             Ok(stored) => Ok(Response::new(v1::PutArtifactResponse { stored })),
-            Err(NotStored::Piece) => Err(invalid(
-                "a piece has at most 1 MiB, and must end within its file",
-            )),
-            Err(NotStored::Limit) => Err(NoAnswer::Limit
-                .status("it keeps at most 16 GiB of one agent's release files, each for 7 days")),
+            Err(NotStored::Piece) => Err(invalid("a piece has at most 1 MiB, and must end within its file")),
+            Err(NotStored::Limit) => {
+                Err(NoAnswer::Limit.status("it keeps at most 16 GiB of one agent's release files, each for 7 days"))
+            }
             Err(NotStored::OtherDigest) => Err(invalid("a file has changed while it was sent")),
             Err(NotStored::Disk(reason)) => Err(disk_fault(reason)),
         }
     }
 
-    async fn get(
-        &self,
-        request: Request<v1::GetArtifactRequest>,
-    ) -> Answer<v1::GetArtifactResponse> {
+    async fn get(&self, request: Request<v1::GetArtifactRequest>) -> Answer<v1::GetArtifactResponse> {
         let (digest, offset) = (digest(&request.get_ref().digest)?, request.get_ref().offset);
         self.caller_or(&request, |it| self.judges(it, digest))?;
         let store = self.host.folder.artifacts();
         let piece = world::blocking(move || store.get(digest, offset)).await;
         let piece = piece.ok_or_else(|| {
-            NoAnswer::Absent.status(format!(
-                "it does not have the file {digest}; it keeps earlier candidates for 7 days"
-            ))
+            NoAnswer::Absent
+                .status(format!("it does not have the file {digest}; it keeps earlier candidates for 7 days"))
         })?;
-        Ok(Response::new(v1::GetArtifactResponse {
-            piece: piece.map_err(disk_fault)?,
-        }))
+        Ok(Response::new(v1::GetArtifactResponse { piece: piece.map_err(disk_fault)? }))
     }
 
-    async fn promoter(
-        &self,
-        request: Request<v1::PromoterRequest>,
-    ) -> Answer<v1::PromoterResponse> {
+    async fn promoter(&self, request: Request<v1::PromoterRequest>) -> Answer<v1::PromoterResponse> {
         self.caller(&request)?;
         let name = Text::lossy(&request.get_ref().release);
         let mut actions = self.host.all_actions()?.into_values();
         let action = actions.find(|it| it.definition.release() == Some(name.as_str()));
         let action = action.ok_or_else(|| {
-            invalid(format!(
-                "its operator must define the action {name} with the resource {RELEASES}{name}"
-            ))
+            invalid(format!("its operator must define the action {name} with the resource {RELEASES}{name}"))
         })?;
-        Ok(Response::new(v1::PromoterResponse {
-            definition_digest: action.digest().0.to_vec(),
-        }))
+        Ok(Response::new(v1::PromoterResponse { definition_digest: action.digest().0.to_vec() }))
     }
 }

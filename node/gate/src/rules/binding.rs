@@ -5,8 +5,8 @@
 
 use redlatch_types::checkpoint::Origin;
 use redlatch_types::records::{
-    ActionPayload, AuthorityVariant, CallArgumentV1, CallInputV1, CallPayload, CallV1,
-    CommitMarkerV1, ContentsV1, EffectClaimV1, SovereignActionIntentV1, SwapPayload, Text,
+    ActionPayload, AuthorityVariant, CallArgumentV1, CallInputV1, CallPayload, CallV1, CommitMarkerV1, ContentsV1,
+    EffectClaimV1, SovereignActionIntentV1, SwapPayload, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, Name, OrganismId, SubjectId};
 
@@ -64,16 +64,8 @@ impl ListedContents {
     pub fn of(intent: &SovereignActionIntentV1) -> Option<ListedContents> {
         let is_alone = intent.required_authority_variant != AuthorityVariant::Human;
         Some(ListedContents {
-            contents: intent
-                .contents_optional
-                .as_deref()
-                .filter(|_| is_alone)?
-                .clone(),
-            base: intent
-                .payload
-                .land()?
-                .base_commit(intent.base_optional.as_ref())
-                .clone(),
+            contents: intent.contents_optional.as_deref().filter(|_| is_alone)?.clone(),
+            base: intent.payload.land()?.base_commit(intent.base_optional.as_ref()).clone(),
         })
     }
 }
@@ -112,21 +104,12 @@ pub fn bind(
         effect_key: effect_key(origin, marker),
     };
     let accepted_move = AcceptedMove {
-        token: Token {
-            history: origin.history,
-            marker: marker.marker,
-        },
+        token: Token { history: origin.history, marker: marker.marker },
         intent: asked,
         old: Bytes(land.old.0.clone()),
         new: Bytes(land.new.0.clone()),
     };
-    Ok(Permit {
-        wanted: wanted.clone(),
-        intent: asked,
-        claim,
-        accepted_move,
-        listed: ListedContents::of(intent),
-    })
+    Ok(Permit { wanted: wanted.clone(), intent: asked, claim, accepted_move, listed: ListedContents::of(intent) })
 }
 
 /// The call that an effector runs for an intent. A promotion calls the action with the release's name. Its inputs are the
@@ -135,37 +118,23 @@ pub fn call_of(intent: &SovereignActionIntentV1) -> Option<CallPayload> {
     let ActionPayload::ReleasePromote(swap) = &intent.payload else {
         return intent.payload.call().cloned();
     };
-    let manifest = intent
-        .promoted_manifest()
-        .filter(|it| it.head() == swap.new && it.validate().is_ok())?;
+    let manifest = intent.promoted_manifest().filter(|it| it.head() == swap.new && it.validate().is_ok())?;
     let arguments = [
-        (
-            "channel",
-            manifest.terms.channel_of(&swap.resource)?.to_string(),
-        ),
+        ("channel", manifest.terms.channel_of(&swap.resource)?.to_string()),
         ("commit", hex::encode(&manifest.commit.0)),
         ("manifest", manifest.digest().to_string()),
         ("version", manifest.version.to_string()),
     ];
-    let arguments = arguments.map(|(name, value)| CallArgumentV1 {
-        name: Text::lossy(name),
-        value: Text::lossy(&value),
-    });
-    let inputs = manifest.files().map(|it| CallInputV1 {
-        name: it.name.clone(),
-        digest: it.digest,
-        bytes: it.bytes,
-    });
+    let arguments =
+        arguments.map(|(name, value)| CallArgumentV1 { name: Text::lossy(name), value: Text::lossy(&value) });
+    let inputs = manifest.files().map(|it| CallInputV1 { name: it.name.clone(), digest: it.digest, bytes: it.bytes });
     let call = CallV1 {
         action: manifest.terms.name.clone(),
         definition_digest: manifest.definition_digest,
         arguments: arguments.into(),
         inputs: inputs.collect(),
     };
-    Some(CallPayload {
-        swap: swap.clone(),
-        call,
-    })
+    Some(CallPayload { swap: swap.clone(), call })
 }
 
 /// Like [`bind`], for a call that this gate executes. The claim gets the key `effect_key`.
@@ -186,17 +155,10 @@ pub(crate) fn bind_call(
         && marker.intent_digest == asked
         && resource.realm == identity.repository
         && intent.executor_subject_id_optional.as_ref() == Some(&identity.subject);
-    let token = Token {
-        history: origin.history,
-        marker: marker.marker,
-    };
+    let token = Token { history: origin.history, marker: marker.marker };
     let permit = Permit {
         listed: None,
-        wanted: Move {
-            reference: resource.path,
-            old: old.clone(),
-            new: new.clone(),
-        },
+        wanted: Move { reference: resource.path, old: old.clone(), new: new.clone() },
         intent: asked,
         claim: EffectClaimV1 {
             transaction_id: marker.transaction_id,
@@ -204,15 +166,9 @@ pub(crate) fn bind_call(
             resource_id: intent.payload.resource().id(),
             effect_key,
         },
-        accepted_move: AcceptedMove {
-            token,
-            intent: asked,
-            old,
-            new,
-        },
+        accepted_move: AcceptedMove { token, intent: asked, old, new },
     };
-    same.then_some((permit, payload))
-        .ok_or(Refused::IntentMismatch)
+    same.then_some((permit, payload)).ok_or(Refused::IntentMismatch)
 }
 
 /// Returns the idempotency key of an effect. It depends on the marker alone, so every attempt has
@@ -250,10 +206,7 @@ pub(crate) mod tests {
 
     fn land() -> LandPayload {
         LandPayload {
-            resource: GitRef {
-                repository: "repo".parse().unwrap(),
-                reference: Text::lossy("refs/heads/main"),
-            },
+            resource: GitRef { repository: "repo".parse().unwrap(), reference: Text::lossy("refs/heads/main") },
             old: Bytes(vec![1; 20]),
             new: Bytes(vec![2; 20]),
         }
@@ -345,36 +298,17 @@ pub(crate) mod tests {
     fn case() -> Case {
         let organism = OrganismId(Digest::of(b"organism"));
         Case {
-            identity: GateIdentity {
-                organism,
-                repository: "repo".parse().unwrap(),
-                subject: "gate".parse().unwrap(),
-            },
-            wanted: Move {
-                reference: Text::lossy("refs/heads/main"),
-                old: id(1),
-                new: id(2),
-            },
+            identity: GateIdentity { organism, repository: "repo".parse().unwrap(), subject: "gate".parse().unwrap() },
+            wanted: Move { reference: Text::lossy("refs/heads/main"), old: id(1), new: id(2) },
             asked: intent().digest(),
             intent: intent(),
-            origin: Origin {
-                stage: Stage::Development,
-                organism,
-                history: 3,
-            },
+            origin: Origin { stage: Stage::Development, organism, history: 3 },
             marker: marker(intent().digest()),
         }
     }
 
     fn bound(case: &Case) -> Result<Permit, Refused> {
-        bind(
-            &case.identity,
-            &case.wanted,
-            case.asked,
-            &case.intent,
-            &case.origin,
-            &case.marker,
-        )
+        bind(&case.identity, &case.wanted, case.asked, &case.intent, &case.origin, &case.marker)
     }
 
     #[test]
@@ -383,11 +317,7 @@ pub(crate) mod tests {
         assert_eq!(permit.claim.resource_id, land().resource.id());
         assert_eq!(permit.accepted_move.token.history, 3);
         assert_eq!(permit.accepted_move.token.marker, MarkerNumber(5));
-        assert_eq!(
-            bound(&case()),
-            Ok(permit),
-            "a repeat claims under the same key"
-        );
+        assert_eq!(bound(&case()), Ok(permit), "a repeat claims under the same key");
     }
 
     #[test]
@@ -428,15 +358,9 @@ pub(crate) mod tests {
         let first = bound(&case()).expect("permitted");
         let mut other = case();
         other.origin.history = 4;
-        assert_ne!(
-            bound(&other).expect("permitted").claim.effect_key,
-            first.claim.effect_key
-        );
+        assert_ne!(bound(&other).expect("permitted").claim.effect_key, first.claim.effect_key);
         let mut other = case();
         other.marker.marker = MarkerNumber(6);
-        assert_ne!(
-            bound(&other).expect("permitted").claim.effect_key,
-            first.claim.effect_key
-        );
+        assert_ne!(bound(&other).expect("permitted").claim.effect_key, first.claim.effect_key);
     }
 }

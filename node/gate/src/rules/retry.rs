@@ -27,8 +27,7 @@ pub(crate) fn stopped(statuses: &[StatusV1]) -> Option<Refused> {
     });
     let has_ended = |it: &StatusV1| it.effect == EffectState::NotOutstanding;
     let ended = statuses.iter().all(has_ended);
-    stop.map(Refused::Journal)
-        .or(ended.then_some(Refused::NotOutstanding))
+    stop.map(Refused::Journal).or(ended.then_some(Refused::NotOutstanding))
 }
 
 /// Returns a refusal if one node reports that the permission has ended. The epoch also shows a stop

@@ -26,9 +26,7 @@ pub fn rollback_step(order: &RollbackOrderV1, head: &[u8]) -> RollbackStep {
     match order.plan {
         RollbackPlan::MoveRefBack if head == order.new.0 => RollbackStep::MoveBack,
         // A forge deletes no protected branch.
-        RollbackPlan::Revert if head == order.new.0 && !order.old.0.is_empty() => {
-            RollbackStep::MoveBack
-        }
+        RollbackPlan::Revert if head == order.new.0 && !order.old.0.is_empty() => RollbackStep::MoveBack,
         // Either the ref has moved on, or the plan leaves it to people.
         RollbackPlan::MoveRefBack | RollbackPlan::Revert | RollbackPlan::FreezeRef => {
             RollbackStep::Ended(OutcomeKind::Failed)
@@ -41,61 +39,42 @@ pub fn rollback_step(order: &RollbackOrderV1, head: &[u8]) -> RollbackStep {
 pub fn reason(order: &RollbackOrderV1, outcome: OutcomeKind, head: &[u8]) -> String {
     let landed = hex::encode(&order.new.0);
     match outcome {
-        OutcomeKind::Done if head != order.old.0 => {
-            "the ref has the same files as before the landing".to_owned()
-        }
+        OutcomeKind::Done if head != order.old.0 => "the ref has the same files as before the landing".to_owned(),
         OutcomeKind::Done => "the ref has the same commit as before the landing".to_owned(),
         OutcomeKind::OutcomeUnknown => "the ref is a symbolic ref; it is frozen".to_owned(),
         OutcomeKind::Failed if head == order.new.0 => {
-            format!(
-                "the rollback plan `{}` does not move the ref; it is frozen",
-                order.plan.word()
-            )
+            format!("the rollback plan `{}` does not move the ref; it is frozen", order.plan.word())
         }
         OutcomeKind::Failed if head.is_empty() => {
             format!("the ref was deleted after it had moved to {landed}; it is frozen")
         }
-        OutcomeKind::Failed => format!(
-            "the ref moved on from {landed} to {}; it is frozen",
-            hex::encode(head)
-        ),
+        OutcomeKind::Failed => format!("the ref moved on from {landed} to {}; it is frozen", hex::encode(head)),
     }
 }
 
 /// Whether the order is for this gate and its repository.
 pub fn is_for_gate(identity: &GateIdentity, order: &RollbackOrderV1) -> bool {
     let git = order.resource.git_ref();
-    git.is_some_and(|it| it.repository == identity.repository)
-        && order.executor_subject_id == identity.subject
+    git.is_some_and(|it| it.repository == identity.repository) && order.executor_subject_id == identity.subject
 }
 
 /// Returns the record that the gate must store before it moves the ref back. The record raises the
 /// ref's fencing token, so that no earlier marker can move the ref again. Returns `None` if the
 /// gate has already accepted this token or a later one.
-pub fn fence_for_rollback(
-    order: &RollbackOrderV1,
-    history: u64,
-    last: Option<&AcceptedMove>,
-) -> Option<AcceptedMove> {
-    let token = Token {
-        history,
-        marker: order.marker,
-    };
-    last.is_none_or(|last| last.token < token)
-        .then(|| AcceptedMove {
-            token,
-            intent: order.intent_digest,
-            old: order.new.clone(),
-            new: order.old.clone(),
-        })
+pub fn fence_for_rollback(order: &RollbackOrderV1, history: u64, last: Option<&AcceptedMove>) -> Option<AcceptedMove> {
+    let token = Token { history, marker: order.marker };
+    last.is_none_or(|last| last.token < token).then(|| AcceptedMove {
+        token,
+        intent: order.intent_digest,
+        old: order.new.clone(),
+        new: order.old.clone(),
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use redlatch_types::records::{GitRef, ResourceRef, Text};
-    use redlatch_types::{
-        Bytes, Digest, IntentDigest, LatchNumber, MarkerNumber, OrganismId, TransactionId,
-    };
+    use redlatch_types::{Bytes, Digest, IntentDigest, LatchNumber, MarkerNumber, OrganismId, TransactionId};
 
     use super::*;
     use crate::refusal::Refused;
@@ -135,11 +114,7 @@ mod tests {
         let table: [(RollbackPlan, &[u8], RollbackStep); 7] = [
             (RollbackPlan::MoveRefBack, &new, RollbackStep::MoveBack),
             (RollbackPlan::MoveRefBack, &old, RollbackStep::Ended(Done)),
-            (
-                RollbackPlan::MoveRefBack,
-                &other,
-                RollbackStep::Ended(Failed),
-            ),
+            (RollbackPlan::MoveRefBack, &other, RollbackStep::Ended(Failed)),
             (RollbackPlan::MoveRefBack, &[], RollbackStep::Ended(Failed)),
             (RollbackPlan::FreezeRef, &new, RollbackStep::Ended(Failed)),
             (RollbackPlan::FreezeRef, &old, RollbackStep::Ended(Done)),
@@ -147,12 +122,7 @@ mod tests {
         ];
         for (plan, head, expected) in table {
             let order = order(plan);
-            assert_eq!(
-                rollback_step(&order, head),
-                expected,
-                "{:?} {head:?}",
-                order.plan
-            );
+            assert_eq!(rollback_step(&order, head), expected, "{:?} {head:?}", order.plan);
             if let RollbackStep::Ended(outcome) = expected {
                 assert!(order.admits(outcome, &Bytes(head.to_vec())));
             }
@@ -193,24 +163,11 @@ mod tests {
     #[test]
     fn rejects_older_tokens_after_a_rollback() {
         let order = order(RollbackPlan::MoveRefBack);
-        let accepted_move = fence_for_rollback(&order, 3, None)
-            .expect("must return a record without an earlier one");
+        let accepted_move = fence_for_rollback(&order, 3, None).expect("must return a record without an earlier one");
         assert_eq!((accepted_move.old.0[0], accepted_move.new.0[0]), (2, 1));
-        let landing = AcceptedMove {
-            token: Token {
-                history: 3,
-                marker: MarkerNumber(5),
-            },
-            ..accepted_move.clone()
-        };
-        assert_eq!(
-            fence_for_rollback(&order, 3, Some(&landing)),
-            Some(accepted_move.clone())
-        );
-        assert_eq!(
-            check_token(Some(&accepted_move), &landing, &[1; 20]),
-            Err(Refused::StaleToken)
-        );
+        let landing = AcceptedMove { token: Token { history: 3, marker: MarkerNumber(5) }, ..accepted_move.clone() };
+        assert_eq!(fence_for_rollback(&order, 3, Some(&landing)), Some(accepted_move.clone()));
+        assert_eq!(check_token(Some(&accepted_move), &landing, &[1; 20]), Err(Refused::StaleToken));
         // An order never replaces its own token or a later one.
         assert_eq!(fence_for_rollback(&order, 3, Some(&accepted_move)), None);
         assert_eq!(fence_for_rollback(&order, 2, Some(&accepted_move)), None);

@@ -49,15 +49,8 @@ mod tests {
             (&[], Pusher::Gone, Some(OutcomeKind::OutcomeUnknown)),
         ];
         for (head, pusher, expected) in table {
-            assert_eq!(
-                outcome_of(old, new, head, pusher),
-                expected,
-                "{head:?} {pusher:?}"
-            );
+            assert_eq!(outcome_of(old, new, head, pusher), expected, "{head:?} {pusher:?}");
         }
-        assert_eq!(
-            outcome_of(&[], new, &[], Pusher::Gone),
-            Some(OutcomeKind::Failed)
-        );
+        assert_eq!(outcome_of(&[], new, &[], Pusher::Gone), Some(OutcomeKind::Failed));
     }
 }

@@ -49,14 +49,9 @@ pub enum Judgement {
 /// Judges the statuses received so far. The caller has checked their signatures and nonces, and that
 /// the token is of the current history. A node in an earlier history has missed a recovery, so its
 /// status counts like no answer.
-pub fn judge(
-    question: &Question,
-    statuses: &BTreeMap<NodeId, StatusV1>,
-    waiting: Waiting,
-) -> Judgement {
-    let statuses = statuses
-        .values()
-        .filter(|it| it.history >= question.token.history || Bug::EarlierHistoryAnswers.planted());
+pub fn judge(question: &Question, statuses: &BTreeMap<NodeId, StatusV1>, waiting: Waiting) -> Judgement {
+    let statuses =
+        statuses.values().filter(|it| it.history >= question.token.history || Bug::EarlierHistoryAnswers.planted());
     if let Some(refusal) = statuses.clone().find_map(|it| denial(question, it)) {
         return Judgement::Deny(refusal);
     }
@@ -66,9 +61,7 @@ pub fn judge(
         Waiting::ForAll => Judgement::Wait,
         _ if permitting >= question.majority => Judgement::Permit,
         Waiting::ForMajority => Judgement::Wait,
-        Waiting::Over if not_outstanding >= question.majority => {
-            Judgement::Deny(Refused::NotOutstanding)
-        }
+        Waiting::Over if not_outstanding >= question.majority => Judgement::Deny(Refused::NotOutstanding),
         Waiting::Over => Judgement::NoMajority,
     }
 }
@@ -106,14 +99,7 @@ mod tests {
     use super::*;
 
     fn question() -> Question {
-        Question {
-            token: Token {
-                history: 1,
-                marker: MarkerNumber(7),
-            },
-            roster: RosterEpoch(1),
-            majority: 2,
-        }
+        Question { token: Token { history: 1, marker: MarkerNumber(7) }, roster: RosterEpoch(1), majority: 2 }
     }
 
     fn free() -> StatusV1 {
@@ -144,10 +130,7 @@ mod tests {
     }
 
     fn judged(statuses: &[StatusV1], waiting: Waiting) -> Judgement {
-        let by_node = statuses
-            .iter()
-            .zip(1..)
-            .map(|(it, n)| (NodeId(n), it.clone()));
+        let by_node = statuses.iter().zip(1..).map(|(it, n)| (NodeId(n), it.clone()));
         judge(&question(), &by_node.collect(), waiting)
     }
 
@@ -175,18 +158,9 @@ mod tests {
     fn one_signed_stop_overrules_the_majority() {
         type Change = fn(&mut StatusV1);
         let stops: [(Change, Refused); 5] = [
-            (
-                |it| it.scope = ScopeState::Latched,
-                Refused::Journal(Refusal::RedLatched),
-            ),
-            (
-                |it| it.scope = ScopeState::RedHeld,
-                Refused::Journal(Refusal::RedLatched),
-            ),
-            (
-                |it| it.scope = ScopeState::Frozen,
-                Refused::Journal(Refusal::Frozen),
-            ),
+            (|it| it.scope = ScopeState::Latched, Refused::Journal(Refusal::RedLatched)),
+            (|it| it.scope = ScopeState::RedHeld, Refused::Journal(Refusal::RedLatched)),
+            (|it| it.scope = ScopeState::Frozen, Refused::Journal(Refusal::Frozen)),
             (|it| it.history = 2, Refused::EndedHistory),
             (|it| it.roster_epoch = RosterEpoch(2), Refused::StaleRoster),
         ];
@@ -195,11 +169,7 @@ mod tests {
                 for place in 0..3 {
                     let mut statuses = vec![free(); 3];
                     statuses[place] = with(change);
-                    assert_eq!(
-                        judged(&statuses, waiting),
-                        Judgement::Deny(expected.clone()),
-                        "{waiting:?} {place}"
-                    );
+                    assert_eq!(judged(&statuses, waiting), Judgement::Deny(expected.clone()), "{waiting:?} {place}");
                 }
             }
         }
@@ -208,10 +178,7 @@ mod tests {
             it.scope = ScopeState::Latched;
             it.effect = EffectState::NotOutstanding;
         });
-        assert!(matches!(
-            judged(&[latched], Waiting::ForAll),
-            Judgement::Deny(_)
-        ));
+        assert!(matches!(judged(&[latched], Waiting::ForAll), Judgement::Deny(_)));
     }
 
     #[test]
@@ -246,14 +213,8 @@ mod tests {
         }
         let reported = with(|it| it.effect = EffectState::NotOutstanding);
         let mix = [free(), reported.clone(), reported];
-        assert_eq!(
-            judged(&mix, Waiting::Over),
-            Judgement::Deny(Refused::NotOutstanding)
-        );
+        assert_eq!(judged(&mix, Waiting::Over), Judgement::Deny(Refused::NotOutstanding));
         let behind = with(|it| it.history = 0);
-        assert_eq!(
-            judged(&[behind.clone(), behind], Waiting::Over),
-            Judgement::NoMajority
-        );
+        assert_eq!(judged(&[behind.clone(), behind], Waiting::Over), Judgement::NoMajority);
     }
 }

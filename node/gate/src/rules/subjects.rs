@@ -130,16 +130,10 @@ mod tests {
         let live = subject("late", 1, 5, None);
         let revoked = subject("late", 1, 5, Some(9));
         assert_eq!(agreed_subject(&[&[&live], &[], &[]]), None, "one voter");
-        assert_eq!(
-            agreed_subject(&[&[&live], &[&live], &[]]),
-            Some(live.clone())
-        );
+        assert_eq!(agreed_subject(&[&[&live], &[&live], &[]]), Some(live.clone()));
         assert_eq!(agreed_subject(&[&[&live], &[&live]]), Some(live.clone()));
         assert_eq!(agreed_subject(&[&[&live], &[]]), None);
-        assert_eq!(
-            agreed_subject(&[&[&live], &[&revoked], &[&revoked]]),
-            Some(revoked.clone())
-        );
+        assert_eq!(agreed_subject(&[&[&live], &[&revoked], &[&revoked]]), Some(revoked.clone()));
         assert_eq!(agreed_subject(&[&[&live], &[&revoked]]), None);
         assert_eq!(agreed_subject(&[&[&live], &[&live], &[&revoked]]), None);
     }
@@ -147,10 +141,7 @@ mod tests {
     #[test]
     fn rejects_a_key_once_one_voter_shows_its_replacement() {
         let (old, new) = (subject("late", 1, 5, None), subject("late", 2, 6, None));
-        assert_eq!(
-            agreed_subject(&[&[&old], &[&new], &[&new]]),
-            Some(new.clone())
-        );
+        assert_eq!(agreed_subject(&[&[&old], &[&new], &[&new]]), Some(new.clone()));
         let answers = [answer(&[&old]), answer(&[&old]), answer(&[&new])];
         let agreed = agreed(&answers, 2);
         assert!(agreed.subjects.is_empty());

@@ -48,11 +48,7 @@ pub struct AcceptedMove {
 /// [`Refused::EndedHistory`] for a marker of an earlier history. A lost part of that history may
 /// have used its permission already.
 pub fn check_history(marker: MarkerNumber, first_number: u64) -> Result<(), Refused> {
-    if marker.0 >= first_number || Bug::EarlierHistoryPermits.planted() {
-        Ok(())
-    } else {
-        Err(Refused::EndedHistory)
-    }
+    if marker.0 >= first_number || Bug::EarlierHistoryPermits.planted() { Ok(()) } else { Err(Refused::EndedHistory) }
 }
 
 /// Checks whether `next` may follow `last` while the ref has the commit `head`. Accepts an equal
@@ -61,11 +57,7 @@ pub fn check_history(marker: MarkerNumber, first_number: u64) -> Result<(), Refu
 /// # Errors
 /// [`Refused::InvalidToken`] for a number that no journal issues. [`Refused::StaleToken`] for any
 /// other token that is not greater.
-pub fn check_token(
-    last: Option<&AcceptedMove>,
-    next: &AcceptedMove,
-    head: &[u8],
-) -> Result<(), Refused> {
+pub fn check_token(last: Option<&AcceptedMove>, next: &AcceptedMove, head: &[u8]) -> Result<(), Refused> {
     // Markers count from 1. The last number has no successor, so accepting it would block the ref
     // for ever.
     if next.token.marker.0 == 0 || next.token.marker.0 == u64::MAX {
@@ -87,10 +79,7 @@ mod tests {
 
     fn accepted_move(history: u64, marker: u64) -> AcceptedMove {
         AcceptedMove {
-            token: Token {
-                history,
-                marker: MarkerNumber(marker),
-            },
+            token: Token { history, marker: MarkerNumber(marker) },
             intent: IntentDigest(Digest::of(&marker.to_be_bytes())),
             old: Bytes(vec![1; 20]),
             new: Bytes(vec![2; 20]),
@@ -115,17 +104,10 @@ mod tests {
         ];
         for (history, marker, expected) in table {
             let next = accepted_move(history, marker);
-            assert_eq!(
-                check_token(Some(&last), &next, &[1; 20]),
-                expected,
-                "{history} {marker}"
-            );
+            assert_eq!(check_token(Some(&last), &next, &[1; 20]), expected, "{history} {marker}");
         }
         assert_eq!(check_token(None, &accepted_move(0, 1), &[]), Ok(()));
-        assert_eq!(
-            check_token(None, &accepted_move(0, 0), &[]),
-            Err(Refused::InvalidToken)
-        );
+        assert_eq!(check_token(None, &accepted_move(0, 0), &[]), Err(Refused::InvalidToken));
     }
 
     #[test]
@@ -142,10 +124,7 @@ mod tests {
     fn accepts_an_equal_token_only_for_the_same_move_of_an_unchanged_ref() {
         let last = accepted_move(1, 7);
         assert_eq!(check_token(Some(&last), &last, &[1; 20]), Ok(()));
-        assert_eq!(
-            check_token(Some(&last), &last, &[2; 20]),
-            Err(Refused::StaleToken)
-        );
+        assert_eq!(check_token(Some(&last), &last, &[2; 20]), Err(Refused::StaleToken));
         type Change = fn(&mut AcceptedMove);
         let changes: [Change; 3] = [
             |it| it.intent = IntentDigest(Digest::ZERO),
@@ -155,10 +134,7 @@ mod tests {
         for change in changes {
             let mut other = last.clone();
             change(&mut other);
-            assert_eq!(
-                check_token(Some(&last), &other, &other.old.0),
-                Err(Refused::StaleToken)
-            );
+            assert_eq!(check_token(Some(&last), &other, &other.old.0), Err(Refused::StaleToken));
         }
     }
 }

@@ -48,11 +48,7 @@ pub(crate) enum ApiError {
     #[error("the forge does not accept the token of {0} (401): it may have expired")]
     Unauthorized(&'static str),
     #[error("the forge refuses {call} ({status}): {message}")]
-    Refused {
-        call: String,
-        status: u16,
-        message: String,
-    },
+    Refused { call: String, status: u16, message: String },
     #[error("the repository has a new name or owner")]
     Moved,
     #[error("the forge {0}")]
@@ -64,36 +60,20 @@ pub(crate) enum ApiError {
 impl ApiError {
     /// Whether the token may not see something, or it does not exist.
     pub(crate) fn is_hidden(&self) -> bool {
-        matches!(
-            self,
-            ApiError::Refused {
-                status: 403 | 404,
-                ..
-            }
-        )
+        matches!(self, ApiError::Refused { status: 403 | 404, .. })
     }
 }
 
 impl From<ApiError> for Failure {
     fn from(error: ApiError) -> Failure {
         let (code, hint) = match error {
-            ApiError::Unauthorized(_) => (
-                ExitCode::Refused,
-                "create a new token, and write it into its file",
-            ),
-            ApiError::Refused { .. } => (
-                ExitCode::Refused,
-                "check the URL, the token's rights, and that the repository is not archived",
-            ),
-            ApiError::Moved => (
-                ExitCode::Refused,
-                "run redlatch gate connect with the new URL",
-            ),
+            ApiError::Unauthorized(_) => (ExitCode::Refused, "create a new token, and write it into its file"),
+            ApiError::Refused { .. } => {
+                (ExitCode::Refused, "check the URL, the token's rights, and that the repository is not archived")
+            }
+            ApiError::Moved => (ExitCode::Refused, "run redlatch gate connect with the new URL"),
             ApiError::Unavailable(_) => (ExitCode::Unavailable, "try again later"),
-            ApiError::Settings(_) => (
-                ExitCode::Usage,
-                "redlatch gate connect --help explains the options",
-            ),
+            ApiError::Settings(_) => (ExitCode::Usage, "redlatch gate connect --help explains the options"),
         };
         Failure::new(code, error.to_string()).hint(hint)
     }
@@ -124,20 +104,12 @@ struct Memory {
 
 impl Api {
     pub(crate) fn new(config: &ForgeConfig, token: Token) -> Result<Api, Failure> {
-        let connector = match (
-            config.api.starts_with("http:"),
-            config.authority.as_os_str().is_empty(),
-        ) {
+        let connector = match (config.api.starts_with("http:"), config.authority.as_os_str().is_empty()) {
             (true, _) => None,
             (false, true) => Some(ExternalConnector::with_system_roots(None)?),
             (false, false) => Some(ExternalConnector::new(&config.authority, None, "http/1.1")?),
         };
-        Ok(Api {
-            config: config.clone(),
-            token,
-            connector,
-            memory: Mutex::default(),
-        })
+        Ok(Api { config: config.clone(), token, connector, memory: Mutex::default() })
     }
 
     fn memory(&self) -> MutexGuard<'_, Memory> {
@@ -148,40 +120,23 @@ impl Api {
     pub(crate) fn token(&self) -> Result<String, ApiError> {
         let bytes = match &self.token {
             Token::Given(token) => token.clone().into_bytes(),
-            Token::File(path) => file::read_private(path)
-                .map_err(|it| ApiError::Settings(it.to_string()))?
-                .to_vec(),
+            Token::File(path) => file::read_private(path).map_err(|it| ApiError::Settings(it.to_string()))?.to_vec(),
             Token::Command(command) => {
-                let known = self
-                    .memory()
-                    .printed
-                    .clone()
-                    .filter(|(_, at)| at.elapsed() < TOKEN_AGE_MAX);
+                let known = self.memory().printed.clone().filter(|(_, at)| at.elapsed() < TOKEN_AGE_MAX);
                 let printed = known.map_or_else(|| Ok((run(command)?, Monotonic::now())), Ok)?;
                 self.memory().printed.insert(printed).0.clone().into_bytes()
             }
         };
         let text = String::from_utf8_lossy(text::without_byte_order_mark(&bytes));
-        let token = text
-            .lines()
-            .find_map(|it| it.strip_prefix("password="))
-            .unwrap_or(&text)
-            .trim();
+        let token = text.lines().find_map(|it| it.strip_prefix("password=")).unwrap_or(&text).trim();
         match !token.is_empty() && token.bytes().all(|it| it.is_ascii_graphic()) {
             true => Ok(token.to_owned()),
-            false => Err(ApiError::Settings(
-                "the token is empty, or more than one word".to_owned(),
-            )),
+            false => Err(ApiError::Settings("the token is empty, or more than one word".to_owned())),
         }
     }
 
     /// Calls a path below the repository, or below the API if it begins with a slash. Returns the answer's JSON.
-    pub(crate) async fn call(
-        &self,
-        method: Method,
-        path: &str,
-        body: &Value,
-    ) -> Result<Value, ApiError> {
+    pub(crate) async fn call(&self, method: Method, path: &str, body: &Value) -> Result<Value, ApiError> {
         let answer = self.exchange(method, path, body).await?;
         Ok(serde_json::from_slice(answer.body()).unwrap_or_default())
     }
@@ -194,36 +149,19 @@ impl Api {
     pub(crate) async fn list(&self, path: &str) -> Result<Vec<Value>, ApiError> {
         let mut all = Vec::new();
         for page in 1..=PAGES_MAX {
-            let answer = self
-                .exchange(
-                    Method::GET,
-                    &format!("{path}?page={page}&per_page=50&limit=50"),
-                    &Value::Null,
-                )
-                .await?;
+            let answer =
+                self.exchange(Method::GET, &format!("{path}?page={page}&per_page=50&limit=50"), &Value::Null).await?;
             let items = serde_json::from_slice::<Vec<Value>>(answer.body());
-            all.extend(items.map_err(|_| {
-                ApiError::Unavailable(format!("has not answered {path} with a list"))
-            })?);
+            all.extend(items.map_err(|_| ApiError::Unavailable(format!("has not answered {path} with a list")))?);
             if !header(&answer, "link").is_some_and(|it| it.contains("rel=\"next\"")) {
                 return Ok(all);
             }
         }
-        Err(ApiError::Unavailable(format!(
-            "has more than {PAGES_MAX} pages of {path}"
-        )))
+        Err(ApiError::Unavailable(format!("has more than {PAGES_MAX} pages of {path}")))
     }
 
-    async fn exchange(
-        &self,
-        method: Method,
-        path: &str,
-        body: &Value,
-    ) -> Result<Response<Vec<u8>>, ApiError> {
-        let (mut tries, call) = (
-            0,
-            format!("{method} {}", path.split('?').next().unwrap_or(path)),
-        );
+    async fn exchange(&self, method: Method, path: &str, body: &Value) -> Result<Response<Vec<u8>>, ApiError> {
+        let (mut tries, call) = (0, format!("{method} {}", path.split('?').next().unwrap_or(path)));
         loop {
             tries += 1;
             let answer = self.send(method.clone(), path, body).await?;
@@ -239,25 +177,17 @@ impl Api {
                     return Err(ApiError::Unauthorized("the administrator"));
                 }
                 401 => return Err(ApiError::Unauthorized("the relay")),
-                403 | 429 if limit.is_some() => {
-                    ApiError::Unavailable("limits the rate of calls".to_owned())
-                }
+                403 | 429 if limit.is_some() => ApiError::Unavailable("limits the rate of calls".to_owned()),
                 // The forge may have created something before its error.
                 500.. if method == Method::POST => {
-                    return Err(ApiError::Unavailable(format!(
-                        "answers {call} with {status}"
-                    )));
+                    return Err(ApiError::Unavailable(format!("answers {call} with {status}")));
                 }
                 500.. => {
                     world::sleep(RETRY_PAUSE).await;
                     ApiError::Unavailable(format!("answers {call} with {status}"))
                 }
                 _ => {
-                    return Err(ApiError::Refused {
-                        call,
-                        status,
-                        message: self.message(answer.body()),
-                    });
+                    return Err(ApiError::Refused { call, status, message: self.message(answer.body()) });
                 }
             };
             if tries == TRIES_MAX {
@@ -266,16 +196,8 @@ impl Api {
         }
     }
 
-    async fn send(
-        &self,
-        method: Method,
-        path: &str,
-        body: &Value,
-    ) -> Result<Response<Vec<u8>>, ApiError> {
-        let left = self
-            .memory()
-            .limited_until
-            .map_or(Duration::ZERO, |it| it.since(Monotonic::now()));
+    async fn send(&self, method: Method, path: &str, body: &Value) -> Result<Response<Vec<u8>>, ApiError> {
+        let left = self.memory().limited_until.map_or(Duration::ZERO, |it| it.since(Monotonic::now()));
         if left > WAIT_MAX {
             return Err(ApiError::Unavailable("limits the rate of calls".to_owned()));
         }
@@ -288,27 +210,18 @@ impl Api {
         };
         let url = url.trim_end_matches('/');
         let service = match &self.connector {
-            Some(connector) => HttpService::parse_url(url)
-                .map(|it| HttpService::new(it, connector.clone()).through_system_proxy()),
+            Some(connector) => {
+                HttpService::parse_url(url).map(|it| HttpService::new(it, connector.clone()).through_system_proxy())
+            }
             None => HttpService::local(url),
         };
-        let service =
-            service.map_err(|it| ApiError::Settings(format!("the URL of the API: {it}")))?;
+        let service = service.map_err(|it| ApiError::Settings(format!("the URL of the API: {it}")))?;
         let headers = [("authorization", format!("Bearer {}", self.token()?))];
-        let body = if body.is_null() {
-            Vec::new()
-        } else {
-            body.to_string().into_bytes()
-        };
-        match world::timeout(
-            ANSWER_TIMEOUT,
-            service.call(method, &headers, body, ANSWER_BYTES_MAX),
-        )
-        .await
-        {
-            Ok(Err(error @ HttpError::Untrusted(_))) => Err(ApiError::Settings(format!(
-                "the forge {error}; name its authority with --authority"
-            ))),
+        let body = if body.is_null() { Vec::new() } else { body.to_string().into_bytes() };
+        match world::timeout(ANSWER_TIMEOUT, service.call(method, &headers, body, ANSWER_BYTES_MAX)).await {
+            Ok(Err(error @ HttpError::Untrusted(_))) => {
+                Err(ApiError::Settings(format!("the forge {error}; name its authority with --authority")))
+            }
             Ok(answer) => answer.map_err(|it| ApiError::Unavailable(it.to_string())),
             Err(_) => Err(ApiError::Unavailable("did not answer in time".to_owned())),
         }
@@ -317,38 +230,20 @@ impl Api {
     /// The forge's reason, on one short line and without the token.
     fn message(&self, body: &[u8]) -> String {
         let body = serde_json::from_slice::<Value>(body).unwrap_or_default();
-        let parts = ["message", "error", "errors"]
-            .iter()
-            .filter_map(|it| Some(body.get(it)?.to_string()));
+        let parts = ["message", "error", "errors"].iter().filter_map(|it| Some(body.get(it)?.to_string()));
         let message = parts.collect::<Vec<_>>().join(" ");
-        let message = self
-            .token()
-            .map_or(String::new(), |it| message.replace(&it, "…"));
+        let message = self.token().map_or(String::new(), |it| message.replace(&it, "…"));
         message.chars().take(300).collect()
     }
 }
 
 fn run(command: &str) -> Result<String, ApiError> {
     let mut program = Command::new("timeout");
-    program.args([
-        "-s",
-        "KILL",
-        &ANSWER_TIMEOUT.as_secs().to_string(),
-        "sh",
-        "-c",
-        command,
-    ]);
+    program.args(["-s", "KILL", &ANSWER_TIMEOUT.as_secs().to_string(), "sh", "-c", command]);
     match program.stdin(Stdio::null()).stderr(Stdio::null()).output() {
-        Ok(output) if output.status.success() => {
-            Ok(String::from_utf8_lossy(&output.stdout).into_owned())
-        }
-        Ok(output) => Err(ApiError::Settings(format!(
-            "the program of the token has failed ({})",
-            output.status
-        ))),
-        Err(error) => Err(ApiError::Settings(format!(
-            "cannot start the program of the token: {error}"
-        ))),
+        Ok(output) if output.status.success() => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
+        Ok(output) => Err(ApiError::Settings(format!("the program of the token has failed ({})", output.status))),
+        Err(error) => Err(ApiError::Settings(format!("cannot start the program of the token: {error}"))),
     }
 }
 
@@ -359,31 +254,16 @@ fn header<'a>(answer: &'a Response<Vec<u8>>, name: &str) -> Option<&'a str> {
 /// How long an answer at the Unix time `now` asks to wait.
 fn rate_limit(answer: &Response<Vec<u8>>, now: u64) -> Option<Duration> {
     let retry_after = header(answer, "retry-after").and_then(|it| {
-        let date = || {
-            httpdate::parse_http_date(it)
-                .ok()?
-                .duration_since(UNIX_EPOCH)
-                .ok()
-        };
-        it.parse()
-            .ok()
-            .or_else(|| Some(date()?.as_secs().saturating_sub(now)))
+        let date = || httpdate::parse_http_date(it).ok()?.duration_since(UNIX_EPOCH).ok();
+        it.parse().ok().or_else(|| Some(date()?.as_secs().saturating_sub(now)))
     });
     let reset = ["x-ratelimit", "ratelimit"].iter().find_map(|name| {
         header(answer, &format!("{name}-remaining")).filter(|it| *it == "0")?;
-        Some(
-            header(answer, &format!("{name}-reset"))?
-                .parse::<u64>()
-                .ok()?
-                .saturating_sub(now),
-        )
+        Some(header(answer, &format!("{name}-reset"))?.parse::<u64>().ok()?.saturating_sub(now))
     });
     // GitHub's secondary limit may have no header.
-    let is_named =
-        answer.status() == 403 && String::from_utf8_lossy(answer.body()).contains("rate limit");
-    let seconds = retry_after
-        .or(reset)
-        .or((is_named || answer.status() == 429).then_some(60))?;
+    let is_named = answer.status() == 403 && String::from_utf8_lossy(answer.body()).contains("rate limit");
+    let seconds = retry_after.or(reset).or((is_named || answer.status() == 429).then_some(60))?;
     Some(Duration::from_secs(seconds).min(LIMIT_MAX))
 }
 

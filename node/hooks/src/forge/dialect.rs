@@ -39,9 +39,7 @@ impl Api {
         let found = self.get(&format!("{path}/{number}")).await?;
         let text = |pointer| {
             let text = found.pointer(pointer).and_then(Value::as_str);
-            text.ok_or_else(|| {
-                ApiError::Unavailable(format!("shows pull request {number} without {pointer}"))
-            })
+            text.ok_or_else(|| ApiError::Unavailable(format!("shows pull request {number} without {pointer}")))
         };
         Ok(PullRequest {
             is_open: ["open", "opened", "locked"].contains(&text("/state")?),
@@ -65,42 +63,21 @@ impl Api {
             app => ("/performed_via_github_app/id", app),
         };
         let comments = self.list(&self.comments(number)).await?;
-        let mut own = comments
-            .iter()
-            .filter(|it| it.pointer(pointer).and_then(Value::as_u64) == Some(own));
-        Ok(own.find_map(|it| {
-            Some((
-                it["id"].as_u64()?,
-                it["body"].as_str()?.strip_prefix(MARK)?.to_owned(),
-            ))
-        }))
+        let mut own = comments.iter().filter(|it| it.pointer(pointer).and_then(Value::as_u64) == Some(own));
+        Ok(own.find_map(|it| Some((it["id"].as_u64()?, it["body"].as_str()?.strip_prefix(MARK)?.to_owned()))))
     }
 
     /// Writes the relay's comment, or replaces the one with this id.
-    pub(crate) async fn comment(
-        &self,
-        number: u64,
-        id: Option<u64>,
-        text: &str,
-    ) -> Result<(), ApiError> {
+    pub(crate) async fn comment(&self, number: u64, id: Option<u64>, text: &str) -> Result<(), ApiError> {
         let (method, path) = match id {
             None => (Method::POST, self.comments(number)),
-            Some(id) if self.is_gitlab() => {
-                (Method::PUT, format!("{}/{id}", self.comments(number)))
-            }
+            Some(id) if self.is_gitlab() => (Method::PUT, format!("{}/{id}", self.comments(number))),
             Some(id) => (Method::PATCH, format!("issues/comments/{id}")),
         };
-        self.call(method, &path, &json!({ "body": format!("{MARK}{text}") }))
-            .await
-            .map(drop)
+        self.call(method, &path, &json!({ "body": format!("{MARK}{text}") })).await.map(drop)
     }
 
-    pub(crate) async fn set_status(
-        &self,
-        commit: &str,
-        state: CommitState,
-        description: &str,
-    ) -> Result<(), ApiError> {
+    pub(crate) async fn set_status(&self, commit: &str, state: CommitState, description: &str) -> Result<(), ApiError> {
         let state = match state {
             CommitState::Pending => "pending",
             CommitState::Success => "success",
@@ -109,15 +86,9 @@ impl Api {
         };
         let name = if self.is_gitlab() { "name" } else { "context" };
         let status = json!({ "state": state, name: "redlatch", "description": description });
-        match self
-            .call(Method::POST, &format!("statuses/{commit}"), &status)
-            .await
-        {
+        match self.call(Method::POST, &format!("statuses/{commit}"), &status).await {
             // GitLab refuses the state that a commit has already, and the commit of a fork. The comment says the same.
-            Err(ApiError::Refused {
-                status: 400 | 403 | 404,
-                ..
-            }) if self.is_gitlab() => Ok(()),
+            Err(ApiError::Refused { status: 400 | 403 | 404, .. }) if self.is_gitlab() => Ok(()),
             result => result.map(drop),
         }
     }
@@ -126,8 +97,7 @@ impl Api {
     pub(crate) async fn mark_merged(&self, number: u64, commit: &str) -> Result<(), ApiError> {
         if self.config.kind == Kind::Gitea {
             let merge = json!({ "Do": "manually-merged", "MergeCommitID": commit });
-            self.call(Method::POST, &format!("pulls/{number}/merge"), &merge)
-                .await?;
+            self.call(Method::POST, &format!("pulls/{number}/merge"), &merge).await?;
         }
         Ok(())
     }

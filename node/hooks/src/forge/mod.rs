@@ -67,25 +67,16 @@ impl ForgeConfig {
     /// The settings beside this configuration of a gate. `None` if the gate has no forge.
     pub(crate) fn beside(gate: &Path) -> Result<Option<ForgeConfig>, Failure> {
         let file = gate.with_file_name(FILE);
-        Ok(file
-            .exists()
-            .then(|| config::load(&Sources::none().file(&file)))
-            .transpose()?)
+        Ok(file.exists().then(|| config::load(&Sources::none().file(&file))).transpose()?)
     }
 
     /// What follows from a URL for git. `kind` is needed only if the host's name does not tell it.
-    pub(crate) fn of_url(
-        url: &str,
-        kind: Option<Kind>,
-        api: Option<&str>,
-    ) -> Result<ForgeConfig, Failure> {
+    pub(crate) fn of_url(url: &str, kind: Option<Kind>, api: Option<&str>) -> Result<ForgeConfig, Failure> {
         let usage = |text: &str| Failure::new(ExitCode::Usage, text);
         let (host, path) = match url.split_once("://") {
             Some(("https", rest)) if rest.split('/').next().is_some_and(|it| it.contains('@')) => {
-                return Err(
-                    usage("the URL has a login, which would be stored and shown")
-                        .hint("leave it out, and pass --token-file"),
-                );
+                return Err(usage("the URL has a login, which would be stored and shown")
+                    .hint("leave it out, and pass --token-file"));
             }
             Some(("https" | "ssh" | "file", rest)) => rest.split_once('/').unwrap_or((rest, "")),
             Some(_) => return Err(usage("the URL must begin with https:// or ssh://")),
@@ -100,22 +91,13 @@ impl ForgeConfig {
         // The port of ssh is not the port of the API.
         let host = match url.starts_with("https:") {
             true => host,
-            false => host
-                .rsplit('@')
-                .next()
-                .and_then(|it| it.split(':').next())
-                .unwrap_or(host),
+            false => host.rsplit('@').next().and_then(|it| it.split(':').next()).unwrap_or(host),
         };
-        let named = [
-            ("github", Kind::Github),
-            ("gitlab", Kind::Gitlab),
-            ("gitea", Kind::Gitea),
-            ("forgejo", Kind::Gitea),
-        ];
+        let named =
+            [("github", Kind::Github), ("gitlab", Kind::Gitlab), ("gitea", Kind::Gitea), ("forgejo", Kind::Gitea)];
         let kind = kind.or_else(|| Some(named.iter().find(|(word, _)| host.contains(word))?.1));
         let kind = kind.ok_or_else(|| {
-            usage(&format!("cannot tell which forge {host} is"))
-                .hint("add --forge github, gitlab or gitea")
+            usage(&format!("cannot tell which forge {host} is")).hint("add --forge github, gitlab or gitea")
         })?;
         let usual = match kind {
             Kind::Github if host == "github.com" => "https://api.github.com".to_owned(),
@@ -125,11 +107,7 @@ impl ForgeConfig {
         };
         // Only GitLab has groups within groups. Elsewhere the parts before the owner belong to the server.
         let parts: Vec<&str> = project.split('/').collect();
-        let first = if kind == Kind::Gitlab && !host.is_empty() {
-            0
-        } else {
-            parts.len() - 2
-        };
+        let first = if kind == Kind::Gitlab && !host.is_empty() { 0 } else { parts.len() - 2 };
         Ok(ForgeConfig {
             kind,
             url: url.to_owned(),

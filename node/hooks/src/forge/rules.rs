@@ -65,11 +65,7 @@ impl Rule {
             // Only an editor sees who may bypass a ruleset. For others it must be unchanged.
             Kind::Github if found.get("bypass_actors").is_none() => {
                 wanted["bypass_actors"] = Value::Null;
-                contains(found, &wanted)
-                    && config
-                        .rules
-                        .get(&self.title())
-                        .is_some_and(|it| *it == changed_at(found))
+                contains(found, &wanted) && config.rules.get(&self.title()).is_some_and(|it| *it == changed_at(found))
             }
             Kind::Github => contains(found, &wanted),
             Kind::Gitlab => {
@@ -77,12 +73,9 @@ impl Rule {
                 let is_relay = |it: &Value| contains(it, &gitlab_pusher(config));
                 let is_no_one = |it: &Value| {
                     it["access_level"] == 0
-                        && ["user_id", "group_id", "deploy_key_id"]
-                            .iter()
-                            .all(|id| it[id].is_null())
+                        && ["user_id", "group_id", "deploy_key_id"].iter().all(|id| it[id].is_null())
                 };
-                let moving =
-                    [levels("push_access_levels"), levels("create_access_levels")].concat();
+                let moving = [levels("push_access_levels"), levels("create_access_levels")].concat();
                 found["allow_force_push"] != true
                     && moving.iter().any(is_relay)
                     && moving.iter().all(|it| is_relay(it) || is_no_one(it))
@@ -92,19 +85,13 @@ impl Rule {
     }
 
     /// Creates the rule, or replaces the one with this id. `relay` names who may push.
-    pub(crate) async fn set(
-        &self,
-        api: &Api,
-        relay: &ForgeConfig,
-        id: Option<&str>,
-    ) -> Result<(), ApiError> {
+    pub(crate) async fn set(&self, api: &Api, relay: &ForgeConfig, id: Option<&str>) -> Result<(), ApiError> {
         let (method, path) = match (id, api.config.kind) {
             (None, _) => (Method::POST, self.list.to_owned()),
             (Some(id), Kind::Github) => (Method::PUT, format!("{}/{id}", self.list)),
             (Some(id), Kind::Gitea) => (Method::PATCH, format!("{}/{id}", self.list)),
             (Some(id), Kind::Gitlab) => {
-                api.call(Method::DELETE, &format!("{}/{id}", self.list), &Value::Null)
-                    .await?;
+                api.call(Method::DELETE, &format!("{}/{id}", self.list), &Value::Null).await?;
                 (Method::POST, self.list.to_owned())
             }
         };
@@ -123,8 +110,7 @@ impl Rule {
 /// The time of a rule's last change, in Unix milliseconds. GitHub shows it in the time zone of the caller.
 fn changed_at(rule: &Value) -> String {
     let text = rule["updated_at"].as_str().unwrap_or_default();
-    chrono::DateTime::parse_from_rfc3339(text)
-        .map_or(text.to_owned(), |it| it.timestamp_millis().to_string())
+    chrono::DateTime::parse_from_rfc3339(text).map_or(text.to_owned(), |it| it.timestamp_millis().to_string())
 }
 
 /// Whether `found` has all members of `wanted`. Lists must have the same length, and a missing one is empty.
@@ -132,10 +118,7 @@ fn contains(found: &Value, wanted: &Value) -> bool {
     match (wanted, found) {
         (Value::Object(members), _) => members.iter().all(|(name, it)| contains(&found[name], it)),
         (Value::Array(wanted), Value::Array(found)) => {
-            wanted.len() == found.len()
-                && wanted
-                    .iter()
-                    .all(|it| found.iter().any(|one| contains(one, it)))
+            wanted.len() == found.len() && wanted.iter().all(|it| found.iter().any(|one| contains(one, it)))
         }
         (Value::Array(wanted), Value::Null) => wanted.is_empty(),
         _ => found == wanted,
@@ -144,22 +127,13 @@ fn contains(found: &Value, wanted: &Value) -> bool {
 
 /// The beginnings of the short names of the protected refs below `kind`.
 fn prefixes(protection: &ProtectionV1, kind: &str) -> Vec<String> {
-    let decided = protection
-        .ref_prefixes
-        .iter()
-        .map(Text::as_str)
-        .chain([FENCES]);
-    let mut found: Vec<String> = decided
-        .filter_map(|it| Some(it.strip_prefix(kind)?.to_owned()))
-        .collect();
+    let decided = protection.ref_prefixes.iter().map(Text::as_str).chain([FENCES]);
+    let mut found: Vec<String> = decided.filter_map(|it| Some(it.strip_prefix(kind)?.to_owned())).collect();
     found.extend(protection.ref_prefixes.is_empty().then(String::new));
     found.push(AMBIGUOUS.to_owned());
     if kind == TAGS {
         // Git reads the name `main` as a tag before it reads it as a branch.
-        let branches = protection
-            .ref_prefixes
-            .iter()
-            .filter_map(|it| it.as_str().strip_prefix(BRANCHES));
+        let branches = protection.ref_prefixes.iter().filter_map(|it| it.as_str().strip_prefix(BRANCHES));
         found.extend(branches.filter(|it| !it.is_empty()).map(str::to_owned));
     }
     found.sort();
@@ -184,9 +158,7 @@ fn wanted(config: &ForgeConfig, protection: &ProtectionV1) -> Vec<Rule> {
             body[key] = json!(format!("{prefix}{glob}"));
             // GitLab's manual says that the level "no one" also excludes a deploy key.
             if let Some(members) = body.as_object_mut().filter(|_| config.deploy_key_id != 0) {
-                members.retain(|name, _| {
-                    !["push_access_level", "create_access_level"].contains(&name.as_str())
-                });
+                members.retain(|name, _| !["push_access_level", "create_access_level"].contains(&name.as_str()));
             }
             Rule { list, key, body }
         };
@@ -223,10 +195,8 @@ fn rulesets(
     prefixes: &[String],
     [of_relay, of_no_one]: [&[&str]; 2],
 ) -> Vec<Rule> {
-    let include: Vec<String> = prefixes
-        .iter()
-        .flat_map(|it| [format!("{kind}{it}*"), format!("{kind}{it}*/**/*")])
-        .collect();
+    let include: Vec<String> =
+        prefixes.iter().flat_map(|it| [format!("{kind}{it}*"), format!("{kind}{it}*/**/*")]).collect();
     let relay = match config.app_id {
         0 => json!([{ "actor_id": null, "actor_type": "DeployKey", "bypass_mode": "always" }]),
         id => json!([{ "actor_id": id, "actor_type": "Integration", "bypass_mode": "always" }]),
@@ -240,28 +210,13 @@ fn rulesets(
             "rules": rules.iter().map(|it| json!({ "type": it })).collect::<Vec<_>>(),
         }),
     };
-    [
-        ("only the relay", of_relay, relay),
-        ("no one", of_no_one, json!([])),
-    ]
-    .map(ruleset)
-    .into()
+    [("only the relay", of_relay, relay), ("no one", of_no_one, json!([]))].map(ruleset).into()
 }
 
 /// Compares the rules of a forge with those that a protection needs. `config` names the relay.
-pub(crate) async fn changes(
-    api: &Api,
-    config: &ForgeConfig,
-    protection: &ProtectionV1,
-) -> Result<Changes, ApiError> {
+pub(crate) async fn changes(api: &Api, config: &ForgeConfig, protection: &ProtectionV1) -> Result<Changes, ApiError> {
     let (rules, mut changes) = (wanted(config, protection), Changes::default());
-    let all = wanted(
-        config,
-        &ProtectionV1 {
-            ref_prefixes: Vec::new(),
-            ..protection.clone()
-        },
-    );
+    let all = wanted(config, &ProtectionV1 { ref_prefixes: Vec::new(), ..protection.clone() });
     for (list, key) in BTreeMap::from_iter(all.iter().map(|it| (it.list, it.key))) {
         let own: Vec<&Rule> = rules.iter().filter(|it| it.list == list).collect();
         let mut found = match api.list(list).await {
@@ -274,41 +229,25 @@ pub(crate) async fn changes(
         };
         if config.kind == Kind::Github {
             found.retain(|it| {
-                it["source_type"] == "Repository"
-                    && it["name"]
-                        .as_str()
-                        .is_some_and(|it| it.starts_with("redlatch "))
+                it["source_type"] == "Repository" && it["name"].as_str().is_some_and(|it| it.starts_with("redlatch "))
             });
             for ruleset in &mut found {
                 *ruleset = api.get(&format!("{list}/{}", ruleset["id"])).await?;
             }
         }
-        let missing = own.iter().filter(|rule| {
-            found
-                .iter()
-                .all(|it| it[key] != rule.name() || it["inherited"] == true)
-        });
+        let missing =
+            own.iter().filter(|rule| found.iter().all(|it| it[key] != rule.name() || it["inherited"] == true));
         changes.set.extend(missing.map(|it| ((*it).clone(), None)));
-        found
-            .iter()
-            .for_each(|it| changes.judge(config, &own, (list, key), it));
+        found.iter().for_each(|it| changes.judge(config, &own, (list, key), it));
     }
     // If the forge cannot name the relay, that shows before a rule for people's branches has changed.
-    changes
-        .set
-        .sort_by_key(|(rule, _)| !rule.name().starts_with(&FENCES[BRANCHES.len()..]));
+    changes.set.sort_by_key(|(rule, _)| !rule.name().starts_with(&FENCES[BRANCHES.len()..]));
     Ok(changes)
 }
 
 impl Changes {
     /// Judges one rule of the forge. Its name is a pattern, except on GitHub, where rules only add up.
-    fn judge(
-        &mut self,
-        config: &ForgeConfig,
-        own: &[&Rule],
-        (list, key): (&str, &str),
-        found: &Value,
-    ) {
+    fn judge(&mut self, config: &ForgeConfig, own: &[&Rule], (list, key): (&str, &str), found: &Value) {
         let name = found[key].as_str().unwrap_or_default();
         let (title, is_pattern) = (format!("{list} {name}"), config.kind != Kind::Github);
         let id = match ["rulesets", "tag_protections"].contains(&list) {
@@ -316,35 +255,22 @@ impl Changes {
             false => encoded(name),
         };
         // Gitea reads a name between slashes as a regular expression.
-        let fixed = name
-            .split(['*', '?', '[', '{'])
-            .next()
-            .filter(|_| !name.starts_with('/'))
-            .unwrap_or_default();
+        let fixed = name.split(['*', '?', '[', '{']).next().filter(|_| !name.starts_with('/')).unwrap_or_default();
         let prefix = |rule: &Rule| rule.name().trim_end_matches('*').to_owned();
-        let wider = own
-            .iter()
-            .find(|it| it.name() == name || is_pattern && fixed.starts_with(&prefix(it)));
-        let narrower = own
-            .iter()
-            .find(|it| is_pattern && fixed != name && prefix(it).starts_with(fixed));
+        let wider = own.iter().find(|it| it.name() == name || is_pattern && fixed.starts_with(&prefix(it)));
+        let narrower = own.iter().find(|it| is_pattern && fixed != name && prefix(it).starts_with(fixed));
         match (wider, narrower) {
             // Only a group's owners can change an inherited rule.
             (Some(rule), _) | (_, Some(rule)) if found["inherited"] == true => {
-                self.obstacles
-                    .extend((!rule.is_met_by(found, config)).then_some(title));
+                self.obstacles.extend((!rule.is_met_by(found, config)).then_some(title));
             }
             (Some(rule), _) if !rule.is_met_by(found, config) => {
                 let mut rule = (*rule).clone();
                 rule.body[key] = json!(name);
                 self.set.push((rule, Some(id)));
             }
-            (Some(rule), _) if rule.name() == name => {
-                drop(self.holding.insert(title, changed_at(found)))
-            }
-            (None, _) if config.rules.contains_key(&title) => {
-                self.stale.push(format!("{list}/{id}"))
-            }
+            (Some(rule), _) if rule.name() == name => drop(self.holding.insert(title, changed_at(found))),
+            (None, _) if config.rules.contains_key(&title) => self.stale.push(format!("{list}/{id}")),
             (None, Some(rule)) if !rule.is_met_by(found, config) => self.obstacles.push(title),
             _ => {}
         }
@@ -352,106 +278,56 @@ impl Changes {
 
     /// Why others than the relay can move a protected ref. Empty if they cannot.
     pub(crate) fn weakness(&self) -> String {
-        let titles: Vec<String> = self
-            .set
-            .iter()
-            .map(|(it, _)| it.title())
-            .chain(self.obstacles.clone())
-            .collect();
+        let titles: Vec<String> = self.set.iter().map(|(it, _)| it.title()).chain(self.obstacles.clone()).collect();
         match titles.is_empty() {
             true => String::new(),
-            false => format!(
-                "the forge lacks these rules, or they let others move a protected ref: {}",
-                titles.join(", ")
-            ),
+            false => {
+                format!("the forge lacks these rules, or they let others move a protected ref: {}", titles.join(", "))
+            }
         }
     }
 }
 
 /// What the relay's own token shows of the protection: its weakness, and what stays unknown.
-pub(crate) async fn observe(
-    api: &Api,
-    decided: &ProtectionV1,
-    refs: &Refs,
-) -> Result<(String, String), ApiError> {
+pub(crate) async fn observe(api: &Api, decided: &ProtectionV1, refs: &Refs) -> Result<(String, String), ApiError> {
     // A new decision of persons is no weakening by the forge, and must raise no RED.
     let set = ProtectionV1 {
-        ref_prefixes: api
-            .config
-            .protected
-            .iter()
-            .map(|it| Text::lossy(it))
-            .collect(),
+        ref_prefixes: api.config.protected.iter().map(|it| Text::lossy(it)).collect(),
         ..decided.clone()
     };
     let (weakness, unknown) = observe_rules(api, &set, refs).await?;
-    Ok((
-        weakness,
-        if set == *decided {
-            unknown
-        } else {
-            OUTDATED.to_owned()
-        },
-    ))
+    Ok((weakness, if set == *decided { unknown } else { OUTDATED.to_owned() }))
 }
 
-async fn observe_rules(
-    api: &Api,
-    protection: &ProtectionV1,
-    refs: &Refs,
-) -> Result<(String, String), ApiError> {
+async fn observe_rules(api: &Api, protection: &ProtectionV1, refs: &Refs) -> Result<(String, String), ApiError> {
     if api.get("").await?["archived"] == true {
-        return Err(ApiError::Unavailable(
-            "has archived the repository".to_owned(),
-        ));
+        return Err(ApiError::Unavailable("has archived the repository".to_owned()));
     }
-    let is_ambiguous = |it: &&String| {
-        [BRANCHES, TAGS]
-            .iter()
-            .any(|kind| it.starts_with(&format!("{kind}{AMBIGUOUS}")))
-    };
+    let is_ambiguous = |it: &&String| [BRANCHES, TAGS].iter().any(|kind| it.starts_with(&format!("{kind}{AMBIGUOUS}")));
     if let Some(name) = refs.keys().find(is_ambiguous) {
-        return Ok((
-            format!("{name} can make git refuse the relay's pushes as ambiguous: delete it"),
-            String::new(),
-        ));
+        return Ok((format!("{name} can make git refuse the relay's pushes as ambiguous: delete it"), String::new()));
     }
     match changes(api, &api.config, protection).await {
         Err(error) if error.is_hidden() => {}
         changes => {
             let changes = changes?;
-            let unknown = changes
-                .unread
-                .as_ref()
-                .map_or("", |_| "the relay may not read the forge's rules for tags");
+            let unknown = changes.unread.as_ref().map_or("", |_| "the relay may not read the forge's rules for tags");
             return Ok((changes.weakness(), unknown.to_owned()));
         }
     }
-    let folder = if api.config.kind == Kind::Gitlab {
-        "repository/branches"
-    } else {
-        "branches"
-    };
+    let folder = if api.config.kind == Kind::Gitlab { "repository/branches" } else { "branches" };
     let ruled = prefixes(protection, BRANCHES);
-    let mut branches: Vec<_> = refs
-        .keys()
-        .filter(|it| {
-            ruled
-                .iter()
-                .any(|prefix| it.starts_with(&format!("{BRANCHES}{prefix}")))
-        })
-        .collect();
+    let mut branches: Vec<_> =
+        refs.keys().filter(|it| ruled.iter().any(|prefix| it.starts_with(&format!("{BRANCHES}{prefix}")))).collect();
     branches.sort_by_key(|it| (it.starts_with(FENCES), it.len()));
-    let mut unknown = "the relay may not read the rules of the forge; it sees only whether a branch is marked as protected".to_owned();
+    let mut unknown =
+        "the relay may not read the rules of the forge; it sees only whether a branch is marked as protected"
+            .to_owned();
     if branches.len() > MARKED_MAX {
         unknown += &format!(", and asks only about the {MARKED_MAX} shortest names");
     }
     for branch in branches.into_iter().take(MARKED_MAX) {
-        if api
-            .get(&format!("{folder}/{}", encoded(&branch[BRANCHES.len()..])))
-            .await?["protected"]
-            != true
-        {
+        if api.get(&format!("{folder}/{}", encoded(&branch[BRANCHES.len()..]))).await?["protected"] != true {
             return Ok((format!("the forge does not protect {branch}"), unknown));
         }
     }

@@ -15,9 +15,7 @@ use redlatch_gate::{GateError, Refused};
 use redlatch_link::exit::Failure;
 use redlatch_link::fetch_checks::checked_fetch;
 use redlatch_link::{file, world};
-use redlatch_types::records::{
-    FENCES, PullRequestV1, RollbackOrderV1, SovereignActionIntentV1, Text,
-};
+use redlatch_types::records::{FENCES, PullRequestV1, RollbackOrderV1, SovereignActionIntentV1, Text};
 use redlatch_types::{Bytes, Digest, OrganismId};
 
 use super::Api;
@@ -47,11 +45,7 @@ pub(crate) struct Store {
 
 impl Store {
     /// Creates the bare repository below `state`, unless it exists.
-    pub(crate) fn open(
-        api: Arc<Api>,
-        state: &Path,
-        organism: OrganismId,
-    ) -> Result<Store, GateError> {
+    pub(crate) fn open(api: Arc<Api>, state: &Path, organism: OrganismId) -> Result<Store, GateError> {
         let folder = std::path::absolute(state.join("forge")).unwrap_or_default();
         file::create_private_folder(&folder).map_err(Failure::from)?;
         let store = Store {
@@ -68,11 +62,7 @@ impl Store {
                 "-q",
                 "--bare",
                 "--template=",
-                if is_long {
-                    "--object-format=sha256"
-                } else {
-                    "--object-format=sha1"
-                },
+                if is_long { "--object-format=sha256" } else { "--object-format=sha1" },
             ])?;
         }
         Ok(store)
@@ -80,18 +70,13 @@ impl Store {
 
     /// The same repository for another token.
     pub(crate) fn for_api(&self, api: Arc<Api>) -> Store {
-        Store {
-            api,
-            ..self.clone()
-        }
+        Store { api, ..self.clone() }
     }
 
     /// Git with the login in its variables, because other users can read arguments.
     fn remote(&self, limit: Duration) -> Result<Git, GateError> {
-        let (config, login) = (
-            &self.api.config,
-            BASE64_STANDARD.encode(format!("x-access-token:{}", self.api.token()?)),
-        );
+        let (config, login) =
+            (&self.api.config, BASE64_STANDARD.encode(format!("x-access-token:{}", self.api.token()?)));
         let settings = [
             ("http.extraHeader", format!("Authorization: Basic {login}")),
             // A redirect could take the token to another host.
@@ -105,38 +90,24 @@ impl Store {
             .with("GIT_CONFIG_COUNT", settings.len().to_string())
             .with("GIT_ASKPASS", "");
         for (at, (key, value)) in settings.into_iter().enumerate() {
-            git = git
-                .with(format!("GIT_CONFIG_KEY_{at}"), key)
-                .with(format!("GIT_CONFIG_VALUE_{at}"), value);
+            git = git.with(format!("GIT_CONFIG_KEY_{at}"), key).with(format!("GIT_CONFIG_VALUE_{at}"), value);
         }
         if !config.authority.as_os_str().is_empty() {
             git = git.with("GIT_SSL_CAINFO", &config.authority);
         }
         if !config.ssh_key.as_os_str().is_empty() {
-            git = git.with("SSH_KEY", &config.ssh_key).with(
-                "GIT_SSH_COMMAND",
-                "ssh -o BatchMode=yes -o IdentitiesOnly=yes -i \"$SSH_KEY\"",
-            );
+            git = git
+                .with("SSH_KEY", &config.ssh_key)
+                .with("GIT_SSH_COMMAND", "ssh -o BatchMode=yes -o IdentitiesOnly=yes -i \"$SSH_KEY\"");
         }
         Ok(git)
     }
 
     /// The branches and tags, or all refs.
     pub(crate) fn refs(&self, is_all: bool) -> Result<Refs, GateError> {
-        let kinds: &[&str] = if is_all {
-            &["--refs"]
-        } else {
-            &["--refs", "--heads", "--tags"]
-        };
-        let arguments = [
-            &["ls-remote"],
-            kinds,
-            &["--end-of-options", &self.api.config.url],
-        ]
-        .concat();
-        Ok(git::listed_refs(
-            &self.remote(ANSWER_TIMEOUT)?.run(&arguments)?,
-        ))
+        let kinds: &[&str] = if is_all { &["--refs"] } else { &["--refs", "--heads", "--tags"] };
+        let arguments = [&["ls-remote"], kinds, &["--end-of-options", &self.api.config.url]].concat();
+        Ok(git::listed_refs(&self.remote(ANSWER_TIMEOUT)?.run(&arguments)?))
     }
 
     /// Fetches a commit unless it is here, and returns its checked content.
@@ -166,133 +137,72 @@ impl Store {
         let fetch = world::blocking(move || {
             let _fetching = store.fetching.try_lock().map_err(|_| busy())?;
             match store.commit(&id) {
-                Err(_)
-                    if !store
-                        .refs(true)?
-                        .contains_key(&format!("{CANDIDATES}{}", hex::encode(&id))) =>
-                {
-                    Ok(None)
-                }
+                Err(_) if !store.refs(true)?.contains_key(&format!("{CANDIDATES}{}", hex::encode(&id))) => Ok(None),
                 fetched => Ok(Some(fetched?.0)),
             }
         });
-        world::timeout(FETCH_WAIT, fetch)
-            .await
-            .map_err(|_| busy())?
+        world::timeout(FETCH_WAIT, fetch).await.map_err(|_| busy())?
     }
 
     /// Whether a landing brings only the commits and trees that its intent lists.
     fn brings_only(&self, new: &ObjectId, listed: &ListedContents) -> Result<bool, GateError> {
         let mut base = Some(listed.base.0.clone()).filter(|it| !it.is_empty());
         if base.is_none() {
-            let arguments = [
-                "ls-remote",
-                "--end-of-options",
-                &self.api.config.url,
-                "HEAD",
-            ];
+            let arguments = ["ls-remote", "--end-of-options", &self.api.config.url, "HEAD"];
             base = git::listed_refs(&self.remote(ANSWER_TIMEOUT)?.run(&arguments)?).remove("HEAD");
         }
-        let base = base
-            .map(|it| self.commit(&it))
-            .transpose()?
-            .map(|(id, _)| id);
-        Ok(listed
-            .contents
-            .covers(&self.git.contents(new, base.as_ref())?))
+        let base = base.map(|it| self.commit(&it)).transpose()?.map(|(id, _)| id);
+        Ok(listed.contents.covers(&self.git.contents(new, base.as_ref())?))
     }
 
     fn tree(&self, commit: &[u8]) -> Result<String, GateError> {
-        Ok(self
-            .git
-            .line(&["rev-parse", &format!("{}^{{tree}}", self.commit(commit)?.0)])?)
+        Ok(self.git.line(&["rev-parse", &format!("{}^{{tree}}", self.commit(commit)?.0)])?)
     }
 
     fn new_commit(&self, tree: &str, parent: &[u8], message: &str) -> Result<Vec<u8>, GateError> {
         let parent = hex::encode(parent);
-        let mut arguments = vec![
-            "-c",
-            "user.name=redlatch",
-            "-c",
-            "user.email=redlatch@localhost",
-            "commit-tree",
-            "-m",
-            message,
-            tree,
-        ];
+        let mut arguments =
+            vec!["-c", "user.name=redlatch", "-c", "user.email=redlatch@localhost", "commit-tree", "-m", message, tree];
         arguments.extend(["-p", &parent].into_iter().filter(|_| !parent.is_empty()));
-        Ok(hex::decode(self.git.line(&arguments)?)
-            .map_err(|_| GitError::Unreadable("commit-tree"))?)
+        Ok(hex::decode(self.git.line(&arguments)?).map_err(|_| GitError::Unreadable("commit-tree"))?)
     }
 
     /// The next commit of a fence. It has no files.
-    fn fence_commit(
-        &self,
-        from: &Fence,
-        marker: u64,
-        is_closed: bool,
-    ) -> Result<Vec<u8>, GateError> {
+    fn fence_commit(&self, from: &Fence, marker: u64, is_closed: bool) -> Result<Vec<u8>, GateError> {
         let state = if is_closed { "closed" } else { "open" };
-        let message = format!(
-            "Fence of {}: {marker} {state}\n\n{}",
-            self.organism,
-            random()
-        );
+        let message = format!("Fence of {}: {marker} {state}\n\n{}", self.organism, random());
         self.new_commit(&self.git.line(&["mktree"])?, &from.head.0, &message)
     }
 
     /// Moves all of these refs, or none.
     fn push_all(&self, updates: &[Update<'_>], option: Option<&str>) -> Result<(), PushFailure> {
         let mut arguments = Vec::from(
-            [
-                "push",
-                "--porcelain",
-                "--atomic",
-                "--no-verify",
-                "--no-signed",
-                "--no-follow-tags",
-            ]
-            .map(str::to_owned),
+            ["push", "--porcelain", "--atomic", "--no-verify", "--no-signed", "--no-follow-tags"].map(str::to_owned),
         );
         arguments.extend(option.map(|it| format!("--push-option={it}")));
-        arguments.extend(
-            updates
-                .iter()
-                .map(|(name, old, _)| format!("--force-with-lease={name}:{}", hex::encode(old))),
-        );
+        arguments
+            .extend(updates.iter().map(|(name, old, _)| format!("--force-with-lease={name}:{}", hex::encode(old))));
         arguments.extend(["--end-of-options".to_owned(), self.api.config.url.clone()]);
-        arguments.extend(
-            updates
-                .iter()
-                .map(|(name, _, new)| format!("{}:{name}", hex::encode(new))),
-        );
-        let output = self
-            .remote(ANSWER_TIMEOUT)
-            .and_then(|git| Ok(git.output(&arguments)?));
+        arguments.extend(updates.iter().map(|(name, _, new)| format!("{}:{name}", hex::encode(new))));
+        let output = self.remote(ANSWER_TIMEOUT).and_then(|git| Ok(git.output(&arguments)?));
         match output.map_err(|it| PushFailure::Lost(it.to_string()))? {
             output if output.status.success() => Ok(()),
-            output => Err(push_failure(&String::from_utf8_lossy(
-                &[output.stderr, output.stdout].concat(),
-            ))),
+            output => Err(push_failure(&String::from_utf8_lossy(&[output.stderr, output.stdout].concat()))),
         }
     }
 
     fn push_one(&self, update: Update<'_>) -> Result<(), GateError> {
-        self.push_all(&[update], None)
-            .map_err(|it| GateError::Unavailable(format!("cannot move {}: {it}", update.0)))
+        self.push_all(&[update], None).map_err(|it| GateError::Unavailable(format!("cannot move {}: {it}", update.0)))
     }
 
     /// Deletes refs that are still at their objects in `refs`, and packs the own repository if it needs that.
     pub(crate) fn remove(&self, names: &[String], refs: &Refs) -> Result<(), GateError> {
         for names in names.chunks(100) {
-            let updates: Vec<Update<'_>> = names
-                .iter()
-                .filter_map(|it| Some((it.as_str(), &refs.get(it)?[..], &[][..])))
-                .collect();
+            let updates: Vec<Update<'_>> =
+                names.iter().filter_map(|it| Some((it.as_str(), &refs.get(it)?[..], &[][..]))).collect();
             self.push_all(&updates, None)
                 .map_err(|it| GateError::Unavailable(format!("cannot remove unused refs: {it}")))?;
-            self.git
-                .run(&["-c", "gc.auto=6700", "gc", "--auto", "--quiet"])?;
+            self.git.run(&["-c", "gc.auto=6700", "gc", "--auto", "--quiet"])?;
         }
         Ok(())
     }
@@ -309,37 +219,24 @@ impl Store {
     pub(crate) fn broken_assumption(&self) -> Result<Option<String>, GateError> {
         let (fence, head) = (fence_of(&Text::lossy(TRIAL)), self.try_fence()?);
         let unrelated = self.fence_commit(&Fence::default(), 0, false)?;
-        let blob = self
-            .git
-            .run_with_input(&["hash-object", "-w", "--stdin"], b"redlatch trial\n")?;
-        let blob =
-            hex::decode(blob.trim_ascii()).map_err(|_| GitError::Unreadable("hash-object"))?;
-        let [of_commit, of_blob] =
-            ["commit", "blob"].map(|it| format!("refs/redlatch/trial/{}/{it}", random()));
+        let blob = self.git.run_with_input(&["hash-object", "-w", "--stdin"], b"redlatch trial\n")?;
+        let blob = hex::decode(blob.trim_ascii()).map_err(|_| GitError::Unreadable("hash-object"))?;
+        let [of_commit, of_blob] = ["commit", "blob"].map(|it| format!("refs/redlatch/trial/{}/{it}", random()));
 
-        let forced = self.push_all(
-            &[(&of_commit, &[], &head), (&fence, &head, &unrelated)],
-            None,
-        );
+        let forced = self.push_all(&[(&of_commit, &[], &head), (&fence, &head, &unrelated)], None);
         if let Err(PushFailure::Lost(reason)) = &forced {
             return Err(GateError::Unavailable(reason.clone()));
         }
         let is_half_done = self.refs(true)?.contains_key(&of_commit);
-        let stored = || {
-            self.push_all(
-                &[(&of_commit, &[], &head), (&of_blob, &[], &blob)],
-                Some("redlatch-trial=1"),
-            )
-        };
+        let stored = || self.push_all(&[(&of_commit, &[], &head), (&of_blob, &[], &blob)], Some("redlatch-trial=1"));
         let removed = || self.push_all(&[(&of_commit, &head, &[]), (&of_blob, &blob, &[])], None);
         Ok(match (forced, is_half_done) {
             (Ok(()), _) => Some("the forge lets the relay rewrite a protected branch".to_owned()),
             (Err(_), true) => Some("the forge does not push atomically".to_owned()),
-            (Err(_), false) => stored().and_then(|()| removed()).err().map(|it| {
-                format!(
-                    "the forge does not keep candidates and evidence below refs/redlatch/: {it}"
-                )
-            }),
+            (Err(_), false) => stored()
+                .and_then(|()| removed())
+                .err()
+                .map(|it| format!("the forge does not keep candidates and evidence below refs/redlatch/: {it}")),
         })
     }
 
@@ -360,10 +257,7 @@ impl Store {
             "has another head now".to_owned()
         } else if shown.base != branch.as_str() {
             format!("is for {}: name that with --ref", shown.base)
-        } else if !self
-            .git
-            .is_ancestor(&self.commit(&request.head.0)?.0, new)?
-        {
+        } else if !self.git.is_ancestor(&self.commit(&request.head.0)?.0, new)? {
             "is not a part of the commit".to_owned()
         } else {
             return Ok(None);
@@ -377,10 +271,7 @@ const TRIAL: &str = "trial";
 
 /// The fence of a ref. Its name has no slash, so that no two names conflict.
 fn fence_of(reference: &Text) -> String {
-    format!(
-        "{FENCES}{}",
-        &Digest::of(reference.as_str().as_bytes()).to_string()[..16]
-    )
+    format!("{FENCES}{}", &Digest::of(reference.as_str().as_bytes()).to_string()[..16])
 }
 
 /// Only an answer about a ref, or a refusal before anything was sent, shows that a push has ended.
@@ -405,44 +296,22 @@ fn push_failure(messages: &str) -> PushFailure {
 
 impl Forge for Store {
     fn head(&self, reference: &Text) -> Result<Vec<u8>, GateError> {
-        Ok(self
-            .refs(false)?
-            .remove(reference.as_str())
-            .unwrap_or_default())
+        Ok(self.refs(false)?.remove(reference.as_str()).unwrap_or_default())
     }
 
     fn fence(&self, reference: &Text) -> Result<Fence, GateError> {
         let Some(head) = self.refs(false)?.remove(&fence_of(reference)) else {
             return Ok(Fence::default());
         };
-        let (content, begin) = (
-            self.commit(&head)?.1,
-            format!("Fence of {}: ", self.organism),
-        );
+        let (content, begin) = (self.commit(&head)?.1, format!("Fence of {}: ", self.organism));
         let text = String::from_utf8_lossy(&content);
-        let words = text
-            .lines()
-            .find_map(|it| it.strip_prefix(&begin)?.split_once(' '));
+        let words = text.lines().find_map(|it| it.strip_prefix(&begin)?.split_once(' '));
         let (marker, state) = words.unwrap_or_default();
-        Ok(Fence {
-            head: Bytes(head),
-            marker: marker.parse().unwrap_or(0),
-            is_closed: state == "closed",
-        })
+        Ok(Fence { head: Bytes(head), marker: marker.parse().unwrap_or(0), is_closed: state == "closed" })
     }
 
-    fn move_fence(
-        &self,
-        reference: &Text,
-        from: &Fence,
-        marker: u64,
-        is_closed: bool,
-    ) -> Result<(), GateError> {
-        self.push_one((
-            &fence_of(reference),
-            &from.head.0,
-            &self.fence_commit(from, marker, is_closed)?,
-        ))
+    fn move_fence(&self, reference: &Text, from: &Fence, marker: u64, is_closed: bool) -> Result<(), GateError> {
+        self.push_one((&fence_of(reference), &from.head.0, &self.fence_commit(from, marker, is_closed)?))
     }
 
     fn has_same_files(&self, one: &[u8], other: &[u8]) -> Result<bool, GateError> {
@@ -450,27 +319,16 @@ impl Forge for Store {
     }
 
     fn revert(&self, order: &RollbackOrderV1) -> Result<(), GateError> {
-        let reference = &order
-            .resource
-            .git_ref()
-            .ok_or(Refused::IntentMismatch)?
-            .reference;
+        let reference = &order.resource.git_ref().ok_or(Refused::IntentMismatch)?.reference;
         let head = self.head(reference)?;
         if head.is_empty() || !self.has_same_files(&head, &order.new.0)? {
             return Ok(());
         }
         let message = order.revert_message();
-        self.push_one((
-            reference.as_str(),
-            &head,
-            &self.new_commit(&self.tree(&order.old.0)?, &head, &message)?,
-        ))
+        self.push_one((reference.as_str(), &head, &self.new_commit(&self.tree(&order.old.0)?, &head, &message)?))
     }
 
-    async fn objection(
-        &self,
-        intent: &SovereignActionIntentV1,
-    ) -> Result<Option<String>, GateError> {
+    async fn objection(&self, intent: &SovereignActionIntentV1) -> Result<Option<String>, GateError> {
         let land = intent.payload.land().ok_or(Refused::IntentMismatch)?;
         let Some(new) = self.candidate(&land.new).await? else {
             return Ok(Some("the forge does not have the candidate".to_owned()));
@@ -500,32 +358,17 @@ impl Forge for Store {
             }
         }
         match &intent.pull_request_optional {
-            Some(request) => {
-                self.objection_of(request, &land.resource.reference, &new)
-                    .await
-            }
+            Some(request) => self.objection_of(request, &land.resource.reference, &new).await,
             None => Ok(None),
         }
     }
 
     async fn push(&self, wanted: &Move, from: &Fence, marker: u64) -> Result<(), PushFailure> {
-        let next = self
-            .fence_commit(from, marker, false)
-            .map_err(|it| PushFailure::Lost(it.to_string()))?;
+        let next = self.fence_commit(from, marker, false).map_err(|it| PushFailure::Lost(it.to_string()))?;
         let (store, wanted, from) = (self.clone(), wanted.clone(), from.head.clone());
         world::blocking(move || {
-            let Move {
-                reference,
-                old,
-                new,
-            } = &wanted;
-            store.push_all(
-                &[
-                    (reference.as_str(), &old.0, &new.0),
-                    (&fence_of(reference), &from.0, &next),
-                ],
-                None,
-            )
+            let Move { reference, old, new } = &wanted;
+            store.push_all(&[(reference.as_str(), &old.0, &new.0), (&fence_of(reference), &from.0, &next)], None)
         })
         .await
     }

@@ -70,26 +70,14 @@ pub(super) struct Requests {
 impl Requests {
     /// Reads the new leaves, and posts what has changed. Logs a failure once, and tries again at the next call.
     pub(super) async fn update(&mut self, config: &Path, api: &Api, repository: &str) {
-        let fault = self
-            .try_update(config, api, repository)
-            .await
-            .err()
-            .map(|it| it.text)
-            .unwrap_or_default();
+        let fault = self.try_update(config, api, repository).await.err().map(|it| it.text).unwrap_or_default();
         if !fault.is_empty() && fault != self.fault {
-            note(&format!(
-                "redlatch: {repository}: cannot update a pull request yet: {fault}"
-            ));
+            note(&format!("redlatch: {repository}: cannot update a pull request yet: {fault}"));
         }
         self.fault = fault;
     }
 
-    async fn try_update(
-        &mut self,
-        config: &Path,
-        api: &Api,
-        repository: &str,
-    ) -> Result<(), Failure> {
+    async fn try_update(&mut self, config: &Path, api: &Api, repository: &str) -> Result<(), Failure> {
         let (client, mut tail) = match self.journal.take() {
             Some(journal) => journal,
             None => open(config, self.position).await?,
@@ -97,16 +85,15 @@ impl Requests {
         loop {
             self.position = Some(tail.position());
             match tail.poll(Monotonic::now().plus(LEAF_WAIT)).await? {
-                Next::Leaf(leaf) => Event::from_canonical(&leaf.leaf)
-                    .into_iter()
-                    .for_each(|it| self.take(it, repository)),
+                Next::Leaf(leaf) => {
+                    Event::from_canonical(&leaf.leaf).into_iter().for_each(|it| self.take(it, repository))
+                }
                 Next::Nothing => break,
                 Next::Silence(error) => return Err(error.into()),
             }
         }
         let client = &self.journal.insert((client, tail)).0;
-        self.followed
-            .retain(|_, it| it.since.elapsed() < FOLLOWED_FOR);
+        self.followed.retain(|_, it| it.since.elapsed() < FOLLOWED_FOR);
         let mut result = Ok(());
         for followed in self.followed.values_mut().filter(|it| !it.is_over) {
             result = result.and(followed.update(client, api).await);
@@ -116,16 +103,10 @@ impl Requests {
 
     fn take(&mut self, event: Event, repository: &str) {
         let (land, request, intent) = match event {
-            Event::CheckRequested(job, _) => (
-                Some(job.request.land),
-                job.request.pull_request_optional,
-                None,
-            ),
-            Event::Frozen(digest, _, intent, _) => (
-                intent.payload.land().cloned(),
-                intent.pull_request_optional,
-                Some(digest),
-            ),
+            Event::CheckRequested(job, _) => (Some(job.request.land), job.request.pull_request_optional, None),
+            Event::Frozen(digest, _, intent, _) => {
+                (intent.payload.land().cloned(), intent.pull_request_optional, Some(digest))
+            }
             Event::Committed(marker) => {
                 return self.change(
                     |it| it.intent == Some(marker.intent_digest),
@@ -133,58 +114,30 @@ impl Requests {
                 );
             }
             Event::EffectReported(id, OutcomeKind::Failed, _, report) => {
-                let reason =
-                    EffectOutcomeV1::from_canonical(&report.body.0).map(|it| it.detail.to_string());
-                return self.change(
-                    |it| it.transaction == Some(id),
-                    |it| it.reason = reason.ok(),
-                );
+                let reason = EffectOutcomeV1::from_canonical(&report.body.0).map(|it| it.detail.to_string());
+                return self.change(|it| it.transaction == Some(id), |it| it.reason = reason.ok());
             }
             Event::RollbackOrdered(order) => {
                 return self.change(|it| it.intent == Some(order.intent_digest), |_| {});
             }
             _ => return,
         };
-        let Some((land, request)) = land
-            .zip(request)
-            .filter(|(it, _)| it.resource.repository.as_str() == repository)
+        let Some((land, request)) = land.zip(request).filter(|(it, _)| it.resource.repository.as_str() == repository)
         else {
             return;
         };
-        let mut attempts = self
-            .followed
-            .remove(&request.number)
-            .map(|it| it.attempts)
-            .unwrap_or_default();
+        let mut attempts = self.followed.remove(&request.number).map(|it| it.attempts).unwrap_or_default();
         let (number, is_full) = (request.number, attempts.len() >= ATTEMPTS_MAX);
         attempts.retain(|it| it.is_landing() || it.request == request && !is_full);
-        attempts.push(Attempt {
-            land,
-            request,
-            intent,
-            transaction: None,
-            reason: None,
-            is_void: false,
-        });
-        self.followed.insert(
-            number,
-            Followed {
-                attempts,
-                since: Monotonic::now(),
-                shown: String::new(),
-                is_over: false,
-            },
-        );
+        attempts.push(Attempt { land, request, intent, transaction: None, reason: None, is_void: false });
+        self.followed
+            .insert(number, Followed { attempts, since: Monotonic::now(), shown: String::new(), is_over: false });
         self.forget_oldest();
     }
 
     /// Keeps the number of requests within its limit. One that is over goes first.
     fn forget_oldest(&mut self) {
-        let oldest = self
-            .followed
-            .iter()
-            .min_by_key(|(_, it)| (!it.is_over, it.since))
-            .map(|(number, _)| *number);
+        let oldest = self.followed.iter().min_by_key(|(_, it)| (!it.is_over, it.since)).map(|(number, _)| *number);
         if let Some(oldest) = oldest.filter(|_| self.followed.len() > FOLLOWED_MAX)
             && self.followed.remove(&oldest).is_some_and(|it| !it.is_over)
         {
@@ -196,12 +149,10 @@ impl Requests {
 
     /// Changes an attempt, and marks its request for an update.
     fn change(&mut self, is_meant: impl Fn(&Attempt) -> bool, change: impl FnOnce(&mut Attempt)) {
-        let found = self.followed.values_mut().find_map(|it| {
-            Some((
-                it.attempts.iter_mut().find(|it| is_meant(it))?,
-                &mut it.is_over,
-            ))
-        });
+        let found = self
+            .followed
+            .values_mut()
+            .find_map(|it| Some((it.attempts.iter_mut().find(|it| is_meant(it))?, &mut it.is_over)));
         if let Some((attempt, is_over)) = found {
             change(attempt);
             *is_over = false;
@@ -223,12 +174,7 @@ async fn open(config: &Path, position: Option<u64>) -> Result<(Client, Tail), Fa
     };
     let client = Client::open(config)?.for_call().await?;
     let size = client.signed_status().await?.record().tree_size;
-    let tail = Tail::new(
-        &client.nodes,
-        position
-            .unwrap_or(size.saturating_sub(LEAVES_BACK))
-            .min(size),
-    );
+    let tail = Tail::new(&client.nodes, position.unwrap_or(size.saturating_sub(LEAVES_BACK)).min(size));
     Ok((client, tail))
 }
 
@@ -282,18 +228,11 @@ impl Followed {
             };
             if own.as_ref().is_none_or(|(_, it)| it.trim() != text) {
                 let head = hex::encode(&attempt.request.head.0);
-                api.set_status(&head, state, headline)
-                    .await
-                    .map_err(failure)?;
-                api.comment(number, own.map(|(id, _)| id), &text)
-                    .await
-                    .map_err(failure)?;
+                api.set_status(&head, state, headline).await.map_err(failure)?;
+                api.comment(number, own.map(|(id, _)| id), &text).await.map_err(failure)?;
             }
             let shown = api.pull_request(number).await.map_err(failure)?;
-            if state == CommitState::Success
-                && shown.is_open
-                && shown.head == hex::encode(&attempt.request.head.0)
-            {
+            if state == CommitState::Success && shown.is_open && shown.head == hex::encode(&attempt.request.head.0) {
                 api.mark_merged(number, &commit).await.map_err(failure)?;
             }
             self.shown = text;
@@ -309,15 +248,9 @@ fn failure(error: crate::forge::ApiError) -> Failure {
 
 /// The status of the request, and what it means.
 fn state(tries: &[CheckTry], report: Option<&IntentReport>) -> (CommitState, &'static str) {
-    let last: BTreeMap<_, _> = tries
-        .iter()
-        .map(|it| (&it.check, it.state.as_str()))
-        .collect();
+    let last: BTreeMap<_, _> = tries.iter().map(|it| (&it.check, it.state.as_str())).collect();
     match report.map(|it| it.state.as_str()) {
-        None if last
-            .values()
-            .any(|it| ["failed", "nothing_checked"].contains(it)) =>
-        {
+        None if last.values().any(|it| ["failed", "nothing_checked"].contains(it)) => {
             (CommitState::Failure, "A check has failed.")
         }
         None => (CommitState::Pending, "The checks are running."),
@@ -329,81 +262,41 @@ fn state(tries: &[CheckTry], report: Option<&IntentReport>) -> (CommitState, &'s
         Some("done") => (CommitState::Success, "Landed."),
         Some("being_undone") => (CommitState::Pending, "A stop undoes this landing."),
         Some("undone") => (CommitState::Failure, "A stop has undone this landing."),
-        Some("not_undone") => (
-            CommitState::Failure,
-            "A stop could not undo this landing. The branch is frozen.",
-        ),
-        Some("outcome_unknown") => (
-            CommitState::Failure,
-            "The branch has moved elsewhere. Persons must look.",
-        ),
+        Some("not_undone") => (CommitState::Failure, "A stop could not undo this landing. The branch is frozen."),
+        Some("outcome_unknown") => (CommitState::Failure, "The branch has moved elsewhere. Persons must look."),
         Some(_) => (CommitState::Failure, "Not landed."),
     }
 }
 
 /// Puts users' text in a code block, where no forge reads links, mentions or commands.
-fn comment(
-    headline: &str,
-    attempt: &Attempt,
-    tries: &[CheckTry],
-    report: Option<&IntentReport>,
-) -> String {
+fn comment(headline: &str, attempt: &Attempt, tries: &[CheckTry], report: Option<&IntentReport>) -> String {
     let land = &attempt.land;
-    let mut lines = vec![format!(
-        "commit   {} for {}",
-        hex::encode(&land.new.0),
-        land.resource.reference
-    )];
+    let mut lines = vec![format!("commit   {} for {}", hex::encode(&land.new.0), land.resource.reference)];
     lines.extend(attempt.reason.iter().map(|it| format!("relay    {it}")));
     for it in tries {
-        lines.push(format!(
-            "check    {}, try {}: {} {}",
-            it.check,
-            it.number,
-            it.state,
-            it.findings.join("; ")
-        ));
+        lines.push(format!("check    {}, try {}: {} {}", it.check, it.number, it.state, it.findings.join("; ")));
         lines.extend(
-            it.log_digest
-                .iter()
-                .filter(|_| it.state != "passed")
-                .map(|it| format!("         redlatch check log {it}")),
+            it.log_digest.iter().filter(|_| it.state != "passed").map(|it| format!("         redlatch check log {it}")),
         );
     }
     if let Some(report) = report {
         lines.push(format!("intent   {}: {}", report.intent, report.summary));
         lines.extend(report.missing.iter().map(|it| format!("missing  {it}")));
-        lines.extend(
-            report
-                .decision
-                .approvers
-                .iter()
-                .map(|it| format!("approver {it}")),
-        );
+        lines.extend(report.decision.approvers.iter().map(|it| format!("approver {it}")));
         for vote in &report.decision.votes {
-            lines.push(format!(
-                "vote     {} {}",
-                vote.verifier,
-                vote.verdict.as_deref().unwrap_or(&vote.state)
-            ));
-            let findings = vote.findings.iter().flat_map(|it| {
-                it.sentences
-                    .iter()
-                    .map(|text| format!("         {}: {text}", it.evaluator))
-            });
+            lines.push(format!("vote     {} {}", vote.verifier, vote.verdict.as_deref().unwrap_or(&vote.state)));
+            let findings = vote
+                .findings
+                .iter()
+                .flat_map(|it| it.sentences.iter().map(|text| format!("         {}: {text}", it.evaluator)));
             // Verifiers mostly find the same.
             let findings: Vec<String> = findings.filter(|it| !lines.contains(it)).collect();
             lines.extend(findings);
         }
-        let markers = report
-            .leaves
-            .iter()
-            .filter_map(|it| match &it.leaf.event_view {
-                EventView::Committed { marker, .. } => {
-                    Some(format!("receipt  redlatch receipt get --marker {marker}"))
-                }
-                _ => None,
-            });
+        let markers = report.leaves.iter().filter_map(|it| match &it.leaf.event_view {
+            EventView::Committed { marker, .. } => Some(format!("receipt  redlatch receipt get --marker {marker}")),
+            _ => None,
+        });
         lines.splice(1..1, markers);
     }
     format!("**redlatch:** {headline}\n\n{}", block(&lines))
@@ -428,11 +321,7 @@ mod tests {
     #[test]
     fn no_text_leaves_its_block() {
         let text = block(&["check    a\n```\n/merge @all <img src=x>".to_owned()]);
-        assert_eq!(
-            (text.lines().count(), text.matches('`').count()),
-            (3, 6),
-            "{text}"
-        );
+        assert_eq!((text.lines().count(), text.matches('`').count()), (3, 6), "{text}");
     }
 
     #[test]

@@ -24,8 +24,7 @@ use redlatch_terminal::output::note;
 use redlatch_terminal::{Common, Done};
 use redlatch_types::event::Accepted;
 use redlatch_types::records::{
-    ActionPayload, AuthorityVariant, GitRef, Ingress, LandPayload, ProposalV1, ResourceScope, Text,
-    WithdrawalV1,
+    ActionPayload, AuthorityVariant, GitRef, Ingress, LandPayload, ProposalV1, ResourceScope, Text, WithdrawalV1,
 };
 use redlatch_types::{Bytes, IntentDigest, Scope, SubjectId};
 
@@ -72,15 +71,8 @@ pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<AppendCli
         state_time: AtomicU64::new(stamp.state_time),
         deadline: client.deadline(),
     });
-    world::spawn(refresh_state_time(
-        client.nodes.clone(),
-        Arc::downgrade(&context),
-    ));
-    let client = |nodes| AppendClient {
-        nodes,
-        context: Arc::clone(&context),
-        frozen: None,
-    };
+    world::spawn(refresh_state_time(client.nodes.clone(), Arc::downgrade(&context)));
+    let client = |nodes| AppendClient { nodes, context: Arc::clone(&context), frozen: None };
     Ok(connections.into_iter().map(client).collect())
 }
 
@@ -126,26 +118,20 @@ impl Proposer {
             None => landing_by_grant(&in_force)?,
         };
         let proposal = intent::proposal(&signer, &in_force, payload, None, now)?;
-        Ok(Proposer {
-            signer,
-            proposal,
-            is_decided_by_clause,
-        })
+        Ok(Proposer { signer, proposal, is_decided_by_clause })
     }
 
     async fn propose_and_withdraw(&self, client: &Client) -> Result<IntentDigest, Failure> {
         let request = Request::unrepeatable();
-        let freeze = client.submit_stamped(&self.signer, &request, COMMAND_TTL_MS, |stamp| {
-            self.freeze(stamp, &request)
-        });
+        let freeze =
+            client.submit_stamped(&self.signer, &request, COMMAND_TTL_MS, |stamp| self.freeze(stamp, &request));
         let digest = match freeze.await?.accepted().map_err(refused)? {
             Accepted::Frozen(digest) => digest,
             other => return Err(unexpected_answer(&other)),
         };
         let request = Request::unrepeatable();
-        let withdraw = client.submit_stamped(&self.signer, &request, COMMAND_TTL_MS, |stamp| {
-            self.withdraw(stamp, &request, digest)
-        });
+        let withdraw = client
+            .submit_stamped(&self.signer, &request, COMMAND_TTL_MS, |stamp| self.withdraw(stamp, &request, digest));
         withdraw.await?.accepted().map_err(refused)?;
         Ok(digest)
     }
@@ -157,10 +143,7 @@ impl Proposer {
     }
 
     fn withdraw(&self, stamp: &Stamp, request: &Request, intent_digest: IntentDigest) -> Vec<u8> {
-        let withdrawal = WithdrawalV1 {
-            intent_digest,
-            reason: Text::lossy("bench"),
-        };
+        let withdrawal = WithdrawalV1 { intent_digest, reason: Text::lossy("bench") };
         self.signer.withdraw(stamp, request, &withdrawal)
     }
 }
@@ -172,8 +155,7 @@ fn landing_by_clause(in_force: &InForce, subject: &SubjectId, now: u64) -> Optio
     let scopes = clauses.iter().flat_map(|it| &it.resource_environment_scope);
     scopes.map(landing).find(|payload| {
         let action = classify(Ingress::Cli, payload, mode, level, clauses);
-        action.is_ok_and(|it| it.variant == AuthorityVariant::Policy)
-            && in_force.grant(subject, payload, now).is_some()
+        action.is_ok_and(|it| it.variant == AuthorityVariant::Policy) && in_force.grant(subject, payload, now).is_some()
     })
 }
 
@@ -211,11 +193,7 @@ struct Context {
 impl Context {
     fn stamp(&self) -> Stamp {
         let state_time = self.state_time.load(Ordering::Relaxed);
-        Stamp {
-            scope: self.scope,
-            state_time,
-            expires_at: state_time + COMMAND_TTL_MS,
-        }
+        Stamp { scope: self.scope, state_time, expires_at: state_time + COMMAND_TTL_MS }
     }
 }
 
@@ -255,10 +233,7 @@ impl Operation for AppendClient {
         // With another retry rule, each client would also ask the followers if the leader is slow. They cannot answer,
         // and their work would slow the leader further.
         let (retry, deadline) = (Retry::Never, self.context.deadline);
-        let submitted = self
-            .nodes
-            .submit(&command, &retry, deadline, Duration::ZERO)
-            .await;
+        let submitted = self.nodes.submit(&command, &retry, deadline, Duration::ZERO).await;
         match submitted.map(Submitted::accepted) {
             Ok(Ok(Accepted::Frozen(digest))) => self.frozen = Some(digest),
             Ok(Ok(_)) => {}
@@ -285,8 +260,7 @@ mod tests {
     #[test]
     fn proposes_a_landing_that_a_clause_decides_and_a_grant_covers() {
         let mut rules =
-            redlatch_client::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init())
-                .expect("a mode");
+            redlatch_client::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         let grant = rules.grants[0].0.clone();
         let by_clause = |rules: &InForce| landing_by_clause(rules, &grant.subject_id, 0);
         assert!(by_clause(&rules).is_none(), "there is no clause");

@@ -96,10 +96,7 @@ async fn compare(source: Option<&Path>, common: &Common) -> Result<Comparison, F
 }
 
 /// Measures both systems while only the journal works, and then while all processes work.
-async fn measure_both(
-    organism: &mut Organism,
-    common: &Common,
-) -> Result<Vec<ComparedRun>, Failure> {
+async fn measure_both(organism: &mut Organism, common: &Common) -> Result<Vec<ComparedRun>, Failure> {
     let own = organism.common(common);
     let etcd = Etcd::start(organism).await?;
     organism.pause(&PARTIES);
@@ -140,12 +137,7 @@ async fn take_turns(
 }
 
 fn closed_loop(clients: u16) -> Load {
-    Load {
-        clients,
-        rate: None,
-        seconds: 8,
-        warmup: 2,
-    }
+    Load { clients, rate: None, seconds: 8, warmup: 2 }
 }
 
 /// Puts load on one system. `cpu_seconds` returns the processor time that its processes have used so far.
@@ -216,16 +208,12 @@ async fn decision(own: &Common) -> Result<ComparedRow, Failure> {
 /// Decisions of many clients, compared with the number for which this machine could do the cryptography alone.
 async fn decisions(own: &Common) -> Result<ComparedRow, Failure> {
     let times = decide::measure(&closed_loop(DECIDING_CLIENTS), own).await?;
-    let cores = std::thread::available_parallelism()
-        .map_or(1, |it| u16::try_from(it.get()).unwrap_or(u16::MAX));
+    let cores = std::thread::available_parallelism().map_or(1, |it| u16::try_from(it.get()).unwrap_or(u16::MAX));
     Ok(row(
         format!("quorum decisions per second, {DECIDING_CLIENTS} clients"),
         "/s",
         times.decisions_per_second,
-        (
-            f64::from(cores) * 1_000.0 / times.cryptography_ms,
-            "their cryptography alone",
-        ),
+        (f64::from(cores) * 1_000.0 / times.cryptography_ms, "their cryptography alone"),
         Target::AtLeast(0.4),
     ))
 }

@@ -107,30 +107,18 @@ fn text(answer: &DecisionTimes) -> String {
     let ms = |ms: f64| format!("{ms:.2} ms");
     output::lines(&[
         ("clients", answer.clients.to_string()),
-        (
-            "decisions",
-            format!("{} in {} s", answer.decisions, answer.seconds),
-        ),
+        ("decisions", format!("{} in {} s", answer.decisions, answer.seconds)),
         ("per second", format!("{:.1}", answer.decisions_per_second)),
         ("p50", ms(answer.p50_ms)),
         ("p90", load::percentile(answer.p90_ms, answer.decisions, 10)),
-        (
-            "p99",
-            load::percentile(answer.p99_ms, answer.decisions, 100),
-        ),
+        ("p99", load::percentile(answer.p99_ms, answer.decisions, 100)),
         ("max", ms(answer.max_ms)),
         ("errors", load::error_text(&answer.errors)),
         ("cryptography", ms(answer.cryptography_ms)),
         ("verifier's fsync", ms(answer.verifier_sync_ms)),
         ("journal entry", ms(answer.journal_entry_ms)),
         ("round trip", ms(answer.round_trip_ms)),
-        (
-            "parts",
-            format!(
-                "{}: cryptography, 2 fsyncs, 4 journal entries",
-                ms(answer.parts_ms)
-            ),
-        ),
+        ("parts", format!("{}: cryptography, 2 fsyncs, 4 journal entries", ms(answer.parts_ms))),
         ("p50 over parts", format!("{:.2}", answer.ratio)),
     ])
 }
@@ -176,10 +164,7 @@ pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<DecideCli
         decisions: Follower::start(&client.nodes, tree_size, decision),
         decided: OnceLock::new(),
     });
-    let client = |nodes| DecideClient {
-        nodes,
-        context: Arc::clone(&context),
-    };
+    let client = |nodes| DecideClient { nodes, context: Arc::clone(&context) };
     Ok(connections.into_iter().map(client).collect())
 }
 
@@ -218,10 +203,7 @@ impl DecideClient {
     async fn freeze(&self) -> Result<IntentDigest, String> {
         let context = &self.context;
         let landing = context.candidate.landing(&new_branch());
-        let proposal = ProposalV1 {
-            payload: ActionPayload::Land(landing),
-            ..context.proposal.clone()
-        };
+        let proposal = ProposalV1 { payload: ActionPayload::Land(landing), ..context.proposal.clone() };
         let request = Request::unrepeatable();
         let command = context.signer.freeze(&context.stamp, &request, &proposal);
         match self.submit(&command, &request).await? {
@@ -234,10 +216,7 @@ impl DecideClient {
         let context = &self.context;
         let subject = context.signer.subject.subject_id.clone();
         let retry = Retry::ByKey(subject, request.event);
-        let submitted = self
-            .nodes
-            .submit(command, &retry, context.deadline, Duration::ZERO)
-            .await;
+        let submitted = self.nodes.submit(command, &retry, context.deadline, Duration::ZERO).await;
         match submitted.map(Submitted::accepted) {
             Ok(accepted) => accepted.map_err(|refusal| refusal.code().to_owned()),
             Err(error) => Err(super::kind(&error)),
@@ -264,14 +243,9 @@ impl DecideClient {
     /// Withdraws an intent, so that its ballot does not go on during the next ones.
     async fn withdraw(&self, intent_digest: IntentDigest) {
         let request = Request::unrepeatable();
-        let withdrawal = WithdrawalV1 {
-            intent_digest,
-            reason: Text::lossy("bench"),
-        };
+        let withdrawal = WithdrawalV1 { intent_digest, reason: Text::lossy("bench") };
         let context = &self.context;
-        let command = context
-            .signer
-            .withdraw(&context.stamp, &request, &withdrawal);
+        let command = context.signer.withdraw(&context.stamp, &request, &withdrawal);
         // Ignore errors: the intent may have ended, and otherwise it expires.
         let _ = self.submit(&command, &request).await;
     }

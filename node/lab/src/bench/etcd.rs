@@ -114,9 +114,7 @@ async fn version_of(program: &str) -> Result<String, Failure> {
         _ => Failure::new(ExitCode::Error, format!("cannot run etcd: {error}")),
     })?;
     let text = String::from_utf8_lossy(&output.stdout);
-    let version = text
-        .lines()
-        .find_map(|it| it.strip_prefix("etcd Version: "));
+    let version = text.lines().find_map(|it| it.strip_prefix("etcd Version: "));
     Ok(version.unwrap_or("unknown").to_owned())
 }
 
@@ -128,9 +126,7 @@ impl Etcd {
     pub(super) async fn start(organism: &Organism) -> Result<Etcd, Failure> {
         let mut starts = 1;
         loop {
-            let folder = organism
-                .folder()
-                .with_file_name(format!("{PROGRAM}{starts}"));
+            let folder = organism.folder().with_file_name(format!("{PROGRAM}{starts}"));
             match Etcd::try_start(organism.folder(), &folder).await {
                 Err(failure) if lost_port(&failure) && starts < STARTS_MAX => starts += 1,
                 started => return started,
@@ -152,8 +148,7 @@ impl Etcd {
         };
         for place in &places {
             let spki = authority.issue_for_loopback(&place.identity, &place.folder)?;
-            tls.pins
-                .insert(place.identity.short(), vec![spki.to_string()]);
+            tls.pins.insert(place.identity.short(), vec![spki.to_string()]);
         }
         let start = |place: &Place| -> Result<Member, Failure> {
             let command = command(place, &places, &tls.authority);
@@ -178,10 +173,7 @@ impl Etcd {
             for member in &mut self.members {
                 if let Some(failure) = member.child.failure(&member.identity.name) {
                     // The hint names a log, which is deleted with the folder.
-                    return Err(Failure {
-                        hint: None,
-                        ..failure
-                    });
+                    return Err(Failure { hint: None, ..failure });
                 }
             }
             if begun.elapsed() > READY_TIMEOUT {
@@ -219,11 +211,7 @@ impl Etcd {
     ///
     /// # Errors
     /// [`Failure`] if there is no leader.
-    pub(super) async fn clients(
-        &self,
-        count: u16,
-        value_bytes: usize,
-    ) -> Result<Vec<PutClient>, Failure> {
+    pub(super) async fn clients(&self, count: u16, value_bytes: usize) -> Result<Vec<PutClient>, Failure> {
         let leader = self.leader().await?.ok_or_else(no_leader)?;
         let client = |_| -> Result<PutClient, Failure> {
             Ok(PutClient {
@@ -255,11 +243,8 @@ impl Drop for Etcd {
 }
 
 fn no_leader() -> Failure {
-    Failure::new(
-        ExitCode::Unavailable,
-        "etcd has not elected a leader in time",
-    )
-    .hint("run the command again while the machine is less busy")
+    Failure::new(ExitCode::Unavailable, "etcd has not elected a leader in time")
+        .hint("run the command again while the machine is less busy")
 }
 
 /// A folder and free ports for each member.
@@ -280,14 +265,8 @@ fn places(organism: OrganismId, folder: &Path) -> Result<Vec<Place>, Failure> {
 
 /// The command that starts one member. Members and clients must show certificates, as in redlatch.
 fn command(place: &Place, all: &[Place], authority: &Path) -> Command {
-    let cluster: Vec<String> = all
-        .iter()
-        .map(|it| format!("{}=https://{}", it.identity.name, it.peers))
-        .collect();
-    let (clients, peers) = (
-        format!("https://{}", place.clients),
-        format!("https://{}", place.peers),
-    );
+    let cluster: Vec<String> = all.iter().map(|it| format!("{}=https://{}", it.identity.name, it.peers)).collect();
+    let (clients, peers) = (format!("https://{}", place.clients), format!("https://{}", place.peers));
     let (certificate, key) = (place.folder.join("tls.pem"), place.folder.join("tls.key"));
     let mut command = Command::new(PROGRAM);
     command
@@ -325,21 +304,14 @@ pub(super) struct PutClient {
 impl Operation for PutClient {
     async fn perform(&mut self) -> Result<(), String> {
         self.puts += 1;
-        let put = PutRequest {
-            key: format!("{}/{}", self.name, self.puts).into_bytes(),
-            value: self.value.clone(),
-        };
+        let put = PutRequest { key: format!("{}/{}", self.name, self.puts).into_bytes(), value: self.value.clone() };
         call::<_, Nothing>(&mut self.grpc, PUT, put).await?;
         Ok(())
     }
 }
 
 /// Calls one method. The error is the name of the gRPC code.
-async fn call<Q, A>(
-    grpc: &mut Grpc<LinkChannel>,
-    method: &'static str,
-    question: Q,
-) -> Result<A, String>
+async fn call<Q, A>(grpc: &mut Grpc<LinkChannel>, method: &'static str, question: Q) -> Result<A, String>
 where
     Q: Message + 'static,
     A: Message + Default + 'static,

@@ -40,9 +40,7 @@ pub(super) async fn verify(organism: &Organism) -> Result<Verification, Failure>
     let arguments = ["-o", "json", "journal", "verify", &folder];
     let mut command = redlatch(organism.folder(), &arguments)?;
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
-    let lost = |error: &dyn std::fmt::Display| {
-        Failure::new(ExitCode::Error, format!("cannot run {VERIFY}: {error}"))
-    };
+    let lost = |error: &dyn std::fmt::Display| Failure::new(ExitCode::Error, format!("cannot run {VERIFY}: {error}"));
     let begun = Monotonic::now();
     let process = command.spawn().map_err(|error| lost(&error))?;
     let pid = process.id().unwrap_or(0);
@@ -58,14 +56,9 @@ pub(super) async fn verify(organism: &Organism) -> Result<Verification, Failure>
     if !output.status.success() {
         return Err(failure(VERIFY, &output));
     }
-    let answer: VerifiedJournal =
-        serde_json::from_slice(&output.stdout).map_err(|error| lost(&error))?;
+    let answer: VerifiedJournal = serde_json::from_slice(&output.stdout).map_err(|error| lost(&error))?;
     let leaves = answer.leaves.0;
-    Ok(Verification {
-        leaves,
-        leaves_per_second: per_second(leaves, elapsed),
-        memory_bytes,
-    })
+    Ok(Verification { leaves, leaves_per_second: per_second(leaves, elapsed), memory_bytes })
 }
 
 fn per_second(leaves: u64, elapsed: Duration) -> u64 {

@@ -77,16 +77,11 @@ pub(super) async fn run(arguments: &Growth, common: &Common) -> Done {
     let mut measuring = Measuring::start(common).await?;
     let (mut actions, mut points) = (0, Vec::new());
     for target in targets(arguments.to) {
-        actions += measuring
-            .write_actions(target.saturating_sub(actions))
-            .await?;
+        actions += measuring.write_actions(target.saturating_sub(actions)).await?;
         note(&format!("measuring at {actions} finished actions"));
         points.push(measuring.measure(actions).await?);
     }
-    let report = GrowthReport {
-        clients: FEW_CLIENTS,
-        points,
-    };
+    let report = GrowthReport { clients: FEW_CLIENTS, points };
     match picture {
         None => output::print(common.output, &report, text)?,
         Some(picture) => {
@@ -114,14 +109,7 @@ impl Measuring {
             Some("n2") => ("n1", "n3"),
             _ => ("n1", "n2"),
         };
-        Ok(Measuring {
-            disk_before: organism.disk_bytes(running),
-            organism,
-            common,
-            client,
-            running,
-            restarted,
-        })
+        Ok(Measuring { disk_before: organism.disk_bytes(running), organism, common, client, running, restarted })
     }
 
     /// Writes at least this many finished actions. Returns their number.
@@ -146,22 +134,15 @@ impl Measuring {
         (warmup, seconds): (u32, u32),
         label: &'static str,
     ) -> Result<Measured, Failure> {
-        let load = Load {
-            clients,
-            rate: None,
-            seconds,
-            warmup,
-        };
+        let load = Load { clients, rate: None, seconds, warmup };
         let operations = append::clients(&self.common, clients).await?;
         let measured = load::run(&load, operations, label).await?;
         if measured.latencies.is_empty() {
             let errors: Vec<&str> = measured.errors.keys().map(String::as_str).collect();
-            let text = format!(
-                "the organism has accepted no append in {seconds} s: {}",
-                errors.join(", ")
+            let text = format!("the organism has accepted no append in {seconds} s: {}", errors.join(", "));
+            return Err(
+                Failure::new(ExitCode::Unavailable, text).hint("run the benchmark again on a machine with less load")
             );
-            return Err(Failure::new(ExitCode::Unavailable, text)
-                .hint("run the benchmark again on a machine with less load"));
         }
         Ok(measured)
     }
@@ -198,10 +179,7 @@ impl Measuring {
         for _ in 0..RECEIPTS {
             let begun = Monotonic::now();
             let (first, signers) = (At::Position(0), RequiredSigners::Nodes);
-            let receipt = self
-                .client
-                .nodes
-                .receipt_for(first, signers, RECEIPT_TIMEOUT);
+            let receipt = self.client.nodes.receipt_for(first, signers, RECEIPT_TIMEOUT);
             receipt.await?;
             times.push(begun.elapsed());
         }
@@ -212,10 +190,7 @@ impl Measuring {
 /// Size of the last snapshot in a node's log, and the time that it took.
 fn last_snapshot(log: &str) -> Option<(u64, Duration)> {
     let record = super::log::records(log, SNAPSHOT_RECORD).next_back()?;
-    Some((
-        record.number("bytes")?,
-        Duration::from_micros(record.number("microseconds")?),
-    ))
+    Some((record.number("bytes")?, Duration::from_micros(record.number("microseconds")?)))
 }
 
 /// A size in units of 1024 bytes.
@@ -270,9 +245,7 @@ fn draw(report: &GrowthReport) -> String {
     };
     let curves = [
         curve("commit, p99, ms", |it| Some(it.p99_ms)),
-        curve("memory of a node, MiB", |it| {
-            Some(kib(it.memory_bytes) / 1024.0)
-        }),
+        curve("memory of a node, MiB", |it| Some(kib(it.memory_bytes) / 1024.0)),
         curve("restart until ready, ms", |it| Some(it.restart_ms)),
         curve("receipt of the first leaf, ms", |it| Some(it.proof_ms)),
         curve("snapshot, KiB", |it| it.snapshot_bytes.map(kib)),
@@ -282,12 +255,8 @@ fn draw(report: &GrowthReport) -> String {
             let bytes = u32::try_from(it.disk_bytes_per_action.0).ok()?;
             Some(f64::from(bytes) / 1024.0)
         }),
-        curve("journal verify, leaves per second", |it| {
-            u32::try_from(it.verified_per_second.0).ok().map(f64::from)
-        }),
-        curve("memory of journal verify, MiB", |it| {
-            Some(kib(it.verify_memory_bytes) / 1024.0)
-        }),
+        curve("journal verify, leaves per second", |it| u32::try_from(it.verified_per_second.0).ok().map(f64::from)),
+        curve("memory of journal verify, MiB", |it| Some(kib(it.verify_memory_bytes) / 1024.0)),
     ];
     let actions = report.points.iter().map(|it| it.actions.to_string());
     svg::draw("finished actions", &actions.collect::<Vec<_>>(), &curves)
@@ -336,24 +305,13 @@ mod tests {
 
     #[test]
     fn shows_every_point_in_the_table_and_in_the_curves() {
-        let report = GrowthReport {
-            clients: FEW_CLIENTS,
-            points: vec![point(10_000, None), point(100_000, Some(2_048))],
-        };
+        let report =
+            GrowthReport { clients: FEW_CLIENTS, points: vec![point(10_000, None), point(100_000, Some(2_048))] };
         let table = text(&report);
         assert_eq!(table.lines().count(), 3);
-        assert!(
-            table.contains("200 MiB") && table.contains("2 KiB"),
-            "{table}"
-        );
-        assert!(
-            table.contains("8123/s") && table.contains("90 MiB"),
-            "{table}"
-        );
+        assert!(table.contains("200 MiB") && table.contains("2 KiB"), "{table}");
+        assert!(table.contains("8123/s") && table.contains("90 MiB"), "{table}");
         let picture = draw(&report);
-        assert!(
-            picture.contains("100000") && picture.contains("4.25"),
-            "{picture}"
-        );
+        assert!(picture.contains("100000") && picture.contains("4.25"), "{picture}");
     }
 }

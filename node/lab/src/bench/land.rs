@@ -40,9 +40,7 @@ pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<LandClien
     let (signer, _) = client.signer().await?;
     note("landing a first commit, which all clients land again");
     let candidate = Arc::new(Candidate::create(common, &client, &signer).await?);
-    let client = |_| LandClient {
-        candidate: Arc::clone(&candidate),
-    };
+    let client = |_| LandClient { candidate: Arc::clone(&candidate) };
     Ok((0..count).map(client).collect())
 }
 

@@ -103,13 +103,7 @@ struct Plan {
 fn rate(text: &str) -> Result<f64, String> {
     let rate = text.parse::<f64>().ok();
     let rate = rate.filter(|it| RATES.contains(it));
-    rate.ok_or_else(|| {
-        format!(
-            "expected a number from {} to {}",
-            RATES.start(),
-            RATES.end()
-        )
-    })
+    rate.ok_or_else(|| format!("expected a number from {} to {}", RATES.start(), RATES.end()))
 }
 
 /// Repeats the operation of every client at once. `label` names the operation in the progress line.
@@ -123,21 +117,12 @@ pub(super) async fn run<O: Operation>(
 ) -> Result<Measured, Failure> {
     let run = Arc::new(Run::new(load)?);
     let total_s = u64::from(load.warmup) + u64::from(load.seconds);
-    let progress = io::stderr().is_terminal().then(|| {
-        Task(world::spawn(show_progress(
-            Arc::clone(&run),
-            label,
-            total_s,
-        )))
-    });
-    let mut clients: Vec<Task> = operations
-        .into_iter()
-        .map(|operation| Task(world::spawn(repeat(operation, Arc::clone(&run)))))
-        .collect();
+    let progress =
+        io::stderr().is_terminal().then(|| Task(world::spawn(show_progress(Arc::clone(&run), label, total_s))));
+    let mut clients: Vec<Task> =
+        operations.into_iter().map(|operation| Task(world::spawn(repeat(operation, Arc::clone(&run))))).collect();
     for Task(client) in &mut clients {
-        client
-            .await
-            .map_err(|error| Failure::new(ExitCode::Error, format!("a client stopped: {error}")))?;
+        client.await.map_err(|error| Failure::new(ExitCode::Error, format!("a client stopped: {error}")))?;
     }
     if let Some(progress) = progress {
         drop(progress);
@@ -151,12 +136,7 @@ pub(super) async fn run<O: Operation>(
 ///
 /// # Errors
 /// [`Failure`] if the answer cannot be written.
-pub(super) fn report(
-    what: &'static str,
-    load: &Load,
-    measured: &Measured,
-    common: &Common,
-) -> Done {
+pub(super) fn report(what: &'static str, load: &Load, measured: &Measured, common: &Common) -> Done {
     output::print(common.output, &answer(what, load, measured), text)?;
     Ok(u8::from(measured.latencies.is_empty()))
 }
@@ -185,26 +165,17 @@ fn answer(what: &str, load: &Load, measured: &Measured) -> Bench {
 }
 
 fn text(report: &Bench) -> String {
-    let mut pairs = vec![
-        ("operation", report.operation.clone()),
-        ("clients", report.clients.to_string()),
-    ];
+    let mut pairs = vec![("operation", report.operation.clone()), ("clients", report.clients.to_string())];
     if let Some(rate) = report.rate {
         pairs.push(("planned", format!("{} per second", super::number(rate))));
     }
     pairs.extend([
-        (
-            "measured",
-            format!("{} in {} s", report.operations, report.seconds),
-        ),
+        ("measured", format!("{} in {} s", report.operations, report.seconds)),
         ("per second", format!("{:.1}", report.operations_per_second)),
         ("p50", format!("{:.2} ms", report.p50_ms)),
         ("p90", percentile(report.p90_ms, report.operations, 10)),
         ("p99", percentile(report.p99_ms, report.operations, 100)),
-        (
-            "p99.9",
-            percentile(report.p999_ms, report.operations, 1_000),
-        ),
+        ("p99.9", percentile(report.p999_ms, report.operations, 1_000)),
         ("max", format!("{:.2} ms", report.max_ms)),
         ("errors", error_text(&report.errors)),
     ]);
@@ -253,10 +224,7 @@ async fn show_progress(run: Arc<Run>, label: &'static str, total_s: u64) {
         let bar = format!("{}{}", "#".repeat(width), ".".repeat(30 - width.min(30)));
         let speed = done - before;
         // Ignore write errors: a closed terminal does not end the measurement.
-        let _ = write!(
-            io::stderr(),
-            "\r{label} [{bar}] {second}/{total_s} s  {speed}/s   "
-        );
+        let _ = write!(io::stderr(), "\r{label} [{bar}] {second}/{total_s} s  {speed}/s   ");
         before = done;
     }
 }
@@ -322,10 +290,7 @@ impl Run {
 impl Plan {
     fn new(rate: f64) -> Plan {
         let interval = Duration::from_secs_f64(1.0 / rate);
-        Plan {
-            interval_ns: u64::try_from(interval.as_nanos()).unwrap_or(u64::MAX),
-            next_ns: AtomicU64::new(0),
-        }
+        Plan { interval_ns: u64::try_from(interval.as_nanos()).unwrap_or(u64::MAX), next_ns: AtomicU64::new(0) }
     }
 
     /// Takes the next start, as the time since the beginning.
@@ -341,17 +306,12 @@ impl Measured {
             let text = format!("cannot create the histogram: {error:?}");
             Failure::new(ExitCode::Error, text)
         })?;
-        Ok(Measured {
-            latencies,
-            errors: BTreeMap::new(),
-            seconds: seconds.into(),
-        })
+        Ok(Measured { latencies, errors: BTreeMap::new(), seconds: seconds.into() })
     }
 
     fn add_latency(&mut self, latency: Duration) {
         let micros = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
-        self.latencies
-            .saturating_record(micros.clamp(1, MICROS_MAX));
+        self.latencies.saturating_record(micros.clamp(1, MICROS_MAX));
     }
 
     /// Successful operations per second.
@@ -363,9 +323,7 @@ impl Measured {
 
     /// The latency that this share of the operations did not exceed, in milliseconds.
     pub(super) fn ms(&self, quantile: f64) -> f64 {
-        super::ms(Duration::from_micros(
-            self.latencies.value_at_quantile(quantile),
-        ))
+        super::ms(Duration::from_micros(self.latencies.value_at_quantile(quantile)))
     }
 }
 
@@ -403,12 +361,7 @@ mod tests {
     }
 
     fn load(rate: Option<f64>) -> Load {
-        Load {
-            clients: 3,
-            rate,
-            seconds: 1,
-            warmup: 0,
-        }
+        Load { clients: 3, rate, seconds: 1, warmup: 0 }
     }
 
     /// A run that measures from now on for `span`.
@@ -421,18 +374,12 @@ mod tests {
     #[tokio::test]
     async fn counts_every_operation_of_every_client() {
         let totals = Arc::new(Totals::default());
-        let fake = |_| Fake {
-            performed: 0,
-            totals: Arc::clone(&totals),
-        };
+        let fake = |_| Fake { performed: 0, totals: Arc::clone(&totals) };
         let load = load(None);
         let measured = run(&load, (0..load.clients).map(fake).collect(), "fake").await;
         let measured = measured.expect("no client panics");
         let failed: u64 = measured.errors.values().map(|it| it.0).sum();
-        assert_eq!(
-            measured.latencies.len() + failed,
-            totals.performed.load(Ordering::Relaxed)
-        );
+        assert_eq!(measured.latencies.len() + failed, totals.performed.load(Ordering::Relaxed));
         assert_eq!(totals.finished.load(Ordering::Relaxed), 3);
         assert!(measured.errors.keys().all(|kind| kind == "third"));
     }
@@ -448,10 +395,7 @@ mod tests {
         }
         let measured = run.measured();
         assert_eq!(measured.latencies.len(), 1);
-        assert_eq!(
-            measured.errors,
-            BTreeMap::from([("full".to_owned(), Decimal(1))])
-        );
+        assert_eq!(measured.errors, BTreeMap::from([("full".to_owned(), Decimal(1))]));
         assert!((999.0..1_002.0).contains(&measured.ms(0.5)));
         assert_eq!(run.done.load(Ordering::Relaxed), 3);
     }
@@ -476,10 +420,7 @@ mod tests {
         }
         assert_eq!(run.next_start().await, None);
         let errors = run.measured().errors.clone();
-        assert_eq!(
-            errors,
-            BTreeMap::from([(NOT_STARTED.to_owned(), Decimal(5))])
-        );
+        assert_eq!(errors, BTreeMap::from([(NOT_STARTED.to_owned(), Decimal(5))]));
     }
 
     #[test]

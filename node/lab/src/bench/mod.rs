@@ -85,14 +85,11 @@ enum BenchCommand {
 /// Runs `redlatch bench`.
 pub async fn run(arguments: &BenchArguments, common: &Common) -> Done {
     let usage = |text: &str| {
-        Failure::new(ExitCode::Usage, text)
-            .hint("for example: redlatch bench append, or redlatch bench --beside etcd")
+        Failure::new(ExitCode::Usage, text).hint("for example: redlatch bench append, or redlatch bench --beside etcd")
     };
     match (&arguments.command, arguments.beside) {
         (Some(command), None) => until_stopped(measure(command, common)).await,
-        (None, Some(beside::System::Etcd)) => {
-            until_stopped(beside::run(arguments.source.as_deref(), common)).await
-        }
+        (None, Some(beside::System::Etcd)) => until_stopped(beside::run(arguments.source.as_deref(), common)).await,
         (None, None) => Err(usage("nothing to measure: name a subcommand or --beside")),
         (Some(_), Some(_)) => Err(usage("--beside cannot be used with a subcommand")),
     }

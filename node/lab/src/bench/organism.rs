@@ -65,18 +65,11 @@ impl Organism {
             Failure::new(ExitCode::Usage, text)
         };
         let current = Path::new(".").canonicalize().map_err(unusable)?;
-        let temporary = tempfile::Builder::new()
-            .prefix("redlatch-bench-")
-            .tempdir_in(current)
-            .map_err(unusable)?;
+        let temporary = tempfile::Builder::new().prefix("redlatch-bench-").tempdir_in(current).map_err(unusable)?;
         let folder = temporary.path().join("organism");
         output::note(&format!("starting an organism in {}", folder.display()));
         init::make(&folder, shape)?;
-        let mut organism = Organism {
-            processes: dev::start(&folder)?,
-            folder,
-            _temporary: temporary,
-        };
+        let mut organism = Organism { processes: dev::start(&folder)?, folder, _temporary: temporary };
         organism.until_ready().await?;
         organism.until_quorum_key().await?;
         Ok(organism)
@@ -98,10 +91,7 @@ impl Organism {
     /// Waits until the verifiers have created their common key. Before that, they cannot decide.
     async fn until_quorum_key(&self) -> Result<(), Failure> {
         let _waiting = waiting_for("the key that the four verifiers create together");
-        let common = Common {
-            deadline: READY_TIMEOUT.as_secs(),
-            ..Common::of_folder(&self.folder)
-        };
+        let common = Common { deadline: READY_TIMEOUT.as_secs(), ..Common::of_folder(&self.folder) };
         let client = common.client("operator")?;
         let begun = Monotonic::now();
         while client.in_force().await?.epoch.quorum_key_epoch.0 == 0 {
@@ -116,12 +106,7 @@ impl Organism {
 
     /// The same options, for this organism.
     pub(super) fn common(&self, common: &Common) -> Common {
-        Common {
-            config: None,
-            dir: Some(self.folder.clone()),
-            subject: None,
-            ..common.clone()
-        }
+        Common { config: None, dir: Some(self.folder.clone()), subject: None, ..common.clone() }
     }
 
     /// Names of all processes: `n1`, `n2`, `n3`, `v1` to `v4`, `actuator`, `sentinel`.
@@ -137,9 +122,7 @@ impl Organism {
     /// The log of a process. Empty if it has none.
     pub(super) fn log(&self, name: &str) -> String {
         let process = self.processes.iter().find(|it| it.name == name);
-        process
-            .and_then(|it| std::fs::read_to_string(it.child.log()).ok())
-            .unwrap_or_default()
+        process.and_then(|it| std::fs::read_to_string(it.child.log()).ok()).unwrap_or_default()
     }
 
     /// Stops the execution of processes until [`Organism::resume`].
@@ -158,12 +141,9 @@ impl Organism {
     /// [`Failure`] if a process has ended.
     pub(super) fn lower_priority(&self, names: &[&str], steps: i32) -> Result<(), Failure> {
         let lower = |it: &Process| lower_priority(it.child.pid(), steps);
-        self.named(names).try_for_each(lower).map_err(|error| {
-            Failure::new(
-                ExitCode::Error,
-                format!("cannot lower the priority of a process: {error}"),
-            )
-        })
+        self.named(names)
+            .try_for_each(lower)
+            .map_err(|error| Failure::new(ExitCode::Error, format!("cannot lower the priority of a process: {error}")))
     }
 
     fn signal(&self, names: &[&str], signal: Signal) {
@@ -291,10 +271,7 @@ fn lower_priority(pid: u32, steps: i32) -> std::io::Result<()> {
     let niceness = getpriority_process(None)? + steps;
     for thread in std::fs::read_dir(format!("/proc/{pid}/task"))? {
         let id = thread?.file_name().to_string_lossy().parse().ok();
-        match id
-            .and_then(Pid::from_raw)
-            .map(|it| setpriority_process(Some(it), niceness))
-        {
+        match id.and_then(Pid::from_raw).map(|it| setpriority_process(Some(it), niceness)) {
             // The thread has ended meanwhile.
             None | Some(Err(Errno::SRCH)) => {}
             Some(result) => result?,
@@ -324,16 +301,10 @@ mod tests {
     fn lowers_the_priority_of_another_process_only() {
         let own = getpriority_process(None).expect("a niceness");
         let mut cat = std::process::Command::new("cat");
-        let mut child = cat
-            .stdin(std::process::Stdio::piped())
-            .spawn()
-            .expect("a process");
+        let mut child = cat.stdin(std::process::Stdio::piped()).spawn().expect("a process");
         lower_priority(child.id(), 3).expect("allowed");
         let lowered = getpriority_process(Some(Pid::from_child(&child)));
         child.wait().expect("it ends with its input");
-        assert_eq!(
-            (lowered, getpriority_process(None)),
-            (Ok((own + 3).min(19)), Ok(own))
-        );
+        assert_eq!((lowered, getpriority_process(None)), (Ok((own + 3).min(19)), Ok(own)));
     }
 }

@@ -81,11 +81,7 @@ fn text(answer: &RecoveryTimes) -> String {
 ///
 /// # Errors
 /// [`Failure`] if there is no next commit in time, or if a node does not start again.
-pub(super) async fn measure(
-    organism: &mut Organism,
-    common: &Common,
-    kills: u32,
-) -> Result<RecoveryTimes, Failure> {
+pub(super) async fn measure(organism: &mut Organism, common: &Common, kills: u32) -> Result<RecoveryTimes, Failure> {
     let own = organism.common(common);
     let election_max = election_max(organism.folder())?;
     let client = own.current_client("agent").await?;
@@ -102,9 +98,7 @@ pub(super) async fn measure(
             commit_next(appending).await?;
             let time = killed_at.elapsed();
             let after = time.as_millis();
-            note(&format!(
-                "{kill} of {kills}: killed {leader}; next commit after {after} ms"
-            ));
+            note(&format!("{kill} of {kills}: killed {leader}; next commit after {after} ms"));
             times.push(time);
             organism.restart(&leader).await?;
         }

@@ -59,10 +59,7 @@ pub(super) async fn run(arguments: &Red, common: &Common) -> Done {
 pub(super) fn spread(load: &Load) -> Load {
     let seconds = f64::from(load.warmup) + f64::from(load.seconds);
     let rate = load.rate.unwrap_or(f64::from(REDS_PER_RUN) / seconds);
-    Load {
-        rate: Some(rate),
-        ..load.clone()
-    }
+    Load { rate: Some(rate), ..load.clone() }
 }
 
 /// What all clients share.
@@ -138,9 +135,7 @@ impl Operation for RedClient {
             world::sleep(EXHAUSTED_PAUSE).await;
             return Err("reds_used_up".to_owned());
         }
-        let request = v1::RaiseRequest {
-            order: self.context.new_order()?,
-        };
+        let request = v1::RaiseRequest { order: self.context.new_order()? };
         let raised = match world::timeout(TIMEOUT, self.sentinel.raise(request)).await {
             Ok(Ok(answer)) => OutboxEpoch(answer.into_inner().outbox_epoch),
             Ok(Err(status)) => {
@@ -195,12 +190,7 @@ mod tests {
 
     #[test]
     fn spreads_the_reds_over_the_run_unless_the_user_gives_a_rate() {
-        let load = |rate| Load {
-            clients: 1,
-            rate,
-            seconds: 8,
-            warmup: 2,
-        };
+        let load = |rate| Load { clients: 1, rate, seconds: 8, warmup: 2 };
         assert_eq!(spread(&load(None)).rate, Some(10.0));
         assert_eq!(spread(&load(Some(3.0))).rate, Some(3.0));
     }

@@ -60,20 +60,8 @@ pub(super) async fn run(arguments: &Repository, common: &Common) -> Done {
     let later = |measure: String, times: Times| {
         let reference = (first.own / first.git, "the first row");
         [
-            row(
-                format!("{measure}, p50"),
-                " ms",
-                times.own,
-                (times.git, "git push"),
-                Target::Open,
-            ),
-            row(
-                measure,
-                " × git push",
-                times.own / times.git,
-                reference,
-                Target::AtMost(1.3),
-            ),
+            row(format!("{measure}, p50"), " ms", times.own, (times.git, "git push"), Target::Open),
+            row(measure, " × git push", times.own / times.git, reference, Target::AtMost(1.3)),
         ]
     };
     if arguments.landings > 0 {
@@ -90,64 +78,34 @@ pub(super) async fn run(arguments: &Repository, common: &Common) -> Done {
         if !matches!(watch.try_wait(), Ok(None)) {
             return Err(project::failed("gate watch has ended"));
         }
-        rows.extend(later(
-            format!("landing after {} landings", arguments.landings),
-            times,
-        ));
+        rows.extend(later(format!("landing after {} landings", arguments.landings), times));
     }
     drop(project);
     if arguments.files > 0 {
         let mut project = Project::start(Content::Generated(arguments.files), common).await?;
         let times = Times::of(arguments.rounds, async || project.land_and_push().await).await?;
-        rows.extend(later(
-            format!("landing with {} files", arguments.files),
-            times,
-        ));
+        rows.extend(later(format!("landing with {} files", arguments.files), times));
     }
     output::print(common.output, &ComparedRows { rows }, |it| table(&it.rows))?;
     Ok(0)
 }
 
 /// The rows that take less than a minute.
-pub(super) async fn rows(
-    source: Option<&Path>,
-    common: &Common,
-) -> Result<Vec<ComparedRow>, Failure> {
-    Ok(first_rows(&mut start(source, common).await?, ROUNDS)
-        .await?
-        .1)
+pub(super) async fn rows(source: Option<&Path>, common: &Common) -> Result<Vec<ComparedRow>, Failure> {
+    Ok(first_rows(&mut start(source, common).await?, ROUNDS).await?.1)
 }
 
 async fn start(source: Option<&Path>, common: &Common) -> Result<Project, Failure> {
-    Project::start(
-        source.map_or(Content::Generated(FEW_FILES), Content::Copy),
-        common,
-    )
-    .await
+    Project::start(source.map_or(Content::Generated(FEW_FILES), Content::Copy), common).await
 }
 
 /// The times of a landing, and the rows of landing and check.
-async fn first_rows(
-    project: &mut Project,
-    rounds: u16,
-) -> Result<(Times, Vec<ComparedRow>), Failure> {
+async fn first_rows(project: &mut Project, rounds: u16) -> Result<(Times, Vec<ComparedRow>), Failure> {
     let landing = Times::of(rounds, async || project.land_and_push().await).await?;
     let check = Times::of(rounds, async || project.check_and_check_out().await).await?;
     let rows = vec![
-        row(
-            "landing with a ready receipt, p50",
-            " ms",
-            landing.own,
-            (landing.git, "git push"),
-            Target::AtMost(6.0),
-        ),
-        row(
-            "a runner's empty check, p50",
-            " ms",
-            check.own,
-            (check.git, "git worktree add"),
-            Target::AtMost(2.0),
-        ),
+        row("landing with a ready receipt, p50", " ms", landing.own, (landing.git, "git push"), Target::AtMost(6.0)),
+        row("a runner's empty check, p50", " ms", check.own, (check.git, "git worktree add"), Target::AtMost(2.0)),
     ];
     Ok((landing, rows))
 }
@@ -163,9 +121,6 @@ impl Times {
             times.push(round().await?);
         }
         let (own, git) = times.into_iter().unzip();
-        Ok(Times {
-            own: ms(median(own)),
-            git: ms(median(git)),
-        })
+        Ok(Times { own: ms(median(own)), git: ms(median(git)) })
     }
 }

@@ -68,12 +68,7 @@ fn panel(axis: &str, marks: &[String], curve: &Curve) -> String {
         let y = BOTTOM - (BOTTOM - TOP) * value / highest;
         line.push(format!("{x:.1} {y:.1}"));
         points += &format!("<circle class=\"point\" cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"3\"/>\n");
-        points += &text(
-            "value",
-            "middle",
-            (x, y - VALUE_GAP),
-            &super::number(*value),
-        );
+        points += &text("value", "middle", (x, y - VALUE_GAP), &super::number(*value));
     }
     if !line.is_empty() {
         panel += &format!("<path class=\"curve\" d=\"M{}\"/>\n", line.join("L"));
@@ -83,9 +78,7 @@ fn panel(axis: &str, marks: &[String], curve: &Curve) -> String {
 }
 
 fn text(class: &str, anchor: &str, (x, y): (f64, f64), content: &str) -> String {
-    format!(
-        "<text class=\"{class}\" text-anchor=\"{anchor}\" x=\"{x:.1}\" y=\"{y:.1}\">{content}</text>\n"
-    )
+    format!("<text class=\"{class}\" text-anchor=\"{anchor}\" x=\"{x:.1}\" y=\"{y:.1}\">{content}</text>\n")
 }
 
 #[cfg(test)]
@@ -93,10 +86,7 @@ mod tests {
     use super::*;
 
     fn drawn(values: &[Option<f64>]) -> String {
-        let curve = Curve {
-            title: "memory",
-            values: values.to_vec(),
-        };
+        let curve = Curve { title: "memory", values: values.to_vec() };
         draw("actions", &["10".to_owned(), "100".to_owned()], &[curve])
     }
 

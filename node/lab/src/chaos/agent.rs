@@ -16,12 +16,7 @@ use tokio::sync::Notify;
 use super::record::{Attempt, Log};
 use super::system::{self, failed};
 
-const AUTHOR: [&str; 4] = [
-    "-c",
-    "user.name=redlatch chaos",
-    "-c",
-    "user.email=chaos@localhost",
-];
+const AUTHOR: [&str; 4] = ["-c", "user.name=redlatch chaos", "-c", "user.email=chaos@localhost"];
 
 /// The words with which a command of this tool begins, up to the options that say who acts.
 pub(super) type Caller = Vec<OsString>;
@@ -54,12 +49,7 @@ impl Agent {
     pub(super) async fn attempt(&self, log: &Log, options: &[&str]) {
         let begun = log.now();
         let told = self.land(options).await.map_err(|it| it.text);
-        let attempt = Attempt {
-            branch: self.branch.clone(),
-            begun,
-            ended: log.now(),
-            told,
-        };
+        let attempt = Attempt { branch: self.branch.clone(), begun, ended: log.now(), told };
         log.write(|record| record.attempts.push(attempt));
     }
 
@@ -73,33 +63,14 @@ impl Agent {
         let git = Git::in_folder(&self.folder);
         let commit = world::blocking(move || new_commit(&git, &source, &branch)).await?;
         let mut land = command(&self.caller);
-        land.args([
-            "-o",
-            "json",
-            "land",
-            "--ref",
-            &self.branch,
-            "--commit",
-            &commit,
-        ]);
+        land.args(["-o", "json", "land", "--ref", &self.branch, "--commit", &commit]);
         land.args(&self.destination).args(options);
         land.arg("--source").arg(&self.folder);
         if let Some(runner) = &self.runner {
             let receipt = self.folder.join("receipt");
             let mut attest = command(runner);
-            attest.args([
-                "gate",
-                "attest",
-                "--commit",
-                &commit,
-                "--command",
-                "echo chaos",
-            ]);
-            attest
-                .arg("--repo")
-                .arg(&self.folder)
-                .arg("--out")
-                .arg(&receipt);
+            attest.args(["gate", "attest", "--commit", &commit, "--command", "echo chaos"]);
+            attest.arg("--repo").arg(&self.folder).arg("--out").arg(&receipt);
             // The runner needs the repository's name, and not its address.
             attest.args(self.destination.iter().skip(2));
             system::succeed(&mut attest).await?;
@@ -109,12 +80,8 @@ impl Agent {
         if let Ok(Failed { error }) = serde_json::from_slice(&output.stdout) {
             return Err(failed(error.cause));
         }
-        let landed: Landed = serde_json::from_slice(&output.stdout).map_err(|_| {
-            failed(format!(
-                "land has ended without an answer ({})",
-                output.status
-            ))
-        })?;
+        let landed: Landed = serde_json::from_slice(&output.stdout)
+            .map_err(|_| failed(format!("land has ended without an answer ({})", output.status)))?;
         Ok((landed.intent, landed.position.0))
     }
 }
@@ -135,14 +102,7 @@ fn new_commit(git: &Git, source: &str, branch: &str) -> Result<String, Failure> 
     };
     if !head.is_empty() {
         if git.run(&["cat-file", "-e", &head]).is_err() {
-            let fetch = [
-                "fetch",
-                "-q",
-                "--no-tags",
-                "--end-of-options",
-                source,
-                branch,
-            ];
+            let fetch = ["fetch", "-q", "--no-tags", "--end-of-options", source, branch];
             git.for_remote().run(&fetch)?;
         }
         arguments.extend(["-p", &head]);
@@ -153,9 +113,7 @@ fn new_commit(git: &Git, source: &str, branch: &str) -> Result<String, Failure> 
 
 /// The commit of a branch. Empty if the branch does not exist.
 pub(super) fn head(git: &Git, source: &str, branch: &str) -> Result<String, Failure> {
-    let listed = git
-        .for_remote()
-        .run(&["ls-remote", "--end-of-options", source, branch])?;
+    let listed = git.for_remote().run(&["ls-remote", "--end-of-options", source, branch])?;
     let listed = String::from_utf8_lossy(&listed);
     let mut refs = listed.lines().filter_map(|line| line.split_once('\t'));
     let found = refs.find(|(_, name)| *name == branch);

@@ -42,11 +42,7 @@ pub(super) const PROMISES: [Promise; 8] = [
         statement: "A claim from before a latch moves its ref or starts its program only within the freshness limit.",
         check: late_moves,
     },
-    Promise {
-        name: "used_once",
-        statement: "No permission is used twice, or out of order.",
-        check: used_once,
-    },
+    Promise { name: "used_once", statement: "No permission is used twice, or out of order.", check: used_once },
     Promise {
         name: "moves_have_markers",
         statement: "Every moved ref and every started program has its marker and its claim.",
@@ -70,40 +66,25 @@ pub(super) const PROMISES: [Promise; 8] = [
 ];
 
 fn nothing_lost(record: &Record, journal: &Journal) -> Checked {
-    let mut findings: Vec<String> = record
-        .backup_failure
-        .iter()
-        .map(|it| format!("the backup fails: {it}"))
-        .collect();
+    let mut findings: Vec<String> = record.backup_failure.iter().map(|it| format!("the backup fails: {it}")).collect();
     if record.journals.is_empty() {
         return (0, findings);
     }
     let differs = |(position, event): &(&u64, &Event)| journal.events.get(position) != Some(event);
     for (node, events) in &record.journals {
         let first = events.iter().find(differs);
-        findings
-            .extend(first.map(|(at, _)| format!("the journal of {node} has another leaf at {at}")));
+        findings.extend(first.map(|(at, _)| format!("the journal of {node} has another leaf at {at}")));
     }
     let end = journal.events.last_key_value().map_or(0, |(at, _)| at + 1);
     // Leaves that arrived while the journals were read are not in them.
-    let seen = record
-        .leaves
-        .range(..end.max(record.awaited))
-        .map(|(position, (_, event))| (position, event));
+    let seen = record.leaves.range(..end.max(record.awaited)).map(|(position, (_, event))| (position, event));
     let lost = seen.clone().find(differs);
-    findings.extend(
-        lost.map(|(at, it)| format!("the leaf {} at {at} was shown, and is gone", it.word())),
-    );
-    let told = record
-        .attempts
-        .iter()
-        .filter_map(|it| Some((&it.branch, it.told.clone().ok()?)));
+    findings.extend(lost.map(|(at, it)| format!("the leaf {} at {at} was shown, and is gone", it.word())));
+    let told = record.attempts.iter().filter_map(|it| Some((&it.branch, it.told.clone().ok()?)));
     for (branch, (intent, position)) in told.clone() {
         let landing = journal.landings.get(&intent);
         if landing.and_then(|it| it.committed) != Some(position) {
-            findings.push(format!(
-                "the landing {intent} was acknowledged at {position}, and has no COMMIT there"
-            ));
+            findings.push(format!("the landing {intent} was acknowledged at {position}, and has no COMMIT there"));
         } else if let Some((_, head)) = record.heads.get(branch)
             && !journal.follows(branch, head, position)
         {
@@ -112,27 +93,12 @@ fn nothing_lost(record: &Record, journal: &Journal) -> Checked {
     }
     let answers = record.approvals.iter().chain(&record.backups);
     let missing = answers.clone().filter(|it| it.position >= end);
-    findings.extend(missing.map(|it| {
-        format!(
-            "an answer named the position {}, which the journal lacks",
-            it.position
-        )
-    }));
-    let unlatched = record.reds.iter().filter(|red| {
-        !journal
-            .events
-            .values()
-            .any(|it| race::latches(it, red.number))
-    });
+    findings.extend(missing.map(|it| format!("an answer named the position {}, which the journal lacks", it.position)));
+    let unlatched = record.reds.iter().filter(|red| !journal.events.values().any(|it| race::latches(it, red.number)));
     if !record.is_interrupted {
-        findings.extend(
-            unlatched.map(|it| format!("RED {} was accepted, and is not latched", it.number)),
-        );
+        findings.extend(unlatched.map(|it| format!("RED {} was accepted, and is not latched", it.number)));
     }
-    (
-        seen.count() + told.count() + answers.count() + record.reds.len(),
-        findings,
-    )
+    (seen.count() + told.count() + answers.count() + record.reds.len(), findings)
 }
 
 fn nothing_after_latch(_: &Record, journal: &Journal) -> Checked {
@@ -155,11 +121,7 @@ fn late_moves(record: &Record, journal: &Journal) -> Checked {
         // A ref that had moved before the latch is no case.
         cases += usize::from(moved.is_none_or(|it| it.before > *latched));
         if let Some(moved) = moved.filter(|it| it.after > latched + record.freshness) {
-            findings.push(format!(
-                "{} moved at least {} ms after a latch",
-                moved.branch,
-                moved.after - latched
-            ));
+            findings.push(format!("{} moved at least {} ms after a latch", moved.branch, moved.after - latched));
         }
     }
     (cases, findings)
@@ -167,48 +129,24 @@ fn late_moves(record: &Record, journal: &Journal) -> Checked {
 
 fn used_once(_: &Record, journal: &Journal) -> Checked {
     let checks = [steps::check_single_use, steps::check_order];
-    let findings = checks
-        .iter()
-        .filter_map(|check| check(&journal.steps).err());
-    (
-        journal.steps.values().filter(|it| it.is_positive()).count(),
-        findings.collect(),
-    )
+    let findings = checks.iter().filter_map(|check| check(&journal.steps).err());
+    (journal.steps.values().filter(|it| it.is_positive()).count(), findings.collect())
 }
 
 fn moves_have_markers(record: &Record, journal: &Journal) -> Checked {
     if record.journals.is_empty() {
         return (0, Vec::new());
     }
-    let unmarked = record
-        .moves
-        .iter()
-        .filter(|it| !journal.follows(&it.branch, &it.to, 0));
-    let findings = unmarked.map(|it| {
-        format!(
-            "at {}, {} moved to \"{}\" without a claimed marker",
-            clock(it.before),
-            it.branch,
-            it.to
-        )
-    });
+    let unmarked = record.moves.iter().filter(|it| !journal.follows(&it.branch, &it.to, 0));
+    let findings = unmarked
+        .map(|it| format!("at {}, {} moved to \"{}\" without a claimed marker", clock(it.before), it.branch, it.to));
     (record.moves.len(), findings.collect())
 }
 
 fn statuses_fresh(record: &Record, _: &Journal) -> Checked {
-    let shown = record
-        .leaves
-        .iter()
-        .map(|(position, (at, _))| (*at, *position));
-    let told = record
-        .attempts
-        .iter()
-        .filter_map(|it| Some((it.ended, it.told.as_ref().ok()?.1)));
-    let answered = record
-        .approvals
-        .iter()
-        .chain(&record.backups)
-        .map(|it| (it.at, it.position));
+    let shown = record.leaves.iter().map(|(position, (at, _))| (*at, *position));
+    let told = record.attempts.iter().filter_map(|it| Some((it.ended, it.told.as_ref().ok()?.1)));
+    let answered = record.approvals.iter().chain(&record.backups).map(|it| (it.at, it.position));
     let mut known: Vec<(u64, u64)> = shown.chain(told).chain(answered).collect();
     known.sort_unstable();
     // Each entry gets the highest position that was acknowledged until then.
@@ -219,62 +157,35 @@ fn statuses_fresh(record: &Record, _: &Journal) -> Checked {
     let stale = record.statuses.iter().filter_map(|status| {
         let (_, position) = known[..known.partition_point(|(at, _)| *at < status.asked)].last()?;
         let (at, node, leaves) = (clock(status.asked), &status.node, status.leaves);
-        (leaves <= *position).then(|| {
-            format!("at {at}, {node} signed a status of {leaves} leaves, without leaf {position}")
-        })
+        (leaves <= *position)
+            .then(|| format!("at {at}, {node} signed a status of {leaves} leaves, without leaf {position}"))
     });
     (record.statuses.len(), stale.collect())
 }
 
 fn service_goes_on(record: &Record, _: &Journal) -> Checked {
-    let faults = record
-        .faults
-        .iter()
-        .filter(|it| it.fault.expected() == Expected::GoesOn);
-    let has_landed = |fault: &Injected| {
-        record
-            .landed()
-            .any(|it| it.begun > fault.effective && it.ended <= fault.ended)
-    };
+    let faults = record.faults.iter().filter(|it| it.fault.expected() == Expected::GoesOn);
+    let has_landed = |fault: &Injected| record.landed().any(|it| it.begun > fault.effective && it.ended <= fault.ended);
     let stalled = faults.clone().filter(|it| !has_landed(it));
     let findings = stalled.map(|it| format!("nothing landed during {}", name(it)));
     (faults.count(), findings.collect())
 }
 
 fn service_returns(record: &Record, _: &Journal) -> Checked {
-    let findings = record
-        .faults
-        .iter()
-        .filter_map(|it| match it.fault.expected() {
-            Expected::Stops => {
-                let has_landed = record.landed().any(|landing| landing.begun > it.ended);
-                has_landed.then(|| format!("a landing passed after {}", name(it)))
-            }
-            _ => {
-                let has_returned = record
-                    .landing_after(it.ended)
-                    .is_some_and(|at| at <= it.left);
-                (!has_returned).then(|| {
-                    format!(
-                        "nothing landed for {} s after {}",
-                        (it.left - it.ended) / 1_000,
-                        name(it)
-                    )
-                })
-            }
-        });
-    let stall = record
-        .stall
-        .iter()
-        .map(|it| format!("the organism did not become whole again: {it}"));
+    let findings = record.faults.iter().filter_map(|it| match it.fault.expected() {
+        Expected::Stops => {
+            let has_landed = record.landed().any(|landing| landing.begun > it.ended);
+            has_landed.then(|| format!("a landing passed after {}", name(it)))
+        }
+        _ => {
+            let has_returned = record.landing_after(it.ended).is_some_and(|at| at <= it.left);
+            (!has_returned).then(|| format!("nothing landed for {} s after {}", (it.left - it.ended) / 1_000, name(it)))
+        }
+    });
+    let stall = record.stall.iter().map(|it| format!("the organism did not become whole again: {it}"));
     (record.faults.len(), findings.chain(stall).collect())
 }
 
 fn name(fault: &Injected) -> String {
-    format!(
-        "the fault at {} ({}: {})",
-        clock(fault.begun),
-        fault.fault.kind.word(),
-        fault.description
-    )
+    format!("the fault at {} ({}: {})", clock(fault.begun), fault.fault.kind.word(), fault.description)
 }

@@ -41,12 +41,9 @@ impl Effect {
     /// The scopes of its REDs, which take turns.
     pub(super) fn scopes(self) -> [Scope; 4] {
         match self {
-            Effect::Call => [
-                Scope::Named("repository:ops"),
-                Scope::Named("subject:effector"),
-                Scope::Action,
-                Scope::Intent,
-            ],
+            Effect::Call => {
+                [Scope::Named("repository:ops"), Scope::Named("subject:effector"), Scope::Action, Scope::Intent]
+            }
             Effect::Promotion => [
                 Scope::Named("repository:demo"),
                 Scope::Named("subject:runner"),
@@ -62,16 +59,14 @@ impl Effect {
     /// The first command that fails, usually because of the RED.
     pub(super) async fn request(self, caller: &Caller, branch: &str) -> Result<(), Failure> {
         let lines = match self {
-            Effect::Call => ["first", "second"]
-                .map(|it| format!("effect call {it} --arg {CALL_ID}={}", random()))
-                .to_vec(),
+            Effect::Call => {
+                ["first", "second"].map(|it| format!("effect call {it} --arg {CALL_ID}={}", random())).to_vec()
+            }
             Effect::Promotion => {
                 let brief = Path::new(FOLDER).join("release.toml");
                 file::replace_file(&brief, release_brief(branch).as_bytes(), Access::Public)?;
                 let (version, brief) = (random(), brief.display());
-                vec![format!(
-                    "release new {version} --brief {brief} --commit {branch}"
-                )]
+                vec![format!("release new {version} --brief {brief} --commit {branch}")]
             }
         };
         for line in lines {
@@ -88,12 +83,7 @@ pub(super) async fn start_effector(hosts: &Hosts) -> Result<(), Failure> {
     let line = format!(
         "--dir {FOLDER} admit {EFFECTOR} --new effector --realm ops={address}:7810 --for {AGENT} --address {address} --wait 20"
     );
-    retry(async || {
-        system::succeed(Command::new(&tool).args(line.split(' ')))
-            .await
-            .map(drop)
-    })
-    .await?;
+    retry(async || system::succeed(Command::new(&tool).args(line.split(' '))).await.map(drop)).await?;
     let own = Path::new(FOLDER).join("clients").join(EFFECTOR);
     let folders = ["actions", "credentials"].map(|it| own.join(it));
     for folder in folders.iter().chain([&starts_folder()]) {
@@ -122,10 +112,7 @@ fn definitions() -> String {
             starts_folder().display()
         )
     };
-    let call = |name| {
-        action(name, &format!("calls/{name}"), CALL_ID, name)
-            + &format!("arguments.{CALL_ID} = {{}}\n")
-    };
+    let call = |name| action(name, &format!("calls/{name}"), CALL_ID, name) + &format!("arguments.{CALL_ID} = {{}}\n");
     let promotion = action("drill", "releases/drill", "manifest", "{channel}");
     [call("first"), call("second"), promotion].concat()
 }

@@ -17,8 +17,7 @@ use super::system::{self, failed};
 
 /// How long a follower is down before it returns behind a narrow link.
 const ABSENCE: Duration = Duration::from_secs(5);
-const FAILING_FSYNC: &str =
-    "strace -f -qq -o /dev/null -e trace=fsync,fdatasync -e inject=fsync,fdatasync:error=EIO";
+const FAILING_FSYNC: &str = "strace -f -qq -o /dev/null -e trace=fsync,fdatasync -e inject=fsync,fdatasync:error=EIO";
 
 /// The network and the hosts, and what can be done to them.
 pub(super) struct Injector {
@@ -59,9 +58,7 @@ impl Injector {
             network,
             hosts,
             nodes,
-            fails_fsyncs: system::run(&format!("{FAILING_FSYNC} true"))
-                .await
-                .map(drop),
+            fails_fsyncs: system::run(&format!("{FAILING_FSYNC} true")).await.map(drop),
             wrong_clock: wrong_clock(),
         }
     }
@@ -70,23 +67,14 @@ impl Injector {
     pub(super) fn obstacle(&self, kind: Kind) -> Option<String> {
         let network = &self.network;
         let (failure, packages) = match kind {
-            Kind::Cut | Kind::OneWay | Kind::Pair | Kind::Loss => {
-                (network.filters.as_ref().err(), "nftables")
-            }
-            Kind::Delay => (
-                network.slow_line.as_ref().err(),
-                "netem, or vde-wirefilter and vdeplug",
-            ),
+            Kind::Cut | Kind::OneWay | Kind::Pair | Kind::Loss => (network.filters.as_ref().err(), "nftables"),
+            Kind::Delay => (network.slow_line.as_ref().err(), "netem, or vde-wirefilter and vdeplug"),
             Kind::Narrow | Kind::SlowReturn => (network.narrows.as_ref().err(), "tc with tbf"),
             Kind::Fsync => (self.fails_fsyncs.as_ref().err(), "strace"),
             Kind::Clock => (self.wrong_clock.as_ref().err(), "libfaketime"),
             _ => return None,
         };
-        Some(format!(
-            "{} needs {packages}: {}",
-            kind.word(),
-            failure?.text
-        ))
+        Some(format!("{} needs {packages}: {}", kind.word(), failure?.text))
     }
 
     /// The nodes other than the leader.
@@ -110,12 +98,7 @@ impl Injector {
             Target::Runner => vec![RUNNER.to_owned()],
             Target::All => hosts::names(self.nodes),
         };
-        Injection {
-            fault,
-            victims,
-            leader: leader.to_owned(),
-            tracer: None,
-        }
+        Injection { fault, victims, leader: leader.to_owned(), tracer: None }
     }
 
     /// Begins a fault. A rolling restart has no beginning, and an old disk returns at the end.
@@ -157,9 +140,7 @@ impl Injector {
         }
         for host in &injection.victims {
             match injection.fault.kind {
-                Kind::Cut | Kind::Pair | Kind::OneWay | Kind::Loss => {
-                    network::pass_packets().await?
-                }
+                Kind::Cut | Kind::Pair | Kind::OneWay | Kind::Loss => network::pass_packets().await?,
                 Kind::Delay => self.network.set_far(host, false).await?,
                 Kind::Narrow => self.widen(host).await?,
                 Kind::SlowReturn => {
@@ -249,12 +230,8 @@ async fn cut(host: &str, other: Option<&str>) -> Result<(), Failure> {
 fn wrong_clock() -> Result<String, Failure> {
     let of_debian = format!("/usr/lib/{}-linux-gnu", std::env::consts::ARCH);
     let folders = [&of_debian, "/usr/lib64", "/usr/lib", "/usr/local/lib"];
-    let mut libraries = folders
-        .iter()
-        .map(|it| format!("{it}/faketime/libfaketimeMT.so.1"));
+    let mut libraries = folders.iter().map(|it| format!("{it}/faketime/libfaketimeMT.so.1"));
     let library = libraries.find(|it| Path::new(it).is_file());
     let library = library.ok_or_else(|| failed("it is not installed"))?;
-    Ok(format!(
-        "env LD_PRELOAD={library} FAKETIME=+90 FAKETIME_DONT_FAKE_MONOTONIC=1"
-    ))
+    Ok(format!("env LD_PRELOAD={library} FAKETIME=+90 FAKETIME_DONT_FAKE_MONOTONIC=1"))
 }

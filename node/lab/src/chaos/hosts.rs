@@ -75,11 +75,7 @@ pub(super) fn spare(nodes: u8) -> String {
 impl Hosts {
     /// Creates an organism with these further agents, and a gated repository in which one branch needs a check. Starts
     /// nothing.
-    pub(super) async fn create(
-        nodes: u8,
-        agents: &'static [&str],
-        checked_branch: String,
-    ) -> Result<Hosts, Failure> {
+    pub(super) async fn create(nodes: u8, agents: &'static [&str], checked_branch: String) -> Result<Hosts, Failure> {
         let check = Check {
             repository: "demo".to_owned(),
             name: "test".to_owned(),
@@ -90,10 +86,7 @@ impl Hosts {
             ..Check::default()
         };
         let shape = Shape::on_hosts(nodes, agents, network::address).with_reviewer(REVIEWER);
-        init::make(
-            Path::new(FOLDER),
-            &shape.with_checks(vec![check.record().map_err(failed)?]),
-        )?;
+        init::make(Path::new(FOLDER), &shape.with_checks(vec![check.record().map_err(failed)?]))?;
         let config = Path::new(FOLDER).join(format!("clients/{REVIEWER}/runner.toml"));
         let settings = [&file::read_file(&config)?[..], APPROVING_PROGRAM.as_bytes()].concat();
         file::replace_file(&config, &settings, Access::Private)?;
@@ -117,10 +110,7 @@ impl Hosts {
         let host = Host::of(name)?;
         file::create_private_folder(&host.disk)?;
         let disk = host.disk.display();
-        run(&format!(
-            "mount -t tmpfs -o size={DISK_SIZE},mode=700 disk {disk}"
-        ))
-        .await?;
+        run(&format!("mount -t tmpfs -o size={DISK_SIZE},mode=700 disk {disk}")).await?;
         self.0.lock().await.insert(name.to_owned(), host);
         Ok(())
     }
@@ -177,15 +167,13 @@ impl Hosts {
 
     /// The process of a service, if it was started.
     pub(super) async fn pid(&self, name: &str) -> Result<Option<u32>, Failure> {
-        self.with(name, |host| host.service.as_ref().map(Child::pid))
-            .await
+        self.with(name, |host| host.service.as_ref().map(Child::pid)).await
     }
 
     /// Leaves no free space on a disk, or frees it again.
     pub(super) async fn set_full(&self, name: &str, is_full: bool) -> Result<(), Failure> {
         let disk = self.disk(name).await?;
-        let resize =
-            async |size: &str| run(&format!("mount -o remount,size={size} disk {disk}")).await;
+        let resize = async |size: &str| run(&format!("mount -o remount,size={size} disk {disk}")).await;
         if !is_full {
             return resize(DISK_SIZE).await.map(drop);
         }
@@ -215,8 +203,7 @@ impl Hosts {
     }
 
     async fn disk(&self, name: &str) -> Result<String, Failure> {
-        self.with(name, |host| host.disk.display().to_string())
-            .await
+        self.with(name, |host| host.disk.display().to_string()).await
     }
 
     async fn with<T>(&self, name: &str, work: impl FnOnce(&mut Host) -> T) -> Result<T, Failure> {
@@ -237,16 +224,8 @@ impl Host {
         };
         let config = format!("--config {FOLDER}/{place}/{role}.toml");
         let (program, arguments, disk) = match name {
-            GATE => (
-                "redlatch".to_owned(),
-                format!("{config} gate watch --repo {REPOSITORY}"),
-                "state",
-            ),
-            EFFECTOR => (
-                "redlatch".to_owned(),
-                format!("{config} effect serve"),
-                "state",
-            ),
+            GATE => ("redlatch".to_owned(), format!("{config} gate watch --repo {REPOSITORY}"), "state"),
+            EFFECTOR => ("redlatch".to_owned(), format!("{config} effect serve"), "state"),
             RUNNER | REVIEWER => (
                 "redlatch-runner".to_owned(),
                 format!("{config} --set repositories.demo=ssh://gate{REPOSITORY}"),
@@ -276,9 +255,7 @@ impl Host {
 
     fn start(&mut self, name: &str, more: &str) -> Result<(), Failure> {
         let mut command = system::command(&format!("{} {}", network::on(name), self.wrapper));
-        command
-            .arg(&self.program)
-            .args(self.arguments.split_whitespace());
+        command.arg(&self.program).args(self.arguments.split_whitespace());
         command.args(more.split_whitespace());
         command.envs(ssh_variables());
         command.current_dir(self.disk.parent().unwrap_or(&self.disk));
@@ -293,23 +270,15 @@ pub(super) fn set_login(name: &str, wrapper: Option<&str>) -> Result<(), Failure
     let script = match wrapper {
         _ if name != GATE => return Ok(()),
         Some(wrapper) => format!("exec {} {wrapper} sh -c \"$2\"\n", network::on(GATE)),
-        None => "echo 'ssh: connect to host gate port 22: Connection refused' >&2; exit 255\n"
-            .to_owned(),
+        None => "echo 'ssh: connect to host gate port 22: Connection refused' >&2; exit 255\n".to_owned(),
     };
-    Ok(file::replace_file(
-        Path::new(LOGIN),
-        script.as_bytes(),
-        Access::Public,
-    )?)
+    Ok(file::replace_file(Path::new(LOGIN), script.as_bytes(), Access::Public)?)
 }
 
 /// Sends a signal to every process of a host.
 pub(super) async fn signal(name: &str, signal: Signal) -> Result<(), Failure> {
     let pids = run(&format!("ip netns pids {name}")).await?;
-    for pid in pids
-        .lines()
-        .filter_map(|it| Pid::from_raw(it.parse().ok()?))
-    {
+    for pid in pids.lines().filter_map(|it| Pid::from_raw(it.parse().ok()?)) {
         // Fails only if the process has just ended.
         let _ = kill_process(pid, signal);
     }
@@ -318,8 +287,5 @@ pub(super) async fn signal(name: &str, signal: Signal) -> Result<(), Failure> {
 
 /// The variables with which git uses [`LOGIN`].
 pub(super) fn ssh_variables() -> [(&'static str, String); 2] {
-    [
-        ("GIT_SSH_VARIANT", "simple".to_owned()),
-        ("GIT_SSH_COMMAND", format!("sh {LOGIN}")),
-    ]
+    [("GIT_SSH_VARIANT", "simple".to_owned()), ("GIT_SSH_COMMAND", format!("sh {LOGIN}"))]
 }

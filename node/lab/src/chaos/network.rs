@@ -72,9 +72,7 @@ impl Network {
             let (on, address) = (on(host), address(host));
             let lines = [
                 format!("ip netns add {host}"),
-                format!(
-                    "ip link add name to-{host} up master near type veth peer name eth0 netns {host}"
-                ),
+                format!("ip link add name to-{host} up master near type veth peer name eth0 netns {host}"),
                 format!("{on} ip address add {address}/24 dev eth0"),
                 format!("{on} ip link set eth0 up"),
                 format!("{on} ip link set lo up"),
@@ -124,29 +122,19 @@ async fn slow_line(folder: &Path) -> Result<Option<Child>, Failure> {
 
 async fn wirefilter(folder: &Path) -> Result<Child, Failure> {
     for program in ["dpipe", "vde_plug", "wirefilter"] {
-        let found =
-            system::succeed(Command::new("sh").args(["-c", "command -v $0", program])).await;
-        found.map_err(|_| {
-            system::failed(format!(
-                "the kernel has no netem, and {program} is not installed"
-            ))
-        })?;
+        let found = system::succeed(Command::new("sh").args(["-c", "command -v $0", program])).await;
+        found.map_err(|_| system::failed(format!("the kernel has no netem, and {program} is not installed")))?;
     }
     run("ip tuntap add near-end mode tap").await?;
     run("ip tuntap add far-end mode tap").await?;
-    let line = format!(
-        "dpipe vde_plug tap://near-end = wirefilter -d {ONE_WAY_MS} = vde_plug tap://far-end"
-    );
+    let line = format!("dpipe vde_plug tap://near-end = wirefilter -d {ONE_WAY_MS} = vde_plug tap://far-end");
     Child::start("wirefilter", system::command(&line), folder)
 }
 
 /// Drops the packets from one host to another. `None` means every host.
 pub(super) async fn drop_packets(from: Option<&str>, to: Option<&str>) -> Result<(), Failure> {
     let end = |word, host: Option<&str>| host.map(|it| format!("ip {word} {}", address(it)));
-    let ends: Vec<String> = [end("saddr", from), end("daddr", to)]
-        .into_iter()
-        .flatten()
-        .collect();
+    let ends: Vec<String> = [end("saddr", from), end("daddr", to)].into_iter().flatten().collect();
     add_rule(&ends.join(" ")).await
 }
 
@@ -154,18 +142,13 @@ pub(super) async fn drop_packets(from: Option<&str>, to: Option<&str>) -> Result
 pub(super) async fn lose_packets(host: &str) -> Result<(), Failure> {
     for word in ["saddr", "daddr"] {
         let address = address(host);
-        add_rule(&format!(
-            "ip {word} {address} numgen random mod 100 < {LOSS_PERCENT}"
-        ))
-        .await?;
+        add_rule(&format!("ip {word} {address} numgen random mod 100 < {LOSS_PERCENT}")).await?;
     }
     Ok(())
 }
 
 async fn add_rule(packets: &str) -> Result<(), Failure> {
-    run(&format!("nft add rule {RULES} {packets} drop"))
-        .await
-        .map(drop)
+    run(&format!("nft add rule {RULES} {packets} drop")).await.map(drop)
 }
 
 /// Ends all cuts and losses.
@@ -176,14 +159,10 @@ pub(super) async fn pass_packets() -> Result<(), Failure> {
 /// Limits a host to 5 Mbit/s in each direction.
 pub(super) async fn narrow(host: &str) -> Result<(), Failure> {
     run(&format!("tc qdisc add dev to-{host} {NARROW}")).await?;
-    run(&format!("{} tc qdisc add dev eth0 {NARROW}", on(host)))
-        .await
-        .map(drop)
+    run(&format!("{} tc qdisc add dev eth0 {NARROW}", on(host))).await.map(drop)
 }
 
 pub(super) async fn widen(host: &str) -> Result<(), Failure> {
     run(&format!("tc qdisc delete dev to-{host} root")).await?;
-    run(&format!("{} tc qdisc delete dev eth0 root", on(host)))
-        .await
-        .map(drop)
+    run(&format!("{} tc qdisc delete dev eth0 root", on(host))).await.map(drop)
 }

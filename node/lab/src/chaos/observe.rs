@@ -58,34 +58,19 @@ pub(super) struct Observed {
 }
 
 /// Lands for this long, and returns what it has seen.
-pub(super) async fn run(
-    observed: &Observed,
-    time: Duration,
-    common: &Common,
-) -> Result<Record, Failure> {
+pub(super) async fn run(observed: &Observed, time: Duration, common: &Common) -> Result<Record, Failure> {
     let client = common.current_client("agent").await?;
-    let officer = observed
-        .red_by
-        .as_ref()
-        .map(|it| officer(it, common))
-        .transpose()?;
+    let officer = observed.red_by.as_ref().map(|it| officer(it, common)).transpose()?;
     let (signer, in_force) = client.signer().await?;
     if !in_force.grounds.is_empty() {
-        let failure = Failure::new(
-            ExitCode::Refused,
-            "refused: frozen: something is stopped already",
-        );
+        let failure = Failure::new(ExitCode::Refused, "refused: frozen: something is stopped already");
         return Err(failure.hint("see redlatch status, and reset the stop first"));
     }
     let first = client.signed_status().await?.record().tree_size;
-    let record = Record {
-        freshness: observed.freshness_ms,
-        ..Record::default()
-    };
+    let record = Record { freshness: observed.freshness_ms, ..Record::default() };
     let observer = Observer::start(&client, first, record)?;
     let log = &observer.log;
-    let folder = tempfile::tempdir()
-        .map_err(|error| failed(format!("cannot create a temporary folder: {error}")))?;
+    let folder = tempfile::tempdir().map_err(|error| failed(format!("cannot create a temporary folder: {error}")))?;
     let agents = agents(observed, common, folder.path())?;
     // This also shows at once whether the repository can be read.
     heads(&agents).await?;
@@ -114,11 +99,7 @@ pub(super) async fn run(
 
 fn officer(config: &Path, common: &Common) -> Result<Client, Failure> {
     let config = Some(config.to_owned());
-    Common {
-        config,
-        ..common.clone()
-    }
-    .client("operator")
+    Common { config, ..common.clone() }.client("operator")
 }
 
 fn agents(observed: &Observed, common: &Common, folder: &Path) -> Result<Vec<Agent>, Failure> {
@@ -135,16 +116,10 @@ fn agents(observed: &Observed, common: &Common, folder: &Path) -> Result<Vec<Age
     // Git runs in other folders, where a relative path would name another repository.
     let repo = std::fs::canonicalize(&repo).map_or(repo, |it| it.display().to_string());
     let mut destination = vec!["--repo".to_owned(), repo.clone()];
-    destination.extend(
-        observed
-            .repository
-            .iter()
-            .flat_map(|it| ["--repository".to_owned(), it.to_string()]),
-    );
+    destination.extend(observed.repository.iter().flat_map(|it| ["--repository".to_owned(), it.to_string()]));
     let subject = common.subject.as_deref().unwrap_or("agent");
     let agent = |(number, branch): (usize, &String)| Agent {
-        caller: caller(common.config.as_ref(), subject)
-            .unwrap_or_else(|| vec![tool.clone().into()]),
+        caller: caller(common.config.as_ref(), subject).unwrap_or_else(|| vec![tool.clone().into()]),
         runner: caller(observed.runner.as_ref(), "runner"),
         branch: format!("refs/heads/{}", branch.trim_start_matches("refs/heads/")),
         source: repo.clone(),
@@ -152,38 +127,18 @@ fn agents(observed: &Observed, common: &Common, folder: &Path) -> Result<Vec<Age
         folder: folder.join(number.to_string()),
         wake: Notify::new(),
     };
-    observed
-        .branches
-        .iter()
-        .enumerate()
-        .map(agent)
-        .map(Agent::begin)
-        .collect()
+    observed.branches.iter().enumerate().map(agent).map(Agent::begin).collect()
 }
 
 /// Each agent makes at least one attempt, and finishes its last one.
-async fn play(
-    log: &Log,
-    agents: &[Agent],
-    time: Duration,
-    race: Option<Race<'_>>,
-) -> Result<(), Failure> {
+async fn play(log: &Log, agents: &[Agent], time: Duration, race: Option<Race<'_>>) -> Result<(), Failure> {
     let attempt = async |agent: &Agent| {
         agent.attempt(log, &[]).await;
-        let last = log.read(|it| {
-            it.attempts
-                .iter()
-                .rfind(|it| it.branch == agent.branch)
-                .cloned()
-        });
+        let last = log.read(|it| it.attempts.iter().rfind(|it| it.branch == agent.branch).cloned());
         if let Some(last) = last {
             let took = page::span(Some((last.ended - last.begun).into()));
             let result = last.told.map_or_else(|why| why, |_| "landed".to_owned());
-            note(&format!(
-                "{:>6}  {}  {took:>7}  {result}",
-                page::clock(last.ended),
-                last.branch
-            ));
+            note(&format!("{:>6}  {}  {took:>7}  {result}", page::clock(last.ended), last.branch));
         }
     };
     let land = async |agent| {
@@ -210,11 +165,7 @@ async fn watch_heads(log: &Log, agents: &[Agent]) {
 async fn heads(agents: &[Agent]) -> Result<Vec<(String, String)>, Failure> {
     let mut heads = Vec::new();
     for it in agents {
-        let (git, source, branch) = (
-            Git::in_folder(&it.folder),
-            it.source.clone(),
-            it.branch.clone(),
-        );
+        let (git, source, branch) = (Git::in_folder(&it.folder), it.source.clone(), it.branch.clone());
         let head = world::blocking(move || agent::head(&git, &source, &branch)).await?;
         heads.push((it.branch.clone(), head));
     }

@@ -47,30 +47,20 @@ impl Observer {
             tasks.spawn(follow(log.clone(), Tail::new(node, first)));
             tasks.spawn(ask(log.clone(), name.clone(), node.clone()));
         }
-        Ok(Observer {
-            log,
-            client: client.clone(),
-            first,
-            _tasks: tasks,
-        })
+        Ok(Observer { log, client: client.clone(), first, _tasks: tasks })
     }
 
     /// Reads the journal of every node that answers.
     pub(super) async fn read_journals(&self) {
         let size = self.log.read(Record::size);
         // A node may have been replaced.
-        let client = &self
-            .client
-            .for_call()
-            .await
-            .unwrap_or_else(|_| self.client.clone());
+        let client = &self.client.for_call().await.unwrap_or_else(|_| self.client.clone());
         let journals = client.nodes.members().map(|it| async move {
             let journal = read_journal(&client.node(&it.name).ok()?, self.first, size).await?;
             Some((it.name.clone(), journal))
         });
         let journals = join_all(journals).await.into_iter().flatten().collect();
-        self.log
-            .write(|record| (record.journals, record.awaited) = (journals, size));
+        self.log.write(|record| (record.journals, record.awaited) = (journals, size));
     }
 }
 
@@ -108,13 +98,7 @@ async fn ask(log: Log, name: String, node: Nodes) {
         let asked = log.now();
         if let Ok(status) = node.status(&name, random(), None, ANSWER_TIMEOUT).await {
             let (node, leaves) = (name.clone(), status.record().tree_size);
-            log.write(|record| {
-                record.statuses.push(Status {
-                    node,
-                    asked,
-                    leaves,
-                })
-            });
+            log.write(|record| record.statuses.push(Status { node, asked, leaves }));
         }
         world::sleep(POLL_INTERVAL).await;
     }
@@ -141,10 +125,7 @@ async fn read_journal(node: &Nodes, first: u64, size: u64) -> Option<BTreeMap<u6
 }
 
 /// Notes the commits of the branches. `read` returns them by branch, or `None` if it cannot read them.
-pub(super) async fn read_heads(
-    log: &Log,
-    read: impl AsyncFnOnce() -> Option<Vec<(String, String)>>,
-) {
+pub(super) async fn read_heads(log: &Log, read: impl AsyncFnOnce() -> Option<Vec<(String, String)>>) {
     let begun = log.now();
     let heads = read().await;
     let times = (begun, log.now());

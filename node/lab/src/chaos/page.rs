@@ -54,11 +54,7 @@ pub(super) fn verdict(report: &ChaosReport) -> &'static str {
 
 /// What the run has done, and what it has not tested.
 pub(super) fn totals(report: &ChaosReport) -> String {
-    let landed = report
-        .landings
-        .iter()
-        .filter(|it| it.failure.is_none())
-        .count();
+    let landed = report.landings.iter().filter(|it| it.failure.is_none()).count();
     let counts = [
         (report.faults.len() as u64, "fault"),
         (report.reds.len() as u64, "RED"),
@@ -77,10 +73,7 @@ pub(super) fn totals(report: &ChaosReport) -> String {
     ]
     .map(|(class, noun)| {
         let against = report.reds.iter().filter_map(|it| it.against.as_deref());
-        (
-            against.filter(|it| *it == class.word()).count() as u64,
-            noun,
-        )
+        (against.filter(|it| *it == class.word()).count() as u64, noun)
     });
     let counted = |(count, noun)| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
     let mut text = format!(
@@ -89,16 +82,8 @@ pub(super) fn totals(report: &ChaosReport) -> String {
         counts.map(counted).join(", "),
         raced.map(counted).join(", ")
     );
-    if let Some(longest) = report
-        .faults
-        .iter()
-        .filter_map(|it| it.next_landing_ms)
-        .max()
-    {
-        text += &format!(
-            " The next landing came at most {} after a fault.",
-            span(Some(longest))
-        );
+    if let Some(longest) = report.faults.iter().filter_map(|it| it.next_landing_ms).max() {
+        text += &format!(" The next landing came at most {} after a fault.", span(Some(longest)));
     }
     let untested = report.gaps.iter().filter(|it| it.hits.0 == 0).count();
     if untested > 0 {
@@ -158,12 +143,7 @@ pub(super) fn gap_cells(gap: &ChaosGap) -> Vec<String> {
         0 => "not tested".to_owned(),
         hits => hits.to_string(),
     };
-    vec![
-        name,
-        gap.red_won.to_string(),
-        gap.landing_won.to_string(),
-        hits,
-    ]
+    vec![name, gap.red_won.to_string(), gap.landing_won.to_string(), hits]
 }
 
 fn faults(report: &ChaosReport) -> Markup {

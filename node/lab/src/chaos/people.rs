@@ -30,10 +30,7 @@ use super::system::{self, failed};
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(90);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 const APPROVAL_TIMEOUT: Duration = Duration::from_secs(10);
-const TERMS: Terms = Terms {
-    ttl: 60,
-    event_id: None,
-};
+const TERMS: Terms = Terms { ttl: 60, event_id: None };
 
 pub(super) struct People {
     pub(super) operator: Client,
@@ -52,11 +49,9 @@ pub(super) struct People {
 impl People {
     pub(super) fn new(missioner: &str, its_branch: &str) -> Result<People, Failure> {
         let common = Common::of_folder(Path::new(FOLDER));
-        let client =
-            |name| Ok::<_, Failure>(common.client(name)?.with_reporter(Reporter::default()));
+        let client = |name| Ok::<_, Failure>(common.client(name)?.with_reporter(Reporter::default()));
         let brief = Path::new(FOLDER).join("brief.toml");
-        let text =
-            format!("goal = 'One more commit has landed'\n[[steps]]\nland = '{its_branch}'\n");
+        let text = format!("goal = 'One more commit has landed'\n[[steps]]\nland = '{its_branch}'\n");
         file::replace_file(&brief, text.as_bytes(), Access::Public)?;
         Ok(People {
             operator: client("operator")?,
@@ -73,10 +68,7 @@ impl People {
         retry(async || {
             while let Some(intent) = self.propose_repair(log).await? {
                 let position = self.approve(intent, log).await?;
-                log.until(APPROVAL_TIMEOUT, |it| {
-                    (it.size() > position + 1).then_some(())
-                })
-                .await;
+                log.until(APPROVAL_TIMEOUT, |it| (it.size() > position + 1).then_some(())).await;
             }
             Ok(())
         })
@@ -85,11 +77,7 @@ impl People {
 
     /// Returns the position of the approval.
     async fn approve(&self, intent: IntentDigest, log: &Log) -> Result<u64, Failure> {
-        let request = Approve {
-            intent,
-            wait: APPROVAL_TIMEOUT,
-            event_id: None,
-        };
+        let request = Approve { intent, wait: APPROVAL_TIMEOUT, event_id: None };
         let approved = self.approver.approve(&request, |_: &_, _: &_| Ok(true));
         let position = approved.await?.position.0;
         let at = log.now();
@@ -110,14 +98,11 @@ impl People {
                 releases.push(event.mission);
             }
             let decide = async || match &event {
-                Event::Frozen(digest, _, it, _)
-                    if it.caller_subject_id.as_str() == effects::AGENT =>
-                {
+                Event::Frozen(digest, _, it, _) if it.caller_subject_id.as_str() == effects::AGENT => {
                     self.approve(*digest, log).await.map(drop)
                 }
                 Event::Mission(it)
-                    if releases.contains(&it.mission)
-                        && matches!(it.change, MissionChange::Readied(..)) =>
+                    if releases.contains(&it.mission) && matches!(it.change, MissionChange::Readied(..)) =>
                 {
                     answer(&self.approver, it.mission, MissionDecision::Confirm).await
                 }
@@ -147,10 +132,7 @@ impl People {
         let size = log.read(Record::size);
         retry(async || {
             let status = self.operator.status().await?;
-            let nodes = status
-                .nodes
-                .iter()
-                .filter(|it| it.tree_size.0 < size || it.standing != "voter");
+            let nodes = status.nodes.iter().filter(|it| it.tree_size.0 < size || it.standing != "voter");
             let verifiers = status.verifiers.iter().filter(|it| !it.note.is_empty());
             let parties = status.parties.iter().filter(|it| it.as_pinned.is_none());
             let mut missing: Vec<&str> = nodes.map(|it| it.name.as_str()).collect();
@@ -158,10 +140,7 @@ impl People {
             missing.extend(parties.map(|it| it.name.as_str()));
             match missing.is_empty() {
                 true => Ok(()),
-                false => Err(failed(format!(
-                    "{} did not come back",
-                    missing.join(" and ")
-                ))),
+                false => Err(failed(format!("{} did not come back", missing.join(" and ")))),
             }
         })
         .await
@@ -179,33 +158,17 @@ impl People {
             operator.nodes.prefer_next_node();
             return Err(failed("a node is behind"));
         }
-        let learner = in_force
-            .roster
-            .nodes
-            .iter()
-            .find(|it| it.seat == Seat::Learner && it.joining_optional.is_none());
-        let is_lowered = in_force
-            .grants
-            .iter()
-            .any(|(it, _)| it.restorable_tier_optional.is_some());
+        let learner = in_force.roster.nodes.iter().find(|it| it.seat == Seat::Learner && it.joining_optional.is_none());
+        let is_lowered = in_force.grants.iter().any(|(it, _)| it.restorable_tier_optional.is_some());
         let proposed = match (in_force.grounds.is_empty(), learner, is_lowered) {
             (false, ..) => {
                 let (cause, grounds) = ("a drill of redlatch chaos".to_owned(), Vec::new());
-                operator
-                    .propose(&Change::Reset { cause, grounds }, TERMS)
-                    .await?
+                operator.propose(&Change::Reset { cause, grounds }, TERMS).await?
             }
             (_, Some(node), _) => {
-                let payload =
-                    ActionPayload::RosterChange(Box::new(RosterPayload::Promote(node.node_id)));
+                let payload = ActionPayload::RosterChange(Box::new(RosterPayload::Promote(node.node_id)));
                 let content = Content::of("node promote").text("node", &node.name);
-                propose_action(
-                    operator,
-                    content,
-                    async |_: &InForce| Ok((payload, None)),
-                    TERMS,
-                )
-                .await?
+                propose_action(operator, content, async |_: &InForce| Ok((payload, None)), TERMS).await?
             }
             (_, _, true) => operator.propose(&self.restoration(), TERMS).await?,
             (true, None, false) => return Ok(None),
@@ -214,15 +177,9 @@ impl People {
     }
 
     fn restoration(&self) -> Change {
-        let justification = Justification {
-            dataset: Some(self.brief.clone()),
-            rollback_plan: Some(self.brief.clone()),
-        };
-        Change::RestoreGrants(Restoration {
-            grants: Vec::new(),
-            tier: None,
-            justification,
-        })
+        let justification =
+            Justification { dataset: Some(self.brief.clone()), rollback_plan: Some(self.brief.clone()) };
+        Change::RestoreGrants(Restoration { grants: Vec::new(), tier: None, justification })
     }
 
     /// Takes the live mission as far as its next landing, and tries that landing. Begins a mission if there is none.
@@ -231,37 +188,23 @@ impl People {
             let mut live = self.missioner.missions().await?.missions.into_iter();
             let Some(live) = live.find(|it| it.agent != effects::AGENT) else {
                 let (file, renew, event_id) = (self.brief.clone(), None, None);
-                self.missioner
-                    .propose_mission(&mission::New {
-                        file,
-                        renew,
-                        event_id,
-                    })
-                    .await?;
+                self.missioner.propose_mission(&mission::New { file, renew, event_id }).await?;
                 continue;
             };
             let number = mission::parse_number(&live.mission).map_err(failed)?;
             match live.next.as_str() {
                 "land" => {
-                    agent
-                        .attempt(log, &["--mission", &live.mission, "--step", "1"])
-                        .await;
+                    agent.attempt(log, &["--mission", &live.mission, "--step", "1"]).await;
                     return Ok(());
                 }
                 "confirm" => answer(&self.deputy, number, MissionDecision::Confirm).await?,
                 "judge" => answer(&self.deputy, number, MissionDecision::Approve).await?,
                 "complete" => {
-                    self.missioner
-                        .act_on_mission(number, &Act::Complete(Vec::new()), None)
-                        .await?;
+                    self.missioner.act_on_mission(number, &Act::Complete(Vec::new()), None).await?;
                     log.write(|record| record.missions += 1);
                 }
                 // A fault has interrupted its proposal.
-                "ready" => drop(
-                    self.missioner
-                        .act_on_mission(number, &Act::CancelDraft, None)
-                        .await?,
-                ),
+                "ready" => drop(self.missioner.act_on_mission(number, &Act::CancelDraft, None).await?),
                 _ => return Ok(()),
             }
         }
@@ -273,24 +216,15 @@ impl People {
         let mut save = Command::new(system::sibling("redlatch")?);
         save.args(["--dir", FOLDER, "-o", "json", "snapshot", "save"]);
         let saved = system::succeed(save.arg(Path::new(FOLDER).join("journal"))).await?;
-        let saved: SavedJournal =
-            serde_json::from_str(&saved).map_err(|it| failed(it.to_string()))?;
+        let saved: SavedJournal = serde_json::from_str(&saved).map_err(|it| failed(it.to_string()))?;
         let (at, position) = (log.now(), saved.leaves.0.saturating_sub(1));
         log.write(|record| record.backups.push(Acknowledged { at, position }));
         Ok(())
     }
 }
 
-async fn answer(
-    person: &Client,
-    mission: MissionNumber,
-    decision: MissionDecision,
-) -> Result<(), Failure> {
-    let answer = mission::Answer {
-        mission,
-        decision,
-        reason: String::new(),
-    };
+async fn answer(person: &Client, mission: MissionNumber, decision: MissionDecision) -> Result<(), Failure> {
+    let answer = mission::Answer { mission, decision, reason: String::new() };
     person.answer_mission(&answer, |_| Ok(true)).await.map(drop)
 }
 

@@ -51,9 +51,7 @@ impl Race<'_> {
     /// Raises the RED, and waits for its HOLD and its latch.
     pub(super) async fn run(&self, log: &Log) -> Result<(), Failure> {
         let from = log.read(Record::size);
-        let frozen = log.until(self.patience, |it| {
-            it.find(from, |event| self.frozen(event))
-        });
+        let frozen = log.until(self.patience, |it| it.find(from, |event| self.frozen(event)));
         let intent = frozen.await.map(|(_, it)| it);
         if let Some(intent) = &intent {
             let _ = world::timeout(self.patience, self.reach_gap(log, from, intent.digest())).await;
@@ -69,11 +67,7 @@ impl Race<'_> {
             order_id: None,
         };
         let ordered = log.now();
-        let raised = self
-            .officer
-            .with_deadline(RED_TIMEOUT)
-            .raise_red(&order)
-            .await?;
+        let raised = self.officer.with_deadline(RED_TIMEOUT).raise_red(&order).await?;
         let number = OutboxEpoch(raised.outbox_epoch.0);
         let held = world::timeout(RED_TIMEOUT, self.await_hold(number)).await;
         let red = Red {
@@ -85,10 +79,7 @@ impl Race<'_> {
             held: held.ok().map(|()| log.now()),
         };
         log.write(|record| record.reds.push(red));
-        log.until(RED_TIMEOUT, |it| {
-            it.find(from, |event| latches(event, number).then_some(()))
-        })
-        .await;
+        log.until(RED_TIMEOUT, |it| it.find(from, |event| latches(event, number).then_some(()))).await;
         Ok(())
     }
 
@@ -104,12 +95,8 @@ impl Race<'_> {
         let mission = intent.and_then(|it| it.mission_id_optional.clone());
         Ok(match (self.scope, intent, mission) {
             (Scope::Everything, ..) => RedScope::Everything,
-            (Scope::Named(text), ..) => text
-                .parse()
-                .map_err(|_| failed(format!("{text} is no scope")))?,
-            (Scope::Action, ..) => {
-                RedScope::ActionClass(intent.map_or(ActionClass::Land, |it| it.action))
-            }
+            (Scope::Named(text), ..) => text.parse().map_err(|_| failed(format!("{text} is no scope")))?,
+            (Scope::Action, ..) => RedScope::ActionClass(intent.map_or(ActionClass::Land, |it| it.action)),
             (Scope::Intent, Some(intent), _) => RedScope::Intent(intent.digest()),
             (Scope::Mission, _, Some(mission)) => RedScope::Mission(mission),
             _ => RedScope::Subject(self.subject.clone()),
@@ -120,10 +107,7 @@ impl Race<'_> {
     /// acts while the last step before the gap is on its way.
     async fn reach_gap(&self, log: &Log, from: u64, intent: IntentDigest) {
         let step = async |is_step: &dyn Fn(&Event) -> bool| {
-            log.until(self.patience, |it| {
-                it.find(from, |event| is_step(event).then_some(()))
-            })
-            .await
+            log.until(self.patience, |it| it.find(from, |event| is_step(event).then_some(()))).await
         };
         let prepared = |event: &Event| match event {
             Event::Prepared(id, it) if it.binding.intent_digest == intent => Some(*id),
@@ -146,22 +130,16 @@ impl Race<'_> {
             Gap::Move => {
                 let transaction = log.until(self.patience, |it| it.find(from, prepared)).await;
                 let transaction = transaction.map(|(_, it)| it);
-                step(&|it| matches!(it, Event::EffectClaimed(id, ..) if Some(*id) == transaction))
-                    .await;
+                step(&|it| matches!(it, Event::EffectClaimed(id, ..) if Some(*id) == transaction)).await;
                 20
             }
         };
-        world::sleep(Duration::from_millis(
-            u64::from(random().0[0]) * spread_ms / 256,
-        ))
-        .await;
+        world::sleep(Duration::from_millis(u64::from(random().0[0]) * spread_ms / 256)).await;
     }
 
     /// Waits until the leader has three open votes. It then collects their shares, and proposes AUTHORIZE.
     async fn await_votes(&self, log: &Log, intent: IntentDigest) {
-        let leader = log
-            .read(Record::leader)
-            .and_then(|it| self.officer.node(&it).ok());
+        let leader = log.read(Record::leader).and_then(|it| self.officer.node(&it).ok());
         let Some(leader) = leader else { return };
         while let Ok(progress) = leader.progress(intent, self.patience).await {
             let opened = progress.votes.iter().filter(|it| it.state == "opened");
@@ -174,14 +152,8 @@ impl Race<'_> {
 
     /// Each question costs a handshake, so the pauses grow with the wait.
     async fn await_hold(&self, number: OutboxEpoch) {
-        let (begun, officer) = (
-            Monotonic::now(),
-            self.officer.with_deadline(Duration::from_secs(1)),
-        );
-        while !show::hold(&officer)
-            .await
-            .is_ok_and(|it| it.seen_outbox_epoch.0 >= number.0)
-        {
+        let (begun, officer) = (Monotonic::now(), self.officer.with_deadline(Duration::from_secs(1)));
+        while !show::hold(&officer).await.is_ok_and(|it| it.seen_outbox_epoch.0 >= number.0) {
             world::sleep((begun.elapsed() / 8).clamp(POLL_INTERVAL, POLL_INTERVAL_MAX)).await;
         }
     }

@@ -23,13 +23,7 @@ pub(super) enum Gap {
 }
 
 impl Gap {
-    pub(super) const ALL: [Gap; 5] = [
-        Gap::Authorize,
-        Gap::Prepare,
-        Gap::Commit,
-        Gap::Claim,
-        Gap::Move,
-    ];
+    pub(super) const ALL: [Gap; 5] = [Gap::Authorize, Gap::Prepare, Gap::Commit, Gap::Claim, Gap::Move];
 
     pub(super) fn word(self) -> &'static str {
         match self {
@@ -146,10 +140,7 @@ impl Record {
 
     /// When the first landing after this time has ended.
     pub(super) fn landing_after(&self, time: u64) -> Option<u64> {
-        self.landed()
-            .map(|it| it.ended)
-            .filter(|it| *it > time)
-            .min()
+        self.landed().map(|it| it.ended).filter(|it| *it > time).min()
     }
 
     /// The next position of the journal.
@@ -158,11 +149,7 @@ impl Record {
     }
 
     /// The first answer of `read` for the leaves from a position on, with the time of its leaf.
-    pub(super) fn find<T>(
-        &self,
-        from: u64,
-        read: impl Fn(&Event) -> Option<T>,
-    ) -> Option<(u64, T)> {
+    pub(super) fn find<T>(&self, from: u64, read: impl Fn(&Event) -> Option<T>) -> Option<(u64, T)> {
         let mut leaves = self.leaves.range(from..);
         leaves.find_map(|(_, (at, event))| Some((*at, read(event)?)))
     }
@@ -175,12 +162,7 @@ impl Record {
     pub(super) fn read_head(&mut self, branch: &str, head: String, (begun, ended): (u64, u64)) {
         let earlier = self.heads.insert(branch.to_owned(), (begun, head.clone()));
         if let Some((after, _)) = earlier.filter(|(_, it)| *it != head) {
-            self.moves.push(Move {
-                branch: branch.to_owned(),
-                to: head,
-                after,
-                before: ended,
-            });
+            self.moves.push(Move { branch: branch.to_owned(), to: head, after, before: ended });
         }
     }
 }
@@ -194,10 +176,7 @@ pub(super) struct Log {
 
 impl Log {
     pub(super) fn new(record: Record) -> Log {
-        Log {
-            begun: Monotonic::now(),
-            record: Arc::new(watch::Sender::new(record)),
-        }
+        Log { begun: Monotonic::now(), record: Arc::new(watch::Sender::new(record)) }
     }
 
     pub(super) fn now(&self) -> u64 {
@@ -217,11 +196,7 @@ impl Log {
     }
 
     /// Waits until `query` has an answer. `None` after the time limit.
-    pub(super) async fn until<T>(
-        &self,
-        limit: Duration,
-        query: impl Fn(&Record) -> Option<T>,
-    ) -> Option<T> {
+    pub(super) async fn until<T>(&self, limit: Duration, query: impl Fn(&Record) -> Option<T>) -> Option<T> {
         let mut changes = self.record.subscribe();
         let answer = async {
             loop {

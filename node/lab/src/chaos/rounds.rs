@@ -59,14 +59,8 @@ const QUIET_TIME: Duration = Duration::from_secs(8);
 const AFTERMATH: Duration = Duration::from_secs(1);
 /// After one of this many rounds, REDs race a call and a promotion.
 const ROUNDS_PER_EFFECTS: usize = 9;
-const SCOPES: [Scope; 6] = [
-    Scope::Intent,
-    Scope::Everything,
-    Scope::Subject,
-    Scope::Mission,
-    Scope::Action,
-    Scope::Named("repository:demo"),
-];
+const SCOPES: [Scope; 6] =
+    [Scope::Intent, Scope::Everything, Scope::Subject, Scope::Mission, Scope::Action, Scope::Named("repository:demo")];
 
 struct Run {
     injector: Injector,
@@ -84,38 +78,16 @@ pub(super) async fn run(
     out: &Path,
 ) -> Result<Record, Failure> {
     let seed = seed.unwrap_or_else(|| world::now_unix_ms() % 1_000_000);
-    note(&format!(
-        "starting an organism with {nodes} nodes on a network of its own; seed {seed}"
-    ));
+    note(&format!("starting an organism with {nodes} nodes on a network of its own; seed {seed}"));
     let (injector, people) = set_up(nodes).await?;
-    let mut kinds = if kinds.is_empty() {
-        Kind::value_variants()
-    } else {
-        kinds
-    }
-    .to_vec();
-    let not_injected: Vec<String> = kinds
-        .iter()
-        .filter_map(|it| injector.obstacle(*it))
-        .collect();
-    not_injected
-        .iter()
-        .for_each(|it| note(&format!("not injected: {it}")));
+    let mut kinds = if kinds.is_empty() { Kind::value_variants() } else { kinds }.to_vec();
+    let not_injected: Vec<String> = kinds.iter().filter_map(|it| injector.obstacle(*it)).collect();
+    not_injected.iter().for_each(|it| note(&format!("not injected: {it}")));
     kinds.retain(|it| injector.obstacle(*it).is_none());
-    let record = Record {
-        seed: Some(seed),
-        freshness: FRESHNESS_MS,
-        not_injected,
-        ..Record::default()
-    };
+    let record = Record { seed: Some(seed), freshness: FRESHNESS_MS, not_injected, ..Record::default() };
     let observer = Observer::start(&people.operator, 0, record)?;
     let [free, second, missioner, checked] = [0, 1, 2, 3].map(|it| agent(SUBJECTS[it]));
-    let run = Run {
-        injector,
-        people,
-        agents: [free?, second?, missioner?, checked?],
-        log: observer.log.clone(),
-    };
+    let run = Run { injector, people, agents: [free?, second?, missioner?, checked?], log: observer.log.clone() };
     let ended = tokio::select! {
         biased;
         failure = run.injector.hosts.supervise() => Err(failure),
@@ -130,11 +102,7 @@ async fn set_up(nodes: u8) -> Result<(Injector, People), Failure> {
     let hosts = Hosts::create(nodes, &SUBJECTS[1..], branch(CHECKED_AGENT)).await?;
     let names = hosts::names(nodes);
     let spare = hosts::spare(nodes);
-    let all: Vec<&str> = names
-        .iter()
-        .map(String::as_str)
-        .chain([AGENTS, &spare])
-        .collect();
+    let all: Vec<&str> = names.iter().map(String::as_str).chain([AGENTS, &spare]).collect();
     let network = Network::create(&all, Path::new(FOLDER)).await?;
     for name in hosts::founding_names(nodes) {
         hosts.start(&name, "", "").await?;
@@ -154,17 +122,10 @@ fn branch(subject: &str) -> String {
 fn caller(subject: &str) -> Result<Caller, Failure> {
     let on_host = network::on(AGENTS);
     let variables = hosts::ssh_variables().map(|(name, value)| format!("{name}={value}"));
-    let before = on_host
-        .split(' ')
-        .chain(["env"])
-        .chain(variables.iter().map(String::as_str));
+    let before = on_host.split(' ').chain(["env"]).chain(variables.iter().map(String::as_str));
     let after = ["--dir", FOLDER, "--as", subject].map(OsString::from);
     let tool = system::sibling("redlatch")?.into();
-    Ok(before
-        .map(OsString::from)
-        .chain([tool])
-        .chain(after)
-        .collect())
+    Ok(before.map(OsString::from).chain([tool]).chain(after).collect())
 }
 
 fn agent(subject: &str) -> Result<Agent, Failure> {
@@ -185,9 +146,7 @@ async fn copy_files(out: &Path) -> Result<(), Failure> {
     system::succeed(Command::new("mkdir").args(["-p", "--"]).arg(out)).await?;
     let folders = ["logs", "journal"].map(|it| Path::new(FOLDER).join(it));
     let folders = folders.iter().filter(|it| it.exists());
-    system::succeed(Command::new("cp").args(["-r", "--"]).args(folders).arg(out))
-        .await
-        .map(drop)
+    system::succeed(Command::new("cp").args(["-r", "--"]).args(folders).arg(out)).await.map(drop)
 }
 
 impl Run {
@@ -208,11 +167,9 @@ impl Run {
         self.read_heads().await;
         if !is_interrupted {
             let saved = people::retry(async || self.people.save_backup(&self.log).await).await;
-            self.log
-                .write(|record| record.backup_failure = saved.err().map(|it| it.text));
+            self.log.write(|record| record.backup_failure = saved.err().map(|it| it.text));
         }
-        self.log
-            .write(|record| record.is_interrupted = is_interrupted);
+        self.log.write(|record| record.is_interrupted = is_interrupted);
         observer.read_journals().await;
         Ok(())
     }
@@ -255,14 +212,8 @@ impl Run {
     async fn read_heads(&self) {
         let branches = self.agents.iter();
         let branches = branches.map(|it| (&*it.branch, Path::new(REPOSITORY).join(&it.branch)));
-        let resources = [Effect::Call, Effect::Promotion]
-            .map(Effect::resources)
-            .concat();
-        let files = branches.chain(
-            resources
-                .into_iter()
-                .map(|it| (it, effects::starts_file(it))),
-        );
+        let resources = [Effect::Call, Effect::Promotion].map(Effect::resources).concat();
+        let files = branches.chain(resources.into_iter().map(|it| (it, effects::starts_file(it))));
         let head = |(resource, file): (&str, PathBuf)| {
             let text = std::fs::read_to_string(file).unwrap_or_default();
             let last = text.lines().next_back().unwrap_or_default();
@@ -271,33 +222,17 @@ impl Run {
         read_heads(&self.log, async || Some(files.map(head).collect())).await;
     }
 
-    async fn play(
-        &self,
-        mut schedule: Schedule,
-        kinds: &[Kind],
-        time: Duration,
-    ) -> Result<(), Failure> {
-        if self
-            .log
-            .until(LANDING_TIMEOUT, |it| it.landing_after(0))
-            .await
-            .is_none()
-        {
+    async fn play(&self, mut schedule: Schedule, kinds: &[Kind], time: Duration) -> Result<(), Failure> {
+        if self.log.until(LANDING_TIMEOUT, |it| it.landing_after(0)).await.is_none() {
             let last = self.log.read(|it| it.attempts.last()?.told.clone().err());
-            return Err(failed(format!(
-                "nothing lands, before any fault: {}",
-                last.unwrap_or_default()
-            )));
+            return Err(failed(format!("nothing lands, before any fault: {}", last.unwrap_or_default())));
         }
         effects::start_effector(&self.injector.hosts).await?;
         for round in 0.. {
             // A third of the rounds has no fault.
             match (round % 3 != 1).then(|| schedule.next()).flatten() {
                 Some(fault) => self.round_with(fault, round).await?,
-                None => {
-                    self.round_without_fault(SCOPES[round / 3 % SCOPES.len()])
-                        .await?
-                }
+                None => self.round_without_fault(SCOPES[round / 3 % SCOPES.len()]).await?,
             }
             if let Err(failure) = self.repair().await {
                 self.log.write(|record| record.stall = Some(failure.text));
@@ -332,15 +267,9 @@ impl Run {
         let from = self.log.now();
         self.agents.iter().for_each(|it| it.wake.notify_one());
         for Agent { branch, .. } in &self.agents {
-            let has_landed = |it: &Record| {
-                it.landed()
-                    .any(|it| it.branch == *branch && it.ended > from)
-                    .then_some(())
-            };
+            let has_landed = |it: &Record| it.landed().any(|it| it.branch == *branch && it.ended > from).then_some(());
             if self.log.until(LANDING_TIMEOUT, has_landed).await.is_none() {
-                self.log.write(|record| {
-                    record.stall = Some(format!("nothing lands on {branch} any more"))
-                });
+                self.log.write(|record| record.stall = Some(format!("nothing lands on {branch} any more")));
             }
         }
     }
@@ -363,10 +292,8 @@ impl Run {
 
     /// One round on a call, and one on a promotion. `turn` chooses scope and gap.
     async fn rounds_on_effects(&self, turn: usize) -> Result<(), Failure> {
-        for (effect, title) in [
-            (Effect::Call, "race against a call"),
-            (Effect::Promotion, "race against a promotion"),
-        ] {
+        for (effect, title) in [(Effect::Call, "race against a call"), (Effect::Promotion, "race against a promotion")]
+        {
             let raced = self.race_effect(effect, turn).await;
             world::sleep(AFTERMATH).await;
             self.set_followers_far(false).await?;
@@ -401,10 +328,7 @@ impl Run {
         };
         let widen_gaps = async {
             let is_first = |it: &&Move| it.branch == first && it.before > begun;
-            log.until(EFFECT_TIMEOUT, |it| {
-                it.moves.iter().find(is_first).map(drop)
-            })
-            .await;
+            log.until(EFFECT_TIMEOUT, |it| it.moves.iter().find(is_first).map(drop)).await;
             self.set_followers_far(true).await?;
             pending().await
         };
@@ -448,16 +372,7 @@ impl Run {
         };
         let description = injection.description();
         let title = format!("{}: {description}", fault.kind.word());
-        log.write(|record| {
-            record.faults.push(Injected {
-                fault,
-                description,
-                begun,
-                effective,
-                ended,
-                left,
-            })
-        });
+        log.write(|record| record.faults.push(Injected { fault, description, begun, effective, ended, left }));
         if let (Kind::OldDisk, Target::Leader | Target::Follower) = (fault.kind, fault.target) {
             self.rejoin(&injection.victims[0]).await?;
         }
@@ -466,11 +381,7 @@ impl Run {
     }
 
     /// Lets a fault last, ends it, and waits for the next landing. Returns the times of the end, and of the wait's end.
-    async fn endure(
-        &self,
-        injection: &mut Injection,
-        effective: u64,
-    ) -> Result<(u64, u64), Failure> {
+    async fn endure(&self, injection: &mut Injection, effective: u64) -> Result<(u64, u64), Failure> {
         let (log, fault) = (&self.log, injection.fault);
         if fault.kind == Kind::Restart {
             for host in &injection.victims {
@@ -479,28 +390,18 @@ impl Run {
                 let _ = self.people.await_all_hosts(log).await;
             }
         } else if fault.kind == Kind::Replace {
-            self.injector
-                .replace(&injection.victims[0], async || {
-                    self.people.reopen(log).await
-                })
-                .await?;
+            self.injector.replace(&injection.victims[0], async || self.people.reopen(log).await).await?;
         } else {
             world::sleep(FAULT_TIME).await;
         }
         if fault.expected() == Expected::GoesOn {
-            log.until(LANDING_TIMEOUT, |it| {
-                it.landed().any(|it| it.begun > effective).then_some(())
-            })
-            .await;
+            log.until(LANDING_TIMEOUT, |it| it.landed().any(|it| it.begun > effective).then_some(())).await;
         }
         self.injector.end(injection).await?;
         let ended = log.now();
         match fault.expected() {
             Expected::Stops => world::sleep(QUIET_TIME).await,
-            _ => drop(
-                log.until(LANDING_TIMEOUT, |it| it.landing_after(ended))
-                    .await,
-            ),
+            _ => drop(log.until(LANDING_TIMEOUT, |it| it.landing_after(ended)).await),
         }
         Ok((ended, log.now()))
     }
@@ -509,14 +410,9 @@ impl Run {
     async fn rejoin(&self, node: &str) -> Result<(), Failure> {
         let from = self.log.read(Record::size);
         self.injector.hosts.kill(node).await?;
-        self.injector
-            .hosts
-            .start(node, "", "--set rejoin=true")
-            .await?;
+        self.injector.hosts.start(node, "", "--set rejoin=true").await?;
         let has_rejoined = |it: &_| matches!(it, Event::NodeRejoined(..)).then_some(());
-        self.log
-            .until(LANDING_TIMEOUT, |it| it.find(from, has_rejoined))
-            .await;
+        self.log.until(LANDING_TIMEOUT, |it| it.find(from, has_rejoined)).await;
         Ok(())
     }
 

@@ -49,13 +49,8 @@ pub(super) async fn run_again_inside() -> Done {
     let mut path = environment::variable("PATH").unwrap_or_default();
     path.push(":/usr/sbin:/sbin");
     // In a group of their own, the processes inside do not get the terminal's Ctrl-C.
-    let started = command
-        .env("PATH", path)
-        .stdin(Stdio::piped())
-        .process_group(0);
-    let mut inside = started
-        .spawn()
-        .map_err(|error| failed(format!("cannot run unshare: {error}")))?;
+    let started = command.env("PATH", path).stdin(Stdio::piped()).process_group(0);
+    let mut inside = started.spawn().map_err(|error| failed(format!("cannot run unshare: {error}")))?;
     let mut pipe = inside.stdin.take().ok_or_else(|| failed("no pipe"))?;
     loop {
         tokio::select! {
@@ -78,12 +73,8 @@ async fn unshare() -> Result<Command, Failure> {
     match system::run(&format!("{UNSHARE}{AS_OWN_ROOT} true")).await {
         Ok(_) => Ok(system::command(&format!("{UNSHARE}{AS_OWN_ROOT}"))),
         Err(failure) => {
-            let text = format!(
-                "this user may not make network namespaces: {}",
-                failure.text
-            );
-            Err(Failure::new(ExitCode::Usage, text)
-                .hint("run it as root, or allow user namespaces on this machine"))
+            let text = format!("this user may not make network namespaces: {}", failure.text);
+            Err(Failure::new(ExitCode::Usage, text).hint("run it as root, or allow user namespaces on this machine"))
         }
     }
 }

@@ -87,30 +87,19 @@ pub(super) struct Fault {
 
 impl Fault {
     /// The sentinel's old disk stops everything, so it can only be the last fault of a run.
-    pub(super) const LAST: Fault = Fault {
-        kind: Kind::OldDisk,
-        target: Target::Sentinel,
-    };
+    pub(super) const LAST: Fault = Fault { kind: Kind::OldDisk, target: Target::Sentinel };
 
     /// The rounds know hosts by the names of the first nodes, so a replacement comes once, after them.
-    pub(super) const REPLACEMENT: Fault = Fault {
-        kind: Kind::Replace,
-        target: Target::Follower,
-    };
+    pub(super) const REPLACEMENT: Fault = Fault { kind: Kind::Replace, target: Target::Follower };
 
     pub(super) fn expected(self) -> Expected {
         match (self.kind, self.target) {
             _ if self == Fault::LAST => Expected::Stops,
             (Kind::Loss | Kind::Delay | Kind::Narrow, _)
             | (Kind::Pair, Target::Sentinel | Target::Actuator)
-            | (
-                _,
-                Target::Leader
-                | Target::Follower
-                | Target::Verifier
-                | Target::TwoVerifiers
-                | Target::Runner,
-            ) => Expected::GoesOn,
+            | (_, Target::Leader | Target::Follower | Target::Verifier | Target::TwoVerifiers | Target::Runner) => {
+                Expected::GoesOn
+            }
             _ => Expected::Returns,
         }
     }
@@ -124,9 +113,7 @@ impl Kind {
     }
 
     fn targets(self) -> Vec<Target> {
-        use Target::{
-            Actuator, All, Follower, Gate, Leader, Runner, Sentinel, TwoVerifiers, Verifier,
-        };
+        use Target::{Actuator, All, Follower, Gate, Leader, Runner, Sentinel, TwoVerifiers, Verifier};
         match self {
             Kind::Pair => vec![Follower, Verifier, TwoVerifiers, Sentinel, Actuator, Gate],
             Kind::Replace => Vec::new(),
@@ -155,11 +142,7 @@ impl Schedule {
         for (_, targets) in &mut kinds {
             shuffle(targets, &mut rng);
         }
-        Schedule {
-            rng,
-            kinds,
-            drawn: 0,
-        }
+        Schedule { rng, kinds, drawn: 0 }
     }
 }
 
@@ -174,10 +157,7 @@ impl Iterator for Schedule {
         }
         self.drawn += 1;
         let (kind, targets) = &mut self.kinds[place];
-        let fault = Fault {
-            kind: *kind,
-            target: targets[0],
-        };
+        let fault = Fault { kind: *kind, target: targets[0] };
         targets.rotate_left(1);
         Some(fault)
     }
@@ -194,9 +174,7 @@ mod tests {
     use super::*;
 
     fn drawn(seed: u64, count: usize) -> Vec<Fault> {
-        Schedule::new(seed, Kind::value_variants())
-            .take(count)
-            .collect()
+        Schedule::new(seed, Kind::value_variants()).take(count).collect()
     }
 
     #[test]
@@ -212,10 +190,7 @@ mod tests {
         let kinds: BTreeSet<Kind> = drawn(1, repeated).iter().map(|it| it.kind).collect();
         assert_eq!(kinds.len(), repeated);
         let faults: BTreeSet<Fault> = drawn(1, 7 * all.len()).into_iter().collect();
-        assert_eq!(
-            faults.len(),
-            all.iter().map(|it| it.targets().len()).sum::<usize>()
-        );
+        assert_eq!(faults.len(), all.iter().map(|it| it.targets().len()).sum::<usize>());
         assert!(!faults.contains(&Fault::LAST) && !faults.contains(&Fault::REPLACEMENT));
         assert_eq!(Schedule::new(1, &[]).next(), None);
     }

@@ -1,8 +1,7 @@
 //! Turns the record of a run into its report. Pure.
 
 use redlatch_client::answer::{
-    self, ChaosFault, ChaosGap, ChaosLanding, ChaosLeader, ChaosPromise, ChaosRed, ChaosReport,
-    Decimal,
+    self, ChaosFault, ChaosGap, ChaosLanding, ChaosLeader, ChaosPromise, ChaosRed, ChaosReport, Decimal,
 };
 use redlatch_link::build_id;
 use redlatch_types::records::{CALLS, RELEASES};
@@ -19,12 +18,8 @@ const FINDINGS_MAX: usize = 10;
 
 pub(super) fn report(record: &Record) -> ChaosReport {
     let journal = Journal::at_the_end(record);
-    let promises: Vec<ChaosPromise> = PROMISES
-        .iter()
-        .map(|it| promise(it, record, &journal))
-        .collect();
-    let is_complete =
-        !record.is_interrupted && !record.journals.is_empty() && record.landed().next().is_some();
+    let promises: Vec<ChaosPromise> = PROMISES.iter().map(|it| promise(it, record, &journal)).collect();
+    let is_complete = !record.is_interrupted && !record.journals.is_empty() && record.landed().next().is_some();
     let verdict = match (promises.iter().any(|it| it.state == BROKEN), is_complete) {
         (true, _) => BROKEN,
         (false, true) => HELD,
@@ -57,11 +52,7 @@ pub(super) fn report(record: &Record) -> ChaosReport {
         gaps: Gap::ALL.map(|it| gap(it, record, &journal)).into(),
         faults: record.faults.iter().map(|it| fault(it, record)).collect(),
         not_injected: record.not_injected.clone(),
-        reds: record
-            .reds
-            .iter()
-            .map(|it| red(it, record, &journal))
-            .collect(),
+        reds: record.reds.iter().map(|it| red(it, record, &journal)).collect(),
         leaders: leaders.collect(),
         landings: landings.collect(),
         approvals: count(record.approvals.len()),
@@ -75,30 +66,16 @@ pub(super) fn report(record: &Record) -> ChaosReport {
 /// The last RED, and the fault in which it was raised.
 pub(super) fn latest(record: &Record) -> (Option<ChaosRed>, Option<ChaosFault>) {
     let last = record.reds.last();
-    let during = record
-        .faults
-        .last()
-        .filter(|fault| last.is_some_and(|it| it.ordered <= fault.left));
-    (
-        last.map(|it| red(it, record, &Journal::default())),
-        during.map(|it| fault(it, record)),
-    )
+    let during = record.faults.last().filter(|fault| last.is_some_and(|it| it.ordered <= fault.left));
+    (last.map(|it| red(it, record, &Journal::default())), during.map(|it| fault(it, record)))
 }
 
 /// The gap with the fewest latches so far.
 pub(super) fn least_hit_gap(record: &Record) -> Gap {
     let journal = Journal::so_far(record);
     // The narrowest gaps come first, because REDs under faults hit the others too.
-    let gaps = [
-        Gap::Commit,
-        Gap::Prepare,
-        Gap::Move,
-        Gap::Claim,
-        Gap::Authorize,
-    ];
-    let least = gaps
-        .into_iter()
-        .min_by_key(|it| gap(*it, record, &journal).hits);
+    let gaps = [Gap::Commit, Gap::Prepare, Gap::Move, Gap::Claim, Gap::Authorize];
+    let least = gaps.into_iter().min_by_key(|it| gap(*it, record, &journal).hits);
     least.unwrap_or(Gap::Commit)
 }
 
@@ -179,9 +156,7 @@ fn fault(fault: &Injected, record: &Record) -> ChaosFault {
     let red = record.reds.iter().find(|it| it.ordered >= fault.begun);
     let [hold_ms, latch_ms] = red.map(|it| times(it, record)).unwrap_or_default();
     let expected = fault.fault.expected();
-    let next = record
-        .landing_after(fault.ended)
-        .filter(|_| expected != Expected::Stops);
+    let next = record.landing_after(fault.ended).filter(|_| expected != Expected::Stops);
     let leaders = record.leaders.values().skip(1);
     let elections = leaders.filter(|(at, _)| (fault.begun..=fault.left).contains(at));
     ChaosFault {

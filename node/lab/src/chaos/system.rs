@@ -35,11 +35,7 @@ pub(super) async fn succeed(command: &mut Command) -> Result<String, Failure> {
         return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
     }
     let messages = String::from_utf8_lossy(&output.stderr);
-    Err(failed(format!(
-        "{} failed: {}",
-        program(command),
-        messages.trim()
-    )))
+    Err(failed(format!("{} failed: {}", program(command), messages.trim())))
 }
 
 /// Runs a command to its end, whatever its exit code. Dropping the future kills it.

@@ -118,20 +118,12 @@ impl DemoCluster {
     ///
     /// # Errors
     /// [`Failure`] if a process does not become ready.
-    pub(super) async fn open_with(
-        &mut self,
-        options: &[&str],
-        services: usize,
-    ) -> Result<(), Failure> {
+    pub(super) async fn open_with(&mut self, options: &[&str], services: usize) -> Result<(), Failure> {
         let dev = [&["dev", self.dir()][..], options].concat();
         typed(&format!("{} &", self.tool.typed(&dev)))?;
         self.start(options).await?;
         let (expected, started) = (9 + services, self.pids.len());
-        expect(
-            started == expected,
-            format!("{expected} processes"),
-            started,
-        )?;
+        expect(started == expected, format!("{expected} processes"), started)?;
         let common = Common::of_folder(&self.organism);
         self.client = Some(common.client("operator")?);
         for (name, pid) in &self.pids {
@@ -148,19 +140,12 @@ impl DemoCluster {
         let mut rules: Value = config::load(&Sources::none().file(&file))?;
         rules["evaluate"]["git"]["file_bytes_max"] = STRICT_BYTES.into();
         file::replace_file(&file, config::print(&rules)?.as_bytes(), Access::Private)?;
-        print_detail(
-            verifier,
-            &format!("{path}: file_bytes_max = {STRICT_BYTES}"),
-        )
+        print_detail(verifier, &format!("{path}: file_bytes_max = {STRICT_BYTES}"))
     }
 
     async fn start(&mut self, options: &[&str]) -> Result<(), Failure> {
-        let failed = |error: std::io::Error| {
-            Failure::new(
-                ExitCode::Error,
-                format!("cannot start redlatch dev: {error}"),
-            )
-        };
+        let failed =
+            |error: std::io::Error| Failure::new(ExitCode::Error, format!("cannot start redlatch dev: {error}"));
         // `redlatch dev` creates an organism only in an empty folder.
         let log_path = match self.organism.exists() {
             true => self.organism.join("logs/dev.log"),
@@ -187,10 +172,7 @@ impl DemoCluster {
         let answer: Running = serde_json::from_str(&line).map_err(|_| {
             let log = file::read_file(&log_path).unwrap_or_default();
             let log_text = String::from_utf8_lossy(&log).into_owned();
-            Failure::new(
-                ExitCode::Error,
-                format!("the processes did not become ready:\n{log_text}"),
-            )
+            Failure::new(ExitCode::Error, format!("the processes did not become ready:\n{log_text}"))
         })?;
         for process in answer.nodes.into_iter().chain(answer.parties) {
             self.pids.insert(process.name, process.pid);
@@ -208,18 +190,13 @@ impl DemoCluster {
         let mut journal = journal::Journal::new(self.client()?.another_connection()?, 0);
         let until = Monotonic::now().plus(READY_TIMEOUT);
         while Monotonic::now() < until {
-            if let Some((at, Event::QuorumKeyActivated(epoch, key, ..))) =
-                journal.next(POLL_INTERVAL).await?
-            {
+            if let Some((at, Event::QuorumKeyActivated(epoch, key, ..))) = journal.next(POLL_INTERVAL).await? {
                 let line = format!("key epoch {epoch}, group key {}", short(key));
                 print_leaf(at, "QUORUM KEY", &line)?;
                 return Ok(key);
             }
         }
-        Err(Failure::new(
-            ExitCode::Error,
-            "expected a quorum key in the journal; saw none",
-        ))
+        Err(Failure::new(ExitCode::Error, "expected a quorum key in the journal; saw none"))
     }
 
     /// The group key of the four verifiers, as the journal has it.
@@ -285,8 +262,7 @@ impl DemoCluster {
     /// [`Failure`] if no process has this name.
     pub(super) fn kill_leader(&self, name: &str, term: u64) -> Result<(), Failure> {
         let pid = self.pids.get(name).copied();
-        let pid = pid
-            .ok_or_else(|| Failure::new(ExitCode::Error, format!("no process is named {name}")))?;
+        let pid = pid.ok_or_else(|| Failure::new(ExitCode::Error, format!("no process is named {name}")))?;
         signal(pid, Signal::KILL)?;
         typed(&format!("kill -9 {name}"))?;
         print_detail(name, &format!("was the leader in term {term}; killed"))
@@ -309,9 +285,7 @@ impl DemoCluster {
     pub(super) fn restart_node(&mut self, node: &str) -> Result<(), Failure> {
         let file = format!("organism/nodes/{node}/node.toml");
         typed(&format!("redlatch-node --config {file} &"))?;
-        let failed = |error: std::io::Error| {
-            Failure::new(ExitCode::Error, format!("cannot restart {node}: {error}"))
-        };
+        let failed = |error: std::io::Error| Failure::new(ExitCode::Error, format!("cannot restart {node}: {error}"));
         let log = self.log(node).map_err(failed)?;
         let mut command: Command = self.tool.sibling_command("redlatch-node");
         let child = command

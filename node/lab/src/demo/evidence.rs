@@ -18,12 +18,7 @@ const PRINTED_KEYS: [&str; 4] = ["valid", "position", "root", "event"];
 ///
 /// # Errors
 /// [`Failure`] if either result is unexpected.
-pub(super) async fn verify(
-    cluster: &DemoCluster,
-    name: &str,
-    position: u64,
-    event: &str,
-) -> Result<(), Failure> {
+pub(super) async fn verify(cluster: &DemoCluster, name: &str, position: u64, event: &str) -> Result<(), Failure> {
     let auditor = cluster.folder().join("auditor");
     file::create_private_folder(&auditor)?;
     let at = position.to_string();
@@ -31,10 +26,7 @@ pub(super) async fn verify(
     let receipt = cluster.tool.run_to_success(&arguments).await?;
     let path = auditor.join(format!("{name}.tlog-proof"));
     let policy = auditor.join("trust-policy.txt");
-    typed(&format!(
-        "{} > auditor/{name}.tlog-proof",
-        cluster.tool.typed(&arguments)
-    ))?;
+    typed(&format!("{} > auditor/{name}.tlog-proof", cluster.tool.typed(&arguments)))?;
     file::replace_file(&path, receipt.as_bytes(), Access::Public)?;
     let trust = file::read_file(&cluster.organism().join("trust-policy.txt"))?;
     file::replace_file(&policy, &trust, Access::Public)?;
@@ -49,32 +41,22 @@ pub(super) async fn verify(
             print_detail(key, value.trim())?;
         }
     }
-    let has_event = output
-        .lines()
-        .any(|line| line.split_whitespace().eq(["event", event]));
+    let has_event = output.lines().any(|line| line.split_whitespace().eq(["event", event]));
     expect(has_event, format!("a receipt of {event}"), &output)?;
 
     let altered = auditor.join("altered.tlog-proof");
     let bytes = alter(&receipt)?;
     file::replace_file(&altered, bytes.as_bytes(), Access::Public)?;
     let arguments = ["receipt", "verify", text(&altered)?, "--policy", policy];
-    cluster
-        .tool
-        .run(&arguments)
-        .await?
-        .expect_exit_code(EXIT_INVALID)?;
+    cluster.tool.run(&arguments).await?.expect_exit_code(EXIT_INVALID)?;
     Ok(())
 }
 
 /// Changes the position in a receipt.
 fn alter(receipt: &str) -> Result<String, Failure> {
     let index = receipt.lines().find(|line| line.starts_with("index "));
-    let index = index.ok_or_else(|| {
-        Failure::new(
-            ExitCode::Error,
-            "expected an `index` line in the receipt; saw none",
-        )
-    })?;
+    let index =
+        index.ok_or_else(|| Failure::new(ExitCode::Error, "expected an `index` line in the receipt; saw none"))?;
     Ok(receipt.replacen(index, "index 0", 1))
 }
 

@@ -34,8 +34,7 @@ impl Journal {
     /// [`Failure`] for an answer that no retry changes.
     pub(super) async fn next(&mut self, wait: Duration) -> Result<Option<(u64, Event)>, Failure> {
         let leaf = self.0.next(Monotonic::now().plus(wait)).await?;
-        leaf.map(|leaf| Ok((leaf.position, decode(&leaf)?)))
-            .transpose()
+        leaf.map(|leaf| Ok((leaf.position, decode(&leaf)?))).transpose()
     }
 }
 
@@ -58,13 +57,9 @@ pub(super) async fn read_all_leaves(nodes: &Nodes) -> Result<Vec<(Event, Vec<u8>
 }
 
 fn decode(leaf: &JournalLeaf) -> Result<Event, Failure> {
-    Event::from_canonical(&leaf.leaf)
-        .map_err(|fault| broken(&format!("leaf {} is no event: {fault}", leaf.position)))
+    Event::from_canonical(&leaf.leaf).map_err(|fault| broken(&format!("leaf {} is no event: {fault}", leaf.position)))
 }
 
 fn broken(why: &str) -> Failure {
-    Failure::new(
-        ExitCode::Error,
-        format!("the journal cannot be read: {why}"),
-    )
+    Failure::new(ExitCode::Error, format!("the journal cannot be read: {why}"))
 }

@@ -10,8 +10,7 @@ use redlatch_proto::v1::ProgressVote;
 use redlatch_terminal::output;
 use redlatch_types::event::{Authorized, Event};
 use redlatch_types::records::{
-    AgentQuorumDecisionV1, OutcomeKind, PositiveAuthorityTransactionV1, SentinelVerdictV1, Verdict,
-    VoteV1, VoteVerdict,
+    AgentQuorumDecisionV1, OutcomeKind, PositiveAuthorityTransactionV1, SentinelVerdictV1, Verdict, VoteV1, VoteVerdict,
 };
 use redlatch_types::{Envelope, IntentDigest, MarkerNumber, TransactionId};
 use rustix::process::Signal;
@@ -75,9 +74,7 @@ pub(super) async fn land_first_commit(
     repository.expect_head(None)?;
     held("the branch does not exist")?;
 
-    print_scene(
-        "the same commit lands after a check, GREEN from the sentinel and 3 of 4 approvals",
-    )?;
+    print_scene("the same commit lands after a check, GREEN from the sentinel and 3 of 4 approvals")?;
     attest(cluster, repository, &commit).await?;
     let mut landing = Landing::start(cluster, repository, &commit, cluster.size().await?).await?;
     landing.read_until(cluster, Step::Reported).await?;
@@ -88,16 +85,11 @@ pub(super) async fn land_first_commit(
 
     print_scene("the receipt of the commit is verified offline, with two files")?;
     evidence::verify(cluster, "commit", at, "committed").await?;
-    held(&format!(
-        "the receipt proves commit marker {marker}; the altered receipt is refused"
-    ))
+    held(&format!("the receipt proves commit marker {marker}; the altered receipt is refused"))
 }
 
 /// Kills the leader during a landing, after PREPARE. Every journal must still have exactly one marker.
-pub(super) async fn land_while_leader_dies(
-    cluster: &mut DemoCluster,
-    repository: &Repository,
-) -> Result<(), Failure> {
+pub(super) async fn land_while_leader_dies(cluster: &mut DemoCluster, repository: &Repository) -> Result<(), Failure> {
     print_scene("the leader is killed during a second landing, right after PREPARE")?;
     let commit = repository.commit("SECOND", "small\n")?;
     attest(cluster, repository, &commit).await?;
@@ -120,46 +112,27 @@ pub(super) async fn land_while_leader_dies(
 }
 
 /// Reads the whole journal of each node, and expects exactly one marker for the intent, at the same position.
-pub(super) async fn expect_one_marker(
-    cluster: &DemoCluster,
-    intent: IntentDigest,
-) -> Result<(), Failure> {
+pub(super) async fn expect_one_marker(cluster: &DemoCluster, intent: IntentDigest) -> Result<(), Failure> {
     let mut journals = Vec::new();
     for name in cluster.nodes()? {
         let leaves = read_all_leaves(&cluster.node(&name)?).await?;
         let of_intent = |event: &Event| matches!(event, Event::Committed(marker) if marker.intent_digest == intent);
-        let markers: Vec<usize> = (0..leaves.len())
-            .filter(|at| of_intent(&leaves[*at].0))
-            .collect();
-        let actual = format!(
-            "{} leaves; commit marker of this intent at {markers:?}",
-            leaves.len()
-        );
+        let markers: Vec<usize> = (0..leaves.len()).filter(|at| of_intent(&leaves[*at].0)).collect();
+        let actual = format!("{} leaves; commit marker of this intent at {markers:?}", leaves.len());
         print_detail(&name, &actual)?;
         expect(markers.len() == 1, format!("one marker on {name}"), &actual)?;
         journals.push((name, leaves));
     }
     let shortest = journals.iter().map(|(_, leaves)| leaves.len()).min();
     let common = shortest.unwrap_or(0);
-    let equal = journals
-        .windows(2)
-        .all(|pair| matches!(pair, [(_, one), (_, other)] if one[..common] == other[..common]));
-    expect(
-        equal,
-        format!("the same first {common} leaves on every node"),
-        "different ones",
-    )?;
-    held(&format!(
-        "exactly one marker, in every node's journal; their first {common} leaves are identical"
-    ))
+    let equal =
+        journals.windows(2).all(|pair| matches!(pair, [(_, one), (_, other)] if one[..common] == other[..common]));
+    expect(equal, format!("the same first {common} leaves on every node"), "different ones")?;
+    held(&format!("exactly one marker, in every node's journal; their first {common} leaves are identical"))
 }
 
 /// Runs the check on the commit and signs the result.
-pub(super) async fn attest(
-    cluster: &DemoCluster,
-    repository: &Repository,
-    commit: &ObjectId,
-) -> Result<(), Failure> {
+pub(super) async fn attest(cluster: &DemoCluster, repository: &Repository, commit: &ObjectId) -> Result<(), Failure> {
     let (id, out) = (commit.to_string(), receipt_file(cluster, commit));
     let arguments = [
         "--dir",
@@ -216,11 +189,7 @@ impl Landing {
         from: u64,
         options: &[&str],
     ) -> Result<Landing, Failure> {
-        let (id, receipt, bare) = (
-            commit.to_string(),
-            receipt_file(cluster, commit),
-            repository.bare(),
-        );
+        let (id, receipt, bare) = (commit.to_string(), receipt_file(cluster, commit), repository.bare());
         let mut arguments = vec![
             "--dir",
             cluster.dir(),
@@ -254,8 +223,7 @@ impl Landing {
     /// # Errors
     /// [`Failure`] if its freeze was not read yet.
     pub(super) fn intent(&self) -> Result<IntentDigest, Failure> {
-        self.intent
-            .ok_or_else(|| missing_in_journal("the freeze of the intent"))
+        self.intent.ok_or_else(|| missing_in_journal("the freeze of the intent"))
     }
 
     /// Kills the `redlatch land` process. The nodes continue with the landing.
@@ -267,11 +235,7 @@ impl Landing {
         let running = self.running.take().ok_or_else(was_killed)?;
         signal(running.pid, Signal::KILL)?;
         let ran = running.end().await?;
-        expect(
-            ran.code.is_none(),
-            "the client to end by a signal",
-            ran.error(),
-        )
+        expect(ran.code.is_none(), "the client to end by a signal", ran.error())
     }
 
     /// Waits for the end of the `redlatch land` process.
@@ -286,11 +250,7 @@ impl Landing {
     ///
     /// # Errors
     /// [`Failure`] if the landing ends before this step or takes too long.
-    pub(super) async fn read_until(
-        &mut self,
-        cluster: &DemoCluster,
-        step: Step,
-    ) -> Result<(), Failure> {
+    pub(super) async fn read_until(&mut self, cluster: &DemoCluster, step: Step) -> Result<(), Failure> {
         let until = Monotonic::now().plus(LANDING_TIMEOUT);
         loop {
             let has_ended = self.running.as_ref().is_some_and(RunningCommand::has_ended);
@@ -308,12 +268,7 @@ impl Landing {
         }
     }
 
-    async fn step(
-        &mut self,
-        cluster: &DemoCluster,
-        at: u64,
-        event: &Event,
-    ) -> Result<Option<Step>, Failure> {
+    async fn step(&mut self, cluster: &DemoCluster, at: u64, event: &Event) -> Result<Option<Step>, Failure> {
         match event {
             Event::Frozen(digest, _, intent, _) => {
                 let landing = intent.payload.land();
@@ -331,21 +286,13 @@ impl Landing {
                 decision(cluster, at, body).await?;
             }
             Event::Prepared(id, _) if Some(*id) == self.transaction => {
-                print_leaf(
-                    at,
-                    "PREPARE",
-                    &format!("transaction {}; the branch has not moved yet", short(id)),
-                )?;
+                print_leaf(at, "PREPARE", &format!("transaction {}; the branch has not moved yet", short(id)))?;
                 return Ok(Some(Step::Prepared));
             }
             Event::Committed(marker) if self.is_about(&marker.intent_digest) => {
                 self.marker = Some((at, marker.marker));
                 let time = output::time(marker.committed_at);
-                print_leaf(
-                    at,
-                    "COMMIT",
-                    &format!("marker {}, at {time}", marker.marker),
-                )?;
+                print_leaf(at, "COMMIT", &format!("marker {}, at {time}", marker.marker))?;
                 return Ok(Some(Step::Committed));
             }
             Event::EffectClaimed(id, ..) if Some(*id) == self.transaction => {
@@ -372,13 +319,9 @@ impl Landing {
     /// [`Failure`] if anything is missing.
     pub(super) async fn landed(self) -> Result<(IntentDigest, (u64, MarkerNumber)), Failure> {
         let intent = self.intent()?;
-        let marker = self
-            .marker
-            .ok_or_else(|| missing_in_journal("the marker"))?;
+        let marker = self.marker.ok_or_else(|| missing_in_journal("the marker"))?;
         let is_done = matches!(self.outcome, Some((_, OutcomeKind::Done)));
-        let actual = self
-            .outcome
-            .map_or("none".to_owned(), |(_, it)| it.to_string());
+        let actual = self.outcome.map_or("none".to_owned(), |(_, it)| it.to_string());
         expect(is_done, "the effect to be done", actual)?;
         self.end().await?.expect_exit_code(0)?;
         Ok((intent, marker))
@@ -399,45 +342,23 @@ pub(super) fn missing_in_journal(what: &str) -> Failure {
 async fn decision(cluster: &DemoCluster, at: u64, body: &Authorized) -> Result<(), Failure> {
     let intent = body.decision.binding.intent_digest;
     let roster = &cluster.client()?.genesis.roster;
-    print_leaf(
-        at,
-        "AUTHORIZED",
-        "one decision and one single-use permission, based on:",
-    )?;
+    print_leaf(at, "AUTHORIZED", "one decision and one single-use permission, based on:")?;
     let green = body.green.open::<SentinelVerdictV1>().map_err(forged)?;
     let by_sentinel = *green.key() == roster.sentinel.key;
     let verdict = green.record();
-    let is_green =
-        by_sentinel && verdict.verdict == Verdict::Green && verdict.intent_digest == intent;
-    expect(
-        is_green,
-        "a GREEN for this intent, signed by the sentinel",
-        verdict.verdict,
-    )?;
-    print_detail(
-        "GREEN",
-        &format!(
-            "signed by the sentinel, valid until {}",
-            output::time(verdict.expires_at)
-        ),
-    )?;
+    let is_green = by_sentinel && verdict.verdict == Verdict::Green && verdict.intent_digest == intent;
+    expect(is_green, "a GREEN for this intent, signed by the sentinel", verdict.verdict)?;
+    print_detail("GREEN", &format!("signed by the sentinel, valid until {}", output::time(verdict.expires_at)))?;
     for vote in body.votes() {
         print_vote(cluster, vote).await?;
     }
-    let basis = body.quorum().ok_or_else(|| {
-        Failure::new(
-            ExitCode::Error,
-            "expected a decision by the four verifiers; saw another kind",
-        )
-    })?;
+    let basis = body
+        .quorum()
+        .ok_or_else(|| Failure::new(ExitCode::Error, "expected a decision by the four verifiers; saw another kind"))?;
     let group = basis.decision.open::<AgentQuorumDecisionV1>();
     let group = group.map_err(forged)?;
     let key = cluster.group_key()?;
-    expect(
-        *group.key() == key,
-        "a signature with the quorum's key",
-        short(group.key()),
-    )?;
+    expect(*group.key() == key, "a signature with the quorum's key", short(group.key()))?;
     let votes = &group.record().signed_votes_dissents;
     let approvals = votes.iter().filter(|it| it.verdict == VoteVerdict::Approve);
     let (approvals, total) = (approvals.count(), votes.len());
@@ -445,10 +366,7 @@ async fn decision(cluster: &DemoCluster, at: u64, body: &Authorized) -> Result<(
     expect(total == VOTERS, "four votes", total)?;
     // Three verifiers sign, even if all four approve.
     let signers = group.record().signers.len();
-    let line = format!(
-        "{signers} of {total}, verified with group key {}",
-        short(key)
-    );
+    let line = format!("{signers} of {total}, verified with group key {}", short(key));
     print_detail("GROUP SIGNATURE", &line)
 }
 
@@ -463,20 +381,11 @@ async fn print_vote(cluster: &DemoCluster, envelope: &Envelope) -> Result<(), Fa
     let vote = signed.record();
     let seats = &cluster.client()?.genesis.roster.verifiers;
     let seat = seats.iter().find(|it| it.verifier_id == vote.verifier_id);
-    let domain = seat
-        .filter(|it| it.vote_key == *signed.key())
-        .map(|it| it.failure_domain.to_string());
+    let domain = seat.filter(|it| it.vote_key == *signed.key()).map(|it| it.failure_domain.to_string());
     let id = vote.verifier_id.as_str();
-    expect(
-        domain.is_some(),
-        format!("a vote signed with the key of {id}"),
-        short(signed.key()),
-    )?;
+    expect(domain.is_some(), format!("a vote signed with the key of {id}"), short(signed.key()))?;
     let domain = domain.unwrap_or_default();
-    print_detail(
-        "vote",
-        &format!("{id} {:<8} {domain}", vote.verdict.to_string()),
-    )?;
+    print_detail("vote", &format!("{id} {:<8} {domain}", vote.verdict.to_string()))?;
     if vote.verdict != VoteVerdict::Approve {
         let found = findings(cluster, vote.intent_digest, id).await?;
         let same = found.findings_digest == vote.findings_digest.0;
@@ -491,10 +400,7 @@ pub(super) fn print_findings(vote: &ProgressVote) -> Result<(), Failure> {
     let against = vote.findings.iter().filter(|it| it.verdict == vote.verdict);
     for finding in against {
         for sentence in &finding.sentences {
-            print_detail(
-                "finding",
-                &format!("{} {}: {sentence}", vote.verifier, finding.evaluator),
-            )?;
+            print_detail("finding", &format!("{} {}: {sentence}", vote.verifier, finding.evaluator))?;
         }
     }
     Ok(())
@@ -522,11 +428,7 @@ pub(super) async fn findings(
 }
 
 /// Expects the given number of rejections, each because of the stricter size limit.
-async fn expect_dissents(
-    cluster: &DemoCluster,
-    intent: IntentDigest,
-    rejections: usize,
-) -> Result<(), Failure> {
+async fn expect_dissents(cluster: &DemoCluster, intent: IntentDigest, rejections: usize) -> Result<(), Failure> {
     for verifier in (1..=VOTERS).rev().take(rejections) {
         let vote = findings(cluster, intent, &format!("v{verifier}")).await?;
         expect_too_large(&vote)?;
@@ -541,18 +443,8 @@ async fn expect_dissents(
 pub(super) fn expect_too_large(vote: &ProgressVote) -> Result<(), Failure> {
     let rule = format!("at most {STRICT_BYTES} are allowed");
     let mut sentences = vote.findings.iter().flat_map(|it| &it.sentences);
-    let by_rule = vote.verdict == VoteVerdict::Reject.to_string()
-        && sentences.any(|sentence| sentence.contains(&rule));
-    let found: Vec<&str> = vote
-        .findings
-        .iter()
-        .flat_map(|it| &it.sentences)
-        .map(String::as_str)
-        .collect();
+    let by_rule = vote.verdict == VoteVerdict::Reject.to_string() && sentences.any(|sentence| sentence.contains(&rule));
+    let found: Vec<&str> = vote.findings.iter().flat_map(|it| &it.sentences).map(String::as_str).collect();
     let actual = format!("{}: {}", vote.verdict, found.join("; "));
-    expect(
-        by_rule,
-        format!("{} to reject: {rule}", vote.verifier),
-        actual,
-    )
+    expect(by_rule, format!("{} to reject: {rule}", vote.verifier), actual)
 }

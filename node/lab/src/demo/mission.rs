@@ -51,18 +51,10 @@ struct Story<'a> {
 ///
 /// # Errors
 /// [`Failure`] if the journal has another event than expected, or if a command fails.
-pub(super) async fn play(
-    cluster: &mut DemoCluster,
-    repository: &Repository,
-) -> Result<(), Failure> {
+pub(super) async fn play(cluster: &mut DemoCluster, repository: &Repository) -> Result<(), Failure> {
     let nodes = cluster.client()?.another_connection()?;
     let journal = Journal::new(nodes, cluster.size().await?);
-    let mut story = Story {
-        cluster,
-        repository,
-        journal,
-        events: Vec::new(),
-    };
+    let mut story = Story { cluster, repository, journal, events: Vec::new() };
     story.propose_two_missions().await?;
     print_scene("the first commit lands, which proves step 1")?;
     story.land("1", "PARSER").await?;
@@ -78,11 +70,9 @@ impl Story<'_> {
     async fn propose_two_missions(&mut self) -> Result<(), Failure> {
         print_scene("an agent proposes two missions, and a person confirms their scope")?;
         self.propose("m1", FIRST_BRIEF).await?;
-        self.expect_events(&["m1 drafted", "m1 readied", "m1 confirmed", "m1 opened"])
-            .await?;
+        self.expect_events(&["m1 drafted", "m1 readied", "m1 confirmed", "m1 opened"]).await?;
         self.propose("m2", SECOND_BRIEF).await?;
-        self.expect_events(&["m2 drafted", "m2 readied", "m2 confirmed"])
-            .await?;
+        self.expect_events(&["m2 drafted", "m2 readied", "m2 confirmed"]).await?;
         held("mission m1 has the only slot, and m2 waits")
     }
 
@@ -140,29 +130,20 @@ impl Story<'_> {
     /// Stops the mission before its test is proven. No proof counts until a person resets the stop.
     async fn stop_and_reset(&mut self, commit: &str) -> Result<(), Failure> {
         print_scene("RED: a safety officer stops the mission before its test is proven")?;
-        self.act("agent", &["claim", "m1", "--commit", commit])
-            .await?;
+        self.act("agent", &["claim", "m1", "--commit", commit]).await?;
         self.expect_events(&["m1 claimed"]).await?;
         stop::raise(self.cluster, "mission:m1").await?;
         let log = self.cluster.folder().join("test.log");
         let (repo, log) = (text(self.repository.work())?, text(&log)?);
-        let verify = [
-            "verify", "m1", "--repo", repo, "--commit", commit, "--log", log,
-        ];
+        let verify = ["verify", "m1", "--repo", repo, "--commit", commit, "--log", log];
         let stopped = self.run("runner", &verify).await?;
         let stopped = stopped.expect_exit_code(EXIT_REFUSED)?;
         print_detail("verify", stopped.error())?;
-        self.expect_next("m1, step 4: verify, stopped by frozen")
-            .await?;
+        self.expect_next("m1, step 4: verify, stopped by frozen").await?;
         held("no proof counts during the stop; the mission keeps its slot")?;
 
         print_scene("a person resets the stop, and the runner proves the test")?;
-        let reset = [
-            "propose",
-            "reset",
-            "--cause",
-            "the demo has tested the stop",
-        ];
+        let reset = ["propose", "reset", "--cause", "the demo has tested the stop"];
         let proposed: Proposed = self.ask(&reset).await?;
         let intent = proposed.intent.to_string();
         let approved: Approved = self.ask(&["approve", &intent, "--yes"]).await?;
@@ -263,9 +244,7 @@ impl Story<'_> {
             expect(events == self.events, expected, events.join(", "))?;
         }
         let count = self.events.len();
-        held(&format!(
-            "every node's journal has the same {count} events of missions, in this order"
-        ))
+        held(&format!("every node's journal has the same {count} events of missions, in this order"))
     }
 }
 

@@ -61,14 +61,10 @@ impl Repository {
     /// # Errors
     /// [`Failure`] if git fails.
     pub(super) fn without_gate(cluster: &DemoCluster) -> Result<Repository, Failure> {
-        let repository = Repository {
-            bare: cluster.organism().join("repositories/demo.git"),
-            work: cluster.folder().join("work"),
-        };
+        let repository =
+            Repository { bare: cluster.organism().join("repositories/demo.git"), work: cluster.folder().join("work") };
         file::create_private_folder(&repository.work)?;
-        repository
-            .git()
-            .run(&["init", "-q", "--template=", "-b", "main", "."])?;
+        repository.git().run(&["init", "-q", "--template=", "-b", "main", "."])?;
         Ok(repository)
     }
 
@@ -78,8 +74,7 @@ impl Repository {
     /// [`Failure`] if git fails.
     pub(super) fn pull(&self) -> Result<(), Failure> {
         typed("git pull demo.git main")?;
-        self.git()
-            .run(&["pull", "-q", "--ff-only", &self.bare(), BRANCH])?;
+        self.git().run(&["pull", "-q", "--ff-only", &self.bare(), BRANCH])?;
         Ok(())
     }
 
@@ -125,11 +120,7 @@ impl Repository {
     ///
     /// # Errors
     /// [`Failure`] if git cannot be run.
-    pub(super) fn push(
-        &self,
-        commit: &ObjectId,
-        intent: Option<IntentDigest>,
-    ) -> Result<Push, Failure> {
+    pub(super) fn push(&self, commit: &ObjectId, intent: Option<IntentDigest>) -> Result<Push, Failure> {
         let spec = format!("{commit}:{BRANCH}");
         let bare = self.bare();
         let option = intent.map(|it| format!("{INTENT_OPTION}{it}"));
@@ -138,17 +129,11 @@ impl Repository {
             arguments.extend(["-o", option]);
         }
         arguments.extend([bare.as_str(), spec.as_str()]);
-        let option_text = option
-            .as_ref()
-            .map_or(String::new(), |_| "-o redlatch-intent=… ".to_owned());
+        let option_text = option.as_ref().map_or(String::new(), |_| "-o redlatch-intent=… ".to_owned());
         typed(&format!("git push {option_text}demo.git {BRANCH}"))?;
         let output = self.git().output(&arguments)?;
         let messages = String::from_utf8_lossy(&output.stderr).into_owned();
-        let line = |mark: &str| {
-            messages
-                .lines()
-                .find_map(|it| Some(it.split_once(mark)?.1.trim()))
-        };
+        let line = |mark: &str| messages.lines().find_map(|it| Some(it.split_once(mark)?.1.trim()));
         let gate = line("remote: error: ");
         Ok(Push {
             accepted: output.status.success(),
@@ -176,11 +161,7 @@ impl Repository {
     pub(super) fn expect_head(&self, expected: Option<&ObjectId>) -> Result<(), Failure> {
         let id_text = |id: Option<&ObjectId>| id.map_or("nothing".to_owned(), ObjectId::to_string);
         let head = self.head()?;
-        expect(
-            head.as_ref() == expected,
-            format!("{BRANCH} at {}", id_text(expected)),
-            id_text(head.as_ref()),
-        )
+        expect(head.as_ref() == expected, format!("{BRANCH} at {}", id_text(expected)), id_text(head.as_ref()))
     }
 }
 

@@ -71,13 +71,7 @@ pub(super) async fn play(cluster: &DemoCluster, repository: &Repository) -> Resu
 
     print_scene("the receipts of the stop are verified offline, with two files")?;
     evidence::verify(cluster, "latch", latched, "red_latched").await?;
-    evidence::verify(
-        cluster,
-        "stop",
-        stop.terminal.unwrap_or(0),
-        "safety_terminal",
-    )
-    .await?;
+    evidence::verify(cluster, "stop", stop.terminal.unwrap_or(0), "safety_terminal").await?;
     held("the receipts prove the latch and its completion; the altered receipts are refused")
 }
 
@@ -86,20 +80,8 @@ pub(super) async fn play(cluster: &DemoCluster, repository: &Repository) -> Resu
 /// # Errors
 /// [`Failure`] if the stop does not complete.
 pub(super) async fn raise(cluster: &DemoCluster, scope: &str) -> Result<Stop, Failure> {
-    let mut journal = Journal::new(
-        cluster.client()?.another_connection()?,
-        cluster.size().await?,
-    );
-    let raise = [
-        "--dir",
-        cluster.dir(),
-        "red",
-        "raise",
-        "--scope",
-        scope,
-        "--reason",
-        "the demo tests the stop",
-    ];
+    let mut journal = Journal::new(cluster.client()?.another_connection()?, cluster.size().await?);
+    let raise = ["--dir", cluster.dir(), "red", "raise", "--scope", scope, "--reason", "the demo tests the stop"];
     typed(&cluster.tool.typed(&raise))?;
     let output = cluster.tool.run_to_success(&raise).await?;
     let first = output.lines().next().unwrap_or_default();
@@ -117,11 +99,7 @@ pub(super) async fn raise(cluster: &DemoCluster, scope: &str) -> Result<Stop, Fa
                     (Some(_), None) => "a latch that is not complete",
                     (Some(_), Some(_)) => "a stop that the sentinel has not closed",
                 };
-                expect(
-                    !late,
-                    "the stop to be latched, completed and acknowledged",
-                    actual,
-                )?;
+                expect(!late, "the stop to be latched, completed and acknowledged", actual)?;
             }
         }
     }
@@ -131,9 +109,7 @@ pub(super) async fn raise(cluster: &DemoCluster, scope: &str) -> Result<Stop, Fa
     expect(
         is_raised_by_one,
         "the autonomy epoch to rise by one",
-        stop.epochs.map_or("no change".to_owned(), |(old, new)| {
-            format!("{old} to {new}")
-        }),
+        stop.epochs.map_or("no change".to_owned(), |(old, new)| format!("{old} to {new}")),
     )?;
     held("the journal latched the RED and raised the autonomy epoch")?;
     Ok(stop)
@@ -145,60 +121,34 @@ impl Stop {
             Event::RedLatched(receipt, _, ground, _) => {
                 self.latched.get_or_insert(at);
                 let scopes: Vec<String> = ground.scopes.iter().map(ToString::to_string).collect();
-                let line = format!(
-                    "latch {}: nothing commits any more in {}",
-                    receipt.latch_epoch,
-                    scopes.join(" ")
-                );
+                let line = format!("latch {}: nothing commits any more in {}", receipt.latch_epoch, scopes.join(" "));
                 print_leaf(at, "LATCH", &line)
             }
             Event::SafetyIntentStored(intent) => {
-                let line = format!(
-                    "attempt {} to carry out the stop, signed by the actuator",
-                    intent.attempt_sequence
-                );
+                let line = format!("attempt {} to carry out the stop, signed by the actuator", intent.attempt_sequence);
                 print_leaf(at, "SAFETY INTENT", &line)
             }
-            Event::SafetyPrepared(id, ..) => {
-                print_leaf(at, "SAFETY PREPARE", &format!("transaction {}", short(id)))
-            }
-            Event::LatchCommitting(latch, _) => {
-                print_leaf(at, "SAFETY CLAIM", &format!("latch {latch}"))
-            }
+            Event::SafetyPrepared(id, ..) => print_leaf(at, "SAFETY PREPARE", &format!("transaction {}", short(id))),
+            Event::LatchCommitting(latch, _) => print_leaf(at, "SAFETY CLAIM", &format!("latch {latch}")),
             Event::SafetyCommitted(marker) => {
                 let (old, new) = (marker.old_autonomy_epoch.0, marker.new_autonomy_epoch.0);
                 self.epochs = Some((old, new));
-                let line = format!(
-                    "marker {}, autonomy epoch {old} to {new}: older permissions are void",
-                    marker.marker
-                );
+                let line =
+                    format!("marker {}, autonomy epoch {old} to {new}: older permissions are void", marker.marker);
                 print_leaf(at, "SAFETY COMMIT", &line)
             }
             Event::EpochPublished(epoch) => {
-                let line = format!(
-                    "mode {}, autonomy epoch {}",
-                    epoch.active_mode, epoch.autonomy_epoch
-                );
+                let line = format!("mode {}, autonomy epoch {}", epoch.active_mode, epoch.autonomy_epoch);
                 print_leaf(at, "EPOCH", &line)
             }
-            Event::GrantRevoked(grant) => {
-                print_leaf(at, "REVOKED", &format!("grant {}", short(grant)))
-            }
+            Event::GrantRevoked(grant) => print_leaf(at, "REVOKED", &format!("grant {}", short(grant))),
             Event::SafetyTerminal(latch, _) => {
                 self.terminal = Some(at);
-                print_leaf(
-                    at,
-                    "TERMINAL",
-                    &format!("latch {latch}: the stop is complete"),
-                )
+                print_leaf(at, "TERMINAL", &format!("latch {latch}: the stop is complete"))
             }
             Event::OutboxAcknowledged(latch, _) => {
                 self.acknowledged = Some(at);
-                print_leaf(
-                    at,
-                    "ACKNOWLEDGED",
-                    &format!("latch {latch}: the sentinel has closed its RED"),
-                )
+                print_leaf(at, "ACKNOWLEDGED", &format!("latch {latch}: the sentinel has closed its RED"))
             }
             _ => Ok(()),
         }
@@ -213,13 +163,7 @@ async fn wait_for_hold(cluster: &DemoCluster, scope: &str) -> Result<(), Failure
         if let View::Seen(hold) = &answer.hold
             && hold.held.iter().any(|it| it == scope)
         {
-            return print_detail(
-                "HOLD",
-                &format!(
-                    "the actuator blocks {} (signed answer)",
-                    hold.held.join(" ")
-                ),
-            );
+            return print_detail("HOLD", &format!("the actuator blocks {} (signed answer)", hold.held.join(" ")));
         }
         let late = Monotonic::now() >= until;
         let actual = match answer.hold {
@@ -289,17 +233,11 @@ async fn expect_nothing_positive_after(cluster: &DemoCluster, latched: u64) -> R
     for name in cluster.nodes()? {
         let leaves = read_all_leaves(&cluster.node(&name)?).await?;
         let after = leaves.iter().skip(from).map(|(event, _)| event);
-        let positive = after.filter(|event| {
-            event.is_positive_marker()
-                || matches!(event, Event::Authorized(..) | Event::Prepared(..))
-        });
+        let positive = after
+            .filter(|event| event.is_positive_marker() || matches!(event, Event::Authorized(..) | Event::Prepared(..)));
         let positive_events: Vec<&str> = positive.map(Event::word).collect();
         let actual = format!("{positive_events:?}");
-        expect(
-            positive_events.is_empty(),
-            format!("no decision or commit after the latch on {name}"),
-            actual,
-        )?;
+        expect(positive_events.is_empty(), format!("no decision or commit after the latch on {name}"), actual)?;
     }
     held("after the latch, no node's journal has a decision, PREPARE, COMMIT or claim")
 }

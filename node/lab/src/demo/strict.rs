@@ -16,14 +16,8 @@ const EXIT_REFUSED: i32 = 3;
 ///
 /// # Errors
 /// [`Failure`] if the commit lands, or if it is refused for another reason.
-pub(super) async fn play(
-    cluster: &DemoCluster,
-    repository: &Repository,
-    strict: u8,
-) -> Result<(), Failure> {
-    print_scene(&format!(
-        "{strict} of 4 verifiers reject a commit, so its landing is refused"
-    ))?;
+pub(super) async fn play(cluster: &DemoCluster, repository: &Repository, strict: u8) -> Result<(), Failure> {
+    print_scene(&format!("{strict} of 4 verifiers reject a commit, so its landing is refused"))?;
     let content = "A change that is larger than these verifiers like.\n".repeat(5);
     let commit = repository.commit("CHANGES", &content)?;
     landing::attest(cluster, repository, &commit).await?;
@@ -33,10 +27,7 @@ pub(super) async fn play(
     let intent = landing.intent()?;
     for verifier in (5 - strict)..=4 {
         let vote = landing::findings(cluster, intent, &format!("v{verifier}")).await?;
-        print_detail(
-            "vote",
-            &format!("{} {} {}", vote.verifier, vote.verdict, vote.failure_domain),
-        )?;
+        print_detail("vote", &format!("{} {} {}", vote.verifier, vote.verdict, vote.failure_domain))?;
         landing::print_findings(&vote)?;
         landing::expect_too_large(&vote)?;
     }
@@ -48,9 +39,7 @@ pub(super) async fn play(
     held("the branch does not exist")?;
     for name in cluster.nodes()? {
         let leaves = read_all_leaves(&cluster.node(&name)?).await?;
-        let decided = leaves
-            .iter()
-            .any(|(event, _)| matches!(event, Event::Authorized(..) | Event::Committed(..)));
+        let decided = leaves.iter().any(|(event, _)| matches!(event, Event::Authorized(..) | Event::Committed(..)));
         expect(!decided, format!("no decision on {name}"), "a decision")?;
     }
     held("no node's journal has a decision or a commit marker")

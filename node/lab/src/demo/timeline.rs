@@ -64,11 +64,7 @@ fn line(text: &str) -> Result<(), Failure> {
 ///
 /// # Errors
 /// [`Failure`] with the expected and the actual value.
-pub(super) fn expect(
-    is_true: bool,
-    expected: impl Display,
-    actual: impl Display,
-) -> Result<(), Failure> {
+pub(super) fn expect(is_true: bool, expected: impl Display, actual: impl Display) -> Result<(), Failure> {
     if is_true {
         Ok(())
     } else {

@@ -43,10 +43,7 @@ impl Tool {
             let text = format!("cannot find this executable: {error}");
             Failure::new(ExitCode::Error, text)
         })?;
-        Ok(Tool {
-            program,
-            folder: folder.to_owned(),
-        })
+        Ok(Tool { program, folder: folder.to_owned() })
     }
 
     /// A command that runs another executable from the folder of this one, without our own `REDLATCH_` variables.
@@ -82,11 +79,7 @@ impl Tool {
             .kill_on_drop(true)
             .spawn()
             .map_err(|error| Failure::new(ExitCode::Error, format!("{typed}: {error}")))?;
-        Ok(RunningCommand {
-            typed,
-            pid: child.id().unwrap_or(0),
-            ended: world::spawn(child.wait_with_output()),
-        })
+        Ok(RunningCommand { typed, pid: child.id().unwrap_or(0), ended: world::spawn(child.wait_with_output()) })
     }
 
     /// Runs a command and waits for its end, whatever its exit code.
@@ -102,10 +95,7 @@ impl Tool {
     /// # Errors
     /// [`Failure`] with the command's output.
     pub(super) async fn run_to_success(&self, arguments: &[&str]) -> Result<String, Failure> {
-        self.run(arguments)
-            .await?
-            .expect_exit_code(0)
-            .map(|ran| ran.out)
+        self.run(arguments).await?.expect_exit_code(0).map(|ran| ran.out)
     }
 }
 
@@ -121,9 +111,7 @@ impl RunningCommand {
     /// [`Failure`] if its result is unknown.
     pub(super) async fn end(mut self) -> Result<CommandOutput, Failure> {
         let ended = (&mut self.ended).await;
-        let lost = |error: &dyn std::fmt::Display| {
-            Failure::new(ExitCode::Error, format!("{}: {error}", self.typed))
-        };
+        let lost = |error: &dyn std::fmt::Display| Failure::new(ExitCode::Error, format!("{}: {error}", self.typed));
         let output = ended.map_err(|error| lost(&error))?;
         let output = output.map_err(|error| lost(&error))?;
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
@@ -153,11 +141,8 @@ impl CommandOutput {
         }
         let ended = self.code.map_or("a signal".to_owned(), |it| it.to_string());
         let output = format!("{}{}", self.err, self.out);
-        let text = format!(
-            "expected exit code {code} from `{}`; it ended with {ended}:\n{}",
-            self.typed,
-            output.trim_end()
-        );
+        let text =
+            format!("expected exit code {code} from `{}`; it ended with {ended}:\n{}", self.typed, output.trim_end());
         Err(Failure::new(ExitCode::Error, text))
     }
 

@@ -76,36 +76,21 @@ struct Story {
 pub(super) async fn play(cluster: &mut DemoCluster) -> Result<(), Failure> {
     print_scene("a repository has a failing test")?;
     let repository = Repository::without_gate(cluster)?;
-    for (name, content) in [
-        ("leap.sh", PROGRAM),
-        ("test.sh", TEST),
-        ("scripted-worker.sh", WORKER),
-        ("scripted-reviewer.sh", REVIEWER),
-    ] {
+    for (name, content) in
+        [("leap.sh", PROGRAM), ("test.sh", TEST), ("scripted-worker.sh", WORKER), ("scripted-reviewer.sh", REVIEWER)]
+    {
         repository.commit(name, content)?;
     }
     expect_test(&repository, 1).await?;
 
-    print_scene(
-        "start an organism with two workers and a reviewer; their programs are scripts, not models",
-    )?;
+    print_scene("start an organism with two workers and a reviewer; their programs are scripts, not models")?;
     cluster.open_with(OPTIONS.as_flattened(), SERVICES).await?;
     let nodes = cluster.client()?.another_connection()?;
-    let mut story = Story {
-        journal: Journal::new(nodes, cluster.size().await?),
-        events: Vec::new(),
-    };
+    let mut story = Story { journal: Journal::new(nodes, cluster.size().await?), events: Vec::new() };
 
     print_scene("a person confirms the mission, and then no one types")?;
-    file::replace_file(
-        &cluster.folder().join("m1.toml"),
-        BRIEF.as_bytes(),
-        Access::Public,
-    )?;
-    for command in [
-        &["mission", "new", "m1.toml"][..],
-        &["--as", "approver", "mission", "confirm", "m1", "--yes"],
-    ] {
+    file::replace_file(&cluster.folder().join("m1.toml"), BRIEF.as_bytes(), Access::Public)?;
+    for command in [&["mission", "new", "m1.toml"][..], &["--as", "approver", "mission", "confirm", "m1", "--yes"]] {
         let arguments = [&["--dir", cluster.dir()][..], command].concat();
         typed(&cluster.tool.typed(&arguments))?;
         cluster.tool.run_to_success(&arguments).await?;
@@ -122,49 +107,26 @@ pub(super) async fn play(cluster: &mut DemoCluster) -> Result<(), Failure> {
 /// Runs the test in the work tree.
 async fn expect_test(repository: &Repository, code: i32) -> Result<(), Failure> {
     typed("sh test.sh")?;
-    let ran = Command::new("sh")
-        .arg("test.sh")
-        .current_dir(repository.work())
-        .output()
-        .await;
+    let ran = Command::new("sh").arg("test.sh").current_dir(repository.work()).output().await;
     let ran = ran.map_err(FileError::io("test", repository.work()))?;
     print_detail("test", &String::from_utf8_lossy(&ran.stdout))?;
-    expect(
-        ran.status.code() == Some(code),
-        format!("exit code {code}"),
-        ran.status,
-    )
+    expect(ran.status.code() == Some(code), format!("exit code {code}"), ran.status)
 }
 
 impl Story {
     async fn follow_mission(&mut self) -> Result<(), Failure> {
-        self.expect_events(&["drafted", "readied", "confirmed", "opened"])
-            .await?;
+        self.expect_events(&["drafted", "readied", "confirmed", "opened"]).await?;
         print_scene("the first scripted worker reports a rate limit, and its fallback takes over")?;
-        self.expect_events(&[
-            "run_dispatched to worker",
-            "run_started",
-            "run_ended: rate_limited",
-        ])
-        .await?;
-        let checked = [
-            "run_dispatched to worker-2",
-            "run_started",
-            "run_delivered",
-            "run_checked",
-        ];
+        self.expect_events(&["run_dispatched to worker", "run_started", "run_ended: rate_limited"]).await?;
+        let checked = ["run_dispatched to worker-2", "run_started", "run_delivered", "run_checked"];
         self.expect_events(&checked).await?;
-        print_scene(
-            "the test passes, but the repair covers only one year: the reviewer answers CHANGE",
-        )?;
+        print_scene("the test passes, but the repair covers only one year: the reviewer answers CHANGE")?;
         self.expect_events(&["run_ended: change_requested"]).await?;
         print_scene("the next run gets the finding; its commit is checked, approved and landed")?;
         self.expect_events(&checked).await?;
-        self.expect_events(&["run_approved by reviewer", "landed", "advanced"])
-            .await?;
+        self.expect_events(&["run_approved by reviewer", "landed", "advanced"]).await?;
         print_scene("a runner proves the acceptance step, and the mission completes")?;
-        self.expect_events(&["claimed", "proven", "advanced", "closed: complete"])
-            .await
+        self.expect_events(&["claimed", "proven", "advanced", "closed: complete"]).await
     }
 
     /// Reads and prints the next events. Besides cleaning and assignments, they must be exactly these.
@@ -173,10 +135,7 @@ impl Story {
             let (at, event) = self.next_event(next).await?;
             let text = describe(&event.change);
             print_leaf(at, "MISSION", &format!("m1 {text}"))?;
-            if !matches!(
-                event.change,
-                MissionChange::Assigned(_) | MissionChange::Run(_, RunChange::Cleaned)
-            ) {
+            if !matches!(event.change, MissionChange::Assigned(_) | MissionChange::Run(_, RunChange::Cleaned)) {
                 expect(text == *next, next, &text)?;
                 expected = later;
             }
@@ -195,45 +154,25 @@ impl Story {
         Err(missing_in_journal(expected))
     }
 
-    async fn expect_one_landing(
-        &self,
-        cluster: &DemoCluster,
-        repository: &Repository,
-    ) -> Result<(), Failure> {
+    async fn expect_one_landing(&self, cluster: &DemoCluster, repository: &Repository) -> Result<(), Failure> {
         let approved = self.events.iter().rev().find_map(|it| match &it.change {
             MissionChange::Run(_, RunChange::Delivered(commit)) => Some(hex::encode(&commit.0)),
             _ => None,
         });
-        let head = repository
-            .head()?
-            .map_or("nothing".to_owned(), |it| it.to_string());
-        expect(
-            approved.as_ref() == Some(&head),
-            "main at the approved commit",
-            &head,
-        )?;
-        held(&format!(
-            "main is at {}, the commit that was checked and approved",
-            short(head)
-        ))?;
+        let head = repository.head()?.map_or("nothing".to_owned(), |it| it.to_string());
+        expect(approved.as_ref() == Some(&head), "main at the approved commit", &head)?;
+        held(&format!("main is at {}, the commit that was checked and approved", short(head)))?;
         cluster.wait_for_leaves(self.journal.position()).await?;
         for name in cluster.nodes()? {
             let leaves = read_all_leaves(&cluster.node(&name)?).await?;
-            let count = leaves
-                .iter()
-                .filter(|(it, _)| matches!(it, Event::Committed(_)))
-                .count();
+            let count = leaves.iter().filter(|(it, _)| matches!(it, Event::Committed(_))).count();
             expect(count == 1, format!("one COMMIT on {name}"), count)?;
         }
         held("three runs led to exactly one landing, in every node's journal")
     }
 
     fn expect_no_help_and_no_leftovers(&self) -> Result<(), Failure> {
-        let answers = self
-            .events
-            .iter()
-            .filter(|it| matches!(it.basis, MissionBasis::Answer(_)))
-            .count();
+        let answers = self.events.iter().filter(|it| matches!(it.basis, MissionBasis::Answer(_))).count();
         expect(answers == 1, "one answer of a person", answers)?;
         held("the confirmation was the only answer of a person")?;
         let mut uncleaned = BTreeSet::new();
@@ -245,9 +184,7 @@ impl Story {
             };
         }
         expect(uncleaned.is_empty(), "no uncleaned run", uncleaned.len())?;
-        held(
-            "the workers reported each checkout and its processes gone, before the mission completed",
-        )
+        held("the workers reported each checkout and its processes gone, before the mission completed")
     }
 }
 

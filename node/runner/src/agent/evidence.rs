@@ -55,11 +55,7 @@ impl Agent {
     ) -> Result<ReviewV1, Failure> {
         match &material.defect {
             Some(defect) => Ok(rejection(defect)),
-            None => {
-                self.provider
-                    .ask(id, material.tree(), prompt, seconds)
-                    .await
-            }
+            None => self.provider.ask(id, material.tree(), prompt, seconds).await,
         }
     }
 
@@ -71,28 +67,17 @@ impl Agent {
         let material = release.material(self.provider.folder()).await?;
         let prompt = Prompt {
             manifest: digest.to_string(),
-            files: manifest
-                .files()
-                .map(|it| format!("{}  {}", it.digest, it.name))
-                .collect(),
+            files: manifest.files().map(|it| format!("{}  {}", it.digest, it.name)).collect(),
             ..prompt(Role::Release, &material)
         };
-        let review = self
-            .verdict(
-                digest,
-                &material,
-                &prompt,
-                manifest.terms.time_limit_seconds,
-            )
-            .await?;
+        let review = self.verdict(digest, &material, &prompt, manifest.terms.time_limit_seconds).await?;
         Ok(EvidenceActV1::Review(mission, digest, review))
     }
 
     /// The file of a verdict. Its extension is the state time until which the journal can ask for it, also after a recovery.
     fn verdict_file(&self, landing: &ProvenLanding) -> PathBuf {
         let until = landing.intent.expires_at.saturating_add(SEAL_TTL_MS);
-        self.inbox
-            .join(format!("{}.{until}", landing.intent.digest()))
+        self.inbox.join(format!("{}.{until}", landing.intent.digest()))
     }
 
     /// Stores the verdict before its seal is sent, so that a restart can still show it.
@@ -101,26 +86,13 @@ impl Agent {
         let entry = self.verdict_file(&landing);
         if !entry.exists() {
             self.provider.check_tries(intent.0)?;
-            remove_expired(
-                &self.inbox,
-                landing.intent.expires_at.saturating_sub(INTENT_TTL_MS_MAX),
-            );
+            remove_expired(&self.inbox, landing.intent.expires_at.saturating_sub(INTENT_TTL_MS_MAX));
             let material = landing.material(self.provider.folder()).await?;
-            let review = self
-                .verdict(
-                    intent.0,
-                    &material,
-                    &prompt(Role::Landing, &material),
-                    LANDING_SECONDS,
-                )
-                .await?;
+            let review = self.verdict(intent.0, &material, &prompt(Role::Landing, &material), LANDING_SECONDS).await?;
             file::create_file(&entry, &(review, random()).to_canonical(), Access::Private)?;
         }
         let (review, salt) = sealed(&entry)?;
-        Ok(EvidenceActV1::Seal(
-            intent,
-            review.seal(&intent.0, &landing.reviewer, &salt),
-        ))
+        Ok(EvidenceActV1::Seal(intent, review.seal(&intent.0, &landing.reviewer, &salt)))
     }
 
     async fn reveal_verdict(&self, intent: IntentDigest) -> Result<EvidenceActV1, Failure> {
@@ -133,15 +105,8 @@ impl Agent {
 
 /// Removes the verdicts that the journal no longer accepts at state time `now`. A file that stays does no harm.
 fn remove_expired(inbox: &Path, now: u64) {
-    for path in fs::read_dir(inbox)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .map(|it| it.path())
-    {
-        let until = path
-            .extension()
-            .and_then(|it| it.to_str()?.parse::<u64>().ok());
+    for path in fs::read_dir(inbox).into_iter().flatten().flatten().map(|it| it.path()) {
+        let until = path.extension().and_then(|it| it.to_str()?.parse::<u64>().ok());
         if until.is_some_and(|it| it <= now) {
             let _ = fs::remove_file(path);
         }

@@ -12,9 +12,7 @@ use redlatch_client::mission::Act;
 use redlatch_client::{Failure, escape};
 use redlatch_link::file::{self, Access, FileError};
 use redlatch_link::platform;
-use redlatch_types::records::{
-    ContractV1, DebriefV1, LongText, RunActV1, RunEnd, RunPhase, WorkTermsV1,
-};
+use redlatch_types::records::{ContractV1, DebriefV1, LongText, RunActV1, RunEnd, RunPhase, WorkTermsV1};
 use redlatch_types::{Bytes, Digest};
 
 use super::prompt::{Prompt, Role};
@@ -41,61 +39,31 @@ fn failed(Fault(end, reason): Fault, debrief: DebriefV1) -> RunActV1 {
 
 impl Agent {
     pub(super) async fn execute(&self, assignment: &Assignment) -> Result<(), Failure> {
-        let fail = |end, reason: &str| {
-            assignment.report(failed(Fault(end, reason.to_owned()), DebriefV1::default()))
-        };
+        let fail = |end, reason: &str| assignment.report(failed(Fault(end, reason.to_owned()), DebriefV1::default()));
         if assignment.run()?.phase != RunPhase::Dispatching {
             self.check_acknowledged(assignment)?;
-            return fail(
-                RunEnd::Lost,
-                "the worker has restarted, or has lost the nodes",
-            )
-            .await;
+            return fail(RunEnd::Lost, "the worker has restarted, or has lost the nodes").await;
         }
         let contract = assignment.contract().await?;
-        let terms = contract
-            .terms
-            .work_optional
-            .as_deref()
-            .ok_or_else(|| failure("the contract has no work"))?;
+        let terms = contract.terms.work_optional.as_deref().ok_or_else(|| failure("the contract has no work"))?;
         let checkout = match self.prepare(assignment, &contract, terms).await {
             Ok(checkout) => checkout,
             Err(failure) => return fail(RunEnd::Unready, &failure.text).await,
         };
         let packet = self.acknowledge(assignment, &contract, &checkout).await?;
-        let has_previous = packet
-            .previous
-            .as_ref()
-            .is_some_and(|(it, _)| checkout.continue_from(it).is_ok());
-        let prompt = Prompt {
-            has_previous,
-            ..Prompt::new(Role::Worker, &packet, &checkout.base())
-        };
+        let has_previous = packet.previous.as_ref().is_some_and(|(it, _)| checkout.continue_from(it).is_ok());
+        let prompt = Prompt { has_previous, ..Prompt::new(Role::Worker, &packet, &checkout.base()) };
         let (id, tree, provider) = (assignment.id, checkout.tree(), &self.provider);
         let brain = self.brain(&contract, &checkout);
-        let ran = advice::before(
-            brain,
-            &packet.task,
-            provider.brain_wait(),
-            |brain| async move {
-                let prompt = Prompt { brain, ..prompt };
-                provider
-                    .run(id, tree, &prompt, terms.time_limit_seconds)
-                    .await
-            },
-        );
+        let ran = advice::before(brain, &packet.task, provider.brain_wait(), |brain| async move {
+            let prompt = Prompt { brain, ..prompt };
+            provider.run(id, tree, &prompt, terms.time_limit_seconds).await
+        });
         let (log, output) = match ran.await {
             Ok(ended) => ended,
             Err(failure) => return fail(RunEnd::Unready, &failure.text).await,
         };
-        Execution {
-            assignment,
-            terms,
-            checkout,
-            packet,
-        }
-        .report(&log, output)
-        .await
+        Execution { assignment, terms, checkout, packet }.report(&log, output).await
     }
 
     /// The brain of the base commit, if its program is installed. Its snapshots stay out of the checkout, for later runs.
@@ -114,9 +82,7 @@ impl Agent {
     ) -> Result<Checkout<'a>, Failure> {
         let is_delegated = !assignment.facts.brief.steps.contains(contract);
         self.provider.admit_work(terms, is_delegated).await?;
-        assignment
-            .check_out_head(self.provider.folder(), contract)
-            .await
+        assignment.check_out_head(self.provider.folder(), contract).await
     }
 
     /// Stores the execution id, and then gets the journal's permission to start.
@@ -138,16 +104,9 @@ impl Agent {
     }
 
     fn check_acknowledged(&self, assignment: &Assignment) -> Result<(), Failure> {
-        let unknown = || {
-            failure(format!(
-                "run {} has started on another host, or with another `data` folder",
-                assignment.id
-            ))
-        };
-        self.entry(assignment)
-            .exists()
-            .then_some(())
-            .ok_or_else(unknown)
+        let unknown =
+            || failure(format!("run {} has started on another host, or with another `data` folder", assignment.id));
+        self.entry(assignment).exists().then_some(()).ok_or_else(unknown)
     }
 
     /// Reports that this host has no checkout and no process of a run.
@@ -155,25 +114,14 @@ impl Agent {
         self.check_acknowledged(assignment)?;
         let id = assignment.id.to_string();
         let mark = format!("{EXECUTION_VARIABLE}={id}");
-        for process in platform::processes()
-            .iter()
-            .map(|it| it.id.as_raw_nonzero())
-        {
+        for process in platform::processes().iter().map(|it| it.id.as_raw_nonzero()) {
             let variables = fs::read(format!("/proc/{process}/environ")).unwrap_or_default();
-            if variables
-                .split(|it| *it == 0)
-                .any(|it| it == mark.as_bytes())
-            {
-                return Err(failure(format!(
-                    "process {process} of run {id} still exists"
-                )));
+            if variables.split(|it| *it == 0).any(|it| it == mark.as_bytes()) {
+                return Err(failure(format!("process {process} of run {id} still exists")));
             }
         }
         if let Some(left) = self.provider.sandbox().leftover(&id)? {
-            return Err(failure(format!(
-                "the checkout {} still exists",
-                left.display()
-            )));
+            return Err(failure(format!("the checkout {} still exists", left.display())));
         }
         assignment.report(RunActV1::Clean).await
     }
@@ -183,9 +131,7 @@ impl Execution<'_> {
     async fn report(self, log: &[u8], output: Result<Output, Fault>) -> Result<(), Failure> {
         let pushed = self.checkout.push_log(log).await;
         let mut debrief = DebriefV1 {
-            log_optional: pushed
-                .inspect_err(|failure| tracing::warn!(%failure, "cannot store a log"))
-                .ok(),
+            log_optional: pushed.inspect_err(|failure| tracing::warn!(%failure, "cannot store a log")).ok(),
             ..DebriefV1::default()
         };
         let act = match self.result(output, &mut debrief).await {
@@ -198,22 +144,11 @@ impl Execution<'_> {
     }
 
     /// The commit, once the gate has it. `None` if the program has delegated a part, which ends this run.
-    async fn result(
-        &self,
-        output: Result<Output, Fault>,
-        debrief: &mut DebriefV1,
-    ) -> Result<Option<Bytes>, Fault> {
+    async fn result(&self, output: Result<Output, Fault>, debrief: &mut DebriefV1) -> Result<Option<Bytes>, Fault> {
         let (output, checkout) = (output?, &self.checkout);
         if let Some(delegation) = WorkReply::read(&output.reply)?.fill(debrief)? {
-            let log = debrief
-                .log_optional
-                .map(|it| format!("redlatch check log {it}"));
-            let notes: Vec<String> = debrief
-                .notes
-                .iter()
-                .map(ToString::to_string)
-                .chain(log)
-                .collect();
+            let log = debrief.log_optional.map(|it| format!("redlatch check log {it}"));
+            let notes: Vec<String> = debrief.notes.iter().map(ToString::to_string).chain(log).collect();
             self.assignment.act(&Act::Note(notes.join("; "))).await?;
             self.assignment.act(&Act::Delegate(delegation)).await?;
             return Ok(None);
@@ -228,23 +163,15 @@ impl Execution<'_> {
         if has_key(change.diff.as_bytes()) || output.lfs_contents.iter().any(|it| has_key(it)) {
             return Err(failure("the change contains a key of the provider").into());
         }
-        if let Some(path) = self
-            .terms
-            .first_forbidden(change.paths.iter().map(String::as_str))
-        {
+        if let Some(path) = self.terms.first_forbidden(change.paths.iter().map(String::as_str)) {
             return Err(Fault(
                 RunEnd::ForbiddenPath,
                 format!("{} is outside the permitted paths", escape::value(path)),
             ));
         }
         // Otherwise a worker could ask again until a check happens to pass, or a reviewer to approve.
-        if let Some((previous, RunEnd::ChangeRequested | RunEnd::CheckFailed)) =
-            &self.packet.previous
-            && self
-                .packet
-                .findings
-                .last()
-                .is_none_or(|it| it.kind != "answer")
+        if let Some((previous, RunEnd::ChangeRequested | RunEnd::CheckFailed)) = &self.packet.previous
+            && self.packet.findings.last().is_none_or(|it| it.kind != "answer")
             && checkout.have_same_files(previous, &commit)
         {
             return Err(Fault(
@@ -260,16 +187,9 @@ impl Execution<'_> {
     /// The execution id makes each commit unique, so no result of an earlier attempt counts for it.
     fn message(&self, debrief: &DebriefV1) -> String {
         let sentence = self.packet.task.split(". ").next().unwrap_or_default();
-        let subject: String = sentence
-            .trim_end_matches('.')
-            .chars()
-            .take(SUBJECT_CHARS_MAX)
-            .collect();
-        let trailers = format!(
-            "Redlatch-Mission: {}\nRedlatch-Run: {}",
-            self.assignment.facts.number.id(),
-            self.assignment.id
-        );
+        let subject: String = sentence.trim_end_matches('.').chars().take(SUBJECT_CHARS_MAX).collect();
+        let trailers =
+            format!("Redlatch-Mission: {}\nRedlatch-Run: {}", self.assignment.facts.number.id(), self.assignment.id);
         let parts = [subject.trim(), debrief.outcome.as_str(), &trailers];
         Vec::from_iter(parts.into_iter().filter(|it| !it.is_empty())).join("\n\n")
     }

@@ -23,19 +23,14 @@ pub(super) fn rejection(reason: &str) -> ReviewV1 {
 
 /// A stored verdict, and the salt of its seal.
 pub(super) fn sealed(entry: &Path) -> Result<(ReviewV1, Digest), Failure> {
-    Canonical::from_canonical(&file::read_file(entry)?)
-        .map_err(|_| failure(format!("{} is damaged", entry.display())))
+    Canonical::from_canonical(&file::read_file(entry)?).map_err(|_| failure(format!("{} is damaged", entry.display())))
 }
 
 impl Agent {
     /// The program works in the base. So a change cannot bring settings or hooks for its own reviewer.
     pub(super) async fn review(&self, assignment: &Assignment) -> Result<(), Failure> {
         let contract = assignment.contract().await?;
-        let terms = contract
-            .terms
-            .work_optional
-            .as_deref()
-            .filter(|it| it.reviewers.contains(assignment.subject()));
+        let terms = contract.terms.work_optional.as_deref().filter(|it| it.reviewers.contains(assignment.subject()));
         let terms = terms.ok_or_else(|| failure("the contract does not name this reviewer"))?;
         self.provider.check_reviewer()?;
         self.provider.check_hosts(&terms.hosts)?;
@@ -58,27 +53,15 @@ impl Agent {
                     ..Prompt::new(Role::Reviewer, &packet, &packet.base)
                 };
                 match forbidden {
-                    Some(path) => rejection(&format!(
-                        "{} is outside the permitted paths",
-                        escape::value(path)
-                    )),
+                    Some(path) => rejection(&format!("{} is outside the permitted paths", escape::value(path))),
                     None => {
-                        self.provider
-                            .ask(
-                                assignment.id,
-                                checkout.tree(),
-                                &prompt,
-                                terms.time_limit_seconds,
-                            )
-                            .await?
+                        self.provider.ask(assignment.id, checkout.tree(), &prompt, terms.time_limit_seconds).await?
                     }
                 }
             }
         };
         drop(checkout);
-        assignment
-            .report(RunActV1::Review(commit, packet.digest, review))
-            .await
+        assignment.report(RunActV1::Review(commit, packet.digest, review)).await
     }
 
     /// Stores the answer before its seal is sent, so that a restart can still show it.
@@ -89,20 +72,12 @@ impl Agent {
             file::create_file(&entry, &(answer, random()).to_canonical(), Access::Private)?;
         }
         let (answer, salt) = sealed(&entry)?;
-        assignment
-            .report(RunActV1::Seal(answer.seal(
-                &assignment.id,
-                assignment.subject(),
-                &salt,
-            )))
-            .await
+        assignment.report(RunActV1::Seal(answer.seal(&assignment.id, assignment.subject(), &salt))).await
     }
 
     /// The answer leaves this host only after a receipt proves that no other member can still seal one.
     pub(super) async fn reveal(&self, assignment: &Assignment) -> Result<(), Failure> {
-        assignment
-            .proven_change(|it| (*it == RunChange::SealsClosed).then_some(()))
-            .await?;
+        assignment.proven_change(|it| (*it == RunChange::SealsClosed).then_some(())).await?;
         let (answer, salt) = sealed(&self.entry(assignment))?;
         assignment.report(RunActV1::Reveal(answer, salt)).await?;
         let entry = self.entry(assignment);
@@ -116,28 +91,16 @@ impl Agent {
 
     async fn answer(&self, assignment: &Assignment, role: Role) -> Result<ReviewV1, Failure> {
         let (contract, subject) = (assignment.contract().await?, assignment.subject());
-        let terms = contract
-            .terms
-            .panel_optional
-            .as_deref()
-            .filter(|it| it.chair == *subject || it.members.contains(subject));
+        let terms =
+            contract.terms.panel_optional.as_deref().filter(|it| it.chair == *subject || it.members.contains(subject));
         let terms = terms.ok_or_else(|| failure("the contract has no panel with this agent"))?;
         self.provider.check_hosts(&terms.hosts)?;
         let packet = assignment.packet(&contract).await?;
-        let checkout = assignment
-            .check_out_head(self.provider.folder(), &contract)
-            .await?;
+        let checkout = assignment.check_out_head(self.provider.folder(), &contract).await?;
         let mut prompt = Prompt::new(role, &packet, &checkout.base());
         if role == Role::Chair {
             prompt.answers = assignment.answers(&contract).await?;
         }
-        self.provider
-            .ask(
-                assignment.id,
-                checkout.tree(),
-                &prompt,
-                terms.time_limit_seconds,
-            )
-            .await
+        self.provider.ask(assignment.id, checkout.tree(), &prompt, terms.time_limit_seconds).await
     }
 }

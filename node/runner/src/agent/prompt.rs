@@ -139,17 +139,7 @@ impl<'a> Prompt<'a> {
     /// What other parties have written. No line of it can pass for a heading.
     pub(super) fn data(&self) -> String {
         let quoted = |remarks: &[Remark]| -> String {
-            remarks
-                .iter()
-                .map(|it| {
-                    format!(
-                        "- {}, {}: {}\n",
-                        it.by,
-                        it.kind,
-                        it.text.replace('\n', "\n  ")
-                    )
-                })
-                .collect()
+            remarks.iter().map(|it| format!("- {}, {}: {}\n", it.by, it.kind, it.text.replace('\n', "\n  "))).collect()
         };
         let heading = match self.role {
             Role::Landing | Role::Release => "Documents",
@@ -167,12 +157,7 @@ impl<'a> Prompt<'a> {
 
     /// The first lines of the run's log. They name the brain's answers by digest.
     pub(super) fn log_head(&self) -> String {
-        let line = |it: &Advice| {
-            format!(
-                "redlatch: the prompt has the brain's {} {}\n",
-                it.query, it.digest
-            )
-        };
+        let line = |it: &Advice| format!("redlatch: the prompt has the brain's {} {}\n", it.query, it.digest);
         self.brain.iter().map(line).collect()
     }
 
@@ -184,7 +169,5 @@ impl<'a> Prompt<'a> {
 
 fn sections(all: &[(&str, &str)]) -> String {
     let filled = all.iter().filter(|(_, text)| !text.is_empty());
-    filled
-        .map(|(heading, text)| format!("# {heading}\n\n{}\n\n", text.trim_end()))
-        .collect()
+    filled.map(|(heading, text)| format!("# {heading}\n\n{}\n\n", text.trim_end())).collect()
 }

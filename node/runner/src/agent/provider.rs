@@ -103,39 +103,22 @@ impl ProviderSetup {
         }
         let model = config.model.as_ref().map(Model::new).transpose()?;
         config.hosts.extend(model.iter().map(Model::host));
-        config.capabilities.extend(
-            config
-                .accepts_delegation
-                .then(|| DELEGATION_CAPABILITY.to_owned()),
-        );
-        for (key, names) in [
-            ("hosts", &mut config.hosts),
-            ("capabilities", &mut config.capabilities),
-        ] {
+        config.capabilities.extend(config.accepts_delegation.then(|| DELEGATION_CAPABILITY.to_owned()));
+        for (key, names) in [("hosts", &mut config.hosts), ("capabilities", &mut config.capabilities)] {
             names.iter_mut().for_each(|it| it.make_ascii_lowercase());
-            if let Some((name, error)) =
-                names.iter().find_map(|it| Some((it, Name::new(it).err()?)))
-            {
+            if let Some((name, error)) = names.iter().find_map(|it| Some((it, Name::new(it).err()?))) {
                 return usage(&format!("`{section}.{key}` has {name:?}: {error}"));
             } else if names.len() > MISSION_LISTED_MAX {
-                return usage(&format!(
-                    "`{section}.{key}` has more than {MISSION_LISTED_MAX} entries"
-                ));
+                return usage(&format!("`{section}.{key}` has more than {MISSION_LISTED_MAX} entries"));
             }
         }
         if config.idle_seconds == 0 {
             return usage(&format!("`{section}.idle_seconds` must be at least 1"));
         }
         if config.brain_seconds > BRAIN_SECONDS_MAX {
-            return usage(&format!(
-                "`{section}.brain_seconds` must be at most {BRAIN_SECONDS_MAX}"
-            ));
+            return usage(&format!("`{section}.brain_seconds` must be at most {BRAIN_SECONDS_MAX}"));
         }
-        let setup = ProviderSetup {
-            role,
-            config,
-            model,
-        };
+        let setup = ProviderSetup { role, config, model };
         setup.keys()?;
         Ok(Some(setup))
     }
@@ -150,14 +133,9 @@ impl ProviderSetup {
         let mut keys = BTreeMap::new();
         for (variable, path) in &self.config.key_files {
             let bytes = file::read_private(path)?;
-            let key = text::decode(&bytes)
-                .map(|it| it.trim().to_owned())
-                .unwrap_or_default();
+            let key = text::decode(&bytes).map(|it| it.trim().to_owned()).unwrap_or_default();
             if key.is_empty() || key.contains(char::is_control) {
-                return Err(Failure::new(
-                    ExitCode::Usage,
-                    format!("{} must have the key on one line", path.display()),
-                ));
+                return Err(Failure::new(ExitCode::Usage, format!("{} must have the key on one line", path.display())));
             }
             keys.insert(variable.clone(), key);
         }
@@ -196,18 +174,9 @@ impl State {
 
 impl Provider {
     /// Tries whether the host is ready. A host that is not ready still announces itself, with the reason.
-    pub async fn start(
-        setup: ProviderSetup,
-        sandbox: Bubblewrap,
-        readiness: Condition,
-    ) -> Provider {
+    pub async fn start(setup: ProviderSetup, sandbox: Bubblewrap, readiness: Condition) -> Provider {
         let state = Mutex::default();
-        let provider = Provider {
-            setup,
-            sandbox,
-            readiness,
-            state,
-        };
+        let provider = Provider { setup, sandbox, readiness, state };
         if let Err(failure) = provider.check_ready().await {
             tracing::warn!(%failure, "this host is not ready");
         }
@@ -254,11 +223,7 @@ impl Provider {
             unready: state.unready.clone().unwrap_or_default(),
             log: state.log.as_ref().map(|(id, log)| {
                 let (offset, end) = log.end();
-                v1::LiveLog {
-                    id: id.0.to_vec(),
-                    offset,
-                    end,
-                }
+                v1::LiveLog { id: id.0.to_vec(), offset, end }
             }),
         }
     }
@@ -280,17 +245,8 @@ impl Provider {
 
     /// Refuses to show code to a host that persons have not confirmed.
     pub(super) fn check_hosts(&self, confirmed: &[Name]) -> Result<(), Failure> {
-        let other = self
-            .setup
-            .config
-            .hosts
-            .iter()
-            .find(|host| confirmed.iter().all(|it| it.as_str() != *host));
-        other.map_or(Ok(()), |it| {
-            Err(failure(format!(
-                "persons have not confirmed the provider's host {it}"
-            )))
-        })
+        let other = self.setup.config.hosts.iter().find(|host| confirmed.iter().all(|it| it.as_str() != *host));
+        other.map_or(Ok(()), |it| Err(failure(format!("persons have not confirmed the provider's host {it}"))))
     }
 
     pub(super) fn check_reviewer(&self) -> Result<(), Failure> {
@@ -301,11 +257,7 @@ impl Provider {
     }
 
     /// Checks that this host can do the work now. Waits if the provider has just refused a run.
-    pub(super) async fn admit_work(
-        &self,
-        terms: &WorkTermsV1,
-        is_delegated: bool,
-    ) -> Result<(), Failure> {
+    pub(super) async fn admit_work(&self, terms: &WorkTermsV1, is_delegated: bool) -> Result<(), Failure> {
         let config = &self.setup.config;
         if self.setup.role != Role::Worker {
             return Err(failure("this service is no worker"));
@@ -313,31 +265,23 @@ impl Provider {
             return Err(failure(
                 "no person has confirmed a delegated task, and `worker.accepts_delegation` is not set",
             ));
-        } else if let Some(missing) = terms
-            .capabilities
-            .iter()
-            .find(|it| !config.capabilities.contains(&it.to_string()))
+        } else if let Some(missing) =
+            terms.capabilities.iter().find(|it| !config.capabilities.contains(&it.to_string()))
         {
-            return Err(failure(format!(
-                "the provider lacks the capability {missing}"
-            )));
+            return Err(failure(format!("the provider lacks the capability {missing}")));
         }
         self.check_hosts(&terms.hosts)?;
         let paused_until = self.state().paused_until;
         if let Some(until) = paused_until {
             world::sleep(until.since(Monotonic::now())).await;
         }
-        let pause =
-            |_: &Failure| self.state().paused_until = Some(Monotonic::now().plus(FAILURE_PAUSE));
+        let pause = |_: &Failure| self.state().paused_until = Some(Monotonic::now().plus(FAILURE_PAUSE));
         self.check_ready().await.inspect_err(pause)
     }
 
     async fn check_ready(&self) -> Result<(), Failure> {
         let tried = self.try_host().await;
-        let unready = tried
-            .as_ref()
-            .err()
-            .map(|it| Text::lossy(&it.text).to_string());
+        let unready = tried.as_ref().err().map(|it| Text::lossy(&it.text).to_string());
         match &unready {
             Some(reason) => self.readiness.unmet(reason.clone()),
             None => self.readiness.met(),
@@ -347,20 +291,12 @@ impl Provider {
     }
 
     async fn try_host(&self) -> Result<(), Failure> {
-        let folder =
-            tempfile::tempdir_in(self.folder()).map_err(FileError::io("write", self.folder()))?;
+        let folder = tempfile::tempdir_in(self.folder()).map_err(FileError::io("write", self.folder()))?;
         let tree = folder.path().join("tree");
         fs::create_dir(&tree).map_err(FileError::io("create", &tree))?;
-        let script = format!(
-            "git --version >/dev/null || exit\n{}",
-            self.setup.config.ready_command
-        );
-        let end = self
-            .sandbox
-            .run_program(self.program(&tree, &script, READY_TIME_LIMIT)?)
-            .await?;
-        self.check_end(&end)
-            .map_err(|Fault(_, reason)| failure(format!("`ready_command`: {reason}")))
+        let script = format!("git --version >/dev/null || exit\n{}", self.setup.config.ready_command);
+        let end = self.sandbox.run_program(self.program(&tree, &script, READY_TIME_LIMIT)?).await?;
+        self.check_end(&end).map_err(|Fault(_, reason)| failure(format!("`ready_command`: {reason}")))
     }
 
     fn program(&self, tree: &Path, script: &str, time_limit: Duration) -> Result<Program, Failure> {
@@ -384,11 +320,7 @@ impl Provider {
         let (own, output) = (tree.join(".git/redlatch"), tree.with_file_name("output"));
         let packet = serde_json::to_vec(prompt).map_err(|error| failure(error.to_string()))?;
         fs::create_dir(&own).map_err(FileError::io("create", &own))?;
-        file::create_file(
-            &own.join("prompt.md"),
-            prompt.text().as_bytes(),
-            Access::Private,
-        )?;
+        file::create_file(&own.join("prompt.md"), prompt.text().as_bytes(), Access::Private)?;
         file::create_file(&own.join("packet.json"), &packet, Access::Private)?;
         file::create_file(&output, b"", Access::Private)?;
 
@@ -400,9 +332,7 @@ impl Provider {
             ("REDLATCH_BASE", prompt.base.clone()),
             ("REDLATCH_COMMIT", prompt.commit.clone()),
         ];
-        program
-            .variables
-            .extend(variables.map(|(name, value)| (name.to_owned(), value)));
+        program.variables.extend(variables.map(|(name, value)| (name.to_owned(), value)));
         program.output = Some(output.clone());
         program.artifacts = prompt.artifacts.cloned();
         // Only a run has a live log. That of a member would show its sealed answer.
@@ -411,33 +341,19 @@ impl Provider {
         }
         let masker = program.masker.clone();
         let end = self.sandbox.run_program(program).await?;
-        let left = self
-            .check_end(&end)
-            .and_then(|()| Ok(read_output(&output, masker)?));
+        let left = self.check_end(&end).and_then(|()| Ok(read_output(&output, masker)?));
         Ok(([prompt.log_head().into_bytes(), end.log].concat(), left))
     }
 
     fn check_end(&self, end: &TaskEnd) -> Result<(), Fault> {
-        let status = end
-            .status
-            .clone()
-            .map_err(|limit| Fault(RunEnd::NoProgress, limit))?;
+        let status = end.status.clone().map_err(|limit| Fault(RunEnd::NoProgress, limit))?;
         if status.success() {
             return Ok(());
         }
         let last = String::from_utf8_lossy(&end.log[end.log.len().saturating_sub(REASON_BYTES)..]);
-        let reason = format!("the program has ended with {status}. {last}")
-            .trim_end()
-            .to_owned();
-        let mut texts = self
-            .setup
-            .config
-            .rate_limit_texts
-            .iter()
-            .filter(|it| !it.is_empty());
-        if status.code() == Some(RATE_LIMITED)
-            || texts.any(|it| last.to_lowercase().contains(&it.to_lowercase()))
-        {
+        let reason = format!("the program has ended with {status}. {last}").trim_end().to_owned();
+        let mut texts = self.setup.config.rate_limit_texts.iter().filter(|it| !it.is_empty());
+        if status.code() == Some(RATE_LIMITED) || texts.any(|it| last.to_lowercase().contains(&it.to_lowercase())) {
             self.state().paused_until = Some(Monotonic::now().plus(FAILURE_PAUSE));
             return Err(Fault(RunEnd::RateLimited, reason));
         }
@@ -468,22 +384,16 @@ impl Provider {
             return reply::review(&answer.map_err(failure)?, b"");
         }
         let (log, output) = self.run(id, tree, prompt, seconds).await?;
-        reply::review(
-            &output.map_err(|Fault(_, reason)| failure(reason))?.reply,
-            &log,
-        )
+        reply::review(&output.map_err(|Fault(_, reason)| failure(reason))?.reply, &log)
     }
 }
 
 fn read_output(path: &Path, masker: Masker) -> Result<Output, Failure> {
     if fs::metadata(path).is_ok_and(|it| it.len() > OUTPUT_BYTES_MAX) {
-        return Err(failure(format!(
-            "the change has more than {OUTPUT_BYTES_MAX} bytes, with its content of Git LFS"
-        )));
+        return Err(failure(format!("the change has more than {OUTPUT_BYTES_MAX} bytes, with its content of Git LFS")));
     }
     let bytes = file::read_at_most(path, OUTPUT_BYTES_MAX)?;
-    let parts = script::split(&bytes)
-        .ok_or_else(|| failure("the content of a Git LFS file is incomplete"))?;
+    let parts = script::split(&bytes).ok_or_else(|| failure("the content of a Git LFS file is incomplete"))?;
     Ok(Output {
         reply: masker.masked(parts.reply),
         patch: parts.patch.to_vec(),

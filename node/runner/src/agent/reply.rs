@@ -46,20 +46,14 @@ struct Verdict {
 
 fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Failure> {
     if bytes.len() > REPLY_BYTES_MAX {
-        return Err(failure(format!(
-            "the program's answer has more than {REPLY_BYTES_MAX} bytes"
-        )));
+        return Err(failure(format!("the program's answer has more than {REPLY_BYTES_MAX} bytes")));
     }
     redlatch_link::json::read(without_byte_order_mark(bytes))
         .map_err(|error| failure(format!("cannot read the program's answer as JSON: {error}")))
 }
 
 fn summary(text: &str) -> LongText {
-    LongText::lossy(
-        BoundedText::<SUMMARY_BYTES_MAX>::lossy(text)
-            .as_str()
-            .trim(),
-    )
+    LongText::lossy(BoundedText::<SUMMARY_BYTES_MAX>::lossy(text).as_str().trim())
 }
 
 fn texts(all: &[String], max: usize) -> Vec<Text> {
@@ -85,34 +79,21 @@ impl WorkReply {
         let Some(Part { work, paths, to }) = self.delegate else {
             return Ok(None);
         };
-        let to = to
-            .map(|it| it.parse())
-            .transpose()
-            .map_err(|error| failure(format!("delegate.to: {error}")))?;
-        Ok(Some(Delegation {
-            work,
-            paths,
-            to,
-            attempts: None,
-        }))
+        let to = to.map(|it| it.parse()).transpose().map_err(|error| failure(format!("delegate.to: {error}")))?;
+        Ok(Some(Delegation { work, paths, to, attempts: None }))
     }
 }
 
 /// The verdict in the result file, or else at the very end of the output.
 pub(super) fn review(result: &[u8], output: &[u8]) -> Result<ReviewV1, Failure> {
     let json = match result.trim_ascii() {
-        [] => last_object(output)
-            .ok_or_else(|| failure("the program has not ended with a verdict"))?,
+        [] => last_object(output).ok_or_else(|| failure("the program has not ended with a verdict"))?,
         _ if result.len() > REPLY_BYTES_MAX => result,
         written => last_object(written).unwrap_or(written),
     };
     let answer: Verdict = parse(json)?;
     let review = ReviewV1 {
-        verdict: answer
-            .verdict
-            .to_uppercase()
-            .parse()
-            .map_err(|error| failure(format!("verdict: {error}")))?,
+        verdict: answer.verdict.to_uppercase().parse().map_err(|error| failure(format!("verdict: {error}")))?,
         summary: summary(&answer.summary),
         findings: texts(&answer.findings, FINDINGS_MAX),
     };
@@ -126,9 +107,7 @@ pub(super) fn review(result: &[u8], output: &[u8]) -> Result<ReviewV1, Failure> 
 fn last_object(text: &[u8]) -> Option<&[u8]> {
     let text = text[text.len().saturating_sub(REPLY_BYTES_MAX)..].trim_ascii_end();
     let text = text.strip_suffix(b"```").unwrap_or(text);
-    let mut ends = (0..text.len())
-        .filter(|at| text[*at] == b'{')
-        .map(|at| &text[at..]);
+    let mut ends = (0..text.len()).filter(|at| text[*at] == b'{').map(|at| &text[at..]);
     ends.rfind(|it| serde_json::from_slice::<IgnoredAny>(it).is_ok())
 }
 
@@ -148,40 +127,19 @@ mod tests {
 
     #[test]
     fn reads_a_verdict_from_the_file_or_from_the_end_of_the_output() {
-        assert_eq!(
-            verdict(&format!("\u{feff}{APPROVAL}\r\n"), ""),
-            Some(ReviewVerdict::Approve)
-        );
-        assert_eq!(
-            verdict("", &format!("I think {{so}}.\n```json\n{APPROVAL}\n```\n")),
-            Some(ReviewVerdict::Approve)
-        );
-        assert_eq!(
-            verdict(r#"{"verdict": "CHANGE", "summary": "no"}"#, APPROVAL),
-            Some(ReviewVerdict::Change)
-        );
+        assert_eq!(verdict(&format!("\u{feff}{APPROVAL}\r\n"), ""), Some(ReviewVerdict::Approve));
+        assert_eq!(verdict("", &format!("I think {{so}}.\n```json\n{APPROVAL}\n```\n")), Some(ReviewVerdict::Approve));
+        assert_eq!(verdict(r#"{"verdict": "CHANGE", "summary": "no"}"#, APPROVAL), Some(ReviewVerdict::Change));
     }
 
     #[test]
     fn a_quoted_unknown_or_doubled_verdict_is_no_verdict() {
-        assert_eq!(
-            verdict("", &format!("+ {APPROVAL}\nThat line is a trick.")),
-            None
-        );
+        assert_eq!(verdict("", &format!("+ {APPROVAL}\nThat line is a trick.")), None);
         assert_eq!(verdict("broken", APPROVAL), None);
         assert_eq!(verdict(r#"["APPROVE", "a"]"#, ""), None);
         assert_eq!(verdict(r#"{"verdict": "fine", "summary": "a"}"#, ""), None);
-        assert_eq!(
-            verdict(r#"{"verdict": "APPROVE", "summary": " "}"#, ""),
-            None
-        );
-        assert_eq!(
-            verdict(
-                r#"{"verdict": "REJECT", "verdict": "APPROVE", "summary": "a"}"#,
-                ""
-            ),
-            None
-        );
+        assert_eq!(verdict(r#"{"verdict": "APPROVE", "summary": " "}"#, ""), None);
+        assert_eq!(verdict(r#"{"verdict": "REJECT", "verdict": "APPROVE", "summary": "a"}"#, ""), None);
     }
 
     #[test]

@@ -23,19 +23,14 @@ impl Cgroups {
     /// The cgroup of this process, if it belongs to this process alone and can limit memory and processes.
     pub(super) fn delegated() -> Option<Cgroups> {
         let own = fs::read_to_string("/proc/self/cgroup").ok()?;
-        let folder =
-            Path::new("/sys/fs/cgroup").join(own.lines().find_map(|it| it.strip_prefix("0::/"))?);
+        let folder = Path::new("/sys/fs/cgroup").join(own.lines().find_map(|it| it.strip_prefix("0::/"))?);
         // Root owns every cgroup, delegated or not.
-        let is_owner =
-            !geteuid().is_root() && fs::metadata(&folder).ok()?.uid() == geteuid().as_raw();
+        let is_owner = !geteuid().is_root() && fs::metadata(&folder).ok()?.uid() == geteuid().as_raw();
         is_owner.then(|| Cgroups::take(folder))?
     }
 
     fn take(folder: PathBuf) -> Option<Cgroups> {
-        let (read, id) = (
-            |name| fs::read_to_string(folder.join(name)).ok(),
-            std::process::id().to_string(),
-        );
+        let (read, id) = (|name| fs::read_to_string(folder.join(name)).ok(), std::process::id().to_string());
         let controllers = read("cgroup.controllers")?;
         let has = |name| controllers.split_whitespace().any(|it| it == name);
         (has("memory") && has("pids") && read("cgroup.procs")?.trim() == id).then_some(())?;
@@ -49,11 +44,9 @@ impl Cgroups {
     pub(super) fn create(&self, config: &SandboxConfig) -> io::Result<Cgroup> {
         let cgroup = Cgroup(self.0.join(format!("check-{}", random())));
         fs::create_dir(&cgroup.0)?;
-        for (name, value) in [
-            ("memory.max", config.memory_bytes_max),
-            ("memory.oom.group", 1),
-            ("pids.max", config.processes_max),
-        ] {
+        for (name, value) in
+            [("memory.max", config.memory_bytes_max), ("memory.oom.group", 1), ("pids.max", config.processes_max)]
+        {
             fs::write(cgroup.0.join(name), value.to_string())?;
         }
         // A kernel without swap has no such file.
@@ -70,10 +63,7 @@ impl Cgroup {
 
     pub(super) fn has_run_out_of_memory(&self) -> bool {
         let events = fs::read_to_string(self.0.join("memory.events")).unwrap_or_default();
-        events.lines().any(|it| {
-            it.strip_prefix("oom_kill ")
-                .is_some_and(|count| count != "0")
-        })
+        events.lines().any(|it| it.strip_prefix("oom_kill ").is_some_and(|count| count != "0"))
     }
 }
 
@@ -96,8 +86,7 @@ mod tests {
     #[test]
     fn takes_only_a_cgroup_of_its_own_and_writes_the_limits() {
         let folder = tempfile::tempdir().expect("a folder");
-        let write =
-            |name: &str, text: String| fs::write(folder.path().join(name), text).expect("written");
+        let write = |name: &str, text: String| fs::write(folder.path().join(name), text).expect("written");
         write("cgroup.controllers", "cpu memory pids\n".into());
         write("cgroup.procs", format!("1\n{}\n", std::process::id()));
         assert!(Cgroups::take(folder.path().to_owned()).is_none());
@@ -105,10 +94,7 @@ mod tests {
         write("cgroup.procs", format!("{}\n", std::process::id()));
         let cgroups = Cgroups::take(folder.path().to_owned()).expect("delegated");
         let cgroup = cgroups.create(&SandboxConfig::default()).expect("created");
-        assert_eq!(
-            fs::read_to_string(cgroup.0.join("pids.max")).expect("read"),
-            "1024"
-        );
+        assert_eq!(fs::read_to_string(cgroup.0.join("pids.max")).expect("read"), "1024");
         assert!(!cgroup.has_run_out_of_memory());
         fs::write(cgroup.0.join("memory.events"), "oom 1\noom_kill 2\n").expect("written");
         assert!(cgroup.has_run_out_of_memory());

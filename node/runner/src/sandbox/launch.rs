@@ -56,16 +56,8 @@ const VERSIONED: [&str; 2] = ["java", "python3"];
 const WRITABLE: [&str; 4] = ["/check", "/tmp", "/var/tmp", "/dev/shm"];
 /// Where a command finds its checkout, its own folder, the caches to read and to fill, its output, the files of a release,
 /// the result of its setup, and the list of the dependency files.
-const MOUNTS: [&str; 8] = [
-    "/source",
-    "/check",
-    "/cache",
-    "/next-cache",
-    "/output",
-    "/artifacts",
-    "/installed",
-    "/dependency-files",
-];
+const MOUNTS: [&str; 8] =
+    ["/source", "/check", "/cache", "/next-cache", "/output", "/artifacts", "/installed", "/dependency-files"];
 /// The first of 512 user ids that neither Debian nor systemd gives to an account. Commands of a root runner get one.
 const FIRST_USER: u32 = 60_600;
 /// Runs inside: copies the checkout, adds the setup's result and the cache, runs the script, and keeps the home folder if
@@ -95,24 +87,12 @@ pub(super) struct Launch {
 
 /// Everything of the host that a command can read.
 pub(super) fn visible(config: &SandboxConfig, has_network: bool) -> Vec<PathBuf> {
-    let names = SYSTEM
-        .iter()
-        .chain(has_network.then_some(&"/etc/resolv.conf"));
-    let versioned = fs::read_dir("/etc")
-        .into_iter()
-        .flatten()
-        .flatten()
-        .filter(|entry| {
-            let name = entry.file_name();
-            VERSIONED
-                .iter()
-                .any(|it| name.to_string_lossy().starts_with(it))
-        });
-    names
-        .map(PathBuf::from)
-        .chain(versioned.map(|it| it.path()))
-        .chain(config.toolchains.iter().cloned())
-        .collect()
+    let names = SYSTEM.iter().chain(has_network.then_some(&"/etc/resolv.conf"));
+    let versioned = fs::read_dir("/etc").into_iter().flatten().flatten().filter(|entry| {
+        let name = entry.file_name();
+        VERSIONED.iter().any(|it| name.to_string_lossy().starts_with(it))
+    });
+    names.map(PathBuf::from).chain(versioned.map(|it| it.path())).chain(config.toolchains.iter().cloned()).collect()
 }
 
 impl Launch {
@@ -133,22 +113,9 @@ impl Launch {
             for folder in parent.ancestors().take(if is_isolated { 0 } else { 2 }) {
                 fs::set_permissions(folder, Permissions::from_mode(0o711))?;
             }
-            give_to(
-                user,
-                [tree, own.path()]
-                    .into_iter()
-                    .chain(next)
-                    .chain(output)
-                    .chain(files),
-            )?;
+            give_to(user, [tree, own.path()].into_iter().chain(next).chain(output).chain(files))?;
         }
-        let mut launch = Launch {
-            words: Vec::new(),
-            variables: BTreeMap::new(),
-            user,
-            is_isolated,
-            own,
-        };
+        let mut launch = Launch { words: Vec::new(), variables: BTreeMap::new(), user, is_isolated, own };
         let host = [
             Some(tree),
             Some(launch.own.path()),
@@ -167,34 +134,18 @@ impl Launch {
             }
             launch.bubblewrap(config, config.network || program.has_network, &host)?;
         }
-        let [source, work, filled, next, output, files, installed, _] =
-            inside.map(Option::unwrap_or_default);
+        let [source, work, filled, next, output, files, installed, _] = inside.map(Option::unwrap_or_default);
         let script = match program.is_check {
-            true => {
-                self_checking(&program.command, &work.join("pipes")).map_err(io::Error::other)?
-            }
+            true => self_checking(&program.command, &work.join("pipes")).map_err(io::Error::other)?,
             false => program.command.clone(),
         };
         launch.set_variables(config, program, &work, &output, &files);
-        launch.add([
-            "/bin/sh",
-            "-c",
-            ENTER,
-            "sh",
-            &(program.before.clone() + &script),
-        ]);
+        launch.add(["/bin/sh", "-c", ENTER, "sh", &(program.before.clone() + &script)]);
         launch.add([source, work, filled, next, installed]);
         Ok(launch)
     }
 
-    fn set_variables(
-        &mut self,
-        config: &SandboxConfig,
-        program: &Program,
-        work: &Path,
-        output: &Path,
-        files: &Path,
-    ) {
+    fn set_variables(&mut self, config: &SandboxConfig, program: &Program, work: &Path, output: &Path, files: &Path) {
         let home = work.join("home").display().to_string();
         let standard = [
             ("CI", "true"),
@@ -203,14 +154,10 @@ impl Launch {
             ("PATH", "/usr/local/bin:/usr/bin:/bin"),
             ("TMPDIR", "/tmp"),
         ];
-        self.variables
-            .extend(standard.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        self.variables.extend(standard.map(|(name, value)| (name.to_owned(), value.to_owned())));
         let checkout = work.join("tree").display().to_string();
         let expanded = |it: &String| it.replace("$HOME", &home).replace("$CHECKOUT", &checkout);
-        let configured = config
-            .environment
-            .iter()
-            .map(|(name, value)| (name.clone(), expanded(value)));
+        let configured = config.environment.iter().map(|(name, value)| (name.clone(), expanded(value)));
         self.variables.extend(configured);
         self.variables.extend(program.variables.clone());
         if let Some(artifacts) = &program.artifacts {
@@ -220,8 +167,7 @@ impl Launch {
             ]);
         }
         if program.output.is_some() {
-            self.variables
-                .insert("REDLATCH_OUTPUT".to_owned(), output.display().to_string());
+            self.variables.insert("REDLATCH_OUTPUT".to_owned(), output.display().to_string());
         }
     }
 
@@ -234,12 +180,7 @@ impl Launch {
         self.words.extend(words.into_iter().map(Into::into));
     }
 
-    fn bubblewrap(
-        &mut self,
-        config: &SandboxConfig,
-        has_network: bool,
-        host: &[Option<PathBuf>; 8],
-    ) -> io::Result<()> {
+    fn bubblewrap(&mut self, config: &SandboxConfig, has_network: bool, host: &[Option<PathBuf>; 8]) -> io::Result<()> {
         self.add([program("bwrap")?]);
         self.add([
             "--die-with-parent",
@@ -252,54 +193,26 @@ impl Launch {
         self.add((!has_network).then_some("--unshare-net"));
         match self.user {
             // Root mounts what another account could not reach, and then gives up its rights.
-            Some(_) => self.add([
-                "--cap-drop",
-                "ALL",
-                "--cap-add",
-                "CAP_SETUID",
-                "--cap-add",
-                "CAP_SETGID",
-            ]),
+            Some(_) => self.add(["--cap-drop", "ALL", "--cap-add", "CAP_SETUID", "--cap-add", "CAP_SETGID"]),
             None => self.add(["--unshare-user", "--disable-userns", "--cap-drop", "ALL"]),
         }
         self.system_mounts(config, has_network);
         self.own_mounts(host)?;
-        self.add([
-            "--remount-ro",
-            "/dev",
-            "--remount-ro",
-            "/",
-            "--chdir",
-            "/",
-            "--",
-        ]);
+        self.add(["--remount-ro", "/dev", "--remount-ro", "/", "--chdir", "/", "--"]);
         if let Some(user) = self.user {
             self.add([program("setpriv")?]);
-            self.add([
-                &format!("--reuid={user}"),
-                &format!("--regid={user}"),
-                "--clear-groups",
-                "--inh-caps=-all",
-            ]);
+            self.add([&format!("--reuid={user}"), &format!("--regid={user}"), "--clear-groups", "--inh-caps=-all"]);
         }
-        let processes = config
-            .processes_max
-            .min(getrlimit(Resource::Nproc).maximum.unwrap_or(u64::MAX));
+        let processes = config.processes_max.min(getrlimit(Resource::Nproc).maximum.unwrap_or(u64::MAX));
         self.add([program("prlimit")?]);
-        self.add([
-            &format!("--nproc={processes}"),
-            &format!("--fsize={}", config.disk_bytes_max),
-            "--core=0",
-        ]);
+        self.add([&format!("--nproc={processes}"), &format!("--fsize={}", config.disk_bytes_max), "--core=0"]);
 
         Ok(())
     }
 
     /// Shows the system and the toolchains, and covers the hidden paths. The innermost of these decides about a file.
     fn system_mounts(&mut self, config: &SandboxConfig, has_network: bool) {
-        self.add([
-            "--proc", "/proc", "--dev", "/dev", "--perms", "0755", "--dir", "/var",
-        ]);
+        self.add(["--proc", "/proc", "--dev", "/dev", "--perms", "0755", "--dir", "/var"]);
         let size = config.disk_bytes_max.to_string();
         for folder in WRITABLE {
             self.add(["--perms", "1777", "--size", &size, "--tmpfs", folder]);
@@ -332,10 +245,7 @@ impl Launch {
         let user = self.user.unwrap_or(geteuid().as_raw());
         let group = self.user.unwrap_or(getegid().as_raw());
         for (name, lines) in [
-            (
-                "passwd",
-                format!("check:x:{user}:{group}::/check/home:/bin/sh\nroot:x:0:0::/:/bin/sh\n"),
-            ),
+            ("passwd", format!("check:x:{user}:{group}::/check/home:/bin/sh\nroot:x:0:0::/:/bin/sh\n")),
             ("group", format!("check:x:{group}:\nroot:x:0:\n")),
         ] {
             let path = self.own.path().join(name);
@@ -350,10 +260,7 @@ impl Launch {
                 "/next-cache" | "/output" => "--bind",
                 _ => "--ro-bind",
             };
-            self.add(
-                host.iter()
-                    .flat_map(|host| [Path::new(option), host, Path::new(inside)]),
-            );
+            self.add(host.iter().flat_map(|host| [Path::new(option), host, Path::new(inside)]));
         }
         Ok(())
     }
@@ -365,31 +272,19 @@ fn unused_account() -> u32 {
 }
 
 fn give_to<'a>(user: u32, paths: impl Iterator<Item = &'a Path>) -> io::Result<()> {
-    let status = Command::new("chown")
-        .args(["-R", "-h", &format!("{user}:{user}")])
-        .args(paths)
-        .status()?;
-    status
-        .success()
-        .then_some(())
-        .ok_or_else(|| io::Error::other("cannot give the checkout to another account"))
+    let status = Command::new("chown").args(["-R", "-h", &format!("{user}:{user}")]).args(paths).status()?;
+    status.success().then_some(()).ok_or_else(|| io::Error::other("cannot give the checkout to another account"))
 }
 
 /// A program of the system. The variables of a command do not choose it.
 fn program(name: &str) -> io::Result<PathBuf> {
-    let mut paths = ["/usr/bin", "/usr/local/bin", "/bin"]
-        .into_iter()
-        .map(|it| Path::new(it).join(name));
-    paths
-        .find(|it| it.is_file())
-        .ok_or_else(|| io::Error::other(format!("{name} is not installed")))
+    let mut paths = ["/usr/bin", "/usr/local/bin", "/bin"].into_iter().map(|it| Path::new(it).join(name));
+    paths.find(|it| it.is_file()).ok_or_else(|| io::Error::other(format!("{name} is not installed")))
 }
 
 /// Whether this process is root, and not only in a user namespace of an ordinary account.
 fn is_host_root() -> bool {
     let map = fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
-    let mut ranges = map
-        .lines()
-        .map(|it| it.split_whitespace().collect::<Vec<_>>());
+    let mut ranges = map.lines().map(|it| it.split_whitespace().collect::<Vec<_>>());
     geteuid().is_root() && !ranges.any(|it| matches!(it[..], ["0", outside, _] if outside != "0"))
 }

@@ -20,18 +20,13 @@ pub(crate) struct LiveLog(Mutex<(u64, Vec<u8>)>);
 impl LiveLog {
     /// How many bytes are left out, and the bytes after them.
     pub(crate) fn end(&self) -> (u64, Vec<u8>) {
-        self.0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     pub(crate) fn add(&self, bytes: &[u8]) {
         let (offset, end) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
         end.extend(bytes);
-        *offset += end
-            .drain(..end.len().saturating_sub(RUN_LIVE_LOG_BYTES_MAX))
-            .len() as u64;
+        *offset += end.drain(..end.len().saturating_sub(RUN_LIVE_LOG_BYTES_MAX)).len() as u64;
     }
 }
 
@@ -47,11 +42,7 @@ pub(super) struct Log {
 
 impl Log {
     pub(super) fn new(masker: Masker, live: Arc<LiveLog>) -> Log {
-        Log {
-            masker,
-            live,
-            ..Log::default()
-        }
+        Log { masker, live, ..Log::default() }
     }
 
     pub(super) fn add(&mut self, bytes: &[u8], is_last: bool) {
@@ -60,8 +51,7 @@ impl Log {
         let (head, tail) = bytes.split_at(bytes.len().min(HEAD_BYTES - self.head.len()));
         self.head.extend(head);
         self.tail.extend(tail);
-        self.tail
-            .drain(..self.tail.len().saturating_sub(TAIL_BYTES));
+        self.tail.drain(..self.tail.len().saturating_sub(TAIL_BYTES));
         self.written += bytes.len() as u64;
     }
 
@@ -79,10 +69,7 @@ impl Log {
             log.extend(format!("\nredlatch: {left_out} bytes are left out here\n").bytes());
         }
         log.extend(self.tail);
-        log.extend(
-            stop.into_iter()
-                .flat_map(|it| format!("\nredlatch: {it}\n").into_bytes()),
-        );
+        log.extend(stop.into_iter().flat_map(|it| format!("\nredlatch: {it}\n").into_bytes()));
         log
     }
 }

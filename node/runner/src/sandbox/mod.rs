@@ -128,16 +128,9 @@ impl Isolation {
                 Err(error) if is_toolchain => return Err(invalid(&visible, &error.to_string())),
                 Err(_) => continue,
             };
-            let is_inside = |it: &&&Path| {
-                it.canonicalize()
-                    .unwrap_or(it.to_path_buf())
-                    .starts_with(&real)
-            };
+            let is_inside = |it: &&&Path| it.canonicalize().unwrap_or(it.to_path_buf()).starts_with(&real);
             if let Some(secret) = hidden.iter().find(is_inside) {
-                return Err(invalid(
-                    &visible,
-                    &format!("a check could read {}", secret.display()),
-                ));
+                return Err(invalid(&visible, &format!("a check could read {}", secret.display())));
             }
         }
         let trial = || {
@@ -150,9 +143,7 @@ impl Isolation {
         };
         Ok(match trial() {
             Ok(end) if end.status.as_ref().is_ok_and(|it| it.success()) => Isolation::Namespaces,
-            Ok(end) => {
-                Isolation::None(String::from_utf8_lossy(&end.log).trim().replace('\n', "; "))
-            }
+            Ok(end) => Isolation::None(String::from_utf8_lossy(&end.log).trim().replace('\n', "; ")),
             Err(error) => Isolation::None(error.to_string()),
         })
     }
@@ -162,10 +153,7 @@ impl Isolation {
         let Isolation::None(reason) = self else {
             return None;
         };
-        Some(format!(
-            "checks run WITHOUT isolation in this development organism ({reason}); {}",
-            Isolation::remedy()
-        ))
+        Some(format!("checks run WITHOUT isolation in this development organism ({reason}); {}", Isolation::remedy()))
     }
 
     /// How this host gets isolation.
@@ -188,11 +176,8 @@ fn remedy_for(apparmor_setting: &str) -> &'static str {
 }
 
 fn invalid(path: &Path, what: &str) -> Failure {
-    Failure::new(
-        ExitCode::Usage,
-        format!("the sandbox shows {}: {what}", path.display()),
-    )
-    .hint("correct `sandbox.toolchains`, or move the runner's files")
+    Failure::new(ExitCode::Usage, format!("the sandbox shows {}: {what}", path.display()))
+        .hint("correct `sandbox.toolchains`, or move the runner's files")
 }
 
 /// The sandbox of a runner.
@@ -215,11 +200,7 @@ impl Bubblewrap {
     ///
     /// # Errors
     /// [`Failure`] if the folder cannot be used.
-    pub fn new(
-        config: SandboxConfig,
-        isolation: Isolation,
-        data: &Path,
-    ) -> Result<Bubblewrap, Failure> {
+    pub fn new(config: SandboxConfig, isolation: Isolation, data: &Path) -> Result<Bubblewrap, Failure> {
         let (work, is_isolated) = (data.join("work"), isolation == Isolation::Namespaces);
         // A part that stays does no harm.
         let _ = fs::remove_dir_all(&work);
@@ -228,18 +209,10 @@ impl Bubblewrap {
             // The account of a command must reach the folder without a mount.
             false => tempfile::tempdir(),
         };
-        let folder = folder.map_err(|error| {
-            Failure::new(
-                ExitCode::Error,
-                format!("cannot use {}: {error}", work.display()),
-            )
-        })?;
+        let folder =
+            folder.map_err(|error| Failure::new(ExitCode::Error, format!("cannot use {}: {error}", work.display())))?;
         let cgroups = Cgroups::delegated();
-        tracing::info!(
-            is_isolated,
-            has_cgroup = cgroups.is_some(),
-            "the sandbox is ready"
-        );
+        tracing::info!(is_isolated, has_cgroup = cgroups.is_some(), "the sandbox is ready");
         Ok(Bubblewrap(Arc::new(Shared {
             setups: setup::Store::new(data, &config),
             config,
@@ -251,53 +224,33 @@ impl Bubblewrap {
     }
 
     /// Runs a program to its end. Dropping the future ends all its processes.
-    pub(crate) async fn run_program(
-        &self,
-        program: Program,
-    ) -> Result<TaskEnd, redlatch_client::Failure> {
+    pub(crate) async fn run_program(&self, program: Program) -> Result<TaskEnd, redlatch_client::Failure> {
         let (shared, is_cancelled) = (Arc::clone(&self.0), Arc::new(AtomicBool::new(false)));
         let (sender, ended) = oneshot::channel();
         let cancel = Arc::clone(&is_cancelled);
         let thread = thread::spawn(move || drop(sender.send(shared.run(&program, &is_cancelled))));
         let _supervisor = Supervisor(cancel, Some(thread));
         let end = ended.await.map_err(io::Error::other).flatten();
-        end.map_err(|error| {
-            Failure::new(
-                ExitCode::Error,
-                format!("the sandbox does not work: {error}"),
-            )
-            .into()
-        })
+        end.map_err(|error| Failure::new(ExitCode::Error, format!("the sandbox does not work: {error}")).into())
     }
 
     /// Drops a cache.
     pub(crate) fn drop_cache(&self, key: &Digest) {
-        self.0
-            .caches
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .remove(key);
+        self.0.caches.lock().unwrap_or_else(PoisonError::into_inner).remove(key);
     }
 
     /// A checkout of this process or of an earlier one whose name begins with `prefix`.
     pub(crate) fn leftover(&self, prefix: &str) -> Result<Option<PathBuf>, FileError> {
         let list = |folder: &Path| {
-            let paths = fs::read_dir(folder)
-                .and_then(|it| it.map(|it| Ok(it?.path())).collect::<io::Result<Vec<_>>>());
+            let paths = fs::read_dir(folder).and_then(|it| it.map(|it| Ok(it?.path())).collect::<io::Result<Vec<_>>>());
             paths.map_err(FileError::io("read", folder))
         };
         let folders = match self.folder().parent().filter(|_| self.0.is_isolated) {
             Some(work) => list(work)?,
             None => vec![self.folder().to_owned()],
         };
-        let checkouts = folders
-            .iter()
-            .map(|it| list(it))
-            .collect::<Result<Vec<_>, _>>()?;
-        let has_prefix = |it: &PathBuf| {
-            it.file_name()
-                .is_some_and(|it| it.to_string_lossy().starts_with(prefix))
-        };
+        let checkouts = folders.iter().map(|it| list(it)).collect::<Result<Vec<_>, _>>()?;
+        let has_prefix = |it: &PathBuf| it.file_name().is_some_and(|it| it.to_string_lossy().starts_with(prefix));
         Ok(checkouts.into_iter().flatten().find(has_prefix))
     }
 }
@@ -311,24 +264,15 @@ impl Shared {
         let (filled, next) = match program.cache {
             Cache::None => (None, None),
             Cache::Copy(key) => (caches().get(&key).cloned(), None),
-            Cache::Fill(key) | Cache::Replace(key) => (
-                caches().get(&key).cloned(),
-                Some((key, tempfile::tempdir_in(self.folder.path())?)),
-            ),
+            Cache::Fill(key) | Cache::Replace(key) => {
+                (caches().get(&key).cloned(), Some((key, tempfile::tempdir_in(self.folder.path())?)))
+            }
         };
-        let (read, write) = (
-            filled.as_deref().map(TempDir::path),
-            next.as_ref().map(|(_, it)| it.path()),
-        );
+        let (read, write) = (filled.as_deref().map(TempDir::path), next.as_ref().map(|(_, it)| it.path()));
         let launch = Launch::new(&self.config, self.is_isolated, program, read, write)?;
-        let cgroup = self
-            .cgroups
-            .as_ref()
-            .map(|it| it.create(&self.config))
-            .transpose()?;
+        let cgroup = self.cgroups.as_ref().map(|it| it.create(&self.config)).transpose()?;
         let end = watch::run(launch, &self.config, cgroup.as_ref(), program, is_cancelled)?;
-        if let Some((key, next)) = next.filter(|_| end.status.as_ref().is_ok_and(|it| it.success()))
-        {
+        if let Some((key, next)) = next.filter(|_| end.status.as_ref().is_ok_and(|it| it.success())) {
             caches().insert(key, Arc::new(next));
         }
         Ok(end)
@@ -356,10 +300,7 @@ impl Sandbox for Bubblewrap {
         self.0.config.disk_bytes_max
     }
 
-    fn run<'a>(
-        &'a self,
-        task: Task<'a>,
-    ) -> BoxFuture<'a, Result<TaskEnd, redlatch_client::Failure>> {
+    fn run<'a>(&'a self, task: Task<'a>) -> BoxFuture<'a, Result<TaskEnd, redlatch_client::Failure>> {
         Box::pin(self.run_program(Program::of_task(task)))
     }
 

@@ -42,8 +42,7 @@ pub(super) struct Store {
 
 impl Store {
     pub(super) fn new(data: &Path, config: &SandboxConfig) -> Store {
-        let toolchains =
-            Vec::from_iter(config.toolchains.iter().map(|it| it.display().to_string()));
+        let toolchains = Vec::from_iter(config.toolchains.iter().map(|it| it.display().to_string()));
         Store {
             folder: data.join("setups"),
             environment: Digest::of(&(toolchains, config.environment.clone()).to_canonical()),
@@ -71,22 +70,17 @@ impl Store {
     /// The newest result under a key, and the commit that it is from.
     fn find(&self, key: &Digest) -> Option<(PathBuf, Bytes)> {
         let (prefix, entries) = (self.prefix(key), self.entries().into_iter());
-        entries
-            .filter(|(age, ..)| *age < AGE_MAX)
-            .find_map(|(.., path)| {
-                let commit =
-                    hex::decode(path.file_stem()?.to_str()?.strip_prefix(&prefix)?).ok()?;
-                Some((path, Bytes(commit)))
-            })
+        entries.filter(|(age, ..)| *age < AGE_MAX).find_map(|(.., path)| {
+            let commit = hex::decode(path.file_stem()?.to_str()?.strip_prefix(&prefix)?).ok()?;
+            Some((path, Bytes(commit)))
+        })
     }
 
     /// Moves a result into the cache, and drops the oldest ones beyond the limit.
     fn insert(&self, key: &Digest, commit: &Bytes, ending: &str, archive: &Path) -> io::Result<()> {
         let file = fs::File::open(archive)?;
         if file.metadata()?.len() > self.bytes_max {
-            return Err(io::Error::other(
-                "its result is larger than `sandbox.setup_cache_bytes_max`",
-            ));
+            return Err(io::Error::other("its result is larger than `sandbox.setup_cache_bytes_max`"));
         }
         file.sync_all()?;
         fs::create_dir_all(&self.folder)?;
@@ -104,10 +98,7 @@ impl Store {
 }
 
 fn failed(error: impl std::fmt::Display) -> Failure {
-    Failure::new(
-        ExitCode::Error,
-        format!("cannot keep the files of a setup: {error}"),
-    )
+    Failure::new(ExitCode::Error, format!("cannot keep the files of a setup: {error}"))
 }
 
 /// Writes a file that the account of a command can read.
@@ -123,12 +114,7 @@ fn setup_end(end: &TaskEnd) -> SetupEnd {
         return SetupEnd::Failed;
     }
     let log = String::from_utf8_lossy(&end.log);
-    match log
-        .lines()
-        .last()
-        .and_then(|it| it.strip_prefix(HAS_READ))
-        .map(str::trim)
-    {
+    match log.lines().last().and_then(|it| it.strip_prefix(HAS_READ)).map(str::trim) {
         Some("") => SetupEnd::Ran,
         other => SetupEnd::Read(other.unwrap_or("unknown files").to_owned()),
     }
@@ -152,10 +138,7 @@ impl Bubblewrap {
         );
         let program = Program {
             has_network: self.0.config.setup_network,
-            dependency_files: Some(write_shared(
-                folder.join("dependency-files"),
-                listed.as_bytes(),
-            )?),
+            dependency_files: Some(write_shared(folder.join("dependency-files"), listed.as_bytes())?),
             output: Some(archive.clone()),
             ..Program::new(task.tree, &script, task.time_limit)
         };
@@ -164,13 +147,7 @@ impl Bubblewrap {
 
     async fn fill_setup(&self, task: Task<'_>, setup: &Setup, head: &Bytes) -> Result<(), Failure> {
         let fill = (setup.key, head.clone());
-        let last = self
-            .0
-            .setups
-            .last_fill
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .replace(fill.clone());
+        let last = self.0.setups.last_fill.lock().unwrap_or_else(PoisonError::into_inner).replace(fill.clone());
         if !self.0.is_isolated || last == Some(fill) {
             return Ok(());
         }
@@ -181,33 +158,21 @@ impl Bubblewrap {
             SetupEnd::Read(_) => DOWNLOADS,
             SetupEnd::Cached | SetupEnd::Failed => return Ok(()),
         };
-        self.0
-            .setups
-            .insert(&setup.key, head, ending, &archive)
-            .map_err(failed)
+        self.0.setups.insert(&setup.key, head, ending, &archive).map_err(failed)
     }
 
-    async fn run_after_setup(
-        &self,
-        task: Task<'_>,
-        setup: &Setup,
-    ) -> Result<(SetupEnd, TaskEnd), Failure> {
+    async fn run_after_setup(&self, task: Task<'_>, setup: &Setup) -> Result<(SetupEnd, TaskEnd), Failure> {
         let mut check = Program::of_task(task);
         if !self.0.is_isolated {
             // Each command has another folder then, and an installation does not survive a move.
             let command = self_checking(&setup.command, Path::new("../setup-pipes"))?;
-            check.before = format!(
-                "{SET_PATH}\n(\n{command}\n) >../setup.log 2>&1 || {{ cat ../setup.log; exit 1; }}\n"
-            );
+            check.before =
+                format!("{SET_PATH}\n(\n{command}\n) >../setup.log 2>&1 || {{ cat ../setup.log; exit 1; }}\n");
             return Ok((SetupEnd::Ran, self.run_program(check).await?));
         }
         check.before = format!("{SET_PATH}\n");
         let folder = tempfile::tempdir_in(self.0.folder.path()).map_err(failed)?;
-        let cached = self
-            .0
-            .setups
-            .find(&setup.key)
-            .filter(|(_, it)| Some(it) == setup.cached_commit.as_ref());
+        let cached = self.0.setups.find(&setup.key).filter(|(_, it)| Some(it) == setup.cached_commit.as_ref());
         // The link keeps the result if the cache drops it meanwhile.
         check.installed = cached.and_then(|(path, _)| {
             let link = folder.path().join(path.file_name()?);
@@ -221,8 +186,7 @@ impl Bubblewrap {
             how = setup_end(&end);
             if how == SetupEnd::Failed {
                 if !self.0.config.setup_network && !self.0.config.network {
-                    end.log
-                        .extend(b"\nredlatch: the setup has no network on this runner\n");
+                    end.log.extend(b"\nredlatch: the setup has no network on this runner\n");
                 }
                 return Ok((how, end));
             }

@@ -21,10 +21,7 @@ use super::log::Log;
 use crate::config::SandboxConfig;
 
 /// Longest wait for output before the limits are checked again.
-const POLL_INTERVAL: Timespec = Timespec {
-    tv_sec: 0,
-    tv_nsec: 20_000_000,
-};
+const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 20_000_000 };
 /// How often the watchdog adds up the memory.
 const MEMORY_INTERVAL: Duration = Duration::from_millis(200);
 /// How long output is read after the end of the command. Without isolation a daemon can keep the pipe open.
@@ -44,12 +41,8 @@ pub(super) fn run(
     let mut log = Log::new(program.masker.clone(), program.live.clone());
     let (started, time_limit) = (Monotonic::now(), program.time_limit);
     let (mut measured_at, mut written_at) = (started, started);
-    let too_much_memory = || {
-        format!(
-            "stopped: the processes need more than {} bytes of memory",
-            config.memory_bytes_max
-        )
-    };
+    let too_much_memory =
+        || format!("stopped: the processes need more than {} bytes of memory", config.memory_bytes_max);
     let status = loop {
         let written = log.written();
         if !read(&mut output, &mut log)? {
@@ -63,18 +56,12 @@ pub(super) fn run(
         } else if is_cancelled.load(Ordering::Relaxed) {
             break Err("cancelled".to_owned());
         } else if started.elapsed() >= time_limit {
-            break Err(format!(
-                "stopped at the time limit of {} s",
-                time_limit.as_secs()
-            ));
+            break Err(format!("stopped at the time limit of {} s", time_limit.as_secs()));
         } else if written_at.elapsed() >= program.idle_limit {
             let seconds = program.idle_limit.as_secs();
             break Err(format!("stopped after {seconds} s without output"));
         } else if log.written() > config.output_bytes_max {
-            break Err(format!(
-                "stopped: the output has more than {} bytes",
-                config.output_bytes_max
-            ));
+            break Err(format!("stopped: the output has more than {} bytes", config.output_bytes_max));
         } else if cgroup.is_none() && measured_at.elapsed() >= MEMORY_INTERVAL {
             if memory_bytes(Pid::from_child(&process.0)) > config.memory_bytes_max {
                 break Err(too_much_memory());
@@ -85,16 +72,11 @@ pub(super) fn run(
     drop(process);
     let ended = Monotonic::now();
     while ended.elapsed() < DRAIN_TIME && read(&mut output, &mut log)? {}
-    let status: Result<ExitStatus, String> = match cgroup.is_some_and(Cgroup::has_run_out_of_memory)
-    {
+    let status: Result<ExitStatus, String> = match cgroup.is_some_and(Cgroup::has_run_out_of_memory) {
         true => Err(too_much_memory()),
         false => status,
     };
-    Ok(TaskEnd {
-        log: log.finish(status.as_ref().err()),
-        status,
-        environment: launch.environment(),
-    })
+    Ok(TaskEnd { log: log.finish(status.as_ref().err()), status, environment: launch.environment() })
 }
 
 /// The first process of a command. Dropping it kills its group, and the sandbox dies with it.
@@ -113,19 +95,9 @@ fn start(launch: &Launch, cgroup: Option<&Cgroup>) -> io::Result<(PipeReader, Pr
     // A command under another account opens /dev/stderr by its name.
     rustix::fs::fchmod(&writer, Mode::from_raw_mode(0o622))?;
     let mut command = Command::new("/bin/sh");
-    command
-        .args(["-c", JOIN])
-        .arg(cgroup.map(Cgroup::members).unwrap_or_default())
-        .args(&launch.words);
-    command
-        .env_clear()
-        .envs(&launch.variables)
-        .current_dir("/")
-        .process_group(0);
-    command
-        .stdin(Stdio::null())
-        .stdout(writer.try_clone()?)
-        .stderr(writer);
+    command.args(["-c", JOIN]).arg(cgroup.map(Cgroup::members).unwrap_or_default()).args(&launch.words);
+    command.env_clear().envs(&launch.variables).current_dir("/").process_group(0);
+    command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
     if let Some(user) = launch.user.filter(|_| !launch.is_isolated) {
         command.uid(user).gid(user);
     }
@@ -134,13 +106,7 @@ fn start(launch: &Launch, cgroup: Option<&Cgroup>) -> io::Result<(PipeReader, Pr
 
 /// Reads what arrives within a moment. Returns whether the pipe is still open.
 fn read(output: &mut PipeReader, log: &mut Log) -> io::Result<bool> {
-    if !matches!(
-        poll(
-            &mut [PollFd::new(&*output, PollFlags::IN)],
-            Some(&POLL_INTERVAL)
-        ),
-        Ok(1)
-    ) {
+    if !matches!(poll(&mut [PollFd::new(&*output, PollFlags::IN)], Some(&POLL_INTERVAL)), Ok(1)) {
         return Ok(true);
     }
     let mut bytes = [0; 64 * 1024];
@@ -153,23 +119,15 @@ fn read(output: &mut PipeReader, log: &mut Log) -> io::Result<bool> {
 fn memory_bytes(first: Pid) -> u64 {
     let mut children: BTreeMap<_, Vec<Pid>> = BTreeMap::new();
     for process in platform::processes() {
-        children
-            .entry(process.parent.as_raw_nonzero())
-            .or_default()
-            .push(process.id);
+        children.entry(process.parent.as_raw_nonzero()).or_default().push(process.id);
     }
     let (mut next, mut kibibytes) = (vec![first], 0);
     while let Some(id) = next.pop().map(Pid::as_raw_nonzero) {
         next.extend(children.remove(&id).unwrap_or_default());
         let status = std::fs::read_to_string(format!("/proc/{id}/status")).unwrap_or_default();
-        let lines = status.lines().filter(|it| {
-            ["RssAnon:", "RssShmem:", "VmSwap:"]
-                .iter()
-                .any(|name| it.starts_with(name))
-        });
-        kibibytes += lines
-            .filter_map(|it| it.split_whitespace().nth(1)?.parse::<u64>().ok())
-            .sum::<u64>();
+        let lines =
+            status.lines().filter(|it| ["RssAnon:", "RssShmem:", "VmSwap:"].iter().any(|name| it.starts_with(name)));
+        kibibytes += lines.filter_map(|it| it.split_whitespace().nth(1)?.parse::<u64>().ok()).sum::<u64>();
     }
     kibibytes * 1024
 }

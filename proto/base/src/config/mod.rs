@@ -115,17 +115,11 @@ pub enum ConfigError {
 }
 
 fn suggestion(nearest: &Option<String>) -> String {
-    nearest
-        .as_ref()
-        .map(|key| format!("; did you mean `{key}`?"))
-        .unwrap_or_default()
+    nearest.as_ref().map(|key| format!("; did you mean `{key}`?")).unwrap_or_default()
 }
 
 fn origin_prefix(origin: &Option<Origin>) -> String {
-    origin
-        .as_ref()
-        .map(|origin| format!("{origin}: "))
-        .unwrap_or_default()
+    origin.as_ref().map(|origin| format!("{origin}: ")).unwrap_or_default()
 }
 
 impl ProcessError for ConfigError {
@@ -138,13 +132,9 @@ impl ProcessError for ConfigError {
 
     fn hint(&self) -> Option<String> {
         match self {
-            ConfigError::Unreadable { .. } => {
-                Some(format!("name an existing file with --config or {ENV_FILE}"))
-            }
+            ConfigError::Unreadable { .. } => Some(format!("name an existing file with --config or {ENV_FILE}")),
             ConfigError::File(error) => error.hint(),
-            ConfigError::UnknownKey { valid, .. } => {
-                Some(format!("valid keys here: {}", valid.join(", ")))
-            }
+            ConfigError::UnknownKey { valid, .. } => Some(format!("valid keys here: {}", valid.join(", "))),
             _ => None,
         }
     }
@@ -172,13 +162,8 @@ impl Sources {
     /// # Errors
     /// [`ConfigError::NotUnicode`].
     pub fn of_process(file: Option<&Path>, reserved: &[&str]) -> Result<Sources, ConfigError> {
-        let mut sources = Sources {
-            try_working_directory: true,
-            ..Sources::none()
-        };
-        sources.file = file
-            .map(Path::to_owned)
-            .or_else(|| std::env::var_os(ENV_FILE).map(PathBuf::from));
+        let mut sources = Sources { try_working_directory: true, ..Sources::none() };
+        sources.file = file.map(Path::to_owned).or_else(|| std::env::var_os(ENV_FILE).map(PathBuf::from));
         for (name, value) in std::env::vars_os() {
             let Some(name) = name.to_str().filter(|name| name.starts_with(ENV_PREFIX)) else {
                 continue;
@@ -186,9 +171,7 @@ impl Sources {
             if name == ENV_FILE || reserved.contains(&name) {
                 continue;
             }
-            let value = value
-                .into_string()
-                .map_err(|_| ConfigError::NotUnicode(name.to_owned()))?;
+            let value = value.into_string().map_err(|_| ConfigError::NotUnicode(name.to_owned()))?;
             sources = sources.env(name, value);
         }
         // Sort, so that the order of the environment has no effect.
@@ -230,10 +213,7 @@ impl Sources {
             None => Node::root(),
         };
         for (name, text) in &self.env {
-            let key = name
-                .strip_prefix(ENV_PREFIX)
-                .unwrap_or(name)
-                .to_ascii_lowercase();
+            let key = name.strip_prefix(ENV_PREFIX).unwrap_or(name).to_ascii_lowercase();
             root.set(key.split("__"), text, &Origin::Env(name.clone()));
         }
         for (key, text) in &self.flags {

@@ -13,16 +13,8 @@ use super::{ConfigError, Origin, relative_path};
 
 /// Deserializes `T` from a merged document. With `try_working_directory`, relative paths may also count from the
 /// working directory.
-pub(super) fn read<T: DeserializeOwned>(
-    root: Node,
-    try_working_directory: bool,
-) -> Result<T, ConfigError> {
-    T::deserialize(Cursor {
-        node: root,
-        key: String::new(),
-        try_working_directory,
-    })
-    .map_err(Fault::into_error)
+pub(super) fn read<T: DeserializeOwned>(root: Node, try_working_directory: bool) -> Result<T, ConfigError> {
+    T::deserialize(Cursor { node: root, key: String::new(), try_working_directory }).map_err(Fault::into_error)
 }
 
 /// An error while a value is deserialized.
@@ -38,22 +30,16 @@ impl Fault {
     /// Adds the location, unless the error has one.
     fn located_at(self, key: &str, origin: &Option<Origin>) -> Fault {
         match self {
-            Fault::Unlocated(message) => Fault::Located(Box::new(ConfigError::Invalid {
-                origin: origin.clone(),
-                key: key.to_owned(),
-                message,
-            })),
+            Fault::Unlocated(message) => {
+                Fault::Located(Box::new(ConfigError::Invalid { origin: origin.clone(), key: key.to_owned(), message }))
+            }
             located => located,
         }
     }
 
     fn into_error(self) -> ConfigError {
         match self {
-            Fault::Unlocated(message) => ConfigError::Invalid {
-                origin: None,
-                key: "configuration".into(),
-                message,
-            },
+            Fault::Unlocated(message) => ConfigError::Invalid { origin: None, key: "configuration".into(), message },
             Fault::Located(error) => *error,
         }
     }
@@ -85,11 +71,7 @@ struct Cursor {
 
 impl Cursor {
     fn dotted_key(&self, key: &str) -> String {
-        if self.key.is_empty() {
-            key.to_owned()
-        } else {
-            format!("{}.{key}", self.key)
-        }
+        if self.key.is_empty() { key.to_owned() } else { format!("{}.{key}", self.key) }
     }
 
     /// Rejects a key of this table that is not in `fields`.
@@ -97,16 +79,10 @@ impl Cursor {
         let Body::Table(table) = &self.node.body else {
             return Ok(());
         };
-        let Some((key, node)) = table
-            .iter()
-            .find(|(key, _)| !fields.contains(&key.as_str()))
-        else {
+        let Some((key, node)) = table.iter().find(|(key, _)| !fields.contains(&key.as_str())) else {
             return Ok(());
         };
-        let origin = node
-            .origin
-            .clone()
-            .unwrap_or_else(|| Origin::Flag(key.clone()));
+        let origin = node.origin.clone().unwrap_or_else(|| Origin::Flag(key.clone()));
         Err(Fault::Located(Box::new(ConfigError::UnknownKey {
             origin,
             key: self.dotted_key(key),
@@ -118,22 +94,13 @@ impl Cursor {
     /// Runs a step and adds this key to any error.
     fn locate_errors<R>(self, step: impl FnOnce(Cursor) -> Result<R, Fault>) -> Result<R, Fault> {
         let (key, origin) = (self.key.clone(), self.node.origin.clone());
-        step(self).map_err(|fault| {
-            if key.is_empty() {
-                fault
-            } else {
-                fault.located_at(&key, &origin)
-            }
-        })
+        step(self).map_err(|fault| if key.is_empty() { fault } else { fault.located_at(&key, &origin) })
     }
 
     /// Makes the text an absolute path, if it is a relative path from a file.
     fn with_absolute_path(mut self) -> Result<Cursor, Fault> {
-        if let (Body::String(text), Some(Origin::File { path, .. })) =
-            (&mut self.node.body, &self.node.origin)
-        {
-            let absolute = relative_path::resolve(path, text, self.try_working_directory)
-                .map_err(Fault::Unlocated)?;
+        if let (Body::String(text), Some(Origin::File { path, .. })) = (&mut self.node.body, &self.node.origin) {
+            let absolute = relative_path::resolve(path, text, self.try_working_directory).map_err(Fault::Unlocated)?;
             // Keep a path that is not Unicode as it was written.
             if let Ok(absolute) = absolute.into_os_string().into_string() {
                 *text = absolute;
@@ -144,26 +111,18 @@ impl Cursor {
 
     /// Returns the items of an array. Text is split at commas.
     fn into_items(self) -> Result<Items, Fault> {
-        let (key, origin, try_working_directory) =
-            (self.key, self.node.origin, self.try_working_directory);
+        let (key, origin, try_working_directory) = (self.key, self.node.origin, self.try_working_directory);
         let nodes = match self.node.body {
             Body::Array(nodes) => nodes,
             Body::Untyped(text) => text
                 .split(',')
                 .map(str::trim)
                 .filter(|item| !item.is_empty())
-                .map(|item| Node {
-                    body: Body::Untyped(item.to_owned()),
-                    origin: origin.clone(),
-                })
+                .map(|item| Node { body: Body::Untyped(item.to_owned()), origin: origin.clone() })
                 .collect(),
             _ => return Err(Fault::Unlocated("a list is expected".into())),
         };
-        Ok(Items {
-            key,
-            nodes: nodes.into_iter().enumerate(),
-            try_working_directory,
-        })
+        Ok(Items { key, nodes: nodes.into_iter().enumerate(), try_working_directory })
     }
 
     fn into_entries(self) -> Result<Entries, Fault> {
@@ -218,9 +177,7 @@ impl<'de> de::Deserializer<'de> for Cursor {
             Body::Untyped(text) => match text.as_str() {
                 "true" => visitor.visit_bool(true),
                 "false" => visitor.visit_bool(false),
-                _ => Err(Fault::Unlocated(format!(
-                    "`{text}` is neither true nor false"
-                ))),
+                _ => Err(Fault::Unlocated(format!("`{text}` is neither true nor false"))),
             },
             _ => self.deserialize_any(visitor),
         }
@@ -249,11 +206,7 @@ impl<'de> de::Deserializer<'de> for Cursor {
         visitor.visit_some(self)
     }
 
-    fn deserialize_newtype_struct<V: Visitor<'de>>(
-        self,
-        name: &'static str,
-        visitor: V,
-    ) -> Result<V::Value, Fault> {
+    fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, Fault> {
         let is_path = name == relative_path::PATH_OR_URL
             && matches!(&self.node.body, Body::String(text) if relative_path::is_file_relative(text));
         match is_path {
@@ -310,21 +263,13 @@ struct Items {
 impl<'de> de::SeqAccess<'de> for Items {
     type Error = Fault;
 
-    fn next_element_seed<T: DeserializeSeed<'de>>(
-        &mut self,
-        seed: T,
-    ) -> Result<Option<T::Value>, Fault> {
+    fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>, Fault> {
         let Some((index, node)) = self.nodes.next() else {
             return Ok(None);
         };
-        let cursor = Cursor {
-            node,
-            key: format!("{}[{index}]", self.key),
-            try_working_directory: self.try_working_directory,
-        };
-        cursor
-            .locate_errors(|cursor| seed.deserialize(cursor))
-            .map(Some)
+        let cursor =
+            Cursor { node, key: format!("{}[{index}]", self.key), try_working_directory: self.try_working_directory };
+        cursor.locate_errors(|cursor| seed.deserialize(cursor)).map(Some)
     }
 }
 
@@ -339,35 +284,19 @@ struct Entries {
 impl<'de> de::MapAccess<'de> for Entries {
     type Error = Fault;
 
-    fn next_key_seed<K: DeserializeSeed<'de>>(
-        &mut self,
-        seed: K,
-    ) -> Result<Option<K::Value>, Fault> {
+    fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, Fault> {
         let Some((key, node)) = self.entries.next() else {
             return Ok(None);
         };
-        let dotted = if self.key.is_empty() {
-            key.clone()
-        } else {
-            format!("{}.{key}", self.key)
-        };
+        let dotted = if self.key.is_empty() { key.clone() } else { format!("{}.{key}", self.key) };
         let (dotted_key, origin) = (dotted.clone(), node.origin.clone());
-        self.next = Some(Cursor {
-            node,
-            key: dotted,
-            try_working_directory: self.try_working_directory,
-        });
+        self.next = Some(Cursor { node, key: dotted, try_working_directory: self.try_working_directory });
         let name: StringDeserializer<Fault> = key.into_deserializer();
-        seed.deserialize(name)
-            .map(Some)
-            .map_err(|fault| fault.located_at(&dotted_key, &origin))
+        seed.deserialize(name).map(Some).map_err(|fault| fault.located_at(&dotted_key, &origin))
     }
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, Fault> {
-        let cursor = self
-            .next
-            .take()
-            .ok_or_else(|| Fault::Unlocated("a value was asked for before its key".into()))?;
+        let cursor = self.next.take().ok_or_else(|| Fault::Unlocated("a value was asked for before its key".into()))?;
         cursor.locate_errors(|cursor| seed.deserialize(cursor))
     }
 }

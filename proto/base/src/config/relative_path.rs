@@ -45,11 +45,7 @@ pub(super) fn is_file_relative(path: &str) -> bool {
 ///
 /// # Errors
 /// A message that names both places, if a plain name exists in both.
-pub(super) fn resolve(
-    file: &Path,
-    path: &str,
-    try_working_directory: bool,
-) -> Result<PathBuf, String> {
+pub(super) fn resolve(file: &Path, path: &str, try_working_directory: bool) -> Result<PathBuf, String> {
     let named = Path::new(path);
     if path.is_empty() || named.is_absolute() {
         return Ok(named.to_owned());

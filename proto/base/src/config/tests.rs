@@ -19,10 +19,7 @@ struct Logs {
 
 impl Default for Logs {
     fn default() -> Logs {
-        Logs {
-            format: Format::Text,
-            filter: "info".into(),
-        }
+        Logs { format: Format::Text, filter: "info".into() }
     }
 }
 
@@ -54,25 +51,14 @@ struct Listen {
 
 impl Default for Node {
     fn default() -> Node {
-        Node {
-            name: "n1".into(),
-            listen: Listen::default(),
-            peers: BTreeMap::new(),
-            logs: Logs::default(),
-        }
+        Node { name: "n1".into(), listen: Listen::default(), peers: BTreeMap::new(), logs: Logs::default() }
     }
 }
 
 impl Default for Listen {
     fn default() -> Listen {
         let address = SocketAddr::from(([127, 0, 0, 1], 7100));
-        Listen {
-            address,
-            streams_max: 64,
-            roles: vec![],
-            strict: true,
-            deadline_ms: None,
-        }
+        Listen { address, streams_max: 64, roles: vec![], strict: true, deadline_ms: None }
     }
 }
 
@@ -100,16 +86,12 @@ fn refusal_of<T: DeserializeOwned + fmt::Debug>(sources: &Sources) -> ConfigErro
 
 #[test]
 fn returns_defaults_without_sources() {
-    assert_eq!(
-        load::<Node>(&Sources::none()).expect("defaults"),
-        Node::default()
-    );
+    assert_eq!(load::<Node>(&Sources::none()).expect("defaults"), Node::default());
 }
 
 #[test]
 fn flags_override_variables_override_the_file() {
-    let file =
-        File::new("name = \"file\"\n[listen]\nstreams_max = 1\ndeadline_ms = 1\nstrict = false\n");
+    let file = File::new("name = \"file\"\n[listen]\nstreams_max = 1\ndeadline_ms = 1\nstrict = false\n");
     let sources = file
         .sources()
         .env("REDLATCH_NAME", "env")
@@ -118,11 +100,7 @@ fn flags_override_variables_override_the_file() {
     let node: Node = load(&sources).expect("it must be valid");
     assert_eq!(node.listen.streams_max, 3, "flag");
     assert_eq!(node.name, "env", "variable");
-    assert_eq!(
-        (node.listen.deadline_ms, node.listen.strict),
-        (Some(1), false),
-        "file"
-    );
+    assert_eq!((node.listen.deadline_ms, node.listen.strict), (Some(1), false), "file");
     assert_eq!(node.listen.address, Listen::default().address, "default");
 }
 
@@ -138,10 +116,7 @@ fn parses_text_as_the_type_of_its_key() {
     let node: Node = load(&sources).expect("it must be valid");
     assert_eq!(node.name, "17");
     assert_eq!(node.listen.roles, ["node", "client"]);
-    assert_eq!(
-        (node.listen.strict, node.listen.deadline_ms),
-        (false, Some(250))
-    );
+    assert_eq!((node.listen.strict, node.listen.deadline_ms), (false, Some(250)));
     assert_eq!(node.peers["n2"], SocketAddr::from(([127, 0, 0, 1], 7102)));
     assert_eq!(node.logs.format, Format::Json);
 }
@@ -151,10 +126,7 @@ fn an_unknown_key_names_its_line_and_the_nearest_key() {
     let file = File::new("name = \"n1\"\n\n[listen]\nstrict = true\nadress = \"127.0.0.1:1\"\n");
     let error = refusal(&file.sources());
     let text = error.to_string();
-    assert!(
-        text.ends_with("node.toml:5: unknown key `listen.adress`; did you mean `listen.address`?"),
-        "{text}"
-    );
+    assert!(text.ends_with("node.toml:5: unknown key `listen.adress`; did you mean `listen.address`?"), "{text}");
     assert_eq!(error.code(), ExitCode::Usage);
     assert!(error.hint().expect("keys").contains("listen.streams_max"));
 }
@@ -162,10 +134,7 @@ fn an_unknown_key_names_its_line_and_the_nearest_key() {
 #[test]
 fn an_unknown_section_variable_and_flag_are_refused_too() {
     let section = refusal(&File::new("[lisen]\nstrict = true\n").sources()).to_string();
-    assert!(
-        section.ends_with("node.toml:1: unknown key `lisen`; did you mean `listen`?"),
-        "{section}"
-    );
+    assert!(section.ends_with("node.toml:1: unknown key `lisen`; did you mean `listen`?"), "{section}");
     let variable = refusal(&Sources::none().env("REDLATCH_LISTEN__STRCT", "true")).to_string();
     assert_eq!(
         variable,
@@ -178,17 +147,11 @@ fn an_unknown_section_variable_and_flag_are_refused_too() {
 #[test]
 fn a_value_of_the_wrong_kind_names_its_key_and_line() {
     let cases = [
-        (
-            "[listen]\nstreams_max = \"many\"\n",
-            ":2: `listen.streams_max`: ",
-        ),
+        ("[listen]\nstreams_max = \"many\"\n", ":2: `listen.streams_max`: "),
         ("[listen]\nstreams_max = -1\n", ":2: `listen.streams_max`: "),
         ("[listen]\naddress = \"here\"\n", ":2: `listen.address`: "),
         ("listen = 5\n", ":1: `listen`: a table of keys is expected"),
-        (
-            "[logs]\nformat = \"xml\"\n",
-            ":2: `logs.format`: unknown variant `xml`",
-        ),
+        ("[logs]\nformat = \"xml\"\n", ":2: `logs.format`: unknown variant `xml`"),
         ("name = \"a\"\nname = \"b\"\n", ":2: not TOML: "),
         ("name = \n", ":1: not TOML: "),
     ];
@@ -212,18 +175,11 @@ fn a_missing_file_is_a_usage_error() {
 
 #[test]
 fn loads_what_print_writes() {
-    let mut node = Node {
-        name: "n\"3".into(),
-        ..Node::default()
-    };
-    node.peers
-        .insert("n2".into(), SocketAddr::from(([127, 0, 0, 1], 7102)));
+    let mut node = Node { name: "n\"3".into(), ..Node::default() };
+    node.peers.insert("n2".into(), SocketAddr::from(([127, 0, 0, 1], 7102)));
     node.listen.deadline_ms = Some(9);
     let file = File::new(&print(&node).expect("printable"));
-    assert_eq!(
-        load::<Node>(&file.sources()).expect("it must be valid"),
-        node
-    );
+    assert_eq!(load::<Node>(&file.sources()).expect("it must be valid"), node);
 }
 
 #[derive(Debug, Default, PartialEq, Deserialize, Serialize)]
@@ -254,11 +210,7 @@ fn a_relative_path_counts_from_the_folder_of_its_file() {
     let typed = file.sources().flag("data", "data").flag("source", "../x");
     let paths: Paths = load(&typed).expect("it must be valid");
     assert_eq!((paths.data, paths.source), ("data".into(), "../x".into()));
-    for elsewhere in [
-        "https://git.example/app.git",
-        "git@example:app.git",
-        "app.git",
-    ] {
+    for elsewhere in ["https://git.example/app.git", "git@example:app.git", "app.git"] {
         let file = File::new(&format!("source = \"{elsewhere}\"\n"));
         let paths: Paths = load(&file.sources()).expect("it must be valid");
         assert_eq!(paths.source, elsewhere);
@@ -268,13 +220,9 @@ fn a_relative_path_counts_from_the_folder_of_its_file() {
 #[test]
 fn a_path_of_the_first_release_still_counts_from_the_working_directory() {
     // Tests run in the folder of their package.
-    let file =
-        File::new("data = \"Cargo.toml\"\nread = [\"./Cargo.toml\", \"src\", \"nowhere\"]\n");
+    let file = File::new("data = \"Cargo.toml\"\nread = [\"./Cargo.toml\", \"src\", \"nowhere\"]\n");
     let folder = file.0.path();
-    let of_process = Sources {
-        try_working_directory: true,
-        ..file.sources()
-    };
+    let of_process = Sources { try_working_directory: true, ..file.sources() };
     let here = std::path::absolute("Cargo.toml").expect("a path");
     let paths: Paths = load(&of_process).expect("it must be valid");
     // An unused folder of the same name is there by chance.
@@ -288,10 +236,7 @@ fn a_path_of_the_first_release_still_counts_from_the_working_directory() {
     assert_eq!(paths.data, here);
     std::fs::write(folder.join("Cargo.toml/LOCK"), "").expect("the write must succeed");
     let both = refusal_of::<Paths>(&of_process).to_string();
-    assert!(
-        both.contains("`data`") && both.contains("write the whole path"),
-        "{both}"
-    );
+    assert!(both.contains("`data`") && both.contains("write the whole path"), "{both}");
     assert!(both.contains(here.to_str().expect("ASCII")), "{both}");
 }
 
@@ -314,10 +259,7 @@ fn reads_files_saved_by_windows_editors_or_names_the_error() {
             b"name = \"n\xe4\"\n",
             "node.toml:1: not TOML: line 1, column 10: byte e4 is not UTF-8: save the file as UTF-8",
         ),
-        (
-            b"\xff\xfen\0",
-            "node.toml:1: not TOML: the file is encoded in UTF-16: save it as UTF-8",
-        ),
+        (b"\xff\xfen\0", "node.toml:1: not TOML: the file is encoded in UTF-16: save it as UTF-8"),
     ];
     for (bytes, text) in cases {
         let error = refusal(&save(bytes).sources()).to_string();

@@ -41,26 +41,17 @@ pub(super) enum Body {
 
 impl Node {
     pub(super) fn root() -> Node {
-        Node {
-            body: Body::Table(BTreeMap::new()),
-            origin: None,
-        }
+        Node { body: Body::Table(BTreeMap::new()), origin: None }
     }
 
     /// Sets a text under a path of keys. Replaces the value of an earlier source.
-    pub(super) fn set<'a>(
-        &mut self,
-        path: impl Iterator<Item = &'a str>,
-        text: &str,
-        origin: &Origin,
-    ) {
+    pub(super) fn set<'a>(&mut self, path: impl Iterator<Item = &'a str>, text: &str, origin: &Origin) {
         let mut here = self;
         for key in path {
             let table = here.as_table();
-            here = table.entry(key.to_owned()).or_insert_with(|| Node {
-                body: Body::Table(BTreeMap::new()),
-                origin: Some(origin.clone()),
-            });
+            here = table
+                .entry(key.to_owned())
+                .or_insert_with(|| Node { body: Body::Table(BTreeMap::new()), origin: Some(origin.clone()) });
         }
         here.body = Body::Untyped(text.to_owned());
         here.origin = Some(origin.clone());
@@ -80,20 +71,14 @@ impl Node {
 
 /// Reads and parses a file.
 pub(super) fn parse_file(path: &Path) -> Result<Node, ConfigError> {
-    let unreadable = |source| ConfigError::Unreadable {
-        path: path.to_owned(),
-        source,
-    };
+    let unreadable = |source| ConfigError::Unreadable { path: path.to_owned(), source };
     let bytes = file::read_at_most(path, TOML_BYTES_MAX).map_err(|error| match error {
         FileError::Missing { .. } => unreadable(io::Error::from_raw_os_error(NO_SUCH_FILE)),
         FileError::Io { source, .. } => unreadable(source),
         other => ConfigError::File(other),
     })?;
     let text = text::decode(&bytes).map_err(|error| ConfigError::Syntax {
-        origin: Origin::File {
-            path: path.to_owned(),
-            line: error.line(),
-        },
+        origin: Origin::File { path: path.to_owned(), line: error.line() },
         message: error.to_string(),
     })?;
     let lines = Lines::of(path, &text);
@@ -101,10 +86,7 @@ pub(super) fn parse_file(path: &Path) -> Result<Node, ConfigError> {
         origin: lines.origin(error.span().map_or(0, |span| span.start)),
         message: text::explain(error.message(), &text, "#"),
     })?;
-    Ok(Node {
-        body: lines.table(table.into_inner())?,
-        origin: None,
-    })
+    Ok(Node { body: lines.table(table.into_inner())?, origin: None })
 }
 
 /// Converts byte offsets into line numbers.
@@ -122,10 +104,7 @@ impl<'a> Lines<'a> {
 
     fn origin(&self, offset: usize) -> Origin {
         let line = 1 + self.ends.partition_point(|end| *end < offset);
-        Origin::File {
-            path: self.path.to_owned(),
-            line,
-        }
+        Origin::File { path: self.path.to_owned(), line }
     }
 
     fn table(&self, table: DeTable<'_>) -> Result<Body, ConfigError> {
@@ -139,35 +118,23 @@ impl<'a> Lines<'a> {
 
     fn node(&self, offset: usize, value: Spanned<DeValue<'_>>) -> Result<Node, ConfigError> {
         let origin = self.origin(offset);
-        let refuse = |message: &str| ConfigError::Syntax {
-            origin: origin.clone(),
-            message: message.to_owned(),
-        };
+        let refuse = |message: &str| ConfigError::Syntax { origin: origin.clone(), message: message.to_owned() };
         let body = match value.into_inner() {
             DeValue::String(text) => Body::String(text.into_owned()),
             DeValue::Integer(number) => Body::Integer(
                 i64::from_str_radix(number.as_str(), number.radix())
                     .map_err(|_| refuse("the number does not fit in 64 bits"))?,
             ),
-            DeValue::Float(number) => Body::Float(
-                number
-                    .as_str()
-                    .parse()
-                    .map_err(|_| refuse("the number cannot be read"))?,
-            ),
+            DeValue::Float(number) => {
+                Body::Float(number.as_str().parse().map_err(|_| refuse("the number cannot be read"))?)
+            }
             DeValue::Boolean(truth) => Body::Boolean(truth),
             DeValue::Datetime(moment) => Body::String(moment.to_string()),
-            DeValue::Array(items) => Body::Array(
-                items
-                    .into_iter()
-                    .map(|item| self.node(item.span().start, item))
-                    .collect::<Result<_, _>>()?,
-            ),
+            DeValue::Array(items) => {
+                Body::Array(items.into_iter().map(|item| self.node(item.span().start, item)).collect::<Result<_, _>>()?)
+            }
             DeValue::Table(table) => self.table(table)?,
         };
-        Ok(Node {
-            body,
-            origin: Some(origin),
-        })
+        Ok(Node { body, origin: Some(origin) })
     }
 }

@@ -48,12 +48,8 @@ impl Destination {
             });
         }
         match found {
-            Some(found) if found.is_dir() => Err(FileError::NotRegular {
-                path: path.to_owned(),
-            }),
-            Some(found) if !found.is_file() || end.starts_with(platform::VIRTUAL_FILES) => {
-                Ok(Destination::Stream(end))
-            }
+            Some(found) if found.is_dir() => Err(FileError::NotRegular { path: path.to_owned() }),
+            Some(found) if !found.is_file() || end.starts_with(platform::VIRTUAL_FILES) => Ok(Destination::Stream(end)),
             _ => Ok(Destination::File(end)),
         }
     }
@@ -100,9 +96,7 @@ impl Destination {
             Destination::StandardError => Path::new("standard error"),
             Destination::Stream(path) | Destination::File(path) => path,
         };
-        self.open()
-            .and_then(|mut stream| stream.write_all(bytes))
-            .map_err(FileError::io("write", name))
+        self.open().and_then(|mut stream| stream.write_all(bytes)).map_err(FileError::io("write", name))
     }
 
     /// Duplicates this process's own descriptors instead of opening them again. Two open files would overwrite each
@@ -114,9 +108,7 @@ impl Destination {
                 out.flush()?;
                 Ok(out.as_fd().try_clone_to_owned()?.into())
             }
-            Destination::StandardError => {
-                Ok(io::stderr().lock().as_fd().try_clone_to_owned()?.into())
-            }
+            Destination::StandardError => Ok(io::stderr().lock().as_fd().try_clone_to_owned()?.into()),
             Destination::Stream(path) | Destination::File(path) => {
                 // An open descriptor can belong to a file that already has content.
                 let append = fs::metadata(path).is_ok_and(|found| found.is_file());
@@ -152,15 +144,9 @@ mod tests {
                 move || fs::read(path).expect("the read must succeed")
             });
             // A secret may go into an existing pipe: nothing is overwritten.
-            out.create(b"through", Access::Private)
-                .expect("the write must succeed");
+            out.create(b"through", Access::Private).expect("the write must succeed");
             assert_eq!(reader.join().expect("no panic"), b"through");
-            assert!(
-                fs::metadata(&path)
-                    .expect("it must exist")
-                    .file_type()
-                    .is_fifo()
-            );
+            assert!(fs::metadata(&path).expect("it must exist").file_type().is_fifo());
         }
     }
 
@@ -179,10 +165,7 @@ mod tests {
         }
         let found = Destination::of(Path::new("/dev/stderr")).expect("it must exist");
         assert_eq!(found, Destination::StandardError);
-        assert!(matches!(
-            Destination::of(&folder),
-            Err(FileError::NotRegular { .. })
-        ));
+        assert!(matches!(Destination::of(&folder), Err(FileError::NotRegular { .. })));
         assert!(matches!(
             Destination::of(&folder.join("no/file")),
             Err(FileError::Missing { path }) if path == folder.join("no")
@@ -197,11 +180,7 @@ mod tests {
         let open = OpenOptions::new().write(true).open(&path).expect("open");
         let name = format!("/dev/fd/{}", std::os::fd::AsRawFd::as_raw_fd(&open));
         let out = Destination::of(Path::new(&name)).expect("open");
-        out.write(b"after", Access::Public)
-            .expect("the write must succeed");
-        assert_eq!(
-            fs::read(&path).expect("the read must succeed"),
-            b"before after"
-        );
+        out.write(b"after", Access::Public).expect("the write must succeed");
+        assert_eq!(fs::read(&path).expect("the read must succeed"), b"before after");
     }
 }

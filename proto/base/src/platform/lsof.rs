@@ -10,12 +10,7 @@ use std::net::SocketAddr;
 ///
 /// lsof names the user who holds a socket, not the user who created it. Any user can pass a socket to a set-user-ID
 /// program of root, so root is never returned.
-pub(super) fn find_user(
-    listing: &str,
-    peer: SocketAddr,
-    own: SocketAddr,
-    own_user: u32,
-) -> Option<u32> {
+pub(super) fn find_user(listing: &str, peer: SocketAddr, own: SocketAddr, own_user: u32) -> Option<u32> {
     let wanted = Some([peer, own].map(canonical));
     let (mut user, mut ends) = (None, None);
     let mut holders = Vec::new();
@@ -71,11 +66,7 @@ mod tests {
         for (name, peer, own) in [
             (OUTGOING, PEER, OWN),
             ("[::1]:56076->[::1]:7480", "[::1]:56076", "[::1]:7480"),
-            (
-                "[::ffff:127.0.0.1]:60676->[::ffff:127.0.0.1]:7480",
-                PEER,
-                OWN,
-            ),
+            ("[::ffff:127.0.0.1]:60676->[::ffff:127.0.0.1]:7480", PEER, OWN),
         ] {
             assert_eq!(user(&open(501, name), peer, own, 501), Some(501), "{name}");
         }

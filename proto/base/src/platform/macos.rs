@@ -32,8 +32,7 @@ const LSOF_TIMEOUT: Duration = Duration::from_secs(10);
 /// This is weaker than on Linux. A program that macOS allows to use `task_for_pid` can still read the memory, and
 /// processes of the same user can read the environment.
 pub(crate) fn deny_debuggers() -> io::Result<()> {
-    secmem_proc::components::disable_tracing_prctl()
-        .map_err(|error| io::Error::other(error.to_string()))
+    secmem_proc::components::disable_tracing_prctl().map_err(|error| io::Error::other(error.to_string()))
 }
 
 /// Whether [`deny_debuggers`] is in force. macOS has no call that reads the setting, so this sets it again.
@@ -43,10 +42,7 @@ pub(crate) fn denies_debuggers() -> bool {
 }
 
 pub(super) fn abstract_socket(_name: &str) -> io::Result<net::SocketAddr> {
-    Err(io::Error::new(
-        io::ErrorKind::Unsupported,
-        "macOS has no abstract sockets",
-    ))
+    Err(io::Error::new(io::ErrorKind::Unsupported, "macOS has no abstract sockets"))
 }
 
 /// Asks lsof, which sees only the processes of this user.
@@ -58,10 +54,7 @@ pub(super) async fn peer_user(peer: SocketAddr, own: SocketAddr) -> Option<u32> 
         .env_clear()
         .stdin(Stdio::null())
         .kill_on_drop(true);
-    let output = world::timeout(LSOF_TIMEOUT, command.output())
-        .await
-        .ok()?
-        .ok()?;
+    let output = world::timeout(LSOF_TIMEOUT, command.output()).await.ok()?.ok()?;
     if !output.status.success() {
         return None;
     }

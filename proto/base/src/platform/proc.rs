@@ -14,9 +14,7 @@ pub fn processes() -> Vec<Process> {
         return Vec::new();
     }
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    entries
-        .filter_map(|it| read(it.file_name().to_str()?))
-        .collect()
+    entries.filter_map(|it| read(it.file_name().to_str()?)).collect()
 }
 
 /// Reads the entry `name` of `/proc`. `None` if it is no process, or if the process is gone.
@@ -28,11 +26,7 @@ fn read(name: &str) -> Option<Process> {
     let mut fields = stat.rsplit_once(") ")?.1.split(' ');
     let is_zombie = fields.next()? == "Z";
     let parent = Pid::from_raw(fields.next()?.parse().ok()?)?;
-    Some(Process {
-        id,
-        parent,
-        is_zombie,
-    })
+    Some(Process { id, parent, is_zombie })
 }
 
 /// Makes this process the parent of all orphans among its descendants.

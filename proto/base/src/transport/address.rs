@@ -10,11 +10,7 @@ use super::TransportError;
 /// # Errors
 /// [`TransportError::NotLoopback`].
 pub fn loopback_only(address: SocketAddr) -> Result<SocketAddr, TransportError> {
-    if address.ip().is_loopback() {
-        Ok(address)
-    } else {
-        Err(TransportError::NotLoopback { address })
-    }
+    if address.ip().is_loopback() { Ok(address) } else { Err(TransportError::NotLoopback { address }) }
 }
 
 /// Converts the error of a failed bind.
@@ -77,22 +73,10 @@ mod tests {
     #[test]
     fn only_loopback_is_loopback() {
         for good in ["127.0.0.1:1", "127.9.9.9:1", "[::1]:1"] {
-            assert!(
-                loopback_only(good.parse().expect("address")).is_ok(),
-                "{good}"
-            );
+            assert!(loopback_only(good.parse().expect("address")).is_ok(), "{good}");
         }
-        for bad in [
-            "0.0.0.0:1",
-            "[::]:1",
-            "10.0.0.1:1",
-            "[::ffff:127.0.0.1]:1",
-            "192.168.0.1:1",
-        ] {
-            assert!(
-                loopback_only(bad.parse().expect("address")).is_err(),
-                "{bad}"
-            );
+        for bad in ["0.0.0.0:1", "[::]:1", "10.0.0.1:1", "[::ffff:127.0.0.1]:1", "192.168.0.1:1"] {
+            assert!(loopback_only(bad.parse().expect("address")).is_err(), "{bad}");
         }
     }
 
@@ -102,25 +86,14 @@ mod tests {
         for good in ["10.0.0.1:7401", "node-1.example:7401", "[::1]:7401"] {
             assert!(check_address(good).is_ok(), "{good}");
         }
-        for bad in [
-            "",
-            "10.0.0.1",
-            "https://node:1",
-            "node:1/x",
-            "a b:1",
-            "u@node:1",
-            "node:x",
-        ] {
+        for bad in ["", "10.0.0.1", "https://node:1", "node:1/x", "a b:1", "u@node:1", "node:x"] {
             assert!(check_address(bad).is_err(), "{bad}");
         }
         let addresses = BTreeMap::from([("n1", "node:1"), ("n2", "node")]);
-        let addresses = addresses
-            .into_iter()
-            .map(|(name, at)| (name.to_owned(), at.to_owned()));
+        let addresses = addresses.into_iter().map(|(name, at)| (name.to_owned(), at.to_owned()));
         let addresses = addresses.collect();
-        let check = |names: &[&str], is_first_start| {
-            check_addresses(names.iter().copied(), &addresses, is_first_start).is_ok()
-        };
+        let check =
+            |names: &[&str], is_first_start| check_addresses(names.iter().copied(), &addresses, is_first_start).is_ok();
         assert!(check(&["n1", "n3"], true) && !check(&["n1", "n2"], false));
         assert!(check(&["n3"], false) && !check(&["n3"], true));
     }

@@ -48,10 +48,7 @@ pub fn call_permit<T>(request: &tonic::Request<T>) -> CallPermit {
 
 impl CallLimiter {
     pub(super) fn new(per_caller_max: usize) -> CallLimiter {
-        CallLimiter {
-            open_calls: Arc::default(),
-            per_caller_max,
-        }
+        CallLimiter { open_calls: Arc::default(), per_caller_max }
     }
 
     /// Counts one more call. Returns `None` if the caller has reached its limit.
@@ -63,19 +60,12 @@ impl CallLimiter {
         }
         *calls += 1;
         drop(open_calls);
-        let counted = CountedCall {
-            limiter: self.clone(),
-            caller: caller.clone(),
-        };
-        Some(CallPermit {
-            _counted: Some(Arc::new(counted)),
-        })
+        let counted = CountedCall { limiter: self.clone(), caller: caller.clone() };
+        Some(CallPermit { _counted: Some(Arc::new(counted)) })
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<PeerIdentity, usize>> {
-        self.open_calls
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.open_calls.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -95,10 +85,7 @@ impl<S> tower::Layer<S> for CallLimiter {
     type Service = LimitedService<S>;
 
     fn layer(&self, inner: S) -> LimitedService<S> {
-        LimitedService {
-            inner,
-            limiter: self.clone(),
-        }
+        LimitedService { inner, limiter: self.clone() }
     }
 }
 
@@ -163,10 +150,7 @@ mod tests {
         let limiter = CallLimiter::new(1);
         let _permit = limiter.count_call(&first).expect("below the limit");
         assert!(limiter.count_call(&first).is_none(), "the limit is reached");
-        assert!(
-            limiter.count_call(&second).is_some(),
-            "no call of n2 is open"
-        );
+        assert!(limiter.count_call(&second).is_some(), "no call of n2 is open");
     }
 
     #[test]
@@ -178,10 +162,7 @@ mod tests {
         drop(permit);
         assert_eq!(limiter.lock().get(&caller), Some(&1));
         drop(permit_of_task);
-        assert!(
-            limiter.lock().is_empty(),
-            "callers without calls are removed"
-        );
+        assert!(limiter.lock().is_empty(), "callers without calls are removed");
     }
 
     #[test]
@@ -198,10 +179,7 @@ mod tests {
         request.extensions_mut().insert(Caller(caller.clone()));
         let mut call = service.call(request);
         assert!((&mut call).now_or_never().is_none(), "the handler waits");
-        assert!(
-            limiter.count_call(&caller).is_none(),
-            "the limit is reached"
-        );
+        assert!(limiter.count_call(&caller).is_none(), "the limit is reached");
         assert!(answer.send(Response::new(Body::default())).is_ok());
         assert!(call.now_or_never().is_some(), "the response is ready");
         assert!(limiter.lock().is_empty());

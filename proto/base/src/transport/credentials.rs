@@ -105,10 +105,7 @@ impl Credentials {
         if fresh.identity != before {
             return Err(TransportError::OwnCertificate {
                 path: self.0.config.certificate.clone(),
-                source: NotAuthorised::WrongPeer {
-                    expected: before.short(),
-                    found: fresh.identity.short(),
-                },
+                source: NotAuthorised::WrongPeer { expected: before.short(), found: fresh.identity.short() },
             });
         }
         self.0.current.store(Arc::new(fresh));
@@ -150,9 +147,7 @@ impl Credentials {
 
 impl std::fmt::Debug for Credentials {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("Credentials")
-            .field(&self.identity().to_string())
-            .finish()
+        f.debug_tuple("Credentials").field(&self.identity().to_string()).finish()
     }
 }
 
@@ -184,30 +179,17 @@ impl Material {
         let certificate = required_path("certificate", &config.certificate)?;
         let key = required_path("key", &config.key)?;
         let own = Arc::new(pair(certificate, key, provider)?);
-        let clients =
-            WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(provider))
-                .build()
-                .map_err(|_| TransportError::NotAnAuthority {
-                    path: config.authority.clone(),
-                })?;
+        let clients = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(provider))
+            .build()
+            .map_err(|_| TransportError::NotAnAuthority { path: config.authority.clone() })?;
         let leaf = own_leaf(config, organism, &own, &pins)?;
-        let on_red_line = matches!(
-            leaf.identity.role,
-            Role::Node | Role::Sentinel | Role::Actuator
-        );
+        let on_red_line = matches!(leaf.identity.role, Role::Node | Role::Sentinel | Role::Actuator);
         match check_chain(config, &leaf, &own, &roots, &*clients, provider) {
             Err(TransportError::OutOfValidity { .. })
                 if on_red_line && out_of_validity == OutOfValidity::OpensTheRedLine => {}
             checked => checked?,
         }
-        Ok(Material {
-            validity: leaf.validity(),
-            identity: leaf.identity,
-            roots,
-            clients,
-            pins,
-            own,
-        })
+        Ok(Material { validity: leaf.validity(), identity: leaf.identity, roots, clients, pins, own })
     }
 }
 
@@ -221,20 +203,12 @@ fn organism(config: &Tls) -> Result<OrganismId, TransportError> {
 }
 
 fn required_path<'a>(key: &'static str, path: &'a Path) -> Result<&'a Path, TransportError> {
-    if path.as_os_str().is_empty() {
-        Err(TransportError::NotSet { key })
-    } else {
-        Ok(path)
-    }
+    if path.as_os_str().is_empty() { Err(TransportError::NotSet { key }) } else { Ok(path) }
 }
 
-fn certificates(
-    what: &'static str,
-    path: &Path,
-) -> Result<Vec<CertificateDer<'static>>, TransportError> {
+fn certificates(what: &'static str, path: &Path) -> Result<Vec<CertificateDer<'static>>, TransportError> {
     let pem = file::read_file(path).map_err(|source| TransportError::File { what, source })?;
-    let chain: Result<Vec<_>, _> =
-        CertificateDer::pem_slice_iter(text::without_byte_order_mark(&pem)).collect();
+    let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text::without_byte_order_mark(&pem)).collect();
     match chain {
         Ok(chain) if !chain.is_empty() => Ok(chain),
         _ => Err(not_pem(what, path, &pem)),
@@ -248,10 +222,7 @@ fn certificates(
 pub fn read_certificate(path: &Path) -> Result<Leaf, TransportError> {
     let chain = certificates("certificate", path)?;
     let der = chain.first().map(|leaf| leaf.as_ref()).unwrap_or_default();
-    Leaf::parse(der).map_err(|source| TransportError::OwnCertificate {
-        path: path.to_owned(),
-        source,
-    })
+    Leaf::parse(der).map_err(|source| TransportError::OwnCertificate { path: path.to_owned(), source })
 }
 
 fn not_pem(what: &'static str, path: &Path, bytes: &[u8]) -> TransportError {
@@ -266,68 +237,36 @@ fn not_pem(what: &'static str, path: &Path, bytes: &[u8]) -> TransportError {
 pub(super) fn roots(path: &Path) -> Result<RootCertStore, TransportError> {
     let mut roots = RootCertStore::empty();
     for certificate in certificates("certificate authority", path)? {
-        roots
-            .add(certificate)
-            .map_err(|_| TransportError::NotAnAuthority {
-                path: path.to_owned(),
-            })?;
+        roots.add(certificate).map_err(|_| TransportError::NotAnAuthority { path: path.to_owned() })?;
     }
     Ok(roots)
 }
 
 /// Reads a certificate chain and its key from two files. They must belong together.
-pub(super) fn pair(
-    certificate: &Path,
-    key: &Path,
-    provider: &CryptoProvider,
-) -> Result<CertifiedKey, TransportError> {
+pub(super) fn pair(certificate: &Path, key: &Path, provider: &CryptoProvider) -> Result<CertifiedKey, TransportError> {
     let chain = certificates("certificate", certificate)?;
-    let pem = file::read_private(key).map_err(|source| TransportError::File {
-        what: "private key",
-        source,
-    })?;
+    let pem = file::read_private(key).map_err(|source| TransportError::File { what: "private key", source })?;
     let der = PrivateKeyDer::from_pem_slice(text::without_byte_order_mark(&pem))
         .map_err(|_| not_pem("private key", key, &pem))?;
-    let signing =
-        provider
-            .key_provider
-            .load_private_key(der)
-            .map_err(|_| TransportError::UnusableKey {
-                path: key.to_owned(),
-            })?;
+    let signing = provider
+        .key_provider
+        .load_private_key(der)
+        .map_err(|_| TransportError::UnusableKey { path: key.to_owned() })?;
     let own = CertifiedKey::new(chain, signing);
-    own.keys_match().map_err(|_| TransportError::KeyMismatch {
-        certificate: certificate.to_owned(),
-        key: key.to_owned(),
-    })?;
+    own.keys_match()
+        .map_err(|_| TransportError::KeyMismatch { certificate: certificate.to_owned(), key: key.to_owned() })?;
     Ok(own)
 }
 
 /// Reads and checks the leaf of this process's own certificate.
-fn own_leaf(
-    config: &Tls,
-    organism: OrganismId,
-    own: &CertifiedKey,
-    pins: &Pins,
-) -> Result<Leaf, TransportError> {
+fn own_leaf(config: &Tls, organism: OrganismId, own: &CertifiedKey, pins: &Pins) -> Result<Leaf, TransportError> {
     let path = || config.certificate.clone();
-    let refuse = |source| TransportError::OwnCertificate {
-        path: path(),
-        source,
-    };
-    let der = own
-        .cert
-        .first()
-        .map(|leaf| leaf.as_ref())
-        .unwrap_or_default();
+    let refuse = |source| TransportError::OwnCertificate { path: path(), source };
+    let der = own.cert.first().map(|leaf| leaf.as_ref()).unwrap_or_default();
     let leaf = Leaf::parse(der).map_err(refuse)?;
     if leaf.identity.organism != organism {
         let found = leaf.identity.organism;
-        return Err(TransportError::WrongOrganism {
-            path: path(),
-            expected: organism,
-            found,
-        });
+        return Err(TransportError::WrongOrganism { path: path(), expected: organism, found });
     }
     // Peers would reject a key that is not pinned. This error names the file.
     if pins.knows(&leaf.identity) {
@@ -347,10 +286,7 @@ fn check_chain(
 ) -> Result<(), TransportError> {
     let path = || config.certificate.clone();
     let Some((first, rest)) = own.cert.split_first() else {
-        return Err(TransportError::NotPem {
-            what: "certificate",
-            path: path(),
-        });
+        return Err(TransportError::NotPem { what: "certificate", path: path() });
     };
     let now = UnixTime::since_unix_epoch(std::time::Duration::from_millis(world::now_unix_ms()));
     let checked = if is_self_signed(first) {
@@ -361,25 +297,17 @@ fn check_chain(
     } else {
         let algorithms = provider.signature_verification_algorithms.all;
         ParsedCertificate::try_from(first).and_then(|parsed| {
-            rustls::client::verify_server_cert_signed_by_trust_anchor(
-                &parsed, roots, rest, now, algorithms,
-            )
+            rustls::client::verify_server_cert_signed_by_trust_anchor(&parsed, roots, rest, now, algorithms)
         })
     };
     use CertificateError as C;
     match checked {
         Ok(()) => Ok(()),
         Err(rustls::Error::InvalidCertificate(C::Expired | C::ExpiredContext { .. })) => {
-            Err(TransportError::OutOfValidity {
-                path: path(),
-                expired: true,
-            })
+            Err(TransportError::OutOfValidity { path: path(), expired: true })
         }
         Err(rustls::Error::InvalidCertificate(C::NotValidYet | C::NotValidYetContext { .. })) => {
-            Err(TransportError::OutOfValidity {
-                path: path(),
-                expired: false,
-            })
+            Err(TransportError::OutOfValidity { path: path(), expired: false })
         }
         Err(_) => Err(TransportError::WrongAuthority { path: path() }),
     }

@@ -102,13 +102,8 @@ impl Dialer {
             .http2_keep_alive_interval(KEEPALIVE)
             .keep_alive_timeout(KEEPALIVE_DEADLINE)
             .keep_alive_while_idle(true)
-            .connect_with_connector_lazy(tower::service_fn(move |_: Uri| {
-                connect(Arc::clone(&target), tls.clone())
-            }));
-        Ok(Link {
-            channel,
-            peer: peer.clone(),
-        })
+            .connect_with_connector_lazy(tower::service_fn(move |_: Uri| connect(Arc::clone(&target), tls.clone())));
+        Ok(Link { channel, peer: peer.clone() })
     }
 }
 
@@ -160,18 +155,11 @@ async fn connect(
             let leaf = tls.get_ref().1.peer_certificates().and_then(<[_]>::first);
             let theirs = Leaf::parse(leaf.ok_or("no server certificate")?)?.validity();
             let now_ms = world::now_unix_ms();
-            Some(expiring::end_ms(
-                now_ms,
-                own.expires_at_ms,
-                theirs.expires_at_ms,
-            ))
+            Some(expiring::end_ms(now_ms, own.expires_at_ms, theirs.expires_at_ms))
         }
         Line::Red => None,
     };
-    Ok(TokioIo::new(Expiring::new(
-        tls,
-        end.map(expiring::sleep_until_unix_ms),
-    )))
+    Ok(TokioIo::new(Expiring::new(tls, end.map(expiring::sleep_until_unix_ms))))
 }
 
 /// A connection to one peer. Clones share it.

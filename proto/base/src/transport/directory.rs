@@ -51,16 +51,8 @@ impl Known {
         let nodes = roster.clone().flat_map(|it| &it.nodes);
         let nodes = nodes.map(|it| (Role::Node, it.name.as_str(), &it.admission_optional));
         let verifiers = roster.flat_map(|it| &it.verifiers);
-        let verifiers = verifiers.map(|it| {
-            (
-                Role::Verifier,
-                it.verifier_id.as_str(),
-                &it.admission_optional,
-            )
-        });
-        let seats = nodes
-            .chain(verifiers)
-            .filter(move |(of_seat, ..)| *of_seat == role);
+        let verifiers = verifiers.map(|it| (Role::Verifier, it.verifier_id.as_str(), &it.admission_optional));
+        let seats = nodes.chain(verifiers).filter(move |(of_seat, ..)| *of_seat == role);
         seats.filter_map(|(_, name, admission)| Some((name, admission.as_deref()?)))
     }
 }
@@ -72,12 +64,9 @@ impl Directory {
         let path = &config.roster;
         if !path.as_os_str().is_empty() {
             let what = "roster";
-            let bytes =
-                file::read_file(path).map_err(|source| TransportError::File { what, source })?;
+            let bytes = file::read_file(path).map_err(|source| TransportError::File { what, source })?;
             let roster = RosterV1::from_canonical(&bytes);
-            directory.learn_roster(
-                &roster.map_err(|_| TransportError::NotARoster { path: path.clone() })?,
-            );
+            directory.learn_roster(&roster.map_err(|_| TransportError::NotARoster { path: path.clone() })?);
         }
         Ok(directory)
     }
@@ -85,10 +74,7 @@ impl Directory {
     /// Takes the admissions of a roster, unless a later one is known. Forgets the parties that have left.
     pub fn learn_roster(&self, roster: &RosterV1) {
         let known = &mut self.write().roster;
-        if known
-            .as_ref()
-            .is_none_or(|it| it.roster_epoch < roster.roster_epoch)
-        {
+        if known.as_ref().is_none_or(|it| it.roster_epoch < roster.roster_epoch) {
             *known = Some(Arc::new(roster.clone()));
         }
     }
@@ -105,11 +91,7 @@ impl Directory {
     }
 
     /// `host:port` of each listener of this kind, by name. A configured address overrides an admitted one.
-    pub fn addresses(
-        &self,
-        service: Service,
-        configured: &BTreeMap<String, String>,
-    ) -> BTreeMap<String, String> {
+    pub fn addresses(&self, service: Service, configured: &BTreeMap<String, String>) -> BTreeMap<String, String> {
         let role = match service {
             Service::Node | Service::Peer => Role::Node,
             Service::Verifier => Role::Verifier,
@@ -126,18 +108,14 @@ impl Directory {
 
     /// Whether an admission binds the certificate's key, role and name, and lasts as long as the certificate.
     pub fn admits(&self, leaf: &Leaf) -> bool {
-        self.admitted_until(leaf)
-            .is_some_and(|end| leaf.validity().expires_at_ms <= end)
+        self.admitted_until(leaf).is_some_and(|end| leaf.validity().expires_at_ms <= end)
     }
 
     /// The end of the admission that binds the certificate's key, role and name.
     pub fn admitted_until(&self, leaf: &Leaf) -> Option<u64> {
         let (role, name) = (leaf.identity.role, leaf.identity.name.as_str());
         let known = self.read();
-        let subject = known
-            .subjects
-            .get(name)
-            .filter(|it| Role::of_subject(it.kind) == role);
+        let subject = known.subjects.get(name).filter(|it| Role::of_subject(it.kind) == role);
         let seat = known.seats(role).find(|(of_seat, _)| *of_seat == name);
         let subject = subject.map(|it| (it.pin, it.expires_at));
         let admitted = subject.or(seat.map(|(_, it)| (it.pin(), it.expires_at)));

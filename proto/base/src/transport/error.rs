@@ -154,10 +154,9 @@ impl ProcessError for TransportError {
             | E::NoSystemRoots
             | E::NotARoster { .. }
             | E::NotAnAddress(_) => ExitCode::Usage,
-            E::OwnCertificate { .. }
-            | E::WrongOrganism { .. }
-            | E::OutOfValidity { .. }
-            | E::WrongAuthority { .. } => ExitCode::Refused,
+            E::OwnCertificate { .. } | E::WrongOrganism { .. } | E::OutOfValidity { .. } | E::WrongAuthority { .. } => {
+                ExitCode::Refused
+            }
             E::AddressInUse { .. } => ExitCode::Unavailable,
             E::Bind { .. } | E::Stopped(_) => ExitCode::Error,
         }
@@ -166,29 +165,16 @@ impl ProcessError for TransportError {
     fn hint(&self) -> Option<String> {
         use TransportError as E;
         let hint = match self {
-            E::NotSet { key } => format!(
-                "set it in the file under [tls], or REDLATCH_TLS__{}",
-                key.to_uppercase()
-            ),
+            E::NotSet { key } => format!("set it in the file under [tls], or REDLATCH_TLS__{}", key.to_uppercase()),
             E::File { source, .. } => return source.hint(),
             E::Utf16 { .. } => "save it as UTF-8".into(),
             E::NotPem { .. } => "a PEM file has lines that begin with -----BEGIN".into(),
-            E::WrongOrganism { .. } => {
-                "use a certificate that this organism's authority issued".into()
-            }
-            E::OutOfValidity { .. } => {
-                "issue a new certificate, or set this machine's clock".into()
-            }
-            E::WrongAuthority { .. } => {
-                "tls.authority must be the authority that signed tls.certificate".into()
-            }
+            E::WrongOrganism { .. } => "use a certificate that this organism's authority issued".into(),
+            E::OutOfValidity { .. } => "issue a new certificate, or set this machine's clock".into(),
+            E::WrongAuthority { .. } => "tls.authority must be the authority that signed tls.certificate".into(),
             E::KeyMismatch { .. } => "tls.key must be the private key of tls.certificate".into(),
-            E::AddressInUse { .. } => {
-                "stop the process that listens there, or configure another port".into()
-            }
-            E::NoSystemRoots => {
-                "install the package ca-certificates, or name a file with the authority".into()
-            }
+            E::AddressInUse { .. } => "stop the process that listens there, or configure another port".into(),
+            E::NoSystemRoots => "install the package ca-certificates, or name a file with the authority".into(),
             E::NotLoopback { .. } => "use 127.0.0.1 or [::1]".into(),
             _ => return None,
         };

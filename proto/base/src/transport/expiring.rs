@@ -55,10 +55,7 @@ enum Expiry {
 
 impl<S> Expiring<S> {
     /// Creates a stream that ends when `end` resolves. Without `end` it never ends.
-    pub(super) fn new(
-        stream: S,
-        end: Option<impl Future<Output = ()> + Send + 'static>,
-    ) -> Expiring<S> {
+    pub(super) fn new(stream: S, end: Option<impl Future<Output = ()> + Send + 'static>) -> Expiring<S> {
         let end = end.map_or(Expiry::Never, |it| Expiry::Pending(Box::pin(it)));
         Expiring { stream, end }
     }
@@ -78,32 +75,23 @@ impl<S> Expiring<S> {
             self.end = Expiry::Passed;
         }
         match self.end {
-            Expiry::Passed => Err(io::Error::new(
-                io::ErrorKind::ConnectionAborted,
-                "the certificate of this connection has expired",
-            )),
+            Expiry::Passed => {
+                Err(io::Error::new(io::ErrorKind::ConnectionAborted, "the certificate of this connection has expired"))
+            }
             Expiry::Never | Expiry::Pending(_) => Ok(()),
         }
     }
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for Expiring<S> {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buf: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         self.check(cx)?;
         Pin::new(&mut self.stream).poll_read(cx, buf)
     }
 }
 
 impl<S: AsyncWrite + Unpin> AsyncWrite for Expiring<S> {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buf: &[u8],
-    ) -> Poll<io::Result<usize>> {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         self.check(cx)?;
         Pin::new(&mut self.stream).poll_write(cx, buf)
     }

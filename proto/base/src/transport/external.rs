@@ -35,9 +35,7 @@ impl ExternalConnector {
     ///
     /// # Errors
     /// [`TransportError`] if the system has no authorities, or a file of `own` cannot be used.
-    pub fn with_system_roots(
-        own: Option<(&Path, &Path)>,
-    ) -> Result<ExternalConnector, TransportError> {
+    pub fn with_system_roots(own: Option<(&Path, &Path)>) -> Result<ExternalConnector, TransportError> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
         if roots.is_empty() {

@@ -67,9 +67,7 @@ impl ProcessError for NotTrusted {
                 Rejection::UnknownAuthority => {
                     "use a certificate of the organism that runs there, issued by its authority"
                 }
-                Rejection::OutOfValidity => {
-                    "issue a new certificate, or set the clocks of both machines"
-                }
+                Rejection::OutOfValidity => "issue a new certificate, or set the clocks of both machines",
                 Rejection::Revoked => "issue a new certificate",
                 Rejection::Missing | Rejection::Unusable => {
                     "tls.certificate must be a certificate for TLS clients with one SAN URI"
@@ -118,11 +116,7 @@ pub fn failed(status: &Status) -> Failed {
 /// and has no certificates.
 #[cfg(madsim)]
 pub fn failed(status: &Status) -> Failed {
-    if status.message().to_ascii_lowercase().contains("refused") {
-        Failed::NeverConnected
-    } else {
-        Failed::CutOff
-    }
+    if status.message().to_ascii_lowercase().contains("refused") { Failed::NeverConnected } else { Failed::CutOff }
 }
 
 /// Returns the text of a status and of its sources, without repetitions.
@@ -144,20 +138,12 @@ pub fn status_text(status: &Status) -> String {
 pub(super) fn not_trusted(peer: &str, error: &std::io::Error) -> Option<NotTrusted> {
     use rustls::{CertificateError, Error, OtherError};
 
-    let theirs = |reason: String| {
-        Some(NotTrusted::TheirCertificate {
-            peer: peer.to_owned(),
-            reason,
-        })
-    };
+    let theirs = |reason: String| Some(NotTrusted::TheirCertificate { peer: peer.to_owned(), reason });
     match error.get_ref()?.downcast_ref::<Error>()? {
-        Error::AlertReceived(alert) => Some(NotTrusted::OurCertificate {
-            peer: peer.to_owned(),
-            reason: rejection(*alert)?,
-        }),
-        Error::InvalidCertificate(CertificateError::Other(OtherError(reason))) => {
-            theirs(exit::chain(&**reason))
+        Error::AlertReceived(alert) => {
+            Some(NotTrusted::OurCertificate { peer: peer.to_owned(), reason: rejection(*alert)? })
         }
+        Error::InvalidCertificate(CertificateError::Other(OtherError(reason))) => theirs(exit::chain(&**reason)),
         Error::InvalidCertificate(CertificateError::UnknownIssuer) => {
             theirs("it was not issued by the configured authority".to_owned())
         }

@@ -72,11 +72,7 @@ impl HttpService {
 
     /// A service that the connector identifies by its certificate.
     pub fn new(url: Uri, connector: ExternalConnector) -> HttpService {
-        HttpService {
-            url,
-            connector,
-            route: Route::Direct,
-        }
+        HttpService { url, connector, route: Route::Direct }
     }
 
     /// A service without TLS on this machine.
@@ -121,12 +117,7 @@ impl HttpService {
         body: Vec<u8>,
         check: impl FnOnce(&response::Parts) -> Result<(), String>,
     ) -> Result<Response<Vec<u8>>, HttpError> {
-        read_whole(
-            self.send(Method::POST, &[], body).await?,
-            BODY_BYTES_MAX,
-            check,
-        )
-        .await
+        read_whole(self.send(Method::POST, &[], body).await?, BODY_BYTES_MAX, check).await
     }
 
     /// Posts JSON with additional headers, and reads the whole answer, whatever its status is.
@@ -145,11 +136,7 @@ impl HttpService {
     ///
     /// # Errors
     /// [`HttpError`].
-    pub async fn tell(
-        &self,
-        headers: &[(&'static str, String)],
-        body: Vec<u8>,
-    ) -> Result<StatusCode, HttpError> {
+    pub async fn tell(&self, headers: &[(&'static str, String)], body: Vec<u8>) -> Result<StatusCode, HttpError> {
         Ok(self.send(Method::POST, headers, body).await?.status())
     }
 
@@ -173,10 +160,7 @@ impl HttpService {
         body: Vec<u8>,
         bytes_max: usize,
     ) -> Result<Response<Vec<u8>>, HttpError> {
-        read_whole(self.send(method, headers, body).await?, bytes_max, |_| {
-            Ok(())
-        })
-        .await
+        read_whole(self.send(method, headers, body).await?, bytes_max, |_| Ok(())).await
     }
 
     async fn send(
@@ -236,9 +220,7 @@ fn refused_certificate(error: &(dyn Error + 'static)) -> Option<String> {
 
 /// Parses a URL with this scheme and a host.
 fn parse(text: &str, scheme: &str) -> Result<Uri, String> {
-    let url: Uri = text
-        .parse()
-        .map_err(|fault| format!("not a URL: {fault}"))?;
+    let url: Uri = text.parse().map_err(|fault| format!("not a URL: {fault}"))?;
     let host = url.host().unwrap_or_default();
     // A password before the @ would be printed with the configuration.
     let has_login = url.authority().is_some_and(|it| it.as_str().contains('@'));
@@ -259,9 +241,7 @@ async fn read_whole(
     check: impl FnOnce(&response::Parts) -> Result<(), String>,
 ) -> Result<Response<Vec<u8>>, HttpError> {
     let (head, body) = response.into_parts();
-    check_head(&head)
-        .and_then(|()| check(&head))
-        .map_err(HttpError::NoAnswer)?;
+    check_head(&head).and_then(|()| check(&head)).map_err(HttpError::NoAnswer)?;
 
     match Limited::new(body, limit).collect().await {
         Ok(body) => Ok(Response::from_parts(head, body.to_bytes().to_vec())),
@@ -273,18 +253,12 @@ async fn read_whole(
 /// Refuses a head that is too large, and a compressed body: its bytes are not the content.
 fn check_head(head: &response::Parts) -> Result<(), String> {
     let headers = head.headers.iter();
-    let bytes: usize = headers
-        .map(|(name, value)| name.as_str().len() + value.len())
-        .sum();
+    let bytes: usize = headers.map(|(name, value)| name.as_str().len() + value.len()).sum();
     if bytes > HEAD_BYTES_MAX {
-        return Err(format!(
-            "its headers have {bytes} bytes, and the limit is {HEAD_BYTES_MAX}"
-        ));
+        return Err(format!("its headers have {bytes} bytes, and the limit is {HEAD_BYTES_MAX}"));
     }
     match head.headers.get(CONTENT_ENCODING) {
-        Some(encoding) if encoding != IDENTITY => {
-            Err("it is compressed, although the request forbids that".to_owned())
-        }
+        Some(encoding) if encoding != IDENTITY => Err("it is compressed, although the request forbids that".to_owned()),
         _ => Ok(()),
     }
 }
@@ -295,11 +269,7 @@ mod tests {
 
     #[test]
     fn only_services_on_this_machine_may_do_without_tls() {
-        for good in [
-            "http://localhost/",
-            "http://127.0.0.1:8080/hook?a=b",
-            "http://[::1]:1",
-        ] {
+        for good in ["http://localhost/", "http://127.0.0.1:8080/hook?a=b", "http://[::1]:1"] {
             assert!(HttpService::local(good).is_ok(), "{good}");
             assert!(HttpService::parse_url(good).is_err(), "{good}");
         }
@@ -319,10 +289,7 @@ mod tests {
 
     #[test]
     fn accepts_an_at_sign_only_after_the_host() {
-        for good in [
-            "https://example.org/@acme/parser",
-            "https://example.org/?a=b@c",
-        ] {
+        for good in ["https://example.org/@acme/parser", "https://example.org/?a=b@c"] {
             assert!(HttpService::parse_url(good).is_ok(), "{good}");
         }
         assert!(HttpService::parse_url("https://example.org@example.com/").is_err());

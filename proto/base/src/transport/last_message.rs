@@ -38,8 +38,7 @@ impl Service<Request<Body>> for LinkChannel {
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        self.0
-            .call(request.map(|body| Body::new(ReadAhead::new(body))))
+        self.0.call(request.map(|body| Body::new(ReadAhead::new(body))))
     }
 }
 
@@ -53,17 +52,10 @@ struct ReadAhead {
 
 impl ReadAhead {
     fn new(body: Body) -> ReadAhead {
-        ReadAhead {
-            has_ended: body::Body::is_end_stream(&body),
-            body,
-            next: None,
-        }
+        ReadAhead { has_ended: body::Body::is_end_stream(&body), body, next: None }
     }
 
-    fn poll_body(
-        &mut self,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+    fn poll_body(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         if self.has_ended {
             return Poll::Ready(None);
         }
@@ -77,10 +69,7 @@ impl body::Body for ReadAhead {
     type Data = Bytes;
     type Error = Status;
 
-    fn poll_frame(
-        self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+    fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         let this = self.get_mut();
         let frame = match this.next.take() {
             Some(frame) => frame,

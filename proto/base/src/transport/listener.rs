@@ -77,32 +77,17 @@ impl Listener {
         limits: Limits,
     ) -> Result<Listener, TransportError> {
         let organism = credentials.organism();
-        let admission = Admission::Roles {
-            organism,
-            roles: roles.iter().copied().collect(),
-        };
+        let admission = Admission::Roles { organism, roles: roles.iter().copied().collect() };
         let tcp = bind_tcp(address).await?;
-        let address = tcp
-            .local_addr()
-            .map_err(|source| TransportError::Bind { address, source })?;
-        Ok(Listener {
-            tcp,
-            address,
-            credentials: credentials.clone(),
-            admission,
-            pin_suffices: None,
-            limits,
-        })
+        let address = tcp.local_addr().map_err(|source| TransportError::Bind { address, source })?;
+        Ok(Listener { tcp, address, credentials: credentials.clone(), admission, pin_suffices: None, limits })
     }
 
     /// Makes this a listener of the RED line. The sentinel's pinned key suffices if its certificate has expired, and no
     /// expiry ends its connections. All other connections get threads of their own.
     #[must_use]
     pub fn on_red_line(self) -> Listener {
-        Listener {
-            pin_suffices: Some(Role::Sentinel),
-            ..self
-        }
+        Listener { pin_suffices: Some(Role::Sentinel), ..self }
     }
 
     /// The bound address, with the real port if port 0 was requested.
@@ -153,14 +138,7 @@ pub async fn serve(
     routes: Routes,
     stop: impl Future<Output = ()> + Send,
 ) -> Result<(), TransportError> {
-    let Listener {
-        tcp,
-        address: _,
-        credentials,
-        admission,
-        pin_suffices,
-        limits,
-    } = listener;
+    let Listener { tcp, address: _, credentials, admission, pin_suffices, limits } = listener;
     let admits_others = matches!(&admission, Admission::Roles { roles, .. } if roles.len() > 1);
     let config = verify::server_config(&credentials, admission, pin_suffices)
         .map_err(|error| TransportError::Stopped(error.to_string()))?;
@@ -230,18 +208,12 @@ impl Services {
         connections: impl Stream<Item = Connection> + Send + 'static,
     ) -> impl Future<Output = Result<(), tonic::transport::Error>> + Send + 'static {
         let connections = connections.map(Ok::<Connection, Infallible>);
-        server
-            .layer(self.limiter)
-            .add_routes(self.routes.0)
-            .serve_with_incoming_shutdown(connections, self.draining)
+        server.layer(self.limiter).add_routes(self.routes.0).serve_with_incoming_shutdown(connections, self.draining)
     }
 }
 
 /// A queue of authenticated connections.
-fn ready_connections() -> (
-    mpsc::Sender<Connection>,
-    impl Stream<Item = Connection> + Send + 'static,
-) {
+fn ready_connections() -> (mpsc::Sender<Connection>, impl Stream<Item = Connection> + Send + 'static) {
     let (hand_over, mut ready) = mpsc::channel(READY_CONNECTIONS_MAX);
     let connections = futures::stream::poll_fn(move |context| ready.poll_recv(context));
     (hand_over, connections)
@@ -287,10 +259,7 @@ async fn accept(tcp: &TcpListener, low_priority: bool) -> io::Result<(TcpStream,
 }
 
 /// Accepts connections forever. Skips errors of single connections, and slows down if resources are short.
-async fn accept_forever<S, A>(
-    mut accept: impl FnMut() -> A,
-    mut opened: impl FnMut(S, SocketAddr),
-) -> Infallible
+async fn accept_forever<S, A>(mut accept: impl FnMut() -> A, mut opened: impl FnMut(S, SocketAddr)) -> Infallible
 where
     A: Future<Output = io::Result<(S, SocketAddr)>>,
 {
@@ -315,13 +284,11 @@ where
 fn pause_after(error: &io::Error, failures: u32) -> Duration {
     match error.kind() {
         // The peer left before it was accepted. No resource is short.
-        io::ErrorKind::ConnectionAborted
-        | io::ErrorKind::ConnectionReset
-        | io::ErrorKind::Interrupted => Duration::ZERO,
+        io::ErrorKind::ConnectionAborted | io::ErrorKind::ConnectionReset | io::ErrorKind::Interrupted => {
+            Duration::ZERO
+        }
         // EMFILE, ENFILE, ENOBUFS, ENOMEM and other errors would occur again at once.
-        _ => PAUSE_MIN
-            .saturating_mul(1 << failures.min(7))
-            .min(PAUSE_MAX),
+        _ => PAUSE_MIN.saturating_mul(1 << failures.min(7)).min(PAUSE_MAX),
     }
 }
 
@@ -472,21 +439,13 @@ impl Connected for Connection {
 }
 
 impl AsyncRead for Connection {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buf: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.tls).poll_read(cx, buf)
     }
 }
 
 impl AsyncWrite for Connection {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buf: &[u8],
-    ) -> Poll<io::Result<usize>> {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.tls).poll_write(cx, buf)
     }
 
@@ -565,19 +524,14 @@ mod tests {
         assert_eq!(pause_after(&full, 0), PAUSE_MIN);
         assert!(pause_after(&full, 3) > pause_after(&full, 2));
         assert_eq!(pause_after(&full, u32::MAX), PAUSE_MAX);
-        assert_eq!(
-            pause_after(&io::Error::from(io::ErrorKind::ConnectionAborted), 9),
-            Duration::ZERO
-        );
+        assert_eq!(pause_after(&io::Error::from(io::ErrorKind::ConnectionAborted), 9), Duration::ZERO);
     }
 
     #[test]
     fn ignores_an_identity_in_request_metadata() {
         let mut request = tonic::Request::new(());
         let forged = format!("spiffe://{}/node/n1", "00".repeat(32));
-        request
-            .metadata_mut()
-            .insert("redlatch-caller", forged.parse().expect("a header"));
+        request.metadata_mut().insert("redlatch-caller", forged.parse().expect("a header"));
         let status = caller(&request).expect_err("the connection has no identity");
         assert_eq!(status.code(), tonic::Code::Unauthenticated);
     }

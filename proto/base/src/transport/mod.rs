@@ -68,10 +68,7 @@ pub use failure::{Failed, NotTrusted, Rejection, failed, status_text};
 pub use https::{HttpError, HttpService};
 #[cfg(madsim)]
 pub use world::{Arrival, Fate, delay, watch};
-pub use world::{
-    CallPermit, CallerHeader, Credentials, Dialer, Link, Listener, Routes, call_permit, caller,
-    serve,
-};
+pub use world::{CallPermit, CallerHeader, Credentials, Dialer, Link, Listener, Routes, call_permit, caller, serve};
 #[cfg(not(madsim))]
 pub use world::{LinkChannel, read_certificate};
 

@@ -22,10 +22,7 @@ where
     let (_awaited, dropped) = oneshot::channel::<()>();
     // The runtime of this process waits for blocking work when it shuts down. So the store closes before the exit.
     let served = world::blocking(move || {
-        let runtime = tokio::runtime::Builder::new_multi_thread()
-            .thread_name("redlatch-calls")
-            .enable_all()
-            .build()?;
+        let runtime = tokio::runtime::Builder::new_multi_thread().thread_name("redlatch-calls").enable_all().build()?;
         Ok::<_, io::Error>(runtime.block_on(async {
             tokio::select! {
                 biased;

@@ -80,21 +80,9 @@ impl Pending {
         let number = table.next;
         table.next += 1;
         table.handshakes.insert(number, evict);
-        table
-            .sources
-            .entry(source)
-            .or_default()
-            .handshakes
-            .insert(number);
+        table.sources.entry(source).or_default().handshakes.insert(number);
         drop(table);
-        (
-            Handshake {
-                pending: Arc::clone(self),
-                source,
-                number,
-            },
-            evicted,
-        )
+        (Handshake { pending: Arc::clone(self), source, number }, evicted)
     }
 
     fn lock(&self) -> MutexGuard<'_, Table> {
@@ -122,11 +110,7 @@ impl Table {
     }
 
     fn forget_if_idle(&mut self, source: IpAddr) {
-        if self
-            .sources
-            .get(&source)
-            .is_some_and(|usage| usage.handshakes.is_empty() && usage.connections == 0)
-        {
+        if self.sources.get(&source).is_some_and(|usage| usage.handshakes.is_empty() && usage.connections == 0) {
             self.sources.remove(&source);
         }
     }
@@ -142,10 +126,7 @@ impl Handshake {
         }
         usage.connections += 1;
         drop(table);
-        Some(ConnectionSlot {
-            pending: Arc::clone(&self.pending),
-            source: self.source,
-        })
+        Some(ConnectionSlot { pending: Arc::clone(&self.pending), source: self.source })
     }
 }
 
@@ -196,10 +177,7 @@ mod tests {
         let pending = table(100, 2, 10);
         let (_quiet, mut quiet) = pending.begin(address(1));
         let mut silent: Vec<_> = (0..5).map(|_| pending.begin(address(2))).collect();
-        let fate: Vec<bool> = silent
-            .iter_mut()
-            .map(|(_, evicted)| is_evicted(evicted))
-            .collect();
+        let fate: Vec<bool> = silent.iter_mut().map(|(_, evicted)| is_evicted(evicted)).collect();
         assert_eq!(fate, [true, true, true, false, false]);
         assert!(!is_evicted(&mut quiet));
     }
@@ -210,10 +188,7 @@ mod tests {
         let (_first, mut first) = pending.begin(address(1));
         let (_second, mut second) = pending.begin(address(2));
         let (_third, mut third) = pending.begin(address(3));
-        assert_eq!(
-            [&mut first, &mut second, &mut third].map(is_evicted),
-            [true, false, false]
-        );
+        assert_eq!([&mut first, &mut second, &mut third].map(is_evicted), [true, false, false]);
     }
 
     #[test]
@@ -223,9 +198,7 @@ mod tests {
         let crowd: Vec<_> = (0..1_000).map(|_| pending.begin(address(2))).collect();
         assert!(!is_evicted(&mut quiet));
         let (_new, mut new) = pending.begin(address(3));
-        let fate = crowd
-            .into_iter()
-            .map(|(_, mut evicted)| is_evicted(&mut evicted));
+        let fate = crowd.into_iter().map(|(_, mut evicted)| is_evicted(&mut evicted));
         assert_eq!(fate.filter(|gone| !gone).count(), 2);
         assert!(!is_evicted(&mut quiet) && !is_evicted(&mut new));
     }
@@ -242,10 +215,7 @@ mod tests {
     fn frees_the_share_of_a_source_when_its_connection_ends() {
         let pending = table(2, 2, 1);
         let slot = pending.begin(address(1)).0.establish().expect("room");
-        assert!(
-            pending.begin(address(1)).0.establish().is_none(),
-            "share used up"
-        );
+        assert!(pending.begin(address(1)).0.establish().is_none(), "share used up");
         drop(slot);
         assert!(pending.begin(address(1)).0.establish().is_some());
         let table = pending.lock();

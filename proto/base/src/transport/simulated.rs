@@ -92,10 +92,7 @@ struct Route {
 
 impl Route {
     /// Waits as long as a message takes on this route.
-    fn travel(
-        &self,
-        message: Option<&Result<BoxMessage, Status>>,
-    ) -> impl Future<Output = ()> + use<> {
+    fn travel(&self, message: Option<&Result<BoxMessage, Status>>) -> impl Future<Output = ()> + use<> {
         let delay = DELAY.with_borrow(|delay| match (delay, message) {
             (Some(delay), Some(Ok(message))) => delay([&self.caller, &self.callee], &**message),
             _ => Duration::ZERO,
@@ -127,17 +124,14 @@ impl Route {
 /// arrives, as on a half-open connection.
 fn watched(route: Route, messages: BoxMessageStream) -> BoxMessageStream {
     let state = (route, messages, true);
-    Box::pin(futures::stream::unfold(
-        state,
-        |(route, mut messages, is_first)| async move {
-            let message = messages.next().await?;
-            if !is_first && route.fate(None) == Fate::Lost {
-                std::future::pending::<()>().await;
-            }
-            route.travel((!is_first).then_some(&message)).await;
-            Some((message, (route, messages, false)))
-        },
-    ))
+    Box::pin(futures::stream::unfold(state, |(route, mut messages, is_first)| async move {
+        let message = messages.next().await?;
+        if !is_first && route.fate(None) == Fate::Lost {
+            std::future::pending::<()>().await;
+        }
+        route.travel((!is_first).then_some(&message)).await;
+        Some((message, (route, messages, false)))
+    }))
 }
 
 /// The result of a lost call.
@@ -159,18 +153,10 @@ impl Credentials {
         let path = &config.certificate;
         let what = "certificate";
         let pem = file::read_file(path).map_err(|source| TransportError::File { what, source })?;
-        let der = CertificateDer::from_pem_slice(&pem).map_err(|_| TransportError::NotPem {
-            what,
-            path: path.clone(),
-        })?;
-        let leaf = Leaf::parse(&der).map_err(|source| TransportError::OwnCertificate {
-            path: path.clone(),
-            source,
-        })?;
-        Ok(Credentials(
-            Arc::new(leaf.identity),
-            Arc::new(Directory::load(config)?),
-        ))
+        let der =
+            CertificateDer::from_pem_slice(&pem).map_err(|_| TransportError::NotPem { what, path: path.clone() })?;
+        let leaf = Leaf::parse(&der).map_err(|source| TransportError::OwnCertificate { path: path.clone(), source })?;
+        Ok(Credentials(Arc::new(leaf.identity), Arc::new(Directory::load(config)?)))
     }
 
     /// An identity without a certificate.
@@ -188,11 +174,7 @@ impl Credentials {
 
     /// Never expires, because there is no certificate.
     pub fn validity(&self) -> Validity {
-        Validity {
-            starts_at_ms: 0,
-            expires_at_ms: u64::MAX,
-            refused_reload: String::new(),
-        }
+        Validity { starts_at_ms: 0, expires_at_ms: u64::MAX, refused_reload: String::new() }
     }
 
     /// The identity of this process.
@@ -229,17 +211,8 @@ impl Listener {
         _: Limits,
     ) -> Result<Listener, TransportError> {
         let organism = credentials.organism();
-        let admission = Admission::Roles {
-            organism,
-            roles: roles.iter().copied().collect(),
-        };
-        Ok(Listener {
-            address,
-            rule: Rule {
-                own: credentials.identity(),
-                admission,
-            },
-        })
+        let admission = Admission::Roles { organism, roles: roles.iter().copied().collect() };
+        Ok(Listener { address, rule: Rule { own: credentials.identity(), admission } })
     }
 
     /// Does nothing: certificates do not expire here.
@@ -263,21 +236,15 @@ struct Rule {
 impl Rule {
     fn check(&self, metadata: &MetadataMap) -> Result<(), Status> {
         let refuse = |reason: &dyn std::fmt::Display| Status::unauthenticated(reason.to_string());
-        self.admission
-            .check(&identity_in(metadata, CALLER)?)
-            .map_err(|reason| refuse(&reason))?;
+        self.admission.check(&identity_in(metadata, CALLER)?).map_err(|reason| refuse(&reason))?;
         let expected = Admission::Exactly(identity_in(metadata, CALLEE)?);
         expected.check(&self.own).map_err(|reason| refuse(&reason))
     }
 }
 
 fn identity_in(metadata: &MetadataMap, key: &str) -> Result<PeerIdentity, Status> {
-    let text = metadata
-        .get(key)
-        .and_then(|value| value.to_str().ok())
-        .unwrap_or_default();
-    text.parse()
-        .map_err(|_| Status::unauthenticated("the request names no identity"))
+    let text = metadata.get(key).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    text.parse().map_err(|_| Status::unauthenticated("the request names no identity"))
 }
 
 /// The services of a listener.
@@ -306,18 +273,12 @@ impl Routes {
             + Send
             + 'static,
     {
-        let guarded = Guarded {
-            service,
-            rule: Arc::clone(&self.rule),
-        };
+        let guarded = Guarded { service, rule: Arc::clone(&self.rule) };
         let router = match self.router {
             Some(router) => router.add_service(guarded),
             None => Server::builder().add_service(guarded),
         };
-        Routes {
-            router: Some(router),
-            rule: self.rule,
-        }
+        Routes { router: Some(router), rule: self.rule }
     }
 }
 
@@ -356,11 +317,7 @@ where
             Ok(caller) => caller,
             Err(status) => return Box::pin(async move { Err(status) }),
         };
-        let route = Route {
-            caller,
-            callee: rule.own.clone(),
-            path: path.clone(),
-        };
+        let route = Route { caller, callee: rule.own.clone(), path: path.clone() };
         let sent = request.extensions().get::<Sent>().map(|Sent(sent)| *sent);
         if sent.is_some() && route.fate(sent) == Fate::Lost {
             return Box::pin(lost_call());
@@ -454,18 +411,9 @@ impl Dialer {
     pub fn channel(&self, address: &str, peer: &PeerIdentity) -> Result<Link, TransportError> {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(|_| TransportError::NotAnAddress(address.to_owned()))?;
-        let interceptor = CallerHeader {
-            caller: self.identity().to_string(),
-            callee: peer.to_string(),
-        };
-        let channel = endpoint
-            .connect_timeout(std::time::Duration::from_secs(3))
-            .connect_lazy();
-        Ok(Link {
-            channel,
-            interceptor,
-            peer: peer.clone(),
-        })
+        let interceptor = CallerHeader { caller: self.identity().to_string(), callee: peer.to_string() };
+        let channel = endpoint.connect_timeout(std::time::Duration::from_secs(3)).connect_lazy();
+        Ok(Link { channel, interceptor, peer: peer.clone() })
     }
 }
 
@@ -504,9 +452,7 @@ pub struct CallerHeader {
 impl Interceptor for CallerHeader {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
         for (key, text) in [(CALLER, &self.caller), (CALLEE, &self.callee)] {
-            let value = text
-                .parse()
-                .map_err(|_| Status::internal("an identity is plain ASCII"))?;
+            let value = text.parse().map_err(|_| Status::internal("an identity is plain ASCII"))?;
             request.metadata_mut().insert(key, value);
         }
         request.extensions_mut().insert(Sent(Instant::now()));

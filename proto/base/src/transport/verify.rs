@@ -17,8 +17,8 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, Error, OtherError,
-    ServerConfig, SignatureScheme,
+    CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, Error, OtherError, ServerConfig,
+    SignatureScheme,
 };
 
 use super::Credentials;
@@ -37,12 +37,8 @@ pub(super) fn server_config(
     admission: Admission,
     pin_suffices: Option<Role>,
 ) -> Result<ServerConfig, Error> {
-    let verifier = Arc::new(Verifier {
-        credentials: credentials.clone(),
-        admission,
-        pin_suffices,
-        key_suffices: false,
-    });
+    let verifier =
+        Arc::new(Verifier { credentials: credentials.clone(), admission, pin_suffices, key_suffices: false });
     let mut config = ServerConfig::builder_with_provider(credentials.provider())
         .with_protocol_versions(&[&rustls::version::TLS13])?
         .with_client_cert_verifier(verifier)
@@ -54,11 +50,7 @@ pub(super) fn server_config(
 }
 
 /// Returns the TLS configuration for connections to `peer` on this line.
-pub(super) fn client_config(
-    credentials: &Credentials,
-    peer: &PeerIdentity,
-    line: Line,
-) -> Result<ClientConfig, Error> {
+pub(super) fn client_config(credentials: &Credentials, peer: &PeerIdentity, line: Line) -> Result<ClientConfig, Error> {
     let verifier = Arc::new(Verifier {
         credentials: credentials.clone(),
         admission: Admission::Exactly(peer.clone()),
@@ -99,13 +91,9 @@ impl Verifier {
         let (leaf, directory) = (Leaf::parse(leaf), self.credentials.directory());
         let is_known = |it: &Leaf| {
             directory.admitted_until(it).is_some()
-                || material.pins.knows(&it.identity)
-                    && material.pins.check(&it.identity, &it.spki).is_ok()
+                || material.pins.knows(&it.identity) && material.pins.check(&it.identity, &it.spki).is_ok()
         };
-        let admitted = leaf
-            .as_ref()
-            .ok()
-            .filter(|it| directory.admits(it) || self.key_suffices && is_known(it));
+        let admitted = leaf.as_ref().ok().filter(|it| directory.admits(it) || self.key_suffices && is_known(it));
         let chain = admitted.map_or_else(chain, |it| check_dates(it, now));
         let is_admitted = admitted.is_some();
         if chain.is_err() && leaf.as_ref().is_ok_and(|it| it.identity.role == Role::Node) {
@@ -121,18 +109,12 @@ impl Verifier {
         // This rejects a holder of a fixed role whose key is not pinned.
         let identity = leaf
             .and_then(|leaf| match is_admitted {
-                true => leaf
-                    .check_caller(end, &self.admission)
-                    .map(|()| leaf.identity),
+                true => leaf.check_caller(end, &self.admission).map(|()| leaf.identity),
                 false => leaf.authorise(end, &self.admission, &material.pins),
             })
             .map_err(refusal)?;
         match out_of_validity {
-            Some(error)
-                if self.pin_suffices != Some(identity.role) || !identity.role.is_fixed() =>
-            {
-                Err(error)
-            }
+            Some(error) if self.pin_suffices != Some(identity.role) || !identity.role.is_fixed() => Err(error),
             Some(error) => {
                 tracing::error!(peer = %identity, %error, "accepted on the RED line by its pinned key alone");
                 Ok(())
@@ -141,45 +123,16 @@ impl Verifier {
         }
     }
 
-    fn tls12(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Checked {
-        verify_tls12_signature(
-            message,
-            cert,
-            dss,
-            &self
-                .credentials
-                .provider()
-                .signature_verification_algorithms,
-        )
+    fn tls12(&self, message: &[u8], cert: &CertificateDer<'_>, dss: &DigitallySignedStruct) -> Checked {
+        verify_tls12_signature(message, cert, dss, &self.credentials.provider().signature_verification_algorithms)
     }
 
-    fn tls13(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Checked {
-        verify_tls13_signature(
-            message,
-            cert,
-            dss,
-            &self
-                .credentials
-                .provider()
-                .signature_verification_algorithms,
-        )
+    fn tls13(&self, message: &[u8], cert: &CertificateDer<'_>, dss: &DigitallySignedStruct) -> Checked {
+        verify_tls13_signature(message, cert, dss, &self.credentials.provider().signature_verification_algorithms)
     }
 
     fn schemes(&self) -> Vec<SignatureScheme> {
-        self.credentials
-            .provider()
-            .signature_verification_algorithms
-            .supported_schemes()
+        self.credentials.provider().signature_verification_algorithms.supported_schemes()
     }
 }
 
@@ -212,10 +165,7 @@ fn refusal(reason: NotAuthorised) -> Error {
 
 /// Returns the [`NotAuthorised`] inside the error of a handshake, or else the error itself.
 pub(super) fn unwrapped(error: io::Error) -> io::Error {
-    let reason = match error
-        .get_ref()
-        .and_then(|inner| inner.downcast_ref::<Error>())
-    {
+    let reason = match error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) {
         Some(Error::InvalidCertificate(CertificateError::Other(OtherError(reason)))) => {
             reason.downcast_ref::<NotAuthorised>().cloned()
         }
@@ -241,11 +191,7 @@ impl ClientCertVerifier for Verifier {
     ) -> Result<ClientCertVerified, Error> {
         let material = self.credentials.material();
         let clients = &material.clients;
-        let chain = || {
-            clients
-                .verify_client_cert(leaf, intermediates, now)
-                .map(drop)
-        };
+        let chain = || clients.verify_client_cert(leaf, intermediates, now).map(drop);
         self.authorise(&material, leaf, End::Client, now, chain)?;
         Ok(ClientCertVerified::assertion())
     }

@@ -42,12 +42,7 @@ pub fn set_clock(process: NodeId, ahead_ms: i64, percent: u32) {
     let now = Instant::now();
     CLOCKS.with_borrow_mut(|clocks| {
         let shown = clocks.get(&process).map_or(now, |it| it.monotonic(now));
-        let clock = Clock {
-            ahead_ms,
-            percent: percent.max(1),
-            since: now,
-            shown,
-        };
+        let clock = Clock { ahead_ms, percent: percent.max(1), since: now, shown };
         clocks.insert(process, clock);
     });
 }
@@ -57,8 +52,7 @@ fn own() -> Option<Clock> {
     CLOCKS.with_borrow(|clocks| {
         // Ask for the calling process only if some clock is wrong: the question fails outside a task.
         let any = !clocks.is_empty();
-        any.then(|| clocks.get(&madsim::plugin::node()).copied())
-            .flatten()
+        any.then(|| clocks.get(&madsim::plugin::node()).copied()).flatten()
     })
 }
 
@@ -74,10 +68,7 @@ pub fn monotonic(now: Instant) -> Instant {
 
 /// Returns the true duration of a wait for `span` by the calling process's clock.
 pub fn wait(span: Duration) -> Duration {
-    own().map_or(span, |it| {
-        span.checked_mul(100)
-            .map_or(Duration::MAX, |long| long / it.percent)
-    })
+    own().map_or(span, |it| span.checked_mul(100).map_or(Duration::MAX, |long| long / it.percent))
 }
 
 #[cfg(test)]

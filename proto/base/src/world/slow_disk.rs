@@ -34,8 +34,7 @@ pub(super) async fn wait() {
     let at_most = DISKS.with_borrow(|disks| {
         // Ask for the calling process only if some disk is slow: the question fails outside a task.
         let any = !disks.is_empty();
-        any.then(|| disks.get(&madsim::plugin::node()).copied())
-            .flatten()
+        any.then(|| disks.get(&madsim::plugin::node()).copied()).flatten()
     });
     let Some(at_most) = at_most else { return };
     let most = u64::try_from(at_most.as_micros()).unwrap_or(u64::MAX);
@@ -63,10 +62,7 @@ mod tests {
             assert!(begun.elapsed() > Duration::from_millis(10));
             set_disk(process.id(), Duration::ZERO);
             let begun = madsim::time::Instant::now();
-            process
-                .spawn(blocking(|| 7))
-                .await
-                .expect("the process must be running");
+            process.spawn(blocking(|| 7)).await.expect("the process must be running");
             assert!(begun.elapsed() < Duration::from_millis(10));
         });
     }

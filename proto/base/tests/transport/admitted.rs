@@ -13,11 +13,8 @@ use crate::service::{TestServer, any_free_port, is_identified_as};
 async fn accepts_a_self_signed_certificate_only_as_it_is_admitted() {
     let (root, node_key, own_key) = (Authority::root(), key(), key());
     let node = peer(Role::Node, "n1");
-    let server = Files::with_key(&root, &node, &node_key)
-        .pinned("node/n1", pin(&node_key))
-        .load();
-    let listener =
-        Listener::bind(any_free_port(), &server, &[Role::Client], Limits::default()).await;
+    let server = Files::with_key(&root, &node, &node_key).pinned("node/n1", pin(&node_key)).load();
+    let listener = Listener::bind(any_free_port(), &server, &[Role::Client], Limits::default()).await;
     let running = TestServer::serve(listener.expect("the socket must be bound"));
 
     let files = Files::empty(&root).pinned("node/n1", pin(&node_key));
@@ -27,52 +24,20 @@ async fn accepts_a_self_signed_certificate_only_as_it_is_admitted() {
     let client = files.load();
     let pin_of = |key| pin(key).parse().expect("a digest");
     let end = client.validity().expires_at_ms;
-    let admitted = AdmittedV1 {
-        position: 1,
-        kind: ActorKind::Agent,
-        pin: pin_of(&own_key),
-        expires_at: end,
-        is_revoked: false,
-    };
+    let admitted =
+        AdmittedV1 { position: 1, kind: ActorKind::Agent, pin: pin_of(&own_key), expires_at: end, is_revoked: false };
     for (name, admission, is_accepted) in [
         ("zoe", admitted, false),
-        (
-            "sam",
-            AdmittedV1 {
-                pin: pin_of(&node_key),
-                ..admitted
-            },
-            false,
-        ),
-        (
-            "sam",
-            AdmittedV1 {
-                kind: ActorKind::Runner,
-                ..admitted
-            },
-            false,
-        ),
-        (
-            "sam",
-            AdmittedV1 {
-                expires_at: end - 1,
-                ..admitted
-            },
-            false,
-        ),
+        ("sam", AdmittedV1 { pin: pin_of(&node_key), ..admitted }, false),
+        ("sam", AdmittedV1 { kind: ActorKind::Runner, ..admitted }, false),
+        ("sam", AdmittedV1 { expires_at: end - 1, ..admitted }, false),
         ("sam", admitted, true),
     ] {
         let name: SubjectId = name.parse().expect("a name");
-        server
-            .directory()
-            .learn_subjects([(&name, admission)].into_iter());
+        server.directory().learn_subjects([(&name, admission)].into_iter());
         let link = Dialer::new(client.clone()).channel(&running.address.to_string(), &node);
         let answer = is_identified_as(&link.expect("an address"), "client/sam").await;
-        assert_eq!(
-            answer.is_ok_and(|it| it),
-            is_accepted,
-            "{name}: {admission:?}"
-        );
+        assert_eq!(answer.is_ok_and(|it| it), is_accepted, "{name}: {admission:?}");
     }
 }
 
@@ -83,23 +48,14 @@ async fn only_the_roster_line_accepts_a_known_key_whose_renewal_was_missed() {
     let certificate = leaf(vec![uri(node.clone())]).self_signed(&node_key);
     files.write_certificate(&certificate.expect("a certificate").pem());
     files.write_key(&node_key);
-    let listener = Listener::bind(
-        any_free_port(),
-        &files.load(),
-        &[Role::Client],
-        Limits::default(),
-    )
-    .await;
+    let listener = Listener::bind(any_free_port(), &files.load(), &[Role::Client], Limits::default()).await;
     let running = TestServer::serve(listener.expect("the socket must be bound"));
     let address = running.address.to_string();
 
     for (pinned, is_known) in [(&node_key, true), (&key(), false)] {
         let files = Files::with_key(&root, &peer(Role::Client, "sam"), &key());
         let dialer = Dialer::new(files.pinned("node/n1", pin(pinned)).load());
-        let links = [
-            (dialer.channel(&address, &node), false),
-            (dialer.roster_line(&address, &node), is_known),
-        ];
+        let links = [(dialer.channel(&address, &node), false), (dialer.roster_line(&address, &node), is_known)];
         for (link, is_accepted) in links {
             let answer = is_identified_as(&link.expect("an address"), "client/sam").await;
             assert_eq!(answer.is_ok_and(|it| it), is_accepted);

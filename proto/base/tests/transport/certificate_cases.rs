@@ -6,10 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rcgen::{
-    CertificateParams, DnType, ExtendedKeyUsagePurpose, KeyPair, PKCS_ED25519, SanType,
-    SerialNumber,
-};
+use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, KeyPair, PKCS_ED25519, SanType, SerialNumber};
 use redlatch_base::Role;
 use redlatch_base::transport::{Dialer, Limits};
 use redlatch_fakes::certificates::{Authority, Files, key, leaf, organism, peer, pin, uri};
@@ -17,9 +14,7 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{
-    DigitallySignedStruct, DistinguishedName, Error, SignatureScheme, SupportedProtocolVersion,
-};
+use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme, SupportedProtocolVersion};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::client::TlsStream;
@@ -63,11 +58,8 @@ fn node() -> SanType {
 
 impl CertificateCases {
     fn new() -> CertificateCases {
-        let mut certificate_cases = CertificateCases {
-            root: Authority::root(),
-            keys: [key(), key(), key(), key()],
-            cases: vec![],
-        };
+        let mut certificate_cases =
+            CertificateCases { root: Authority::root(), keys: [key(), key(), key(), key()], cases: vec![] };
         certificate_cases.add_names();
         certificate_cases.add_keys_and_usages();
         certificate_cases.add_unusual_names();
@@ -77,11 +69,7 @@ impl CertificateCases {
 
     /// Writes the files of redlatch's end, which has all pins.
     fn files(&self, own: &str) -> Files {
-        let key = if own == "n1" {
-            &self.keys[0]
-        } else {
-            &self.keys[1]
-        };
+        let key = if own == "n1" { &self.keys[0] } else { &self.keys[1] };
         Files::with_key(&self.root, &peer(Role::Node, own), key)
             .pinned("node/n1", pin(&self.keys[0]))
             .pinned("node/n2", pin(&self.keys[1]))
@@ -90,13 +78,7 @@ impl CertificateCases {
     }
 
     /// Adds a certificate that the root has signed.
-    fn add(
-        &mut self,
-        name: &'static str,
-        params: &CertificateParams,
-        key: &KeyPair,
-        admitted: (bool, bool),
-    ) {
+    fn add(&mut self, name: &'static str, params: &CertificateParams, key: &KeyPair, admitted: (bool, bool)) {
         let chain = vec![self.root.sign(params, key).der().clone()];
         self.add_chain(name, chain, key, admitted);
     }
@@ -108,13 +90,7 @@ impl CertificateCases {
         key: &KeyPair,
         (as_client, as_server): (bool, bool),
     ) {
-        self.cases.push(Case {
-            name,
-            chain,
-            key: der(key),
-            as_client,
-            as_server,
-        });
+        self.cases.push(Case { name, chain, key: der(key), as_client, as_server });
     }
 
     /// Adds a certificate with the pinned key of node/n1.
@@ -130,66 +106,16 @@ impl CertificateCases {
     fn add_names(&mut self) {
         let (n2, v1, pinned) = (self.pinned(1), self.pinned(2), self.pinned(3));
         self.add_n1("the right node", &leaf(vec![node()]), (true, true));
-        self.add(
-            "another node",
-            &leaf(vec![spiffe("node", "n2")]),
-            &n2,
-            (true, false),
-        );
-        self.add(
-            "a client",
-            &leaf(vec![spiffe("client", "c1")]),
-            &key(),
-            (true, false),
-        );
-        self.add(
-            "a gate",
-            &leaf(vec![spiffe("gate", "g1")]),
-            &key(),
-            (true, false),
-        );
-        self.add(
-            "a role that is not admitted",
-            &leaf(vec![spiffe("operator", "o1")]),
-            &key(),
-            (false, false),
-        );
-        self.add(
-            "a pinned role that is not admitted",
-            &leaf(vec![spiffe("verifier", "v1")]),
-            &v1,
-            (false, false),
-        );
-        self.add(
-            "a pinned client",
-            &leaf(vec![spiffe("client", "pinned")]),
-            &pinned,
-            (true, false),
-        );
-        self.add(
-            "a pinned client with another key",
-            &leaf(vec![spiffe("client", "pinned")]),
-            &key(),
-            (false, false),
-        );
-        self.add(
-            "the right name, another key",
-            &leaf(vec![node()]),
-            &key(),
-            (false, false),
-        );
-        self.add(
-            "a node without a pin",
-            &leaf(vec![spiffe("node", "n3")]),
-            &key(),
-            (false, false),
-        );
-        self.add(
-            "a node's name under another node's key",
-            &leaf(vec![node()]),
-            &n2,
-            (false, false),
-        );
+        self.add("another node", &leaf(vec![spiffe("node", "n2")]), &n2, (true, false));
+        self.add("a client", &leaf(vec![spiffe("client", "c1")]), &key(), (true, false));
+        self.add("a gate", &leaf(vec![spiffe("gate", "g1")]), &key(), (true, false));
+        self.add("a role that is not admitted", &leaf(vec![spiffe("operator", "o1")]), &key(), (false, false));
+        self.add("a pinned role that is not admitted", &leaf(vec![spiffe("verifier", "v1")]), &v1, (false, false));
+        self.add("a pinned client", &leaf(vec![spiffe("client", "pinned")]), &pinned, (true, false));
+        self.add("a pinned client with another key", &leaf(vec![spiffe("client", "pinned")]), &key(), (false, false));
+        self.add("the right name, another key", &leaf(vec![node()]), &key(), (false, false));
+        self.add("a node without a pin", &leaf(vec![spiffe("node", "n3")]), &key(), (false, false));
+        self.add("a node's name under another node's key", &leaf(vec![node()]), &n2, (false, false));
     }
 
     fn add_keys_and_usages(&mut self) {
@@ -207,18 +133,8 @@ impl CertificateCases {
             self.add_n1(name, &params, admitted);
         }
         let ed25519 = KeyPair::generate_for(&PKCS_ED25519).expect("a key");
-        self.add(
-            "an Ed25519 client",
-            &leaf(vec![spiffe("client", "c2")]),
-            &ed25519,
-            (true, false),
-        );
-        let chain = vec![
-            self.root
-                .sign(&leaf(vec![spiffe("client", "c3")]), &key())
-                .der()
-                .clone(),
-        ];
+        self.add("an Ed25519 client", &leaf(vec![spiffe("client", "c2")]), &ed25519, (true, false));
+        let chain = vec![self.root.sign(&leaf(vec![spiffe("client", "c3")]), &key()).der().clone()];
         self.add_chain("somebody else's certificate", chain, &key(), (false, false));
         for (name, years) in [("expired", (2000, 2001)), ("not valid yet", (3000, 3001))] {
             let mut params = leaf(vec![node()]);
@@ -230,79 +146,32 @@ impl CertificateCases {
 
     fn add_unusual_names(&mut self) {
         let dns = SanType::DnsName("n1".try_into().expect("ASCII"));
-        self.add_n1(
-            "two URIs",
-            &leaf(vec![node(), spiffe("node", "n2")]),
-            (false, false),
-        );
-        self.add_n1(
-            "the same URI twice",
-            &leaf(vec![node(), node()]),
-            (false, false),
-        );
-        self.add_n1(
-            "a second URI that is no identity",
-            &leaf(vec![node(), uri("https://n1")]),
-            (false, false),
-        );
+        self.add_n1("two URIs", &leaf(vec![node(), spiffe("node", "n2")]), (false, false));
+        self.add_n1("the same URI twice", &leaf(vec![node(), node()]), (false, false));
+        self.add_n1("a second URI that is no identity", &leaf(vec![node(), uri("https://n1")]), (false, false));
         self.add_n1("a host name only", &leaf(vec![dns.clone()]), (false, false));
-        self.add_n1(
-            "a host name beside the URI",
-            &leaf(vec![dns, node()]),
-            (true, true),
-        );
+        self.add_n1("a host name beside the URI", &leaf(vec![dns, node()]), (true, true));
         self.add_n1("no name at all", &leaf(vec![]), (false, false));
         let named = |names| {
             let mut params = leaf(names);
-            params.distinguished_name.push(
-                DnType::CommonName,
-                format!("spiffe://{}/node/n1", organism()),
-            );
+            params.distinguished_name.push(DnType::CommonName, format!("spiffe://{}/node/n1", organism()));
             params
         };
         self.add_n1("a common name only", &named(vec![]), (false, false));
-        self.add(
-            "a node's common name on a client",
-            &named(vec![spiffe("client", "c4")]),
-            &key(),
-            (true, false),
-        );
-        self.add(
-            "a node's common name, another key",
-            &named(vec![spiffe("node", "n3")]),
-            &key(),
-            (false, false),
-        );
+        self.add("a node's common name on a client", &named(vec![spiffe("client", "c4")]), &key(), (true, false));
+        self.add("a node's common name, another key", &named(vec![spiffe("node", "n3")]), &key(), (false, false));
         let other = format!("spiffe://{}/node/n1", "cd".repeat(32));
         let texts = [
             ("another organism", other),
-            (
-                "an unknown role",
-                format!("spiffe://{}/owner/n1", organism()),
-            ),
-            (
-                "a role in capitals",
-                format!("spiffe://{}/NODE/n1", organism()),
-            ),
-            (
-                "a slash at the end",
-                format!("spiffe://{}/node/n1/", organism()),
-            ),
-            (
-                "a path before the role",
-                format!("spiffe://{}/x/node/n1", organism()),
-            ),
+            ("an unknown role", format!("spiffe://{}/owner/n1", organism())),
+            ("a role in capitals", format!("spiffe://{}/NODE/n1", organism())),
+            ("a slash at the end", format!("spiffe://{}/node/n1/", organism())),
+            ("a path before the role", format!("spiffe://{}/x/node/n1", organism())),
             ("a query", format!("spiffe://{}/node/n1?x", organism())),
-            (
-                "an escaped letter",
-                format!("spiffe://{}/node/n%31", organism()),
-            ),
+            ("an escaped letter", format!("spiffe://{}/node/n%31", organism())),
             ("an empty name", format!("spiffe://{}/node/", organism())),
             ("another scheme", format!("https://{}/node/n1", organism())),
-            (
-                "an organism in capitals",
-                format!("spiffe://{}/node/n1", organism().to_string().to_uppercase()),
-            ),
+            ("an organism in capitals", format!("spiffe://{}/node/n1", organism().to_string().to_uppercase())),
         ];
         for (name, text) in texts {
             self.add_n1(name, &leaf(vec![uri(text)]), (false, false));
@@ -313,48 +182,19 @@ impl CertificateCases {
         let key = self.pinned(0);
         let stranger = Authority::root();
         let by_stranger = stranger.sign(&leaf(vec![node()]), &key).der().clone();
-        self.add_chain(
-            "another authority of the same name",
-            vec![by_stranger.clone()],
-            &key,
-            (false, false),
-        );
-        self.add_chain(
-            "another authority, sent along",
-            vec![by_stranger, stranger.der.clone()],
-            &key,
-            (false, false),
-        );
+        self.add_chain("another authority of the same name", vec![by_stranger.clone()], &key, (false, false));
+        self.add_chain("another authority, sent along", vec![by_stranger, stranger.der.clone()], &key, (false, false));
 
         let mut params = leaf(vec![node()]);
         params.serial_number = Some(SerialNumber::from(vec![7]));
         self.add_n1("serial number 7", &params, (true, true));
-        let self_signed = params
-            .self_signed(&key)
-            .expect("signing must succeed")
-            .der()
-            .clone();
-        self.add_chain(
-            "self-signed with serial number 7",
-            vec![self_signed],
-            &key,
-            (false, false),
-        );
+        let self_signed = params.self_signed(&key).expect("signing must succeed").der().clone();
+        self.add_chain("self-signed with serial number 7", vec![self_signed], &key, (false, false));
 
         let below = self.root.intermediate();
         let by_below = below.sign(&leaf(vec![node()]), &key).der().clone();
-        self.add_chain(
-            "below an intermediate",
-            vec![by_below.clone(), below.der.clone()],
-            &key,
-            (true, true),
-        );
-        self.add_chain(
-            "below one that is not sent",
-            vec![by_below.clone()],
-            &key,
-            (false, false),
-        );
+        self.add_chain("below an intermediate", vec![by_below.clone(), below.der.clone()], &key, (true, true));
+        self.add_chain("below one that is not sent", vec![by_below.clone()], &key, (false, false));
         let all = vec![by_below, below.der.clone(), self.root.der.clone()];
         self.add_chain("the whole chain", all, &key, (true, true));
 
@@ -362,17 +202,8 @@ impl CertificateCases {
         let signer = redlatch_fakes::certificates::key();
         let signer_der = self.root.sign(&not_an_authority, &signer).der().clone();
         let issuer = rcgen::Issuer::new(not_an_authority, signer);
-        let by_leaf = leaf(vec![node()])
-            .signed_by(&key, &issuer)
-            .expect("signing must succeed")
-            .der()
-            .clone();
-        self.add_chain(
-            "signed by a client",
-            vec![by_leaf, signer_der],
-            &key,
-            (false, false),
-        );
+        let by_leaf = leaf(vec![node()]).signed_by(&key, &issuer).expect("signing must succeed").der().clone();
+        self.add_chain("signed by a client", vec![by_leaf, signer_der], &key, (false, false));
 
         let mut authority = leaf(vec![node()]);
         authority.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
@@ -387,14 +218,8 @@ pub(crate) fn provider() -> Arc<rustls::crypto::CryptoProvider> {
 impl Case {
     /// Combines the chain with the key, whether or not they belong together.
     fn certified(&self) -> Arc<SingleCertAndKey> {
-        let key = provider()
-            .key_provider
-            .load_private_key(self.key.clone_key())
-            .expect("a usable key");
-        Arc::new(SingleCertAndKey::from(CertifiedKey::new(
-            self.chain.clone(),
-            key,
-        )))
+        let key = provider().key_provider.load_private_key(self.key.clone_key()).expect("a usable key");
+        Arc::new(SingleCertAndKey::from(CertifiedKey::new(self.chain.clone(), key)))
     }
 }
 
@@ -433,9 +258,7 @@ impl ServerCertVerifier for AcceptAnyCertificate {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        provider()
-            .signature_verification_algorithms
-            .supported_schemes()
+        provider().signature_verification_algorithms.supported_schemes()
     }
 }
 
@@ -472,9 +295,7 @@ impl ClientCertVerifier for AcceptAnyCertificate {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        provider()
-            .signature_verification_algorithms
-            .supported_schemes()
+        provider().signature_verification_algorithms.supported_schemes()
     }
 }
 
@@ -494,14 +315,9 @@ async fn open_http2(
         None => builder.with_no_client_auth(),
     };
     config.alpn_protocols = vec![b"h2".to_vec()];
-    let tcp = TcpStream::connect(address)
-        .await
-        .expect("the connection must succeed");
+    let tcp = TcpStream::connect(address).await.expect("the connection must succeed");
     let name = ServerName::try_from("n1").expect("a name");
-    let mut tls = TlsConnector::from(Arc::new(config))
-        .connect(name, tcp)
-        .await
-        .ok()?;
+    let mut tls = TlsConnector::from(Arc::new(config)).connect(name, tcp).await.ok()?;
     tls.write_all(PREFACE).await.ok()?;
     tls.write_all(EMPTY_SETTINGS).await.ok()?;
     Some(tls)
@@ -529,16 +345,9 @@ async fn dialer_speaks_http2(dialer: &Dialer, shown: &Case) -> bool {
         .with_client_cert_verifier(Arc::new(AcceptAnyCertificate))
         .with_cert_resolver(shown.certified());
     config.alpn_protocols = vec![b"h2".to_vec()];
-    let tcp = TcpListener::bind(any_free_port())
-        .await
-        .expect("the socket must be bound");
-    let address = tcp
-        .local_addr()
-        .expect("the socket must be bound")
-        .to_string();
-    let link = dialer
-        .channel(&address, &peer(Role::Node, "n1"))
-        .expect("an address");
+    let tcp = TcpListener::bind(any_free_port()).await.expect("the socket must be bound");
+    let address = tcp.local_addr().expect("the socket must be bound").to_string();
+    let link = dialer.channel(&address, &peer(Role::Node, "n1")).expect("an address");
     let calling = tokio::spawn(async move { is_identified_as(&link, "whoever").await });
     let (stream, _) = tcp.accept().await.expect("a connection must arrive");
     let mut heard = vec![0; PREFACE.len()];
@@ -562,11 +371,7 @@ async fn the_listener_admits_only_the_right_client_certificates() {
     let credentials = certificate_cases.files("n1").load();
     let roles = [Role::Node, Role::Client, Role::Gate];
     let running = TestServer::start(&credentials, &roles, Limits::default()).await;
-    assert!(
-        certificate_cases.cases.len() >= 40,
-        "{} cases",
-        certificate_cases.cases.len()
-    );
+    assert!(certificate_cases.cases.len() >= 40, "{} cases", certificate_cases.cases.len());
     for case in &certificate_cases.cases {
         let words = first_frame(running.address, Some(case), &rustls::version::TLS13).await;
         assert_eq!(words.is_some(), case.as_client, "{}", case.name);
@@ -578,88 +383,42 @@ async fn the_dialer_accepts_only_the_right_server_certificates() {
     let certificate_cases = CertificateCases::new();
     let dialer = Dialer::new(certificate_cases.files("n2").load());
     for case in &certificate_cases.cases {
-        assert_eq!(
-            dialer_speaks_http2(&dialer, case).await,
-            case.as_server,
-            "{}",
-            case.name
-        );
+        assert_eq!(dialer_speaks_http2(&dialer, case).await, case.as_server, "{}", case.name);
     }
 }
 
 #[tokio::test]
 async fn m1_i7_no_certificate_and_old_tls_are_refused() {
     let certificate_cases = CertificateCases::new();
-    let running = TestServer::start(
-        &certificate_cases.files("n1").load(),
-        &[Role::Node],
-        Limits::default(),
-    )
-    .await;
+    let running = TestServer::start(&certificate_cases.files("n1").load(), &[Role::Node], Limits::default()).await;
     let right = &certificate_cases.cases[0];
-    assert!(
-        first_frame(running.address, Some(right), &rustls::version::TLS13)
-            .await
-            .is_some()
-    );
-    assert!(
-        first_frame(running.address, Some(right), &rustls::version::TLS12)
-            .await
-            .is_none()
-    );
-    assert!(
-        first_frame(running.address, None, &rustls::version::TLS13)
-            .await
-            .is_none()
-    );
+    assert!(first_frame(running.address, Some(right), &rustls::version::TLS13).await.is_some());
+    assert!(first_frame(running.address, Some(right), &rustls::version::TLS12).await.is_none());
+    assert!(first_frame(running.address, None, &rustls::version::TLS13).await.is_none());
 }
 
 #[tokio::test]
 async fn the_listener_announces_its_limits() {
     let certificate_cases = CertificateCases::new();
-    let running = TestServer::start(
-        &certificate_cases.files("n1").load(),
-        &[Role::Node],
-        Limits::default(),
-    )
-    .await;
-    let frame = first_frame(
-        running.address,
-        Some(&certificate_cases.cases[0]),
-        &rustls::version::TLS13,
-    )
-    .await
-    .expect("the certificate must be admitted");
+    let running = TestServer::start(&certificate_cases.files("n1").load(), &[Role::Node], Limits::default()).await;
+    let frame = first_frame(running.address, Some(&certificate_cases.cases[0]), &rustls::version::TLS13)
+        .await
+        .expect("the certificate must be admitted");
     assert_eq!(frame[3], 4, "a SETTINGS frame");
     let settings: Vec<(u16, u32)> = frame[9..]
         .chunks_exact(6)
-        .map(|s| {
-            (
-                u16::from_be_bytes([s[0], s[1]]),
-                u32::from_be_bytes([s[2], s[3], s[4], s[5]]),
-            )
-        })
+        .map(|s| (u16::from_be_bytes([s[0], s[1]]), u32::from_be_bytes([s[2], s[3], s[4], s[5]])))
         .collect();
-    assert!(
-        settings.contains(&(3, 64)),
-        "SETTINGS_MAX_CONCURRENT_STREAMS: {settings:?}"
-    );
-    assert!(
-        settings.contains(&(6, 8192)),
-        "SETTINGS_MAX_HEADER_LIST_SIZE: {settings:?}"
-    );
+    assert!(settings.contains(&(3, 64)), "SETTINGS_MAX_CONCURRENT_STREAMS: {settings:?}");
+    assert!(settings.contains(&(6, 8192)), "SETTINGS_MAX_HEADER_LIST_SIZE: {settings:?}");
 }
 
 /// Without this, a peer that has disappeared would keep its connection forever.
 #[tokio::test]
 async fn closes_a_connection_that_does_not_answer_keepalives() {
     let certificate_cases = CertificateCases::new();
-    let limits = Limits {
-        keepalive: Duration::from_millis(20),
-        ..Limits::default()
-    };
-    let running =
-        TestServer::start(&certificate_cases.files("n1").load(), &[Role::Node], limits).await;
+    let limits = Limits { keepalive: Duration::from_millis(20), ..Limits::default() };
+    let running = TestServer::start(&certificate_cases.files("n1").load(), &[Role::Node], limits).await;
     let shown = Some(&certificate_cases.cases[0]);
     let tls = open_http2(running.address, shown, &rustls::version::TLS13).await;
     // This peer reads, but answers no PING.

@@ -1,9 +1,7 @@
 //! Tests that an expired certificate is accepted only on the RED line, where the holder's pinned key suffices.
 
 use rcgen::KeyPair;
-use redlatch_base::transport::{
-    Credentials, Dialer, Failed, Limits, Link, Listener, TransportError, failed,
-};
+use redlatch_base::transport::{Credentials, Dialer, Failed, Limits, Link, Listener, TransportError, failed};
 use redlatch_base::validity::Health;
 use redlatch_base::{Role, world};
 use redlatch_fakes::certificates::{Authority, Files, key, peer, pin};
@@ -22,18 +20,11 @@ struct Keys {
 
 impl Keys {
     fn new() -> Keys {
-        Keys {
-            root: Authority::root(),
-            sentinel: key(),
-            actuator: key(),
-        }
+        Keys { root: Authority::root(), sentinel: key(), actuator: key() }
     }
 
     fn pinned(&self, files: Files) -> Credentials {
-        files
-            .pinned("sentinel/s", pin(&self.sentinel))
-            .pinned("actuator/a", pin(&self.actuator))
-            .load()
+        files.pinned("sentinel/s", pin(&self.sentinel)).pinned("actuator/a", pin(&self.actuator)).load()
     }
 
     fn valid(&self, role: Role, name: &str, key: &KeyPair) -> Credentials {
@@ -53,10 +44,7 @@ async fn listener(credentials: &Credentials) -> Listener {
 fn links(own: &Credentials, running: &TestServer) -> [Link; 2] {
     let (dialer, address) = (Dialer::new(own.clone()), running.address.to_string());
     let actuator = peer(Role::Actuator, "a");
-    let links = [
-        dialer.red_line(&address, &actuator),
-        dialer.channel(&address, &actuator),
-    ];
+    let links = [dialer.red_line(&address, &actuator), dialer.channel(&address, &actuator)];
     links.map(|it| it.expect("an address"))
 }
 
@@ -73,11 +61,7 @@ async fn accepts_an_expired_sentinel_certificate_only_on_the_red_line() {
     let ordinary = TestServer::serve(listener(&actuator).await);
     let sentinel = keys.expired(Role::Sentinel, "s", &keys.sentinel);
     let [link, _] = links(&sentinel, &red);
-    assert!(
-        is_identified_as(&link, "sentinel/s")
-            .await
-            .expect("the call must succeed")
-    );
+    assert!(is_identified_as(&link, "sentinel/s").await.expect("the call must succeed"));
     let [link, _] = links(&sentinel, &ordinary);
     assert!(is_refused(&link).await);
 }
@@ -108,11 +92,7 @@ async fn a_sentinel_reaches_an_actuator_whose_certificate_has_expired() {
     let red = TestServer::serve(listener(&actuator).await.on_red_line());
     let sentinel = keys.valid(Role::Sentinel, "s", &keys.sentinel);
     let [red_line, ordinary] = links(&sentinel, &red);
-    assert!(
-        is_identified_as(&red_line, "sentinel/s")
-            .await
-            .expect("the call must succeed")
-    );
+    assert!(is_identified_as(&red_line, "sentinel/s").await.expect("the call must succeed"));
     assert!(is_refused(&ordinary).await);
 }
 

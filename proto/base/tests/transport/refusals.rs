@@ -47,11 +47,7 @@ impl Server {
             .pinned("node/n1", pin(&node_key));
         let roles = [Role::Client, Role::Operator];
         let running = TestServer::start(&files.load(), &roles, Limits::default()).await;
-        Server {
-            root,
-            node_key,
-            running,
-        }
+        Server { root, node_key, running }
     }
 
     fn link(&self, dialer: &Files, node: &str) -> Link {
@@ -80,10 +76,7 @@ fn client_params(name: &str) -> CertificateParams {
 
 /// Connects with bare TLS, and sends [`EARLY_BYTES`] right after the client's half of the handshake. Returns the error
 /// that ends the connection.
-async fn error_after_early_data(
-    address: SocketAddr,
-    certificate: Option<&ClientCertificate>,
-) -> io::Error {
+async fn error_after_early_data(address: SocketAddr, certificate: Option<&ClientCertificate>) -> io::Error {
     let builder = rustls::ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&rustls::version::TLS13])
         .expect("a version")
@@ -94,9 +87,7 @@ async fn error_after_early_data(
         None => builder.with_no_client_auth(),
     };
     config.alpn_protocols = vec![b"h2".to_vec()];
-    let tcp = TcpStream::connect(address)
-        .await
-        .expect("the connection must succeed");
+    let tcp = TcpStream::connect(address).await.expect("the connection must succeed");
     let name = ServerName::try_from("n1").expect("a name");
     let connector = TlsConnector::from(Arc::new(config));
     let mut tls = match connector.connect(name, tcp).await {
@@ -136,37 +127,13 @@ async fn a_client_that_sends_early_still_receives_the_alert() {
     let other_authority = Authority::root();
     let signed = |params: &CertificateParams| client_certificate(&server.root, params);
     let cases = [
-        (
-            "unknown CA",
-            client_certificate(&other_authority, &client_params("a")),
-            A::UnknownCA,
-        ),
+        ("unknown CA", client_certificate(&other_authority, &client_params("a")), A::UnknownCA),
         ("expired", signed(&expired), A::CertificateExpired),
-        (
-            "not valid yet",
-            signed(&not_yet_valid),
-            A::CertificateExpired,
-        ),
-        (
-            "wrong organism",
-            signed(&leaf(vec![uri(other_organism)])),
-            A::CertificateUnknown,
-        ),
-        (
-            "wrong role",
-            signed(&leaf(vec![uri(peer(Role::Gate, "g"))])),
-            A::CertificateUnknown,
-        ),
-        (
-            "wrong key of a pinned name",
-            signed(&leaf(vec![uri(peer(Role::Operator, "o"))])),
-            A::CertificateUnknown,
-        ),
-        (
-            "wrong usage",
-            signed(&server_only),
-            A::UnsupportedCertificate,
-        ),
+        ("not valid yet", signed(&not_yet_valid), A::CertificateExpired),
+        ("wrong organism", signed(&leaf(vec![uri(other_organism)])), A::CertificateUnknown),
+        ("wrong role", signed(&leaf(vec![uri(peer(Role::Gate, "g"))])), A::CertificateUnknown),
+        ("wrong key of a pinned name", signed(&leaf(vec![uri(peer(Role::Operator, "o"))])), A::CertificateUnknown),
+        ("wrong usage", signed(&server_only), A::UnsupportedCertificate),
     ];
     let cases = cases.map(|(name, certificate, alert)| (name, Some(certificate), alert));
     let without_certificate = [("no certificate", None, A::CertificateRequired)];
@@ -201,12 +168,7 @@ async fn common_rejection(server: &Server, files: &Files, node: &str) -> NotTrus
 }
 
 /// Writes the files of a caller that has pinned n1. `issuer` signs its certificate, and it trusts `authorities`.
-fn caller_files(
-    server: &Server,
-    issuer: &Authority,
-    role: Role,
-    authorities: &[&Authority],
-) -> Files {
+fn caller_files(server: &Server, issuer: &Authority, role: Role, authorities: &[&Authority]) -> Files {
     let name = if role == Role::Operator { "o" } else { "a" };
     let files = Files::of(issuer, &peer(role, name)).pinned("node/n1", pin(&server.node_key));
     let pem: String = authorities.iter().map(|it| it.pem.as_str()).collect();
@@ -218,16 +180,11 @@ fn caller_files(
 async fn a_link_says_which_certificate_is_not_accepted_and_why() {
     let server = Server::new().await;
     let (root, other_authority) = (&server.root, Authority::root());
-    let our_certificate = |reason| NotTrusted::OurCertificate {
-        peer: format!("node/n1 at {}", server.running.address),
-        reason,
-    };
+    let our_certificate =
+        |reason| NotTrusted::OurCertificate { peer: format!("node/n1 at {}", server.running.address), reason };
     let both = [root, &other_authority];
     let unknown = caller_files(&server, &other_authority, Role::Client, &both);
-    assert_eq!(
-        common_rejection(&server, &unknown, "n1").await,
-        our_certificate(Rejection::UnknownAuthority)
-    );
+    assert_eq!(common_rejection(&server, &unknown, "n1").await, our_certificate(Rejection::UnknownAuthority));
     for role in [Role::Gate, Role::Operator] {
         let not_admitted = caller_files(&server, root, role, &[root]);
         let rejection = common_rejection(&server, &not_admitted, "n1").await;
@@ -249,21 +206,11 @@ async fn a_link_says_which_certificate_is_not_accepted_and_why() {
     );
     let expects_n2 = caller_files(&server, root, Role::Client, &[root]);
     let expects_n2 = expects_n2.pinned("node/n2", pin(&server.node_key));
-    let found = NotAuthorised::WrongPeer {
-        expected: "node/n2".into(),
-        found: "node/n1".into(),
-    };
-    assert_eq!(
-        common_rejection(&server, &expects_n2, "n2").await,
-        their_certificate("n2", &found.to_string())
-    );
+    let found = NotAuthorised::WrongPeer { expected: "node/n2".into(), found: "node/n1".into() };
+    assert_eq!(common_rejection(&server, &expects_n2, "n2").await, their_certificate("n2", &found.to_string()));
     let admitted = caller_files(&server, root, Role::Client, &[root]);
     let link = server.link(&admitted, "n1");
-    assert!(
-        is_identified_as(&link, "client/a")
-            .await
-            .expect("the call must succeed")
-    );
+    assert!(is_identified_as(&link, "client/a").await.expect("the call must succeed"));
 }
 
 #[tokio::test]
@@ -271,13 +218,8 @@ async fn a_connection_closed_before_the_first_server_bytes_counts_as_never_conne
     let server = Server::new().await;
     let files = caller_files(&server, &server.root, Role::Client, &[&server.root]);
     // Stays open, so that no part of the call can fail with "connection refused".
-    let listener = TcpListener::bind(any_free_port())
-        .await
-        .expect("a free port");
-    let address = listener
-        .local_addr()
-        .expect("the socket must be bound")
-        .to_string();
+    let listener = TcpListener::bind(any_free_port()).await.expect("a free port");
+    let address = listener.local_addr().expect("the socket must be bound").to_string();
     let dialer = Dialer::new(files.load());
     let link = dialer.channel(&address, &peer(Role::Node, "n1"));
     let link = link.expect("an address");
@@ -287,8 +229,5 @@ async fn a_connection_closed_before_the_first_server_bytes_counts_as_never_conne
     let status = call.await.expect("the task must not panic");
     assert_eq!(failed(&status), Failed::NeverConnected, "{status:?}");
     let retry = listener.accept().now_or_never();
-    assert!(
-        retry.is_none(),
-        "the link must not connect twice for a call"
-    );
+    assert!(retry.is_none(), "the link must not connect twice for a call");
 }

@@ -5,9 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use redlatch_base::Role;
-use redlatch_base::transport::{
-    Credentials, Limits, Link, Listener, Routes, TransportError, caller, serve,
-};
+use redlatch_base::transport::{Credentials, Limits, Link, Listener, Routes, TransportError, caller, serve};
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinHandle;
 use tonic::{Request, Response, Status};
@@ -29,35 +27,21 @@ struct Echo(Gate);
 
 #[tonic::async_trait]
 impl Health for Echo {
-    async fn check(
-        &self,
-        request: Request<HealthCheckRequest>,
-    ) -> Result<Response<HealthCheckResponse>, Status> {
+    async fn check(&self, request: Request<HealthCheckRequest>) -> Result<Response<HealthCheckResponse>, Status> {
         let who = caller(&request)?;
         if request.get_ref().service == WAIT_FOR_RELEASE {
             self.0.entered.notify_one();
             self.0.release.notified().await;
-            return Ok(Response::new(HealthCheckResponse {
-                status: ServingStatus::Serving.into(),
-            }));
+            return Ok(Response::new(HealthCheckResponse { status: ServingStatus::Serving.into() }));
         }
         let same = who.short() == request.get_ref().service;
-        let status = if same {
-            ServingStatus::Serving
-        } else {
-            ServingStatus::NotServing
-        };
-        Ok(Response::new(HealthCheckResponse {
-            status: status.into(),
-        }))
+        let status = if same { ServingStatus::Serving } else { ServingStatus::NotServing };
+        Ok(Response::new(HealthCheckResponse { status: status.into() }))
     }
 
     type WatchStream = futures::stream::Pending<Result<HealthCheckResponse, Status>>;
 
-    async fn watch(
-        &self,
-        request: Request<HealthCheckRequest>,
-    ) -> Result<Response<Self::WatchStream>, Status> {
+    async fn watch(&self, request: Request<HealthCheckRequest>) -> Result<Response<Self::WatchStream>, Status> {
         caller(&request)?;
         Ok(Response::new(futures::stream::pending()))
     }
@@ -76,11 +60,7 @@ pub(crate) fn any_free_port() -> SocketAddr {
 }
 
 impl TestServer {
-    pub(crate) async fn start(
-        credentials: &Credentials,
-        roles: &[Role],
-        limits: Limits,
-    ) -> TestServer {
+    pub(crate) async fn start(credentials: &Credentials, roles: &[Role], limits: Limits) -> TestServer {
         TestServer::start_at(any_free_port(), credentials, roles, limits).await
     }
 
@@ -102,12 +82,7 @@ impl TestServer {
         let serving = tokio::spawn(serve(listener, routes, async {
             let _ = stopped.await;
         }));
-        TestServer {
-            address,
-            gate,
-            stop,
-            serving,
-        }
+        TestServer { address, gate, stop, serving }
     }
 
     pub(crate) fn begin_stop(self) -> JoinHandle<Result<(), TransportError>> {
@@ -124,11 +99,7 @@ pub(crate) fn client(link: &Link) -> Client {
 
 /// Whether the service sees `who` as the caller of this link.
 pub(crate) async fn is_identified_as(link: &Link, who: &str) -> Result<bool, Status> {
-    let answer = client(link)
-        .check(HealthCheckRequest {
-            service: who.into(),
-        })
-        .await?;
+    let answer = client(link).check(HealthCheckRequest { service: who.into() }).await?;
     Ok(answer.get_ref().status() == ServingStatus::Serving)
 }
 

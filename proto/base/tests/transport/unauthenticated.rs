@@ -25,40 +25,25 @@ impl Scene {
         let root = Authority::root();
         let key = key();
         let node = Files::with_key(&root, &peer(Role::Node, "n1"), &key).load();
-        let client = Files::of(&root, &peer(Role::Client, "a"))
-            .pinned("node/n1", pin(&key))
-            .load();
-        Scene {
-            running: TestServer::start(&node, &[Role::Client], limits).await,
-            dialer: Dialer::new(client),
-        }
+        let client = Files::of(&root, &peer(Role::Client, "a")).pinned("node/n1", pin(&key)).load();
+        Scene { running: TestServer::start(&node, &[Role::Client], limits).await, dialer: Dialer::new(client) }
     }
 
     /// Waits without a timeout: if the listener is stuck, the test hangs.
     async fn serves(&self) -> bool {
         let address = self.running.address.to_string();
-        let link = self
-            .dialer
-            .channel(&address, &peer(Role::Node, "n1"))
-            .expect("a valid address");
-        is_identified_as(&link, "client/a")
-            .await
-            .expect("the call must succeed")
+        let link = self.dialer.channel(&address, &peer(Role::Node, "n1")).expect("a valid address");
+        is_identified_as(&link, "client/a").await.expect("the call must succeed")
     }
 
     async fn connect(&self) -> TcpStream {
-        TcpStream::connect(self.running.address)
-            .await
-            .expect("the connection must succeed")
+        TcpStream::connect(self.running.address).await.expect("the connection must succeed")
     }
 }
 
 /// Limits with such a long handshake deadline that only the other limits can protect the listener.
 fn limits_without_deadline() -> Limits {
-    Limits {
-        handshake_deadline: Duration::from_secs(24 * 3600),
-        ..Limits::default()
-    }
+    Limits { handshake_deadline: Duration::from_secs(24 * 3600), ..Limits::default() }
 }
 
 fn client_hello() -> Vec<u8> {
@@ -91,10 +76,7 @@ async fn closes_a_connection_with_garbage_and_serves_the_next_one() {
         tcp.shutdown().await.expect("the shutdown must succeed");
         let mut answer = Vec::new();
         let _ = tcp.read_to_end(&mut answer).await;
-        assert!(
-            !answer.starts_with(b"HTTP"),
-            "no HTTP before TLS: {message:?}"
-        );
+        assert!(!answer.starts_with(b"HTTP"), "no HTTP before TLS: {message:?}");
         assert!(scene.serves().await, "{message:?}");
     }
 }
@@ -121,27 +103,18 @@ async fn a_silent_crowd_of_one_source_does_not_keep_others_out() {
     for n in 0..CROWD {
         let mut tcp = scene.connect().await;
         // Half of them send nothing, the others stop within their ClientHello.
-        tcp.write_all(&hello[..(n % 2) * hello.len() / 2])
-            .await
-            .expect("the send must succeed");
+        tcp.write_all(&hello[..(n % 2) * hello.len() / 2]).await.expect("the send must succeed");
         crowd.push(tcp);
     }
     assert!(scene.serves().await);
     // The oldest connection was closed. The newest may still be open.
     let mut byte = [0; 1];
-    assert!(
-        !matches!(crowd[0].read(&mut byte).await, Ok(1)),
-        "the first was closed"
-    );
+    assert!(!matches!(crowd[0].read(&mut byte).await, Ok(1)), "the first was closed");
 }
 
 #[tokio::test]
 async fn a_handshake_ends_at_its_deadline() {
-    let scene = Scene::new(Limits {
-        handshake_deadline: Duration::from_millis(1),
-        ..Limits::default()
-    })
-    .await;
+    let scene = Scene::new(Limits { handshake_deadline: Duration::from_millis(1), ..Limits::default() }).await;
     let mut silent = scene.connect().await;
     let mut answer = Vec::new();
     let _ = silent.read_to_end(&mut answer).await;
@@ -150,33 +123,13 @@ async fn a_handshake_ends_at_its_deadline() {
 
 #[tokio::test]
 async fn one_source_cannot_hold_all_connections() {
-    let scene = Scene::new(Limits {
-        connections_per_source_max: 2,
-        ..limits_without_deadline()
-    })
-    .await;
+    let scene = Scene::new(Limits { connections_per_source_max: 2, ..limits_without_deadline() }).await;
     let address = scene.running.address.to_string();
-    let link = || {
-        scene
-            .dialer
-            .channel(&address, &peer(Role::Node, "n1"))
-            .expect("a valid address")
-    };
+    let link = || scene.dialer.channel(&address, &peer(Role::Node, "n1")).expect("a valid address");
     let links = [link(), link()];
     for link in &links {
-        assert!(
-            is_identified_as(link, "client/a")
-                .await
-                .expect("the call must succeed")
-        );
+        assert!(is_identified_as(link, "client/a").await.expect("the call must succeed"));
     }
-    assert!(
-        is_identified_as(&link(), "client/a").await.is_err(),
-        "the share is used up"
-    );
-    assert!(
-        is_identified_as(&links[0], "client/a")
-            .await
-            .expect("an open connection must stay open")
-    );
+    assert!(is_identified_as(&link(), "client/a").await.is_err(), "the share is used up");
+    assert!(is_identified_as(&links[0], "client/a").await.expect("an open connection must stay open"));
 }

@@ -85,15 +85,9 @@ impl Envelope {
 }
 
 fn decode(what: &str, text: &str) -> Result<Vec<u8>, String> {
-    let alphabet = if text.contains(['-', '_']) {
-        &URL_SAFE
-    } else {
-        &STANDARD
-    };
+    let alphabet = if text.contains(['-', '_']) { &URL_SAFE } else { &STANDARD };
     let engine = GeneralPurpose::new(alphabet, BASE64);
-    engine
-        .decode(text)
-        .map_err(|fault| format!("`{what}` is not base64: {fault}"))
+    engine.decode(text).map_err(|fault| format!("`{what}` is not base64: {fault}"))
 }
 
 /// Returns the message to sign (PAE in DSSE). It contains the type, so a payload cannot be taken for another type.
@@ -136,20 +130,15 @@ mod tests {
     #[test]
     fn encodes_the_example_of_the_specification() {
         let encoded = pre_authentication("http://example.com/HelloWorld", b"hello world");
-        assert_eq!(
-            encoded,
-            b"DSSEv1 29 http://example.com/HelloWorld 11 hello world"
-        );
+        assert_eq!(encoded, b"DSSEv1 29 http://example.com/HelloWorld 11 hello world");
     }
 
     #[test]
     fn accepts_both_base64_alphabets_but_no_mixture() {
         let signature = BASE64_STANDARD.encode(sig(1, "t"));
-        for payload in [
-            BASE64_STANDARD.encode(PAYLOAD),
-            BASE64_STANDARD_NO_PAD.encode(PAYLOAD),
-            BASE64_URL_SAFE.encode(PAYLOAD),
-        ] {
+        for payload in
+            [BASE64_STANDARD.encode(PAYLOAD), BASE64_STANDARD_NO_PAD.encode(PAYLOAD), BASE64_URL_SAFE.encode(PAYLOAD)]
+        {
             let text = envelope(&payload, "t", std::slice::from_ref(&signature));
             let read = Envelope::parse(text.as_bytes()).expect("an envelope");
             assert_eq!(read.payload, PAYLOAD);
@@ -166,9 +155,7 @@ mod tests {
     fn one_key_counts_once_and_only_for_the_type_that_it_signed() {
         let payload = BASE64_STANDARD.encode(PAYLOAD);
         let signed = |of: &[(u8, &str)]| {
-            let signatures = of
-                .iter()
-                .map(|(n, kind)| BASE64_URL_SAFE.encode(sig(*n, kind)));
+            let signatures = of.iter().map(|(n, kind)| BASE64_URL_SAFE.encode(sig(*n, kind)));
             let text = envelope(&payload, "t", &signatures.collect::<Vec<_>>());
             let read = Envelope::parse(text.as_bytes()).expect("an envelope");
             read.signers(&known(&[1, 2])).len()

@@ -22,9 +22,7 @@ use futures::stream::FuturesUnordered;
 use redlatch_base::world::Monotonic;
 use redlatch_types::in_force::InForceV1;
 use redlatch_types::records::{RosterV1, StatusV1};
-use redlatch_types::{
-    AutonomyEpoch, ConstitutionEpoch, Digest, KeyEpoch, LatchNumber, RosterEpoch,
-};
+use redlatch_types::{AutonomyEpoch, ConstitutionEpoch, Digest, KeyEpoch, LatchNumber, RosterEpoch};
 
 use super::Follower;
 use crate::nodes::{CallError, Nodes};
@@ -94,11 +92,7 @@ impl Follower {
     ///
     /// # Errors
     /// [`CallError::Unavailable`] if no majority answers before the deadline.
-    pub async fn read_point(
-        &mut self,
-        nonce: Digest,
-        deadline: Duration,
-    ) -> Result<ReadPoint, CallError> {
+    pub async fn read_point(&mut self, nonce: Digest, deadline: Duration) -> Result<ReadPoint, CallError> {
         if let Some((point, requested)) = self.pending_point {
             if requested.elapsed() < READ_POINT_LIFETIME {
                 return Ok(point);
@@ -117,26 +111,23 @@ impl Follower {
     /// Returns where reading must pause. A pending read point says nothing about later leaves, so the comparison must
     /// happen exactly at its end. If the caller does not compare there, the next round reads on.
     pub(super) fn pause_position(&mut self) -> Option<u64> {
-        let pending_point = self.pending_point.filter(|(point, requested)| {
-            point.size > self.position() && requested.elapsed() < READ_POINT_LIFETIME
-        });
+        let pending_point = self
+            .pending_point
+            .filter(|(point, requested)| point.size > self.position() && requested.elapsed() < READ_POINT_LIFETIME);
         self.pending_point = pending_point;
         pending_point.map(|(point, _)| point.size)
     }
 
     /// Whether the reader has just reached a pending read point.
     pub fn has_reached(&self) -> bool {
-        self.pending_point
-            .is_some_and(|(point, _)| point.size == self.position())
+        self.pending_point.is_some_and(|(point, _)| point.size == self.position())
     }
 
     /// Compares the reader with a read point. Callers that follow latches pass the `latches` that they have proven. If
     /// something was left out, reading begins again there.
     pub fn compare(&mut self, point: &ReadPoint, latches: Option<ProvenLatches>) -> SyncState {
         if self.position() < point.size {
-            self.pending_point = self
-                .pending_point
-                .or_else(|| Some((*point, Monotonic::now())));
+            self.pending_point = self.pending_point.or_else(|| Some((*point, Monotonic::now())));
             return SyncState::Behind;
         }
         self.pending_point = None;
@@ -163,17 +154,9 @@ struct Answers {
 }
 
 /// Asks every voter for a fresh signed status until a majority has answered. Only statuses of this history count.
-async fn ask_voters(
-    nodes: &Nodes,
-    roster: &RosterV1,
-    history: u64,
-    nonce: Digest,
-    deadline: Duration,
-) -> Answers {
-    let mut requested: FuturesUnordered<_> = roster
-        .voters()
-        .map(|voter| nodes.status(voter.name.as_str(), nonce, None, deadline))
-        .collect();
+async fn ask_voters(nodes: &Nodes, roster: &RosterV1, history: u64, nonce: Digest, deadline: Duration) -> Answers {
+    let mut requested: FuturesUnordered<_> =
+        roster.voters().map(|voter| nodes.status(voter.name.as_str(), nonce, None, deadline)).collect();
     let mut statuses = Vec::new();
     let mut failure = CallError::Unavailable("no node of the roster has an address".to_owned());
     let mut show_later_history = false;
@@ -195,16 +178,10 @@ async fn ask_voters(
             }
         }
         if statuses.len() >= roster.majority() {
-            return Answers {
-                read_point: Ok(majority_read_point(&statuses, roster)),
-                show_later_history: false,
-            };
+            return Answers { read_point: Ok(majority_read_point(&statuses, roster)), show_later_history: false };
         }
     }
-    Answers {
-        read_point: Err(failure),
-        show_later_history,
-    }
+    Answers { read_point: Err(failure), show_later_history }
 }
 
 fn majority_read_point(statuses: &[StatusV1], roster: &RosterV1) -> ReadPoint {

@@ -45,8 +45,7 @@ impl Deferred {
     /// Whether a change before this position is deferred. Then no later change can be applied.
     pub(super) fn blocks(&self, position: u64) -> bool {
         let changes = |(_, it): (&u64, &Entry)| it.kind == DeferredKind::Change;
-        self.kept.range(..position).any(changes)
-            || self.first_change_overflow.is_some_and(|it| it < position)
+        self.kept.range(..position).any(changes) || self.first_change_overflow.is_some_and(|it| it < position)
     }
 
     /// Defers the leaf at this position.
@@ -79,10 +78,7 @@ impl Deferred {
 
     /// Returns the kept leaves in the order in which they are tried.
     pub(super) fn retry_order(&self) -> Vec<u64> {
-        let after = |it: &&u64| {
-            self.last_failed
-                .is_none_or(|last_failed| **it > last_failed)
-        };
+        let after = |it: &&u64| self.last_failed.is_none_or(|last_failed| **it > last_failed);
         let (later, earlier): (Vec<&u64>, Vec<&u64>) = self.kept.keys().partition(after);
         later.into_iter().chain(earlier).copied().collect()
     }
@@ -96,8 +92,7 @@ impl Deferred {
 
     /// Returns where to read again, once there is room for the leaves that did not fit.
     pub(super) fn refill_from(&self) -> Option<u64> {
-        self.first_overflow
-            .filter(|_| self.kept.len() <= DEFERRED_MAX / 2)
+        self.first_overflow.filter(|_| self.kept.len() <= DEFERRED_MAX / 2)
     }
 }
 
@@ -133,11 +128,7 @@ mod tests {
         deferred.add(end, vec![1], DeferredKind::Proof);
         deferred.add(end + 1, vec![1], DeferredKind::Change);
         deferred.add(end + 2, vec![1], DeferredKind::Change);
-        assert_eq!(
-            deferred.retry_order().len(),
-            DEFERRED_MAX,
-            "it grows no further"
-        );
+        assert_eq!(deferred.retry_order().len(), DEFERRED_MAX, "it grows no further");
         assert!(!deferred.blocks(end + 1));
         assert!(deferred.blocks(end + 2));
         assert_eq!(deferred.refill_from(), None);

@@ -51,10 +51,7 @@ impl HistorySearch {
     ///
     /// # Errors
     /// [`TransportError::NotAnAddress`] for an address or name that cannot be dialled.
-    pub(super) fn new(
-        dialer: &Dialer,
-        addresses: &BTreeMap<String, String>,
-    ) -> Result<HistorySearch, TransportError> {
+    pub(super) fn new(dialer: &Dialer, addresses: &BTreeMap<String, String>) -> Result<HistorySearch, TransportError> {
         let member = |(name, address): (&String, &String)| Member {
             name: name.clone(),
             address: address.clone(),
@@ -63,21 +60,13 @@ impl HistorySearch {
         };
         let addresses = dialer.directory().addresses(Service::Node, addresses);
         let members: Vec<Member> = addresses.iter().map(member).collect();
-        Ok(HistorySearch {
-            nodes: Nodes::new(dialer, &members)?,
-            leaves: None,
-            failures: 0,
-            last_failed: None,
-        })
+        Ok(HistorySearch { nodes: Nodes::new(dialer, &members)?, leaves: None, failures: 0, last_failed: None })
     }
 
     /// Also asks the nodes that were admitted since.
     pub(super) fn follow(&mut self, dialer: &Dialer, addresses: &BTreeMap<String, String>) {
         if let Ok(search) = HistorySearch::new(dialer, addresses)
-            && dialer
-                .directory()
-                .roster()
-                .is_some_and(|it| it.has_admissions())
+            && dialer.directory().roster().is_some_and(|it| it.has_admissions())
         {
             self.nodes = search.nodes;
         }
@@ -153,12 +142,7 @@ impl Follower {
 
     /// Enters a history if the nodes of its first roster have signed for the act that begins it. This needs no witness,
     /// because witnesses sign in the new history only after they have entered it.
-    async fn enter(
-        &mut self,
-        nodes: &Nodes,
-        begun: NewHistory,
-        leaf: &[u8],
-    ) -> Result<ProvenEvent, CallError> {
+    async fn enter(&mut self, nodes: &Nodes, begun: NewHistory, leaf: &[u8]) -> Result<ProvenEvent, CallError> {
         let position = begun.start.position();
         let roster_epoch = begun.in_force.roster.roster_epoch;
         let trust = self.trust.in_history(begun);
@@ -177,11 +161,7 @@ impl Follower {
                 prove_act(&trust, leaf, &link)?
             }
         };
-        tracing::warn!(
-            history = trust.history(),
-            position,
-            "the journal goes on in a new history"
-        );
+        tracing::warn!(history = trust.history(), position, "the journal goes on in a new history");
         self.rewind(position);
         self.trust = trust;
         self.trust_changed = true;
@@ -192,11 +172,7 @@ impl Follower {
 }
 
 /// Reads the next leaves of one node, until one begins a later history than this one.
-async fn read_leaves(
-    nodes: &Nodes,
-    leaves: &mut KeptLeaves,
-    history: u64,
-) -> Result<Round, CallError> {
+async fn read_leaves(nodes: &Nodes, leaves: &mut KeptLeaves, history: u64) -> Result<Round, CallError> {
     let unavailable = |text: &str| CallError::Unavailable(text.to_owned());
     let mut shown = nodes.journal(leaves.size(), false, CALL_DEADLINE).await?;
     loop {

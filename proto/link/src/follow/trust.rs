@@ -19,9 +19,7 @@
 use minicbor::{Decode, Encode};
 use redlatch_types::checkpoint::Origin;
 use redlatch_types::event::Event;
-use redlatch_types::in_force::{
-    Applied, HistoryStartV1, InForceV1, KeptLeaves, NewHistory, NotApplied,
-};
+use redlatch_types::in_force::{Applied, HistoryStartV1, InForceV1, KeptLeaves, NewHistory, NotApplied};
 use redlatch_types::policy::{Policy, PolicyError};
 use redlatch_types::proven::{NotProven, ProvenEvent};
 use redlatch_types::receipt::Receipt;
@@ -75,36 +73,21 @@ impl Trust {
     ///
     /// # Errors
     /// [`PolicyError`] if no policy can be made from the stored roster.
-    pub fn resume(
-        configured: Policy,
-        genesis: &GenesisV1,
-        stored: Option<TrustV1>,
-    ) -> Result<Trust, PolicyError> {
+    pub fn resume(configured: Policy, genesis: &GenesisV1, stored: Option<TrustV1>) -> Result<Trust, PolicyError> {
         let genesis_in_force = InForceV1::of_genesis(genesis);
         let mut stored = stored.unwrap_or_else(|| TrustV1 {
             in_force: genesis_in_force.clone(),
             is_ahead: !configured.has_keys_of(&genesis.roster),
             history_start: None,
         });
-        let origin = Origin {
-            history: stored.history(),
-            ..*configured.origin()
-        };
+        let origin = Origin { history: stored.history(), ..*configured.origin() };
         stored.is_ahead &= configured.origin().history >= origin.history;
         let roster = &stored.in_force.roster;
         // The configured policy may demand more than a majority. It is outdated once another roster is in force, or
         // another history.
         let is_current = configured.has_keys_of(roster) && *configured.origin() == origin;
-        let policy = if stored.is_ahead || is_current {
-            configured
-        } else {
-            configured.for_roster(&origin, roster)?
-        };
-        Ok(Trust {
-            stored,
-            policy,
-            genesis: genesis_in_force,
-        })
+        let policy = if stored.is_ahead || is_current { configured } else { configured.for_roster(&origin, roster)? };
+        Ok(Trust { stored, policy, genesis: genesis_in_force })
     }
 
     /// The policy that receipts must meet.
@@ -142,25 +125,12 @@ impl Trust {
     /// # Errors
     /// [`PolicyError`] if no policy can be made from the roster of the act.
     pub fn in_history(&self, begun: NewHistory) -> Result<Trust, PolicyError> {
-        let origin = Origin {
-            history: begun.start.recovery.history,
-            ..*self.policy.origin()
-        };
+        let origin = Origin { history: begun.start.recovery.history, ..*self.policy.origin() };
         let roster = &begun.in_force.roster;
-        let is_ahead = self.stored.is_ahead
-            && *self.policy.origin() == origin
-            && !self.policy.has_keys_of(roster);
-        let policy = if is_ahead {
-            self.policy.clone()
-        } else {
-            self.policy.for_roster(&origin, roster)?
-        };
+        let is_ahead = self.stored.is_ahead && *self.policy.origin() == origin && !self.policy.has_keys_of(roster);
+        let policy = if is_ahead { self.policy.clone() } else { self.policy.for_roster(&origin, roster)? };
         Ok(Trust {
-            stored: TrustV1 {
-                in_force: begun.in_force,
-                is_ahead,
-                history_start: Some(begun.start),
-            },
+            stored: TrustV1 { in_force: begun.in_force, is_ahead, history_start: Some(begun.start) },
             policy,
             genesis: self.genesis.clone(),
         })
@@ -182,9 +152,7 @@ impl Trust {
         };
         // An act of the root may be proven by the nodes that it names.
         match Event::from_canonical(&receipt.leaf) {
-            Ok(Event::RootActed(act, _, envelope))
-                if self.in_force().check_root_act(&act, &envelope).is_ok() =>
-            {
+            Ok(Event::RootActed(act, _, envelope)) if self.in_force().check_root_act(&act, &envelope).is_ok() => {
                 let new_policy = self.policy.with_roster(&act.roster);
                 new_policy.map_or(Err(not_proven), |policy| ProvenEvent::of(receipt, &policy))
             }

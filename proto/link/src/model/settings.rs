@@ -17,10 +17,7 @@ pub struct BadSetting {
 
 impl BadSetting {
     pub(super) fn new(key: &'static str, what: impl Into<String>) -> BadSetting {
-        BadSetting {
-            key,
-            what: what.into(),
-        }
+        BadSetting { key, what: what.into() }
     }
 }
 
@@ -97,14 +94,11 @@ impl ModelConfig {
             true => ExternalConnector::with_system_roots(None),
             false => ExternalConnector::new(&self.authority, None, "http/1.1"),
         };
-        let connector =
-            connector.map_err(|fault| BadSetting::new("authority", fault.to_string()))?;
+        let connector = connector.map_err(|fault| BadSetting::new("authority", fault.to_string()))?;
         let service = HttpService::new(url, connector);
         match self.proxy.as_str() {
             "" => Ok(service),
-            proxy => service
-                .through_proxy(proxy)
-                .map_err(|fault| BadSetting::new("proxy", fault)),
+            proxy => service.through_proxy(proxy).map_err(|fault| BadSetting::new("proxy", fault)),
         }
     }
 }

@@ -88,11 +88,7 @@ impl Schedule {
     /// Returns how long to wait before the next attempt. `None` if an open attempt must end first.
     fn wait(&self, now: Monotonic) -> Option<Duration> {
         let is_asked = |asked: &bool| *asked;
-        let full = if self.one_at_a_time {
-            self.asked.iter().any(is_asked)
-        } else {
-            self.asked.iter().all(is_asked)
-        };
+        let full = if self.one_at_a_time { self.asked.iter().any(is_asked) } else { self.asked.iter().all(is_asked) };
         (!full).then(|| self.due.since(now))
     }
 
@@ -168,10 +164,7 @@ impl<T, F: Future<Output = (usize, AttemptOutcome<T>)>> Attempts<F> {
     }
 
     /// Returns the next attempt that has ended, with the node's index. `None` at the deadline. `start` asks a node.
-    pub(super) async fn next(
-        &mut self,
-        start: impl Fn(usize) -> F,
-    ) -> Option<(usize, AttemptOutcome<T>)> {
+    pub(super) async fn next(&mut self, start: impl Fn(usize) -> F) -> Option<(usize, AttemptOutcome<T>)> {
         loop {
             let left = self.left();
             let due = self.schedule.wait(Monotonic::now());
@@ -247,8 +240,7 @@ mod tests {
     type Ended = (usize, AttemptOutcome<usize>);
 
     fn attempt(at: usize, node: Node) -> LocalBoxFuture<'static, Ended> {
-        let named =
-            |leader: usize| AttemptOutcome::NotLeader(Some(leader.to_string()), String::new());
+        let named = |leader: usize| AttemptOutcome::NotLeader(Some(leader.to_string()), String::new());
         match node {
             Node::Hangs => pending().boxed_local(),
             Node::Answers => ready((at, AttemptOutcome::Answer(at))).boxed_local(),
@@ -308,10 +300,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_rejected_certificate_does_not_end_a_call_with_pending_attempts() {
-        let stranger = || NotTrusted::TheirCertificate {
-            peer: "node/n2 at h:1".to_owned(),
-            reason: "it has expired".to_owned(),
-        };
+        let stranger =
+            || NotTrusted::TheirCertificate { peer: "node/n2 at h:1".to_owned(), reason: "it has expired".to_owned() };
         let start = |at: usize| match at {
             0 => pending::<Ended>().boxed_local(),
             _ => ready((at, AttemptOutcome::NotTrusted(stranger()))).boxed_local(),

@@ -46,9 +46,7 @@ impl<T> AttemptOutcome<T> {
             | AttemptOutcome::UnknownCall(text)
             | AttemptOutcome::CutOff(text) => Err(CallError::Unavailable(text)),
             AttemptOutcome::NotTrusted(reason) => Err(CallError::NotTrusted(reason)),
-            AttemptOutcome::ServiceStatus(NoAnswer::Indeterminate, text) => {
-                Err(CallError::Unavailable(text))
-            }
+            AttemptOutcome::ServiceStatus(NoAnswer::Indeterminate, text) => Err(CallError::Unavailable(text)),
             AttemptOutcome::ServiceStatus(kind, text) => Err(error(kind, text)),
         }
     }
@@ -94,9 +92,7 @@ fn classify_status<T>(status: &Status) -> AttemptOutcome<T> {
 fn classify_transport_status<T>(status: &Status) -> AttemptOutcome<T> {
     let text = transport::status_text(status);
     match status.code() {
-        Code::Unauthenticated | Code::PermissionDenied => {
-            AttemptOutcome::ServiceStatus(NoAnswer::Denied, text)
-        }
+        Code::Unauthenticated | Code::PermissionDenied => AttemptOutcome::ServiceStatus(NoAnswer::Denied, text),
         Code::Unimplemented => AttemptOutcome::UnknownCall(text),
         _ => match transport::failed(status) {
             Failed::NotTrusted(reason) => AttemptOutcome::NotTrusted(reason),
@@ -112,13 +108,7 @@ mod tests {
 
     #[test]
     fn a_transport_failure_after_sending_means_that_the_outcome_is_unknown() {
-        for code in [
-            Code::Unavailable,
-            Code::Unknown,
-            Code::DeadlineExceeded,
-            Code::Internal,
-            Code::Cancelled,
-        ] {
+        for code in [Code::Unavailable, Code::Unknown, Code::DeadlineExceeded, Code::Internal, Code::Cancelled] {
             let outcome = classify_status::<()>(&Status::new(code, "transport error"));
             assert!(matches!(outcome, AttemptOutcome::CutOff(_)), "{code:?}");
         }

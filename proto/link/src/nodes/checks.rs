@@ -12,17 +12,10 @@ impl Nodes {
     ///
     /// # Errors
     /// [`CallError`].
-    pub async fn checks(
-        &self,
-        candidate: Digest,
-        time_left: Duration,
-    ) -> Result<v1::ChecksResponse, CallError> {
+    pub async fn checks(&self, candidate: Digest, time_left: Duration) -> Result<v1::ChecksResponse, CallError> {
         let ask = async |client: &mut Client, it| client.checks(it).await;
         let candidate = candidate.0.to_vec();
-        Ok(self
-            .ask(v1::ChecksRequest { candidate }, time_left, ask)
-            .await?
-            .1)
+        Ok(self.ask(v1::ChecksRequest { candidate }, time_left, ask).await?.1)
     }
 
     /// Returns the evidence for an action, or the release candidates, unproven.
@@ -42,11 +35,7 @@ impl Nodes {
     ///
     /// # Errors
     /// [`CallError`].
-    pub async fn work(
-        &self,
-        request: v1::WorkRequest,
-        time_left: Duration,
-    ) -> Result<v1::WorkResponse, CallError> {
+    pub async fn work(&self, request: v1::WorkRequest, time_left: Duration) -> Result<v1::WorkResponse, CallError> {
         let ask = async |client: &mut Client, it| client.work(it).await;
         Ok(self.ask(request, time_left, ask).await?.1)
     }

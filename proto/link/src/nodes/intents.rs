@@ -21,10 +21,7 @@ impl Nodes {
     ///
     /// # Errors
     /// [`CallError`].
-    pub async fn all_intents(
-        &self,
-        time_left: Duration,
-    ) -> Result<(Vec<v1::LiveIntent>, usize), CallError> {
+    pub async fn all_intents(&self, time_left: Duration) -> Result<(Vec<v1::LiveIntent>, usize), CallError> {
         let (started, mut all, mut after) = (Monotonic::now(), Vec::new(), Vec::new());
         loop {
             let left = time_left.saturating_sub(started.elapsed());
@@ -38,11 +35,7 @@ impl Nodes {
         }
     }
 
-    async fn intents_after(
-        &self,
-        after: Vec<u8>,
-        time_left: Duration,
-    ) -> Result<v1::IntentsResponse, CallError> {
+    async fn intents_after(&self, after: Vec<u8>, time_left: Duration) -> Result<v1::IntentsResponse, CallError> {
         let ask = async |client: &mut Client, it| client.intents(it).await;
         let request = v1::IntentsRequest { after };
         Ok(self.ask(request, time_left, ask).await?.1)

@@ -18,9 +18,7 @@ impl Nodes {
         time_left: Duration,
     ) -> Result<v1::MissionsResponse, CallError> {
         let ask = async |client: &mut Client, it| client.missions(it).await;
-        let request = v1::MissionsRequest {
-            mission: one.map(|it| it.0),
-        };
+        let request = v1::MissionsRequest { mission: one.map(|it| it.0) };
         Ok(self.ask(request, time_left, ask).await?.1)
     }
 }

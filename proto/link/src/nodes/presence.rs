@@ -10,11 +10,7 @@ use crate::world::Monotonic;
 
 impl Nodes {
     /// Sends `own` to every node. Returns the whole lists of the nodes that answer, unproven.
-    pub async fn presence(
-        &self,
-        own: Option<v1::Connection>,
-        deadline: Duration,
-    ) -> Vec<v1::PresenceResponse> {
+    pub async fn presence(&self, own: Option<v1::Connection>, deadline: Duration) -> Vec<v1::PresenceResponse> {
         let (own, started) = (&own, Monotonic::now());
         let questions = self.members().map(|member| async move {
             let mut client = self.peer(&member.name).ok()?.client.clone();

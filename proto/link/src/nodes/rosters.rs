@@ -36,14 +36,8 @@ impl Nodes {
     ///
     /// # Errors
     /// [`CallError`]; [`CallError::NotYet`] if the asked node has no proven receipt of it.
-    pub async fn roster_link(
-        &self,
-        epoch: RosterEpoch,
-        deadline: Duration,
-    ) -> Result<String, CallError> {
-        let request = v1::RostersRequest {
-            after: epoch.0.saturating_sub(1),
-        };
+    pub async fn roster_link(&self, epoch: RosterEpoch, deadline: Duration) -> Result<String, CallError> {
+        let request = v1::RostersRequest { after: epoch.0.saturating_sub(1) };
         let ask = async |client: &mut Client, it| client.rosters(it).await;
         let (_, answer) = self.ask(request, deadline, ask).await?;
         let first = answer.links.into_iter().next();
@@ -127,9 +121,7 @@ pub async fn follow(
     let mut wait = deadline;
     let mut summary = ChainSummary::default();
     let mut failure = CallError::Unavailable("no node has an address".to_owned());
-    while let Ok(Some((name, answer))) =
-        world::timeout(wait.saturating_sub(started.elapsed()), requests.next()).await
-    {
+    while let Ok(Some((name, answer))) = world::timeout(wait.saturating_sub(started.elapsed()), requests.next()).await {
         match answer {
             Ok(links) => {
                 summary.answered += 1;
@@ -172,10 +164,7 @@ fn add_links(
             Ok(Step::Next) => summary.taken += 1,
             Ok(Step::Known) => {}
             Err(fork @ RefusedLink::Forked(_)) => {
-                return Err(RosterChainError::Forked {
-                    node: node.to_owned(),
-                    what: fork.to_string(),
-                });
+                return Err(RosterChainError::Forked { node: node.to_owned(), what: fork.to_string() });
             }
             Err(broken) => {
                 summary.refused.push((node.to_owned(), broken.to_string()));
@@ -188,11 +177,7 @@ fn add_links(
 
 /// Fetches all links of one node, page by page. Each page begins after the last version of the previous one, because a
 /// recovery leaves out versions.
-async fn fetch_links(
-    client: Client,
-    after: RosterEpoch,
-    deadline: Duration,
-) -> Result<Vec<Receipt>, CallError> {
+async fn fetch_links(client: Client, after: RosterEpoch, deadline: Duration) -> Result<Vec<Receipt>, CallError> {
     let mut links: Vec<Receipt> = Vec::new();
     let mut after = after;
     let begun = Monotonic::now();
@@ -207,10 +192,9 @@ async fn fetch_links(
         }
         for text in page {
             let link = Receipt::parse(text.as_bytes());
-            links.push(link.map_err(|fault| CallError::Misbehaved {
-                node: "a node".to_owned(),
-                what: fault.to_string(),
-            })?);
+            links.push(
+                link.map_err(|fault| CallError::Misbehaved { node: "a node".to_owned(), what: fault.to_string() })?,
+            );
         }
         let last = links.last().and_then(roster_epoch_of);
         let Some(last) = last.filter(|it| *it > after) else {

@@ -15,19 +15,9 @@ impl Nodes {
     ///
     /// # Errors
     /// [`CallError`]; [`CallError::Misbehaved`] for bytes that are not a subject.
-    pub async fn subjects(
-        &self,
-        node: &str,
-        deadline: Duration,
-    ) -> Result<Vec<ClientIdentityV1>, CallError> {
-        let (peer, shown) = (
-            self.peer(node)?,
-            self.governance_of(node, deadline).await?.subjects,
-        );
-        let subjects = shown
-            .iter()
-            .map(|it| ClientIdentityV1::from_canonical(it))
-            .collect::<Result<_, NotCanonical>>();
+    pub async fn subjects(&self, node: &str, deadline: Duration) -> Result<Vec<ClientIdentityV1>, CallError> {
+        let (peer, shown) = (self.peer(node)?, self.governance_of(node, deadline).await?.subjects);
+        let subjects = shown.iter().map(|it| ClientIdentityV1::from_canonical(it)).collect::<Result<_, NotCanonical>>();
         subjects.map_err(|fault| misbehaved(peer, &fault))
     }
 
@@ -35,17 +25,9 @@ impl Nodes {
     ///
     /// # Errors
     /// [`CallError`].
-    pub async fn governance_of(
-        &self,
-        node: &str,
-        deadline: Duration,
-    ) -> Result<v1::GovernanceResponse, CallError> {
+    pub async fn governance_of(&self, node: &str, deadline: Duration) -> Result<v1::GovernanceResponse, CallError> {
         let mut client = self.peer(node)?.client.clone();
-        call(deadline, v1::GovernanceRequest {}, async |it| {
-            client.governance(it).await
-        })
-        .await
-        .read()
+        call(deadline, v1::GovernanceRequest {}, async |it| client.governance(it).await).await.read()
     }
 
     /// Asks any node what the gate of a repository has to do, unproven.

@@ -11,8 +11,8 @@ use redlatch_types::event::Reply;
 use super::attempts::Attempts;
 use super::call::{self, AttemptOutcome};
 use super::{
-    ATTEMPT_TIMEOUT, CallError, Client, NO_ANSWER_IN_TIME, Nodes, Peer, RECEIPT_GRACE, Retry,
-    Submitted, millis, misbehaved, timeout_error,
+    ATTEMPT_TIMEOUT, CallError, Client, NO_ANSWER_IN_TIME, Nodes, Peer, RECEIPT_GRACE, Retry, Submitted, millis,
+    misbehaved, timeout_error,
 };
 
 impl Nodes {
@@ -28,10 +28,7 @@ impl Nodes {
         deadline: Duration,
         receipt_wait: Duration,
     ) -> Result<Submitted, CallError> {
-        let request = v1::SubmitRequest {
-            command: command.to_vec(),
-            receipt_wait_ms: millis(receipt_wait),
-        };
+        let request = v1::SubmitRequest { command: command.to_vec(), receipt_wait_ms: millis(receipt_wait) };
         let attempt_timeout = ATTEMPT_TIMEOUT + receipt_wait.saturating_add(RECEIPT_GRACE);
         let submit = async |client: &mut Client, it| client.submit(it).await;
         let start = |at| self.attempt(at, request.clone(), attempt_timeout, &submit);
@@ -49,8 +46,7 @@ impl Nodes {
                     self.prefer(at);
                     return submitted(&self.0.peers[at], answer);
                 }
-                AttemptOutcome::ServiceStatus(NoAnswer::Indeterminate, text)
-                | AttemptOutcome::CutOff(text) => {
+                AttemptOutcome::ServiceStatus(NoAnswer::Indeterminate, text) | AttemptOutcome::CutOff(text) => {
                     uncertain = Some(text.clone());
                     if *retry == Retry::Never {
                         return Err(CallError::Indeterminate(text));
@@ -90,25 +86,12 @@ impl Nodes {
     }
 
     /// Returns the first outcome of a command, if a node knows it.
-    async fn first_outcome(
-        &self,
-        retry: &Retry,
-        left: Duration,
-    ) -> Option<Result<Submitted, CallError>> {
+    async fn first_outcome(&self, retry: &Retry, left: Duration) -> Option<Result<Submitted, CallError>> {
         let Retry::ByKey(subject, event) = retry else {
             return None;
         };
-        let found = self
-            .outcome(subject, event, left.min(ATTEMPT_TIMEOUT))
-            .await;
-        found.ok().flatten().map(|reply| {
-            Ok(Submitted {
-                reply,
-                entry: None,
-                leaves: 0..0,
-                receipt: None,
-            })
-        })
+        let found = self.outcome(subject, event, left.min(ATTEMPT_TIMEOUT)).await;
+        found.ok().flatten().map(|reply| Ok(Submitted { reply, entry: None, leaves: 0..0, receipt: None }))
     }
 }
 
@@ -131,12 +114,8 @@ fn error(kind: NoAnswer, text: String, uncertain: Option<String>) -> CallError {
 }
 
 /// Returns a reason why the outcome is unknown, if an attempt is still open.
-fn unanswered<T, F: Future<Output = (usize, AttemptOutcome<T>)>>(
-    attempts: &Attempts<F>,
-) -> Option<String> {
-    attempts
-        .has_pending()
-        .then(|| "a node has not answered yet".to_owned())
+fn unanswered<T, F: Future<Output = (usize, AttemptOutcome<T>)>>(attempts: &Attempts<F>) -> Option<String> {
+    attempts.has_pending().then(|| "a node has not answered yet".to_owned())
 }
 
 #[cfg(all(test, not(madsim)))]
@@ -149,11 +128,7 @@ mod tests {
     fn stays_indeterminate_after_one_unknown_outcome() {
         let certain = error(NoAnswer::Unavailable, "no leader".into(), None);
         assert_eq!(certain, CallError::Unavailable("no leader".into()));
-        let uncertain = error(
-            NoAnswer::Unavailable,
-            "no leader".into(),
-            Some("cut off".into()),
-        );
+        let uncertain = error(NoAnswer::Unavailable, "no leader".into(), Some("cut off".into()));
         assert_eq!(uncertain, CallError::Indeterminate("cut off".into()));
         assert_eq!(uncertain.code(), ExitCode::Indeterminate);
     }

@@ -16,11 +16,7 @@ pub(super) struct CertificateVerdicts {
 
 impl CertificateVerdicts {
     pub(super) fn new(nodes: usize) -> CertificateVerdicts {
-        CertificateVerdicts {
-            unasked: nodes,
-            accepted: false,
-            rejection: None,
-        }
+        CertificateVerdicts { unasked: nodes, accepted: false, rejection: None }
     }
 
     pub(super) fn record<T>(&mut self, outcome: &AttemptOutcome<T>) {
@@ -38,9 +34,7 @@ impl CertificateVerdicts {
     /// `is_over`.
     pub(super) fn verdict(&self, is_over: bool) -> Option<NotTrusted> {
         let complete = self.unasked == 0 || is_over;
-        self.rejection
-            .clone()
-            .filter(|_| complete && !self.accepted)
+        self.rejection.clone().filter(|_| complete && !self.accepted)
     }
 }
 
@@ -50,10 +44,8 @@ mod tests {
 
     #[test]
     fn ends_a_call_only_if_every_reachable_node_rejects_a_certificate() {
-        let stranger = || NotTrusted::TheirCertificate {
-            peer: "node/n1 at h:1".to_owned(),
-            reason: "it has expired".to_owned(),
-        };
+        let stranger =
+            || NotTrusted::TheirCertificate { peer: "node/n1 at h:1".to_owned(), reason: "it has expired".to_owned() };
         let no = || AttemptOutcome::<()>::NotTrusted(stranger());
         let down = || AttemptOutcome::<()>::NeverSent("refused".to_owned());
         let not_led = || AttemptOutcome::<()>::NotLeader(None, String::new());

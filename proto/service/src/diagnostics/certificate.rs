@@ -24,9 +24,7 @@ impl CertificateStatus {
             metrics.counter(RELOADS, help, &[("result", result)])
         };
         let certificate_status = CertificateStatus {
-            condition: diagnostics
-                .readiness
-                .condition("certificate", "not checked yet"),
+            condition: diagnostics.readiness.condition("certificate", "not checked yet"),
             expiry: metrics.gauge(EXPIRY, "When the TLS certificate expires, since 1970.", &[]),
             accepted: reloads("accepted"),
             refused: reloads("refused"),
@@ -61,11 +59,7 @@ mod tests {
     #[test]
     fn notes_a_near_expiry_and_is_not_ready_after_it() {
         let diagnostics = Diagnostics::default();
-        let mut validity = Validity {
-            starts_at_ms: 0,
-            expires_at_ms: 1_000,
-            refused_reload: String::new(),
-        };
+        let mut validity = Validity { starts_at_ms: 0, expires_at_ms: 1_000, refused_reload: String::new() };
         let certificate_status = CertificateStatus::new(&diagnostics, &validity, 999);
         let state = || diagnostics.readiness.states().remove(0);
         assert!(diagnostics.readiness.is_ready() && state().note.is_some());

@@ -26,15 +26,9 @@ use super::{Diagnostics, Endpoint, Readiness, Registry};
 const ALIVE: &str = "alive\n";
 
 /// Binds the address and serves it from a separate thread.
-pub(super) fn start(
-    address: SocketAddr,
-    diagnostics: Diagnostics,
-) -> Result<Endpoint, TransportError> {
+pub(super) fn start(address: SocketAddr, diagnostics: Diagnostics) -> Result<Endpoint, TransportError> {
     let refuse = |source| TransportError::Bind { address, source };
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(refuse)?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(refuse)?;
     let tcp = std::net::TcpListener::bind(address).map_err(|source| not_bound(address, source))?;
     tcp.set_nonblocking(true).map_err(refuse)?;
     let bound = tcp.local_addr().map_err(refuse)?;
@@ -53,14 +47,8 @@ pub(super) fn start(
             }
         });
     };
-    std::thread::Builder::new()
-        .name("diagnostics".into())
-        .spawn(serve)
-        .map_err(refuse)?;
-    Ok(Endpoint {
-        address: bound,
-        _stop: stop,
-    })
+    std::thread::Builder::new().name("diagnostics".into()).spawn(serve).map_err(refuse)?;
+    Ok(Endpoint { address: bound, _stop: stop })
 }
 
 /// Closes connections in the reserved upper half of the descriptors, so that many scrapers cannot block other
@@ -87,36 +75,21 @@ impl axum::serve::Listener for LowPriorityListener {
 }
 
 fn router(diagnostics: Diagnostics) -> Result<Router, TransportError> {
-    let Diagnostics {
-        metrics,
-        readiness,
-        descriptors,
-    } = diagnostics;
+    let Diagnostics { metrics, readiness, descriptors } = diagnostics;
     let mut reflection = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET);
     for set in descriptors {
         reflection = reflection.register_encoded_file_descriptor_set(set);
     }
-    let reflection = reflection.build_v1().map_err(|error| {
-        TransportError::Stopped(format!("a descriptor set cannot be read: {error}"))
-    })?;
+    let reflection = reflection
+        .build_v1()
+        .map_err(|error| TransportError::Stopped(format!("a descriptor set cannot be read: {error}")))?;
     let http = Router::new()
         .route("/livez", get(|| async { ALIVE }))
         .route("/healthz", get(|| async { ALIVE }))
-        .merge(
-            Router::new()
-                .route("/readyz", get(readyz))
-                .with_state(readiness.clone()),
-        )
-        .merge(
-            Router::new()
-                .route("/metrics", get(scrape))
-                .with_state(metrics),
-        );
-    Ok(grpc(
-        grpc(http, HealthServer::new(HealthService(readiness))),
-        reflection,
-    ))
+        .merge(Router::new().route("/readyz", get(readyz)).with_state(readiness.clone()))
+        .merge(Router::new().route("/metrics", get(scrape)).with_state(metrics));
+    Ok(grpc(grpc(http, HealthServer::new(HealthService(readiness))), reflection))
 }
 
 fn grpc<S>(router: Router, service: S) -> Router
@@ -131,9 +104,7 @@ where
     S::Future: Send + 'static,
 {
     let path = format!("/{}/{{*method}}", S::NAME);
-    let service = service.map_request(|request: http::Request<axum::body::Body>| {
-        request.map(tonic::body::Body::new)
-    });
+    let service = service.map_request(|request: http::Request<axum::body::Body>| request.map(tonic::body::Body::new));
     router.route_service(&path, service)
 }
 
@@ -148,72 +119,50 @@ async fn readyz(State(readiness): State<Readiness>) -> (StatusCode, String) {
             (None, None) => format!("met   {}\n", state.name),
         })
         .collect();
-    let (code, head) = if ready {
-        (StatusCode::OK, "ready")
-    } else {
-        (StatusCode::SERVICE_UNAVAILABLE, "not ready")
-    };
+    let (code, head) = if ready { (StatusCode::OK, "ready") } else { (StatusCode::SERVICE_UNAVAILABLE, "not ready") };
     (code, format!("{head}\n{lines}"))
 }
 
 async fn scrape(State(metrics): State<Registry>) -> ([(&'static str, &'static str); 1], String) {
-    (
-        [("content-type", "text/plain; version=0.0.4; charset=utf-8")],
-        metrics.render(),
-    )
+    ([("content-type", "text/plain; version=0.0.4; charset=utf-8")], metrics.render())
 }
 
 /// gRPC health of the whole process: SERVING while it is ready. There is no health of single services.
 struct HealthService(Readiness);
 
 fn response(serving: ServingStatus) -> HealthCheckResponse {
-    HealthCheckResponse {
-        status: serving.into(),
-    }
+    HealthCheckResponse { status: serving.into() }
 }
 
 fn serving(ready: bool) -> HealthCheckResponse {
-    response(if ready {
-        ServingStatus::Serving
-    } else {
-        ServingStatus::NotServing
-    })
+    response(if ready { ServingStatus::Serving } else { ServingStatus::NotServing })
 }
 
 #[tonic::async_trait]
 impl Health for HealthService {
-    async fn check(
-        &self,
-        request: Request<HealthCheckRequest>,
-    ) -> Result<Response<HealthCheckResponse>, Status> {
+    async fn check(&self, request: Request<HealthCheckRequest>) -> Result<Response<HealthCheckResponse>, Status> {
         if !request.get_ref().service.is_empty() {
-            return Err(Status::not_found(
-                "only the process as a whole is reported: leave the service empty",
-            ));
+            return Err(Status::not_found("only the process as a whole is reported: leave the service empty"));
         }
         Ok(Response::new(serving(self.0.is_ready())))
     }
 
     type WatchStream = Pin<Box<dyn Stream<Item = Result<HealthCheckResponse, Status>> + Send>>;
 
-    async fn watch(
-        &self,
-        request: Request<HealthCheckRequest>,
-    ) -> Result<Response<Self::WatchStream>, Status> {
+    async fn watch(&self, request: Request<HealthCheckRequest>) -> Result<Response<Self::WatchStream>, Status> {
         if !request.get_ref().service.is_empty() {
             let unknown = futures::stream::iter([Ok(response(ServingStatus::ServiceUnknown))]);
             // The protocol requires that the call stays open after this answer.
             let open = futures::StreamExt::chain(unknown, futures::stream::pending());
             return Ok(Response::new(Box::pin(open)));
         }
-        let states =
-            futures::stream::unfold((self.0.clone(), None), |(readiness, seen)| async move {
-                if let Some(seen) = seen {
-                    readiness.changed_from(seen).await;
-                }
-                let ready = seen.map_or_else(|| readiness.is_ready(), |seen: bool| !seen);
-                Some((Ok(serving(ready)), (readiness, Some(ready))))
-            });
+        let states = futures::stream::unfold((self.0.clone(), None), |(readiness, seen)| async move {
+            if let Some(seen) = seen {
+                readiness.changed_from(seen).await;
+            }
+            let ready = seen.map_or_else(|| readiness.is_ready(), |seen: bool| !seen);
+            Some((Ok(serving(ready)), (readiness, Some(ready))))
+        });
         Ok(Response::new(Box::pin(states)))
     }
 }
@@ -231,19 +180,10 @@ mod tests {
 
     fn fetch(address: SocketAddr, path: &str) -> (u16, String) {
         let mut tcp = TcpStream::connect(address).expect("the connection must succeed");
-        write!(
-            tcp,
-            "GET {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n"
-        )
-        .expect("the send must succeed");
+        write!(tcp, "GET {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n").expect("the send must succeed");
         let mut answer = String::new();
-        tcp.read_to_string(&mut answer)
-            .expect("the call must succeed");
-        let code = answer
-            .split(' ')
-            .nth(1)
-            .and_then(|code| code.parse().ok())
-            .expect("a status line");
+        tcp.read_to_string(&mut answer).expect("the call must succeed");
+        let code = answer.split(' ').nth(1).and_then(|code| code.parse().ok()).expect("a status line");
         let (_, body) = answer.split_once("\r\n\r\n").expect("a body");
         (code, body.to_owned())
     }
@@ -257,36 +197,18 @@ mod tests {
         let diagnostics = Diagnostics::default();
         let journal = diagnostics.readiness.condition("journal", "replaying");
         const STARTS: CounterName = CounterName::new("redlatch_node_process_starts_total");
-        diagnostics
-            .metrics
-            .counter(STARTS, "Starts.", &[])
-            .increment();
+        diagnostics.metrics.counter(STARTS, "Starts.", &[]).increment();
         let endpoint = start_checked(anywhere(), diagnostics).expect("the start must succeed");
         let address = endpoint.address();
         assert_eq!(fetch(address, "/livez"), (200, "alive\n".into()));
         assert_eq!(fetch(address, "/healthz"), (200, "alive\n".into()));
-        assert_eq!(
-            fetch(address, "/readyz"),
-            (503, "not ready\nunmet journal: replaying\n".into())
-        );
+        assert_eq!(fetch(address, "/readyz"), (503, "not ready\nunmet journal: replaying\n".into()));
         journal.met();
-        assert_eq!(
-            fetch(address, "/readyz"),
-            (200, "ready\nmet   journal\n".into())
-        );
+        assert_eq!(fetch(address, "/readyz"), (200, "ready\nmet   journal\n".into()));
         journal.noted("the disk is nearly full");
-        assert_eq!(
-            fetch(address, "/readyz"),
-            (
-                200,
-                "ready\nmet   journal: the disk is nearly full\n".into()
-            )
-        );
+        assert_eq!(fetch(address, "/readyz"), (200, "ready\nmet   journal: the disk is nearly full\n".into()));
         let (code, body) = fetch(address, "/metrics");
-        assert!(
-            code == 200 && body.contains("redlatch_node_process_starts_total 1\n"),
-            "{body}"
-        );
+        assert!(code == 200 && body.contains("redlatch_node_process_starts_total 1\n"), "{body}");
         assert_eq!(fetch(address, "/elsewhere").0, 404);
     }
 
@@ -305,8 +227,7 @@ mod tests {
         let everywhere = SocketAddr::from(([0, 0, 0, 0], 0));
         let refused = start_checked(everywhere, Diagnostics::default());
         assert!(matches!(refused, Err(TransportError::NotLoopback { .. })));
-        let first =
-            start_checked(anywhere(), Diagnostics::default()).expect("the start must succeed");
+        let first = start_checked(anywhere(), Diagnostics::default()).expect("the start must succeed");
         let second = start_checked(first.address(), Diagnostics::default());
         assert!(matches!(second, Err(TransportError::AddressInUse { .. })));
     }
@@ -317,38 +238,19 @@ mod tests {
         let journal = diagnostics.readiness.condition("journal", "replaying");
         let endpoint = start_checked(anywhere(), diagnostics).expect("the start must succeed");
         let uri = format!("http://{}", endpoint.address());
-        let channel = Channel::from_shared(uri)
-            .expect("uri")
-            .connect()
-            .await
-            .expect("the connection must succeed");
+        let channel = Channel::from_shared(uri).expect("uri").connect().await.expect("the connection must succeed");
         let mut client = HealthClient::new(channel);
-        let whole = || HealthCheckRequest {
-            service: String::new(),
-        };
-        let mut watch = client
-            .watch(whole())
-            .await
-            .expect("the call must succeed")
-            .into_inner();
+        let whole = || HealthCheckRequest { service: String::new() };
+        let mut watch = client.watch(whole()).await.expect("the call must succeed").into_inner();
         let mut next = async || watch.message().await.expect("told").expect("open").status();
         assert_eq!(next().await, ServingStatus::NotServing);
         journal.met();
         assert_eq!(next().await, ServingStatus::Serving);
         assert_eq!(
-            client
-                .check(whole())
-                .await
-                .expect("the call must succeed")
-                .get_ref()
-                .status(),
+            client.check(whole()).await.expect("the call must succeed").get_ref().status(),
             ServingStatus::Serving
         );
-        let single = client
-            .check(HealthCheckRequest {
-                service: "other".into(),
-            })
-            .await;
+        let single = client.check(HealthCheckRequest { service: "other".into() }).await;
         assert_eq!(single.expect_err("unknown").code(), tonic::Code::NotFound);
     }
 }

@@ -10,10 +10,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 /// Histogram bounds for latencies, in seconds: 100 µs to 10 s.
-pub const LATENCY_BUCKETS: &[f64] = &[
-    0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5,
-    5.0, 10.0,
-];
+pub const LATENCY_BUCKETS: &[f64] =
+    &[0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
 
 macro_rules! names {
     ($($(#[$doc:meta])* $name:ident $total:literal;)*) => {$(
@@ -106,8 +104,7 @@ pub struct Gauge(Arc<AtomicI64>);
 impl Gauge {
     /// Sets the value.
     pub fn set(&self, value: impl TryInto<i64>) {
-        self.0
-            .store(value.try_into().unwrap_or(i64::MAX), Ordering::Relaxed);
+        self.0.store(value.try_into().unwrap_or(i64::MAX), Ordering::Relaxed);
     }
 
     /// Adds `amount`, which may be negative.
@@ -137,11 +134,7 @@ struct Buckets {
 impl Histogram {
     fn new(bounds: &'static [f64]) -> Histogram {
         let counts = (0..=bounds.len()).map(|_| AtomicU64::new(0)).collect();
-        Histogram(Arc::new(Buckets {
-            bounds,
-            counts,
-            sum: AtomicU64::new(0f64.to_bits()),
-        }))
+        Histogram(Arc::new(Buckets { bounds, counts, sum: AtomicU64::new(0f64.to_bits()) }))
     }
 
     /// Counts one value.
@@ -151,9 +144,7 @@ impl Histogram {
         let _ = self
             .0
             .sum
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |bits| {
-                Some((f64::from_bits(bits) + value).to_bits())
-            });
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |bits| Some((f64::from_bits(bits) + value).to_bits()));
     }
 
     /// Counts one duration, in seconds.
@@ -163,11 +154,7 @@ impl Histogram {
 
     /// The number of values.
     pub fn count(&self) -> u64 {
-        self.0
-            .counts
-            .iter()
-            .map(|count| count.load(Ordering::Relaxed))
-            .sum()
+        self.0.counts.iter().map(|count| count.load(Ordering::Relaxed)).sum()
     }
 }
 
@@ -204,12 +191,7 @@ impl Registry {
     }
 
     /// Returns the counter with this name and these labels. Repeated calls return the same counter.
-    pub fn counter(
-        &self,
-        name: CounterName,
-        help: &'static str,
-        labels: &[(&str, &str)],
-    ) -> Counter {
+    pub fn counter(&self, name: CounterName, help: &'static str, labels: &[(&str, &str)]) -> Counter {
         self.series(name.0, help, labels, |series| match series {
             Some(Series::Counter(counter)) => Ok(counter.clone()),
             _ => Err(Series::Counter(Counter::default())),
@@ -248,13 +230,7 @@ impl Registry {
         pick: impl Fn(Option<&Series>) -> Result<M, Series>,
     ) -> M {
         let mut families = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let series = &mut families
-            .entry(name)
-            .or_insert_with(|| Family {
-                help,
-                series: BTreeMap::new(),
-            })
-            .series;
+        let series = &mut families.entry(name).or_insert_with(|| Family { help, series: BTreeMap::new() }).series;
         let key = rendered(labels);
         loop {
             match pick(series.get(&key)) {
@@ -278,12 +254,7 @@ impl Registry {
             let Some(first) = family.series.values().next() else {
                 continue;
             };
-            let _ = writeln!(
-                text,
-                "# HELP {name} {}\n# TYPE {name} {}",
-                family.help,
-                first.kind()
-            );
+            let _ = writeln!(text, "# HELP {name} {}\n# TYPE {name} {}", family.help, first.kind());
             for (labels, series) in &family.series {
                 render(&mut text, name, labels, series);
             }
@@ -293,35 +264,21 @@ impl Registry {
 }
 
 fn render(text: &mut String, name: &str, labels: &str, series: &Series) {
-    let braced = if labels.is_empty() {
-        String::new()
-    } else {
-        format!("{{{labels}}}")
-    };
+    let braced = if labels.is_empty() { String::new() } else { format!("{{{labels}}}") };
     // Writing to a string cannot fail.
     let _ = match series {
         Series::Counter(counter) => writeln!(text, "{name}{braced} {}", counter.value()),
         Series::Gauge(gauge) => writeln!(text, "{name}{braced} {}", gauge.value()),
         Series::Histogram(Histogram(buckets)) => {
             let comma = if labels.is_empty() { "" } else { "," };
-            let bounds = buckets
-                .bounds
-                .iter()
-                .map(f64::to_string)
-                .chain(["+Inf".to_owned()]);
+            let bounds = buckets.bounds.iter().map(f64::to_string).chain(["+Inf".to_owned()]);
             let mut total = 0;
             for (bound, count) in bounds.zip(&buckets.counts) {
                 total += count.load(Ordering::Relaxed);
-                let _ = writeln!(
-                    text,
-                    "{name}_bucket{{{labels}{comma}le=\"{bound}\"}} {total}"
-                );
+                let _ = writeln!(text, "{name}_bucket{{{labels}{comma}le=\"{bound}\"}} {total}");
             }
             let sum = f64::from_bits(buckets.sum.load(Ordering::Relaxed));
-            writeln!(
-                text,
-                "{name}_sum{braced} {sum}\n{name}_count{braced} {total}"
-            )
+            writeln!(text, "{name}_sum{braced} {sum}\n{name}_count{braced} {total}")
         }
     };
 }
@@ -330,13 +287,7 @@ fn rendered(labels: &[(&str, &str)]) -> String {
     let pairs: Vec<String> = labels
         .iter()
         .map(|(name, value)| {
-            format!(
-                "{name}=\"{}\"",
-                value
-                    .replace('\\', "\\\\")
-                    .replace('"', "\\\"")
-                    .replace('\n', "\\n")
-            )
+            format!("{name}=\"{}\"", value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n"))
         })
         .collect();
     pairs.join(",")
@@ -352,10 +303,7 @@ mod tests {
 
     #[test]
     fn names_follow_the_pattern() {
-        for good in [
-            "redlatch_raft_append_bytes",
-            "redlatch_node_http2_open_streams",
-        ] {
+        for good in ["redlatch_raft_append_bytes", "redlatch_node_http2_open_streams"] {
             assert!(is_metric_name(good), "{good}");
         }
         for bad in [
@@ -375,16 +323,8 @@ mod tests {
     #[test]
     fn renders_the_prometheus_text_format() {
         let registry = Registry::new();
-        registry
-            .counter(
-                REFUSALS,
-                "Refusals by code.",
-                &[("code", "red_\"latched\"")],
-            )
-            .add(2);
-        registry
-            .counter(REFUSALS, "Refusals by code.", &[("code", "frozen")])
-            .increment();
+        registry.counter(REFUSALS, "Refusals by code.", &[("code", "red_\"latched\"")]).add(2);
+        registry.counter(REFUSALS, "Refusals by code.", &[("code", "frozen")]).increment();
         registry.gauge(PEERS, "Peers connected.", &[]).set(2);
         let commit = registry.histogram(COMMIT, "Commit latency.", &[0.5, 1.0], &[]);
         for value in [0.25, 0.5, 4.0] {
@@ -411,9 +351,6 @@ mod tests {
     fn one_name_and_label_set_is_one_metric() {
         let registry = Registry::new();
         registry.counter(REFUSALS, "Refusals.", &[]).increment();
-        assert_eq!(
-            registry.clone().counter(REFUSALS, "Refusals.", &[]).value(),
-            1
-        );
+        assert_eq!(registry.clone().counter(REFUSALS, "Refusals.", &[]).value(), 1);
     }
 }

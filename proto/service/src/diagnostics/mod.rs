@@ -19,9 +19,7 @@ mod readiness;
 use redlatch_base::transport::TransportError;
 
 pub use certificate::CertificateStatus;
-pub use metrics::{
-    Counter, CounterName, Gauge, GaugeName, Histogram, HistogramName, LATENCY_BUCKETS, Registry,
-};
+pub use metrics::{Counter, CounterName, Gauge, GaugeName, Histogram, HistogramName, LATENCY_BUCKETS, Registry};
 pub use readiness::{Condition, Readiness, State};
 
 use std::net::SocketAddr;

@@ -55,10 +55,7 @@ impl Readiness {
     /// Adds a condition, which is unmet for `reason` at first.
     pub fn condition(&self, name: &'static str, reason: &str) -> Condition {
         let state = ArcSwap::from_pointee(ConditionState::Unmet(reason.to_owned()));
-        let condition = Condition {
-            state: Arc::new(state),
-            readiness: self.clone(),
-        };
+        let condition = Condition { state: Arc::new(state), readiness: self.clone() };
         condition.list_as(name);
         condition
     }
@@ -74,22 +71,14 @@ impl Readiness {
                     ConditionState::Noted(note) => (None, Some(note.clone())),
                     ConditionState::Unmet(reason) => (Some(reason.clone()), None),
                 };
-                State {
-                    name: named.name,
-                    unmet,
-                    note,
-                }
+                State { name: named.name, unmet, note }
             })
             .collect()
     }
 
     /// Whether every condition is met.
     pub fn is_ready(&self) -> bool {
-        self.0
-            .conditions
-            .load()
-            .iter()
-            .all(|named| !matches!(**named.state.load(), ConditionState::Unmet(_)))
+        self.0.conditions.load().iter().all(|named| !matches!(**named.state.load(), ConditionState::Unmet(_)))
     }
 
     /// Returns once [`Readiness::is_ready`] differs from `seen`.
@@ -128,10 +117,7 @@ impl Condition {
     }
 
     fn list_as(&self, name: &'static str) {
-        let named = Arc::new(NamedCondition {
-            name,
-            state: Arc::clone(&self.state),
-        });
+        let named = Arc::new(NamedCondition { name, state: Arc::clone(&self.state) });
         self.readiness.0.conditions.rcu(|before| {
             let mut conditions = Vec::clone(before);
             conditions.push(Arc::clone(&named));
@@ -175,16 +161,8 @@ mod tests {
         assert_eq!(
             readiness.states(),
             [
-                State {
-                    name: "journal",
-                    unmet: Some("disk failed".into()),
-                    note: None,
-                },
-                State {
-                    name: "peers",
-                    unmet: None,
-                    note: Some("one is slow".into()),
-                },
+                State { name: "journal", unmet: Some("disk failed".into()), note: None },
+                State { name: "peers", unmet: None, note: Some("one is slow".into()) },
             ]
         );
         journal.met();

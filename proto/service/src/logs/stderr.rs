@@ -21,10 +21,7 @@ static LOST: AtomicU64 = AtomicU64::new(0);
 
 /// Writes records to standard error.
 pub(super) fn writer() -> Records<io::Stderr> {
-    Records {
-        out: io::stderr(),
-        lost: &LOST,
-    }
+    Records { out: io::stderr(), lost: &LOST }
 }
 
 /// Writes records if there is room for them.
@@ -83,12 +80,8 @@ mod tests {
         while LOST.load(Ordering::Relaxed) < 3 {
             records.write_all(&record).expect("written or lost");
         }
-        reader
-            .read_exact(&mut [0; 4 * CHUNK])
-            .expect("it must exist");
-        records
-            .write_all(b"the next\n")
-            .expect("the write must succeed");
+        reader.read_exact(&mut [0; 4 * CHUNK]).expect("it must exist");
+        records.write_all(b"the next\n").expect("the write must succeed");
         drop(records);
         let mut rest = String::new();
         reader.read_to_string(&mut rest).expect("text");

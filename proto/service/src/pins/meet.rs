@@ -40,10 +40,7 @@ impl ExpectedParty {
     /// What the roster pins at the start of this process.
     #[must_use]
     pub fn new(party: PinnedParty, kind: OrganismKind) -> ExpectedParty {
-        ExpectedParty {
-            party: Arc::new(watch::Sender::new(party)),
-            kind,
-        }
+        ExpectedParty { party: Arc::new(watch::Sender::new(party)), kind }
     }
 
     /// Takes the pins of a later roster.
@@ -75,10 +72,7 @@ impl PartyService {
     }
 
     /// The tonic service, whose answers also contain the latest `report`.
-    pub fn reporting(
-        self,
-        report: watch::Receiver<v1::PartyReport>,
-    ) -> server_type!(PartyServer<Reporting>) {
+    pub fn reporting(self, report: watch::Receiver<v1::PartyReport>) -> server_type!(PartyServer<Reporting>) {
         PartyServer::new(Reporting(self, report))
     }
 }
@@ -89,10 +83,7 @@ pub struct Reporting(PartyService, watch::Receiver<v1::PartyReport>);
 
 #[tonic::async_trait]
 impl Party for Reporting {
-    async fn meet(
-        &self,
-        request: Request<v1::MeetRequest>,
-    ) -> Result<Response<v1::MeetResponse>, Status> {
+    async fn meet(&self, request: Request<v1::MeetRequest>) -> Result<Response<v1::MeetResponse>, Status> {
         let mut answer = self.0.meet(request).await?;
         answer.get_mut().report = Some(self.1.borrow().clone());
         Ok(answer)
@@ -112,10 +103,7 @@ fn objection(expected: Option<&ExpectedParty>, caller: Option<&v1::RunsAs>) -> S
 
 #[tonic::async_trait]
 impl Party for PartyService {
-    async fn meet(
-        &self,
-        request: Request<v1::MeetRequest>,
-    ) -> Result<Response<v1::MeetResponse>, Status> {
+    async fn meet(&self, request: Request<v1::MeetRequest>) -> Result<Response<v1::MeetResponse>, Status> {
         let who = transport::caller(&request)?.short();
         let caller = request.get_ref().caller.as_ref();
         let objection = objection(self.caller.as_ref(), caller);
@@ -151,15 +139,9 @@ pub struct PartyInfo {
 ///
 /// # Errors
 /// A message if there is no valid answer.
-pub async fn meet(
-    link: &Link,
-    own: Option<&ReportedPins>,
-    within: Duration,
-) -> Result<PartyInfo, String> {
+pub async fn meet(link: &Link, own: Option<&ReportedPins>, within: Duration) -> Result<PartyInfo, String> {
     let mut client = PartyClient::with_interceptor(link.channel(), link.interceptor());
-    let request = v1::MeetRequest {
-        caller: own.map(to_wire),
-    };
+    let request = v1::MeetRequest { caller: own.map(to_wire) };
     let answer = match world::timeout(within, client.meet(request)).await {
         Ok(Ok(answer)) => answer.into_inner(),
         Ok(Err(status)) => return Err(transport::status_text(&status)),
@@ -176,12 +158,7 @@ pub async fn meet(
 }
 
 /// Checks the other party forever. `condition` is met while both sides match the roster.
-pub async fn monitor_party(
-    link: Link,
-    own: ReportedPins,
-    expected: ExpectedParty,
-    condition: Condition,
-) {
+pub async fn monitor_party(link: Link, own: ReportedPins, expected: ExpectedParty, condition: Condition) {
     let name = link.peer().name.clone();
     loop {
         let checked = match meet(&link, Some(&own), CALL_TIMEOUT).await {
@@ -205,20 +182,12 @@ pub async fn monitor_party(
 
 fn to_wire(runs: &ReportedPins) -> v1::RunsAs {
     let bytes = |digest: Digest| digest.0.to_vec();
-    v1::RunsAs {
-        build: bytes(runs.build),
-        builds: bytes(runs.builds),
-        policy: bytes(runs.policy),
-    }
+    v1::RunsAs { build: bytes(runs.build), builds: bytes(runs.builds), policy: bytes(runs.policy) }
 }
 
 fn from_wire(runs: &v1::RunsAs) -> Option<ReportedPins> {
     let digest = |bytes: &[u8]| bytes.try_into().ok().map(Digest);
-    Some(ReportedPins {
-        build: digest(&runs.build)?,
-        builds: digest(&runs.builds)?,
-        policy: digest(&runs.policy)?,
-    })
+    Some(ReportedPins { build: digest(&runs.build)?, builds: digest(&runs.builds)?, policy: digest(&runs.policy)? })
 }
 
 #[cfg(all(test, not(madsim)))]
@@ -229,11 +198,8 @@ mod tests {
 
     #[test]
     fn objects_to_a_pinned_caller_that_differs_or_says_nothing() {
-        let own = ReportedPins {
-            build: Digest::of(b"build"),
-            builds: Digest::of(b"builds"),
-            policy: Digest::of(b"policy"),
-        };
+        let own =
+            ReportedPins { build: Digest::of(b"build"), builds: Digest::of(b"builds"), policy: Digest::of(b"policy") };
         let party = PinnedParty {
             name: "sentinel".parse().unwrap(),
             key: SigningKey::from_seed([1; 32]).public_key(),

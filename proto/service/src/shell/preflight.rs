@@ -28,15 +28,10 @@ const LOCK_FILES: [&str; 2] = ["LOCK", "lock"];
 ///
 /// # Errors
 /// The [`Failure`] with which the start would end.
-pub(super) fn run(
-    host_resources: &HostResources<'_>,
-    diagnostics: SocketAddr,
-) -> Result<Option<String>, Failure> {
+pub(super) fn run(host_resources: &HostResources<'_>, diagnostics: SocketAddr) -> Result<Option<String>, Failure> {
     if let Some(data) = host_resources.data.filter(|data| is_locked(data)) {
         let data = data.display();
-        return Ok(Some(format!(
-            "a process runs on {data}: the addresses were not tried"
-        )));
+        return Ok(Some(format!("a process runs on {data}: the addresses were not tried")));
     }
     // Kept until the end, so that two equal addresses conflict.
     let mut listeners = vec![bind(diagnostics)?];
@@ -54,12 +49,8 @@ fn bind(address: SocketAddr) -> Result<TcpListener, Failure> {
 }
 
 fn is_locked(data: &Path) -> bool {
-    let files = LOCK_FILES
-        .iter()
-        .filter_map(|name| File::open(data.join(name)).ok());
-    files
-        .into_iter()
-        .any(|file| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)))
+    let files = LOCK_FILES.iter().filter_map(|name| File::open(data.join(name)).ok());
+    files.into_iter().any(|file| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)))
 }
 
 /// Refuses a folder that this account can neither write to nor create.
@@ -68,9 +59,7 @@ fn check_folder(path: &Path) -> Result<(), FileError> {
     let existing = absolute.ancestors().find(|it| it.exists());
     let existing = existing.unwrap_or(Path::new("/"));
     let probe = existing.join(format!(".redlatch-check.{}", std::process::id()));
-    fs::create_dir(&probe)
-        .and_then(|()| fs::remove_dir(&probe))
-        .map_err(FileError::io("create", path))
+    fs::create_dir(&probe).and_then(|()| fs::remove_dir(&probe)).map_err(FileError::io("create", path))
 }
 
 #[cfg(test)]
@@ -90,28 +79,17 @@ mod tests {
         let data = folder.path().join("a/b");
         let listener = TcpListener::bind(any_free_port()).expect("it must be free");
         let busy = listener.local_addr().expect("the socket must be bound");
-        let host_resources = |data, addresses| HostResources {
-            data: Some(data),
-            addresses,
-        };
-        assert_eq!(
-            run(
-                &host_resources(&data, vec![any_free_port()]),
-                any_free_port()
-            ),
-            Ok(None)
-        );
+        let host_resources = |data, addresses| HostResources { data: Some(data), addresses };
+        assert_eq!(run(&host_resources(&data, vec![any_free_port()]), any_free_port()), Ok(None));
         assert!(!data.exists(), "the check must not create the data folder");
-        for (host_resources, diagnostics) in [
-            (host_resources(&data, vec![busy]), any_free_port()),
-            (host_resources(&data, vec![]), busy),
-        ] {
+        for (host_resources, diagnostics) in
+            [(host_resources(&data, vec![busy]), any_free_port()), (host_resources(&data, vec![]), busy)]
+        {
             let failure = run(&host_resources, diagnostics).expect_err("the address is in use");
             assert_eq!(failure.code, ExitCode::Unavailable, "{failure}");
         }
         std::fs::write(folder.path().join("a"), "no folder").expect("the write must succeed");
-        let failure =
-            run(&host_resources(&data, vec![]), any_free_port()).expect_err("a file is in the way");
+        let failure = run(&host_resources(&data, vec![]), any_free_port()).expect_err("a file is in the way");
         assert!(failure.text.contains("cannot create"), "{failure}");
     }
 

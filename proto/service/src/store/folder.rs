@@ -37,24 +37,15 @@ impl DataFolder {
             Err(TryLockError::WouldBlock) => {
                 let mut text = String::new();
                 let _ = file.read_to_string(&mut text);
-                return Err(StoreError::Locked {
-                    path: path.to_owned(),
-                    pid: text.trim().parse().ok(),
-                });
+                return Err(StoreError::Locked { path: path.to_owned(), pid: text.trim().parse().ok() });
             }
             Err(TryLockError::Error(error)) => {
                 return Err(FileError::io("lock", &lock)(error).into());
             }
         }
         // The process id is only for error messages. It is not part of the lock.
-        let _ = file
-            .set_len(0)
-            .and_then(|()| file.rewind())
-            .and_then(|()| writeln!(file, "{}", std::process::id()));
-        Ok(DataFolder {
-            path: path.to_owned(),
-            _lock: file,
-        })
+        let _ = file.set_len(0).and_then(|()| file.rewind()).and_then(|()| writeln!(file, "{}", std::process::id()));
+        Ok(DataFolder { path: path.to_owned(), _lock: file })
     }
 
     /// The path of the folder.
@@ -81,11 +72,7 @@ mod tests {
         let first = DataFolder::open(&path).expect("held");
         let refused = DataFolder::open(&path).expect_err("held by the first");
         assert_eq!(refused.code(), ExitCode::Unavailable);
-        let expected = format!(
-            "{} is in use by another process (process {})",
-            path.display(),
-            std::process::id()
-        );
+        let expected = format!("{} is in use by another process (process {})", path.display(), std::process::id());
         assert_eq!(refused.to_string(), expected);
         drop(first);
         assert_eq!(DataFolder::open(&path).expect("free again").path(), path);

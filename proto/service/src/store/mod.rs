@@ -56,8 +56,7 @@ pub enum StoreError {
 }
 
 fn process_id_suffix(pid: Option<u32>) -> String {
-    pid.map(|pid| format!(" (process {pid})"))
-        .unwrap_or_default()
+    pid.map(|pid| format!(" (process {pid})")).unwrap_or_default()
 }
 
 impl ProcessError for StoreError {
@@ -71,13 +70,9 @@ impl ProcessError for StoreError {
 
     fn hint(&self) -> Option<String> {
         match self {
-            StoreError::Locked { .. } => {
-                Some("stop the other process, or give this process its own folder".into())
-            }
+            StoreError::Locked { .. } => Some("stop the other process, or give this process its own folder".into()),
             StoreError::Folder(error) => error.hint(),
-            StoreError::Failed(_) => {
-                Some("check the disk, then restart: durable data is kept".into())
-            }
+            StoreError::Failed(_) => Some("check the disk, then restart: durable data is kept".into()),
         }
     }
 }
@@ -94,13 +89,7 @@ pub trait Reader {
     ///
     /// # Errors
     /// [`StoreError::Failed`].
-    fn range(
-        &self,
-        table: Table,
-        from: &[u8],
-        to: Option<&[u8]>,
-        limit: usize,
-    ) -> Result<Vec<Pair>, StoreError>;
+    fn range(&self, table: Table, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Pair>, StoreError>;
 }
 
 /// Write access within a transaction. Reads include its own writes.
@@ -142,19 +131,13 @@ pub trait Store: Clone + Send + Sync + 'static {
     ///
     /// # Errors
     /// What `work` returns, or [`StoreError::Failed`].
-    fn read<R, E: From<StoreError>>(
-        &self,
-        work: impl FnOnce(&dyn Reader) -> Result<R, E>,
-    ) -> Result<R, E>;
+    fn read<R, E: From<StoreError>>(&self, work: impl FnOnce(&dyn Reader) -> Result<R, E>) -> Result<R, E>;
 
     /// Runs `work` as the only writer. Makes all its changes durable, or none of them if `work` fails.
     ///
     /// # Errors
     /// What `work` returns; [`StoreError::Failed`] if the result is not known to be durable.
-    fn write<R, E: From<StoreError>>(
-        &self,
-        work: impl FnOnce(&mut dyn Writer) -> Result<R, E>,
-    ) -> Result<R, E>;
+    fn write<R, E: From<StoreError>>(&self, work: impl FnOnce(&mut dyn Writer) -> Result<R, E>) -> Result<R, E>;
 
     /// The value of a key.
     ///
@@ -168,13 +151,7 @@ pub trait Store: Clone + Send + Sync + 'static {
     ///
     /// # Errors
     /// [`StoreError::Failed`].
-    fn range(
-        &self,
-        table: Table,
-        from: &[u8],
-        to: Option<&[u8]>,
-        limit: usize,
-    ) -> Result<Vec<Pair>, StoreError> {
+    fn range(&self, table: Table, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Pair>, StoreError> {
         self.read(|view| view.range(table, from, to, limit))
     }
 

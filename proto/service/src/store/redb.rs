@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use redb::{
-    Database, Durability, ReadTransaction, ReadableDatabase, ReadableTable, TableDefinition,
-    TableError, WriteTransaction,
+    Database, Durability, ReadTransaction, ReadableDatabase, ReadableTable, TableDefinition, TableError,
+    WriteTransaction,
 };
 use redlatch_base::file;
 
@@ -36,28 +36,19 @@ impl RedbStore {
     /// [`StoreError::Failed`] if the file is damaged or the disk fails.
     pub fn open(folder: DataFolder) -> Result<RedbStore, StoreError> {
         let path = folder.path().join(FILE);
-        let database = Database::builder()
-            .set_cache_size(CACHE_BYTES)
-            .create(&path)
-            .map_err(failed)?;
+        let database = Database::builder().set_cache_size(CACHE_BYTES).create(&path).map_err(failed)?;
         // Sync the folder too. Otherwise power loss could remove the new file, and its first commit with it.
         file::sync_folder(&path)?;
         Ok(RedbStore::over(database, Some(folder)))
     }
 
     pub(super) fn over(database: Database, folder: Option<DataFolder>) -> RedbStore {
-        RedbStore(Arc::new(Shared {
-            database,
-            failed: AtomicBool::new(false),
-            _folder: folder,
-        }))
+        RedbStore(Arc::new(Shared { database, failed: AtomicBool::new(false), _folder: folder }))
     }
 
     fn check(&self) -> Result<(), StoreError> {
         if self.0.failed.load(Ordering::Acquire) {
-            return Err(StoreError::Failed(
-                "it has failed before; restart the process".into(),
-            ));
+            return Err(StoreError::Failed("it has failed before; restart the process".into()));
         }
         Ok(())
     }
@@ -70,35 +61,18 @@ impl RedbStore {
 }
 
 impl Store for RedbStore {
-    fn read<R, E: From<StoreError>>(
-        &self,
-        work: impl FnOnce(&dyn Reader) -> Result<R, E>,
-    ) -> Result<R, E> {
+    fn read<R, E: From<StoreError>>(&self, work: impl FnOnce(&dyn Reader) -> Result<R, E>) -> Result<R, E> {
         self.check()?;
-        let view = View(
-            self.0
-                .database
-                .begin_read()
-                .map_err(|error| self.fail(error))?,
-        );
+        let view = View(self.0.database.begin_read().map_err(|error| self.fail(error))?);
         work(&view)
     }
 
-    fn write<R, E: From<StoreError>>(
-        &self,
-        work: impl FnOnce(&mut dyn Writer) -> Result<R, E>,
-    ) -> Result<R, E> {
+    fn write<R, E: From<StoreError>>(&self, work: impl FnOnce(&mut dyn Writer) -> Result<R, E>) -> Result<R, E> {
         self.check()?;
-        let mut transaction = self
-            .0
-            .database
-            .begin_write()
-            .map_err(|error| self.fail(error))?;
+        let mut transaction = self.0.database.begin_write().map_err(|error| self.fail(error))?;
         // Another writer may have failed while this one was waiting.
         self.check()?;
-        transaction
-            .set_durability(Durability::Immediate)
-            .map_err(|error| StoreError::Failed(error.to_string()))?;
+        transaction.set_durability(Durability::Immediate).map_err(|error| StoreError::Failed(error.to_string()))?;
         let mut edit = Edit(transaction);
         match work(&mut edit) {
             Ok(value) => {
@@ -119,14 +93,8 @@ fn definition(table: Table) -> TableDefinition<'static, Bytes, Bytes> {
     TableDefinition::new(table.0)
 }
 
-fn get_in(
-    table: &impl ReadableTable<Bytes, Bytes>,
-    key: &[u8],
-) -> Result<Option<Vec<u8>>, StoreError> {
-    Ok(table
-        .get(key)
-        .map_err(failed)?
-        .map(|value| value.value().to_vec()))
+fn get_in(table: &impl ReadableTable<Bytes, Bytes>, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+    Ok(table.get(key).map_err(failed)?.map(|value| value.value().to_vec()))
 }
 
 fn range_in(
@@ -145,10 +113,7 @@ fn range_in(
     found
         .map_err(failed)?
         .take(limit)
-        .map(|pair| {
-            pair.map(|(key, value)| (key.value().to_vec(), value.value().to_vec()))
-                .map_err(failed)
-        })
+        .map(|pair| pair.map(|(key, value)| (key.value().to_vec(), value.value().to_vec())).map_err(failed))
         .collect()
 }
 
@@ -163,13 +128,7 @@ impl Reader for View {
         }
     }
 
-    fn range(
-        &self,
-        table: Table,
-        from: &[u8],
-        to: Option<&[u8]>,
-        limit: usize,
-    ) -> Result<Vec<Pair>, StoreError> {
+    fn range(&self, table: Table, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Pair>, StoreError> {
         match self.0.open_table(definition(table)) {
             Ok(open) => range_in(&open, from, to, limit),
             Err(TableError::TableDoesNotExist(_)) => Ok(Vec::new()),
@@ -185,19 +144,8 @@ impl Reader for Edit {
         get_in(&self.0.open_table(definition(table)).map_err(failed)?, key)
     }
 
-    fn range(
-        &self,
-        table: Table,
-        from: &[u8],
-        to: Option<&[u8]>,
-        limit: usize,
-    ) -> Result<Vec<Pair>, StoreError> {
-        range_in(
-            &self.0.open_table(definition(table)).map_err(failed)?,
-            from,
-            to,
-            limit,
-        )
+    fn range(&self, table: Table, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Pair>, StoreError> {
+        range_in(&self.0.open_table(definition(table)).map_err(failed)?, from, to, limit)
     }
 }
 

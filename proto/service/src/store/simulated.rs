@@ -84,21 +84,11 @@ impl SimDisk {
     pub fn open(&self) -> Result<SimStore, StoreError> {
         let mut state = self.lock();
         if state.opened {
-            return Err(StoreError::Locked {
-                path: "simulated disk".into(),
-                pid: None,
-            });
+            return Err(StoreError::Locked { path: "simulated disk".into(), pid: None });
         }
         state.opened = true;
-        let volatile = Volatile {
-            image: state.durable(),
-            failed: false,
-        };
-        let session = Session {
-            disk: self.clone(),
-            boot: state.boots,
-            volatile: Mutex::new(volatile),
-        };
+        let volatile = Volatile { image: state.durable(), failed: false };
+        let session = Session { disk: self.clone(), boot: state.boots, volatile: Mutex::new(volatile) };
         Ok(SimStore(Arc::new(session)))
     }
 
@@ -217,19 +207,14 @@ impl Session {
             return Err(StoreError::Failed("the process was killed".into()));
         }
         if volatile.failed {
-            return Err(StoreError::Failed(
-                "it has failed before; restart the process".into(),
-            ));
+            return Err(StoreError::Failed("it has failed before; restart the process".into()));
         }
         Ok(())
     }
 }
 
 impl Store for SimStore {
-    fn read<R, E: From<StoreError>>(
-        &self,
-        work: impl FnOnce(&dyn Reader) -> Result<R, E>,
-    ) -> Result<R, E> {
+    fn read<R, E: From<StoreError>>(&self, work: impl FnOnce(&dyn Reader) -> Result<R, E>) -> Result<R, E> {
         let volatile = self.0.lock();
         self.0.check(&volatile)?;
         let view = volatile.image.clone();
@@ -242,10 +227,7 @@ impl Store for SimStore {
         work(&view)
     }
 
-    fn write<R, E: From<StoreError>>(
-        &self,
-        work: impl FnOnce(&mut dyn Writer) -> Result<R, E>,
-    ) -> Result<R, E> {
+    fn write<R, E: From<StoreError>>(&self, work: impl FnOnce(&mut dyn Writer) -> Result<R, E>) -> Result<R, E> {
         let mut volatile = self.0.lock();
         self.0.check(&volatile)?;
         let mut edit = volatile.image.clone();
@@ -296,13 +278,7 @@ impl Reader for UnstableView {
         self.0.0.lock().image.get(table, key)
     }
 
-    fn range(
-        &self,
-        table: Table,
-        from: &[u8],
-        to: Option<&[u8]>,
-        limit: usize,
-    ) -> Result<Vec<Pair>, StoreError> {
+    fn range(&self, table: Table, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Pair>, StoreError> {
         self.0.0.lock().image.range(table, from, to, limit)
     }
 }
@@ -312,13 +288,7 @@ impl Reader for Image {
         Ok(self.0.get(&table).and_then(|rows| rows.get(key)).cloned())
     }
 
-    fn range(
-        &self,
-        table: Table,
-        from: &[u8],
-        to: Option<&[u8]>,
-        limit: usize,
-    ) -> Result<Vec<Pair>, StoreError> {
+    fn range(&self, table: Table, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Pair>, StoreError> {
         let Some(rows) = self.0.get(&table) else {
             return Ok(Vec::new());
         };
@@ -327,10 +297,7 @@ impl Reader for Image {
         }
         let end = to.map_or(Bound::Unbounded, Bound::Excluded);
         let found = rows.range::<[u8], _>((Bound::Included(from), end));
-        Ok(found
-            .take(limit)
-            .map(|(key, value)| (key.clone(), value.clone()))
-            .collect())
+        Ok(found.take(limit).map(|(key, value)| (key.clone(), value.clone())).collect())
     }
 }
 
@@ -356,23 +323,14 @@ mod tests {
 
     #[test]
     fn a_failed_sync_may_or_may_not_have_written() {
-        for (how, found) in [
-            (SyncFailure::Lost, None),
-            (SyncFailure::Written, Some(b"yes".to_vec())),
-        ] {
+        for (how, found) in [(SyncFailure::Lost, None), (SyncFailure::Written, Some(b"yes".to_vec()))] {
             let disk = SimDisk::new();
             let store = disk.open().expect("it must open");
             disk.fail_next_sync(how);
-            assert!(matches!(
-                store.put(VOTES, b"k", b"yes"),
-                Err(StoreError::Failed(_))
-            ));
+            assert!(matches!(store.put(VOTES, b"k", b"yes"), Err(StoreError::Failed(_))));
             disk.crash();
             assert_eq!(
-                disk.open()
-                    .expect("it must open")
-                    .get(VOTES, b"k")
-                    .expect("the read must succeed"),
+                disk.open().expect("it must open").get(VOTES, b"k").expect("the read must succeed"),
                 found,
                 "{how:?}"
             );
@@ -385,9 +343,7 @@ mod tests {
         disk.fail_next_sync(SyncFailure::Lost);
         disk.cancel_sync_failure();
         let store = disk.open().expect("it must open");
-        store
-            .put(VOTES, b"k", b"yes")
-            .expect("the write must succeed");
+        store.put(VOTES, b"k", b"yes").expect("the write must succeed");
     }
 
     #[test]
@@ -395,31 +351,17 @@ mod tests {
         let disk = SimDisk::new();
         let store = disk.open().expect("it must open");
         for value in [b"1", b"2", b"3"] {
-            store
-                .put(VOTES, b"k", value)
-                .expect("the write must succeed");
+            store.put(VOTES, b"k", value).expect("the write must succeed");
         }
         assert_eq!(disk.syncs(), 3);
         disk.rollback(2);
-        assert!(
-            store.get(VOTES, b"k").is_err(),
-            "a store from before the power loss must fail"
-        );
+        assert!(store.get(VOTES, b"k").is_err(), "a store from before the power loss must fail");
         assert_eq!(
-            disk.open()
-                .expect("it must open")
-                .get(VOTES, b"k")
-                .expect("the read must succeed"),
+            disk.open().expect("it must open").get(VOTES, b"k").expect("the read must succeed"),
             Some(b"1".to_vec())
         );
         disk.rollback(100);
-        assert_eq!(
-            disk.open()
-                .expect("it must open")
-                .get(VOTES, b"k")
-                .expect("the read must succeed"),
-            None
-        );
+        assert_eq!(disk.open().expect("it must open").get(VOTES, b"k").expect("the read must succeed"), None);
     }
 
     #[test]
@@ -429,10 +371,7 @@ mod tests {
         assert!(matches!(disk.open(), Err(StoreError::Locked { .. })));
         let other = store.clone();
         drop(store);
-        assert!(
-            matches!(disk.open(), Err(StoreError::Locked { .. })),
-            "a clone keeps the disk open"
-        );
+        assert!(matches!(disk.open(), Err(StoreError::Locked { .. })), "a clone keeps the disk open");
         drop(other);
         let before_crash = disk.open().expect("no store is open");
         disk.crash();

@@ -28,11 +28,7 @@ const TORN_COMMITS: u64 = 24;
 type Verdict = Result<(), String>;
 
 fn ensure(what: &str, condition: bool) -> Verdict {
-    if condition {
-        Ok(())
-    } else {
-        Err(what.to_owned())
-    }
+    if condition { Ok(()) } else { Err(what.to_owned()) }
 }
 
 fn text(error: StoreError) -> String {
@@ -58,29 +54,15 @@ fn run<M: Medium>(fresh: impl Fn() -> M) -> Verdict {
 
 fn reads_what_it_wrote(medium: &impl Medium) -> Verdict {
     let store = medium.open().map_err(text)?;
-    ensure(
-        "an empty table has no keys",
-        store.get(VOTES, b"a").map_err(text)?.is_none(),
-    )?;
+    ensure("an empty table has no keys", store.get(VOTES, b"a").map_err(text)?.is_none())?;
     store.put(VOTES, b"a", b"1").map_err(text)?;
     store.put(SEALS, b"a", b"2").map_err(text)?;
-    ensure(
-        "tables are apart",
-        store.get(VOTES, b"a").map_err(text)? == Some(b"1".to_vec()),
-    )?;
+    ensure("tables are apart", store.get(VOTES, b"a").map_err(text)? == Some(b"1".to_vec()))?;
     store.put(VOTES, b"a", b"").map_err(text)?;
-    ensure(
-        "an empty value is a value",
-        store.get(VOTES, b"a").map_err(text)? == Some(vec![]),
-    )?;
+    ensure("an empty value is a value", store.get(VOTES, b"a").map_err(text)? == Some(vec![]))?;
     store.write(|view| view.delete(VOTES, b"a")).map_err(text)?;
-    store
-        .write(|view| view.delete(VOTES, b"never"))
-        .map_err(text)?;
-    ensure(
-        "deleted is gone",
-        store.get(VOTES, b"a").map_err(text)?.is_none(),
-    )
+    store.write(|view| view.delete(VOTES, b"never")).map_err(text)?;
+    ensure("deleted is gone", store.get(VOTES, b"a").map_err(text)?.is_none())
 }
 
 fn ranges_are_ordered_and_bounded(medium: &impl Medium) -> Verdict {
@@ -91,30 +73,14 @@ fn ranges_are_ordered_and_bounded(medium: &impl Medium) -> Verdict {
         store.put(VOTES, key, key).map_err(text)?;
     }
     let keys = |from: &[u8], to: Option<&[u8]>, limit| -> Result<Vec<Vec<u8>>, String> {
-        Ok(store
-            .range(VOTES, from, to, limit)
-            .map_err(text)?
-            .into_iter()
-            .map(|(key, _)| key)
-            .collect())
+        Ok(store.range(VOTES, from, to, limit).map_err(text)?.into_iter().map(|(key, _)| key).collect())
     };
-    let all: Vec<Vec<u8>> = [&b""[..], b"a", b"ab", b"b", b"c"]
-        .map(<[u8]>::to_vec)
-        .into();
+    let all: Vec<Vec<u8>> = [&b""[..], b"a", b"ab", b"b", b"c"].map(<[u8]>::to_vec).into();
     ensure("all keys ascend", keys(b"", None, 9)? == all)?;
-    ensure(
-        "from is in, to is out",
-        keys(b"a", Some(b"b"), 9)? == all[1..3],
-    )?;
+    ensure("from is in, to is out", keys(b"a", Some(b"b"), 9)? == all[1..3])?;
     ensure("the limit limits", keys(b"a", None, 2)? == all[1..3])?;
-    ensure(
-        "nothing lies between equals",
-        keys(b"b", Some(b"b"), 9)?.is_empty(),
-    )?;
-    ensure(
-        "nothing lies backwards",
-        keys(b"c", Some(b"a"), 9)?.is_empty(),
-    )
+    ensure("nothing lies between equals", keys(b"b", Some(b"b"), 9)?.is_empty())?;
+    ensure("nothing lies backwards", keys(b"c", Some(b"a"), 9)?.is_empty())
 }
 
 fn a_failed_transaction_leaves_nothing(medium: &impl Medium) -> Verdict {
@@ -126,19 +92,10 @@ fn a_failed_transaction_leaves_nothing(medium: &impl Medium) -> Verdict {
         Err(StoreError::Failed("the work says no".into()))
     });
     ensure("the work's error comes back", refused.is_err())?;
-    ensure(
-        "an aborted put is undone",
-        store.get(VOTES, b"a").map_err(text)? == Some(b"1".to_vec()),
-    )?;
-    ensure(
-        "an aborted key is not there",
-        store.get(SEALS, b"b").map_err(text)?.is_none(),
-    )?;
+    ensure("an aborted put is undone", store.get(VOTES, b"a").map_err(text)? == Some(b"1".to_vec()))?;
+    ensure("an aborted key is not there", store.get(SEALS, b"b").map_err(text)?.is_none())?;
     store.put(VOTES, b"c", b"3").map_err(text)?;
-    ensure(
-        "an abort does not stop the store",
-        store.get(VOTES, b"c").map_err(text)?.is_some(),
-    )
+    ensure("an abort does not stop the store", store.get(VOTES, b"c").map_err(text)?.is_some())
 }
 
 fn a_transaction_reads_its_own_writes(medium: &impl Medium) -> Verdict {
@@ -149,10 +106,7 @@ fn a_transaction_reads_its_own_writes(medium: &impl Medium) -> Verdict {
         view.delete(VOTES, b"a")?;
         view.range(VOTES, b"", None, 9)
     });
-    ensure(
-        "a transaction reads its own writes",
-        seen.map_err(text)? == [pair(b"b", b"2")],
-    )
+    ensure("a transaction reads its own writes", seen.map_err(text)? == [pair(b"b", b"2")])
 }
 
 fn a_view_does_not_move(medium: &impl Medium) -> Verdict {
@@ -162,20 +116,14 @@ fn a_view_does_not_move(medium: &impl Medium) -> Verdict {
         store.put(VOTES, b"a", b"2")?;
         view.get(VOTES, b"a")
     });
-    ensure(
-        "a view does not move",
-        seen.map_err(text)? == Some(b"1".to_vec()),
-    )
+    ensure("a view does not move", seen.map_err(text)? == Some(b"1".to_vec()))
 }
 
 fn acknowledged_is_durable(medium: &impl Medium) -> Verdict {
     for round in 0u8..4 {
         let store = medium.open().map_err(text)?;
         let before = store.range(VOTES, b"", None, 99).map_err(text)?;
-        ensure(
-            "acknowledged is durable",
-            before.len() == usize::from(round),
-        )?;
+        ensure("acknowledged is durable", before.len() == usize::from(round))?;
         store
             .write(|view| {
                 view.put(VOTES, &[round], b"vote")?;
@@ -186,10 +134,7 @@ fn acknowledged_is_durable(medium: &impl Medium) -> Verdict {
         drop(store);
     }
     let store = medium.open().map_err(text)?;
-    ensure(
-        "both tables were committed",
-        store.get(SEALS, b"last").map_err(text)? == Some(vec![3]),
-    )
+    ensure("both tables were committed", store.get(SEALS, b"last").map_err(text)? == Some(vec![3]))
 }
 
 fn a_failed_sync_is_final(medium: &impl Medium) -> Verdict {
@@ -198,26 +143,14 @@ fn a_failed_sync_is_final(medium: &impl Medium) -> Verdict {
     if !medium.fail_next_sync() {
         return Ok(());
     }
-    ensure(
-        "a failed sync is reported",
-        store.put(VOTES, b"b", b"2").is_err(),
-    )?;
-    ensure(
-        "nothing is written after a failed sync",
-        store.put(VOTES, b"c", b"3").is_err(),
-    )?;
-    ensure(
-        "nothing is read after a failed sync",
-        store.get(VOTES, b"a").is_err(),
-    )?;
+    ensure("a failed sync is reported", store.put(VOTES, b"b", b"2").is_err())?;
+    ensure("nothing is written after a failed sync", store.put(VOTES, b"c", b"3").is_err())?;
+    ensure("nothing is read after a failed sync", store.get(VOTES, b"a").is_err())?;
     medium.crash();
     drop(store);
     let store = medium.open().map_err(text)?;
     let found = store.range(VOTES, b"", None, 9).map_err(text)?;
-    ensure(
-        "what was acknowledged before is there, and only that",
-        found == [pair(b"a", b"1")],
-    )
+    ensure("what was acknowledged before is there, and only that", found == [pair(b"a", b"1")])
 }
 
 fn a_commit_under_way_is_whole_or_not_there(medium: &impl Medium) -> Verdict {
@@ -266,14 +199,8 @@ fn a_full_disk_is_final(medium: &impl Medium) -> Verdict {
     let Some(written) = written else {
         return ensure("a full disk is reported", false);
     };
-    ensure(
-        "nothing is written after the disk was full",
-        store.put(VOTES, b"b", b"2").is_err(),
-    )?;
-    ensure(
-        "nothing is read after the disk was full",
-        store.get(VOTES, b"a").is_err(),
-    )?;
+    ensure("nothing is written after the disk was full", store.put(VOTES, b"b", b"2").is_err())?;
+    ensure("nothing is read after the disk was full", store.get(VOTES, b"a").is_err())?;
     medium.crash();
     drop(store);
     medium.set_full(false);
@@ -281,8 +208,7 @@ fn a_full_disk_is_final(medium: &impl Medium) -> Verdict {
     let found = store.range(SEALS, b"", None, 200).map_err(text)?;
     ensure(
         "what was acknowledged before the disk was full is there, and only that",
-        found.len() == usize::from(written)
-            && store.range(VOTES, b"", None, 9).map_err(text)? == [pair(b"a", b"1")],
+        found.len() == usize::from(written) && store.range(VOTES, b"", None, 9).map_err(text)? == [pair(b"a", b"1")],
     )?;
     store.put(SEALS, b"again", &large).map_err(text)
 }
@@ -325,20 +251,13 @@ fn suite_detects_each_planted_defect() {
     let cases = [
         (Defect::AcknowledgesEarly, "acknowledged is durable"),
         (Defect::KeepsAborted, "an aborted put is undone"),
-        (
-            Defect::RetriesSync,
-            "nothing is written after a failed sync",
-        ),
+        (Defect::RetriesSync, "nothing is written after a failed sync"),
         (Defect::HalvesCommits, "a torn commit is whole or not there"),
         (Defect::SwallowsFull, "a full disk is reported"),
         (Defect::MovesViews, "a view does not move"),
     ];
     for (defect, property) in cases {
-        assert_eq!(
-            run(|| SimDisk::with(defect)),
-            Err(property.to_owned()),
-            "{defect:?}"
-        );
+        assert_eq!(run(|| SimDisk::with(defect)), Err(property.to_owned()), "{defect:?}");
     }
 }
 
@@ -436,11 +355,7 @@ mod disk {
     impl Boot {
         fn state(&self) -> io::Result<MutexGuard<'_, DiskState>> {
             let state = self.0.lock();
-            if state.boots == self.1 {
-                Ok(state)
-            } else {
-                Err(io::Error::other("no power"))
-            }
+            if state.boots == self.1 { Ok(state) } else { Err(io::Error::other("no power")) }
         }
     }
 
@@ -456,10 +371,7 @@ mod disk {
 
         fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
             let state = self.state()?;
-            let found = state
-                .volatile
-                .get(span(offset, out.len()))
-                .ok_or(io::ErrorKind::UnexpectedEof)?;
+            let found = state.volatile.get(span(offset, out.len())).ok_or(io::ErrorKind::UnexpectedEof)?;
             out.copy_from_slice(found);
             Ok(())
         }
@@ -489,10 +401,7 @@ mod disk {
 
         fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
             let mut state = self.state()?;
-            let place = state
-                .volatile
-                .get_mut(span(offset, data.len()))
-                .ok_or(io::ErrorKind::UnexpectedEof)?;
+            let place = state.volatile.get_mut(span(offset, data.len())).ok_or(io::ErrorKind::UnexpectedEof)?;
             place.copy_from_slice(data);
             Ok(())
         }
@@ -504,10 +413,7 @@ mod disk {
         fn open(&self) -> Result<RedbStore, StoreError> {
             let boot = Boot(self.clone(), self.lock().boots);
             let database = Database::builder().create_with_backend(boot);
-            Ok(RedbStore::over(
-                database.map_err(|error| StoreError::Failed(error.to_string()))?,
-                None,
-            ))
+            Ok(RedbStore::over(database.map_err(|error| StoreError::Failed(error.to_string()))?, None))
         }
 
         fn crash(&self) {
@@ -536,10 +442,7 @@ mod disk {
 
     #[test]
     fn redb_passes_the_suite_on_a_file() {
-        assert_eq!(
-            run(|| Folder(tempfile::tempdir().expect("a temporary folder"))),
-            Ok(())
-        );
+        assert_eq!(run(|| Folder(tempfile::tempdir().expect("a temporary folder"))), Ok(()));
     }
 
     #[test]

@@ -28,8 +28,7 @@ pub(crate) fn roster(organism: &Organism, epoch: u64, voters: &[usize]) -> Roste
         seat: Seat::Voter,
         log_key: organism.logs[number - 1].public_key(),
         cosigner_key: organism.nodes[number - 1].public_key(),
-        record_key: SigningKey::from_seed([90 + u8::try_from(*number).expect("small"); 32])
-            .public_key(),
+        record_key: SigningKey::from_seed([90 + u8::try_from(*number).expect("small"); 32]).public_key(),
         admission_optional: None,
         joining_optional: None,
     };
@@ -54,12 +53,7 @@ pub(crate) fn roster(organism: &Organism, epoch: u64, voters: &[usize]) -> Roste
     RosterV1 {
         roster_epoch: RosterEpoch(epoch),
         nodes: voters.iter().map(node).collect(),
-        verifiers: organism
-            .witnesses
-            .iter()
-            .enumerate()
-            .map(verifier)
-            .collect(),
+        verifiers: organism.witnesses.iter().enumerate().map(verifier).collect(),
         sentinel: party.clone(),
         actuator: party,
         builds: Default::default(),
@@ -78,31 +72,16 @@ pub(crate) fn trust(organism: &Organism, roster: RosterV1) -> TrustedRoster {
 }
 
 fn scope(organism: &Organism, organism_epoch: u64) -> Scope {
-    Scope {
-        organism_id: organism.origin.organism,
-        organism_epoch,
-    }
+    Scope { organism_id: organism.origin.organism, organism_epoch }
 }
 
 /// A receipt of `event` in a journal of two leaves. `nodes` and `witnesses` are the positions of
 /// the signers' keys in `organism`: position 0 is node 1.
-pub(crate) fn link(
-    organism: &Organism,
-    event: &Event,
-    nodes: &[usize],
-    witnesses: &[usize],
-) -> Receipt {
+pub(crate) fn link(organism: &Organism, event: &Event, nodes: &[usize], witnesses: &[usize]) -> Receipt {
     let leaf = event.to_canonical();
     let hashes = [leaf_hash(b"before"), leaf_hash(&leaf)];
     let head = organism.head(&organism.checkpoint(2, root(&hashes)), nodes, witnesses);
-    Receipt {
-        leaf,
-        proof: TlogProof {
-            index: 1,
-            hashes: path(1, &hashes),
-            head,
-        },
-    }
+    Receipt { leaf, proof: TlogProof { index: 1, hashes: path(1, &hashes), head } }
 }
 
 pub(crate) fn changed(roster: RosterV1) -> Event {
@@ -115,37 +94,19 @@ fn follows_a_change_signed_by_a_majority_of_the_previous_roster() {
     let first = trust(&organism, roster(&organism, 1, &[1, 2, 3]));
     let joined = changed(roster(&organism, 2, &[1, 2, 3, 4]));
     // Node 4 is not in the first roster, so its signature does not count.
-    let refused = first.follow(
-        &link(&organism, &joined, &[0, 3], &[]),
-        RequiredSigners::Quorum,
-    );
+    let refused = first.follow(&link(&organism, &joined, &[0, 3], &[]), RequiredSigners::Quorum);
     assert!(matches!(refused, Err(BadLink::Receipt(_))), "{refused:?}");
     let second = first
-        .follow(
-            &link(&organism, &joined, &[0, 1], &[]),
-            RequiredSigners::Quorum,
-        )
+        .follow(&link(&organism, &joined, &[0, 1], &[]), RequiredSigners::Quorum)
         .expect("two of three nodes must be enough");
     let left = changed(roster(&organism, 3, &[2, 3, 4]));
-    let refused = second.follow(
-        &link(&organism, &left, &[0, 1], &[]),
-        RequiredSigners::Quorum,
-    );
-    assert!(
-        matches!(refused, Err(BadLink::Receipt(_))),
-        "two of four nodes are no majority"
-    );
+    let refused = second.follow(&link(&organism, &left, &[0, 1], &[]), RequiredSigners::Quorum);
+    assert!(matches!(refused, Err(BadLink::Receipt(_))), "two of four nodes are no majority");
     let third = second
-        .follow(
-            &link(&organism, &left, &[0, 1, 2], &[]),
-            RequiredSigners::Quorum,
-        )
+        .follow(&link(&organism, &left, &[0, 1, 2], &[]), RequiredSigners::Quorum)
         .expect("three of four nodes must be enough");
     assert_eq!(third.roster().roster_epoch, RosterEpoch(3));
-    assert_eq!(
-        third.policy(),
-        &Policy::of(&organism.origin, third.roster()).expect("a policy")
-    );
+    assert_eq!(third.policy(), &Policy::of(&organism.origin, third.roster()).expect("a policy"));
 }
 
 #[test]
@@ -154,21 +115,10 @@ fn rejects_old_and_skipped_changes() {
     let second = trust(&organism, roster(&organism, 2, &[1, 2, 3, 4]));
     for epoch in [1, 2, 4] {
         let event = changed(roster(&organism, epoch, &[1, 2, 3]));
-        let refused = second.follow(
-            &link(&organism, &event, &[0, 1, 2], &[]),
-            RequiredSigners::Quorum,
-        );
-        assert!(
-            matches!(refused, Err(BadLink::NotTheNext { .. })),
-            "{epoch}"
-        );
+        let refused = second.follow(&link(&organism, &event, &[0, 1, 2], &[]), RequiredSigners::Quorum);
+        assert!(matches!(refused, Err(BadLink::NotTheNext { .. })), "{epoch}");
     }
-    let other = link(
-        &organism,
-        &Event::QuorumKeyVoided(crate::KeyEpoch(1)),
-        &[0, 1, 2],
-        &[],
-    );
+    let other = link(&organism, &Event::QuorumKeyVoided(crate::KeyEpoch(1)), &[0, 1, 2], &[]);
     let refused = second.follow(&other, RequiredSigners::Quorum);
     assert!(matches!(refused, Err(BadLink::NotARosterChange)));
 }
@@ -226,19 +176,13 @@ fn follows_an_act_of_the_root_to_its_successor() {
     };
     let forged = follow(scope, [9; 32]);
     assert!(matches!(forged, Err(BadLink::NotTheRoot)), "{forged:?}");
-    let foreign = Scope {
-        organism_id: crate::OrganismId(Digest::of(b"another")),
-        ..scope
-    };
+    let foreign = Scope { organism_id: crate::OrganismId(Digest::of(b"another")), ..scope };
     assert!(matches!(follow(foreign, ROOT), Err(BadLink::NotTheRoot)));
     let second = follow(scope, ROOT).expect("an act of the first root must be accepted");
     assert_eq!(second.roster().voters().count(), 3);
     let again = link(&organism, &acted(scope, ROOT, &act), &[0, 2], &[]);
     let again = second.follow(&again, RequiredSigners::Quorum);
-    assert!(
-        matches!(again, Err(BadLink::NotTheRoot)),
-        "the old root key must no longer count"
-    );
+    assert!(matches!(again, Err(BadLink::NotTheRoot)), "the old root key must no longer count");
     // The next act of the new root must follow: next number, kernel, roster and organism epoch.
     let next = RootActV1 {
         number: 2,
@@ -247,17 +191,8 @@ fn follows_an_act_of_the_root_to_its_successor() {
         ..act.clone()
     };
     let next = acted(self::scope(&organism, 2), SUCCESSOR, &next);
-    let third = second.follow(
-        &link(&organism, &next, &[0, 1], &[]),
-        RequiredSigners::Quorum,
-    );
-    assert_eq!(
-        third
-            .expect("an act of the new root must be accepted")
-            .roster()
-            .roster_epoch,
-        RosterEpoch(3)
-    );
+    let third = second.follow(&link(&organism, &next, &[0, 1], &[]), RequiredSigners::Quorum);
+    assert_eq!(third.expect("an act of the new root must be accepted").roster().roster_epoch, RosterEpoch(3));
 }
 
 #[test]
@@ -274,30 +209,18 @@ fn rejects_an_act_of_the_root_out_of_order() {
         let mut other = act(&organism);
         change(&mut other);
         let event = acted(scope(&organism, 1), ROOT, &other);
-        let refused = first.follow(
-            &link(&organism, &event, &[0, 2], &[]),
-            RequiredSigners::Quorum,
-        );
-        assert!(
-            matches!(refused, Err(BadLink::NotTheNextAct)),
-            "{refused:?}"
-        );
+        let refused = first.follow(&link(&organism, &event, &[0, 2], &[]), RequiredSigners::Quorum);
+        assert!(matches!(refused, Err(BadLink::NotTheNextAct)), "{refused:?}");
     }
     let later = acted(scope(&organism, 2), ROOT, &act(&organism));
-    let refused = first.follow(
-        &link(&organism, &later, &[0, 2], &[]),
-        RequiredSigners::Quorum,
-    );
+    let refused = first.follow(&link(&organism, &later, &[0, 2], &[]), RequiredSigners::Quorum);
     assert!(matches!(refused, Err(BadLink::NotTheNextAct)));
     // The event contains another act than the signed one.
     let mut altered = acted(scope(&organism, 1), ROOT, &act(&organism));
     if let Event::RootActed(act, ..) = &mut altered {
         act.roster.nodes.pop();
     }
-    let refused = first.follow(
-        &link(&organism, &altered, &[0, 2], &[]),
-        RequiredSigners::Quorum,
-    );
+    let refused = first.follow(&link(&organism, &altered, &[0, 2], &[]), RequiredSigners::Quorum);
     assert!(matches!(refused, Err(BadLink::NotTheRoot)), "{refused:?}");
 }
 
@@ -314,10 +237,7 @@ fn an_act_of_the_root_needs_signatures_of_the_nodes_it_names() {
             Err(other) => panic!("{other}"),
         }
     };
-    assert!(
-        !follow(&[0, 1], &[], RequiredSigners::Nodes),
-        "node 2 is not in the new roster"
-    );
+    assert!(!follow(&[0, 1], &[], RequiredSigners::Nodes), "node 2 is not in the new roster");
     assert!(follow(&[0, 2], &[], RequiredSigners::Nodes));
     assert!(!follow(&[0, 2], &[], RequiredSigners::Quorum));
     assert!(follow(&[0, 2], &[0, 1, 2], RequiredSigners::Quorum));
@@ -336,10 +256,7 @@ pub(crate) fn recovered(organism: &Organism) -> Organism {
 
 /// A recovery into history 1. It names nodes 1, 3 and 4.
 fn recovery(organism: &Organism) -> RootActV1 {
-    let kept = crate::records::JournalHeadV1 {
-        size: 1,
-        root: Digest::ZERO,
-    };
+    let kept = crate::records::JournalHeadV1 { size: 1, root: Digest::ZERO };
     let recovery = RecoveryV1 {
         history: 1,
         kept,
@@ -437,20 +354,14 @@ fn rejects_a_recovery_that_does_not_follow() {
     let reached = follow(LAST + 1, ROOT, &act, LAST);
     let other_epoch = follow(1, ROOT, &act, 1);
     for refused in [reached, other_epoch] {
-        assert!(
-            matches!(refused, Some(BadLink::NotTheNextAct)),
-            "{refused:?}"
-        );
+        assert!(matches!(refused, Some(BadLink::NotTheNextAct)), "{refused:?}");
     }
     let mut same_history = act.clone();
     if let Some(it) = &mut same_history.recovery_optional {
         it.history = 0;
     }
     let refused = follow(1, ROOT, &same_history, LAST);
-    assert!(
-        matches!(refused, Some(BadLink::NotALaterHistory { .. })),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, Some(BadLink::NotALaterHistory { .. })), "{refused:?}");
     let event = acted(scope(&organism, LAST), ROOT, &act);
     let in_old_history = link(&organism, &event, &[0, 2], &[]);
     let first = trust(&organism, roster(&organism, 1, &[1, 2, 3]));
@@ -475,10 +386,7 @@ fn a_root_key_stays_replaced_if_its_act_was_lost() {
     let first = trust(&organism, roster(&organism, 1, &[1, 2, 3]));
     let lost = acted(scope(&organism, 1), ROOT, &replaced);
     let second = first
-        .follow(
-            &link(&organism, &lost, &[0, 2], &[]),
-            RequiredSigners::Quorum,
-        )
+        .follow(&link(&organism, &lost, &[0, 2], &[]), RequiredSigners::Quorum)
         .expect("an act of the first root must be accepted");
     let follow = |earlier: &TrustedRoster, signer, act: &RootActV1| {
         let event = acted(scope(&organism, LAST), signer, act);

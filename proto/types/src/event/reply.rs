@@ -4,8 +4,8 @@ use minicbor::{Decode, Encode};
 
 use crate::bytes::Digest;
 use crate::ids::{
-    AutonomyEpoch, CapabilityId, ChallengeId, IntentDigest, KeyEpoch, LatchNumber, MarkerNumber,
-    MissionNumber, NodeId, RosterEpoch, TickNumber, TransactionId,
+    AutonomyEpoch, CapabilityId, ChallengeId, IntentDigest, KeyEpoch, LatchNumber, MarkerNumber, MissionNumber, NodeId,
+    RosterEpoch, TickNumber, TransactionId,
 };
 use crate::records::OutcomeKind;
 use crate::refusal::Refusal;

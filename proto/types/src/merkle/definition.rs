@@ -22,11 +22,7 @@ pub(crate) fn path(index: usize, leaves: &[Digest]) -> Vec<Digest> {
     }
     let k = split_point(leaves.len());
     let (left, right) = leaves.split_at(k);
-    let (mut proof, sibling) = if index < k {
-        (path(index, left), right)
-    } else {
-        (path(index - k, right), left)
-    };
+    let (mut proof, sibling) = if index < k { (path(index, left), right) } else { (path(index - k, right), left) };
     proof.push(root(sibling));
     proof
 }
@@ -34,19 +30,12 @@ pub(crate) fn path(index: usize, leaves: &[Digest]) -> Vec<Digest> {
 /// `SUBPROOF` of RFC 6962 §2.1.2.
 pub(crate) fn subproof(old: usize, leaves: &[Digest], whole: bool) -> Vec<Digest> {
     if old == leaves.len() {
-        return if whole {
-            Vec::new()
-        } else {
-            vec![root(leaves)]
-        };
+        return if whole { Vec::new() } else { vec![root(leaves)] };
     }
     let k = split_point(leaves.len());
     let (left, right) = leaves.split_at(k);
-    let (mut proof, sibling) = if old <= k {
-        (subproof(old, left, whole), right)
-    } else {
-        (subproof(old - k, right, false), left)
-    };
+    let (mut proof, sibling) =
+        if old <= k { (subproof(old, left, whole), right) } else { (subproof(old - k, right, false), left) };
     proof.push(root(sibling));
     proof
 }

@@ -10,16 +10,8 @@ use super::definition::{numbered_leaves, path, root, subproof};
 use super::*;
 
 /// The eight leaves that Certificate Transparency implementations test with.
-const CT_LEAVES: [&str; 8] = [
-    "",
-    "00",
-    "10",
-    "2021",
-    "3031",
-    "40414243",
-    "5051525354555657",
-    "606162636465666768696a6b6c6d6e6f",
-];
+const CT_LEAVES: [&str; 8] =
+    ["", "00", "10", "2021", "3031", "40414243", "5051525354555657", "606162636465666768696a6b6c6d6e6f"];
 
 /// Roots of the trees with the first 1 to 8 of these leaves.
 const CT_ROOTS: [&str; 8] = [
@@ -42,10 +34,7 @@ fn digests(list: &[&str]) -> Vec<Digest> {
 }
 
 fn ct_leaves() -> Vec<Digest> {
-    CT_LEAVES
-        .iter()
-        .map(|leaf| leaf_hash(&hex::decode(leaf).unwrap()))
-        .collect()
+    CT_LEAVES.iter().map(|leaf| leaf_hash(&hex::decode(leaf).unwrap())).collect()
 }
 
 fn flipped(digest: &Digest, bit: usize) -> Digest {
@@ -56,15 +45,9 @@ fn flipped(digest: &Digest, bit: usize) -> Digest {
 
 #[test]
 fn known_hashes() {
-    assert_eq!(
-        empty_root(),
-        digest("e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855")
-    );
+    assert_eq!(empty_root(), digest("e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"));
     assert_eq!(leaf_hash(b""), digest(CT_ROOTS[0]));
-    assert_eq!(
-        leaf_hash(b"L123456"),
-        digest("395aa064aa4c29f7010acfe3f25db9485bbd4b91897b6ad7ad547639252b4d56")
-    );
+    assert_eq!(leaf_hash(b"L123456"), digest("395aa064aa4c29f7010acfe3f25db9485bbd4b91897b6ad7ad547639252b4d56"));
     assert_eq!(
         Digest::of_parts(&[&[1], b"N123", b"N456"]),
         digest("aa217fe888e47007fa15edab33c2b492a722cb106c64667fc2b044444de66bbb")
@@ -102,19 +85,12 @@ fn known_inclusion_proofs() {
                 "d37ee418976dd95753c1c73862b9398fa2a2cf9b4ff0fdfe8b30cd95209614b7",
             ],
         ),
-        (
-            2,
-            3,
-            &["fac54203e7cc696cf0dfcb42c92a1d9dbaf70ad9e621f4bd8d98662f00e3c125"],
-        ),
+        (2, 3, &["fac54203e7cc696cf0dfcb42c92a1d9dbaf70ad9e621f4bd8d98662f00e3c125"]),
     ];
     for (index, size, proof) in known {
         let leaf = leaves[index as usize];
         let root = digest(CT_ROOTS[size as usize - 1]);
-        assert_eq!(
-            verify_inclusion(index, size, &leaf, &digests(proof), &root),
-            Ok(())
-        );
+        assert_eq!(verify_inclusion(index, size, &leaf, &digests(proof), &root), Ok(()));
     }
 }
 
@@ -150,10 +126,7 @@ fn known_consistency_proofs() {
         ),
     ];
     for (old, new, proof) in known {
-        let (old_root, new_root) = (
-            digest(CT_ROOTS[old as usize - 1]),
-            digest(CT_ROOTS[new as usize - 1]),
-        );
+        let (old_root, new_root) = (digest(CT_ROOTS[old as usize - 1]), digest(CT_ROOTS[new as usize - 1]));
         let verdict = verify_consistency(old, &old_root, new, &new_root, &digests(proof));
         assert_eq!(verdict, Ok(()), "{old} to {new}");
     }
@@ -168,11 +141,7 @@ fn every_proof_of_small_trees_verifies_and_proves_nothing_else() {
             let proof = path(index, &leaves[..size]);
             for (other, leaf) in leaves[..size].iter().enumerate() {
                 let claim = verify_inclusion(other as u64, size as u64, leaf, &proof, &root_hash);
-                assert_eq!(
-                    claim.is_ok(),
-                    other == index,
-                    "{other} by the proof of {index}"
-                );
+                assert_eq!(claim.is_ok(), other == index, "{other} by the proof of {index}");
                 let claim = verify_inclusion(index as u64, size as u64, leaf, &proof, &root_hash);
                 assert_eq!(claim.is_ok(), other == index, "leaf {other} at {index}");
             }
@@ -181,13 +150,8 @@ fn every_proof_of_small_trees_verifies_and_proves_nothing_else() {
             let proof = subproof(old, &leaves[..size], true);
             for claimed in 1..=size {
                 let old_root = root(&leaves[..claimed]);
-                let claim =
-                    verify_consistency(claimed as u64, &old_root, size as u64, &root_hash, &proof);
-                assert_eq!(
-                    claim.is_ok(),
-                    claimed == old,
-                    "{claimed} by the proof of {old}"
-                );
+                let claim = verify_consistency(claimed as u64, &old_root, size as u64, &root_hash, &proof);
+                assert_eq!(claim.is_ok(), claimed == old, "{claimed} by the proof of {old}");
             }
         }
     }
@@ -196,75 +160,27 @@ fn every_proof_of_small_trees_verifies_and_proves_nothing_else() {
 #[test]
 fn the_empty_tree_is_a_prefix_of_every_tree() {
     let new_root = root(&numbered_leaves(5));
-    assert_eq!(
-        verify_consistency(0, &empty_root(), 5, &new_root, &[]),
-        Ok(())
-    );
-    assert_eq!(
-        verify_consistency(0, &empty_root(), 0, &empty_root(), &[]),
-        Ok(())
-    );
-    assert_eq!(
-        verify_consistency(0, &new_root, 5, &new_root, &[]),
-        Err(ProofError::OldRootMismatch)
-    );
+    assert_eq!(verify_consistency(0, &empty_root(), 5, &new_root, &[]), Ok(()));
+    assert_eq!(verify_consistency(0, &empty_root(), 0, &empty_root(), &[]), Ok(()));
+    assert_eq!(verify_consistency(0, &new_root, 5, &new_root, &[]), Err(ProofError::OldRootMismatch));
     assert_eq!(
         verify_consistency(0, &empty_root(), 5, &new_root, &[new_root]),
-        Err(ProofError::WrongLength {
-            hashes: 1,
-            expected: 0
-        })
+        Err(ProofError::WrongLength { hashes: 1, expected: 0 })
     );
 }
 
 #[test]
 fn names_the_reason_for_an_impossible_proof() {
     let hash = empty_root();
-    assert_eq!(
-        verify_inclusion(0, 0, &hash, &[], &hash),
-        Err(ProofError::IndexOutside { index: 0, size: 0 })
-    );
-    assert_eq!(
-        verify_inclusion(5, 5, &hash, &[], &hash),
-        Err(ProofError::IndexOutside { index: 5, size: 5 })
-    );
-    assert_eq!(
-        verify_inclusion(0, 5, &hash, &[], &hash),
-        Err(ProofError::WrongLength {
-            hashes: 0,
-            expected: 3
-        })
-    );
-    assert_eq!(
-        verify_inclusion(0, u64::MAX, &hash, &[hash; 64], &hash),
-        Err(ProofError::TooLong { hashes: 64 })
-    );
-    assert_eq!(
-        verify_inclusion(u64::MAX - 1, u64::MAX, &hash, &[hash; 63], &hash),
-        Err(ProofError::RootMismatch)
-    );
-    assert_eq!(
-        verify_consistency(3, &hash, 2, &hash, &[]),
-        Err(ProofError::SizeShrank {
-            old_size: 3,
-            new_size: 2
-        })
-    );
-    assert_eq!(
-        verify_consistency(3, &hash, 4, &hash, &[]),
-        Err(ProofError::WrongLength {
-            hashes: 0,
-            expected: 3
-        })
-    );
-    assert_eq!(
-        verify_consistency(1, &hash, u64::MAX, &hash, &[hash; 65]),
-        Err(ProofError::TooLong { hashes: 65 })
-    );
-    assert_eq!(
-        verify_consistency(4, &hash, 4, &node_hash(&hash, &hash), &[]),
-        Err(ProofError::RootMismatch)
-    );
+    assert_eq!(verify_inclusion(0, 0, &hash, &[], &hash), Err(ProofError::IndexOutside { index: 0, size: 0 }));
+    assert_eq!(verify_inclusion(5, 5, &hash, &[], &hash), Err(ProofError::IndexOutside { index: 5, size: 5 }));
+    assert_eq!(verify_inclusion(0, 5, &hash, &[], &hash), Err(ProofError::WrongLength { hashes: 0, expected: 3 }));
+    assert_eq!(verify_inclusion(0, u64::MAX, &hash, &[hash; 64], &hash), Err(ProofError::TooLong { hashes: 64 }));
+    assert_eq!(verify_inclusion(u64::MAX - 1, u64::MAX, &hash, &[hash; 63], &hash), Err(ProofError::RootMismatch));
+    assert_eq!(verify_consistency(3, &hash, 2, &hash, &[]), Err(ProofError::SizeShrank { old_size: 3, new_size: 2 }));
+    assert_eq!(verify_consistency(3, &hash, 4, &hash, &[]), Err(ProofError::WrongLength { hashes: 0, expected: 3 }));
+    assert_eq!(verify_consistency(1, &hash, u64::MAX, &hash, &[hash; 65]), Err(ProofError::TooLong { hashes: 65 }));
+    assert_eq!(verify_consistency(4, &hash, 4, &node_hash(&hash, &hash), &[]), Err(ProofError::RootMismatch));
 }
 
 proptest! {

@@ -158,19 +158,10 @@ impl VerifierKey {
     ///
     /// # Errors
     /// [`KeyError::BadKey`] if no honest signer can have this key.
-    pub fn new(
-        name: KeyName,
-        algorithm: Algorithm,
-        key: PublicKey,
-    ) -> Result<VerifierKey, KeyError> {
+    pub fn new(name: KeyName, algorithm: Algorithm, key: PublicKey) -> Result<VerifierKey, KeyError> {
         sign::check_key(&key)?;
         let id = KeyId::of(&name, algorithm, &key);
-        Ok(VerifierKey {
-            name,
-            id,
-            algorithm,
-            key,
-        })
+        Ok(VerifierKey { name, id, algorithm, key })
     }
 
     /// The key's name.
@@ -218,9 +209,7 @@ impl VerifierKey {
     }
 
     fn verify_cosignature(&self, text: &str, bytes: &[u8]) -> Result<Statement, SignatureError> {
-        let (time, signature) = bytes
-            .split_first_chunk::<TIMESTAMP_BYTES>()
-            .ok_or(SignatureError::WrongLength)?;
+        let (time, signature) = bytes.split_first_chunk::<TIMESTAMP_BYTES>().ok_or(SignatureError::WrongLength)?;
         let signature = signature_bytes(signature)?;
         let time_s = u64::from_be_bytes(*time);
         let message = cosigned_message(text, time_s)?;
@@ -230,10 +219,7 @@ impl VerifierKey {
 }
 
 fn signature_bytes(bytes: &[u8]) -> Result<Signature, SignatureError> {
-    bytes
-        .try_into()
-        .map(Signature)
-        .map_err(|_| SignatureError::WrongLength)
+    bytes.try_into().map(Signature).map_err(|_| SignatureError::WrongLength)
 }
 
 /// The signed bytes of a cosignature: header line, time line, text (c2sp.org/tlog-cosignature). A
@@ -263,10 +249,7 @@ impl FromStr for VerifierKey {
         let material = decode_base64(material).ok_or(KeyError::Malformed)?;
         let (algorithm, key) = material.split_first().ok_or(KeyError::Malformed)?;
         let algorithm = Algorithm::from_byte(*algorithm)?;
-        let key = key
-            .try_into()
-            .map(PublicKey)
-            .map_err(|_| KeyError::Malformed)?;
+        let key = key.try_into().map(PublicKey).map_err(|_| KeyError::Malformed)?;
         let verifier = VerifierKey::new(KeyName::new(name)?, algorithm, key)?;
         if verifier.id.to_string() != id {
             return Err(KeyError::WrongId);

@@ -29,9 +29,7 @@ fn verifier(label: &str, algorithm: Algorithm, seed: u8) -> VerifierKey {
 fn a_known_note_verifies_and_prints_unchanged() {
     let known: VerifierKey = KNOWN_KEY.parse().unwrap();
     let note = Note::parse(KNOWN_NOTE).unwrap();
-    let [line] = note.signatures() else {
-        panic!("one line")
-    };
+    let [line] = note.signatures() else { panic!("one line") };
     assert_eq!(known.verify(note.text(), line), Ok(Statement::Signed));
     assert_eq!(note.to_string(), KNOWN_NOTE);
     assert_eq!(known.to_string(), KNOWN_KEY);
@@ -59,29 +57,15 @@ fn one_key_as_log_and_as_cosigner_has_two_ids_and_no_exchange() {
     let observed = cosigner.verify("text\n", &line);
     assert_eq!(observed, Ok(Statement::Observed { time_s: 7 }));
 
-    let as_log = SignatureLine {
-        key_id: log.id(),
-        ..line.clone()
-    };
-    assert_eq!(
-        log.verify("text\n", &as_log),
-        Err(SignatureError::WrongLength)
-    );
+    let as_log = SignatureLine { key_id: log.id(), ..line.clone() };
+    assert_eq!(log.verify("text\n", &as_log), Err(SignatureError::WrongLength));
     let without_time = line.signature[8..].to_vec();
-    let as_log = SignatureLine {
-        key_id: log.id(),
-        signature: without_time,
-        ..line.clone()
-    };
+    let as_log = SignatureLine { key_id: log.id(), signature: without_time, ..line.clone() };
     assert!(log.verify("text\n", &as_log).is_err());
 
     // A log's signature over a cosigned message would also be valid as a cosignature. This cannot
     // happen, because the first line of a checkpoint is an origin.
-    assert!(
-        "cosignature/v1"
-            .parse::<crate::checkpoint::Origin>()
-            .is_err()
-    );
+    assert!("cosignature/v1".parse::<crate::checkpoint::Origin>().is_err());
 }
 
 #[test]
@@ -92,15 +76,9 @@ fn a_cosignature_binds_its_time() {
     let why = cosigner.verify("text\n", &line);
     assert_eq!(why, Err(SignatureError::BadSignature(sign::BadSignature)));
     line.signature.pop();
-    assert_eq!(
-        cosigner.verify("text\n", &line),
-        Err(SignatureError::WrongLength)
-    );
+    assert_eq!(cosigner.verify("text\n", &line), Err(SignatureError::WrongLength));
     line.signature.truncate(7);
-    assert_eq!(
-        cosigner.verify("text\n", &line),
-        Err(SignatureError::WrongLength)
-    );
+    assert_eq!(cosigner.verify("text\n", &line), Err(SignatureError::WrongLength));
 }
 
 #[test]
@@ -113,15 +91,8 @@ fn a_cosignature_of_time_zero_or_beyond_range_is_none() {
         let mut signature = time_s.to_be_bytes().to_vec();
         signature.extend_from_slice(&key(2).sign(message.as_bytes()).0);
         let cosigner = verifier("w", Algorithm::Cosignature, 2);
-        let line = SignatureLine {
-            name: name("w"),
-            key_id: cosigner.id(),
-            signature,
-        };
-        assert_eq!(
-            cosigner.verify("text\n", &line),
-            Err(SignatureError::BadTime)
-        );
+        let line = SignatureLine { name: name("w"), key_id: cosigner.id(), signature };
+        assert_eq!(cosigner.verify("text\n", &line), Err(SignatureError::BadTime));
     }
     let latest = SignatureLine::by_cosigner(name("w"), &key(2), "text\n", COSIGNATURE_TIME_S_MAX);
     assert!(latest.is_ok());
@@ -142,31 +113,13 @@ fn verifier_keys_have_one_spelling() {
         (format!("{head}+{long}"), KeyError::Malformed),
         (format!("{head}+{}", &material[..40]), KeyError::Malformed),
         (format!("+c74f20a3+{material}"), KeyError::BadName),
-        (
-            format!("Peter Neumann+c74f20a3+{material}"),
-            KeyError::BadName,
-        ),
-        (
-            format!("{}+c74f20a3+{material}", "n".repeat(256)),
-            KeyError::BadName,
-        ),
-        (
-            format!("PeterNeumann+c74f20a4+{material}"),
-            KeyError::WrongId,
-        ),
-        (
-            format!("PeterNeumann+C74F20A3+{material}"),
-            KeyError::WrongId,
-        ),
-        (
-            format!("PeterNeumann+0c74f20a3+{material}"),
-            KeyError::WrongId,
-        ),
+        (format!("Peter Neumann+c74f20a3+{material}"), KeyError::BadName),
+        (format!("{}+c74f20a3+{material}", "n".repeat(256)), KeyError::BadName),
+        (format!("PeterNeumann+c74f20a4+{material}"), KeyError::WrongId),
+        (format!("PeterNeumann+C74F20A3+{material}"), KeyError::WrongId),
+        (format!("PeterNeumann+0c74f20a3+{material}"), KeyError::WrongId),
         (format!("Neumann+c74f20a3+{material}"), KeyError::WrongId),
-        (
-            format!("{head}+{other_algorithm}"),
-            KeyError::UnknownAlgorithm(2),
-        ),
+        (format!("{head}+{other_algorithm}"), KeyError::UnknownAlgorithm(2)),
     ] {
         assert_eq!(bad.parse::<VerifierKey>(), Err(why), "{bad:?}");
     }
@@ -209,57 +162,24 @@ fn notes_have_one_spelling() {
         (format!("{text}\n\n {line}\n"), malformed(1)),
         (format!("{text}\n\n{line} \n"), malformed(1)),
         (format!("{text}\n\n{line}=\n"), malformed(1)),
-        (
-            format!("{text}\n\n{}\n", line.trim_end_matches('=')),
-            malformed(1),
-        ),
-        (
-            format!("{text}\n\n{}\n", line.replace("AM=", "AN=")),
-            malformed(1),
-        ),
-        (
-            format!("{text}\n\n{}\n", line.replace('—', "-")),
-            malformed(1),
-        ),
-        (
-            format!("{text}\n\n{}\n", line.replace("— ", "—")),
-            malformed(1),
-        ),
-        (
-            format!("{text}\n\n{}\n", line.replace("Peter", "Peter+")),
-            malformed(1),
-        ),
+        (format!("{text}\n\n{}\n", line.trim_end_matches('=')), malformed(1)),
+        (format!("{text}\n\n{}\n", line.replace("AM=", "AN=")), malformed(1)),
+        (format!("{text}\n\n{}\n", line.replace('—', "-")), malformed(1)),
+        (format!("{text}\n\n{}\n", line.replace("— ", "—")), malformed(1)),
+        (format!("{text}\n\n{}\n", line.replace("Peter", "Peter+")), malformed(1)),
         (format!("{text}\n\n— PeterNeumann x08gow==\n"), malformed(1)),
         (format!("{text}\n\n— PeterNeumann x08g\n"), malformed(1)),
         (format!("{text}\n\n— PeterNeumann\n"), malformed(1)),
-        (
-            format!("{text}\n\n—  {}\n", &line["— PeterNeumann ".len()..]),
-            malformed(1),
-        ),
-        (
-            KNOWN_NOTE.replace('\n', "\r\n"),
-            NoteError::ControlCharacter,
-        ),
-        (
-            KNOWN_NOTE.replace("know", "kn\tow"),
-            NoteError::ControlCharacter,
-        ),
-        (
-            KNOWN_NOTE.replace("know", "kn\0ow"),
-            NoteError::ControlCharacter,
-        ),
+        (format!("{text}\n\n—  {}\n", &line["— PeterNeumann ".len()..]), malformed(1)),
+        (KNOWN_NOTE.replace('\n', "\r\n"), NoteError::ControlCharacter),
+        (KNOWN_NOTE.replace("know", "kn\tow"), NoteError::ControlCharacter),
+        (KNOWN_NOTE.replace("know", "kn\0ow"), NoteError::ControlCharacter),
         ("x".repeat(NOTE_BYTES_MAX + 1), NoteError::TooLong),
     ] {
         assert_eq!(Note::parse(&bad), Err(why), "{bad:?}");
     }
-    let full = format!(
-        "{text}\n\n{}",
-        format!("{line}\n").repeat(NOTE_SIGNATURES_MAX)
-    );
-    assert_eq!(
-        Note::parse(&full).unwrap().signatures().len(),
-        NOTE_SIGNATURES_MAX
-    );
+    let full = format!("{text}\n\n{}", format!("{line}\n").repeat(NOTE_SIGNATURES_MAX));
+    assert_eq!(Note::parse(&full).unwrap().signatures().len(), NOTE_SIGNATURES_MAX);
     let one_more = Note::parse(&format!("{full}{line}\n"));
     assert_eq!(one_more, Err(NoteError::TooManySignatures));
 }
@@ -272,42 +192,27 @@ fn the_text_ends_at_the_last_blank_line() {
     assert_eq!(Note::parse(&note.to_string()), Ok(note.clone()));
     assert_eq!(note.text(), text);
     let log = verifier("n", Algorithm::Ed25519, 1);
-    assert_eq!(
-        log.verify(text, &note.signatures()[0]),
-        Ok(Statement::Signed)
-    );
+    assert_eq!(log.verify(text, &note.signatures()[0]), Ok(Statement::Signed));
 }
 
 #[test]
 fn rejects_parts_that_would_not_parse_as_a_note() {
     let line = SignatureLine::by_log(name("n"), &key(1), "text\n");
-    for (text, why) in [
-        ("", NoteError::NotWhole),
-        ("text", NoteError::NotWhole),
-        ("text\r\n", NoteError::ControlCharacter),
-    ] {
+    for (text, why) in
+        [("", NoteError::NotWhole), ("text", NoteError::NotWhole), ("text\r\n", NoteError::ControlCharacter)]
+    {
         assert_eq!(Note::new(text.to_owned(), line.clone()), Err(why));
     }
     let mut note = Note::new("text\n".to_owned(), line.clone()).unwrap();
     note.add(line.clone()).unwrap();
     assert_eq!(note.signatures().len(), 1, "the same line once");
-    let long = SignatureLine {
-        signature: vec![0; NOTE_BYTES_MAX],
-        ..line.clone()
-    };
+    let long = SignatureLine { signature: vec![0; NOTE_BYTES_MAX], ..line.clone() };
     assert_eq!(note.add(long), Err(NoteError::TooLong));
     for number in 1..NOTE_SIGNATURES_MAX {
         let signature = number.to_be_bytes().to_vec();
-        note.add(SignatureLine {
-            signature,
-            ..line.clone()
-        })
-        .unwrap();
+        note.add(SignatureLine { signature, ..line.clone() }).unwrap();
     }
-    let one_more = SignatureLine {
-        signature: vec![1],
-        ..line
-    };
+    let one_more = SignatureLine { signature: vec![1], ..line };
     assert_eq!(note.add(one_more), Err(NoteError::TooManySignatures));
 }
 
@@ -316,18 +221,7 @@ fn decimals_have_one_spelling() {
     for (text, number) in [("0", 0), ("7", 7), ("18446744073709551615", u64::MAX)] {
         assert_eq!(decode_decimal(text), Some(number));
     }
-    for bad in [
-        "",
-        "00",
-        "07",
-        "+7",
-        "-7",
-        " 7",
-        "7 ",
-        "7_0",
-        "٧",
-        "18446744073709551616",
-    ] {
+    for bad in ["", "00", "07", "+7", "-7", " 7", "7 ", "7_0", "٧", "18446744073709551616"] {
         assert_eq!(decode_decimal(bad), None, "{bad:?}");
     }
 }

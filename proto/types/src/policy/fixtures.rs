@@ -19,9 +19,7 @@ pub(crate) struct Organism {
 }
 
 fn keys(role: &str, count: usize) -> Vec<SigningKey> {
-    (1..=count)
-        .map(|number| SigningKey::from_seed(Digest::of(format!("{role}-{number}").as_bytes()).0))
-        .collect()
+    (1..=count).map(|number| SigningKey::from_seed(Digest::of(format!("{role}-{number}").as_bytes()).0)).collect()
 }
 
 impl Organism {
@@ -36,11 +34,7 @@ impl Organism {
     pub(crate) fn new(stage: Stage, nodes: usize, witnesses: usize) -> Organism {
         let organism = OrganismId(Digest::of(b"organism"));
         Organism {
-            origin: Origin {
-                stage,
-                organism,
-                history: 0,
-            },
+            origin: Origin { stage, organism, history: 0 },
             logs: keys("log", nodes),
             nodes: keys("node", nodes),
             witnesses: keys("verifier", witnesses),
@@ -60,11 +54,8 @@ impl Organism {
 
     pub(crate) fn witness_keys(&self) -> Vec<WitnessKey> {
         let keys = self.witnesses.iter().enumerate();
-        keys.map(|(index, key)| WitnessKey {
-            label: format!("verifier-{}", index + 1),
-            key: key.public_key(),
-        })
-        .collect()
+        keys.map(|(index, key)| WitnessKey { label: format!("verifier-{}", index + 1), key: key.public_key() })
+            .collect()
     }
 
     pub(crate) fn policy(&self) -> Policy {
@@ -72,11 +63,7 @@ impl Organism {
     }
 
     pub(crate) fn checkpoint(&self, size: u64, root: Digest) -> Checkpoint {
-        Checkpoint {
-            origin: self.origin,
-            size,
-            root,
-        }
+        Checkpoint { origin: self.origin, size, root }
     }
 
     pub(crate) fn log_line(&self, text: &str, log: usize) -> SignatureLine {
@@ -92,25 +79,14 @@ impl Organism {
         self.cosigner_line(text, &label, &self.witnesses[witness], witness)
     }
 
-    fn cosigner_line(
-        &self,
-        text: &str,
-        label: &str,
-        key: &SigningKey,
-        index: usize,
-    ) -> SignatureLine {
+    fn cosigner_line(&self, text: &str, label: &str, key: &SigningKey, index: usize) -> SignatureLine {
         let name = self.origin.cosigner_name(label).unwrap();
         SignatureLine::by_cosigner(name, key, text, TIME_S + index as u64).unwrap()
     }
 
     /// A head that the first node has signed as the log. The chosen nodes and witnesses have
     /// cosigned it.
-    pub(crate) fn head(
-        &self,
-        checkpoint: &Checkpoint,
-        nodes: &[usize],
-        witnesses: &[usize],
-    ) -> Note {
+    pub(crate) fn head(&self, checkpoint: &Checkpoint, nodes: &[usize], witnesses: &[usize]) -> Note {
         let text = checkpoint.to_string();
         let mut head = Note::new(text.clone(), self.log_line(&text, 0)).unwrap();
         for node in nodes {

@@ -96,10 +96,7 @@ impl Policy {
         let mut draft = Draft::default();
         for (index, line) in text.split('\n').enumerate() {
             let line_number = index + 1;
-            draft.read(line).map_err(|why| ParseError::Line {
-                line: line_number,
-                why,
-            })?;
+            draft.read(line).map_err(|why| ParseError::Line { line: line_number, why })?;
         }
         draft.finish()
     }
@@ -124,10 +121,7 @@ impl Draft {
         if line.chars().any(|c| c.is_ascii_control() && c != '\t') {
             return Err(LineError::ControlCharacter);
         }
-        let words: Vec<&str> = line
-            .split([' ', '\t'])
-            .filter(|word| !word.is_empty())
-            .collect();
+        let words: Vec<&str> = line.split([' ', '\t']).filter(|word| !word.is_empty()).collect();
         match words[..] {
             [] => Ok(()),
             [first, ..] if first.starts_with('#') => Ok(()),
@@ -163,18 +157,11 @@ impl Draft {
 
     fn is_witness(&self, name: &str) -> bool {
         let groups = self.nodes.iter().chain(&self.witnesses);
-        let grouped = groups
-            .flat_map(|group| &group.members)
-            .any(|member| member.label == name);
+        let grouped = groups.flat_map(|group| &group.members).any(|member| member.label == name);
         grouped || self.ungrouped.contains_key(name)
     }
 
-    fn read_group(
-        &mut self,
-        name: &str,
-        threshold: &str,
-        members: &[&str],
-    ) -> Result<(), LineError> {
+    fn read_group(&mut self, name: &str, threshold: &str, members: &[&str]) -> Result<(), LineError> {
         let bad_threshold = || LineError::BadThreshold(threshold.to_owned());
         let threshold = read_threshold(threshold, members.len()).ok_or_else(bad_threshold)?;
         if name == BOTH {
@@ -191,10 +178,7 @@ impl Draft {
         if members.len() > POLICY_MEMBERS_MAX {
             return Err(LineError::TooMany);
         }
-        let mut group = Group {
-            threshold,
-            members: Vec::new(),
-        };
+        let mut group = Group { threshold, members: Vec::new() };
         for label in members {
             let unknown = || LineError::UnknownName((*label).to_owned());
             let (label, key) = self.ungrouped.remove_entry(*label).ok_or_else(unknown)?;

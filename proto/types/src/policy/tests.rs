@@ -36,20 +36,14 @@ fn a_policy_reads_back_from_its_text() {
 #[test]
 fn prints_logs_witnesses_groups_and_quorum_in_order() {
     let text = Organism::production().policy().to_string();
-    let words: Vec<&str> = text
-        .lines()
-        .filter_map(|line| line.split(' ').next())
-        .collect();
+    let words: Vec<&str> = text.lines().filter_map(|line| line.split(' ').next()).collect();
     let expected = [
-        "log", "log", "log", "witness", "witness", "witness", "group", "witness", "witness",
-        "witness", "witness", "group", "group", "quorum",
+        "log", "log", "log", "witness", "witness", "witness", "group", "witness", "witness", "witness", "witness",
+        "group", "group", "quorum",
     ];
     assert_eq!(words, expected);
     assert_eq!(line(&text, 6), "group nodes 2 node-1 node-2 node-3");
-    assert_eq!(
-        line(&text, 11),
-        "group witnesses 3 verifier-1 verifier-2 verifier-3 verifier-4"
-    );
+    assert_eq!(line(&text, 11), "group witnesses 3 verifier-1 verifier-2 verifier-3 verifier-4");
     assert_eq!(line(&text, 12), "group both all nodes witnesses");
     assert_eq!(line(&text, 13), "quorum both");
     let text = Organism::development().policy().to_string();
@@ -91,81 +85,36 @@ fn a_damaged_or_foreign_policy_does_not_load() {
         (text.replace("quorum", "quo\0rum"), at(14, ControlCharacter)),
         (with_line(&text, 13, "quorum none\n"), at(14, BadQuorum)),
         (with_line(&text, 13, "quorum nodes\n"), at(14, BadQuorum)),
-        (
-            with_line(&text, 13, "quorum witnesses\n"),
-            at(14, BadQuorum),
-        ),
+        (with_line(&text, 13, "quorum witnesses\n"), at(14, BadQuorum)),
         (with_line(&text, 13, "quorum node-1\n"), at(14, BadQuorum)),
-        (
-            with_line(&text, 13, "quorum both nodes\n"),
-            at(14, Malformed),
-        ),
+        (with_line(&text, 13, "quorum both nodes\n"), at(14, Malformed)),
         (with_line(&text, 13, "quorum\n"), at(14, Malformed)),
         (with_line(&text, 13, "Quorum both\n"), at(14, Malformed)),
         (format!("{text}quorum both\n"), at(15, AfterQuorum)),
         (format!("{text}group more any nodes\n"), at(15, AfterQuorum)),
         (with_line(&text, 12, ""), at(13, BadQuorum)),
-        (
-            with_line(&text, 12, "group both any nodes witnesses\n"),
-            at(13, Malformed),
-        ),
-        (
-            with_line(&text, 12, "group both all nodes nodes\n"),
-            at(13, Malformed),
-        ),
-        (
-            with_line(&text, 12, "group all all nodes witnesses\n"),
-            at(13, Malformed),
-        ),
+        (with_line(&text, 12, "group both any nodes witnesses\n"), at(13, Malformed)),
+        (with_line(&text, 12, "group both all nodes nodes\n"), at(13, Malformed)),
+        (with_line(&text, 12, "group all all nodes witnesses\n"), at(13, Malformed)),
         (with_line(&text, 12, "group both all\n"), at(13, Malformed)),
         (with_line(&text, 0, "log\n"), at(1, Malformed)),
         (with_line(&text, 0, "log a+b+c d e\n"), at(1, Malformed)),
+        (with_line(&text, 0, "log a+b+c\n"), at(1, Key(KeyError::Malformed))),
+        (with_line(&text, 6, "group nodes 2 node-1 node-2 node-4\n"), at(7, unknown("node-4"))),
+        (with_line(&text, 6, "group nodes 2 node-1 node-2 node-2\n"), at(7, unknown("node-2"))),
+        (with_line(&text, 6, "group nodes 2 node-1 node-2 verifier-1\n"), at(7, unknown("verifier-1"))),
         (
-            with_line(&text, 0, "log a+b+c\n"),
-            at(1, Key(KeyError::Malformed)),
-        ),
-        (
-            with_line(&text, 6, "group nodes 2 node-1 node-2 node-4\n"),
-            at(7, unknown("node-4")),
-        ),
-        (
-            with_line(&text, 6, "group nodes 2 node-1 node-2 node-2\n"),
-            at(7, unknown("node-2")),
-        ),
-        (
-            with_line(&text, 6, "group nodes 2 node-1 node-2 verifier-1\n"),
-            at(7, unknown("verifier-1")),
-        ),
-        (
-            with_line(
-                &text,
-                11,
-                "group witnesses 3 verifier-1 verifier-2 verifier-3 node-1\n",
-            ),
+            with_line(&text, 11, "group witnesses 3 verifier-1 verifier-2 verifier-3 node-1\n"),
             at(12, unknown("node-1")),
         ),
         (
-            with_line(
-                &text,
-                11,
-                "group witnesses 3 verifier-1 verifier-2 verifier-3\n",
-            ),
+            with_line(&text, 11, "group witnesses 3 verifier-1 verifier-2 verifier-3\n"),
             ParseError::Ungrouped("verifier-4".to_owned()),
         ),
-        (
-            with_line(&text, 4, &format!("{}\n", line(&text, 3))),
-            at(5, taken("node-1")),
-        ),
+        (with_line(&text, 4, &format!("{}\n", line(&text, 3))), at(5, taken("node-1"))),
         (text.replace("node-1", "nodes"), at(4, taken("nodes"))),
         (text.replace("node-1", "none"), at(4, taken("none"))),
-        (
-            with_line(
-                &text,
-                7,
-                &format!("{}\n{}\n", line(&text, 6), line(&text, 7)),
-            ),
-            at(8, taken("nodes")),
-        ),
+        (with_line(&text, 7, &format!("{}\n{}\n", line(&text, 6), line(&text, 7))), at(8, taken("nodes"))),
         ("#".repeat(POLICY_BYTES_MAX) + "\n", ParseError::NotText),
     ];
     for (bad, why) in table {
@@ -179,47 +128,20 @@ fn a_threshold_of_zero_or_above_the_members_does_not_load() {
     let organism = Organism::production();
     let policy = organism.policy();
     let text = policy.to_string();
-    for bad in [
-        "0",
-        "4",
-        "02",
-        "+2",
-        "-1",
-        "2.0",
-        "x",
-        "18446744073709551616",
-    ] {
+    for bad in ["0", "4", "02", "+2", "-1", "2.0", "x", "18446744073709551616"] {
         let why = LineError::BadThreshold(bad.to_owned());
         let other = text.replace("group nodes 2", &format!("group nodes {bad}"));
         assert_eq!(read(&other), Err(ParseError::Line { line: 7, why }));
     }
     for threshold in [0, 4, usize::MAX] {
-        let nodes = Group {
-            threshold,
-            ..policy.nodes.clone()
-        };
+        let nodes = Group { threshold, ..policy.nodes.clone() };
         let made = Policy::new(policy.logs.clone(), nodes, policy.witnesses.clone());
-        assert_eq!(
-            made,
-            Err(PolicyError::BadThreshold {
-                threshold,
-                members: 3
-            })
-        );
+        assert_eq!(made, Err(PolicyError::BadThreshold { threshold, members: 3 }));
     }
     for threshold in [0, 5] {
-        let witnesses = Group {
-            threshold,
-            ..policy.witnesses.clone().unwrap()
-        };
+        let witnesses = Group { threshold, ..policy.witnesses.clone().unwrap() };
         let made = Policy::new(policy.logs.clone(), policy.nodes.clone(), Some(witnesses));
-        assert_eq!(
-            made,
-            Err(PolicyError::BadThreshold {
-                threshold,
-                members: 4
-            })
-        );
+        assert_eq!(made, Err(PolicyError::BadThreshold { threshold, members: 4 }));
     }
 }
 
@@ -229,40 +151,19 @@ fn rejects_thresholds_that_allow_disjoint_groups() {
     let policy = |why: PolicyError| Err(ParseError::Policy(why));
     for minority in ["1", "any"] {
         let other = text.replace("group nodes 2", &format!("group nodes {minority}"));
-        let why = PolicyError::NoMajority {
-            threshold: 1,
-            members: 3,
-        };
+        let why = PolicyError::NoMajority { threshold: 1, members: 3 };
         assert_eq!(read(&other), policy(why));
     }
     let other = text.replace("group witnesses 3", "group witnesses 2");
-    assert_eq!(
-        read(&other),
-        policy(PolicyError::WeakWitnesses {
-            threshold: 2,
-            members: 4
-        })
-    );
-    for stricter in [
-        text.replace("group nodes 2", "group nodes all"),
-        text.replace("group witnesses 3", "group witnesses 4"),
-    ] {
+    assert_eq!(read(&other), policy(PolicyError::WeakWitnesses { threshold: 2, members: 4 }));
+    for stricter in
+        [text.replace("group nodes 2", "group nodes all"), text.replace("group witnesses 3", "group witnesses 4")]
+    {
         assert!(read(&stricter).is_ok());
     }
-    for (count, good) in [
-        (0, false),
-        (2, false),
-        (3, true),
-        (4, true),
-        (5, false),
-        (6, false),
-    ] {
+    for (count, good) in [(0, false), (2, false), (3, true), (4, true), (5, false), (6, false)] {
         let organism = Organism::new(Stage::Production, 3, count);
-        let made = Policy::of_roster(
-            &organism.origin,
-            &organism.node_keys(),
-            &organism.witness_keys(),
-        );
+        let made = Policy::of_roster(&organism.origin, &organism.node_keys(), &organism.witness_keys());
         assert_eq!(made.is_ok(), good, "3 of {count}");
     }
     for nodes in 1..=7 {
@@ -281,11 +182,7 @@ fn a_policy_without_witnesses_is_for_development_only() {
     assert_eq!(made, Err(PolicyError::WitnessesRequired));
 
     let signed = Organism::production().policy();
-    let logs: String = signed
-        .logs
-        .iter()
-        .map(|key| format!("log {key}\n"))
-        .collect();
+    let logs: String = signed.logs.iter().map(|key| format!("log {key}\n")).collect();
     let rest: String = text.split_inclusive('\n').skip(3).collect();
     let read_production = read(&(logs + &rest));
     assert_eq!(read_production, Err(PolicyError::WitnessesRequired.into()));
@@ -295,25 +192,15 @@ fn a_policy_without_witnesses_is_for_development_only() {
 fn requires_one_log_key_per_node_of_one_journal() {
     let organism = Organism::production();
     let policy = organism.policy();
-    let new =
-        |logs: Vec<VerifierKey>| Policy::new(logs, policy.nodes.clone(), policy.witnesses.clone());
+    let new = |logs: Vec<VerifierKey>| Policy::new(logs, policy.nodes.clone(), policy.witnesses.clone());
     let named = |name: &str, algorithm, log: &SigningKey| {
         VerifierKey::new(KeyName::new(name).unwrap(), algorithm, log.public_key()).unwrap()
     };
-    assert_eq!(
-        new(vec![]),
-        Err(PolicyError::LogPerNode { logs: 0, nodes: 0 })
-    );
+    assert_eq!(new(vec![]), Err(PolicyError::LogPerNode { logs: 0, nodes: 0 }));
     let two = policy.logs[..2].to_vec();
-    assert_eq!(
-        new(two.clone()),
-        Err(PolicyError::LogPerNode { logs: 2, nodes: 3 })
-    );
+    assert_eq!(new(two.clone()), Err(PolicyError::LogPerNode { logs: 2, nodes: 3 }));
 
-    let later = Origin {
-        history: 1,
-        ..organism.origin
-    };
+    let later = Origin { history: 1, ..organism.origin };
     let with_third = |third: VerifierKey| new([two.clone(), vec![third]].concat());
     let third = &organism.logs[2];
     let other = named(&later.to_string(), Algorithm::Ed25519, third);
@@ -322,39 +209,22 @@ fn requires_one_log_key_per_node_of_one_journal() {
     let name = organism.origin.to_string();
     assert_eq!(with_third(same), Err(PolicyError::WrongAlgorithm { name }));
 
-    let foreign = organism
-        .logs
-        .iter()
-        .map(|log| named("example.com/log", Algorithm::Ed25519, log));
+    let foreign = organism.logs.iter().map(|log| named("example.com/log", Algorithm::Ed25519, log));
     assert_eq!(new(foreign.collect()), Err(PolicyError::BadOrigin));
 
     let mut nodes = policy.nodes.clone();
     nodes.members[1].key = named("n", Algorithm::Ed25519, &organism.nodes[1]);
     let made = Policy::new(policy.logs.clone(), nodes, policy.witnesses.clone());
-    assert_eq!(
-        made,
-        Err(PolicyError::WrongAlgorithm {
-            name: "node-2".to_owned()
-        })
-    );
+    assert_eq!(made, Err(PolicyError::WrongAlgorithm { name: "node-2".to_owned() }));
 }
 
 #[test]
 fn a_repeated_key_does_not_load() {
     let organism = Organism::production();
     let policy = organism.policy();
-    let repeated = |name: &str| {
-        Err(PolicyError::RepeatedKey {
-            name: name.to_owned(),
-        })
-    };
-    let made = |organism: &Organism| {
-        Policy::of_roster(
-            &organism.origin,
-            &organism.node_keys(),
-            &organism.witness_keys(),
-        )
-    };
+    let repeated = |name: &str| Err(PolicyError::RepeatedKey { name: name.to_owned() });
+    let made =
+        |organism: &Organism| Policy::of_roster(&organism.origin, &organism.node_keys(), &organism.witness_keys());
     let mut twice = Organism::production();
     twice.witnesses[2] = twice.witnesses[0].clone();
     assert_eq!(made(&twice), repeated("verifier-3"));
@@ -379,14 +249,8 @@ fn a_repeated_key_does_not_load() {
         organism.witnesses[0].public_key(),
     )
     .unwrap();
-    let text = with_line(
-        &policy.to_string(),
-        10,
-        &format!("witness verifier-4 {renamed}\n"),
-    );
-    let why = PolicyError::RepeatedKey {
-        name: "verifier-4".to_owned(),
-    };
+    let text = with_line(&policy.to_string(), 10, &format!("witness verifier-4 {renamed}\n"));
+    let why = PolicyError::RepeatedKey { name: "verifier-4".to_owned() };
     assert_eq!(read(&text), Err(ParseError::Policy(why)));
 }
 
@@ -396,43 +260,21 @@ fn a_key_that_verifies_everything_does_not_load() {
     let mut nodes = organism.node_keys();
     nodes[0].cosigner = PublicKey([0; 32]);
     let made = Policy::of_roster(&organism.origin, &nodes, &[]);
-    assert_eq!(
-        made,
-        Err(PolicyError::Key(KeyError::BadKey(crate::sign::BadKey)))
-    );
+    assert_eq!(made, Err(PolicyError::Key(KeyError::BadKey(crate::sign::BadKey))));
 }
 
 #[test]
 fn rejects_a_label_that_would_not_parse() {
     let policy = Organism::development().policy();
-    for label in [
-        "",
-        "a b",
-        "a\tb",
-        "a\nb",
-        "nodes",
-        "witnesses",
-        "both",
-        "none",
-        "node-2",
-    ] {
+    for label in ["", "a b", "a\tb", "a\nb", "nodes", "witnesses", "both", "none", "node-2"] {
         let mut nodes = policy.nodes.clone();
         nodes.members[0].label = label.to_owned();
-        assert!(
-            Policy::new(policy.logs.clone(), nodes, None).is_err(),
-            "{label:?}"
-        );
+        assert!(Policy::new(policy.logs.clone(), nodes, None).is_err(), "{label:?}");
     }
 }
 
-fn accepted(
-    policy: &Policy,
-    head: &Note,
-    required_signers: RequiredSigners,
-) -> Result<u64, HeadError> {
-    policy
-        .accept(head, required_signers)
-        .map(|head| head.time_s)
+fn accepted(policy: &Policy, head: &Note, required_signers: RequiredSigners) -> Result<u64, HeadError> {
+    policy.accept(head, required_signers).map(|head| head.time_s)
 }
 
 #[test]
@@ -441,11 +283,7 @@ fn heads_are_accepted_by_a_majority_and_three_witnesses() {
     let policy = organism.policy();
     let checkpoint = organism.checkpoint(9, Digest::of(b"root"));
     let judge = |nodes: &[usize], witnesses: &[usize], required_signers| {
-        accepted(
-            &policy,
-            &organism.head(&checkpoint, nodes, witnesses),
-            required_signers,
-        )
+        accepted(&policy, &organism.head(&checkpoint, nodes, witnesses), required_signers)
     };
     let nodes = |found| Err(NotMet::NodesMissing { found, needed: 2 }.into());
     let witnesses = |found| Err(NotMet::WitnessesMissing { found, needed: 3 }.into());
@@ -460,13 +298,8 @@ fn heads_are_accepted_by_a_majority_and_three_witnesses() {
     assert_eq!(judge(&[0], &[0, 1, 2, 3], Nodes), nodes(1));
     assert_eq!(judge(&[], &[], Nodes), nodes(0));
 
-    let head = policy
-        .accept(&organism.head(&checkpoint, &[0, 1], &[]), Nodes)
-        .unwrap();
-    assert_eq!(
-        (head.checkpoint, head.required_signers),
-        (checkpoint, Nodes)
-    );
+    let head = policy.accept(&organism.head(&checkpoint, &[0, 1], &[]), Nodes).unwrap();
+    assert_eq!((head.checkpoint, head.required_signers), (checkpoint, Nodes));
 
     let development = Organism::development();
     let checkpoint = development.checkpoint(9, Digest::of(b"root"));
@@ -481,18 +314,11 @@ fn one_clock_that_runs_ahead_does_not_move_the_time() {
     let mut head = Note::new(text.clone(), organism.log_line(&text, 0)).unwrap();
     let times = [TIME_S, TIME_S + 5, u64::MAX / 2];
     for (node, time_s) in times.into_iter().enumerate() {
-        let name = organism
-            .origin
-            .cosigner_name(&format!("node-{}", node + 1))
-            .unwrap();
+        let name = organism.origin.cosigner_name(&format!("node-{}", node + 1)).unwrap();
         let key = &organism.nodes[node];
-        head.add(SignatureLine::by_cosigner(name, key, &text, time_s).unwrap())
-            .unwrap();
+        head.add(SignatureLine::by_cosigner(name, key, &text, time_s).unwrap()).unwrap();
     }
-    assert_eq!(
-        accepted(&organism.policy(), &head, RequiredSigners::Nodes),
-        Ok(TIME_S + 5)
-    );
+    assert_eq!(accepted(&organism.policy(), &head, RequiredSigners::Nodes), Ok(TIME_S + 5));
 }
 
 #[test]
@@ -502,46 +328,24 @@ fn one_key_counts_once() {
     let text = checkpoint.to_string();
     let mut head = organism.head(&checkpoint, &[0], &[0, 1]);
     for time_s in [TIME_S + 60, TIME_S + 61, TIME_S + 62] {
-        for (label, key) in [
-            ("node-1", &organism.nodes[0]),
-            ("verifier-1", &organism.witnesses[0]),
-        ] {
+        for (label, key) in [("node-1", &organism.nodes[0]), ("verifier-1", &organism.witnesses[0])] {
             let name = organism.origin.cosigner_name(label).unwrap();
-            head.add(SignatureLine::by_cosigner(name, key, &text, time_s).unwrap())
-                .unwrap();
+            head.add(SignatureLine::by_cosigner(name, key, &text, time_s).unwrap()).unwrap();
         }
     }
     let policy = organism.policy();
-    let why = NotMet::NodesMissing {
-        found: 1,
-        needed: 2,
-    };
-    assert_eq!(
-        accepted(&policy, &head, RequiredSigners::Quorum),
-        Err(why.into())
-    );
+    let why = NotMet::NodesMissing { found: 1, needed: 2 };
+    assert_eq!(accepted(&policy, &head, RequiredSigners::Quorum), Err(why.into()));
     head.add(organism.node_line(&text, 2)).unwrap();
-    let why = NotMet::WitnessesMissing {
-        found: 2,
-        needed: 3,
-    };
-    assert_eq!(
-        accepted(&policy, &head, RequiredSigners::Quorum),
-        Err(why.into())
-    );
+    let why = NotMet::WitnessesMissing { found: 2, needed: 3 };
+    assert_eq!(accepted(&policy, &head, RequiredSigners::Quorum), Err(why.into()));
 
     // The same line twice, as a file may contain it.
     let line = organism.witness_line(&text, 1);
     let repeated = Note::parse(&format!("{head}{line}\n{line}\n")).unwrap();
     assert_eq!(repeated.signatures().len(), head.signatures().len() + 2);
-    assert_eq!(
-        accepted(&policy, &repeated, RequiredSigners::Quorum),
-        Err(why.into())
-    );
-    assert_eq!(
-        accepted(&policy, &repeated, RequiredSigners::Nodes),
-        Ok(TIME_S + 2)
-    );
+    assert_eq!(accepted(&policy, &repeated, RequiredSigners::Quorum), Err(why.into()));
+    assert_eq!(accepted(&policy, &repeated, RequiredSigners::Nodes), Ok(TIME_S + 2));
 }
 
 #[test]
@@ -551,9 +355,7 @@ fn ignores_signatures_of_unknown_keys() {
     let checkpoint = organism.checkpoint(9, Digest::of(b"root"));
     let text = checkpoint.to_string();
     let mut head = organism.head(&checkpoint, &[0, 1], &[0, 1]);
-    let cosign = |name: KeyName, key: &SigningKey| {
-        SignatureLine::by_cosigner(name, key, &text, TIME_S).unwrap()
-    };
+    let cosign = |name: KeyName, key: &SigningKey| SignatureLine::by_cosigner(name, key, &text, TIME_S).unwrap();
     let third = organism.origin.cosigner_name("verifier-3").unwrap();
     let key = &organism.witnesses[2];
     let right = cosign(third.clone(), key);
@@ -562,28 +364,16 @@ fn ignores_signatures_of_unknown_keys() {
         cosign(organism.origin.cosigner_name("verifier-5").unwrap(), key),
         cosign(third.clone(), &SigningKey::from_seed([9; 32])),
         // A valid signature with a wrong key id.
-        SignatureLine {
-            key_id: crate::note::KeyId([0; 4]),
-            ..right.clone()
-        },
+        SignatureLine { key_id: crate::note::KeyId([0; 4]), ..right.clone() },
         // Name and key are right, but it is a log signature and no cosignature.
         SignatureLine::by_log(third, key, &text),
     ] {
         head.add(line).unwrap();
     }
-    let why = NotMet::WitnessesMissing {
-        found: 2,
-        needed: 3,
-    };
-    assert_eq!(
-        accepted(&policy, &head, RequiredSigners::Quorum),
-        Err(why.into())
-    );
+    let why = NotMet::WitnessesMissing { found: 2, needed: 3 };
+    assert_eq!(accepted(&policy, &head, RequiredSigners::Quorum), Err(why.into()));
     head.add(right).unwrap();
-    assert_eq!(
-        accepted(&policy, &head, RequiredSigners::Quorum),
-        Ok(TIME_S)
-    );
+    assert_eq!(accepted(&policy, &head, RequiredSigners::Quorum), Ok(TIME_S));
 }
 
 #[test]
@@ -595,34 +385,22 @@ fn an_invalid_signature_of_a_known_key_invalidates_the_head() {
     let whole = organism.head(&checkpoint, &[0, 1], &[0, 1, 2]);
     let other_text = organism.checkpoint(10, Digest::of(b"root")).to_string();
     for (name, line) in [
-        (
-            "verifier-4".to_owned(),
-            organism.witness_line(&other_text, 3),
-        ),
+        ("verifier-4".to_owned(), organism.witness_line(&other_text, 3)),
         ("node-3".to_owned(), organism.node_line(&other_text, 2)),
-        (
-            organism.origin.to_string(),
-            organism.log_line(&other_text, 1),
-        ),
+        (organism.origin.to_string(), organism.log_line(&other_text, 1)),
     ] {
         let mut head = whole.clone();
         head.add(line).unwrap();
         let why = SignatureError::BadSignature(crate::sign::BadSignature);
         let why = InvalidHead::Signature { name, why };
         for required_signers in [RequiredSigners::Quorum, RequiredSigners::Nodes] {
-            assert_eq!(
-                accepted(&policy, &head, required_signers),
-                Err(why.clone().into())
-            );
+            assert_eq!(accepted(&policy, &head, required_signers), Err(why.clone().into()));
         }
     }
     // A signature is not valid for another text.
     let moved = whole.to_string().replace(&text, &other_text);
     let moved = Note::parse(&moved).unwrap();
-    assert!(matches!(
-        accepted(&policy, &moved, RequiredSigners::Nodes),
-        Err(HeadError::Invalid(_))
-    ));
+    assert!(matches!(accepted(&policy, &moved, RequiredSigners::Nodes), Err(HeadError::Invalid(_))));
 }
 
 #[test]
@@ -630,34 +408,16 @@ fn rejects_heads_of_other_journals_and_unsigned_heads() {
     let organism = Organism::production();
     let policy = organism.policy();
     let others = [
-        Origin {
-            history: 1,
-            ..organism.origin
-        },
-        Origin {
-            stage: Stage::Development,
-            ..organism.origin
-        },
-        Origin {
-            organism: OrganismId(Digest::of(b"other")),
-            ..organism.origin
-        },
+        Origin { history: 1, ..organism.origin },
+        Origin { stage: Stage::Development, ..organism.origin },
+        Origin { organism: OrganismId(Digest::of(b"other")), ..organism.origin },
     ];
     for found in others {
-        let other = Organism {
-            origin: found,
-            ..Organism::production()
-        };
+        let other = Organism { origin: found, ..Organism::production() };
         let checkpoint = other.checkpoint(9, Digest::of(b"root"));
         let head = other.head(&checkpoint, &[0, 1, 2], &[0, 1, 2, 3]);
-        let why = NotMet::OtherOrigin {
-            expected: organism.origin,
-            found,
-        };
-        assert_eq!(
-            accepted(&policy, &head, RequiredSigners::Nodes),
-            Err(why.into())
-        );
+        let why = NotMet::OtherOrigin { expected: organism.origin, found };
+        assert_eq!(accepted(&policy, &head, RequiredSigners::Nodes), Err(why.into()));
     }
 
     let checkpoint = organism.checkpoint(9, Digest::of(b"root"));
@@ -669,21 +429,13 @@ fn rejects_heads_of_other_journals_and_unsigned_heads() {
     let missing = Err(NotMet::NoLogSignature.into());
     assert_eq!(accepted(&policy, &head, RequiredSigners::Nodes), missing);
     let stranger = SigningKey::from_seed([9; 32]);
-    head.add(SignatureLine::by_log(
-        organism.origin.log_name(),
-        &stranger,
-        &text,
-    ))
-    .unwrap();
+    head.add(SignatureLine::by_log(organism.origin.log_name(), &stranger, &text)).unwrap();
     assert_eq!(accepted(&policy, &head, RequiredSigners::Nodes), missing);
 
     let text = "no checkpoint\n".to_owned();
     let head = Note::new(text.clone(), organism.log_line(&text, 0)).unwrap();
     let judged = accepted(&policy, &head, RequiredSigners::Nodes);
-    assert!(matches!(
-        judged,
-        Err(HeadError::Invalid(InvalidHead::Checkpoint(_)))
-    ));
+    assert!(matches!(judged, Err(HeadError::Invalid(InvalidHead::Checkpoint(_)))));
 }
 
 proptest! {

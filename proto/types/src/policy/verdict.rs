@@ -98,11 +98,7 @@ impl Policy {
     ///
     /// # Errors
     /// [`HeadError::Invalid`] or [`HeadError::NotMet`].
-    pub fn accept(
-        &self,
-        head: &Note,
-        required_signers: RequiredSigners,
-    ) -> Result<AcceptedHead, HeadError> {
+    pub fn accept(&self, head: &Note, required_signers: RequiredSigners) -> Result<AcceptedHead, HeadError> {
         let checkpoint = Checkpoint::parse(head.text()).map_err(InvalidHead::from)?;
         if checkpoint.origin != self.origin {
             let (expected, found) = (self.origin, checkpoint.origin);
@@ -124,29 +120,18 @@ impl Policy {
                 return Err(NotMet::WitnessesMissing { found, needed }.into());
             }
         }
-        Ok(AcceptedHead {
-            checkpoint,
-            time_s,
-            required_signers,
-        })
+        Ok(AcceptedHead { checkpoint, time_s, required_signers })
     }
 
     /// Verifies the signature lines of all keys that the policy knows.
     fn signers(&self, head: &Note) -> Result<Signers, InvalidHead> {
-        let mut signers = Signers {
-            log: false,
-            observed: BTreeMap::new(),
-        };
+        let mut signers = Signers { log: false, observed: BTreeMap::new() };
         for line in head.signatures() {
             let Some((name, key)) = self.keys().find(|(_, key)| key.is_named_by(line)) else {
                 continue;
             };
             let statement =
-                key.verify(head.text(), line)
-                    .map_err(|why| InvalidHead::Signature {
-                        name: name.to_owned(),
-                        why,
-                    })?;
+                key.verify(head.text(), line).map_err(|why| InvalidHead::Signature { name: name.to_owned(), why })?;
             match statement {
                 Statement::Signed => signers.log = true,
                 Statement::Observed { time_s } => {
@@ -170,11 +155,7 @@ impl Signers {
     /// The times of the group's members that cosigned, latest first. Each key counts once.
     fn times(&self, group: &Group) -> Vec<u64> {
         let keys: BTreeSet<&PublicKey> = group.members.iter().map(|m| m.key.key()).collect();
-        let mut times: Vec<u64> = keys
-            .iter()
-            .filter_map(|key| self.observed.get(*key))
-            .copied()
-            .collect();
+        let mut times: Vec<u64> = keys.iter().filter_map(|key| self.observed.get(*key)).copied().collect();
         times.sort_unstable_by(|a, b| b.cmp(a));
         times
     }

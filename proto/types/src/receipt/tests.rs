@@ -8,12 +8,9 @@ use crate::merkle::definition::{path, root};
 use crate::merkle::leaf_hash;
 use crate::policy::fixtures::{Organism, TIME_S};
 
-const DEVELOPMENT_RECEIPT: &str =
-    include_str!("../../../../tests/frozen/receipt-development.tlog-proof");
-const DEVELOPMENT_POLICY: &str =
-    include_str!("../../../../tests/frozen/receipt-development.policy");
-const PRODUCTION_RECEIPT: &str =
-    include_str!("../../../../tests/frozen/receipt-production.tlog-proof");
+const DEVELOPMENT_RECEIPT: &str = include_str!("../../../../tests/frozen/receipt-development.tlog-proof");
+const DEVELOPMENT_POLICY: &str = include_str!("../../../../tests/frozen/receipt-development.policy");
+const PRODUCTION_RECEIPT: &str = include_str!("../../../../tests/frozen/receipt-production.tlog-proof");
 const PRODUCTION_POLICY: &str = include_str!("../../../../tests/frozen/receipt-production.policy");
 
 /// Leaf number `n` of the sample journals: the CBOR map {0: n, 1: "sample"}.
@@ -27,25 +24,12 @@ fn receipt(organism: &Organism, nodes: &[usize], witnesses: &[usize]) -> Receipt
     receipt_of(organism, 6, 4, nodes, witnesses)
 }
 
-fn receipt_of(
-    organism: &Organism,
-    size: u8,
-    index: u8,
-    nodes: &[usize],
-    witnesses: &[usize],
-) -> Receipt {
+fn receipt_of(organism: &Organism, size: u8, index: u8, nodes: &[usize], witnesses: &[usize]) -> Receipt {
     let hashes: Vec<Digest> = (0..size).map(|n| leaf_hash(&leaf(n))).collect();
     let checkpoint = organism.checkpoint(size.into(), root(&hashes));
     let head = organism.head(&checkpoint, nodes, witnesses);
-    let proof = TlogProof {
-        index: index.into(),
-        hashes: path(index.into(), &hashes),
-        head,
-    };
-    Receipt {
-        leaf: leaf(index),
-        proof,
-    }
+    let proof = TlogProof { index: index.into(), hashes: path(index.into(), &hashes), head };
+    Receipt { leaf: leaf(index), proof }
 }
 
 fn check(receipt: &str, policy: &Policy) -> Result<Verified, ReceiptError> {
@@ -57,18 +41,8 @@ fn the_frozen_samples_verify_and_match_new_receipts() {
     let development = Organism::development();
     let production = Organism::production();
     for (text, policy, organism, witnesses) in [
-        (
-            DEVELOPMENT_RECEIPT,
-            DEVELOPMENT_POLICY,
-            &development,
-            [].as_slice(),
-        ),
-        (
-            PRODUCTION_RECEIPT,
-            PRODUCTION_POLICY,
-            &production,
-            &[0, 1, 3],
-        ),
+        (DEVELOPMENT_RECEIPT, DEVELOPMENT_POLICY, &development, [].as_slice()),
+        (PRODUCTION_RECEIPT, PRODUCTION_POLICY, &production, &[0, 1, 3]),
     ] {
         let policy = Policy::parse(policy.as_bytes()).unwrap();
         let verified = check(text, &policy).unwrap();
@@ -93,37 +67,20 @@ fn the_frozen_samples_verify_and_match_new_receipts() {
 fn tells_an_invalid_receipt_from_an_unmet_policy() {
     let production = Organism::production();
     let (development, policy) = (Organism::development().policy(), production.policy());
-    let check_for = |receipt: &Receipt, required_signers| {
-        verify_for(receipt, &policy, required_signers).map(|_| ())
-    };
+    let check_for = |receipt: &Receipt, required_signers| verify_for(receipt, &policy, required_signers).map(|_| ());
     let whole = receipt(&production, &[0, 1], &[0, 1, 2]);
     assert_eq!(check_for(&whole, RequiredSigners::Quorum), Ok(()));
 
     let not_met = [
-        (
-            receipt(&production, &[0, 1], &[0, 1]),
-            RequiredSigners::Quorum,
-        ),
+        (receipt(&production, &[0, 1], &[0, 1]), RequiredSigners::Quorum),
         (receipt(&production, &[0, 1], &[]), RequiredSigners::Quorum),
-        (
-            receipt(&production, &[0], &[0, 1, 2]),
-            RequiredSigners::Nodes,
-        ),
-        (
-            receipt(&Organism::development(), &[0, 1, 2], &[]),
-            RequiredSigners::Nodes,
-        ),
+        (receipt(&production, &[0], &[0, 1, 2]), RequiredSigners::Nodes),
+        (receipt(&Organism::development(), &[0, 1, 2], &[]), RequiredSigners::Nodes),
     ];
     for (receipt, required_signers) in not_met {
-        assert!(matches!(
-            check_for(&receipt, required_signers),
-            Err(ReceiptError::NotMet(_))
-        ));
+        assert!(matches!(check_for(&receipt, required_signers), Err(ReceiptError::NotMet(_))));
     }
-    assert_eq!(
-        check_for(&receipt(&production, &[0, 1], &[]), RequiredSigners::Nodes),
-        Ok(())
-    );
+    assert_eq!(check_for(&receipt(&production, &[0, 1], &[]), RequiredSigners::Nodes), Ok(()));
 
     // A leaf that is not in the tree is invalid under every policy, met or not.
     let mut forged = whole.clone();
@@ -134,10 +91,7 @@ fn tells_an_invalid_receipt_from_an_unmet_policy() {
     }
     let mut moved = whole.clone();
     moved.proof.index = 5;
-    assert!(matches!(
-        check_for(&moved, RequiredSigners::Nodes),
-        Err(ReceiptError::Invalid(_))
-    ));
+    assert!(matches!(check_for(&moved, RequiredSigners::Nodes), Err(ReceiptError::Invalid(_))));
     moved.proof.index = 6;
     let why = ProofError::IndexOutside { index: 6, size: 6 };
     let why = ReceiptError::Invalid(InvalidReceipt::Proof(why));
@@ -145,11 +99,7 @@ fn tells_an_invalid_receipt_from_an_unmet_policy() {
 
     let mut resigned = whole;
     let foreign = receipt_of(&production, 7, 4, &[2], &[]).proof.head;
-    resigned
-        .proof
-        .head
-        .add(foreign.signatures()[1].clone())
-        .unwrap();
+    resigned.proof.head.add(foreign.signatures()[1].clone()).unwrap();
     assert!(matches!(
         check_for(&resigned, RequiredSigners::Quorum),
         Err(ReceiptError::Invalid(InvalidReceipt::Head(_)))
@@ -164,16 +114,9 @@ fn rejects_an_inner_hash_as_a_leaf() {
     let hashes = [leaf_hash(&leaf(0)), leaf_hash(&leaf(1))];
     let forged = Receipt {
         leaf: [hashes[0].0, hashes[1].0].concat(),
-        proof: TlogProof {
-            index: 0,
-            hashes: Vec::new(),
-            ..whole.proof
-        },
+        proof: TlogProof { index: 0, hashes: Vec::new(), ..whole.proof },
     };
-    let why = ProofError::WrongLength {
-        hashes: 0,
-        expected: 1,
-    };
+    let why = ProofError::WrongLength { hashes: 0, expected: 1 };
     let why = ReceiptError::Invalid(InvalidReceipt::Proof(why));
     assert_eq!(verify(&forged, &production.policy()), Err(why));
 }
@@ -185,9 +128,8 @@ fn rejects_a_receipt_with_any_flipped_bit() {
     for at in 0..bytes.len() {
         for bit in 0..8 {
             bytes[at] ^= 1 << bit;
-            let verdict = Receipt::parse(&bytes)
-                .map_err(ReceiptError::from)
-                .and_then(|receipt| verify(&receipt, &policy));
+            let verdict =
+                Receipt::parse(&bytes).map_err(ReceiptError::from).and_then(|receipt| verify(&receipt, &policy));
             assert!(verdict.is_err(), "bit {bit} of byte {at}");
             bytes[at] ^= 1 << bit;
         }
@@ -198,11 +140,8 @@ fn rejects_a_receipt_with_any_flipped_bit() {
 fn rejects_every_truncated_receipt() {
     let policy = Policy::parse(DEVELOPMENT_POLICY.as_bytes()).unwrap();
     let first_signature = DEVELOPMENT_RECEIPT.find('—').unwrap();
-    let boundaries: Vec<usize> = DEVELOPMENT_RECEIPT
-        .match_indices('\n')
-        .map(|(at, _)| at + 1)
-        .filter(|at| *at > first_signature)
-        .collect();
+    let boundaries: Vec<usize> =
+        DEVELOPMENT_RECEIPT.match_indices('\n').map(|(at, _)| at + 1).filter(|at| *at > first_signature).collect();
     for cut in 0..DEVELOPMENT_RECEIPT.len() {
         let verdict = Receipt::parse(&DEVELOPMENT_RECEIPT.as_bytes()[..cut])
             .map_err(ReceiptError::from)
@@ -227,10 +166,7 @@ fn rejects_repeated_missing_and_swapped_lines() {
     for at in 0..lines.len() {
         let mut dropped = lines.clone();
         dropped.remove(at);
-        assert!(
-            check(&dropped.concat(), &policy).is_err(),
-            "line {at} dropped"
-        );
+        assert!(check(&dropped.concat(), &policy).is_err(), "line {at} dropped");
 
         let mut repeated = lines.clone();
         repeated.insert(at, lines[at]);
@@ -252,10 +188,7 @@ fn rejects_repeated_missing_and_swapped_lines() {
 
         let mut widened = lines.clone();
         widened.insert(at, "\n");
-        assert!(
-            check(&widened.concat(), &policy).is_err(),
-            "blank line before line {at}"
-        );
+        assert!(check(&widened.concat(), &policy).is_err(), "blank line before line {at}");
     }
 }
 
@@ -290,48 +223,24 @@ fn rejects_every_other_spelling_of_a_receipt() {
         (replaced(index, "index 4 "), NoIndex),
         (replaced(index, "index 18446744073709551616"), NoIndex),
         (replaced(index, &format!("{extra}\n{index}")), NoIndex),
-        (
-            replaced(hash, hash.trim_end_matches('=')),
-            BadHash { line: 1 },
-        ),
+        (replaced(hash, hash.trim_end_matches('=')), BadHash { line: 1 }),
         (replaced(hash, &format!(" {hash}")), BadHash { line: 1 }),
         (replaced(hash, &format!("{hash}\n ")), BadHash { line: 2 }),
         (replaced(hash, "AAAA"), BadHash { line: 1 }),
-        (
-            replaced(hash, &format!("{hash}\n").repeat(64)),
-            TooManyHashes,
-        ),
+        (replaced(hash, &format!("{hash}\n").repeat(64)), TooManyHashes),
         (lines[..blank].join("\n") + "\n", NoCheckpoint),
         (lines[..=blank].join("\n") + "\n", Note(NoteError::NotWhole)),
-        (
-            lines[..=blank + 4].join("\n") + "\n",
-            Note(NoteError::NotWhole),
-        ),
+        (lines[..=blank + 4].join("\n") + "\n", Note(NoteError::NotWhole)),
         (text.trim_end().to_owned(), Note(NoteError::NotWhole)),
-        (
-            replaced(origin, &format!("{origin}\r")),
-            Note(NoteError::ControlCharacter),
-        ),
-        (
-            replaced(origin, "example.com/log"),
-            Checkpoint(CheckpointError::Origin(OriginError)),
-        ),
-        (
-            replaced(&format!("\n{size}\n"), &format!("\n0{size}\n")),
-            Checkpoint(CheckpointError::BadSize),
-        ),
-        (
-            replaced("\n\n—", "\nextension\n\n—"),
-            Checkpoint(CheckpointError::NotThreeLines),
-        ),
+        (replaced(origin, &format!("{origin}\r")), Note(NoteError::ControlCharacter)),
+        (replaced(origin, "example.com/log"), Checkpoint(CheckpointError::Origin(OriginError))),
+        (replaced(&format!("\n{size}\n"), &format!("\n0{size}\n")), Checkpoint(CheckpointError::BadSize)),
+        (replaced("\n\n—", "\nextension\n\n—"), Checkpoint(CheckpointError::NotThreeLines)),
     ] {
         assert_eq!(Receipt::parse(bad.as_bytes()), Err(why), "{bad}");
     }
     assert_eq!(Receipt::parse(&[0xff]), Err(NotText));
-    assert_eq!(
-        Receipt::parse(&vec![b'x'; RECEIPT_BYTES_MAX + 1]),
-        Err(NotText)
-    );
+    assert_eq!(Receipt::parse(&vec![b'x'; RECEIPT_BYTES_MAX + 1]), Err(NotText));
 }
 
 #[test]

@@ -31,9 +31,7 @@ use super::human::HumanKeyV1;
 use super::roster::{BuildsV1, RosterNode, RosterVerifier};
 use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
-use crate::ids::{
-    GrantId, GroundNumber, HumanKeyId, Name, NodeId, ResourceId, SubjectId, TransactionId,
-};
+use crate::ids::{GrantId, GroundNumber, HumanKeyId, Name, NodeId, ResourceId, SubjectId, TransactionId};
 
 /// The realm of the organism's own parts, which the journal stores. No repository may have this
 /// name.
@@ -335,10 +333,9 @@ impl ResourceRef {
     pub fn id(&self) -> ResourceId {
         match self {
             ResourceRef::GitRef(git) => git.id(),
-            ResourceRef::External(_) | ResourceRef::Organism(_) => ResourceId(Digest::of_parts(&[
-                b"redlatch/v1/resource\0",
-                &self.to_canonical(),
-            ])),
+            ResourceRef::External(_) | ResourceRef::Organism(_) => {
+                ResourceId(Digest::of_parts(&[b"redlatch/v1/resource\0", &self.to_canonical()]))
+            }
         }
     }
 
@@ -371,9 +368,7 @@ impl ResourceRef {
     /// Whether `scope` covers the resource. An empty prefix covers nothing (M1-I8).
     pub fn covered_by(&self, scope: &ResourceScope) -> bool {
         let prefix = scope.ref_prefix.as_str();
-        !prefix.is_empty()
-            && scope.repository.as_str() == self.realm()
-            && self.path().starts_with(prefix)
+        !prefix.is_empty() && scope.repository.as_str() == self.realm() && self.path().starts_with(prefix)
     }
 }
 
@@ -389,9 +384,9 @@ impl ActionPayload {
         match self {
             ActionPayload::Land(_) => ActionClass::Land,
             ActionPayload::ReleasePromote(_) => ActionClass::ReleasePromote,
-            ActionPayload::ConstitutionAmend(_)
-            | ActionPayload::BlockChange(_)
-            | ActionPayload::EvidenceChange(_) => ActionClass::ConstitutionAmend,
+            ActionPayload::ConstitutionAmend(_) | ActionPayload::BlockChange(_) | ActionPayload::EvidenceChange(_) => {
+                ActionClass::ConstitutionAmend
+            }
             ActionPayload::ModeActivate(_) => ActionClass::ModeActivate,
             ActionPayload::GrantChange(_) => ActionClass::GrantChange,
             ActionPayload::RosterChange(_) => ActionClass::RosterChange,
@@ -401,12 +396,8 @@ impl ActionPayload {
             ActionPayload::SubjectChange(_) => ActionClass::SubjectChange,
             ActionPayload::KeyChange(_) => ActionClass::KeyChange,
             ActionPayload::VerifierSetChange(_) => ActionClass::VerifierSetChange,
-            ActionPayload::ExternalEffect(_) | ActionPayload::Call(_) => {
-                ActionClass::ExternalEffect
-            }
-            ActionPayload::AdoptHead(_) | ActionPayload::ResolveEffect(_) => {
-                ActionClass::ResolveEffect
-            }
+            ActionPayload::ExternalEffect(_) | ActionPayload::Call(_) => ActionClass::ExternalEffect,
+            ActionPayload::AdoptHead(_) | ActionPayload::ResolveEffect(_) => ActionClass::ResolveEffect,
         }
     }
 
@@ -420,9 +411,9 @@ impl ActionPayload {
             | ActionPayload::BlockArchive(swap)
             | ActionPayload::ExternalEffect(swap) => ResourceRef::External(swap.resource.clone()),
             ActionPayload::Call(it) => ResourceRef::External(it.swap.resource.clone()),
-            ActionPayload::ConstitutionAmend(_)
-            | ActionPayload::BlockChange(_)
-            | ActionPayload::EvidenceChange(_) => organism("constitution"),
+            ActionPayload::ConstitutionAmend(_) | ActionPayload::BlockChange(_) | ActionPayload::EvidenceChange(_) => {
+                organism("constitution")
+            }
             ActionPayload::ModeActivate(_) => organism("mode"),
             ActionPayload::GrantChange(_) => organism("grants"),
             ActionPayload::SubjectChange(_) => organism("subjects"),

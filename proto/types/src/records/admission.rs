@@ -48,8 +48,7 @@ impl AdmissionV1 {
         let text = std::str::from_utf8(&self.enrolment.0).unwrap_or_default();
         let tls_key = BASE64_STANDARD.encode(&self.tls_key.0);
         let members = [("role", role), ("name", name), ("tls_key", &tls_key)];
-        let has =
-            |(member, value): &(&str, &str)| text.contains(&format!("\"{member}\":\"{value}\""));
+        let has = |(member, value): &(&str, &str)| text.contains(&format!("\"{member}\":\"{value}\""));
         members.iter().all(has) && keys.iter().all(|key| text.contains(&format!(":\"{key}\"")))
     }
 }
@@ -57,9 +56,7 @@ impl AdmissionV1 {
 /// A short text that two people compare by voice: 24 hexadecimal digits in groups of four.
 pub fn fingerprint(digest: &Digest) -> String {
     let groups = digest.0.chunks(2).take(6);
-    let groups: Vec<String> = groups
-        .map(|it| format!("{:02x}{:02x}", it[0], it[1]))
-        .collect();
+    let groups: Vec<String> = groups.map(|it| format!("{:02x}{:02x}", it[0], it[1])).collect();
     groups.join(" ")
 }
 

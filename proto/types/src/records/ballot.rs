@@ -78,23 +78,12 @@ pub struct SealedVoteV1 {
 impl SealedVoteV1 {
     /// Seals a signed vote: keeps everything except the body.
     pub fn of(vote: &Envelope, verifier_id: VerifierId) -> SealedVoteV1 {
-        SealedVoteV1 {
-            scope: vote.scope,
-            key: vote.key,
-            verifier_id,
-            seal: vote.digest(),
-            signature: vote.signature,
-        }
+        SealedVoteV1 { scope: vote.scope, key: vote.key, verifier_id, seal: vote.digest(), signature: vote.signature }
     }
 
     /// Rebuilds the signed vote from its body. `Envelope::open` then checks it.
     pub fn opened_with(&self, body: Bytes) -> Envelope {
-        Envelope {
-            scope: self.scope,
-            key: self.key,
-            body,
-            signature: self.signature,
-        }
+        Envelope { scope: self.scope, key: self.key, body, signature: self.signature }
     }
 }
 
@@ -130,17 +119,12 @@ impl SealSheetV1 {
 
     /// Whether the lines are strictly ascending, so that no voter appears twice.
     pub fn is_sorted_set(&self) -> bool {
-        self.seals
-            .windows(2)
-            .all(|w| w[0].verifier_id < w[1].verifier_id)
+        self.seals.windows(2).all(|w| w[0].verifier_id < w[1].verifier_id)
     }
 
     /// The seal of `verifier`.
     pub fn seal_of(&self, verifier: &VerifierId) -> Option<&Digest> {
-        self.seals
-            .iter()
-            .find(|l| l.verifier_id == *verifier)
-            .map(|l| &l.seal)
+        self.seals.iter().find(|l| l.verifier_id == *verifier).map(|l| &l.seal)
     }
 
     /// The lines whose votes are not in `counted`: sealed but not opened. Ascending by voter.

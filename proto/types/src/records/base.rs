@@ -311,11 +311,7 @@ impl<const MAX: usize> fmt::Display for BoundedText<MAX> {
 }
 
 impl<C, const MAX: usize> Encode<C> for BoundedText<MAX> {
-    fn encode<W: encode::Write>(
-        &self,
-        e: &mut Encoder<W>,
-        _: &mut C,
-    ) -> Result<(), encode::Error<W::Error>> {
+    fn encode<W: encode::Write>(&self, e: &mut Encoder<W>, _: &mut C) -> Result<(), encode::Error<W::Error>> {
         e.str(&self.0)?.ok()
     }
 }

@@ -95,9 +95,7 @@ pub struct BlockReceiptV1 {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum BadBlock {
     /// `paths`.
-    #[error(
-        "it needs 1 to {CHECK_LISTED_MAX} paths, each relative and without empty, `.` or `..` parts"
-    )]
+    #[error("it needs 1 to {CHECK_LISTED_MAX} paths, each relative and without empty, `.` or `..` parts")]
     Paths,
     /// `checks`.
     #[error("it needs at least one check, and each check must cover its branch")]
@@ -145,21 +143,11 @@ impl BlockV1 {
         let changed = || changed.iter().map(String::as_str);
         let entries = listing.split_inclusive('\0');
         let members: String = entries
-            .filter(|it| {
-                it.split_once('\t')
-                    .is_some_and(|(_, path)| is_member(path.trim_end_matches('\0')))
-            })
+            .filter(|it| it.split_once('\t').is_some_and(|(_, path)| is_member(path.trim_end_matches('\0'))))
             .collect();
         BlockScopeV1 {
-            resolution_hash: Digest::of_parts(&[
-                b"redlatch/v1/block-resolution\0",
-                members.as_bytes(),
-            ]),
-            is_touched: changed().any(is_member)
-                || self
-                    .checks
-                    .iter()
-                    .any(|it| it.first_defining(changed()).is_some()),
+            resolution_hash: Digest::of_parts(&[b"redlatch/v1/block-resolution\0", members.as_bytes()]),
+            is_touched: changed().any(is_member) || self.checks.iter().any(|it| it.first_defining(changed()).is_some()),
             ..self.scope_in(&[])
         }
     }
@@ -167,15 +155,13 @@ impl BlockV1 {
     /// The block as runners have signed it. It counts as touched if one of them says so, or if none has signed.
     pub fn scope_in(&self, signed: &[BlockScopeV1]) -> BlockScopeV1 {
         let own = signed.iter().filter(|it| self.has_scope(it));
-        own.max_by_key(|it| it.is_touched)
-            .cloned()
-            .unwrap_or_else(|| BlockScopeV1 {
-                name: self.name.clone(),
-                boundary_version: self.boundary_version,
-                contract_version: self.contract_version,
-                resolution_hash: Digest::ZERO,
-                is_touched: true,
-            })
+        own.max_by_key(|it| it.is_touched).cloned().unwrap_or_else(|| BlockScopeV1 {
+            name: self.name.clone(),
+            boundary_version: self.boundary_version,
+            contract_version: self.contract_version,
+            resolution_hash: Digest::ZERO,
+            is_touched: true,
+        })
     }
 
     fn is_named(&self, repository: &Name, name: &Name) -> bool {
@@ -191,67 +177,41 @@ impl ConstitutionV1 {
 
     /// The blocks that can add a check to a landing on this ref.
     pub fn blocks_of<'a>(&'a self, branch: &'a GitRef) -> impl Iterator<Item = &'a BlockV1> {
-        self.blocks
-            .iter()
-            .filter(|it| it.checks.iter().any(|it| it.covers(branch)))
+        self.blocks.iter().filter(|it| it.checks.iter().any(|it| it.covers(branch)))
     }
 
     /// The blocks whose checks a landing needs. `signed` is from the receipts of the checks that every landing needs.
-    pub fn touched_blocks<'a>(
-        &'a self,
-        branch: &'a GitRef,
-        signed: &[BlockScopeV1],
-    ) -> Vec<&'a BlockV1> {
-        self.blocks_of(branch)
-            .filter(|it| it.scope_in(signed).is_touched)
-            .collect()
+    pub fn touched_blocks<'a>(&'a self, branch: &'a GitRef, signed: &[BlockScopeV1]) -> Vec<&'a BlockV1> {
+        self.blocks_of(branch).filter(|it| it.scope_in(signed).is_touched).collect()
     }
 
     /// The blocks of a repository that are not archived. Each receipt of a named check has a scope for each of them.
-    pub fn ratified_blocks<'a>(
-        &'a self,
-        repository: &'a Name,
-    ) -> impl Iterator<Item = &'a BlockV1> {
-        self.blocks
-            .iter()
-            .filter(|it| it.branch.repository == *repository && !it.is_archived())
+    pub fn ratified_blocks<'a>(&'a self, repository: &'a Name) -> impl Iterator<Item = &'a BlockV1> {
+        self.blocks.iter().filter(|it| it.branch.repository == *repository && !it.is_archived())
     }
 
     /// All named checks, with those of blocks.
     pub fn all_checks(&self) -> impl Iterator<Item = &CheckV1> {
-        self.checks
-            .iter()
-            .chain(self.blocks.iter().flat_map(|it| &it.checks))
+        self.checks.iter().chain(self.blocks.iter().flat_map(|it| &it.checks))
     }
 
     /// The checks that a landing on this ref needs if it touches every block.
-    pub fn possible_checks_of<'a>(
-        &'a self,
-        branch: &'a GitRef,
-    ) -> impl Iterator<Item = &'a CheckV1> {
+    pub fn possible_checks_of<'a>(&'a self, branch: &'a GitRef) -> impl Iterator<Item = &'a CheckV1> {
         self.all_checks().filter(|it| it.covers(branch))
     }
 
     /// The boundary version and the contract version of a repository. They rise with those of each of its blocks,
     /// because a new boundary can include files of any candidate.
     pub fn block_versions(&self, repository: &Name) -> (u64, u64) {
-        let own = self
-            .blocks
-            .iter()
-            .filter(|it| it.branch.repository == *repository);
+        let own = self.blocks.iter().filter(|it| it.branch.repository == *repository);
         own.fold(FIRST_VERSIONS, |(boundary, contract), it| {
-            (
-                boundary.saturating_add(it.boundary_version),
-                contract.saturating_add(it.contract_version),
-            )
+            (boundary.saturating_add(it.boundary_version), contract.saturating_add(it.contract_version))
         })
     }
 
     /// The boundary version and the contract version that a proposal of this action must expect.
     pub fn versions_for(&self, payload: &ActionPayload) -> (u64, u64) {
-        payload.land().map_or(FIRST_VERSIONS, |it| {
-            self.block_versions(&it.resource.repository)
-        })
+        payload.land().map_or(FIRST_VERSIONS, |it| self.block_versions(&it.resource.repository))
     }
 
     /// `block` with the versions that follow those in force.
@@ -259,14 +219,9 @@ impl ConstitutionV1 {
         let old = self.block(&block.branch.repository, &block.name);
         let next = |version: u64, has_changed: bool| version.saturating_add(has_changed.into());
         BlockV1 {
-            boundary_version: old.map_or(1, |it| {
-                next(
-                    it.boundary_version,
-                    it.paths != block.paths || it.branch != block.branch,
-                )
-            }),
-            contract_version: old
-                .map_or(1, |it| next(it.contract_version, it.checks != block.checks)),
+            boundary_version: old
+                .map_or(1, |it| next(it.boundary_version, it.paths != block.paths || it.branch != block.branch)),
+            contract_version: old.map_or(1, |it| next(it.contract_version, it.checks != block.checks)),
             ..block
         }
     }
@@ -277,41 +232,24 @@ impl ConstitutionV1 {
     /// [`BadBlock`] with the first reason.
     pub fn after_block_change(&self, change: &BlockPayload) -> Result<ConstitutionV1, BadBlock> {
         let block = match change {
-            BlockPayload::Ratify(block) => {
-                self.check_ratification(block).map(|()| block.clone())?
-            }
+            BlockPayload::Ratify(block) => self.check_ratification(block).map(|()| block.clone())?,
             BlockPayload::Archive(repository, name) => {
-                let old = self
-                    .block(repository, name)
-                    .filter(|it| !it.is_archived())
-                    .ok_or(BadBlock::Unknown)?;
-                self.with_next_versions(BlockV1 {
-                    paths: Vec::new(),
-                    checks: Vec::new(),
-                    ..old.clone()
-                })
+                let old = self.block(repository, name).filter(|it| !it.is_archived()).ok_or(BadBlock::Unknown)?;
+                self.with_next_versions(BlockV1 { paths: Vec::new(), checks: Vec::new(), ..old.clone() })
             }
         };
         let mut next = self.successor();
-        next.blocks
-            .retain(|it| !it.is_named(&block.branch.repository, &block.name));
+        next.blocks.retain(|it| !it.is_named(&block.branch.repository, &block.name));
         next.blocks.push(block);
-        next.blocks
-            .sort_by_key(|it| (it.branch.repository.clone(), it.name.clone()));
-        (next.blocks.to_canonical().len() <= BLOCKS_BYTES_MAX)
-            .then_some(next)
-            .ok_or(BadBlock::Size)
+        next.blocks.sort_by_key(|it| (it.branch.repository.clone(), it.name.clone()));
+        (next.blocks.to_canonical().len() <= BLOCKS_BYTES_MAX).then_some(next).ok_or(BadBlock::Size)
     }
 
     fn check_ratification(&self, block: &BlockV1) -> Result<(), BadBlock> {
-        let are_patterns = block
-            .paths
-            .iter()
-            .all(|it| Pattern::new(it.as_str()).is_ok());
+        let are_patterns = block.paths.iter().all(|it| Pattern::new(it.as_str()).is_ok());
         if !are_patterns || !(1..=CHECK_LISTED_MAX).contains(&block.paths.len()) {
             Err(BadBlock::Paths)
-        } else if block.checks.is_empty() || !block.checks.iter().all(|it| it.covers(&block.branch))
-        {
+        } else if block.checks.is_empty() || !block.checks.iter().all(|it| it.covers(&block.branch)) {
             Err(BadBlock::Checks)
         } else if self.with_next_versions(block.clone()) != *block {
             Err(BadBlock::Versions)
@@ -326,10 +264,7 @@ impl ConstitutionV1 {
 impl ProposalV1 {
     /// What the envelope of a landing names as its block: the repository with both versions. `None` without blocks.
     pub fn block_id(&self) -> Option<Digest> {
-        let versions = (
-            self.expected_boundary_version,
-            self.expected_contract_version,
-        );
+        let versions = (self.expected_boundary_version, self.expected_contract_version);
         let land = self.payload.land().filter(|_| versions != FIRST_VERSIONS)?;
         let named = (land.resource.repository.clone(), versions).to_canonical();
         Some(Digest::of_parts(&[b"redlatch/v1/blocks\0", &named]))

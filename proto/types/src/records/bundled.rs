@@ -3,9 +3,7 @@
 
 use minicbor::{Decode, Encode};
 
-use super::action::{
-    ActionPayload, GrantPayload, KeyPayload, PromotionPayload, RosterPayload, SubjectPayload,
-};
+use super::action::{ActionPayload, GrantPayload, KeyPayload, PromotionPayload, RosterPayload, SubjectPayload};
 use super::admission::RepositoryV1;
 use super::base::Tier;
 use super::genesis::ClientIdentityV1;
@@ -111,14 +109,10 @@ impl SubjectPayload {
             SubjectPayload::Enrol(it) | SubjectPayload::Rotate(it) => it.clone(),
             SubjectPayload::Admit(it) => it.subject.clone(),
             SubjectPayload::AddRepository(it) => it.gate.clone(),
-            SubjectPayload::Rescope(id, scopes) => ClientIdentityV1 {
-                scopes: scopes.clone(),
-                ..enrolled(id)?.clone()
-            },
-            SubjectPayload::Readmit(id, admission) => ClientIdentityV1 {
-                admission_optional: Some(admission.clone()),
-                ..enrolled(id)?.clone()
-            },
+            SubjectPayload::Rescope(id, scopes) => ClientIdentityV1 { scopes: scopes.clone(), ..enrolled(id)?.clone() },
+            SubjectPayload::Readmit(id, admission) => {
+                ClientIdentityV1 { admission_optional: Some(admission.clone()), ..enrolled(id)?.clone() }
+            }
             SubjectPayload::Revoke(_) => return None,
         })
     }
@@ -142,14 +136,9 @@ impl ActionPayload {
             return Vec::new();
         };
         let keys = admit.human_keys.iter().cloned().map(KeyPayload::Enrol);
-        let grants = admit
-            .grant_optional
-            .iter()
-            .cloned()
-            .map(GrantPayload::Promote);
+        let grants = admit.grant_optional.iter().cloned().map(GrantPayload::Promote);
         let keys = keys.map(|it| ActionPayload::KeyChange(Box::new(it)));
-        keys.chain(grants.map(|it| ActionPayload::GrantChange(Box::new(it))))
-            .collect()
+        keys.chain(grants.map(|it| ActionPayload::GrantChange(Box::new(it)))).collect()
     }
 
     /// The subjects that get a grant or a voice by one of these payloads. They neither propose
@@ -158,10 +147,7 @@ impl ActionPayload {
         if let Some(admit) = self.admit() {
             let has_grant = admit.grant_optional.is_some();
             let person = has_grant.then(|| admit.subject.person());
-            return person
-                .into_iter()
-                .chain([&admit.subject.subject_id])
-                .collect();
+            return person.into_iter().chain([&admit.subject.subject_id]).collect();
         }
         let ActionPayload::GrantChange(change) = self else {
             return Vec::new();
@@ -169,9 +155,7 @@ impl ActionPayload {
         match &**change {
             GrantPayload::Renew(it) => vec![&it.subject_id],
             GrantPayload::Restore(it) => it.grants.iter().map(|it| &it.subject_id).collect(),
-            GrantPayload::Promote(_) | GrantPayload::Demote(..) | GrantPayload::Revoke(_) => {
-                Vec::new()
-            }
+            GrantPayload::Promote(_) | GrantPayload::Demote(..) | GrantPayload::Revoke(_) => Vec::new(),
         }
     }
 
@@ -183,9 +167,7 @@ impl ActionPayload {
                 matches!(**change, GrantPayload::Renew(_) | GrantPayload::Restore(_))
             }
             ActionPayload::SubjectChange(change) => match &**change {
-                SubjectPayload::Enrol(it) | SubjectPayload::Rotate(it) => {
-                    it.admission_optional.is_some()
-                }
+                SubjectPayload::Enrol(it) | SubjectPayload::Rotate(it) => it.admission_optional.is_some(),
                 SubjectPayload::Admit(_)
                 | SubjectPayload::AddRepository(_)
                 | SubjectPayload::Rescope(..)
@@ -193,18 +175,12 @@ impl ActionPayload {
                 SubjectPayload::Revoke(_) => false,
             },
             ActionPayload::RosterChange(change) => match &**change {
-                RosterPayload::Join(it) => {
-                    it.admission_optional.is_some() || it.joining_optional.is_some()
-                }
+                RosterPayload::Join(it) => it.admission_optional.is_some() || it.joining_optional.is_some(),
                 RosterPayload::Readmit(..) | RosterPayload::Builds(_) => true,
                 RosterPayload::Promote(_) | RosterPayload::Remove(_) => false,
             },
-            ActionPayload::VerifierSetChange(seats) => {
-                seats.iter().any(|it| it.admission_optional.is_some())
-            }
-            ActionPayload::AdoptHead(_)
-            | ActionPayload::BlockChange(_)
-            | ActionPayload::EvidenceChange(_) => true,
+            ActionPayload::VerifierSetChange(seats) => seats.iter().any(|it| it.admission_optional.is_some()),
+            ActionPayload::AdoptHead(_) | ActionPayload::BlockChange(_) | ActionPayload::EvidenceChange(_) => true,
             ActionPayload::Land(_)
             | ActionPayload::ReleasePromote(_)
             | ActionPayload::ConstitutionAmend(_)

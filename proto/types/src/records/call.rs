@@ -89,9 +89,7 @@ pub struct CallResultV1 {
 /// Whether an argument or input may have this name.
 pub fn is_parameter_name(name: &str) -> bool {
     let is_allowed = |it: u8| it.is_ascii_alphanumeric() || b"_-".contains(&it);
-    name.starts_with(|it: char| it.is_ascii_alphabetic())
-        && name.len() <= 64
-        && name.bytes().all(is_allowed)
+    name.starts_with(|it: char| it.is_ascii_alphabetic()) && name.len() <= 64 && name.bytes().all(is_allowed)
 }
 
 impl CallV1 {
@@ -102,11 +100,7 @@ impl CallV1 {
     }
 
     fn head_after(&self, old: &Bytes) -> Bytes {
-        let parts: [&[u8]; 3] = [
-            b"redlatch/v1/call-head\0",
-            &old.to_canonical(),
-            &self.to_canonical(),
-        ];
+        let parts: [&[u8]; 3] = [b"redlatch/v1/call-head\0", &old.to_canonical(), &self.to_canonical()];
         Bytes(Digest::of_parts(&parts).0.to_vec())
     }
 }
@@ -115,10 +109,7 @@ impl CallPayload {
     /// The call on a resource that has the head `old`.
     pub fn new(resource: ExternalResource, old: Bytes, call: CallV1) -> CallPayload {
         let new = call.head_after(&old);
-        CallPayload {
-            swap: SwapPayload { resource, old, new },
-            call,
-        }
+        CallPayload { swap: SwapPayload { resource, old, new }, call }
     }
 
     /// Whether the resource is one of calls, the new head follows from the call, and no name is invalid or repeated.

@@ -97,9 +97,7 @@ pub enum BadCheck {
     #[error("it needs 1 to {CHECK_LISTED_MAX} runners")]
     Runners,
     /// `defining_paths`, or a list of paths in `terms`.
-    #[error(
-        "it can have {CHECK_LISTED_MAX} paths, each relative and without empty, `.` or `..` parts"
-    )]
+    #[error("it can have {CHECK_LISTED_MAX} paths, each relative and without empty, `.` or `..` parts")]
     Paths,
 }
 
@@ -112,8 +110,7 @@ impl CheckV1 {
     /// Whether a landing on this ref needs the check.
     pub fn covers(&self, branch: &GitRef) -> bool {
         let mut prefixes = self.ref_prefixes.iter();
-        self.repository == branch.repository
-            && prefixes.any(|it| branch.reference.as_str().starts_with(it.as_str()))
+        self.repository == branch.repository && prefixes.any(|it| branch.reference.as_str().starts_with(it.as_str()))
     }
 
     /// The first of `paths` that is a defining path, or lies in one. Letter case is ignored, because some programs and
@@ -144,14 +141,7 @@ impl CheckV1 {
             Err(BadCheck::TimeLimit)
         } else if !is_bounded(self.runners.len()) {
             Err(BadCheck::Runners)
-        } else if ![
-            &self.defining_paths,
-            &terms.dependency_paths,
-            &terms.test_paths,
-        ]
-        .into_iter()
-        .all(are_paths)
-        {
+        } else if ![&self.defining_paths, &terms.dependency_paths, &terms.test_paths].into_iter().all(are_paths) {
             Err(BadCheck::Paths)
         } else {
             Ok(())
@@ -167,9 +157,7 @@ pub fn path_matcher(patterns: &[Text]) -> impl Fn(&str) -> bool + use<> {
     let patterns: Vec<_> = texts.map(|it| Pattern::new(&it)).collect();
     move |path| {
         let path = path.to_lowercase();
-        patterns
-            .iter()
-            .any(|it| it.as_ref().map_or(true, |it| it.matches(&path)))
+        patterns.iter().any(|it| it.as_ref().map_or(true, |it| it.matches(&path)))
     }
 }
 
@@ -218,21 +206,12 @@ impl CheckRequestV1 {
 
     /// Id of the job. All requests for one check of one commit on one base have the same id.
     pub fn job_id(&self) -> Digest {
-        job_id(
-            &self.land.candidate_digest(),
-            self.base_commit(),
-            &self.definition_digest,
-        )
+        job_id(&self.land.candidate_digest(), self.base_commit(), &self.definition_digest)
     }
 }
 
 fn job_id(candidate: &Digest, base: &Bytes, definition: &Digest) -> Digest {
-    Digest::of_parts(&[
-        b"redlatch/v1/check-job\0",
-        &candidate.0,
-        &definition.0,
-        &base.0,
-    ])
+    Digest::of_parts(&[b"redlatch/v1/check-job\0", &candidate.0, &definition.0, &base.0])
 }
 
 /// A request that the journal has accepted, with all that a runner needs.
@@ -283,11 +262,7 @@ impl GateReceiptV1 {
     /// Id of the job that the receipt answers. `None` unless it is about a named check.
     pub fn job_id(&self) -> Option<Digest> {
         let it = self.check_optional.as_ref()?;
-        Some(job_id(
-            &self.release_candidate_digest,
-            &it.base_commit,
-            &it.definition_digest,
-        ))
+        Some(job_id(&self.release_candidate_digest, &it.base_commit, &it.definition_digest))
     }
 }
 
@@ -311,18 +286,10 @@ mod tests {
     #[test]
     fn a_defining_path_covers_its_folder_and_every_letter_case() {
         let check = check(&["Makefile", ".cargo", "**/conftest.py"]);
-        for path in [
-            "makefile",
-            ".cargo/config.toml",
-            "conftest.py",
-            "a/b/conftest.py",
-        ] {
+        for path in ["makefile", ".cargo/config.toml", "conftest.py", "a/b/conftest.py"] {
             assert_eq!(check.first_defining(["src/lib.rs", path]), Some(path));
         }
-        assert_eq!(
-            check.first_defining(["a/Makefile", "Makefile.am", ".cargo2/x"]),
-            None
-        );
+        assert_eq!(check.first_defining(["a/Makefile", "Makefile.am", ".cargo2/x"]), None);
     }
 
     #[test]
@@ -333,30 +300,12 @@ mod tests {
             check.validate().err()
         };
         assert_eq!(fault(|_| {}), None);
-        assert_eq!(
-            fault(|it| it.ref_prefixes = vec![Text::lossy("main")]),
-            Some(BadCheck::Refs)
-        );
-        assert_eq!(
-            fault(|it| it.command = Text::lossy(" ")),
-            Some(BadCheck::Command)
-        );
-        assert_eq!(
-            fault(|it| it.time_limit_seconds = 0),
-            Some(BadCheck::TimeLimit)
-        );
+        assert_eq!(fault(|it| it.ref_prefixes = vec![Text::lossy("main")]), Some(BadCheck::Refs));
+        assert_eq!(fault(|it| it.command = Text::lossy(" ")), Some(BadCheck::Command));
+        assert_eq!(fault(|it| it.time_limit_seconds = 0), Some(BadCheck::TimeLimit));
         assert_eq!(fault(|it| it.runners.clear()), Some(BadCheck::Runners));
-        assert_eq!(
-            fault(|it| it.terms.setup_optional = Some(Text::lossy(""))),
-            Some(BadCheck::Setup)
-        );
-        assert_eq!(
-            fault(|it| it.terms.test_paths = vec![Text::lossy("/tests")]),
-            Some(BadCheck::Paths)
-        );
-        assert_eq!(
-            fault(|it| it.defining_paths = vec![Text::lossy("./a")]),
-            Some(BadCheck::Paths)
-        );
+        assert_eq!(fault(|it| it.terms.setup_optional = Some(Text::lossy(""))), Some(BadCheck::Setup));
+        assert_eq!(fault(|it| it.terms.test_paths = vec![Text::lossy("/tests")]), Some(BadCheck::Paths));
+        assert_eq!(fault(|it| it.defining_paths = vec![Text::lossy("./a")]), Some(BadCheck::Paths));
     }
 }

@@ -8,10 +8,7 @@ use super::base::{ActionClass, AuthorityVariant, RatificationLabel, Tier};
 use super::binding::CommonBindingSet;
 use crate::bytes::Digest;
 use crate::codec::Canonical;
-use crate::ids::{
-    CapabilityId, EventId, GrantId, IntentDigest, KeyEpoch, Name, RosterEpoch, SubjectId,
-    VerifierId,
-};
+use crate::ids::{CapabilityId, EventId, GrantId, IntentDigest, KeyEpoch, Name, RosterEpoch, SubjectId, VerifierId};
 
 /// The quorum's decision. Signed with the group key. Every replica builds the same bytes from its
 /// own state and the votes.
@@ -180,10 +177,7 @@ pub struct AutonomyCapabilityV1 {
 impl AutonomyCapabilityV1 {
     /// The nonce of the capability that is issued from this decision.
     pub fn nonce_of(authority_decision_digest: &Digest) -> Digest {
-        Digest::of_parts(&[
-            b"redlatch/v1/capability-nonce\0",
-            &authority_decision_digest.0,
-        ])
+        Digest::of_parts(&[b"redlatch/v1/capability-nonce\0", &authority_decision_digest.0])
     }
 
     /// The capability's id: the digest of the record.

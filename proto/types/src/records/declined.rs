@@ -31,12 +31,8 @@ impl ContentsV1 {
 
     /// Whether this statement names every object of `actual`. A statement without ancestors names too few.
     pub fn covers(&self, actual: &ContentsV1) -> bool {
-        let lists = self
-            .ancestors_optional
-            .as_ref()
-            .zip(actual.ancestors_optional.as_ref());
-        self.tree == actual.tree
-            && lists.is_some_and(|(stated, actual)| actual.iter().all(|it| stated.contains(it)))
+        let lists = self.ancestors_optional.as_ref().zip(actual.ancestors_optional.as_ref());
+        self.tree == actual.tree && lists.is_some_and(|(stated, actual)| actual.iter().all(|it| stated.contains(it)))
     }
 }
 
@@ -91,11 +87,7 @@ impl fmt::Display for EarlierDeclineV1 {
             DeclineRelation::Unknown => "a landing in this repository",
         };
         match &self.decliner_optional {
-            Some(it) => write!(
-                f,
-                "{} has declined {what} (intent {})",
-                it.person, it.intent_digest
-            )?,
+            Some(it) => write!(f, "{} has declined {what} (intent {})", it.person, it.intent_digest)?,
             None => write!(f, "a person has probably declined {what} long ago")?,
         }
         if self.relation == DeclineRelation::Unknown {

@@ -229,17 +229,13 @@ pub enum BadRule {
     #[error("the bound of the error rate must be above 0% and below 100%")]
     Bound,
     /// A duration.
-    #[error(
-        "each time can be {EVIDENCE_SECONDS_MAX} seconds, and a measurement must outlast the delay of a mode"
-    )]
+    #[error("each time can be {EVIDENCE_SECONDS_MAX} seconds, and a measurement must outlast the delay of a mode")]
     Times,
     /// `canary_actions`.
     #[error("the canary must allow at least 1 action")]
     Canary,
     /// `releases` or `mode_release_optional`.
-    #[error(
-        "it can list {RELEASES_MAX} releases, ascending by name, and the release for modes must be among them"
-    )]
+    #[error("it can list {RELEASES_MAX} releases, ascending by name, and the release for modes must be among them")]
     Releases,
     /// One of `releases`.
     #[error(transparent)]
@@ -257,11 +253,7 @@ impl MetricSpecV1 {
         valid_seconds: 7 * DAY_SECONDS,
     };
     /// The default for reviewers.
-    pub const REVIEWER: MetricSpecV1 = MetricSpecV1 {
-        cases_min: 200,
-        high_risk_min: 30,
-        ..MetricSpecV1::AGENT
-    };
+    pub const REVIEWER: MetricSpecV1 = MetricSpecV1 { cases_min: 200, high_risk_min: 30, ..MetricSpecV1::AGENT };
 
     /// The digest that measurements name.
     pub fn digest(&self) -> Digest {
@@ -301,13 +293,8 @@ impl EvidenceRuleV1 {
 
     /// Whether the rule relies on this subject's key.
     pub fn lists(&self, subject: &SubjectId) -> bool {
-        let of_releases = self
-            .releases
-            .iter()
-            .flat_map(|it| [&it.runners, &it.reviewers]);
-        of_releases
-            .chain([&self.runners, &self.reviewers])
-            .any(|it| it.contains(subject))
+        let of_releases = self.releases.iter().flat_map(|it| [&it.runners, &it.reviewers]);
+        of_releases.chain([&self.runners, &self.reviewers]).any(|it| it.contains(subject))
     }
 
     /// Checks the fields.
@@ -316,10 +303,7 @@ impl EvidenceRuleV1 {
     /// [`BadRule`] names the first invalid field.
     pub fn validate(&self) -> Result<(), BadRule> {
         for parties in [&self.runners, &self.reviewers] {
-            ensure(
-                parties.is_empty() || is_set(parties, RUN_PARTIES_MAX),
-                BadRule::Parties,
-            )?;
+            ensure(parties.is_empty() || is_set(parties, RUN_PARTIES_MAX), BadRule::Parties)?;
         }
         for spec in [&self.agent_spec, &self.reviewer_spec] {
             let are_counts = spec.cases_min <= CASES_MAX
@@ -327,14 +311,8 @@ impl EvidenceRuleV1 {
                 && spec.high_risk_min <= spec.cases_min;
             ensure(are_counts, BadRule::Counts)?;
             ensure((1..MILLION).contains(&spec.error_ppm_max), BadRule::Bound)?;
-            let longest = spec
-                .valid_seconds
-                .max(spec.reversal_seconds)
-                .max(self.canary_seconds);
-            ensure(
-                longest <= EVIDENCE_SECONDS_MAX && self.mode_delay_seconds < spec.valid_seconds,
-                BadRule::Times,
-            )?;
+            let longest = spec.valid_seconds.max(spec.reversal_seconds).max(self.canary_seconds);
+            ensure(longest <= EVIDENCE_SECONDS_MAX && self.mode_delay_seconds < spec.valid_seconds, BadRule::Times)?;
         }
         ensure(self.canary_actions > 0, BadRule::Canary)?;
         let is_listed = |name: &Name| self.releases.iter().any(|it| it.name == *name);
@@ -342,10 +320,7 @@ impl EvidenceRuleV1 {
             && self.releases.is_sorted_by(|a, b| a.name < b.name)
             && self.mode_release_optional.iter().all(is_listed);
         ensure(are_releases, BadRule::Releases)?;
-        Ok(self
-            .releases
-            .iter()
-            .try_for_each(ReleaseTermsV1::validate)?)
+        Ok(self.releases.iter().try_for_each(ReleaseTermsV1::validate)?)
     }
 }
 
@@ -363,10 +338,7 @@ impl CohortV1 {
 
     /// All landings in one repository. Reviewers are measured in these cohorts.
     pub fn of_landings(subject: &SubjectId, role: CaseRole, repository: &Name) -> CohortV1 {
-        let refs = ResourceScope {
-            repository: repository.clone(),
-            ref_prefix: Text::lossy("refs/"),
-        };
+        let refs = ResourceScope { repository: repository.clone(), ref_prefix: Text::lossy("refs/") };
         CohortV1 {
             subject_id: subject.clone(),
             role,
@@ -378,9 +350,7 @@ impl CohortV1 {
 
     /// Each action with each set of resources. Every part needs cases of its own.
     pub fn parts(&self) -> impl Iterator<Item = (ActionClass, &ResourceScope)> {
-        self.action_classes
-            .iter()
-            .flat_map(|action| self.resources.iter().map(move |it| (*action, it)))
+        self.action_classes.iter().flat_map(|action| self.resources.iter().map(move |it| (*action, it)))
     }
 
     /// Digest of the canonical bytes.

@@ -161,10 +161,7 @@ mod tests {
 
     fn candidate(commit: u8) -> Digest {
         let land = LandPayload {
-            resource: GitRef {
-                repository: "repo".parse().unwrap(),
-                reference: Text::lossy("refs/heads/main"),
-            },
+            resource: GitRef { repository: "repo".parse().unwrap(), reference: Text::lossy("refs/heads/main") },
             old: Bytes(vec![]),
             new: Bytes(vec![commit; 20]),
         };
@@ -200,40 +197,16 @@ mod tests {
     #[test]
     fn a_receipt_serves_its_own_candidate_and_only_if_something_was_checked() {
         assert_eq!(receipt().check(&candidate(1)), Ok(()));
-        assert_eq!(
-            receipt().check(&candidate(2)),
-            Err(NoEvidence::OtherCandidate)
-        );
+        assert_eq!(receipt().check(&candidate(2)), Err(NoEvidence::OtherCandidate));
         type Change = fn(&mut GateReceiptV1);
         let changes: [(Change, NoEvidence); 8] = [
-            (
-                |r| r.verdict_and_findings.verdict = GateVerdict::Failed,
-                NoEvidence::Failed,
-            ),
-            (
-                |r| r.verdict_and_findings.verdict = GateVerdict::NothingChecked,
-                NoEvidence::NothingChecked,
-            ),
-            (
-                |r| r.verdict_and_findings.log_bytes = 0,
-                NoEvidence::NothingChecked,
-            ),
-            (
-                |r| r.command = Text::lossy("  "),
-                NoEvidence::NothingChecked,
-            ),
-            (
-                |r| r.verdict_and_findings.exit_code_optional = Some(1),
-                NoEvidence::Contradiction,
-            ),
-            (
-                |r| r.verdict_and_findings.exit_code_optional = None,
-                NoEvidence::Contradiction,
-            ),
-            (
-                |r| r.verdict_and_findings.ended_at_clock = 9,
-                NoEvidence::Contradiction,
-            ),
+            (|r| r.verdict_and_findings.verdict = GateVerdict::Failed, NoEvidence::Failed),
+            (|r| r.verdict_and_findings.verdict = GateVerdict::NothingChecked, NoEvidence::NothingChecked),
+            (|r| r.verdict_and_findings.log_bytes = 0, NoEvidence::NothingChecked),
+            (|r| r.command = Text::lossy("  "), NoEvidence::NothingChecked),
+            (|r| r.verdict_and_findings.exit_code_optional = Some(1), NoEvidence::Contradiction),
+            (|r| r.verdict_and_findings.exit_code_optional = None, NoEvidence::Contradiction),
+            (|r| r.verdict_and_findings.ended_at_clock = 9, NoEvidence::Contradiction),
             (|r| r.generated_at_clock = 19, NoEvidence::Contradiction),
         ];
         for (at, (change, expected)) in changes.into_iter().enumerate() {
@@ -245,17 +218,11 @@ mod tests {
 
     #[test]
     fn a_signed_gate_record_opens_only_as_its_own_type() {
-        let scope = Scope {
-            organism_id: OrganismId(Digest::ZERO),
-            organism_epoch: 1,
-        };
+        let scope = Scope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 };
         let key = SigningKey::from_seed([7; 32]);
         let sealed = Envelope::seal(scope, &key, &receipt());
         let received = Envelope::from_canonical(&sealed.to_canonical()).unwrap();
-        assert_eq!(
-            *received.open::<GateReceiptV1>().unwrap().record(),
-            receipt()
-        );
+        assert_eq!(*received.open::<GateReceiptV1>().unwrap().record(), receipt());
         assert!(received.open::<CandidatePushV1>().is_err());
         let mut altered = sealed;
         altered.body.0[3] ^= 1;

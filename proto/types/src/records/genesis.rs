@@ -7,9 +7,7 @@ use minicbor::{Decode, Encode};
 
 use super::admission::AdmissionV1;
 use super::base::{ActorKind, Text, words};
-use super::governance::{
-    AutonomyActivationReceiptV1, AutonomyGrantV1, ConstitutionV1, SafetyKernelV1,
-};
+use super::governance::{AutonomyActivationReceiptV1, AutonomyGrantV1, ConstitutionV1, SafetyKernelV1};
 use super::human::HumanKeyV1;
 use super::roster::RosterV1;
 use crate::bytes::PublicKey;
@@ -128,9 +126,6 @@ impl GenesisV1 {
 
     /// The scope of signatures in organism epoch 1, including the one over the genesis.
     pub fn scope(&self) -> Scope {
-        Scope {
-            organism_id: self.organism_id(),
-            organism_epoch: 1,
-        }
+        Scope { organism_id: self.organism_id(), organism_epoch: 1 }
     }
 }

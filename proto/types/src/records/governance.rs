@@ -18,9 +18,7 @@ use super::root::RootActV1;
 use super::served_paths::ServedPathsV1;
 use crate::bytes::{Digest, PublicKey};
 use crate::codec::Canonical;
-use crate::ids::{
-    AutonomyEpoch, ConstitutionEpoch, FailureDomain, GrantId, KeyEpoch, Name, SubjectId, VerifierId,
-};
+use crate::ids::{AutonomyEpoch, ConstitutionEpoch, FailureDomain, GrantId, KeyEpoch, Name, SubjectId, VerifierId};
 use crate::limits::DAY_MS;
 
 /// The safety kernel: minimum requirements, and pinned keys and builds. Only the offline root key
@@ -257,12 +255,7 @@ impl ConstitutionV1 {
     pub fn quorum_policy_digest(&self) -> Digest {
         let spec = &self.independence_spec;
         Digest::of(
-            &(
-                spec.quorum_threshold,
-                spec.minimum_failure_domains,
-                self.quorum_signature_required,
-            )
-                .to_canonical(),
+            &(spec.quorum_threshold, spec.minimum_failure_domains, self.quorum_signature_required).to_canonical(),
         )
     }
 }

@@ -12,9 +12,7 @@ use super::old_tests::OldTestsV1;
 use super::refs::PullRequestV1;
 use crate::bytes::Digest;
 use crate::codec::Canonical;
-use crate::ids::{
-    AutonomyEpoch, ConstitutionEpoch, EventId, GrantId, IntentDigest, MissionId, Name, SubjectId,
-};
+use crate::ids::{AutonomyEpoch, ConstitutionEpoch, EventId, GrantId, IntentDigest, MissionId, Name, SubjectId};
 
 /// An action with its proposer, the authority that must decide, and the state that it expects. If
 /// that state has changed, the journal refuses the action. A changed request needs a new intent

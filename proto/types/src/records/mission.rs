@@ -102,10 +102,7 @@ impl BranchKind {
 
     /// Whether it needs the feature level of runs. Such a branch ends as soon as it no longer blocks the work.
     pub fn is_of_runs(self) -> bool {
-        matches!(
-            self,
-            BranchKind::Stalled | BranchKind::Delegation | BranchKind::CarryForward
-        )
+        matches!(self, BranchKind::Stalled | BranchKind::Delegation | BranchKind::CarryForward)
     }
 }
 
@@ -171,10 +168,7 @@ impl ContractV1 {
         if let Some(channel) = self.channel() {
             return Some(ResourceRef::External(channel).id());
         }
-        let git_ref = GitRef {
-            repository: self.place.clone(),
-            reference: self.target.clone(),
-        };
+        let git_ref = GitRef { repository: self.place.clone(), reference: self.target.clone() };
         let is_landing = self.method == ProofMethod::Landing;
         is_landing.then(|| ResourceRef::GitRef(git_ref).id())
     }
@@ -205,9 +199,7 @@ impl ContractV1 {
             Err(MissingField::Place)
         } else if is_empty(&self.expected) || fixed.is_some_and(|it| it != self.expected.as_str()) {
             Err(MissingField::Expected)
-        } else if self.method.needs_runner() == self.verifiers.is_empty()
-            || !is_list(&self.verifiers)
-        {
+        } else if self.method.needs_runner() == self.verifiers.is_empty() || !is_list(&self.verifiers) {
             Err(MissingField::Verifiers)
         } else if self.phase == StepPhase::Reset && self.method != ProofMethod::Readback {
             Err(MissingField::Reset)
@@ -220,26 +212,12 @@ impl ContractV1 {
 
     fn check_terms(&self, places: &[Name]) -> Result<(), BadTerms> {
         let terms = &self.terms;
-        ensure(
-            self.phase != StepPhase::Readiness || terms.is_empty(),
-            BadTerms::Readiness,
-        )?;
+        ensure(self.phase != StepPhase::Readiness || terms.is_empty(), BadTerms::Readiness)?;
         if let Some(work) = &terms.work_optional {
             ensure(self.landing() == Some(work.branch.id()), BadTerms::Target)?;
-            ensure(
-                self.task_optional
-                    .iter()
-                    .any(|it| !it.as_str().trim().is_empty()),
-                BadTerms::Task,
-            )?;
+            ensure(self.task_optional.iter().any(|it| !it.as_str().trim().is_empty()), BadTerms::Task)?;
         }
-        ensure(
-            terms
-                .panel_optional
-                .iter()
-                .all(|it| it.repository == self.place),
-            BadTerms::Target,
-        )?;
+        ensure(terms.panel_optional.iter().all(|it| it.repository == self.place), BadTerms::Target)?;
         terms.check(places)
     }
 }

@@ -3,9 +3,7 @@
 use minicbor::{Decode, Encode};
 
 use super::base::LongText;
-use super::mission::{
-    BranchKind, MissionAnswerV1, MissionDisposition, MissionReadingV1, ProofMethod, StepPhase,
-};
+use super::mission::{BranchKind, MissionAnswerV1, MissionDisposition, MissionReadingV1, ProofMethod, StepPhase};
 use super::run::RunChange;
 use super::step_terms::StepTermsV1;
 use crate::bytes::Digest;

@@ -37,19 +37,9 @@ impl OldTestsV1 {
 
     /// Why persons decide. Empty if the tests are not weakened.
     pub fn reasons(&self) -> Vec<String> {
-        let log = self
-            .log_digest_optional
-            .map(|it| format!(" (redlatch check log {it})"))
-            .unwrap_or_default();
-        let failure = self
-            .failure_optional
-            .iter()
-            .map(|it| format!("the commit fails the base's tests: {it}{log}"));
-        self.change_optional
-            .iter()
-            .map(ToString::to_string)
-            .chain(failure)
-            .collect()
+        let log = self.log_digest_optional.map(|it| format!(" (redlatch check log {it})")).unwrap_or_default();
+        let failure = self.failure_optional.iter().map(|it| format!("the commit fails the base's tests: {it}{log}"));
+        self.change_optional.iter().map(ToString::to_string).chain(failure).collect()
     }
 }
 
@@ -57,12 +47,7 @@ impl CheckV1 {
     /// Digest of the test paths among the changed paths, in any order. `None` if there is no such path.
     pub fn changed_tests(&self, changed: &[String]) -> Option<Digest> {
         let is_test = path_matcher(&self.terms.test_paths);
-        let mut digests = Vec::from_iter(
-            changed
-                .iter()
-                .filter(|it| is_test(it))
-                .map(|it| Digest::of(it.as_bytes())),
-        );
+        let mut digests = Vec::from_iter(changed.iter().filter(|it| is_test(it)).map(|it| Digest::of(it.as_bytes())));
         digests.sort();
         (!digests.is_empty()).then(|| Digest::of(&digests.to_canonical()))
     }

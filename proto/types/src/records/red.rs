@@ -167,22 +167,12 @@ impl RedScope {
     /// The scope for the number and bytes of a verdict. `None` if this build does not know them.
     pub fn from_kind_and_value(kind: u64, value: &Bytes) -> Option<RedScope> {
         match kind {
-            1 => IntentDigest::from_canonical(&value.0)
-                .ok()
-                .map(RedScope::Intent),
-            2 => MissionId::from_canonical(&value.0)
-                .ok()
-                .map(RedScope::Mission),
-            3 => SubjectId::from_canonical(&value.0)
-                .ok()
-                .map(RedScope::Subject),
-            4 => ActionClass::from_canonical(&value.0)
-                .ok()
-                .map(RedScope::ActionClass),
+            1 => IntentDigest::from_canonical(&value.0).ok().map(RedScope::Intent),
+            2 => MissionId::from_canonical(&value.0).ok().map(RedScope::Mission),
+            3 => SubjectId::from_canonical(&value.0).ok().map(RedScope::Subject),
+            4 => ActionClass::from_canonical(&value.0).ok().map(RedScope::ActionClass),
             5 if value.0.is_empty() => Some(RedScope::Everything),
-            6 => Name::from_canonical(&value.0)
-                .ok()
-                .map(RedScope::Repository),
+            6 => Name::from_canonical(&value.0).ok().map(RedScope::Repository),
             _ => None,
         }
     }
@@ -205,9 +195,7 @@ impl fmt::Display for RedScope {
 
 /// The text is not a scope.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "{0:?} is not intent:DIGEST, mission:NAME, subject:NAME, action:CLASS, repository:NAME or everything"
-)]
+#[error("{0:?} is not intent:DIGEST, mission:NAME, subject:NAME, action:CLASS, repository:NAME or everything")]
 pub struct NotAScope(String);
 
 impl FromStr for RedScope {

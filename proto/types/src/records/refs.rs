@@ -32,13 +32,8 @@ pub struct ProtectionV1 {
 impl ProtectionV1 {
     /// Whether every prefix is one of branches or of tags.
     pub fn is_valid(&self) -> bool {
-        let is_prefix = |it: &Text| {
-            ["refs/heads/", TAGS]
-                .iter()
-                .any(|kind| it.as_str().starts_with(kind))
-        };
-        self.ref_prefixes.len() <= crate::limits::CHECK_LISTED_MAX
-            && self.ref_prefixes.iter().all(is_prefix)
+        let is_prefix = |it: &Text| ["refs/heads/", TAGS].iter().any(|kind| it.as_str().starts_with(kind));
+        self.ref_prefixes.len() <= crate::limits::CHECK_LISTED_MAX && self.ref_prefixes.iter().all(is_prefix)
     }
 
     /// Whether only a decision moves this ref. Letter case is ignored, because some file systems ignore it.
@@ -49,42 +44,26 @@ impl ProtectionV1 {
         let hides = |prefix: &str| {
             let short = prefix.trim_start_matches("refs/heads/");
             let is_hidden_by = |it: &&str| begins(&format!("{TAGS}{it}{short}"));
-            !short.is_empty()
-                && ["", "heads/", "origin/", "remotes/origin/"]
-                    .iter()
-                    .any(is_hidden_by)
+            !short.is_empty() && ["", "heads/", "origin/", "remotes/origin/"].iter().any(is_hidden_by)
         };
         // With a branch `release`, git cannot create `release/1`.
         let blocks = |prefix: &str| prefix.to_lowercase().starts_with(&format!("{reference}/"));
         self.ref_prefixes.is_empty()
             || !["refs/heads/", TAGS, "refs/notes/"].into_iter().any(begins)
-            || [
-                FENCES.trim_end_matches('/'),
-                "refs/heads/refs/",
-                "refs/tags/refs/",
-            ]
-            .into_iter()
-            .any(begins)
-            || self
-                .ref_prefixes
-                .iter()
-                .any(|it| begins(it.as_str()) || hides(it.as_str()) || blocks(it.as_str()))
+            || [FENCES.trim_end_matches('/'), "refs/heads/refs/", "refs/tags/refs/"].into_iter().any(begins)
+            || self.ref_prefixes.iter().any(|it| begins(it.as_str()) || hides(it.as_str()) || blocks(it.as_str()))
     }
 }
 
 impl ConstitutionV1 {
     /// Whether only a decision moves this ref.
     pub fn protects(&self, reference: &GitRef) -> bool {
-        self.protection_of(&reference.repository)
-            .covers(reference.reference.as_str())
+        self.protection_of(&reference.repository).covers(reference.reference.as_str())
     }
 
     /// The protection of a repository. Unless persons have decided otherwise, it covers all refs.
     pub fn protection_of(&self, repository: &Name) -> ProtectionV1 {
-        let decided = self
-            .protections
-            .iter()
-            .find(|it| it.repository == *repository);
+        let decided = self.protections.iter().find(|it| it.repository == *repository);
         decided.cloned().unwrap_or(ProtectionV1 {
             repository: repository.clone(),
             ref_prefixes: Vec::new(),
@@ -163,9 +142,7 @@ mod tests {
     fn only_ordinary_refs_outside_the_prefixes_are_free() {
         let mut protection = ProtectionV1 {
             repository: "demo".parse().expect("a name"),
-            ref_prefixes: ["refs/heads/main", "refs/heads/release/"]
-                .map(Text::lossy)
-                .into(),
+            ref_prefixes: ["refs/heads/main", "refs/heads/release/"].map(Text::lossy).into(),
             allows_submodules: false,
         };
         let protected = [
@@ -187,12 +164,7 @@ mod tests {
         for name in protected {
             assert!(protection.covers(&format!("refs/{name}")), "{name}");
         }
-        for name in [
-            "refs/heads/topic",
-            "refs/heads/a/main",
-            "refs/tags/v1",
-            "refs/notes/commits",
-        ] {
+        for name in ["refs/heads/topic", "refs/heads/a/main", "refs/tags/v1", "refs/notes/commits"] {
             assert!(!protection.covers(name), "{name}");
         }
         protection.ref_prefixes.clear();

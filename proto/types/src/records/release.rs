@@ -17,8 +17,7 @@ use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
 use crate::ids::{Name, SubjectId};
 use crate::limits::{
-    CHECK_SECONDS_MAX, RELEASE_BYTES_MAX, RELEASE_LISTED_MAX, RELEASE_TERMS_BYTES_MAX,
-    RUN_PARTIES_MAX,
+    CHECK_SECONDS_MAX, RELEASE_BYTES_MAX, RELEASE_LISTED_MAX, RELEASE_TERMS_BYTES_MAX, RUN_PARTIES_MAX,
 };
 
 /// How the path of every channel begins.
@@ -139,9 +138,7 @@ pub struct ManifestV1 {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum BadRelease {
     /// `gates` or `final_gate`.
-    #[error(
-        "a release can have {RELEASE_LISTED_MAX} gates, each with a name of its own and no empty command"
-    )]
+    #[error("a release can have {RELEASE_LISTED_MAX} gates, each with a name of its own and no empty command")]
     Gates,
     /// `rehearsal`.
     #[error("the rehearsal must be a gate with a command")]
@@ -150,9 +147,7 @@ pub enum BadRelease {
     #[error("the time limit must be 1 to {CHECK_SECONDS_MAX} seconds")]
     TimeLimit,
     /// `runners` or `reviewers`.
-    #[error(
-        "a release needs 1 to {RUN_PARTIES_MAX} different runners, and 1 to {RUN_PARTIES_MAX} different reviewers"
-    )]
+    #[error("a release needs 1 to {RUN_PARTIES_MAX} different runners, and 1 to {RUN_PARTIES_MAX} different reviewers")]
     Parties,
     /// The size of the terms.
     #[error(
@@ -173,34 +168,24 @@ pub enum BadRelease {
     )]
     Files,
     /// The steps of the mission.
-    #[error(
-        "a mission promotes one manifest, first to canary and then to stable, in steps without workers"
-    )]
+    #[error("a mission promotes one manifest, first to canary and then to stable, in steps without workers")]
     Steps,
 }
 
 impl ReleaseTermsV1 {
     /// The resource of a channel. Its head is the digest of a manifest.
     pub fn resource(&self, channel: ReleaseChannel) -> ExternalResource {
-        ExternalResource {
-            realm: self.realm.clone(),
-            path: Text::lossy(&format!("{RELEASES}{}/{channel}", self.name)),
-        }
+        ExternalResource { realm: self.realm.clone(), path: Text::lossy(&format!("{RELEASES}{}/{channel}", self.name)) }
     }
 
     /// The channel that a resource is.
     pub fn channel_of(&self, resource: &ExternalResource) -> Option<ReleaseChannel> {
-        ReleaseChannel::ALL
-            .iter()
-            .copied()
-            .find(|it| self.resource(*it) == *resource)
+        ReleaseChannel::ALL.iter().copied().find(|it| self.resource(*it) == *resource)
     }
 
     /// Name and command of each gate that must pass.
     pub fn required(&self) -> impl Iterator<Item = (&Name, &Text)> {
-        self.gates
-            .iter()
-            .filter_map(|it| Some((&it.name, it.command_optional.as_ref()?)))
+        self.gates.iter().filter_map(|it| Some((&it.name, it.command_optional.as_ref()?)))
     }
 
     /// Checks the fields.
@@ -208,39 +193,17 @@ impl ReleaseTermsV1 {
     /// # Errors
     /// [`BadRelease`] names the first invalid field.
     pub fn validate(&self) -> Result<(), BadRelease> {
-        let names = Vec::from_iter(
-            self.gates
-                .iter()
-                .map(|it| &it.name)
-                .chain([&self.final_gate]),
-        );
-        let has_commands = self
-            .required()
-            .all(|(_, it)| !it.as_str().trim().is_empty());
-        ensure(
-            is_set(&names, RELEASE_LISTED_MAX) && has_commands,
-            BadRelease::Gates,
-        )?;
-        ensure(
-            self.required().any(|(it, _)| *it == self.rehearsal),
-            BadRelease::Rehearsal,
-        )?;
-        ensure(
-            (1..=CHECK_SECONDS_MAX).contains(&self.time_limit_seconds),
-            BadRelease::TimeLimit,
-        )?;
+        let names = Vec::from_iter(self.gates.iter().map(|it| &it.name).chain([&self.final_gate]));
+        let has_commands = self.required().all(|(_, it)| !it.as_str().trim().is_empty());
+        ensure(is_set(&names, RELEASE_LISTED_MAX) && has_commands, BadRelease::Gates)?;
+        ensure(self.required().any(|(it, _)| *it == self.rehearsal), BadRelease::Rehearsal)?;
+        ensure((1..=CHECK_SECONDS_MAX).contains(&self.time_limit_seconds), BadRelease::TimeLimit)?;
         ensure(
             is_set(&self.runners, RUN_PARTIES_MAX) && is_set(&self.reviewers, RUN_PARTIES_MAX),
             BadRelease::Parties,
         )?;
-        ensure(
-            self.branch.reference.as_str().starts_with("refs/"),
-            BadRelease::Commit,
-        )?;
-        ensure(
-            self.to_canonical().len() <= RELEASE_TERMS_BYTES_MAX,
-            BadRelease::Size,
-        )
+        ensure(self.branch.reference.as_str().starts_with("refs/"), BadRelease::Commit)?;
+        ensure(self.to_canonical().len() <= RELEASE_TERMS_BYTES_MAX, BadRelease::Size)
     }
 }
 
@@ -249,9 +212,7 @@ fn is_word(text: &Text) -> bool {
     let text = text.as_str();
     text.len() <= WORD_LEN_MAX
         && text.starts_with(|it: char| it.is_ascii_alphanumeric())
-        && text
-            .bytes()
-            .all(|it| it.is_ascii_alphanumeric() || b"._+~@-".contains(&it))
+        && text.bytes().all(|it| it.is_ascii_alphanumeric() || b"._+~@-".contains(&it))
 }
 
 impl ManifestV1 {
@@ -272,9 +233,7 @@ impl ManifestV1 {
 
     /// The artifacts, and the three files about them.
     pub fn files(&self) -> impl Iterator<Item = &ReleaseFileV1> {
-        self.artifacts
-            .iter()
-            .chain([&self.sbom, &self.provenance, &self.rollback_plan])
+        self.artifacts.iter().chain([&self.sbom, &self.provenance, &self.rollback_plan])
     }
 
     /// The digests of all files, ascending and without repeats. The receipt of a passed gate has exactly these.
@@ -289,10 +248,7 @@ impl ManifestV1 {
     pub fn validate(&self) -> Result<(), BadRelease> {
         self.terms.validate()?;
         ensure(matches!(self.commit.0.len(), 20 | 32), BadRelease::Commit)?;
-        ensure(
-            is_word(&self.version) && self.files().all(|it| is_word(&it.name)),
-            BadRelease::Word,
-        )?;
+        ensure(is_word(&self.version) && self.files().all(|it| is_word(&it.name)), BadRelease::Word)?;
         // Some file systems ignore letter case.
         let names = Vec::from_iter(self.files().map(|it| it.name.as_str().to_lowercase()));
         let bytes = self.files().map(|it| it.bytes).fold(0, u64::saturating_add);
@@ -304,10 +260,7 @@ impl ManifestV1 {
     }
 
     fn places(&self) -> impl Iterator<Item = &Name> {
-        self.terms
-            .hosts
-            .iter()
-            .chain([&self.terms.realm, &self.terms.branch.repository])
+        self.terms.hosts.iter().chain([&self.terms.realm, &self.terms.branch.repository])
     }
 
     /// The mission that promotes this candidate. After the deadline of a step the journal calls a founder.
@@ -346,9 +299,7 @@ impl ManifestV1 {
 impl BriefV1 {
     /// The candidate, if the mission is a release.
     pub fn manifest(&self) -> Option<&ManifestV1> {
-        self.steps
-            .iter()
-            .find_map(|it| it.terms.release_optional.as_deref())
+        self.steps.iter().find_map(|it| it.terms.release_optional.as_deref())
     }
 
     pub(super) fn check_release(&self) -> Result<(), BadRelease> {
@@ -358,28 +309,17 @@ impl BriefV1 {
         manifest.validate()?;
         let channels = self.steps.iter().filter_map(|step| {
             let is_same = step.terms.release_optional.as_deref()? == manifest;
-            Some(
-                step.channel()
-                    .filter(|_| is_same)
-                    .and_then(|it| manifest.terms.channel_of(&it)),
-            )
+            Some(step.channel().filter(|_| is_same).and_then(|it| manifest.terms.channel_of(&it)))
         });
         let are_steps = channels.eq(ReleaseChannel::ALL.iter().copied().map(Some));
-        ensure(
-            are_steps && manifest.places().all(|it| self.places.contains(it)),
-            BadRelease::Steps,
-        )
+        ensure(are_steps && manifest.places().all(|it| self.places.contains(it)), BadRelease::Steps)
     }
 }
 
 impl ContractV1 {
     /// The channel that must get the candidate, if a promotion proves the contract.
     pub fn channel(&self) -> Option<ExternalResource> {
-        let is_promotion =
-            self.method == ProofMethod::Landing && self.terms.release_optional.is_some();
-        is_promotion.then(|| ExternalResource {
-            realm: self.place.clone(),
-            path: self.target.clone(),
-        })
+        let is_promotion = self.method == ProofMethod::Landing && self.terms.release_optional.is_some();
+        is_promotion.then(|| ExternalResource { realm: self.place.clone(), path: self.target.clone() })
     }
 }

@@ -86,11 +86,7 @@ impl RollbackOrderV1 {
 
     /// The order's `transaction_id`. One stop undoes an effect only once.
     fn id_of(stop: &TransactionId, compensates: &TransactionId) -> TransactionId {
-        TransactionId(Digest::of_parts(&[
-            b"redlatch/v1/rollback-id\0",
-            &stop.0.0,
-            &compensates.0.0,
-        ]))
+        TransactionId(Digest::of_parts(&[b"redlatch/v1/rollback-id\0", &stop.0.0, &compensates.0.0]))
     }
 
     /// Sort key for the order of execution. The latest effect comes first, because undoing it
@@ -103,21 +99,13 @@ impl RollbackOrderV1 {
     /// never changes.
     pub fn revert_message(&self) -> String {
         let (old, new) = (hex::encode(&self.old.0), hex::encode(&self.new.0));
-        format!(
-            "Undo {new}\n\nThe stop with latch {} has ordered the files of {old}.",
-            self.latch_epoch
-        )
+        format!("Undo {new}\n\nThe stop with latch {} has ordered the files of {old}.", self.latch_epoch)
     }
 
     /// The old and the new commit of the undone landing, if `message` is a [revert's](Self::revert_message).
     pub fn reverted_by(message: &str) -> Option<(Bytes, Bytes)> {
-        let (new, rest) = message
-            .strip_prefix("Undo ")?
-            .split_once("\n\nThe stop with latch ")?;
-        let (_, old) = rest
-            .trim_end()
-            .strip_suffix('.')?
-            .split_once(" has ordered the files of ")?;
+        let (new, rest) = message.strip_prefix("Undo ")?.split_once("\n\nThe stop with latch ")?;
+        let (_, old) = rest.trim_end().strip_suffix('.')?.split_once(" has ordered the files of ")?;
         Some((Bytes(hex::decode(old).ok()?), Bytes(hex::decode(new).ok()?)))
     }
 

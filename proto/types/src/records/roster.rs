@@ -114,28 +114,18 @@ impl PinnedParty {
     /// stays valid.
     pub fn pin_digest(&self) -> Digest {
         use crate::codec::Canonical;
-        let pins = PinnedParty {
-            added_builds: Vec::new(),
-            added_policies: Vec::new(),
-            ..self.clone()
-        };
+        let pins = PinnedParty { added_builds: Vec::new(), added_policies: Vec::new(), ..self.clone() };
         Digest::of(&pins.to_canonical())
     }
 
     /// Digest of the longest list of builds that the party may run.
     pub fn latest_builds(&self) -> Digest {
-        self.added_builds
-            .last()
-            .copied()
-            .unwrap_or(self.builds_digest)
+        self.added_builds.last().copied().unwrap_or(self.builds_digest)
     }
 
     /// Digest of the policy that allows the most repositories.
     pub fn latest_policy(&self) -> Digest {
-        self.added_policies
-            .last()
-            .copied()
-            .unwrap_or(self.policy_digest)
+        self.added_policies.last().copied().unwrap_or(self.policy_digest)
     }
 }
 
@@ -201,22 +191,14 @@ impl RosterV1 {
     /// Whether a node or verifier has this name.
     pub fn has_seat(&self, name: &str) -> bool {
         self.nodes.iter().any(|it| it.name.as_str() == name)
-            || self
-                .verifiers
-                .iter()
-                .any(|it| it.verifier_id.as_str() == name)
+            || self.verifiers.iter().any(|it| it.verifier_id.as_str() == name)
     }
 
     /// Whether a node or verifier has a field that builds below [`crate::limits::ADMISSION_LEVEL`]
     /// cannot read.
     pub fn has_admissions(&self) -> bool {
-        let is_admitted =
-            |it: &RosterNode| it.admission_optional.is_some() || it.joining_optional.is_some();
-        self.nodes.iter().any(is_admitted)
-            || self
-                .verifiers
-                .iter()
-                .any(|it| it.admission_optional.is_some())
+        let is_admitted = |it: &RosterNode| it.admission_optional.is_some() || it.joining_optional.is_some();
+        self.nodes.iter().any(is_admitted) || self.verifiers.iter().any(|it| it.admission_optional.is_some())
     }
 
     /// The node with this number.

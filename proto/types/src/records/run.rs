@@ -152,14 +152,7 @@ impl Stall {
 impl DutyKind {
     /// Whether it is a duty of the mission's agent, which a fallback can take over.
     pub fn is_transferable(self) -> bool {
-        matches!(
-            self,
-            DutyKind::Execute
-                | DutyKind::Check
-                | DutyKind::Land
-                | DutyKind::Claim
-                | DutyKind::Complete
-        )
+        matches!(self, DutyKind::Execute | DutyKind::Check | DutyKind::Land | DutyKind::Claim | DutyKind::Complete)
     }
 }
 
@@ -355,9 +348,6 @@ impl RunChange {
 
     /// Whether it begins work, so that a RED prevents it.
     pub fn is_positive(&self) -> bool {
-        matches!(
-            self,
-            RunChange::Dispatched(_) | RunChange::Started(_) | RunChange::PanelOpened(_)
-        )
+        matches!(self, RunChange::Dispatched(_) | RunChange::Started(_) | RunChange::PanelOpened(_))
     }
 }

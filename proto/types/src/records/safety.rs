@@ -13,8 +13,8 @@ use super::transaction::{AuthorizationSnapshotV1, TransactionVariant};
 use crate::bytes::Digest;
 use crate::codec::Canonical;
 use crate::ids::{
-    AutonomyEpoch, CapabilityId, ConstitutionEpoch, IntentDigest, LatchNumber, MarkerNumber,
-    OutboxEpoch, TickNumber, TransactionId,
+    AutonomyEpoch, CapabilityId, ConstitutionEpoch, IntentDigest, LatchNumber, MarkerNumber, OutboxEpoch, TickNumber,
+    TransactionId,
 };
 use crate::mandate::Mandate;
 
@@ -230,8 +230,7 @@ impl SafetyCapabilityV1 {
             red_latch_receipt_digest: attempt.red_latch_receipt_digest,
             latch_epoch: attempt.latch_epoch,
             immutable_negative_mandate_digest: attempt.immutable_negative_mandate_digest,
-            actuator_identity_key_binary_policy_digest: attempt
-                .actuator_identity_key_binary_policy_digest,
+            actuator_identity_key_binary_policy_digest: attempt.actuator_identity_key_binary_policy_digest,
             expected_autonomy_epoch: attempt.expected_autonomy_epoch,
             attempt_idempotency_key: attempt.attempt_idempotency_key,
             nonce: attempt.nonce,
@@ -240,8 +239,7 @@ impl SafetyCapabilityV1 {
             expected_constitution_epoch: attempt.expected_constitution_epoch,
             affected_grants_scope_digest: attempt.affected_grants_scope_digest,
             allowed_negative_actions_digest: attempt.allowed_negative_actions_digest,
-            rollback_candidate_plan_digest_optional: attempt
-                .rollback_candidate_plan_digest_optional,
+            rollback_candidate_plan_digest_optional: attempt.rollback_candidate_plan_digest_optional,
         }
     }
 
@@ -305,10 +303,7 @@ impl SafetyMarkerV1 {
     /// The transaction's id. It is derived from the capability, so a capability has only one
     /// transaction.
     pub fn transaction_of(capability: &CapabilityId) -> TransactionId {
-        TransactionId(Digest::of_parts(&[
-            b"redlatch/v1/safety-transaction-id\0",
-            &capability.0.0,
-        ]))
+        TransactionId(Digest::of_parts(&[b"redlatch/v1/safety-transaction-id\0", &capability.0.0]))
     }
 
     /// Whether the fields that every safety marker must have are correct: the variant, the missing

@@ -8,8 +8,8 @@ use minicbor::{Decode, Encode};
 use super::base::{Mode, words};
 use crate::bytes::Digest;
 use crate::ids::{
-    AutonomyEpoch, ConstitutionEpoch, IntentDigest, KeyEpoch, LatchNumber, MarkerNumber, NodeId,
-    RosterEpoch, TickNumber,
+    AutonomyEpoch, ConstitutionEpoch, IntentDigest, KeyEpoch, LatchNumber, MarkerNumber, NodeId, RosterEpoch,
+    TickNumber,
 };
 
 words! {

@@ -109,9 +109,7 @@ pub enum BadTerms {
     #[error("work needs a named check")]
     Checks,
     /// `paths`.
-    #[error(
-        "paths must be 1 to {MISSION_LISTED_MAX} relative patterns, without empty, `.` or `..` parts"
-    )]
+    #[error("paths must be 1 to {MISSION_LISTED_MAX} relative patterns, without empty, `.` or `..` parts")]
     Paths,
     /// `attempts`.
     #[error("attempts must be 1 to {RUN_ATTEMPTS_MAX}")]
@@ -126,9 +124,7 @@ pub enum BadTerms {
     #[error("places must list the host of each provider")]
     Hosts,
     /// `members` or `chair`.
-    #[error(
-        "a panel needs 2 to {RUN_PARTIES_MAX} different members, and another agent as its chair"
-    )]
+    #[error("a panel needs 2 to {RUN_PARTIES_MAX} different members, and another agent as its chair")]
     Panel,
 }
 
@@ -150,71 +146,39 @@ impl StepTermsV1 {
     /// Checks the terms of a mission with these places.
     pub(super) fn check(&self, places: &[Name]) -> Result<(), BadTerms> {
         let check_programs = |seconds: u64, hosts: &[Name]| {
-            ensure(
-                (1..=CHECK_SECONDS_MAX).contains(&seconds),
-                BadTerms::TimeLimit,
-            )?;
+            ensure((1..=CHECK_SECONDS_MAX).contains(&seconds), BadTerms::TimeLimit)?;
             ensure(hosts.iter().all(|it| places.contains(it)), BadTerms::Hosts)
         };
         if let Some(work) = &self.work_optional {
-            let are_patterns = work
-                .paths
-                .iter()
-                .all(|it| Pattern::new(it.as_str()).is_ok());
+            let are_patterns = work.paths.iter().all(|it| Pattern::new(it.as_str()).is_ok());
             ensure(is_set(&work.workers, RUN_PARTIES_MAX), BadTerms::Workers)?;
-            ensure(
-                is_set(&work.reviewers, RUN_PARTIES_MAX),
-                BadTerms::Reviewers,
-            )?;
+            ensure(is_set(&work.reviewers, RUN_PARTIES_MAX), BadTerms::Reviewers)?;
             ensure(is_set(&work.checks, MISSION_LISTED_MAX), BadTerms::Checks)?;
-            ensure(
-                is_set(&work.paths, MISSION_LISTED_MAX) && are_patterns,
-                BadTerms::Paths,
-            )?;
-            ensure(
-                (1..=RUN_ATTEMPTS_MAX).contains(&work.attempts),
-                BadTerms::Attempts,
-            )?;
+            ensure(is_set(&work.paths, MISSION_LISTED_MAX) && are_patterns, BadTerms::Paths)?;
+            ensure((1..=RUN_ATTEMPTS_MAX).contains(&work.attempts), BadTerms::Attempts)?;
             check_programs(work.time_limit_seconds, &work.hosts)?;
         }
         if let Some(panel) = &self.panel_optional {
             let members = &panel.members;
-            let is_valid = is_set(members, RUN_PARTIES_MAX)
-                && members.len() > 1
-                && !members.contains(&panel.chair);
+            let is_valid = is_set(members, RUN_PARTIES_MAX) && members.len() > 1 && !members.contains(&panel.chair);
             ensure(is_valid, BadTerms::Panel)?;
             check_programs(panel.time_limit_seconds, &panel.hosts)?;
         }
-        ensure(
-            self.deadline_seconds_optional != Some(0),
-            BadTerms::Deadline,
-        )
+        ensure(self.deadline_seconds_optional != Some(0), BadTerms::Deadline)
     }
 }
 
 impl WorkTermsV1 {
     /// The first of `paths` that may not change. A pattern also permits everything in a folder that it matches.
     pub fn first_forbidden<'a>(&self, paths: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-        let texts = self
-            .paths
-            .iter()
-            .flat_map(|it| [it.to_string(), format!("{it}/**")]);
+        let texts = self.paths.iter().flat_map(|it| [it.to_string(), format!("{it}/**")]);
         let patterns: Vec<_> = texts.filter_map(|it| Pattern::new(&it).ok()).collect();
-        paths
-            .into_iter()
-            .find(|path| !patterns.iter().any(|it| it.matches(path)))
+        paths.into_iter().find(|path| !patterns.iter().any(|it| it.matches(path)))
     }
 
     /// The workers that can replace this one, in the order in which they take over.
-    pub fn fallbacks_of<'a>(
-        &'a self,
-        worker: &'a SubjectId,
-    ) -> impl Iterator<Item = &'a SubjectId> {
-        let later = self
-            .workers
-            .iter()
-            .skip_while(move |it| *it != worker)
-            .skip(1);
+    pub fn fallbacks_of<'a>(&'a self, worker: &'a SubjectId) -> impl Iterator<Item = &'a SubjectId> {
+        let later = self.workers.iter().skip_while(move |it| *it != worker).skip(1);
         later.chain(self.workers.iter().take_while(move |it| *it != worker))
     }
 
@@ -237,11 +201,7 @@ impl WorkTermsV1 {
     /// Whether each pattern of `other` begins with one of these. Patterns that overlap in another way do not count.
     fn covers_paths_of(&self, other: &WorkTermsV1) -> bool {
         let folder = |it: &Text| format!("{}/", it.as_str().trim_end_matches("/**"));
-        let covers =
-            |own: &Text, it: &Text| own.as_str() == "**" || folder(it).starts_with(&folder(own));
-        other
-            .paths
-            .iter()
-            .all(|it| self.paths.iter().any(|own| covers(own, it)))
+        let covers = |own: &Text, it: &Text| own.as_str() == "**" || folder(it).starts_with(&folder(own));
+        other.paths.iter().all(|it| self.paths.iter().any(|own| covers(own, it)))
     }
 }

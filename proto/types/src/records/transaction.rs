@@ -11,8 +11,8 @@ use super::block::BlockReceiptV1;
 use crate::bytes::Digest;
 use crate::codec::Canonical;
 use crate::ids::{
-    AutonomyEpoch, CapabilityId, ConstitutionEpoch, EventId, GrantId, IntentDigest, LatchNumber,
-    MarkerNumber, SubjectId, TickNumber, TransactionId,
+    AutonomyEpoch, CapabilityId, ConstitutionEpoch, EventId, GrantId, IntentDigest, LatchNumber, MarkerNumber,
+    SubjectId, TickNumber, TransactionId,
 };
 
 words! {
@@ -98,10 +98,7 @@ impl PositiveAuthorityTransactionV1 {
     /// The transaction's id. It is derived from the capability, so a capability has only one
     /// transaction.
     pub fn id_of(capability: &CapabilityId) -> TransactionId {
-        TransactionId(Digest::of_parts(&[
-            b"redlatch/v1/transaction-id\0",
-            &capability.0.0,
-        ]))
+        TransactionId(Digest::of_parts(&[b"redlatch/v1/transaction-id\0", &capability.0.0]))
     }
 
     /// Digest of the subjects in the binding set and their roles.

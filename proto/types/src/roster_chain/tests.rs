@@ -23,11 +23,7 @@ fn fixture() -> Fixture {
         link(&organism, &change(4, &[1, 4]), &[0, 3], &[]),
     ];
     let roster_chain = RosterChain::from(trust(&organism, roster(&organism, 1, &[1, 2, 3])));
-    Fixture {
-        organism,
-        roster_chain,
-        links,
-    }
+    Fixture { organism, roster_chain, links }
 }
 
 /// Adds the first `valid_links` links. Then checks that `invalid` is refused and changes nothing.
@@ -42,11 +38,7 @@ fn assert_refused(mut fixture: Fixture, invalid: &Receipt, valid_links: usize) {
 
 #[test]
 fn grows_link_by_link_and_ignores_known_links() {
-    let Fixture {
-        mut roster_chain,
-        links,
-        ..
-    } = fixture();
+    let Fixture { mut roster_chain, links, .. } = fixture();
     for (link, epoch) in links.iter().zip(2..) {
         assert_eq!(roster_chain.add_link(link).ok(), Some(Step::Next));
         assert_eq!(roster_chain.epoch(), RosterEpoch(epoch));
@@ -76,10 +68,7 @@ fn refuses_links_in_the_wrong_order() {
                 panic!("{order:?}: {refused:?}");
             };
             assert_eq!(after, fixture.roster_chain.epoch(), "{order:?}");
-            assert!(
-                matches!(why, BadLink::NotTheNext { .. } | BadLink::Receipt(_)),
-                "{order:?}: {why:?}"
-            );
+            assert!(matches!(why, BadLink::NotTheNext { .. } | BadLink::Receipt(_)), "{order:?}: {why:?}");
         }
         assert_eq!(fixture.roster_chain.links().len(), accepted, "{order:?}");
         assert!(accepted < 3, "{order:?}");
@@ -112,10 +101,7 @@ fn refuses_forged_and_foreign_links() {
 fn reports_a_fork_for_two_proven_changes_of_one_roster() {
     let mut fixture = fixture();
     for link in &fixture.links {
-        fixture
-            .roster_chain
-            .add_link(link)
-            .expect("a proven link must be accepted");
+        fixture.roster_chain.add_link(link).expect("a proven link must be accepted");
     }
     let (organism, roster_chain) = (&fixture.organism, &mut fixture.roster_chain);
     let change = |voters: &[usize]| changed(roster(organism, 2, voters));
@@ -131,19 +117,12 @@ fn reports_a_fork_for_two_proven_changes_of_one_roster() {
     );
     let proven = link(organism, &other, &[0, 1], &[]);
     let refused = roster_chain.add_link(&proven);
-    assert!(
-        matches!(refused, Err(RefusedLink::Forked(RosterEpoch(1)))),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, Err(RefusedLink::Forked(RosterEpoch(1)))), "{refused:?}");
 }
 
 #[test]
 fn a_recovery_follows_with_and_without_the_lost_changes() {
-    let Fixture {
-        organism,
-        roster_chain,
-        links,
-    } = fixture();
+    let Fixture { organism, roster_chain, links } = fixture();
     let recovery = recovery_link(&organism);
     let (mut behind, mut ahead) = (roster_chain.clone(), roster_chain.clone());
     assert_eq!(behind.add_link(&recovery).ok(), Some(Step::Next));
@@ -162,19 +141,12 @@ fn a_recovery_follows_with_and_without_the_lost_changes() {
     // The policy of the first history is outdated. That of the new one is not valid in the first.
     let (earlier, later) = (roster_chain.last.policy(), ahead.last.policy());
     assert_eq!(ahead.policy(earlier).as_ref(), Ok(later));
-    assert!(matches!(
-        roster_chain.policy(later),
-        Err(PolicyMismatch::OtherJournal { .. })
-    ));
+    assert!(matches!(roster_chain.policy(later), Err(PolicyMismatch::OtherJournal { .. })));
 }
 
 #[test]
 fn numbers_of_a_later_history_begin_at_its_recovery() {
-    let Fixture {
-        organism,
-        mut roster_chain,
-        links,
-    } = fixture();
+    let Fixture { organism, mut roster_chain, links } = fixture();
     let mut add = |link: &Receipt| {
         let step = roster_chain.add_link(link);
         assert_eq!(step.ok(), Some(Step::Next));
@@ -207,14 +179,11 @@ fn replaces_a_policy_whose_roster_is_outdated() {
     // This policy requires more than a majority. It applies as long as its roster is in force.
     let mut strict = first.nodes().clone();
     strict.threshold = 3;
-    let strict = Policy::new(first.logs().to_vec(), strict, None)
-        .expect("a stricter threshold must be valid");
+    let strict = Policy::new(first.logs().to_vec(), strict, None).expect("a stricter threshold must be valid");
     assert_eq!(fixture.roster_chain.policy(&strict), Ok(strict.clone()));
     let mut ahead = fixture.roster_chain.clone();
     for link in &fixture.links {
-        ahead
-            .add_link(link)
-            .expect("a proven link must be accepted");
+        ahead.add_link(link).expect("a proven link must be accepted");
     }
     assert_eq!(ahead.policy(&first), Ok(policy_of(&ahead)));
     assert_eq!(ahead.policy(&strict), Ok(policy_of(&ahead)));
@@ -223,13 +192,7 @@ fn replaces_a_policy_whose_roster_is_outdated() {
     let mut other_history = Organism::new(Stage::Development, 4, 0);
     other_history.origin.history = 1;
     let foreign = RosterChain::from(trust(&other_history, roster(&other_history, 1, &[1, 2, 3])));
-    assert!(matches!(
-        fixture.roster_chain.policy(&policy_of(&foreign)),
-        Err(PolicyMismatch::OtherJournal { .. })
-    ));
-    fixture
-        .roster_chain
-        .add_link(&fixture.links[0])
-        .expect("a proven link must be accepted");
+    assert!(matches!(fixture.roster_chain.policy(&policy_of(&foreign)), Err(PolicyMismatch::OtherJournal { .. })));
+    fixture.roster_chain.add_link(&fixture.links[0]).expect("a proven link must be accepted");
     assert!(fixture.roster_chain.policy(&first).is_ok());
 }

@@ -23,10 +23,7 @@ impl Record for Order {
 }
 
 fn scope(epoch: u64) -> Scope {
-    Scope {
-        organism_id: OrganismId(Digest::of(b"genesis")),
-        organism_epoch: epoch,
-    }
+    Scope { organism_id: OrganismId(Digest::of(b"genesis")), organism_epoch: epoch }
 }
 
 fn key() -> SigningKey {
@@ -39,9 +36,7 @@ fn note() -> Note {
 
 #[test]
 fn rfc8032_vector_two_verifies() {
-    let key: PublicKey = "3d4017c3e843895a92b70aa74d1b7ebc9c982ccf2ec4968cc0cd55f12af4660c"
-        .parse()
-        .unwrap();
+    let key: PublicKey = "3d4017c3e843895a92b70aa74d1b7ebc9c982ccf2ec4968cc0cd55f12af4660c".parse().unwrap();
     let signature: Signature =
         "92a009a9f0d4cab8720e820b5f642540a2b27b5416503f8fb3762223ebdb69da085ac1e43e15996e458f3613d0f11d8c387b2eaeb4302aeeb00d291612bb0c00"
             .parse()
@@ -84,10 +79,7 @@ fn small_order_keys_verify_nothing() {
     for point in small_order_points() {
         let mut signature = [0; 64];
         signature[..32].copy_from_slice(&point);
-        assert_eq!(
-            verify(&PublicKey(point), b"any", &Signature(signature)),
-            Err(BadSignature)
-        );
+        assert_eq!(verify(&PublicKey(point), b"any", &Signature(signature)), Err(BadSignature));
         assert_eq!(check_key(&PublicKey(point)), Err(BadKey));
     }
 }
@@ -97,20 +89,15 @@ fn small_order_r_fails() {
     for point in small_order_points() {
         let mut signature = key().sign(b"m");
         signature.0[..32].copy_from_slice(&point);
-        assert_eq!(
-            verify(&key().public_key(), b"m", &signature),
-            Err(BadSignature)
-        );
+        assert_eq!(verify(&key().public_key(), b"m", &signature), Err(BadSignature));
     }
 }
 
 #[test]
 fn s_at_or_above_the_order_is_refused() {
     // L in little-endian order. If it is added to S, a lax check still accepts the signature.
-    let order: [u8; 32] = "edd3f55c1a631258d69cf7a2def9de1400000000000000000000000000000010"
-        .parse::<Digest>()
-        .unwrap()
-        .0;
+    let order: [u8; 32] =
+        "edd3f55c1a631258d69cf7a2def9de1400000000000000000000000000000010".parse::<Digest>().unwrap().0;
     let mut signature = key().sign(b"m");
     let mut carry = 0u16;
     for (s, l) in signature.0[32..].iter_mut().zip(order) {
@@ -118,10 +105,7 @@ fn s_at_or_above_the_order_is_refused() {
         *s = (sum & 0xff) as u8;
         carry = sum >> 8;
     }
-    assert_eq!(
-        verify(&key().public_key(), b"m", &signature),
-        Err(BadSignature)
-    );
+    assert_eq!(verify(&key().public_key(), b"m", &signature), Err(BadSignature));
 }
 
 /// Signs with R shifted by a torsion point. `verify_strict` refuses the signature, but a cofactored
@@ -130,15 +114,10 @@ fn s_at_or_above_the_order_is_refused() {
 fn a_torsion_component_is_refused() {
     use curve25519_dalek::constants::EIGHT_TORSION;
     let honest = key().sign(b"m");
-    let r = CompressedEdwardsY(honest.0[..32].try_into().unwrap())
-        .decompress()
-        .unwrap();
+    let r = CompressedEdwardsY(honest.0[..32].try_into().unwrap()).decompress().unwrap();
     let mut shifted = honest;
     shifted.0[..32].copy_from_slice(&(r + EIGHT_TORSION[1]).compress().0);
-    assert_eq!(
-        verify(&key().public_key(), b"m", &shifted),
-        Err(BadSignature)
-    );
+    assert_eq!(verify(&key().public_key(), b"m", &shifted), Err(BadSignature));
 }
 
 #[test]
@@ -170,18 +149,12 @@ fn a_signature_serves_one_statement_only() {
 
 #[test]
 fn a_secret_is_not_printed() {
-    assert_eq!(
-        format!("{:?}", key()),
-        format!("SigningKey({})", key().public_key())
-    );
+    assert_eq!(format!("{:?}", key()), format!("SigningKey({})", key().public_key()));
 }
 
 #[test]
 fn an_authored_signature_is_valid_only_for_its_key_bytes_and_purpose() {
-    let (key, other) = (
-        SigningKey::from_seed([1; 32]),
-        SigningKey::from_seed([2; 32]),
-    );
+    let (key, other) = (SigningKey::from_seed([1; 32]), SigningKey::from_seed([2; 32]));
     let (public, signature) = (key.public_key(), sign_authored(&key, b"note"));
     assert_eq!(verify_authored(&public, b"note", &signature), Ok(()));
     assert!(verify_authored(&public, b"other", &signature).is_err());

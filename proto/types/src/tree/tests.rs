@@ -31,11 +31,7 @@ fn tree_with(leaves: u64) -> TestTree {
         }
         roots.push(frontier.root());
     }
-    TestTree {
-        frontier,
-        nodes,
-        roots,
-    }
+    TestTree { frontier, nodes, roots }
 }
 
 /// The hash of the leaf with this number.
@@ -74,37 +70,19 @@ fn roots_are_those_of_the_definition() {
     let tree = tree_with(130);
     let leaves: Vec<Digest> = (0..130).map(leaf_hash_of).collect();
     for size in 0..=leaves.len() {
-        assert_eq!(
-            tree.roots[size],
-            root_by_definition(&leaves[..size]),
-            "{size} leaves"
-        );
+        assert_eq!(tree.roots[size], root_by_definition(&leaves[..size]), "{size} leaves");
     }
 }
 
 #[test]
 fn the_classic_certificate_transparency_tree() {
     let mut frontier = Frontier::new();
-    for leaf in [
-        "",
-        "00",
-        "10",
-        "2021",
-        "3031",
-        "40414243",
-        "5051525354555657",
-        "606162636465666768696a6b6c6d6e6f",
-    ] {
-        let bytes: Vec<u8> = (0..leaf.len())
-            .step_by(2)
-            .map(|at| u8::from_str_radix(&leaf[at..at + 2], 16).unwrap())
-            .collect();
+    for leaf in ["", "00", "10", "2021", "3031", "40414243", "5051525354555657", "606162636465666768696a6b6c6d6e6f"] {
+        let bytes: Vec<u8> =
+            (0..leaf.len()).step_by(2).map(|at| u8::from_str_radix(&leaf[at..at + 2], 16).unwrap()).collect();
         frontier.append(leaf_hash(&bytes), &mut Vec::new());
     }
-    assert_eq!(
-        frontier.root().to_string(),
-        "5dc9da79a70659a9ad559cb701ded9a2ab9d823aad2f4960cfe370eff4604328"
-    );
+    assert_eq!(frontier.root().to_string(), "5dc9da79a70659a9ad559cb701ded9a2ab9d823aad2f4960cfe370eff4604328");
 }
 
 #[test]
@@ -123,10 +101,7 @@ fn every_proof_of_every_size_verifies() {
         for index in 0..new {
             let proof = tree.inclusion(new, index).unwrap();
             let leaf = leaf_hash_of(index);
-            assert_eq!(
-                verify_inclusion(index, new, &leaf, &proof, tree.root(new)),
-                Ok(())
-            );
+            assert_eq!(verify_inclusion(index, new, &leaf, &proof, tree.root(new)), Ok(()));
         }
         for old in 0..=new {
             let proof = tree.consistency(old, new).unwrap();
@@ -142,21 +117,9 @@ fn returns_no_proof_for_positions_outside_the_tree() {
     assert_eq!(tree.inclusion(10, 10), None);
     assert_eq!(tree.inclusion(0, 0), None);
     assert_eq!(tree.consistency(7, 6), None);
-    assert_eq!(
-        tree.inclusion(11, 3),
-        None,
-        "the eleventh leaf is not stored"
-    );
-    assert_eq!(
-        tree.inclusion(u64::MAX, 3),
-        None,
-        "no stored tree is that large"
-    );
-    assert_eq!(
-        tree.consistency(3, u64::MAX),
-        None,
-        "no stored tree is that large"
-    );
+    assert_eq!(tree.inclusion(11, 3), None, "the eleventh leaf is not stored");
+    assert_eq!(tree.inclusion(u64::MAX, 3), None, "no stored tree is that large");
+    assert_eq!(tree.consistency(3, u64::MAX), None, "no stored tree is that large");
 }
 
 #[test]
@@ -168,10 +131,7 @@ fn a_missing_node_is_no_proof_rather_than_a_wrong_one() {
         for index in 0..21 {
             if let Some(proof) = tree.inclusion(21, index) {
                 let leaf = leaf_hash_of(index);
-                assert_eq!(
-                    verify_inclusion(index, 21, &leaf, &proof, tree.root(21)),
-                    Ok(())
-                );
+                assert_eq!(verify_inclusion(index, 21, &leaf, &proof, tree.root(21)), Ok(()));
             }
         }
         tree.nodes.insert(missing, hash);

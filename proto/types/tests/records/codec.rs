@@ -37,25 +37,13 @@ fn no_altered_byte_of_any_type_says_the_same() {
             for byte in flips.chain([0x00, 0xff]).filter(|b| *b != bytes[at]) {
                 let mut altered = bytes.clone();
                 altered[at] = byte;
-                assert!(
-                    (ty.tells_apart)(&bytes, &altered),
-                    "{} byte {at} as {byte:#04x}",
-                    ty.name
-                );
+                assert!((ty.tells_apart)(&bytes, &altered), "{} byte {at} as {byte:#04x}", ty.name);
             }
         }
         let longer = [&bytes[..], &[0]].concat();
-        assert!(
-            (ty.tells_apart)(&bytes, &longer),
-            "{} with one more byte",
-            ty.name
-        );
+        assert!((ty.tells_apart)(&bytes, &longer), "{} with one more byte", ty.name);
         let shorter = &bytes[..bytes.len() - 1];
-        assert!(
-            (ty.tells_apart)(&bytes, shorter),
-            "{} without its last byte",
-            ty.name
-        );
+        assert!((ty.tells_apart)(&bytes, shorter), "{} without its last byte", ty.name);
     }
 }
 

@@ -18,8 +18,7 @@
 
 use redlatch_types::command::{Authorization, HumanAuthorization, PolicyAuthorization, RawCommand};
 use redlatch_types::event::{
-    Accepted, Authorized, Basis, ChainPlace, Event, Ground, GroundCause, Origination, QuorumBasis,
-    Reply, StateRootV1,
+    Accepted, Authorized, Basis, ChainPlace, Event, Ground, GroundCause, Origination, QuorumBasis, Reply, StateRootV1,
 };
 use redlatch_types::mandate::{Mandate, NegativeVerb};
 use redlatch_types::records::*;
@@ -79,18 +78,7 @@ impl Draw for bool {
 /// Every second number is at a boundary of its CBOR encoding.
 impl Draw for u64 {
     fn draw(g: &mut Gen) -> u64 {
-        const EDGES: [u64; 10] = [
-            0,
-            1,
-            23,
-            24,
-            255,
-            256,
-            65_535,
-            65_536,
-            0xffff_ffff,
-            u64::MAX,
-        ];
+        const EDGES: [u64; 10] = [0, 1, 23, 24, 255, 256, 65_535, 65_536, 0xffff_ffff, u64::MAX];
         match g.below(2) {
             0 => EDGES[g.below(EDGES.len())],
             _ => g.next(),
@@ -215,9 +203,7 @@ impl Type {
                 bytes
             },
             tells_apart: |bytes, altered| match T::from_canonical(altered) {
-                Ok(other) => {
-                    other.to_canonical() == altered && T::from_canonical(bytes) != Ok(other)
-                }
+                Ok(other) => other.to_canonical() == altered && T::from_canonical(bytes) != Ok(other),
                 Err(_) => true,
             },
         }

@@ -6,10 +6,8 @@ use super::source::{Sources, root};
 
 /// Number of visible fields (kind `V`) in each class of the page, C.3 to C.36. Classes with 0 are
 /// not implemented yet. They have one line in the page's last table.
-const VISIBLE: [usize; 34] = [
-    21, 8, 3, 3, 27, 4, 3, 15, 17, 8, 5, 9, 4, 5, 7, 2, 5, 5, 5, 2, 5, 12, 14, 15, 1, 4, 11, 0, 0,
-    0, 0, 7, 3, 1,
-];
+const VISIBLE: [usize; 34] =
+    [21, 8, 3, 3, 27, 4, 3, 15, 17, 8, 5, 9, 4, 5, 7, 2, 5, 5, 5, 2, 5, 12, 14, 15, 1, 4, 11, 0, 0, 0, 0, 7, 3, 1];
 
 /// The page, with one row for each required field.
 fn page() -> String {
@@ -121,9 +119,7 @@ fn incomplete(page: &str) -> Vec<String> {
         let found = rows.get(&class).map_or(&[][..], Vec::as_slice);
         let visible = found.iter().filter(|(kind, _)| kind == "V").count();
         if visible != expected {
-            wrong.push(format!(
-                "C.{class} has {visible} visible rows of {expected}"
-            ));
+            wrong.push(format!("C.{class} has {visible} visible rows of {expected}"));
         }
         for (kind, place) in found {
             let reasoned = match place.strip_prefix("absent") {
@@ -143,16 +139,8 @@ fn the_page_lists_every_field_and_no_other() {
     let (page, sources) = (page(), Sources::read());
     let nothing: [String; 0] = [];
     assert_eq!(dangling(&page, &sources), nothing, "no source has these");
-    assert_eq!(
-        unnamed(&page, &sources),
-        nothing,
-        "docs/internals/records.md lacks these"
-    );
-    assert_eq!(
-        incomplete(&page),
-        nothing,
-        "rows of docs/internals/records.md"
-    );
+    assert_eq!(unnamed(&page, &sources), nothing, "docs/internals/records.md lacks these");
+    assert_eq!(incomplete(&page), nothing, "rows of docs/internals/records.md");
 }
 
 #[test]
@@ -160,21 +148,12 @@ fn detects_missing_and_unknown_fields_on_the_page() {
     let (page, sources) = (page(), Sources::read());
     let renamed = page.replace("`AutonomyEpochV1.safety_state`", "`AutonomyEpochV1.safety`");
     assert_eq!(dangling(&renamed, &sources), ["AutonomyEpochV1.safety"]);
-    assert_eq!(
-        unnamed(&renamed, &sources),
-        ["AutonomyEpochV1.safety_state"]
-    );
+    assert_eq!(unnamed(&renamed, &sources), ["AutonomyEpochV1.safety_state"]);
     let function = page.replace("AutonomyGrantV1::id`", "AutonomyGrantV1::name`");
     assert_eq!(dangling(&function, &sources), ["AutonomyGrantV1::name"]);
-    let without: String = page
-        .lines()
-        .filter(|l| !l.starts_with("| `safety_state`"))
-        .map(|l| format!("{l}\n"))
-        .collect();
+    let without: String =
+        page.lines().filter(|l| !l.starts_with("| `safety_state`")).map(|l| format!("{l}\n")).collect();
     assert_eq!(incomplete(&without), ["C.13 has 4 visible rows of 5"]);
-    let bare = page.replace(
-        "| absent because a RED never expires (M1-I35) |",
-        "| absent |",
-    );
+    let bare = page.replace("| absent because a RED never expires (M1-I35) |", "| absent |");
     assert_eq!(incomplete(&bare), ["C.24: L absent"]);
 }

@@ -37,10 +37,7 @@ impl Sources {
             let path = root().join(format!("proto/types/src/{file}.rs"));
             sources.add(&std::fs::read_to_string(path).unwrap(), false, true);
         }
-        for file in [
-            "raft/core/src/authority.rs",
-            "sentinel/core/src/outbox/stored.rs",
-        ] {
+        for file in ["raft/core/src/authority.rs", "sentinel/core/src/outbox/stored.rs"] {
             let text = std::fs::read_to_string(root().join(file)).unwrap();
             sources.add(&text, false, false);
         }
@@ -110,9 +107,7 @@ impl Sources {
 
 /// The name of the type whose body begins on this line.
 fn opened(code: &str, words: bool) -> Option<String> {
-    let named = code
-        .strip_prefix("pub struct ")
-        .or_else(|| code.strip_prefix("pub enum "));
+    let named = code.strip_prefix("pub struct ").or_else(|| code.strip_prefix("pub enum "));
     let name = match named {
         Some(rest) => rest.strip_suffix(" {")?,
         None if words => code.strip_suffix(" {")?,
@@ -134,8 +129,7 @@ fn member(code: &str, indent: usize, depth: usize) -> Option<String> {
     let code = code.trim_start_matches(|c: char| c.is_ascii_digit() || c == ' ');
     let end = code.find(|c: char| !c.is_ascii_alphanumeric());
     let name = &code[..end.unwrap_or(code.len())];
-    name.starts_with(|c: char| c.is_ascii_uppercase())
-        .then(|| name.to_owned())
+    name.starts_with(|c: char| c.is_ascii_uppercase()).then(|| name.to_owned())
 }
 
 #[test]

@@ -35,12 +35,7 @@ pub(super) struct Opening {
 }
 
 impl Opening {
-    pub(super) fn begin(
-        sheet: SealSheetV1,
-        disputed: Option<SealLine>,
-        now: u64,
-        timeout_ms: u64,
-    ) -> Opening {
+    pub(super) fn begin(sheet: SealSheetV1, disputed: Option<SealLine>, now: u64, timeout_ms: u64) -> Opening {
         Opening {
             sheet,
             disputed,
@@ -59,10 +54,7 @@ impl Opening {
         lines
             .filter(|line| self.disputed.as_ref().is_none_or(|it| it == *line))
             .filter(|line| !self.votes.contains_key(&line.verifier_id))
-            .map(|line| Step::Open {
-                to: line.verifier_id.clone(),
-                sheet: self.sheet.clone(),
-            })
+            .map(|line| Step::Open { to: line.verifier_id.clone(), sheet: self.sheet.clone() })
             .collect()
     }
 
@@ -150,9 +142,7 @@ impl Coordinator {
             return Err(AnswerFault::NotCounted(fault));
         }
         opening.votes.insert(from.clone(), signed);
-        self.claimed_sheets
-            .entry(from.clone())
-            .or_insert_with(|| opening.sheet.clone());
+        self.claimed_sheets.entry(from.clone()).or_insert_with(|| opening.sheet.clone());
         if self.over {
             return Ok(Vec::new());
         }
@@ -174,10 +164,7 @@ impl Coordinator {
         why: Option<Refusal>,
         now: u64,
     ) -> Vec<Step> {
-        let current = self
-            .opening
-            .as_mut()
-            .filter(|it| it.sheet.digest() == asked);
+        let current = self.opening.as_mut().filter(|it| it.sheet.digest() == asked);
         let Some(opening) = current.filter(|it| !it.votes.contains_key(from)) else {
             return Vec::new();
         };
@@ -205,11 +192,8 @@ impl Coordinator {
             Err(_) if !is_complete && now < opening.deadline => None,
             Err(fault) => {
                 let is_stale = |why: &Option<Refusal>| *why == Some(Refusal::StaleRoster);
-                let why = if opening.not_counted.values().any(is_stale) {
-                    Abstention::StaleRoster
-                } else {
-                    fault.into()
-                };
+                let why =
+                    if opening.not_counted.values().any(is_stale) { Abstention::StaleRoster } else { fault.into() };
                 Some(Err(why))
             }
         }

@@ -52,12 +52,10 @@ impl Coordinator {
         let Some(commitments) = &answer.commitments else {
             return Ok((verifier.identifier, None));
         };
-        let signed: Signed<SigningCommitmentsV1> =
-            commitments.open().map_err(|_| AnswerFault::NotAuthorised)?;
+        let signed: Signed<SigningCommitmentsV1> = commitments.open().map_err(|_| AnswerFault::NotAuthorised)?;
         self.check_signer(from, &signed)?;
         let record = signed.record();
-        let about_this =
-            record.intent_digest == self.frozen.digest() && record.vote_digest == sealed.seal;
+        let about_this = record.intent_digest == self.frozen.digest() && record.vote_digest == sealed.seal;
         if record.verifier_id != *from || !about_this {
             return Err(AnswerFault::NotAuthorised);
         }
@@ -78,10 +76,7 @@ impl Coordinator {
         let answers = self.answers.iter();
         answers
             .filter(|(_, answer)| seen.insert(answer.sealed.seal))
-            .map(|(verifier_id, answer)| SealLine {
-                verifier_id: verifier_id.clone(),
-                seal: answer.sealed.seal,
-            })
+            .map(|(verifier_id, answer)| SealLine { verifier_id: verifier_id.clone(), seal: answer.sealed.seal })
             .collect()
     }
 
@@ -96,10 +91,7 @@ impl Coordinator {
         let rival = self.rival(&disputed.verifier_id, &disputed.seal)?;
         let lines = &mut sheet.seals;
         lines.retain(|line| *line != disputed && line.verifier_id != *rival);
-        lines.push(SealLine {
-            verifier_id: rival.clone(),
-            seal: disputed.seal,
-        });
+        lines.push(SealLine { verifier_id: rival.clone(), seal: disputed.seal });
         lines.sort();
         self.can_be_opened(&sheet).then_some(sheet)
     }
@@ -109,9 +101,7 @@ impl Coordinator {
     pub(super) fn try_fix_sheet(&mut self, now: u64) -> Vec<Step> {
         if self.fourth_seal_deadline.is_none() && self.could_decide() {
             // The driver's clock starts at 0 with the ballot.
-            let deadline = self
-                .last_answer_deadline(0, now)
-                .min(self.deadlines.seal_by);
+            let deadline = self.last_answer_deadline(0, now).min(self.deadlines.seal_by);
             self.fourth_seal_deadline = Some(deadline);
         }
         let responded: BTreeSet<_> = self.answers.keys().chain(self.refused.keys()).collect();
@@ -134,21 +124,14 @@ impl Coordinator {
     fn could_decide(&self) -> bool {
         let roster = self.terms.roster();
         let lines = self.lines();
-        let voters = lines
-            .iter()
-            .filter_map(|it| roster.verifier(&it.verifier_id));
+        let voters = lines.iter().filter_map(|it| roster.verifier(&it.verifier_id));
         let voters = voters.map(|v| (&v.verifier_id, &v.failure_domain));
         MissingApprovals::of(self.terms.floors(), voters).is_none()
     }
 
     /// Handles a verifier's refusal to open the current sheet, because it has opened `sheet`
     /// before.
-    pub fn handle_other_sheet(
-        &mut self,
-        from: &VerifierId,
-        sheet: SealSheetV1,
-        now: u64,
-    ) -> Vec<Step> {
+    pub fn handle_other_sheet(&mut self, from: &VerifierId, sheet: SealSheetV1, now: u64) -> Vec<Step> {
         let current = self.sheet().map(SealSheetV1::digest);
         let Some(current) = current.filter(|_| !self.over && self.member(from).is_some()) else {
             return Vec::new();
@@ -195,22 +178,15 @@ impl Coordinator {
 
     /// A sheet with all seals that have arrived. `None` if three voters could not open it.
     fn new_sheet(&self) -> Option<SealSheetV1> {
-        let sheet = SealSheetV1 {
-            intent_digest: self.frozen.digest(),
-            seals: self.lines(),
-        };
+        let sheet = SealSheetV1 { intent_digest: self.frozen.digest(), seals: self.lines() };
         self.can_be_opened(&sheet).then_some(sheet)
     }
 
     /// A sheet that verifiers claim to have opened, and that three voters can open. If there are
     /// several, the one with most claims.
     fn adoptable_sheet(&self) -> Option<SealSheetV1> {
-        let claim_count =
-            |sheet: &&SealSheetV1| self.claimed_sheets.values().filter(|c| c == sheet).count();
-        let possible = self
-            .claimed_sheets
-            .values()
-            .filter(|it| self.can_be_opened(it));
+        let claim_count = |sheet: &&SealSheetV1| self.claimed_sheets.values().filter(|c| c == sheet).count();
+        let possible = self.claimed_sheets.values().filter(|it| self.can_be_opened(it));
         possible.max_by_key(claim_count).cloned()
     }
 

@@ -68,10 +68,7 @@ pub(super) struct Signing {
 impl Signing {
     /// When to give up an attempt or a request, or to begin another attempt.
     pub(super) fn next_timeout(&self, share_ms: u64) -> Option<u64> {
-        let oldest = self
-            .attempts
-            .first()
-            .map(|a| a.began_at.saturating_add(share_ms));
+        let oldest = self.attempts.first().map(|a| a.began_at.saturating_add(share_ms));
         let renewal = (!self.renewing.is_empty()).then_some(self.renew_by);
         let next = self.next_at.filter(|_| !self.attempts.is_empty());
         [oldest, renewal, next].into_iter().flatten().min()
@@ -92,8 +89,7 @@ impl Signing {
 
     /// Takes a member's refusal of a running package. Refusals of earlier packages are ignored.
     pub(super) fn refused(&mut self, member: u16, package: Digest, refusal: Refusal, now: u64) {
-        let is_refused =
-            |a: &Attempt| a.package_digest == package && a.package.subset.contains(member);
+        let is_refused = |a: &Attempt| a.package_digest == package && a.package.subset.contains(member);
         let Some(at) = self.attempts.iter().position(is_refused) else {
             return;
         };
@@ -110,12 +106,7 @@ impl Signing {
     /// Leaves out members that have not answered in time.
     pub(super) fn give_up_silent(&mut self, now: u64, share_ms: u64) {
         let is_late = |a: &&Attempt| now >= a.began_at.saturating_add(share_ms);
-        let mut silent: Vec<u16> = self
-            .attempts
-            .iter()
-            .filter(is_late)
-            .flat_map(Attempt::missing)
-            .collect();
+        let mut silent: Vec<u16> = self.attempts.iter().filter(is_late).flat_map(Attempt::missing).collect();
         if now >= self.renew_by {
             silent.extend(std::mem::take(&mut self.renewing));
         }
@@ -126,23 +117,13 @@ impl Signing {
     fn exclude(&mut self, members: impl IntoIterator<Item = u16>) {
         self.excluded.extend(members);
         let excluded = &self.excluded;
-        let is_complete = |a: &Attempt| {
-            a.package
-                .subset
-                .members()
-                .iter()
-                .all(|m| !excluded.contains(m))
-        };
+        let is_complete = |a: &Attempt| a.package.subset.members().iter().all(|m| !excluded.contains(m));
         self.attempts.retain(is_complete);
     }
 
     /// Whether all three members of a subset can still sign.
     fn can_sign(&self, subset: Subset) -> bool {
-        let is_unavailable = |m: &u16| {
-            [&self.excluded, &self.spent, &self.renewing]
-                .iter()
-                .any(|set| set.contains(m))
-        };
+        let is_unavailable = |m: &u16| [&self.excluded, &self.spent, &self.renewing].iter().any(|set| set.contains(m));
         !subset.members().iter().any(is_unavailable)
     }
 
@@ -159,18 +140,11 @@ impl Coordinator {
     ///
     /// # Errors
     /// [`AnswerFault`]. The share is then ignored.
-    pub fn handle_share(
-        &mut self,
-        from: &VerifierId,
-        share: &Envelope,
-        now: u64,
-    ) -> Result<Vec<Step>, AnswerFault> {
-        let signed: Signed<SignatureShareV1> =
-            share.open().map_err(|_| AnswerFault::NotAuthorised)?;
+    pub fn handle_share(&mut self, from: &VerifierId, share: &Envelope, now: u64) -> Result<Vec<Step>, AnswerFault> {
+        let signed: Signed<SignatureShareV1> = share.open().map_err(|_| AnswerFault::NotAuthorised)?;
         let member = self.check_signer(from, &signed)?;
-        let is_answered = |a: &Attempt| {
-            signed.record().package_digest == a.package_digest && a.package.subset.contains(member)
-        };
+        let is_answered =
+            |a: &Attempt| signed.record().package_digest == a.package_digest && a.package.subset.contains(member);
         let found = self.signing.attempts.iter().position(is_answered);
         let at = found.ok_or(AnswerFault::OtherPackage)?;
         let attempt = &mut self.signing.attempts[at];
@@ -187,10 +161,7 @@ impl Coordinator {
     /// to answer. If nobody else can sign, asks for fresh commitments or ends the ballot.
     pub(super) fn try_sign(&mut self, counted: &[CountedVote], now: u64) -> Vec<Step> {
         let is_waiting = !self.signing.attempts.is_empty();
-        if self.over
-            || self.green.is_none()
-            || is_waiting && self.signing.next_at.is_none_or(|at| now < at)
-        {
+        if self.over || self.green.is_none() || is_waiting && self.signing.next_at.is_none_or(|at| now < at) {
             return Vec::new();
         }
         while let Some(subset) = self.next_subset(counted) {
@@ -217,9 +188,7 @@ impl Coordinator {
     fn renew(&mut self, counted: &[CountedVote], now: u64) -> Vec<Step> {
         self.term += 1;
         let signing = &mut self.signing;
-        let signers = tally::signing_subsets(&self.terms, counted)
-            .into_iter()
-            .flat_map(Subset::members);
+        let signers = tally::signing_subsets(&self.terms, counted).into_iter().flat_map(Subset::members);
         signing.renewing = signers.filter(|m| !signing.excluded.contains(m)).collect();
         signing.renew_by = now.saturating_add(self.deadlines.share_ms);
         signing.renewals += 1;
@@ -228,10 +197,7 @@ impl Coordinator {
         let members = signing.renewing.iter();
         members
             .filter_map(|m| self.terms.by_identifier(*m))
-            .map(|v| Step::Ask {
-                to: v.verifier_id.clone(),
-                term: self.term,
-            })
+            .map(|v| Step::Ask { to: v.verifier_id.clone(), term: self.term })
             .collect()
     }
 
@@ -257,14 +223,7 @@ impl Coordinator {
             envelopes.push(issued.envelope().clone());
         }
         let counted = counted.to_vec();
-        let decision = decision::build_decision(
-            &self.terms,
-            self.ballot_intent(),
-            green,
-            &sheet,
-            counted,
-            subset,
-        )?;
+        let decision = decision::build_decision(&self.terms, self.ballot_intent(), green, &sheet, counted, subset)?;
         let message = decision::message(&self.terms, &decision);
         let lines: Vec<_> = lines.iter().map(|(m, c)| (*m, c)).collect();
         let signing = group::signing_package(&lines, &message).ok()?;
@@ -292,20 +251,13 @@ impl Coordinator {
             .members()
             .into_iter()
             .filter_map(|m| self.terms.by_identifier(m))
-            .map(|v| Step::Sign {
-                to: v.verifier_id.clone(),
-                package: Box::new(package.clone()),
-            })
+            .map(|v| Step::Sign { to: v.verifier_id.clone(), package: Box::new(package.clone()) })
             .collect()
     }
 
     /// Combines the three shares. If they make no valid signature, continues with another subset.
     fn finish_attempt(&mut self, attempt: &Attempt, now: u64) -> Vec<Step> {
-        let shares: BTreeMap<u16, Bytes> = attempt
-            .shares
-            .iter()
-            .map(|(m, s)| (*m, s.record().share.clone()))
-            .collect();
+        let shares: BTreeMap<u16, Bytes> = attempt.shares.iter().map(|(m, s)| (*m, s.record().share.clone())).collect();
         let mut steps = Vec::new();
         match group::aggregate(&attempt.signing, &shares, &self.keys) {
             Ok(signature) => {
@@ -316,9 +268,7 @@ impl Coordinator {
                     && envelope.open::<AgentQuorumDecisionV1>().is_ok()
                 {
                     self.over = true;
-                    return vec![Step::Authorize(Box::new(
-                        self.authorization(&attempt.package, envelope),
-                    ))];
+                    return vec![Step::Authorize(Box::new(self.authorization(&attempt.package, envelope)))];
                 }
             }
             Err(AggregateFault::Culprits(culprits)) => {

@@ -13,10 +13,7 @@ fn vote(name: &str, verdict: VoteVerdict, domain: &str) -> CountedVote {
     }
 }
 
-const FLOORS: Floors = Floors {
-    threshold: 3,
-    domains: 3,
-};
+const FLOORS: Floors = Floors { threshold: 3, domains: 3 };
 
 #[test]
 fn a_decision_needs_enough_approvals_from_enough_domains() {
@@ -41,11 +38,7 @@ fn a_decision_needs_enough_approvals_from_enough_domains() {
             .zip(domains.chars())
             .zip(["va", "vb", "vc", "vd"])
             .map(|((v, d), name)| {
-                let verdict = if v == 'y' {
-                    VoteVerdict::Approve
-                } else {
-                    VoteVerdict::Reject
-                };
+                let verdict = if v == 'y' { VoteVerdict::Approve } else { VoteVerdict::Reject };
                 vote(name, verdict, &d.to_string())
             })
             .collect();
@@ -56,31 +49,16 @@ fn a_decision_needs_enough_approvals_from_enough_domains() {
 
 #[test]
 fn counts_each_verifier_once() {
-    let same: Vec<_> = ["e", "n", "s"]
-        .iter()
-        .map(|d| vote("va", VoteVerdict::Approve, d))
-        .collect();
-    assert_eq!(
-        check_floors(FLOORS, &same),
-        Err(TallyFault::InsufficientQuorum)
-    );
+    let same: Vec<_> = ["e", "n", "s"].iter().map(|d| vote("va", VoteVerdict::Approve, d)).collect();
+    assert_eq!(check_floors(FLOORS, &same), Err(TallyFault::InsufficientQuorum));
 }
 
 #[test]
 fn a_stricter_threshold_applies() {
-    let three: Vec<_> = ["va", "vb", "vc"]
-        .iter()
-        .zip(["e", "n", "s"])
-        .map(|(v, d)| vote(v, VoteVerdict::Approve, d))
-        .collect();
-    let four = Floors {
-        threshold: 4,
-        domains: 3,
-    };
-    assert_eq!(
-        check_floors(four, &three),
-        Err(TallyFault::InsufficientQuorum)
-    );
+    let three: Vec<_> =
+        ["va", "vb", "vc"].iter().zip(["e", "n", "s"]).map(|(v, d)| vote(v, VoteVerdict::Approve, d)).collect();
+    let four = Floors { threshold: 4, domains: 3 };
+    assert_eq!(check_floors(four, &three), Err(TallyFault::InsufficientQuorum));
 }
 
 #[test]

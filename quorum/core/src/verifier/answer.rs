@@ -99,21 +99,15 @@ impl Refused {
     pub fn refusal(&self) -> Refusal {
         match self {
             Refused::WrongVariant => Refusal::WrongVariant,
-            Refused::SelfAuthorization | Refused::Tally(TallyFault::SelfAuthorization) => {
-                Refusal::SelfAuthorization
-            }
+            Refused::SelfAuthorization | Refused::Tally(TallyFault::SelfAuthorization) => Refusal::SelfAuthorization,
             Refused::Expired => Refusal::Expired,
             Refused::EpochFenced => Refusal::EpochFenced,
             Refused::StaleRoster | Refused::Tally(TallyFault::StaleRoster) => Refusal::StaleRoster,
             Refused::UnknownIntent => Refusal::UnknownIntent,
             Refused::AlreadyOpened(_) | Refused::AlreadySpent => Refusal::AlreadySpent,
-            Refused::Tally(TallyFault::InsufficientIndependence) => {
-                Refusal::InsufficientIndependence
-            }
+            Refused::Tally(TallyFault::InsufficientIndependence) => Refusal::InsufficientIndependence,
             Refused::Tally(TallyFault::Unauthorized) => Refusal::Unauthorized,
-            Refused::BadSheet | Refused::NotApproved | Refused::Tally(_) => {
-                Refusal::InsufficientQuorum
-            }
+            Refused::BadSheet | Refused::NotApproved | Refused::Tally(_) => Refusal::InsufficientQuorum,
             Refused::SentinelRequired => Refusal::SentinelRequired,
             Refused::BadSignature => Refusal::BadSignature,
             Refused::BadPackage => Refusal::CandidateMismatch,

@@ -13,9 +13,7 @@ use redlatch_types::{Canonical, Digest, Envelope, Signed};
 use super::{Answer, Refused, Session, Verifier};
 use crate::decision;
 use crate::group;
-use crate::messages::{
-    NonceCommitmentV1, SignatureShareV1, SigningCommitmentsV1, SigningPackageV1,
-};
+use crate::messages::{NonceCommitmentV1, SignatureShareV1, SigningCommitmentsV1, SigningPackageV1};
 use crate::nonce::Nonce;
 use crate::records::{BallotRecordV1, ReleasedV1, VerifierEffect};
 use crate::tally::{self, THRESHOLD, TallyFault};
@@ -47,17 +45,11 @@ impl Verifier {
         answer
     }
 
-    fn sign_once(
-        &self,
-        session: &mut Session,
-        package: &SigningPackageV1,
-    ) -> Result<Vec<VerifierEffect>, Refused> {
+    fn sign_once(&self, session: &mut Session, package: &SigningPackageV1) -> Result<Vec<VerifierEffect>, Refused> {
         let package_digest = package.digest();
         let mut released = session.released.iter();
         if let Some(again) = released.find(|r| r.package_digest == package_digest) {
-            return Ok(vec![VerifierEffect::Send(Answer::Share(
-                again.share.clone(),
-            ))]);
+            return Ok(vec![VerifierEffect::Send(Answer::Share(again.share.clone()))]);
         }
         if !self.vote_is_current(&session.vote) {
             return Err(Refused::StaleRoster);
@@ -67,12 +59,9 @@ impl Verifier {
         let commitments = self.check_commitments(package)?;
         let message = self.check_and_rebuild(session, package)?;
         let share = self.current_share().ok_or(Refused::StaleRoster)?;
-        let lines: Vec<(u16, &NonceCommitmentV1)> =
-            commitments.iter().map(|(i, c)| (*i, c)).collect();
+        let lines: Vec<(u16, &NonceCommitmentV1)> = commitments.iter().map(|(i, c)| (*i, c)).collect();
         let signing = group::signing_package(&lines, &message).map_err(|_| Refused::BadPackage)?;
-        let share = nonce
-            .sign(share, &signing)
-            .map_err(|_| Refused::BadPackage)?;
+        let share = nonce.sign(share, &signing).map_err(|_| Refused::BadPackage)?;
         let record = SignatureShareV1 {
             intent_digest: package.intent_digest,
             verifier_id: self.seat.verifier_id.clone(),
@@ -80,19 +69,13 @@ impl Verifier {
             share,
         };
         let envelope = Envelope::seal(self.terms.scope(), &self.seat.key, &record);
-        session.released.push(ReleasedV1 {
-            package_digest,
-            share: envelope.clone(),
-        });
+        session.released.push(ReleasedV1 { package_digest, share: envelope.clone() });
         Ok(vec![VerifierEffect::Send(Answer::Share(envelope))])
     }
 
     /// Checks the three commitments. Each must be signed by its member, for this intent, key and
     /// subset.
-    fn check_commitments(
-        &self,
-        package: &SigningPackageV1,
-    ) -> Result<Vec<(u16, NonceCommitmentV1)>, Refused> {
+    fn check_commitments(&self, package: &SigningPackageV1) -> Result<Vec<(u16, NonceCommitmentV1)>, Refused> {
         let members = package.subset.members();
         let is_complete = members.len() == usize::from(THRESHOLD)
             && package.commitments.len() == members.len()
@@ -113,13 +96,8 @@ impl Verifier {
         member: u16,
         envelope: &Envelope,
     ) -> Result<NonceCommitmentV1, Refused> {
-        let signed = envelope
-            .open::<SigningCommitmentsV1>()
-            .map_err(|_| Refused::BadSignature)?;
-        let verifier = self
-            .terms
-            .by_identifier(member)
-            .ok_or(Refused::BadPackage)?;
+        let signed = envelope.open::<SigningCommitmentsV1>().map_err(|_| Refused::BadSignature)?;
+        let verifier = self.terms.by_identifier(member).ok_or(Refused::BadPackage)?;
         let record = signed.record();
         if *signed.key() != verifier.vote_key
             || *signed.scope() != self.terms.scope()
@@ -135,18 +113,11 @@ impl Verifier {
         if record.intent_digest != package.intent_digest || !is_on_sheet {
             return Err(Refused::BadPackage);
         }
-        record
-            .for_subset(package.subset)
-            .cloned()
-            .ok_or(Refused::BadPackage)
+        record.for_subset(package.subset).cloned().ok_or(Refused::BadPackage)
     }
 
     /// Checks everything that a signature needs, and builds the message to sign.
-    fn check_and_rebuild(
-        &self,
-        session: &Session,
-        package: &SigningPackageV1,
-    ) -> Result<Vec<u8>, Refused> {
+    fn check_and_rebuild(&self, session: &Session, package: &SigningPackageV1) -> Result<Vec<u8>, Refused> {
         if session.vote.verdict != VoteVerdict::Approve {
             return Err(Refused::NotApproved);
         }
@@ -156,29 +127,19 @@ impl Verifier {
         }
         let ballot_intent = session.ballot_intent();
         let votes = open_votes(&package.votes)?;
-        let counted = tally::count(
-            &self.terms,
-            ballot_intent.intent,
-            ballot_intent.digest,
-            &package.sheet,
-            &votes,
-        )?;
+        let counted = tally::count(&self.terms, ballot_intent.intent, ballot_intent.digest, &package.sheet, &votes)?;
         // The verifier's own vote is the stored one, because it opened the sheet that names the
         // vote's digest.
         tally::check_floors(self.terms.floors(), &counted)?;
         if !tally::may_sign(&self.terms, &counted, package.subset) {
             return Err(TallyFault::InsufficientIndependence.into());
         }
-        let green = package
-            .green
-            .open::<SentinelVerdictV1>()
-            .map_err(|_| Refused::SentinelRequired)?;
+        let green = package.green.open::<SentinelVerdictV1>().map_err(|_| Refused::SentinelRequired)?;
         decision::check_green(&self.terms, ballot_intent, self.state_time, &green)
             .map_err(|_| Refused::SentinelRequired)?;
         let (sheet, subset) = (&package.sheet, package.subset);
-        let decision =
-            decision::build_decision(&self.terms, ballot_intent, &green, sheet, counted, subset)
-                .ok_or(Refused::StaleRoster)?;
+        let decision = decision::build_decision(&self.terms, ballot_intent, &green, sheet, counted, subset)
+            .ok_or(Refused::StaleRoster)?;
         Ok(decision::message(&self.terms, &decision))
     }
 }
@@ -200,16 +161,9 @@ pub(crate) fn open_votes(votes: &[Envelope]) -> Result<Vec<Signed<VoteV1>>, Refu
 /// Removes and returns the nonce that the package names. Fails if it was used or lost.
 fn take_nonce(session: &mut Session, package: &SigningPackageV1) -> Result<Nonce, Refused> {
     let issue = session.record.issues.last().ok_or(Refused::AlreadySpent)?;
-    let named: Vec<Digest> = package
-        .commitments
-        .iter()
-        .map(|e| Digest::of(&e.to_canonical()))
-        .collect();
+    let named: Vec<Digest> = package.commitments.iter().map(|e| Digest::of(&e.to_canonical())).collect();
     if !named.contains(&Digest::of(&issue.commitments.to_canonical())) {
         return Err(Refused::AlreadySpent);
     }
-    session
-        .nonces
-        .remove(&package.subset)
-        .ok_or(Refused::AlreadySpent)
+    session.nonces.remove(&package.subset).ok_or(Refused::AlreadySpent)
 }

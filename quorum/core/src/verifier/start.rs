@@ -33,9 +33,7 @@ pub enum StartFault {
     #[error("the store has a key share but no boot record: votes and used nonces are lost")]
     KeyWithoutState,
     /// The store is older than what other parties remember.
-    #[error(
-        "the store was rolled back: it has boot {stored}, and others remember boot {remembered}"
-    )]
+    #[error("the store was rolled back: it has boot {stored}, and others remember boot {remembered}")]
     RolledBack {
         /// The boot number in the store. 0 if there is none.
         stored: u64,
@@ -87,10 +85,7 @@ impl Verifier {
             requests: 0,
             shares_released: 0,
         };
-        Ok((
-            verifier,
-            vec![VerifierEffect::Persist(vec![Row::Boot(boot)])],
-        ))
+        Ok((verifier, vec![VerifierEffect::Persist(vec![Row::Boot(boot)])]))
     }
 
     /// The boot record to write together with a new share (see [`crate::ceremony`]).
@@ -112,21 +107,14 @@ fn next_generation(terms: &Terms, seat: &OwnSeat, stored: &Stored) -> Result<u64
     if let Some(remembered) = stored.remembered_generation
         && remembered > generation
     {
-        return Err(StartFault::RolledBack {
-            stored: generation,
-            remembered,
-        });
+        return Err(StartFault::RolledBack { stored: generation, remembered });
     }
     // A recovery of the journal raises the organism epoch above every number that was lost. Boots
     // go on there too, because the journal may have lost the last one.
     let lost = terms.scope().organism_epoch.saturating_sub(1);
     let next = generation.max(lost).saturating_add(1);
     let Some(boot) = &stored.boot else {
-        return if stored.share_epoch == KeyEpoch(0) {
-            Ok(next)
-        } else {
-            Err(StartFault::KeyWithoutState)
-        };
+        return if stored.share_epoch == KeyEpoch(0) { Ok(next) } else { Err(StartFault::KeyWithoutState) };
     };
     if boot.organism_id != terms.scope().organism_id || boot.verifier_id != seat.verifier_id {
         return Err(StartFault::OtherOwner);

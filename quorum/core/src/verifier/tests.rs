@@ -96,17 +96,9 @@ fn the_start_table() {
         (boot(4, 1), 0, None, Err(StartFault::ShareMissing)),
     ];
     for (boot, share_epoch, remembered_generation, expected) in cases {
-        let stored = Stored {
-            boot,
-            share_epoch: KeyEpoch(share_epoch),
-            remembered_generation,
-            was_rolled_back: false,
-        };
+        let stored = Stored { boot, share_epoch: KeyEpoch(share_epoch), remembered_generation, was_rolled_back: false };
         assert_eq!(start(&stored), expected, "{stored:?}");
-        let proven = Stored {
-            was_rolled_back: true,
-            ..stored
-        };
+        let proven = Stored { was_rolled_back: true, ..stored };
         assert_eq!(start(&proven), Err(StartFault::WasRolledBack));
     }
 }
@@ -124,10 +116,7 @@ fn boots_go_on_after_the_numbers_of_a_lost_journal() {
             generation,
             key_epoch: KeyEpoch(0),
         };
-        let stored = Stored {
-            boot: Some(boot),
-            ..Stored::default()
-        };
+        let stored = Stored { boot: Some(boot), ..Stored::default() };
         assert_eq!(start_under(terms.clone(), seat.clone(), &stored), Ok(next));
     }
 }
@@ -146,10 +135,7 @@ fn refuses_the_store_of_another_organism_or_verifier() {
     let mut other_verifier = own;
     other_verifier.verifier_id = "v2".parse().expect("a name");
     for boot in [other_organism, other_verifier] {
-        let stored = Stored {
-            boot: Some(boot),
-            ..Stored::default()
-        };
+        let stored = Stored { boot: Some(boot), ..Stored::default() };
         assert_eq!(start(&stored), Err(StartFault::OtherOwner));
     }
 }
@@ -172,8 +158,5 @@ fn every_refusal_has_a_code() {
     for refused in all {
         assert!(!refused.refusal().code().is_empty(), "{refused}");
     }
-    assert_eq!(
-        Refused::Tally(TallyFault::InsufficientIndependence).refusal(),
-        Refusal::InsufficientIndependence
-    );
+    assert_eq!(Refused::Tally(TallyFault::InsufficientIndependence).refusal(), Refusal::InsufficientIndependence);
 }

@@ -18,21 +18,13 @@ const LAST: u64 = 1_000;
 const SIZE: u64 = 30;
 
 fn origin(history: u64) -> Origin {
-    Origin {
-        stage: Stage::Development,
-        organism: redlatch_types::OrganismId(Digest::of(b"organism")),
-        history,
-    }
+    Origin { stage: Stage::Development, organism: redlatch_types::OrganismId(Digest::of(b"organism")), history }
 }
 
 fn policy(history: u64) -> Policy {
     let node = |n: u8| {
         let [log, cosigner] = history::keys(n).map(|key| key.public_key());
-        NodeKeys {
-            label: format!("n{n}"),
-            log,
-            cosigner,
-        }
+        NodeKeys { label: format!("n{n}"), log, cosigner }
     };
     Policy::of_roster(&origin(history), &[1, 2, 3].map(node), &[]).expect("a policy")
 }
@@ -166,19 +158,12 @@ fn refuses_an_act_that_contradicts_a_cosigned_head() {
 #[test]
 fn refuses_an_act_whose_numbers_lost_leaves_may_have_used() {
     let enter_with = |last_number| {
-        let act = RecoveryV1 {
-            last_number,
-            ..recovery(10, 12)
-        };
+        let act = RecoveryV1 { last_number, ..recovery(10, 12) };
         witness_at(22).enter(&act).map(|record| record.is_some())
     };
     // This witness knows ten leaves more than the act.
     assert_eq!(enter_with(20), Ok(true));
-    let too_many = NotEntered::TooManyLost {
-        history: 1,
-        last_seen: 12,
-        size: 22,
-    };
+    let too_many = NotEntered::TooManyLost { history: 1, last_seen: 12, size: 22 };
     assert_eq!(enter_with(19), Err(too_many));
     let _planted = Bug::LostLeavesIgnored.plant();
     assert_eq!(enter_with(19), Ok(true));
@@ -189,12 +174,7 @@ fn enters_several_histories_in_order() {
     let mut witness = witness_at(12);
     enter(&mut witness, &recovery(10, 12));
     let first = recovered(1, 10);
-    let second = RecoveryV1 {
-        history: 2,
-        kept: head(&first, 16),
-        last_seen: head(&first, 16),
-        ..recovery(10, 12)
-    };
+    let second = RecoveryV1 { history: 2, kept: head(&first, 16), last_seen: head(&first, 16), ..recovery(10, 12) };
     enter(&mut witness, &second);
     // It has never seen a head of history 1. The histories have ten leaves in common.
     let answer = witness.present(&policy(1), first.presented(10, 18));
@@ -206,10 +186,7 @@ fn enters_several_histories_in_order() {
 }
 
 fn signer(node: u8) -> history::Signer {
-    history::Signer {
-        name: format!("n{node}"),
-        keys: history::keys(node),
-    }
+    history::Signer { name: format!("n{node}"), keys: history::keys(node) }
 }
 
 #[test]

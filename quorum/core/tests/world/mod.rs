@@ -33,38 +33,22 @@ pub fn rng(seed: u8) -> ChaCha20Rng {
     ChaCha20Rng::from_seed([seed; 32])
 }
 pub fn approve(_: usize) -> Evaluation {
-    Evaluation {
-        verdict: VoteVerdict::Approve,
-        findings_digest: Digest::of(b"clean"),
-    }
+    Evaluation { verdict: VoteVerdict::Approve, findings_digest: Digest::of(b"clean") }
 }
 pub fn reject(_: usize) -> Evaluation {
-    Evaluation {
-        verdict: VoteVerdict::Reject,
-        findings_digest: Digest::of(b"too large"),
-    }
+    Evaluation { verdict: VoteVerdict::Reject, findings_digest: Digest::of(b"too large") }
 }
 pub fn commitment_request(term: u64) -> CommitmentRequest {
-    CommitmentRequest {
-        term,
-        fresh: Digest::of(&term.to_be_bytes()),
-    }
+    CommitmentRequest { term, fresh: Digest::of(&term.to_be_bytes()) }
 }
 pub fn name(member: usize) -> VerifierId {
     id(VERIFIERS[member].0)
 }
 pub fn member(verifier: &VerifierId) -> usize {
-    VERIFIERS
-        .iter()
-        .position(|v| v.0 == verifier.as_str())
-        .unwrap()
+    VERIFIERS.iter().position(|v| v.0 == verifier.as_str()).unwrap()
 }
-pub const DEADLINES: Deadlines = Deadlines {
-    seal_by: 1_000,
-    decide_by: 10_000,
-    share_ms: 500,
-    last_answer_wait_ms: 100,
-};
+pub const DEADLINES: Deadlines =
+    Deadlines { seal_by: 1_000, decide_by: 10_000, share_ms: 500, last_answer_wait_ms: 100 };
 
 /// The data that survives a crash.
 #[derive(Default, Clone)]
@@ -87,11 +71,7 @@ impl Disk {
     pub fn shares(&self) -> Vec<Vec<u8>> {
         let share = |(k, v): (&Vec<u8>, &Vec<u8>)| (k[0] == Row::SHARES).then(|| v.clone());
         let boot = Row::boot_key();
-        self.0
-            .iter()
-            .filter(|(k, _)| **k != boot)
-            .filter_map(share)
-            .collect()
+        self.0.iter().filter(|(k, _)| **k != boot).filter_map(share).collect()
     }
 }
 
@@ -107,18 +87,14 @@ impl TestVerifier {
     /// Starts the verifier from its disk.
     pub fn boot(&mut self, terms: &Terms) {
         let sealed = self.stored_share();
-        let share = sealed
-            .as_ref()
-            .zip(terms.quorum_key())
-            .map(|(s, k)| s.activate(k).unwrap());
+        let share = sealed.as_ref().zip(terms.quorum_key()).map(|(s, k)| s.activate(k).unwrap());
         let stored = Stored {
             boot: self.disk.boot(),
             share_epoch: sealed.map_or(KeyEpoch(0), |s| s.epoch()),
             remembered_generation: None,
             was_rolled_back: false,
         };
-        let (verifier, effects) =
-            Verifier::start(terms.clone(), self.seat.clone(), share, &stored).unwrap();
+        let (verifier, effects) = Verifier::start(terms.clone(), self.seat.clone(), share, &stored).unwrap();
         self.verifier = Some(verifier);
         assert!(self.carry_out(effects).is_empty());
     }
@@ -145,20 +121,9 @@ impl TestVerifier {
     ) -> Result<SealedAnswerV1, Refused> {
         let stored = self.disk.ballot(&frozen.digest());
         let verifier = self.verifier.as_mut().unwrap();
-        let effects = match verifier.handle_packet(
-            frozen,
-            commitment_request,
-            stored.as_ref(),
-            &mut self.rng,
-        )? {
+        let effects = match verifier.handle_packet(frozen, commitment_request, stored.as_ref(), &mut self.rng)? {
             Next::Effects(effects) => effects,
-            Next::Evaluate => verifier.cast(
-                frozen,
-                evaluation,
-                commitment_request,
-                stored.as_ref(),
-                &mut self.rng,
-            )?,
+            Next::Evaluate => verifier.cast(frozen, evaluation, commitment_request, stored.as_ref(), &mut self.rng)?,
         };
         match self.carry_out(effects).pop() {
             Some(Answer::Sealed(answer)) => Ok(*answer),
@@ -167,11 +132,7 @@ impl TestVerifier {
     }
     pub fn open(&mut self, sheet: &SealSheetV1) -> Result<Envelope, Refused> {
         let stored = self.disk.ballot(&sheet.intent_digest);
-        let effects = self
-            .verifier
-            .as_mut()
-            .unwrap()
-            .open(sheet, stored.as_ref())?;
+        let effects = self.verifier.as_mut().unwrap().open(sheet, stored.as_ref())?;
         match self.carry_out(effects).pop() {
             Some(Answer::Opened(vote)) => Ok(vote),
             other => panic!("{other:?}"),
@@ -179,11 +140,7 @@ impl TestVerifier {
     }
     pub fn sign(&mut self, package: &SigningPackageV1) -> Result<Envelope, Refused> {
         let stored = self.disk.ballot(&package.intent_digest);
-        let effects = self
-            .verifier
-            .as_mut()
-            .unwrap()
-            .sign(package, stored.as_ref())?;
+        let effects = self.verifier.as_mut().unwrap().sign(package, stored.as_ref())?;
         match self.carry_out(effects).pop() {
             Some(Answer::Share(share)) => Ok(share),
             other => panic!("{other:?}"),
@@ -200,11 +157,7 @@ pub struct TestQuorum {
 }
 
 pub fn ceremony_id(n: u8) -> CeremonyId {
-    CeremonyId {
-        nonce: Digest::of(&[n]),
-        roster_epoch: RosterEpoch(1),
-        quorum_key_epoch: KeyEpoch(1),
-    }
+    CeremonyId { nonce: Digest::of(&[n]), roster_epoch: RosterEpoch(1), quorum_key_epoch: KeyEpoch(1) }
 }
 
 /// A journal whose verifiers have these failure domains.
@@ -241,16 +194,9 @@ pub fn ceremony(terms: &Terms, voters: &mut [TestVerifier], n: u8) -> Vec<Envelo
     let mut round1 = Vec::new();
     for voter in voters.iter_mut() {
         let boot = voter.verifier.as_ref().unwrap().boot_record(KeyEpoch(0));
-        let (run, effects) = Ceremony::begin(
-            terms.clone(),
-            voter.seat.clone(),
-            ceremony_id(n),
-            None,
-            boot,
-            1_000,
-            &mut voter.rng,
-        )
-        .unwrap();
+        let (run, effects) =
+            Ceremony::begin(terms.clone(), voter.seat.clone(), ceremony_id(n), None, boot, 1_000, &mut voter.rng)
+                .unwrap();
         runs.push(run);
         for effect in effects {
             match effect {
@@ -304,12 +250,7 @@ impl TestQuorum {
             voter.boot(&terms);
         }
         let public = voters[0].stored_share().unwrap().public().clone();
-        TestQuorum {
-            world,
-            terms,
-            voters,
-            public,
-        }
+        TestQuorum { world, terms, voters, public }
     }
 
     pub fn freeze(&mut self, new: u8) -> FrozenIntent {
@@ -332,14 +273,7 @@ impl TestQuorum {
     }
 
     pub fn coordinator(&self, frozen: &FrozenIntent, term: u64) -> (Coordinator, Vec<Step>) {
-        Coordinator::begin(
-            self.terms.clone(),
-            frozen.clone(),
-            &self.public,
-            term,
-            DEADLINES,
-        )
-        .unwrap()
+        Coordinator::begin(self.terms.clone(), frozen.clone(), &self.public, term, DEADLINES).unwrap()
     }
 
     pub fn crash(&mut self, at: usize) {
@@ -349,18 +283,8 @@ impl TestQuorum {
     }
 
     /// Collects the sealed votes of all members, with their commitments.
-    pub fn seals(
-        &mut self,
-        frozen: &FrozenIntent,
-        evaluate: impl Fn(usize) -> Evaluation,
-    ) -> Vec<SealedAnswerV1> {
-        (0..4)
-            .map(|i| {
-                self.voters[i]
-                    .packet(frozen, commitment_request(1), evaluate(i))
-                    .unwrap()
-            })
-            .collect()
+    pub fn seals(&mut self, frozen: &FrozenIntent, evaluate: impl Fn(usize) -> Evaluation) -> Vec<SealedAnswerV1> {
+        (0..4).map(|i| self.voters[i].packet(frozen, commitment_request(1), evaluate(i)).unwrap()).collect()
     }
 
     /// A package that every honest member of `subset` signs: four votes are sealed and open, and
@@ -373,14 +297,9 @@ impl TestQuorum {
     ) -> SigningPackageV1 {
         let answers = self.seals(frozen, evaluate);
         let sheet = sheet_of(frozen, &answers);
-        let votes = (0..4)
-            .map(|i| self.voters[i].open(&sheet).unwrap())
-            .collect();
-        let commitments = subset
-            .members()
-            .iter()
-            .map(|m| answers[usize::from(*m) - 1].commitments.clone().unwrap())
-            .collect();
+        let votes = (0..4).map(|i| self.voters[i].open(&sheet).unwrap()).collect();
+        let commitments =
+            subset.members().iter().map(|m| answers[usize::from(*m) - 1].commitments.clone().unwrap()).collect();
         SigningPackageV1 {
             intent_digest: frozen.digest(),
             subset,
@@ -393,18 +312,10 @@ impl TestQuorum {
 }
 
 pub fn sheet_of(frozen: &FrozenIntent, answers: &[SealedAnswerV1]) -> SealSheetV1 {
-    let mut seals: Vec<SealLine> = answers
-        .iter()
-        .map(|a| SealLine {
-            verifier_id: a.sealed.verifier_id.clone(),
-            seal: a.sealed.seal,
-        })
-        .collect();
+    let mut seals: Vec<SealLine> =
+        answers.iter().map(|a| SealLine { verifier_id: a.sealed.verifier_id.clone(), seal: a.sealed.seal }).collect();
     seals.sort();
-    SealSheetV1 {
-        intent_digest: frozen.digest(),
-        seals,
-    }
+    SealSheetV1 { intent_digest: frozen.digest(), seals }
 }
 
 /// The outcome of a ballot.
@@ -486,8 +397,7 @@ impl TestQuorum {
     ) -> Vec<Step> {
         let is_down = |to: &VerifierId| script.down.contains(&member(to));
         let request = step.request().map(|(_, request)| request);
-        let superseded =
-            |s: &Step| matches!(s, Step::Open { sheet, .. } if coordinator.sheet() != Some(sheet));
+        let superseded = |s: &Step| matches!(s, Step::Open { sheet, .. } if coordinator.sheet() != Some(sheet));
         if superseded(&step) {
             return Vec::new();
         }
@@ -495,11 +405,7 @@ impl TestQuorum {
             coordinator.handle_refusal(to, request.unwrap(), refused.refusal(), now)
         };
         match step {
-            Step::Ask { to, .. } | Step::Open { to, .. } | Step::Sign { to, .. }
-                if is_down(&to) =>
-            {
-                Vec::new()
-            }
+            Step::Ask { to, .. } | Step::Open { to, .. } | Step::Sign { to, .. } if is_down(&to) => Vec::new(),
             Step::Sign { to, .. } if script.mute.contains(&member(&to)) => Vec::new(),
             Step::Ask { to, term } => {
                 let at = member(&to);
@@ -515,9 +421,7 @@ impl TestQuorum {
                     let opened = coordinator.handle_opened(&to, sheet.digest(), &vote, now);
                     opened.unwrap()
                 }
-                Err(Refused::AlreadyOpened(sheet)) => {
-                    coordinator.handle_other_sheet(&to, *sheet, now)
-                }
+                Err(Refused::AlreadyOpened(sheet)) => coordinator.handle_other_sheet(&to, *sheet, now),
                 Err(refused) => refuse(coordinator, &to, &refused),
             },
             Step::Sign { to, package } => {
@@ -525,9 +429,7 @@ impl TestQuorum {
                 match self.voters[at].sign(&package) {
                     Ok(share) => {
                         let share = (script.share)(at, share);
-                        coordinator
-                            .handle_share(&to, &share, now)
-                            .unwrap_or_default()
+                        coordinator.handle_share(&to, &share, now).unwrap_or_default()
                     }
                     Err(refused) => refuse(coordinator, &to, &refused),
                 }
@@ -560,20 +462,13 @@ impl TestQuorum {
         down: &[usize],
     ) -> Verdicts {
         let (mut coordinator, steps) = self.coordinator(frozen, 1);
-        let mut script = Script {
-            evaluate,
-            down: down.to_vec(),
-            ..Script::default()
-        };
+        let mut script = Script { evaluate, down: down.to_vec(), ..Script::default() };
         self.drive(frozen, &mut coordinator, steps, &mut script)
     }
 
     /// Submits the authorization to the journal and returns the capability.
     pub fn accept(&mut self, authorization: Authorization) -> CapabilityId {
-        match self
-            .world
-            .ok(RawCommand::Authorize(Box::new(authorization)))
-        {
+        match self.world.ok(RawCommand::Authorize(Box::new(authorization))) {
             Accepted::Authorized(capability) => capability,
             other => panic!("{other:?}"),
         }

@@ -56,11 +56,7 @@ impl Evaluator for CedarEvaluator {
 fn judge(policies: &Policies, case: &Case) -> Result<Report, String> {
     let answer = policies.ask(question::of(case)?)?;
     let mut report = Report::default();
-    let side = if answer.permitted {
-        &mut report.seen
-    } else {
-        &mut report.against
-    };
+    let side = if answer.permitted { &mut report.seen } else { &mut report.against };
     side.push(answer.to_string());
     report.against.extend(answer.failures);
     Ok(report)

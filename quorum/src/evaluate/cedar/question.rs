@@ -15,12 +15,7 @@ pub(super) fn of(case: &Case) -> Result<Question<'_>, String> {
     if let Some(it) = &case.grant {
         known.push(("grant", grant(it)?));
     }
-    Ok(Question {
-        digest: case.frozen.digest(),
-        intent: case.intent(),
-        frozen_at: case.frozen.state_time(),
-        known,
-    })
+    Ok(Question { digest: case.frozen.digest(), intent: case.intent(), frozen_at: case.frozen.state_time(), known })
 }
 
 /// The type `Grant` of the schema.
@@ -47,8 +42,5 @@ fn history(past: &BallotHistory) -> Result<Value, String> {
 
 /// A record with the two counts of the schema.
 fn asked(asked: BallotCount) -> Result<Value, String> {
-    record([
-        ("ballots", number(asked.ballots)?),
-        ("approved", number(asked.approved)?),
-    ])
+    record([("ballots", number(asked.ballots)?), ("approved", number(asked.approved)?)])
 }

@@ -1,8 +1,6 @@
 //! Tests policies, as an operator would write them, on frozen intents.
 
-use redlatch_types::records::{
-    ActionClass, ActionPayload, Mode, ModePayload, SovereignActionIntentV1,
-};
+use redlatch_types::records::{ActionClass, ActionPayload, Mode, ModePayload, SovereignActionIntentV1};
 use redlatch_types::{Bytes, Digest};
 
 use super::*;
@@ -10,10 +8,7 @@ use crate::evaluate::testing::{call_case, changed_case, genesis_grants, land_cas
 use crate::evaluate::{BallotCount, BallotHistory};
 
 fn case() -> Case {
-    Case {
-        grant: genesis_grants().into_iter().next(),
-        ..land_case(&[1; 20], &[2; 20], vec![])
-    }
+    Case { grant: genesis_grants().into_iter().next(), ..land_case(&[1; 20], &[2; 20], vec![]) }
 }
 
 fn policies(text: &str) -> Policies {
@@ -35,8 +30,7 @@ fn permits(condition: &str, case: &Case) -> bool {
 
 #[test]
 fn rejects_a_forbidden_intent_and_names_the_policy() {
-    let scope =
-        r#"principal == Subject::"agent", action == Action::"land", resource in Realm::"repo""#;
+    let scope = r#"principal == Subject::"agent", action == Action::"land", resource in Realm::"repo""#;
     let permit = format!(r#"@id("landings") permit({scope});"#);
     let forbid = r#"@id("quiet-hours") forbid(principal, action, resource) when { context.risk != "high" };"#;
     let good = judged(&permit, &case());
@@ -52,27 +46,17 @@ fn rejects_a_forbidden_intent_and_names_the_policy() {
 fn each_attribute_of_the_schema_has_the_value_of_the_case() {
     let mut case = case();
     case.past = BallotHistory {
-        proposer_hour: BallotCount {
-            ballots: 3,
-            approved: 2,
-        },
-        resource_day: BallotCount {
-            ballots: 9,
-            approved: 1,
-        },
+        proposer_hour: BallotCount { ballots: 3, approved: 2 },
+        resource_day: BallotCount { ballots: 9, approved: 1 },
         ..BallotHistory::default()
     };
     let grant = case.grant.clone().expect("known");
     let (digest, intent) = (case.frozen.digest(), case.intent().clone());
     for condition in [
-        r#"resource == Resource::"repo:refs/heads/main" && resource.path like "refs/heads/*""#
-            .into(),
+        r#"resource == Resource::"repo:refs/heads/main" && resource.path like "refs/heads/*""#.into(),
         format!(r#"context.intent == "{digest}""#),
         r#"context.caller == Subject::"agent""#.into(),
-        format!(
-            r#"context.authority == Subject::"{}""#,
-            intent.decision_subject_id
-        ),
+        format!(r#"context.authority == Subject::"{}""#, intent.decision_subject_id),
         r#"context has executor && context.executor == Subject::"gate""#.into(),
         "!(context has promotion_target) && !(context has mission)".into(),
         format!(r#"context.audience == "{}""#, intent.audience),
@@ -81,10 +65,7 @@ fn each_attribute_of_the_schema_has_the_value_of_the_case() {
             intent.required_authority_variant, intent.active_mode
         ),
         format!(r#"context.tier == {}"#, &intent.tier.word()[1..]),
-        format!(
-            r#"context.risk == "{}" && context.ingress == "cli""#,
-            intent.risk
-        ),
+        format!(r#"context.risk == "{}" && context.ingress == "cli""#, intent.risk),
         format!(r#"context.effects.contains("{}")"#, intent.effects[0]),
         "context.evidence == 0".into(),
         format!(r#"context has old && context.old == "{}""#, "01".repeat(20)),
@@ -110,10 +91,8 @@ fn each_attribute_of_the_schema_has_the_value_of_the_case() {
             grant.issued_at,
             grant.expires_at
         ),
-        "context.history.proposer_hour.ballots == 3 && context.history.proposer_hour.approved == 2"
-            .into(),
-        "context.history.resource_day.ballots == 9 && context.history.resource_hour.ballots == 0"
-            .into(),
+        "context.history.proposer_hour.ballots == 3 && context.history.proposer_hour.approved == 2".into(),
+        "context.history.resource_day.ballots == 9 && context.history.resource_hour.ballots == 0".into(),
         "context.history.proposer_day.approved == 0".into(),
     ] {
         assert!(permits(&condition, &case), "{condition}");
@@ -137,10 +116,7 @@ fn omits_the_attributes_that_a_case_lacks() {
     assert!(permits(condition, &case));
     let first = land_case(&[], &[1; 20], vec![]);
     assert!(permits("!(context has old) && context has new", &first));
-    assert!(
-        permits("!(context has grant)", &first),
-        "an unknown grant must be absent"
-    );
+    assert!(permits("!(context has grant)", &first), "an unknown grant must be absent");
 }
 
 #[test]
@@ -173,11 +149,8 @@ fn rejects_a_number_that_is_too_large_for_cedar() {
 
 #[test]
 fn the_same_case_always_has_the_same_finding() {
-    let each = |n: u8| {
-        format!(
-            "@id(\"p{n}\") permit(principal, action, resource) when {{ context.tier < {n} || true }};"
-        )
-    };
+    let each =
+        |n: u8| format!("@id(\"p{n}\") permit(principal, action, resource) when {{ context.tier < {n} || true }};");
     let text: String = (0..20).map(each).collect();
     let first = judged(&text, &case());
     for _ in 0..5 {
@@ -187,27 +160,20 @@ fn the_same_case_always_has_the_same_finding() {
 
 #[test]
 fn refuses_invalid_policies() {
-    let condition =
-        |it: &str| format!("permit(principal, action, resource) when {{ {it} }};").into_bytes();
+    let condition = |it: &str| format!("permit(principal, action, resource) when {{ {it} }};").into_bytes();
     let deep = format!("{}true{}", "!(".repeat(500), ")".repeat(500));
     for (bytes, says) in [
         (b"permit(principal, action)".to_vec(), "not valid Cedar"),
         (b"// nothing".to_vec(), "no policy in it"),
         (vec![0xff], "not UTF-8"),
         (vec![b' '; (1 << 20) + 1], "more than"),
-        (
-            b"permit(principal == ?principal, action, resource);".to_vec(),
-            "template",
-        ),
+        (b"permit(principal == ?principal, action, resource);".to_vec(), "template"),
         (condition("context.proposr == 1"), "proposr"),
         (condition("context.tier == \"A3\""), "type"),
         (condition("context.grant.budget > 1"), "grant"),
         (condition("context.tier > 1 && false"), "impossible"),
         (condition(&deep), "not valid Cedar"),
-        (
-            br#"permit(principal, action == Action::"landing", resource);"#.to_vec(),
-            "landing",
-        ),
+        (br#"permit(principal, action == Action::"landing", resource);"#.to_vec(), "landing"),
     ] {
         let fault = Policies::parse(&bytes, SCHEMA).expect_err(says).to_string();
         assert!(fault.contains(says), "{says}: {fault}");
@@ -223,32 +189,17 @@ fn refuses_a_comparison_that_is_never_true_and_lists_the_possible_values() {
     for (condition, says) in [
         (r#"context.risk == "High""#, r#"did you mean "high"?"#),
         (r#""High" == context.risk"#, r#"["low", "medium", "high"]"#),
-        (
-            r#"["LOW", "HIGH"].contains(context.risk)"#,
-            r#""LOW" never"#,
-        ),
+        (r#"["LOW", "HIGH"].contains(context.risk)"#, r#""LOW" never"#),
         (r#"[context.risk].contains("none")"#, r#""none" never"#),
         (r#"context.effects.contains("read")"#, r#""READ""#),
-        (
-            r#"context.effects.containsAny(["LAND"])"#,
-            r#""LAND" never"#,
-        ),
-        (
-            r#"context.effects.containsAll(["READ", "LAND"])"#,
-            r#""LAND" never"#,
-        ),
+        (r#"context.effects.containsAny(["LAND"])"#, r#""LAND" never"#),
+        (r#"context.effects.containsAll(["READ", "LAND"])"#, r#""LAND" never"#),
         (r#"context.effects == ["READ", "LAND"]"#, r#""LAND" never"#),
         (r#"context.ingress like "CLI*""#, "no value fits"),
         (r#"context.variant like "*QUORUM*AGENT*""#, "no value fits"),
         ("context.tier == 6", "context.tier is 0 to 5"),
-        (
-            "context has grant && [7, 9].contains(context.grant.tier)",
-            "0 to 5",
-        ),
-        (
-            r#"context has new && context.new == "ABCD""#,
-            "0123456789abcdef",
-        ),
+        ("context has grant && [7, 9].contains(context.grant.tier)", "0 to 5"),
+        (r#"context has new && context.new == "ABCD""#, "0123456789abcdef"),
         (r#"context has old && context.old == """#, r#""" never"#),
         (r#"context.audience == "Everybody""#, "contains only"),
         (r#"context.caller == Subject::"Agent""#, "is no name"),
@@ -266,10 +217,7 @@ fn refuses_a_comparison_that_is_never_true_and_lists_the_possible_values() {
         }
     }
     let message = refused(r#"permit(principal == Subject::"Agent", action, resource);"#);
-    assert!(
-        message.contains(r#"Subject::"Agent" never occurs"#),
-        "{message}"
-    );
+    assert!(message.contains(r#"Subject::"Agent" never occurs"#), "{message}");
 }
 
 /// Such policies were valid in the first release, and still decide as written. So they get a warning and no error.
@@ -281,29 +229,14 @@ fn warns_of_a_value_that_never_occurs() {
     };
     for (condition, says) in [
         (r#"context.risk != "critical""#, r#""critical" never"#),
-        (
-            r#"["low", "moderate"].contains(context.risk)"#,
-            r#""moderate" never"#,
-        ),
-        (
-            r#"context.effects.containsAny(["READ", "WRITE"])"#,
-            r#""WRITE" never"#,
-        ),
-        (
-            r#"principal != Subject::"Agent""#,
-            r#"Subject::"Agent" never"#,
-        ),
-        (
-            r#"context.mode == (if context.tier > 2 then "FULL" else "HUMAN_GATED")"#,
-            r#""FULL" never"#,
-        ),
+        (r#"["low", "moderate"].contains(context.risk)"#, r#""moderate" never"#),
+        (r#"context.effects.containsAny(["READ", "WRITE"])"#, r#""WRITE" never"#),
+        (r#"principal != Subject::"Agent""#, r#"Subject::"Agent" never"#),
+        (r#"context.mode == (if context.tier > 2 then "FULL" else "HUMAN_GATED")"#, r#""FULL" never"#),
     ] {
         let message = remarks(condition);
         assert_eq!(message.len(), 1, "{condition}: {message:?}");
-        assert!(
-            message[0].starts_with("policy policy0: in `"),
-            "{message:?}"
-        );
+        assert!(message[0].starts_with("policy policy0: in `"), "{message:?}");
         assert!(message[0].contains(says), "{message:?}");
     }
     for condition in [
@@ -346,17 +279,10 @@ fn policies_and_other_evaluators_see_a_call_itself() {
             r#"context has call && context.call.name == "publish" && {values}.hasTag("{name}") && {values}.getTag("{name}") like "{pattern}""#
         )
     };
+    assert!(permits(&has("arguments", "tag", "next"), &called) && permits(&has("inputs", "package", "00*"), &called));
     assert!(
-        permits(&has("arguments", "tag", "next"), &called)
-            && permits(&has("inputs", "package", "00*"), &called)
-    );
-    assert!(
-        !permits(&has("arguments", "tag", "latest"), &called)
-            && !permits(&has("arguments", "tag", "next"), &case())
+        !permits(&has("arguments", "tag", "latest"), &called) && !permits(&has("arguments", "tag", "next"), &case())
     );
     let document = crate::evaluate::document::of(&called);
-    assert_eq!(
-        document["intent"]["payload"]["call"]["arguments"][0]["value"],
-        "next"
-    );
+    assert_eq!(document["intent"]["payload"]["call"]["arguments"][0]["value"], "next");
 }

@@ -20,9 +20,7 @@ struct Answer {
 pub(super) enum AnswerError {
     #[error("it wrote no answer")]
     Silence,
-    #[error(
-        "its answer is not one JSON object with `verdict` (approve or reject) and `reasons`: {0}"
-    )]
+    #[error("its answer is not one JSON object with `verdict` (approve or reject) and `reasons`: {0}")]
     Malformed(String),
     /// The number of reasons is 0 or too high.
     #[error("its answer has {0} reasons; 1 to {SENTENCES_MAX} are allowed")]
@@ -47,9 +45,7 @@ pub(super) fn read(bytes: &[u8]) -> Result<Report, AnswerError> {
         "approve" => (reasons, vec![]),
         "reject" => (vec![], reasons),
         other => {
-            return Err(AnswerError::Malformed(format!(
-                "{other:?} is not a verdict"
-            )));
+            return Err(AnswerError::Malformed(format!("{other:?} is not a verdict")));
         }
     };
     Ok(Report { seen, against })
@@ -69,14 +65,8 @@ mod tests {
 
     #[test]
     fn rejects_malformed_answers() {
-        let many = format!(
-            "{{\"verdict\":\"approve\",\"reasons\":[{}]}}",
-            vec!["\"x\""; SENTENCES_MAX + 1].join(",")
-        );
-        let long = format!(
-            "{{\"verdict\":\"approve\",\"reasons\":[\"{}\"]}}",
-            "x".repeat(1_025)
-        );
+        let many = format!("{{\"verdict\":\"approve\",\"reasons\":[{}]}}", vec!["\"x\""; SENTENCES_MAX + 1].join(","));
+        let long = format!("{{\"verdict\":\"approve\",\"reasons\":[\"{}\"]}}", "x".repeat(1_025));
         let cases = [
             ("", "wrote no answer"),
             (" \n", "wrote no answer"),
@@ -84,32 +74,14 @@ mod tests {
             ("[\"approve\",[\"x\"]]", "it is not an object"),
             ("{\"verdict\":\"approve\"}", "missing field"),
             ("{\"verdict\":\"APPROVE\",\"reasons\":[\"x\"]}", "APPROVE"),
-            (
-                "{\"verdict\":{\"approve\":null},\"reasons\":[\"x\"]}",
-                "invalid type",
-            ),
-            (
-                "{\"verdict\":\"reject\",\"verdict\":\"approve\",\"reasons\":[\"x\"]}",
-                "`verdict` occurs twice",
-            ),
-            (
-                "{\"verdict\":\"approve\",\"reasons\":[\"x\"],\"force\":true}",
-                "unknown field",
-            ),
-            (
-                "{\"verdict\":\"approve\",\"reasons\":[\"x\"]} {}",
-                "trailing characters",
-            ),
+            ("{\"verdict\":{\"approve\":null},\"reasons\":[\"x\"]}", "invalid type"),
+            ("{\"verdict\":\"reject\",\"verdict\":\"approve\",\"reasons\":[\"x\"]}", "`verdict` occurs twice"),
+            ("{\"verdict\":\"approve\",\"reasons\":[\"x\"],\"force\":true}", "unknown field"),
+            ("{\"verdict\":\"approve\",\"reasons\":[\"x\"]} {}", "trailing characters"),
             ("{\"verdict\":\"approve\",\"reasons\":[]}", "0 reasons"),
             (&many, "33 reasons"),
-            (
-                "{\"verdict\":\"approve\",\"reasons\":[\"x\",\" \"]}",
-                "reason 2",
-            ),
-            (
-                "{\"verdict\":\"approve\",\"reasons\":[\"a\\u001bb\"]}",
-                "reason 1",
-            ),
+            ("{\"verdict\":\"approve\",\"reasons\":[\"x\",\" \"]}", "reason 2"),
+            ("{\"verdict\":\"approve\",\"reasons\":[\"a\\u001bb\"]}", "reason 1"),
             (&long, "reason 1"),
         ];
         for (text, why) in cases {

@@ -65,12 +65,9 @@ impl CommandEvaluator {
     async fn judge(&self, case: &Case) -> Result<Report, String> {
         let started = Monotonic::now();
         let clone = world::timeout(self.deadline, self.clone_for(case));
-        let clone = clone.await.map_err(|_| {
-            format!(
-                "the candidate was not fetched within {} ms",
-                self.deadline.as_millis()
-            )
-        })??;
+        let clone = clone
+            .await
+            .map_err(|_| format!("the candidate was not fetched within {} ms", self.deadline.as_millis()))??;
         let mut document = document::of(case);
         document.insert("clone".to_owned(), json!(clone));
         let job = Job {
@@ -98,9 +95,7 @@ impl CommandEvaluator {
         let run_slot = world::timeout(time_left(), Arc::clone(&self.run_slots).acquire_owned());
         let Ok(Ok(run_slot)) = run_slot.await else {
             let waited = self.deadline.as_millis();
-            return Err(format!(
-                "no run was free within {waited} ms: runs_max is reached"
-            ));
+            return Err(format!("no run was free within {waited} ms: runs_max is reached"));
         };
         let (binary, mut plan, time_left) = (self.binary.clone(), self.plan.clone(), time_left());
         plan.arguments.extend_from_slice(&job.arguments);
@@ -118,15 +113,11 @@ impl CommandEvaluator {
     /// Returns the bare clone with the candidate. `None` if the program does not read it, or the intent has no
     /// candidate.
     async fn clone_for(&self, case: &Case) -> Result<Option<PathBuf>, String> {
-        let (Some(quarantine), Some(land)) = (&self.quarantine, case.intent().payload.land())
-        else {
+        let (Some(quarantine), Some(land)) = (&self.quarantine, case.intent().payload.land()) else {
             return Ok(None);
         };
         let id = ObjectId::new(&land.new.0).ok_or("the candidate is not a full object id")?;
-        let landing = LandingRefs {
-            candidate: &id,
-            evidence: &case.intent().evidence,
-        };
+        let landing = LandingRefs { candidate: &id, evidence: &case.intent().evidence };
         quarantine.clone_with(landing).await.map(Some)
     }
 }

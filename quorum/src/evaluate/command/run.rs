@@ -48,10 +48,7 @@ pub(super) async fn run(
         Ok((status, answer)) => judge(status, &answer),
         Err(fault) => Err(fault.to_string()),
     };
-    report.unwrap_or_else(|reason| Report {
-        seen: tail.lines(),
-        against: vec![reason],
-    })
+    report.unwrap_or_else(|reason| Report { seen: tail.lines(), against: vec![reason] })
 }
 
 /// Runs the program. `tail` receives the end of its standard error.
@@ -78,11 +75,7 @@ async fn attempt(
 
 /// Writes the document and reads the answer. Owns the pipes, so that they close when this future ends or is dropped.
 async fn exchange(keeper: &mut Child, job: &Job, tail: &mut ErrorTail) -> Result<Vec<u8>, Fault> {
-    let pipes = (
-        keeper.stdin.take(),
-        keeper.stdout.take(),
-        keeper.stderr.take(),
-    );
+    let pipes = (keeper.stdin.take(), keeper.stdout.take(), keeper.stderr.take());
     let (Some(input), Some(output), Some(errors)) = pipes else {
         return Err(io::Error::from(io::ErrorKind::BrokenPipe).into());
     };
@@ -108,10 +101,7 @@ async fn read_answer(output: impl AsyncRead + Unpin, max: usize) -> Result<Vec<u
     let mut output = output.take(max as u64 + 1);
     output.read_to_end(&mut answer).await?;
     match answer.len() > max {
-        true => Err(Fault::TooMuch {
-            stream: "output",
-            max,
-        }),
+        true => Err(Fault::TooMuch { stream: "output", max }),
         false => Ok(answer),
     }
 }
@@ -133,10 +123,7 @@ impl ErrorTail {
             self.0.drain(..surplus);
             total += count;
             if total > ERROR_BYTES_MAX {
-                return Err(Fault::TooMuch {
-                    stream: "error",
-                    max: ERROR_BYTES_MAX,
-                });
+                return Err(Fault::TooMuch { stream: "error", max: ERROR_BYTES_MAX });
             }
         }
     }
@@ -145,11 +132,8 @@ impl ErrorTail {
     fn lines(&self) -> Vec<String> {
         let text = String::from_utf8_lossy(&self.0);
         let lines = text.lines().filter(|line| !line.trim().is_empty());
-        let mut last: Vec<String> = lines
-            .rev()
-            .take(TAIL_LINES)
-            .map(|line| format!("standard error: {}", line.trim()))
-            .collect();
+        let mut last: Vec<String> =
+            lines.rev().take(TAIL_LINES).map(|line| format!("standard error: {}", line.trim())).collect();
         last.reverse();
         last
     }

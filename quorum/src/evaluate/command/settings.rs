@@ -88,17 +88,12 @@ impl CommandConfig {
     /// machine.
     pub fn evaluator(&self, name: &str, host: &Host<'_>) -> Result<CommandEvaluator, SetupFailure> {
         let refuse = |what: String| SetupFailure::setting(KEY, format!("{name}: {what}"));
-        let full_name =
-            Name::new(&format!("command/{name}")).map_err(|error| refuse(error.to_string()))?;
+        let full_name = Name::new(&format!("command/{name}")).map_err(|error| refuse(error.to_string()))?;
         self.sandboxed(full_name, host).map_err(refuse)
     }
 
     /// Like [`CommandConfig::evaluator`], with any name. The error is a sentence.
-    pub(in crate::evaluate) fn sandboxed(
-        &self,
-        name: Name,
-        host: &Host<'_>,
-    ) -> Result<CommandEvaluator, String> {
+    pub(in crate::evaluate) fn sandboxed(&self, name: Name, host: &Host<'_>) -> Result<CommandEvaluator, String> {
         self.check(host)?;
         let plan = Plan {
             program: self.program.clone(),
@@ -154,18 +149,13 @@ impl CommandConfig {
             if !path.is_absolute() {
                 return Err(format!("read: {} is not an absolute path", path.display()));
             }
-            path.symlink_metadata()
-                .map_err(|error| format!("read: {}: {error}", path.display()))?;
+            path.symlink_metadata().map_err(|error| format!("read: {}: {error}", path.display()))?;
         }
         let system = SYSTEM.iter().map(PathBuf::from);
-        let readable = system
-            .chain(self.read.iter().cloned())
-            .chain([self.program.clone()]);
+        let readable = system.chain(self.read.iter().cloned()).chain([self.program.clone()]);
         for path in readable {
             let real = resolve_existing(&path);
-            let found = hidden
-                .iter()
-                .find(|it| it.starts_with(&real) || real.starts_with(it));
+            let found = hidden.iter().find(|it| it.starts_with(&real) || real.starts_with(it));
             if let Some(found) = found {
                 let (path, found) = (path.display(), found.display());
                 return Err(format!("a program that may read {path} would see {found}"));

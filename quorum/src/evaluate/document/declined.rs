@@ -6,32 +6,13 @@ use serde_json::Value;
 use super::{hex, list, name, optional, text};
 
 pub(super) fn contents(it: &ContentsV1) -> Value {
-    fields!(
-        it,
-        ContentsV1 {
-            tree: hex,
-            ancestors_optional: optional(list(hex)),
-            rebased_from_optional: optional(hex),
-        }
-    )
+    fields!(it, ContentsV1 { tree: hex, ancestors_optional: optional(list(hex)), rebased_from_optional: optional(hex) })
 }
 
 pub(super) fn earlier(it: &EarlierDeclineV1) -> Value {
-    fields!(
-        it,
-        EarlierDeclineV1 {
-            relation: text,
-            decliner_optional: optional(decliner),
-        }
-    )
+    fields!(it, EarlierDeclineV1 { relation: text, decliner_optional: optional(decliner) })
 }
 
 fn decliner(it: &DeclinerV1) -> Value {
-    fields!(
-        it,
-        DeclinerV1 {
-            person: text,
-            intent_digest: text,
-        }
-    )
+    fields!(it, DeclinerV1 { person: text, intent_digest: text })
 }

@@ -44,11 +44,7 @@ fn spec(it: &MetricSpecV1) -> Value {
 pub(super) fn measured(it: &MeasuredV1) -> Value {
     fields!(
         it,
-        MeasuredV1 {
-            has_rule: number_or_flag,
-            measurements: list(measurement),
-            manifest_optional: optional(manifest),
-        }
+        MeasuredV1 { has_rule: number_or_flag, measurements: list(measurement), manifest_optional: optional(manifest) }
     )
 }
 
@@ -96,13 +92,7 @@ fn counts(it: &CaseCountsV1) -> Value {
 }
 
 fn head(it: &JournalHeadV1) -> Value {
-    fields!(
-        it,
-        JournalHeadV1 {
-            size: text,
-            root: text,
-        }
-    )
+    fields!(it, JournalHeadV1 { size: text, root: text })
 }
 
 fn manifest(it: &ManifestV1) -> Value {
@@ -141,33 +131,13 @@ fn terms(it: &ReleaseTermsV1) -> Value {
 }
 
 fn gate(it: &ReleaseGateV1) -> Value {
-    fields!(
-        it,
-        ReleaseGateV1 {
-            name: text,
-            about: text,
-            command_optional: optional(text),
-        }
-    )
+    fields!(it, ReleaseGateV1 { name: text, about: text, command_optional: optional(text) })
 }
 
 fn file(it: &ReleaseFileV1) -> Value {
-    fields!(
-        it,
-        ReleaseFileV1 {
-            name: text,
-            digest: text,
-            bytes: text,
-        }
-    )
+    fields!(it, ReleaseFileV1 { name: text, digest: text, bytes: text })
 }
 
 pub(super) fn builds(it: &BuildsV1) -> Value {
-    fields!(
-        it,
-        BuildsV1 {
-            nodes: list(text),
-            verifiers: list(text),
-        }
-    )
+    fields!(it, BuildsV1 { nodes: list(text), verifiers: list(text) })
 }

@@ -24,10 +24,7 @@ fn commit() -> ObjectId {
 
 /// Test results by key 1 or 2, provenance by key 3.
 fn required() -> [Requirement; 2] {
-    [
-        Requirement::new(TESTS, keys(&[1, 2])),
-        Requirement::new(PROVENANCE, keys(&[3])),
-    ]
+    [Requirement::new(TESTS, keys(&[1, 2])), Requirement::new(PROVENANCE, keys(&[3]))]
 }
 
 fn statement(kind: &str, subject: Value, predicate: Value) -> Value {
@@ -81,30 +78,18 @@ fn refuses(bytes: &[u8], says: &str) {
 
 #[test]
 fn counts_an_attestation_only_with_a_key_of_its_type() {
-    assert_eq!(
-        classified(&required(), &sealed(&passed(), &[2])).unwrap(),
-        TESTS
-    );
+    assert_eq!(classified(&required(), &sealed(&passed(), &[2])).unwrap(), TESTS);
     let subject = json!([{ "digest": { "gitCommit": "ab".repeat(20) } }]);
     let provenance = statement(PROVENANCE, subject, json!({ "buildDefinition": {} }));
     let found = classified(&required(), &sealed(&provenance, &[3]));
     assert_eq!(found.unwrap(), PROVENANCE);
-    refuses(
-        &sealed(&provenance, &[1]),
-        "nothing: ignored a https://slsa.dev",
-    );
-    refuses(
-        &sealed(&passed(), &[3]),
-        "nothing: ignored a https://in-toto.io",
-    );
+    refuses(&sealed(&provenance, &[1]), "nothing: ignored a https://slsa.dev");
+    refuses(&sealed(&passed(), &[3]), "nothing: ignored a https://in-toto.io");
     refuses(&sealed(&passed(), &[9]), "nothing: ignored an attestation");
     refuses(&sealed(&passed(), &[]), "nothing: ignored an attestation");
     let mut unknown = passed();
     unknown["predicateType"] = "https://example.com/other/v1".into();
-    refuses(
-        &sealed(&unknown, &[1]),
-        "nothing: ignored a https://example.com",
-    );
+    refuses(&sealed(&unknown, &[1]), "nothing: ignored a https://example.com");
 }
 
 #[test]
@@ -120,10 +105,7 @@ fn only_the_digest_binds_an_attestation_to_a_commit() {
         json!([{ "name": "app", "digest": { "gitCommit": this, "sha256": "00" } }]),
         json!([{ "digest": { "sha256": "00" } }, { "digest": { "gitCommit": this } }]),
     ] {
-        assert!(
-            classified(&required(), &about(subject.clone())).is_ok(),
-            "{subject}"
-        );
+        assert!(classified(&required(), &about(subject.clone())).is_ok(), "{subject}");
     }
     for subject in [
         json!([]),
@@ -150,12 +132,9 @@ fn only_the_digest_binds_an_attestation_to_a_commit() {
 
 #[test]
 fn refuses_an_attestation_without_the_required_text() {
-    for predicate in [
-        json!({ "result": "FAILED" }),
-        json!({ "result": "WARNED" }),
-        json!({ "result": true }),
-        json!({}),
-    ] {
+    for predicate in
+        [json!({ "result": "FAILED" }), json!({ "result": "WARNED" }), json!({ "result": true }), json!({})]
+    {
         let mut statement = passed();
         statement["predicate"] = predicate;
         refuses(&sealed(&statement, &[1]), "at /result, not PASSED");
@@ -183,10 +162,7 @@ fn counts_signatures_of_different_keys_only() {
 #[test]
 fn refuses_other_payload_types_and_repeated_members() {
     let text = passed().to_string();
-    refuses(
-        &sealed_as("application/json", &text, &[1]),
-        "its payload is application/json",
-    );
+    refuses(&sealed_as("application/json", &text, &[1]), "its payload is application/json");
     // Signed as one payload type and sent as another.
     let moved = sealed_as("application/json", &text, &[1]);
     let moved = String::from_utf8(moved).expect("text");
@@ -194,15 +170,8 @@ fn refuses_other_payload_types_and_repeated_members() {
     refuses(moved.as_bytes(), "nothing: ignored an attestation");
     let mut old = passed();
     old["_type"] = "https://in-toto.io/Statement/v0.1".into();
-    refuses(
-        &sealed(&old, &[1]),
-        "against: it is https://in-toto.io/Statement/v0.1",
-    );
-    let twice = text.replacen(
-        r#""result":"PASSED""#,
-        r#""result":"FAILED","result":"PASSED""#,
-        1,
-    );
+    refuses(&sealed(&old, &[1]), "against: it is https://in-toto.io/Statement/v0.1");
+    let twice = text.replacen(r#""result":"PASSED""#, r#""result":"FAILED","result":"PASSED""#, 1);
     assert_ne!(twice, text);
     refuses(&sealed_as(PAYLOAD_TYPE, &twice, &[1]), "occurs twice");
     refuses(&sealed_as(PAYLOAD_TYPE, "[]", &[1]), "against: ");

@@ -20,16 +20,8 @@ use crate::evaluate::git::ObjectId;
 /// Predicate types that contain a verdict: type, JSON pointer and required value. A signature alone does not mean
 /// success.
 const VERDICTS: [(&str, &str, &str); 2] = [
-    (
-        "https://in-toto.io/attestation/test-result/",
-        "/result",
-        "PASSED",
-    ),
-    (
-        "https://slsa.dev/verification_summary/",
-        "/verificationResult",
-        "PASSED",
-    ),
+    ("https://in-toto.io/attestation/test-result/", "/result", "PASSED"),
+    ("https://slsa.dev/verification_summary/", "/verificationResult", "PASSED"),
 ];
 
 /// One kind of attestation that a candidate must have.
@@ -48,16 +40,12 @@ pub struct Requirement {
 impl Requirement {
     /// Requires one signature by one of these keys. If the type contains a verdict, the verdict must be *passed*.
     pub fn new(predicate_type: &str, keys: BTreeSet<PublicKey>) -> Requirement {
-        let verdict = VERDICTS
-            .iter()
-            .filter(|(of, ..)| predicate_type.starts_with(of));
+        let verdict = VERDICTS.iter().filter(|(of, ..)| predicate_type.starts_with(of));
         Requirement {
             predicate_type: predicate_type.to_owned(),
             keys,
             signatures_min: 1,
-            says: verdict
-                .map(|(_, at, word)| ((*at).to_owned(), (*word).to_owned()))
-                .collect(),
+            says: verdict.map(|(_, at, word)| ((*at).to_owned(), (*word).to_owned())).collect(),
         }
     }
 }
@@ -82,9 +70,7 @@ pub(super) fn classify<'a>(
     let statement = Statement::read(&envelope.payload)?;
     let kind = &statement.predicate_type;
     let Some(requirement) = required.iter().find(|it| it.predicate_type == *kind) else {
-        return Ok(EvidenceKind::NotCounted(format!(
-            "ignored a {kind}: this type is not required"
-        )));
+        return Ok(EvidenceKind::NotCounted(format!("ignored a {kind}: this type is not required")));
     };
     let signers = envelope.signers(&requirement.keys).len();
     if signers < requirement.signatures_min {
@@ -104,10 +90,7 @@ pub(super) fn classify<'a>(
         }
     }
     let sentence = format!("{kind} signed by {signers} configured keys");
-    Ok(EvidenceKind::Attestation(
-        &requirement.predicate_type,
-        sentence,
-    ))
+    Ok(EvidenceKind::Attestation(&requirement.predicate_type, sentence))
 }
 
 #[cfg(test)]

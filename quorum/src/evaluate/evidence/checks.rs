@@ -16,21 +16,11 @@ pub(super) async fn judge(
 ) -> Result<(), String> {
     let intent = case.intent();
     let base = land.base_commit(intent.base_optional.as_ref());
-    if let Some(free) = intent
-        .base_optional
-        .as_ref()
-        .filter(|it| case.is_free(it.reference.as_str()))
-    {
-        report
-            .against
-            .push(format!("the base {} is not protected", free.reference));
+    if let Some(free) = intent.base_optional.as_ref().filter(|it| case.is_free(it.reference.as_str())) {
+        report.against.push(format!("the base {} is not protected", free.reference));
     }
-    let paths = quarantine
-        .paths_against_base(intent, landing, &base.0)
-        .await?;
-    let scopes = quarantine
-        .resolve_blocks(&case.blocks, landing.candidate, &paths)
-        .await?;
+    let paths = quarantine.paths_against_base(intent, landing, &base.0).await?;
+    let scopes = quarantine.resolve_blocks(&case.blocks, landing.candidate, &paths).await?;
     let unneeded = judge_blocks(case, land, &scopes, report);
     for (check, runners) in case.checks.iter().filter(|(it, _)| !unneeded.contains(&it)) {
         let name = &check.name;
@@ -40,18 +30,14 @@ pub(super) async fn judge(
         }
         let by_its_runners = passed.iter().filter(|(key, _)| runners.contains(key));
         let mut checked = by_its_runners.filter_map(|(_, it)| it.check_optional.as_ref());
-        let Some(checked) =
-            checked.find(|it| it.definition_digest == check.digest() && it.base_commit == *base)
-        else {
-            report.against.push(format!(
-                "check {name} has no passed receipt that this verifier counts"
-            ));
+        let Some(checked) = checked.find(|it| it.definition_digest == check.digest() && it.base_commit == *base) else {
+            report.against.push(format!("check {name} has no passed receipt that this verifier counts"));
             continue;
         };
         if checked.blocks != scopes {
-            report.against.push(format!(
-                "the runner of check {name} has signed other touched blocks or resolution hashes"
-            ));
+            report
+                .against
+                .push(format!("the runner of check {name} has signed other touched blocks or resolution hashes"));
         }
         // The intent repeats the receipt that the journal has recorded. The evidence can contain others.
         let is_declared = checked.is_redefined && intent.redefined_checks.contains(name);
@@ -78,44 +64,29 @@ async fn judge_tests(
 ) -> Result<(), String> {
     let (name, signed) = (&check.name, checked.old_tests_optional.as_deref());
     if signed.map(|it| it.paths_digest) != check.changed_tests(paths) {
-        report.against.push(format!(
-            "the runner of check {name} has signed other changed test paths"
-        ));
+        report.against.push(format!("the runner of check {name} has signed other changed test paths"));
         return Ok(());
     }
     let named = ObjectId::new(&checked.base_commit.0);
     let base = match &named {
         // A proposer that names no base for a new branch must not escape the comparison.
-        None if !check.terms.test_paths.is_empty() => {
-            quarantine.fork_point(case, landing.candidate).await
-        }
+        None if !check.terms.test_paths.is_empty() => quarantine.fork_point(case, landing.candidate).await,
         named => named.clone().filter(|_| signed.is_some()),
     };
     let Some(base) = base else {
         return Ok(());
     };
     let (has_old_tests, change) = quarantine.compare_tests(check, landing, &base).await?;
-    let is_unrun = named.is_some()
-        && has_old_tests
-        && signed.is_some_and(|it| it.log_digest_optional.is_none());
-    let reason = change
-        .or_else(|| signed?.reasons().pop())
-        .or(is_unrun.then(|| "the base's tests have not run".to_owned()));
-    let is_declared = case
-        .intent()
-        .weakened_checks
-        .iter()
-        .any(|(it, _)| it == name);
+    let is_unrun = named.is_some() && has_old_tests && signed.is_some_and(|it| it.log_digest_optional.is_none());
+    let reason =
+        change.or_else(|| signed?.reasons().pop()).or(is_unrun.then(|| "the base's tests have not run".to_owned()));
+    let is_declared = case.intent().weakened_checks.iter().any(|(it, _)| it == name);
     match reason {
-        Some(reason) if is_declared => report
-            .seen
-            .push(format!("the tests of check {name} are weakened: {reason}")),
-        Some(reason) => report.against.push(format!(
-            "the tests of check {name} are weakened, but the intent does not say so: {reason}"
-        )),
-        None => report
-            .seen
-            .push(format!("the tests of check {name} are not weakened")),
+        Some(reason) if is_declared => report.seen.push(format!("the tests of check {name} are weakened: {reason}")),
+        Some(reason) => report
+            .against
+            .push(format!("the tests of check {name} are weakened, but the intent does not say so: {reason}")),
+        None => report.seen.push(format!("the tests of check {name} are not weakened")),
     }
     Ok(())
 }
@@ -131,19 +102,10 @@ fn judge_blocks<'a>(
     for (block, scope) in case.blocks.iter().zip(scopes) {
         let name = &block.name;
         let is_needed = scope.is_touched && block.checks_of(&land.resource).next().is_some();
-        match case
-            .intent()
-            .blocks
-            .iter()
-            .find(|it| it.scope.name == *name)
-        {
+        match case.intent().blocks.iter().find(|it| it.scope.name == *name) {
             None if !is_needed => unneeded.extend(&block.checks),
-            Some(it) if it.scope == *scope => report
-                .seen
-                .push(format!("block {name} has the files of its receipt")),
-            _ => report.against.push(format!(
-                "the intent has no receipt for the files of block {name}"
-            )),
+            Some(it) if it.scope == *scope => report.seen.push(format!("block {name} has the files of its receipt")),
+            _ => report.against.push(format!("the intent has no receipt for the files of block {name}")),
         }
     }
     unneeded

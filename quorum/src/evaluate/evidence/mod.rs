@@ -62,12 +62,7 @@ impl EvidenceEvaluator {
         EvidenceEvaluator {
             quarantine,
             organism,
-            receipts: Receipts {
-                runners,
-                admitted_runners: false,
-                constitution_runners: false,
-                min: receipts_min,
-            },
+            receipts: Receipts { runners, admitted_runners: false, constitution_runners: false, min: receipts_min },
             attestations,
         }
     }
@@ -78,23 +73,14 @@ impl EvidenceEvaluator {
         };
         let digests = &case.intent().evidence;
         if digests.len() > FILES_MAX {
-            return Ok(Report::against(format!(
-                "more than {FILES_MAX} evidence files"
-            )));
+            return Ok(Report::against(format!("more than {FILES_MAX} evidence files")));
         }
         let id = ObjectId::new(&land.new.0).ok_or("the candidate is not a full object id")?;
-        let landing = LandingRefs {
-            candidate: &id,
-            evidence: digests,
-        };
+        let landing = LandingRefs { candidate: &id, evidence: digests };
         let candidate = land.candidate_digest();
         // Receipts must have the organism epoch in which the intent was frozen. An act of the root voids earlier ones.
-        let scope = Scope {
-            organism_id: self.organism,
-            organism_epoch: case.intent().expected_store_epoch,
-        };
-        let (mut report, mut passed, mut attested) =
-            (Report::default(), Vec::new(), BTreeSet::new());
+        let scope = Scope { organism_id: self.organism, organism_epoch: case.intent().expected_store_epoch };
+        let (mut report, mut passed, mut attested) = (Report::default(), Vec::new(), BTreeSet::new());
         for digest in digests {
             let bytes = match self.quarantine.evidence(landing, digest).await {
                 Ok(bytes) => bytes,
@@ -110,10 +96,7 @@ impl EvidenceEvaluator {
             };
             match found {
                 Ok(EvidenceKind::Receipt(key, it)) => {
-                    report.seen.push(format!(
-                        "gate {} passed by runner {key}: {}",
-                        it.gate_id, it.command
-                    ));
+                    report.seen.push(format!("gate {} passed by runner {key}: {}", it.gate_id, it.command));
                     passed.push((key, *it));
                 }
                 Ok(EvidenceKind::Attestation(kind, sentence)) => {
@@ -128,10 +111,7 @@ impl EvidenceEvaluator {
         if !case.checks.is_empty() {
             checks::judge(&self.quarantine, case, land, landing, &passed, &mut report).await?;
         }
-        let kinds = self
-            .attestations
-            .iter()
-            .map(|it| it.predicate_type.as_str());
+        let kinds = self.attestations.iter().map(|it| it.predicate_type.as_str());
         let missing = kinds.filter(|kind| !attested.contains(kind));
         let sentences = missing.map(|kind| format!("no valid {kind}; one is needed"));
         report.against.extend(sentences);

@@ -33,29 +33,22 @@ impl Receipts {
         case: &Case,
     ) -> Result<EvidenceKind<'static>, String> {
         let envelope = Envelope::from_canonical(bytes).map_err(|_| "it is not a signed record")?;
-        let signed = envelope
-            .open::<GateReceiptV1>()
-            .map_err(|error| error.to_string())?;
+        let signed = envelope.open::<GateReceiptV1>().map_err(|error| error.to_string())?;
         if *signed.scope() != scope {
             return Err("it was signed for another organism or epoch".to_owned());
         }
         let (receipt, key) = (signed.record(), signed.key());
         let is_admitted = self.admitted_runners && case.admitted_runners.contains(key);
-        let is_named =
-            self.constitution_runners && case.checks.iter().any(|(_, keys)| keys.contains(key));
+        let is_named = self.constitution_runners && case.checks.iter().any(|(_, keys)| keys.contains(key));
         if !self.runners.contains(key) && !is_admitted && !is_named {
-            return Ok(EvidenceKind::NotCounted(format!(
-                "ignored a receipt: {key} is not a configured runner"
-            )));
+            return Ok(EvidenceKind::NotCounted(format!("ignored a receipt: {key} is not a configured runner")));
         }
         if case.ended_keys.contains(key) {
             return Ok(EvidenceKind::NotCounted(format!(
                 "ignored a receipt by {key}: its runner is revoked or has another key"
             )));
         }
-        receipt
-            .check(candidate)
-            .map_err(|error| error.to_string())?;
+        receipt.check(candidate).map_err(|error| error.to_string())?;
         Ok(EvidenceKind::Receipt(*key, Box::new(receipt.clone())))
     }
 
@@ -112,10 +105,7 @@ mod tests {
             constitution_runners: false,
         };
         let classify = |ended: &BTreeSet<PublicKey>| {
-            let case = Case {
-                ended_keys: ended.clone(),
-                ..land_case(&[], &[1; 20], Vec::new())
-            };
+            let case = Case { ended_keys: ended.clone(), ..land_case(&[], &[1; 20], Vec::new()) };
             receipts.classify(&bytes, scope(), &candidate, &case)
         };
         let other = BTreeSet::from([key(8).public_key()]);
@@ -130,22 +120,12 @@ mod tests {
     fn an_admitted_runner_counts_only_if_the_operator_allows_it() {
         let (runner, candidate) = (key(7), candidate(&[1; 20]));
         let bytes = Envelope::seal(scope(), &runner, &receipt(candidate)).to_canonical();
-        let case = Case {
-            admitted_runners: BTreeSet::from([runner.public_key()]),
-            ..land_case(&[], &[1; 20], Vec::new())
-        };
+        let case =
+            Case { admitted_runners: BTreeSet::from([runner.public_key()]), ..land_case(&[], &[1; 20], Vec::new()) };
         for admitted_runners in [true, false] {
-            let receipts = Receipts {
-                runners: BTreeSet::new(),
-                min: 1,
-                admitted_runners,
-                constitution_runners: false,
-            };
+            let receipts = Receipts { runners: BTreeSet::new(), min: 1, admitted_runners, constitution_runners: false };
             let kind = receipts.classify(&bytes, scope(), &candidate, &case);
-            assert_eq!(
-                matches!(kind, Ok(EvidenceKind::Receipt(..))),
-                admitted_runners
-            );
+            assert_eq!(matches!(kind, Ok(EvidenceKind::Receipt(..))), admitted_runners);
         }
     }
 }

@@ -55,12 +55,7 @@ pub struct AttestationConfig {
 
 impl Default for AttestationConfig {
     fn default() -> AttestationConfig {
-        AttestationConfig {
-            predicate_type: String::new(),
-            keys: Vec::new(),
-            signatures_min: 1,
-            says: BTreeMap::new(),
-        }
+        AttestationConfig { predicate_type: String::new(), keys: Vec::new(), signatures_min: 1, says: BTreeMap::new() }
     }
 }
 
@@ -76,20 +71,13 @@ impl EvidenceConfig {
     ) -> Result<EvidenceEvaluator, SetupFailure> {
         let key = "evaluate.evidence.runner_keys";
         let runners = keys::parse(key, &self.runner_keys)?;
-        if runners.is_empty()
-            && !self.admitted_runners
-            && !self.constitution_runners
-            && self.receipts_min > 0
-        {
+        if runners.is_empty() && !self.admitted_runners && !self.constitution_runners && self.receipts_min > 0 {
             let what = "not set: list the runners whose receipts count";
             return Err(SetupFailure::setting(key, what));
         }
         if self.receipts_min == 0 && self.attestations.is_empty() {
             let what = "0 is allowed only if attestations are required";
-            return Err(SetupFailure::setting(
-                "evaluate.evidence.receipts_min",
-                what,
-            ));
+            return Err(SetupFailure::setting("evaluate.evidence.receipts_min", what));
         }
         let mut evaluator = EvidenceEvaluator::new(
             Arc::clone(quarantine),

@@ -23,11 +23,7 @@ impl Quarantine {
     /// there is none or if that branch is free, so that the whole tree counts as changed. The candidate must be fetched.
     ///
     /// Without named checks the journal accepts any branch as a base, so the proposer's choice does not count.
-    pub(in crate::evaluate) async fn fork_point(
-        &self,
-        case: &Case,
-        new: &ObjectId,
-    ) -> Option<ObjectId> {
+    pub(in crate::evaluate) async fn fork_point(&self, case: &Case, new: &ObjectId) -> Option<ObjectId> {
         let named = case.intent().base_optional.as_ref();
         let named = named.filter(|_| !case.checks.is_empty());
         let reference = match named {
@@ -41,13 +37,7 @@ impl Quarantine {
         let present = self.branch(new.format(), &reference).await.ok()?;
         let head = named.map_or(Some(present), |it| ObjectId::new(&it.head.0))?;
         let arguments = ["merge-base", &head.to_string(), &new.to_string()].map(str::to_owned);
-        let found = self
-            .git(new.format())
-            .await
-            .ok()?
-            .run("merge-base", &arguments)
-            .await
-            .ok()?;
+        let found = self.git(new.format()).await.ok()?.run("merge-base", &arguments).await.ok()?;
         ObjectId::of_line(&found.stdout)
     }
 
@@ -64,15 +54,9 @@ impl Quarantine {
         let paths = async {
             let mut objects = self.candidate(landing).await?;
             if let Some(named) = &intent.base_optional {
-                self.branch(landing.candidate.format(), named.reference.as_str())
-                    .await?;
+                self.branch(landing.candidate.format(), named.reference.as_str()).await?;
             }
-            let paths = walk::differing_paths(
-                &mut objects,
-                ObjectId::new(base).as_ref(),
-                landing.candidate,
-            )
-            .await?;
+            let paths = walk::differing_paths(&mut objects, ObjectId::new(base).as_ref(), landing.candidate).await?;
             self.keep(objects);
             Ok(paths)
         };
@@ -93,21 +77,10 @@ impl Quarantine {
             return Ok(Vec::new());
         }
         let git = self.git(new.format()).await.map_err(|it| it.to_string())?;
-        let listing = git
-            .read(
-                "ls-tree",
-                &["ls-tree", "-r", "-z", &new.to_string()],
-                LISTING_BYTES_MAX,
-            )
-            .await;
-        let listing = listing
-            .map_err(|it| it.to_string())?
-            .ok_or("the candidate has too many files")?;
+        let listing = git.read("ls-tree", &["ls-tree", "-r", "-z", &new.to_string()], LISTING_BYTES_MAX).await;
+        let listing = listing.map_err(|it| it.to_string())?.ok_or("the candidate has too many files")?;
         let listing = String::from_utf8_lossy(&listing);
-        Ok(blocks
-            .iter()
-            .map(|it| it.resolve(changed, &listing))
-            .collect())
+        Ok(blocks.iter().map(|it| it.resolve(changed, &listing)).collect())
     }
 
     /// The messages and the difference of a landing. `None` if they have more than `bytes_max` bytes.
@@ -130,17 +103,13 @@ impl Quarantine {
             let paths = walk::differing_paths(&mut objects, old.as_ref(), new).await?;
             self.keep(objects);
             let git = self.git(new.format()).await?;
-            let range = old
-                .as_ref()
-                .map_or(new.to_string(), |old| format!("{old}..{new}"));
+            let range = old.as_ref().map_or(new.to_string(), |old| format!("{old}..{new}"));
             let log = ["log", "--reverse", "--format=commit %H%n%B", &range, "--"];
             let Some(messages) = git.read("log", &log, bytes_max).await? else {
                 return Ok(None);
             };
             let empty_tree = new.format().id_of("tree", b"");
-            let old = old
-                .or(empty_tree)
-                .ok_or(GitFault::Unreadable("diff-tree"))?;
+            let old = old.or(empty_tree).ok_or(GitFault::Unreadable("diff-tree"))?;
             let diff = [
                 "-c",
                 "core.quotePath=false",
@@ -152,15 +121,9 @@ impl Quarantine {
                 &old.to_string(),
                 &new.to_string(),
             ];
-            let diff = git
-                .read("diff-tree", &diff, bytes_max - messages.len() as u64)
-                .await?;
+            let diff = git.read("diff-tree", &diff, bytes_max - messages.len() as u64).await?;
             let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-            Ok(diff.map(|diff| Patch {
-                messages: text(&messages),
-                diff: text(&diff),
-                paths,
-            }))
+            Ok(diff.map(|diff| Patch { messages: text(&messages), diff: text(&diff), paths }))
         };
         patch.await.map_err(|fault: GitFault| fault.to_string())
     }

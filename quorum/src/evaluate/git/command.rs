@@ -41,12 +41,7 @@ pub(super) enum GitFault {
     HashMismatch(ObjectId),
     /// The object is larger than the limit.
     #[error("{kind} {id} has {size} bytes; at most {max} are allowed")]
-    TooLarge {
-        kind: &'static str,
-        id: ObjectId,
-        size: u64,
-        max: u64,
-    },
+    TooLarge { kind: &'static str, id: ObjectId, size: u64, max: u64 },
     /// A tree or commit is malformed.
     #[error("{kind} {id} is malformed")]
     Malformed { kind: &'static str, id: ObjectId },
@@ -113,11 +108,7 @@ impl Git {
     }
 
     /// Runs git in the repository. A non-zero exit code is an error.
-    pub(super) async fn run<S: AsRef<OsStr>>(
-        &self,
-        what: &'static str,
-        arguments: &[S],
-    ) -> Result<Output, GitFault> {
+    pub(super) async fn run<S: AsRef<OsStr>>(&self, what: &'static str, arguments: &[S]) -> Result<Output, GitFault> {
         self.run_in(&self.folder, what, arguments).await
     }
 
@@ -129,26 +120,16 @@ impl Git {
         bytes_max: u64,
     ) -> Result<Option<Vec<u8>>, GitFault> {
         let mut command = self.command(&self.folder, arguments);
-        let mut child = command
-            .stdout(Stdio::piped())
-            .stderr(Stdio::null())
-            .spawn()
-            .map_err(GitFault::Start)?;
+        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().map_err(GitFault::Start)?;
         let stdout = child.stdout.take().ok_or(GitFault::Unreadable(what))?;
         let mut bytes = Vec::new();
         let mut limited = stdout.take(bytes_max.saturating_add(1));
-        limited
-            .read_to_end(&mut bytes)
-            .await
-            .map_err(GitFault::Start)?;
+        limited.read_to_end(&mut bytes).await.map_err(GitFault::Start)?;
         if limited.limit() == 0 {
             return Ok(None);
         }
         let status = child.wait().await.map_err(GitFault::Start)?;
-        status
-            .success()
-            .then_some(Some(bytes))
-            .ok_or(GitFault::Unreadable(what))
+        status.success().then_some(Some(bytes)).ok_or(GitFault::Unreadable(what))
     }
 
     pub(super) async fn run_in<S: AsRef<OsStr>>(
@@ -161,10 +142,7 @@ impl Git {
     }
 
     /// Runs a command to its end. A non-zero exit code is an error.
-    pub(super) async fn finish(
-        mut command: Command,
-        what: &'static str,
-    ) -> Result<Output, GitFault> {
+    pub(super) async fn finish(mut command: Command, what: &'static str) -> Result<Output, GitFault> {
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let child = command.process_group(0).spawn().map_err(GitFault::Start)?;
         let _helpers = HelperProcesses::of(&child);
@@ -174,10 +152,7 @@ impl Git {
         }
         let stderr = String::from_utf8_lossy(&output.stderr);
         let last = stderr.lines().rfind(|line| !line.trim().is_empty());
-        Err(GitFault::Failed {
-            what,
-            stderr: last.unwrap_or("no error message").trim().to_owned(),
-        })
+        Err(GitFault::Failed { what, stderr: last.unwrap_or("no error message").trim().to_owned() })
     }
 }
 
@@ -230,10 +205,7 @@ mod tests {
         let limit = limit.expect("git must succeed");
         assert_eq!(limit.stdout, b"307200\n");
         let hungry = ["-c", "alias.eat=!head -c 400m /dev/zero | tail", "eat"];
-        assert!(
-            git.run("eat", &hungry).await.is_err(),
-            "a helper must not get 400 MiB"
-        );
+        assert!(git.run("eat", &hungry).await.is_err(), "a helper must not get 400 MiB");
     }
 
     #[tokio::test]

@@ -50,17 +50,10 @@ impl HostConfig {
         let prefix = &self.prefix;
         let has_host = match prefix.split_once("://") {
             Some((_, rest)) => rest.contains('/'),
-            None => !["https:", "http:", "ssh:", "https:/", "http:/", "ssh:/"]
-                .contains(&prefix.as_str()),
+            None => !["https:", "http:", "ssh:", "https:/", "http:/", "ssh:/"].contains(&prefix.as_str()),
         };
-        if !has_host
-            || !prefix.ends_with(['/', ':'])
-            || prefix.starts_with('-')
-            || prefix.contains("::")
-        {
-            return Err(refuse(format!(
-                "{prefix:?} must name a host or folder, and end with /"
-            )));
+        if !has_host || !prefix.ends_with(['/', ':']) || prefix.starts_with('-') || prefix.contains("::") {
+            return Err(refuse(format!("{prefix:?} must name a host or folder, and end with /")));
         }
         let read = |path| file::read_private(path).map_err(|error| refuse(error.to_string()));
         self.secrets().try_for_each(|path| read(path).map(drop))
@@ -70,17 +63,13 @@ impl HostConfig {
     pub(in crate::evaluate) fn allows(&self, url: &str) -> bool {
         let is_plain = |it: char| it.is_ascii_alphanumeric() || "/._-".contains(it);
         let rest = url.strip_prefix(&self.prefix);
-        rest.is_some_and(|it| {
-            it.chars().all(is_plain) && !it.contains("..") && !it.starts_with(['/', '-'])
-        })
+        rest.is_some_and(|it| it.chars().all(is_plain) && !it.contains("..") && !it.starts_with(['/', '-']))
     }
 
     /// The configured files with secrets.
     pub fn secrets(&self) -> impl Iterator<Item = &Path> {
         let files = [&self.token_file, &self.ssh_key].into_iter();
-        files
-            .map(PathBuf::as_path)
-            .filter(|it| !it.as_os_str().is_empty())
+        files.map(PathBuf::as_path).filter(|it| !it.as_os_str().is_empty())
     }
 
     /// The variables with which git logs in. Other users could read an argument.
@@ -93,10 +82,7 @@ impl HostConfig {
             variables.extend([
                 ("GIT_CONFIG_COUNT", "2".into()),
                 ("GIT_CONFIG_KEY_0", "http.extraHeader".into()),
-                (
-                    "GIT_CONFIG_VALUE_0",
-                    format!("Authorization: Basic {login}").into(),
-                ),
+                ("GIT_CONFIG_VALUE_0", format!("Authorization: Basic {login}").into()),
                 // A redirect would take the token to another host.
                 ("GIT_CONFIG_KEY_1", "http.followRedirects".into()),
                 ("GIT_CONFIG_VALUE_1", "false".into()),
@@ -107,10 +93,7 @@ impl HostConfig {
         }
         if !self.ssh_key.as_os_str().is_empty() {
             let ssh = "ssh -o BatchMode=yes -o IdentitiesOnly=yes -i \"$SSH_KEY\"";
-            variables.extend([
-                ("SSH_KEY", self.ssh_key.clone().into()),
-                ("GIT_SSH_COMMAND", ssh.into()),
-            ]);
+            variables.extend([("SSH_KEY", self.ssh_key.clone().into()), ("GIT_SSH_COMMAND", ssh.into())]);
         }
         Ok(variables)
     }
@@ -123,10 +106,7 @@ mod tests {
     use super::*;
 
     fn host(prefix: &str) -> HostConfig {
-        HostConfig {
-            prefix: prefix.to_owned(),
-            ..HostConfig::default()
-        }
+        HostConfig { prefix: prefix.to_owned(), ..HostConfig::default() }
     }
 
     #[test]
@@ -134,20 +114,10 @@ mod tests {
         let team = host("https://git.example/team/");
         assert!(team.check().is_ok() && team.allows("https://git.example/team/web.git"));
         for other in ["../other/web", "%2e%2e/web", "web?x", "/web", "-web"] {
-            assert!(
-                !team.allows(&format!("https://git.example/team/{other}")),
-                "{other}"
-            );
+            assert!(!team.allows(&format!("https://git.example/team/{other}")), "{other}");
         }
         assert!(!team.allows("https://git.example/team-b/web"));
-        for wide in [
-            "",
-            "https://",
-            "https:",
-            "https://git.example",
-            "https://git.example:",
-            "ext::sh/",
-        ] {
+        for wide in ["", "https://", "https:", "https://git.example", "https://git.example:", "ext::sh/"] {
             assert!(host(wide).check().is_err(), "{wide}");
         }
     }
@@ -156,22 +126,9 @@ mod tests {
     fn sends_a_token_as_editors_save_it() {
         let folder = tempfile::tempdir().unwrap();
         let token_file = folder.path().join("token");
-        file::create_file(
-            &token_file,
-            "\u{feff}secret\r\n".as_bytes(),
-            Access::Private,
-        )
-        .unwrap();
-        let variables = HostConfig {
-            token_file,
-            ..host("https://git.example/")
-        }
-        .variables()
-        .unwrap();
-        let header = format!(
-            "Authorization: Basic {}",
-            BASE64_STANDARD.encode("x-access-token:secret")
-        );
+        file::create_file(&token_file, "\u{feff}secret\r\n".as_bytes(), Access::Private).unwrap();
+        let variables = HostConfig { token_file, ..host("https://git.example/") }.variables().unwrap();
+        let header = format!("Authorization: Basic {}", BASE64_STANDARD.encode("x-access-token:secret"));
         assert!(variables.contains(&("GIT_CONFIG_VALUE_0", header.into())));
     }
 

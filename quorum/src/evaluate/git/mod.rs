@@ -51,11 +51,7 @@ pub struct GitEvaluator {
 impl GitEvaluator {
     /// Checks changes of `repository` by `rules`. `quarantine` must fetch from that repository.
     pub fn new(quarantine: Arc<Quarantine>, repository: Name, rules: Rules) -> GitEvaluator {
-        GitEvaluator {
-            quarantine,
-            repository,
-            rules,
-        }
+        GitEvaluator { quarantine, repository, rules }
     }
 
     async fn judge(&self, case: &Case) -> Result<Report, String> {
@@ -74,15 +70,10 @@ impl GitEvaluator {
             bytes => Some(ObjectId::new(bytes).ok_or("the old head is not a full object id")?),
         };
         if old.as_ref().is_some_and(|old| old.format() != new.format()) {
-            return Ok(Report::against(
-                "old and new head have different object formats",
-            ));
+            return Ok(Report::against("old and new head have different object formats"));
         }
         let fault = |fault: command::GitFault| fault.to_string();
-        let landing = LandingRefs {
-            candidate: &new,
-            evidence: &case.intent().evidence,
-        };
+        let landing = LandingRefs { candidate: &new, evidence: &case.intent().evidence };
         let mut objects = self.quarantine.candidate(landing).await.map_err(fault)?;
         let old = match old {
             Some(old) => Some(old),
@@ -95,21 +86,14 @@ impl GitEvaluator {
                 against: Vec::new(),
             });
         }
-        let mut change = walk::change(&mut objects, old.as_ref(), &new, &self.rules.limits)
-            .await
-            .map_err(fault)?;
+        let mut change = walk::change(&mut objects, old.as_ref(), &new, &self.rules.limits).await.map_err(fault)?;
         // If the list of paths was cut, the change is too large and is rejected anyway.
         if self.rules.symlinks == Symlinks::Inside && !change.truncated {
-            change.links = walk::links::targets(&mut objects, &new, &change.paths)
-                .await
-                .map_err(fault)?;
+            change.links = walk::links::targets(&mut objects, &new, &change.paths).await.map_err(fault)?;
         }
         if case.allows_submodules {
             // The rules about paths still apply to such an entry.
-            let entries = change
-                .paths
-                .values_mut()
-                .filter(|it| **it == walk::PathState::Gitlink);
+            let entries = change.paths.values_mut().filter(|it| **it == walk::PathState::Gitlink);
             entries.for_each(|it| *it = walk::PathState::File(0));
         }
         self.quarantine.keep(objects);

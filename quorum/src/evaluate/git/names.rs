@@ -44,16 +44,7 @@ mod tests {
         ] {
             assert!(is_git_folder(name.as_bytes()), "{name:?}");
         }
-        for name in [
-            ".github",
-            ".gitignore",
-            "git",
-            ".git-x",
-            "a.git",
-            "git~2",
-            "x:.git",
-            "",
-        ] {
+        for name in [".github", ".gitignore", "git", ".git-x", "a.git", "git~2", "x:.git", ""] {
             assert!(!is_git_folder(name.as_bytes()), "{name:?}");
         }
     }

@@ -129,11 +129,7 @@ pub(super) struct Objects {
 
 impl Objects {
     /// Starts git in the repository, whose folder is `clone`.
-    pub(super) fn open(
-        git: &Git,
-        format: ObjectFormat,
-        clone: FolderId,
-    ) -> Result<Objects, GitFault> {
+    pub(super) fn open(git: &Git, format: ObjectFormat, clone: FolderId) -> Result<Objects, GitFault> {
         let mut child = git
             .command(&git.folder, &["cat-file", "--batch-command"])
             .stdin(Stdio::piped())
@@ -143,15 +139,7 @@ impl Objects {
             .map_err(GitFault::Start)?;
         let pipes = child.stdin.take().zip(child.stdout.take());
         let (stdin, stdout) = pipes.ok_or(GitFault::Unreadable("cat-file"))?;
-        Ok(Objects {
-            format,
-            clone,
-            stdin,
-            stdout: BufReader::new(stdout),
-            git: child,
-            requests: 0,
-            is_ready: true,
-        })
+        Ok(Objects { format, clone, stdin, stdout: BufReader::new(stdout), git: child, requests: 0, is_ready: true })
     }
 
     pub(super) fn format(&self) -> ObjectFormat {
@@ -185,40 +173,23 @@ impl Objects {
 
     /// The size of an object of this `kind`. Git reports it without proof, so it only decides whether to read the
     /// object.
-    pub(super) async fn size(
-        &mut self,
-        kind: &'static str,
-        id: &ObjectId,
-    ) -> Result<u64, GitFault> {
+    pub(super) async fn size(&mut self, kind: &'static str, id: &ObjectId) -> Result<u64, GitFault> {
         let size = self.ask("info", kind, id).await?;
         self.is_ready = true;
         Ok(size)
     }
 
     /// Reads an object and checks that its bytes match its id. Reads no byte of an object that is larger than `max`.
-    pub(super) async fn read(
-        &mut self,
-        kind: &'static str,
-        id: &ObjectId,
-        max: u64,
-    ) -> Result<Vec<u8>, GitFault> {
+    pub(super) async fn read(&mut self, kind: &'static str, id: &ObjectId, max: u64) -> Result<Vec<u8>, GitFault> {
         let size = self.ask("contents", kind, id).await?;
         if size > max {
-            return Err(GitFault::TooLarge {
-                kind,
-                id: id.clone(),
-                size,
-                max,
-            });
+            return Err(GitFault::TooLarge { kind, id: id.clone(), size, max });
         }
         let unreadable = || GitFault::Unreadable("cat-file");
         // A line feed follows the bytes.
         let len = usize::try_from(size).map_err(|_| unreadable())?;
         let mut content = vec![0; len + 1];
-        self.stdout
-            .read_exact(&mut content)
-            .await
-            .map_err(|_| unreadable())?;
+        self.stdout.read_exact(&mut content).await.map_err(|_| unreadable())?;
         content.pop();
         if self.format.id_of(kind, &content).as_ref() != Some(id) {
             return Err(GitFault::HashMismatch(id.clone()));
@@ -228,12 +199,7 @@ impl Objects {
     }
 
     /// Sends a request about an object, and returns the size in the reply.
-    async fn ask(
-        &mut self,
-        verb: &str,
-        kind: &'static str,
-        id: &ObjectId,
-    ) -> Result<u64, GitFault> {
+    async fn ask(&mut self, verb: &str, kind: &'static str, id: &ObjectId) -> Result<u64, GitFault> {
         let name = id.to_string();
         let reply = self.request(verb, &name).await?;
         let mut words = reply.split(' ');
@@ -241,10 +207,7 @@ impl Objects {
             (Some(found), Some(found_kind), Some(size)) if found == name && found_kind == kind => {
                 size.parse().map_err(|_| GitFault::Unreadable("cat-file"))
             }
-            (Some(found), Some(_), _) if found == name => Err(GitFault::Missing {
-                kind,
-                id: id.clone(),
-            }),
+            (Some(found), Some(_), _) if found == name => Err(GitFault::Missing { kind, id: id.clone() }),
             _ => Err(GitFault::Unreadable("cat-file")),
         }
     }
@@ -255,10 +218,7 @@ impl Objects {
         self.is_ready = false;
         self.requests = self.requests.saturating_add(1);
         let request = format!("{verb} {name}\n");
-        self.stdin
-            .write_all(request.as_bytes())
-            .await
-            .map_err(unreadable)?;
+        self.stdin.write_all(request.as_bytes()).await.map_err(unreadable)?;
         let mut line = String::new();
         self.stdout.read_line(&mut line).await.map_err(unreadable)?;
         // Without a line feed, git has ended early.
@@ -276,15 +236,9 @@ mod hashing {
     #[test]
     fn computes_the_same_ids_as_git() {
         let empty = ObjectFormat::Sha1.id_of("tree", b"").expect("no collision");
-        assert_eq!(
-            empty.to_string(),
-            "4b825dc642cb6eb9a060e54bf8d69288fbee4904"
-        );
+        assert_eq!(empty.to_string(), "4b825dc642cb6eb9a060e54bf8d69288fbee4904");
         let empty = ObjectFormat::Sha256.id_of("tree", b"").expect("a hash");
-        assert_eq!(
-            empty.to_string(),
-            "6ef19b41225c5369f1c104d45d8d85efa9b057b53b14b4b9b939dd74decc5321"
-        );
+        assert_eq!(empty.to_string(), "6ef19b41225c5369f1c104d45d8d85efa9b057b53b14b4b9b939dd74decc5321");
     }
 
     #[test]

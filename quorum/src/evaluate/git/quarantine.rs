@@ -125,10 +125,7 @@ impl Quarantine {
     ///
     /// # Errors
     /// A sentence that says what is missing.
-    pub(in crate::evaluate) async fn clone_with(
-        &self,
-        landing: LandingRefs<'_>,
-    ) -> Result<PathBuf, String> {
+    pub(in crate::evaluate) async fn clone_with(&self, landing: LandingRefs<'_>) -> Result<PathBuf, String> {
         let objects = self.candidate(landing).await;
         self.keep(objects.map_err(|fault| fault.to_string())?);
         let folder = self.folder_of(landing.candidate.format());
@@ -154,16 +151,10 @@ impl Quarantine {
         let format = landing.candidate.format();
         let deleted = self.delete_ref(format, &evidence_ref(digest)).await;
         deleted.map_err(|fault| fault.to_string())?;
-        Err(format!(
-            "evidence {digest} is corrupt: its content does not match its digest"
-        ))
+        Err(format!("evidence {digest} is corrupt: its content does not match its digest"))
     }
 
-    async fn fetch_evidence(
-        &self,
-        landing: LandingRefs<'_>,
-        digest: &Digest,
-    ) -> Result<Vec<u8>, GitFault> {
+    async fn fetch_evidence(&self, landing: LandingRefs<'_>, digest: &Digest) -> Result<Vec<u8>, GitFault> {
         let (mut objects, id) = self.fetch(landing, &evidence_ref(digest)).await?;
         let bytes = objects.read("blob", &id, EVIDENCE_BYTES_MAX).await?;
         self.keep(objects);
@@ -172,11 +163,7 @@ impl Quarantine {
 
     /// Fetches one ref of a landing, unless the clone has it. If the candidate is new, the same fetch brings all refs
     /// of the landing. Returns the clone's objects, and the id to which the ref points.
-    async fn fetch(
-        &self,
-        landing: LandingRefs<'_>,
-        reference: &str,
-    ) -> Result<(Objects, ObjectId), GitFault> {
+    async fn fetch(&self, landing: LandingRefs<'_>, reference: &str) -> Result<(Objects, ObjectId), GitFault> {
         let format = landing.candidate.format();
         let _guard = self.fetching.lock().await;
         let git = self.clone_of(format).await?;
@@ -206,14 +193,8 @@ impl Quarantine {
 
     /// Fetches refs from the source. Fetches nothing if the source lacks one of them.
     async fn fetch_refs(&self, git: &Git, references: &[String]) -> Result<(), GitFault> {
-        self.fetch_specs(
-            git,
-            references.iter().map(|it| format!("+{it}:{it}")).collect(),
-        )
-        .await?;
-        self.upkeep
-            .after_fetch(git, references, [CANDIDATES, EVIDENCE])
-            .await;
+        self.fetch_specs(git, references.iter().map(|it| format!("+{it}:{it}")).collect()).await?;
+        self.upkeep.after_fetch(git, references, [CANDIDATES, EVIDENCE]).await;
         Ok(())
     }
 
@@ -228,46 +209,25 @@ impl Quarantine {
             &self.config.source,
         ]);
         arguments.extend(refspecs.iter().map(String::as_str));
-        let git = Git {
-            variables: self.host.variables()?,
-            ..git.clone()
-        };
+        let git = Git { variables: self.host.variables()?, ..git.clone() };
         git.run("fetch", &arguments).await.map(drop)
     }
 
     /// Fetches a branch, or `HEAD`, and returns its present head.
-    pub(super) async fn branch(
-        &self,
-        format: ObjectFormat,
-        reference: &str,
-    ) -> Result<ObjectId, GitFault> {
+    pub(super) async fn branch(&self, format: ObjectFormat, reference: &str) -> Result<ObjectId, GitFault> {
         let _guard = self.fetching.lock().await;
         let git = self.clone_of(format).await?;
-        self.fetch_specs(&git, vec![format!("+{reference}:{BRANCH}")])
-            .await?;
-        let head = git
-            .run("rev-parse", &["rev-parse", "--verify", BRANCH])
-            .await?;
+        self.fetch_specs(&git, vec![format!("+{reference}:{BRANCH}")]).await?;
+        let head = git.run("rev-parse", &["rev-parse", "--verify", BRANCH]).await?;
         ObjectId::of_line(&head.stdout).ok_or(GitFault::Unreadable("rev-parse"))
     }
 
     /// The full name of the default branch. `None` if the source does not say it.
     pub(super) async fn default_branch(&self, format: ObjectFormat) -> Option<String> {
-        let git = Git {
-            variables: self.host.variables().ok()?,
-            ..self.git(format).await.ok()?
-        };
-        let listed = git
-            .run(
-                "ls-remote",
-                &["ls-remote", "--symref", "--", &self.config.source, "HEAD"],
-            )
-            .await
-            .ok()?;
+        let git = Git { variables: self.host.variables().ok()?, ..self.git(format).await.ok()? };
+        let listed = git.run("ls-remote", &["ls-remote", "--symref", "--", &self.config.source, "HEAD"]).await.ok()?;
         let listed = String::from_utf8_lossy(&listed.stdout);
-        let name = listed
-            .lines()
-            .find_map(|it| it.strip_prefix("ref: ")?.strip_suffix("\tHEAD"))?;
+        let name = listed.lines().find_map(|it| it.strip_prefix("ref: ")?.strip_suffix("\tHEAD"))?;
         Some(name.to_owned())
     }
 
@@ -324,15 +284,7 @@ impl Quarantine {
         file::replace_file(&configuration, CONFIGURATION.as_bytes(), Access::Private)?;
         let object_format = format!("--object-format={}", format.name());
         let bare = git.folder.display().to_string();
-        let arguments = [
-            "init",
-            "--quiet",
-            "--bare",
-            "--template=",
-            &object_format,
-            "--",
-            &bare,
-        ];
+        let arguments = ["init", "--quiet", "--bare", "--template=", &object_format, "--", &bare];
         git.run_in(folder, "init", &arguments).await?;
         Ok(git)
     }

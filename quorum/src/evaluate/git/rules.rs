@@ -57,12 +57,7 @@ impl Rules {
         let parse = |texts: &[String]| -> Result<Vec<Pattern>, BadPattern> {
             texts.iter().map(|it| Pattern::new(it)).collect()
         };
-        Ok(Rules {
-            allowed: parse(allowed)?,
-            forbidden: parse(forbidden)?,
-            symlinks,
-            limits,
-        })
+        Ok(Rules { allowed: parse(allowed)?, forbidden: parse(forbidden)?, symlinks, limits })
     }
 
     /// Checks a change, and reports all violations.
@@ -83,10 +78,7 @@ impl Rules {
         let files = change.paths.len() as u64;
         let limits = &self.limits;
         if change.truncated || files > limits.changed_files_max {
-            against.push(format!(
-                "more than {} files change",
-                limits.changed_files_max
-            ));
+            against.push(format!("more than {} files change", limits.changed_files_max));
         }
         if bytes > limits.changed_bytes_max {
             against.push(format!(
@@ -95,10 +87,7 @@ impl Rules {
             ));
         }
         Report {
-            seen: vec![format!(
-                "commit {new}: {files} files changed, {bytes} bytes, {} commits read",
-                change.commits
-            )],
+            seen: vec![format!("commit {new}: {files} files changed, {bytes} bytes, {} commits read", change.commits)],
             against,
         }
     }
@@ -112,13 +101,9 @@ impl Rules {
             against.push(format!("path {path} matches no allowed pattern"));
         }
         match state {
-            PathState::File(size) if size > self.limits.file_bytes_max => against.push(format!(
-                "file {path} has {size} bytes; at most {} are allowed",
-                self.limits.file_bytes_max
-            )),
-            PathState::Gitlink => {
-                against.push(format!("path {path} is a commit of another repository"))
-            }
+            PathState::File(size) if size > self.limits.file_bytes_max => against
+                .push(format!("file {path} has {size} bytes; at most {} are allowed", self.limits.file_bytes_max)),
+            PathState::Gitlink => against.push(format!("path {path} is a commit of another repository")),
             PathState::Symlink => against.extend(self.check_link(path, link)),
             PathState::File(_) | PathState::Deleted => {}
         }
@@ -154,10 +139,7 @@ impl Rules {
         }
         let mut allowed = self.allowed.iter();
         let is_allowed = allowed.any(|it| it.matches_all_in(&by_link))
-            || self
-                .allowed
-                .iter()
-                .all(|it| it.is_narrower_in(&by_target, &by_link));
+            || self.allowed.iter().all(|it| it.is_narrower_in(&by_target, &by_link));
         (!is_allowed).then(|| "it could hold paths that are not allowed".to_owned())
     }
 }
@@ -167,22 +149,12 @@ mod tests {
     use super::*;
 
     fn limits() -> Limits {
-        Limits {
-            file_bytes_max: 100,
-            changed_bytes_max: 150,
-            changed_files_max: 2,
-            commits_max: 10,
-        }
+        Limits { file_bytes_max: 100, changed_bytes_max: 150, changed_files_max: 2, commits_max: 10 }
     }
 
     fn rules() -> Rules {
-        Rules::new(
-            &["**".into()],
-            &[".github/**".into(), "**/*.key".into()],
-            Symlinks::Reject,
-            limits(),
-        )
-        .expect("patterns")
+        Rules::new(&["**".into()], &[".github/**".into(), "**/*.key".into()], Symlinks::Reject, limits())
+            .expect("patterns")
     }
 
     fn judged(paths: &[(&str, PathState)]) -> Vec<String> {
@@ -198,34 +170,13 @@ mod tests {
 
     #[test]
     fn each_rule_rejects_only_its_own_violations() {
-        assert_eq!(
-            judged(&[
-                ("src/a.rs", PathState::File(100)),
-                ("b", PathState::Deleted)
-            ]),
-            [""; 0]
-        );
+        assert_eq!(judged(&[("src/a.rs", PathState::File(100)), ("b", PathState::Deleted)]), [""; 0]);
         let cases: [(&[(&str, PathState)], &str); 6] = [
-            (
-                &[("a", PathState::File(101))],
-                "file a has 101 bytes; at most 100 are allowed",
-            ),
-            (
-                &[(".github/x", PathState::Deleted)],
-                "path .github/x is forbidden by .github/**",
-            ),
-            (
-                &[("a/b.key", PathState::File(1))],
-                "path a/b.key is forbidden by **/*.key",
-            ),
-            (
-                &[("a", PathState::Gitlink)],
-                "path a is a commit of another repository",
-            ),
-            (
-                &[("a", PathState::Symlink)],
-                "path a is a symbolic link; evaluate.git.symlinks allows none",
-            ),
+            (&[("a", PathState::File(101))], "file a has 101 bytes; at most 100 are allowed"),
+            (&[(".github/x", PathState::Deleted)], "path .github/x is forbidden by .github/**"),
+            (&[("a/b.key", PathState::File(1))], "path a/b.key is forbidden by **/*.key"),
+            (&[("a", PathState::Gitlink)], "path a is a commit of another repository"),
+            (&[("a", PathState::Symlink)], "path a is a symbolic link; evaluate.git.symlinks allows none"),
             (
                 &[("a", PathState::File(100)), ("b", PathState::File(51))],
                 "the changed files have 151 bytes; at most 150 are allowed",
@@ -234,11 +185,7 @@ mod tests {
         for (paths, says) in cases {
             assert_eq!(judged(paths), [says]);
         }
-        let three = [
-            ("a", PathState::File(1)),
-            ("b", PathState::File(1)),
-            ("c", PathState::File(1)),
-        ];
+        let three = [("a", PathState::File(1)), ("b", PathState::File(1)), ("c", PathState::File(1))];
         assert_eq!(judged(&three), ["more than 2 files change"]);
     }
 
@@ -251,8 +198,7 @@ mod tests {
     #[test]
     fn refuses_a_link_that_gives_a_file_a_forbidden_path() {
         let says = |allowed: &[&str], forbidden: &[&str], path: &str, target: &str| {
-            let texts =
-                |all: &[&str]| -> Vec<String> { all.iter().map(ToString::to_string).collect() };
+            let texts = |all: &[&str]| -> Vec<String> { all.iter().map(ToString::to_string).collect() };
             let (allowed, forbidden) = (texts(allowed), texts(forbidden));
             let rules = Rules::new(&allowed, &forbidden, Symlinks::Inside, limits());
             rules.expect("patterns").check_linked_folder(path, target)

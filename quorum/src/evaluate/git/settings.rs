@@ -81,10 +81,7 @@ impl GitConfig {
     ///
     /// # Errors
     /// [`SetupFailure::Setting`].
-    pub(in crate::evaluate) fn evaluator(
-        &self,
-        quarantine: &Arc<Quarantine>,
-    ) -> Result<GitEvaluator, SetupFailure> {
+    pub(in crate::evaluate) fn evaluator(&self, quarantine: &Arc<Quarantine>) -> Result<GitEvaluator, SetupFailure> {
         self.check_source()?;
         let repository = Name::new(&self.repository)
             .map_err(|error| SetupFailure::setting("evaluate.git.repository", error.to_string()))?;

@@ -10,9 +10,7 @@ use std::process::Command;
 use std::sync::Arc;
 
 use futures::FutureExt;
-use redlatch_types::records::{
-    BaseV1, CheckedV1, GateFindingsV1, GateReceiptV1, GateVerdict, Text,
-};
+use redlatch_types::records::{BaseV1, CheckedV1, GateFindingsV1, GateReceiptV1, GateVerdict, Text};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, EventId, Scope, SigningKey};
 
 use super::*;
@@ -41,8 +39,7 @@ impl World {
 
     fn git(&self, arguments: &[&str], stdin: &[u8]) -> String {
         let mut git = redlatch_fakes::git::command(&self.source());
-        git.env("GIT_AUTHOR_DATE", "1700000000 +0000")
-            .env("GIT_COMMITTER_DATE", "1700000000 +0000");
+        git.env("GIT_AUTHOR_DATE", "1700000000 +0000").env("GIT_COMMITTER_DATE", "1700000000 +0000");
         redlatch_fakes::git::output(git.args(arguments), stdin)
     }
 
@@ -53,10 +50,7 @@ impl World {
     /// Commits files, given by path (at most one folder deep) and content.
     pub(in crate::evaluate) fn commit(&self, files: &[(&str, &[u8])], parents: &[&str]) -> String {
         let mut lines = String::new();
-        let folders: BTreeSet<&str> = files
-            .iter()
-            .filter_map(|(path, _)| Some(path.split_once('/')?.0))
-            .collect();
+        let folders: BTreeSet<&str> = files.iter().filter_map(|(path, _)| Some(path.split_once('/')?.0)).collect();
         for folder in folders {
             let mut inner = String::new();
             for (path, bytes) in files {
@@ -128,10 +122,7 @@ exec git "$@"
         // writing, and the kernel would refuse to run it.
         let write = r#"mkdir "$1" && printf %s "$2" >"$1/git" && chmod +x "$1/git""#;
         let mut shell = Command::new("sh");
-        shell
-            .args(["-c", write, "sh"])
-            .arg(self.programs())
-            .arg(git);
+        shell.args(["-c", write, "sh"]).arg(self.programs()).arg(git);
         assert!(shell.status().expect("sh must start").success());
     }
 
@@ -153,12 +144,7 @@ exec git "$@"
 }
 
 pub(super) fn evaluator(quarantine: Arc<Quarantine>, symlinks: Symlinks) -> GitEvaluator {
-    let limits = Limits {
-        file_bytes_max: 100,
-        changed_bytes_max: 1_000,
-        changed_files_max: 3,
-        commits_max: 5,
-    };
+    let limits = Limits { file_bytes_max: 100, changed_bytes_max: 1_000, changed_files_max: 3, commits_max: 5 };
     let forbidden = ["ci/**".into(), "**/secret/**".into()];
     let rules = Rules::new(&["**".into()], &forbidden, symlinks, limits);
     let name = "repo".parse().expect("a name");
@@ -184,28 +170,15 @@ pub(super) async fn expect_approval(evaluator: &GitEvaluator, old: &str, new: &s
 async fn approves_a_change_within_the_rules() {
     let world = World::new();
     let old = world.commit(&[("a", b"one"), ("src/b", b"two")], &[]);
-    let new = world.commit(
-        &[("a", b"one"), ("src/b", b"three"), ("src/c", b"")],
-        &[&old],
-    );
+    let new = world.commit(&[("a", b"one"), ("src/b", b"three"), ("src/c", b"")], &[&old]);
     world.offer(&new);
     let report = world.judge(&old, &new).await.expect("looked");
     assert_eq!(report.against, [""; 0]);
-    assert!(
-        report.seen[0].contains("2 files changed, 5 bytes"),
-        "{:?}",
-        report.seen
-    );
+    assert!(report.seen[0].contains("2 files changed, 5 bytes"), "{:?}", report.seen);
     let first = world.judge("", &old).await;
-    assert!(
-        first.is_err(),
-        "a commit that was never offered as a candidate must be refused"
-    );
+    assert!(first.is_err(), "a commit that was never offered as a candidate must be refused");
     world.offer(&old);
-    assert_eq!(
-        world.judge("", &old).await.expect("looked").against,
-        [""; 0]
-    );
+    assert_eq!(world.judge("", &old).await.expect("looked").against, [""; 0]);
 }
 
 #[tokio::test]
@@ -215,37 +188,16 @@ async fn rejects_a_commit_that_violates_a_rule() {
     let gitlink = format!("160000 commit {}\tmodule\n", "11".repeat(20));
     let symlink = format!("120000 blob {}\tlink\n", world.blob(b"/etc/passwd"));
     let cases = [
-        (
-            world.commit(&[("a", &[b'x'; 101])], &[&old]),
-            "file a has 101 bytes; at most 100 are allowed",
-        ),
-        (
-            world.commit(&[("a", b"one"), ("ci/run", b"x")], &[&old]),
-            "path ci/run is forbidden by ci/**",
-        ),
-        (
-            world.commit(
-                &[("a", b"1"), ("b", b"1"), ("c", b"1"), ("d", b"1")],
-                &[&old],
-            ),
-            "more than 3 files change",
-        ),
-        (
-            world.commit_of(&gitlink, &[&old]),
-            "path module is a commit of another repository",
-        ),
-        (
-            world.commit_of(&symlink, &[&old]),
-            "path link is a symbolic link; evaluate.git.symlinks allows none",
-        ),
+        (world.commit(&[("a", &[b'x'; 101])], &[&old]), "file a has 101 bytes; at most 100 are allowed"),
+        (world.commit(&[("a", b"one"), ("ci/run", b"x")], &[&old]), "path ci/run is forbidden by ci/**"),
+        (world.commit(&[("a", b"1"), ("b", b"1"), ("c", b"1"), ("d", b"1")], &[&old]), "more than 3 files change"),
+        (world.commit_of(&gitlink, &[&old]), "path module is a commit of another repository"),
+        (world.commit_of(&symlink, &[&old]), "path link is a symbolic link; evaluate.git.symlinks allows none"),
     ];
     for (new, says) in cases {
         world.offer(&new);
         let report = world.judge(&old, &new).await.expect("looked");
-        assert!(
-            report.against.iter().any(|it| it == says),
-            "{says}: {report:?}"
-        );
+        assert!(report.against.iter().any(|it| it == says), "{says}: {report:?}");
     }
 }
 
@@ -253,9 +205,7 @@ async fn rejects_a_commit_that_violates_a_rule() {
 #[tokio::test]
 async fn approves_only_symbolic_links_inside_the_repository() {
     let world = World::new();
-    let link = |name: &str, target: &str| {
-        format!("120000 blob {}\t{name}\n", world.blob(target.as_bytes()))
-    };
+    let link = |name: &str, target: &str| format!("120000 blob {}\t{name}\n", world.blob(target.as_bytes()));
     let module = format!("160000 commit {}\tmodule\n", "11".repeat(20));
     let folder_with = |name: &str, link: String| {
         let tree = world.git(&["mktree"], link.as_bytes());
@@ -277,18 +227,9 @@ async fn approves_only_symbolic_links_inside_the_repository() {
         (link("link", ".Git/hooks"), "which names git's own folder"),
         (link("link", "out/passwd"), r#"out links to "/etc""#),
         (link("link", "module/x"), "module is a commit of another"),
-        (
-            link("one", "two") + &link("two", "one"),
-            "more than 40 links",
-        ),
-        (
-            link("link", "folder/../../x") + &link("folder", "."),
-            "which goes up after a name",
-        ),
-        (
-            link("ci", "folder"),
-            "it could hold paths that ci/** forbids",
-        ),
+        (link("one", "two") + &link("two", "one"), "more than 40 links"),
+        (link("link", "folder/../../x") + &link("folder", "."), "which goes up after a name"),
+        (link("ci", "folder"), "it could hold paths that ci/** forbids"),
         (
             folder_with("new", link("secret", "../older/secret")),
             r#"to "public": it could hold paths that **/secret/** forbids"#,
@@ -297,11 +238,7 @@ async fn approves_only_symbolic_links_inside_the_repository() {
     let cases = good.into_iter().map(|lines| (lines, None));
     let bad = bad.into_iter().map(|(lines, says)| (lines, Some(says)));
     for (lines, says) in cases.chain(bad) {
-        let kept = if lines.contains("\tfolder\n") {
-            ""
-        } else {
-            &folder
-        };
+        let kept = if lines.contains("\tfolder\n") { "" } else { &folder };
         let new = world.commit_of(&format!("{before}{kept}{lines}"), &[&old]);
         world.offer(&new);
         let judged = world.judge_with(Symlinks::Inside, &old, &new).await;
@@ -338,17 +275,11 @@ async fn detects_odd_file_modes_and_ambiguous_names() {
     let says = "path link is a symbolic link; evaluate.git.symlinks allows none";
     assert!(report.against.iter().any(|it| it == says), "{report:?}");
 
-    let two = [
-        ("120000", &b"a\xfe"[..], &b"/etc/passwd"[..]),
-        ("100644", b"a\xff", b"harmless"),
-    ];
+    let two = [("120000", &b"a\xfe"[..], &b"/etc/passwd"[..]), ("100644", b"a\xff", b"harmless")];
     let alike = world.commit_raw(&two, &old);
     world.offer(&alike);
     let fault = world.judge(&old, &alike).await.expect_err("ambiguous");
-    assert!(
-        fault.starts_with("more than one changed path looks like"),
-        "{fault}"
-    );
+    assert!(fault.starts_with("more than one changed path looks like"), "{fault}");
 
     let inner = world.commit_raw(&[("100644", &[b'x'; 4_000], b"")], &old);
     let inner = world.git(&["rev-parse", &format!("{inner}^{{tree}}")], b"");
@@ -363,18 +294,12 @@ async fn detects_odd_file_modes_and_ambiguous_names() {
 async fn rejects_a_missing_or_unrelated_commit() {
     let world = World::new();
     let old = world.commit(&[("a", b"one")], &[]);
-    let fault = world
-        .judge(&old, &"11".repeat(20))
-        .await
-        .expect_err("not there");
+    let fault = world.judge(&old, &"11".repeat(20)).await.expect_err("not there");
     assert!(fault.starts_with("git fetch failed"), "{fault}");
     let stranger = world.commit(&[("a", b"two")], &[]);
     world.offer(&stranger);
     let report = world.judge(&old, &stranger).await.expect("looked");
-    assert_eq!(
-        report.against,
-        [format!("commit {stranger} does not descend from {old}")]
-    );
+    assert_eq!(report.against, [format!("commit {stranger} does not descend from {old}")]);
     // Too many commits between the heads reject.
     let mut far = old.clone();
     for step in 0..7u8 {
@@ -392,10 +317,7 @@ async fn ignores_replace_refs() {
     let harmless = world.commit(&[("a", b"two")], &[&old]);
     let bad = world.commit(&[("ci/run", b"x")], &[&old]);
     world.offer(&bad);
-    world.git(
-        &["update-ref", &format!("refs/replace/{bad}"), &harmless],
-        b"",
-    );
+    world.git(&["update-ref", &format!("refs/replace/{bad}"), &harmless], b"");
     let report = world.judge(&old, &bad).await.expect("looked");
     assert!(!report.against.is_empty(), "{report:?}");
 }
@@ -406,10 +328,7 @@ async fn detects_a_forged_object_by_its_hash() {
     let old = world.commit(&[("a", b"one")], &[]);
     let new = world.commit(&[("a", b"two")], &[&old]);
     world.offer(&new);
-    assert_eq!(
-        world.judge(&old, &new).await.expect("looked").against,
-        [""; 0]
-    );
+    assert_eq!(world.judge(&old, &new).await.expect("looked").against, [""; 0]);
     // An attacker with access to the clone replaces the content of a blob.
     let blob = world.git(&["rev-parse", &format!("{new}:a")], b"");
     let clone = world.folder.path().join("quarantine/sha1.git");
@@ -422,10 +341,7 @@ async fn detects_a_forged_object_by_its_hash() {
     std::fs::remove_file(&place).expect("the honest object");
     std::fs::copy(forged.join(&other[..2]).join(&other[2..]), &place).expect("forged");
     let fault = world.judge(&old, &new).await.expect_err("found");
-    assert_eq!(
-        fault,
-        format!("object {blob} is corrupt: its content does not match its id")
-    );
+    assert_eq!(fault, format!("object {blob} is corrupt: its content does not match its id"));
 }
 
 #[tokio::test]
@@ -450,10 +366,7 @@ async fn starts_git_only_to_fetch_something_new() {
         expect_approval(&evaluator, &new, &next).await;
         let digest = Digest::of(b"evidence");
         let id = object_id(&next);
-        let landing = LandingRefs {
-            candidate: &id,
-            evidence: &[digest],
-        };
+        let landing = LandingRefs { candidate: &id, evidence: &[digest] };
         let evidence = quarantine.evidence(landing, &digest).await;
         assert_eq!(evidence.expect("fetched"), b"evidence");
     }
@@ -472,10 +385,7 @@ async fn fetches_a_candidate_together_with_its_evidence() {
     let first = world.commit(&[("a", b"one")], &[]);
     world.offer(&first);
     let id = object_id(&first);
-    let landing = LandingRefs {
-        candidate: &id,
-        evidence: &[one, two],
-    };
+    let landing = LandingRefs { candidate: &id, evidence: &[one, two] };
     // The evaluators run at the same time, so any of them may be the first.
     let evidence = quarantine.evidence(landing, &two).await;
     assert_eq!(evidence.expect("fetched"), b"two");
@@ -492,10 +402,7 @@ async fn fetches_a_candidate_although_its_evidence_is_missing() {
     let new = world.commit(&[("a", b"one")], &[]);
     world.offer(&new);
     let (id, missing) = (object_id(&new), Digest::of(b"missing"));
-    let landing = LandingRefs {
-        candidate: &id,
-        evidence: &[missing],
-    };
+    let landing = LandingRefs { candidate: &id, evidence: &[missing] };
     quarantine.keep(quarantine.candidate(landing).await.expect("fetched"));
     let fault = quarantine.evidence(landing, &missing).await;
     let fault = fault.expect_err("the source lacks it");
@@ -511,27 +418,18 @@ async fn replaces_git_after_an_interrupted_read() {
     world.offer(&new);
     let quarantine = world.quarantine();
     let id = object_id(&new);
-    let landing = LandingRefs {
-        candidate: &id,
-        evidence: &[],
-    };
+    let landing = LandingRefs { candidate: &id, evidence: &[] };
     let mut objects = quarantine.candidate(landing).await.expect("fetched");
     // Size 0 is exceeded, so the content stays unread.
     let fault = objects.read("commit", &id, 0).await.expect_err("too large");
-    assert!(
-        fault.to_string().contains("at most 0 are allowed"),
-        "{fault}"
-    );
+    assert!(fault.to_string().contains("at most 0 are allowed"), "{fault}");
     quarantine.keep(objects);
     let mut objects = quarantine.candidate(landing).await.expect("known");
     // Sends the request, and drops the future before the reply.
     drop(objects.read("commit", &id, 1_000).now_or_never());
     quarantine.keep(objects);
     expect_approval(&evaluator(quarantine, Symlinks::Reject), &old, &new).await;
-    assert_eq!(
-        world.starts()[..4],
-        ["init", "cat-file", "fetch", "cat-file"]
-    );
+    assert_eq!(world.starts()[..4], ["init", "cat-file", "fetch", "cat-file"]);
 }
 
 #[tokio::test]
@@ -596,8 +494,7 @@ async fn judge_evidence(world: &World, new: &str, files: &[Vec<u8>]) -> Report {
     let digests: Vec<Digest> = files.iter().map(|bytes| Digest::of(bytes)).collect();
     let case = land_case(&[], &hex::decode(new).expect("hex"), digests);
     let runners = BTreeSet::from([key(7).public_key()]);
-    let evaluator =
-        EvidenceEvaluator::new(world.quarantine(), scope().organism_id, runners, 1, vec![]);
+    let evaluator = EvidenceEvaluator::new(world.quarantine(), scope().organism_id, runners, 1, vec![]);
     evaluator.evaluate(&case).await.expect("looked")
 }
 
@@ -624,10 +521,7 @@ async fn counts_only_passed_receipts_of_configured_runners_for_this_commit() {
     let stranger = receipt(&new, &key(8), |_| {});
     let signed = Envelope::from_canonical(&good).expect("a record");
     let signed = signed.open::<GateReceiptV1>().expect("signed");
-    let next = Scope {
-        organism_epoch: scope().organism_epoch + 1,
-        ..scope()
-    };
+    let next = Scope { organism_epoch: scope().organism_epoch + 1, ..scope() };
     let other_epoch = Envelope::seal(next, &key(7), signed.record());
     let unsigned = b"passed, honestly".to_vec();
     let mut altered = good.clone();
@@ -636,20 +530,14 @@ async fn counts_only_passed_receipts_of_configured_runners_for_this_commit() {
     for (bytes, says) in [
         (other_commit, "for another candidate"),
         (failed, "the command failed"),
-        (
-            stranger,
-            "0 passed gate receipts by configured runners; 1 are needed",
-        ),
+        (stranger, "0 passed gate receipts by configured runners; 1 are needed"),
         (other_epoch.to_canonical(), "for another organism or epoch"),
         (unsigned, "it is not a signed record"),
         (altered, "signature is not valid"),
     ] {
         attach(&world, &bytes);
         let report = judge_evidence(&world, &new, &[bytes]).await;
-        assert!(
-            report.against.join("; ").contains(says),
-            "{says}: {report:?}"
-        );
+        assert!(report.against.join("; ").contains(says), "{says}: {report:?}");
     }
     let report = judge_evidence(&world, &new, &[missing]).await;
     assert!(report.against[0].contains("git fetch failed"), "{report:?}");
@@ -666,41 +554,22 @@ async fn rejects_evidence_whose_content_differs_from_its_digest() {
     let blob = world.blob(&good);
     world.git(&["update-ref", &reference, &blob], b"");
     let report = judge_evidence(&world, &new, &[named]).await;
-    assert!(
-        report.against[0].contains("does not match its digest"),
-        "{report:?}"
-    );
+    assert!(report.against[0].contains("does not match its digest"), "{report:?}");
 }
 
 #[tokio::test]
 async fn a_new_branch_is_compared_with_the_commit_at_which_it_left_the_default_branch() {
     let world = World::new();
-    let files: [(&str, &[u8]); 5] = [
-        ("a", b"1"),
-        ("b", b"1"),
-        ("c", b"1"),
-        ("d", b"1"),
-        ("e", b"1"),
-    ];
+    let files: [(&str, &[u8]); 5] = [("a", b"1"), ("b", b"1"), ("c", b"1"), ("d", b"1"), ("e", b"1")];
     let fork = world.commit(&files[..4], &[]);
     let new = world.commit(&files, &[&fork]);
     world.offer(&new);
     let whole_tree = world.judge("", &new).await.expect("looked");
     assert_eq!(whole_tree.against, ["more than 3 files change"]);
 
-    world.git(
-        &[
-            "update-ref",
-            "HEAD",
-            &world.commit(&[("z", b"1")], &[&fork]),
-        ],
-        b"",
-    );
+    world.git(&["update-ref", "HEAD", &world.commit(&[("z", b"1")], &[&fork])], b"");
     let report = world.judge("", &new).await.expect("looked");
-    assert!(
-        report.against.is_empty() && report.seen[0].contains("1 files changed"),
-        "{report:?}"
-    );
+    assert!(report.against.is_empty() && report.seen[0].contains("1 files changed"), "{report:?}");
 
     world.offer(&fork);
     let unchanged = world.judge("", &fork).await.expect("looked");
@@ -716,10 +585,7 @@ async fn a_named_base_counts_only_for_a_branch_with_checks_and_no_free_branch_is
     world.offer(&new);
     let bytes = |id| hex::decode(id).expect("hex");
     let mut case = changed_case(&[], &bytes(&new), vec![], |intent, _| {
-        intent.base_optional = Some(BaseV1 {
-            reference: Text::lossy("refs/heads/scratch"),
-            head: Bytes(bytes(&base)),
-        });
+        intent.base_optional = Some(BaseV1 { reference: Text::lossy("refs/heads/scratch"), head: Bytes(bytes(&base)) });
     });
     let evaluator = evaluator(world.quarantine(), Symlinks::Reject);
     let unchecked = evaluator.evaluate(&case).await.expect("looked");
@@ -771,15 +637,8 @@ async fn recomputes_whether_a_landing_changes_the_definition_of_its_check() {
             constitution_runners: true,
             ..EvidenceConfig::default()
         };
-        let evaluator = config
-            .evaluator(&world.quarantine(), scope().organism_id)
-            .expect("valid");
-        evaluator
-            .evaluate(&case)
-            .await
-            .expect("looked")
-            .against
-            .join("; ")
+        let evaluator = config.evaluator(&world.quarantine(), scope().organism_id).expect("valid");
+        evaluator.evaluate(&case).await.expect("looked").against.join("; ")
     };
     assert_eq!(judge(b"test", 7, false).await, "");
     // The journal can have recorded another receipt than the one that a verifier reads.
@@ -787,9 +646,5 @@ async fn recomputes_whether_a_landing_changes_the_definition_of_its_check() {
         let against = judge(b"true", 7, is_redefined).await;
         assert!(against.contains("the runner has signed that it has not"));
     }
-    assert!(
-        judge(b"test", 8, false)
-            .await
-            .contains("check unit has no passed receipt")
-    );
+    assert!(judge(b"test", 8, false).await.contains("check unit has no passed receipt"));
 }

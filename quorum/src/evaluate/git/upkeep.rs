@@ -19,15 +19,7 @@ const PACKS_MAX: usize = 32;
 const REFS_KEPT: usize = 32;
 
 /// Merges the small packs, and copies a large one only when the small ones have caught up with it.
-const REPACK: [&str; 7] = [
-    "repack",
-    "-d",
-    "-q",
-    "-n",
-    "--geometric=2",
-    "--window=0",
-    "--threads=1",
-];
+const REPACK: [&str; 7] = ["repack", "-d", "-q", "-n", "--geometric=2", "--window=0", "--threads=1"];
 
 /// Repacks the clones of one repository in the background.
 #[derive(Default)]
@@ -49,24 +41,13 @@ impl Upkeep {
         if packs(git) < PACKS_MAX {
             return;
         }
-        let listed = git
-            .run(
-                "for-each-ref",
-                &[&["for-each-ref", "--format=%(refname)"], &prefixes[..]].concat(),
-            )
-            .await;
+        let listed = git.run("for-each-ref", &[&["for-each-ref", "--format=%(refname)"], &prefixes[..]].concat()).await;
         let git = git.clone();
         world::spawn(async move {
             let deleted = async {
                 let listed = listed?.stdout;
                 let names = String::from_utf8_lossy(&listed);
-                delete(
-                    &git,
-                    names
-                        .lines()
-                        .filter(|name| kept.iter().all(|it| it != name)),
-                )
-                .await
+                delete(&git, names.lines().filter(|name| kept.iter().all(|it| it != name))).await
             };
             if let Err(fault) = deleted.await.and(git.run("repack", &REPACK).await) {
                 let clone = git.folder.display();
@@ -86,13 +67,8 @@ impl Upkeep {
 }
 
 fn packs(git: &Git) -> usize {
-    let files = std::fs::read_dir(git.folder.join("objects/pack"))
-        .into_iter()
-        .flatten()
-        .flatten();
-    files
-        .filter(|it| it.path().extension().is_some_and(|it| it == "pack"))
-        .count()
+    let files = std::fs::read_dir(git.folder.join("objects/pack")).into_iter().flatten().flatten();
+    files.filter(|it| it.path().extension().is_some_and(|it| it == "pack")).count()
 }
 
 async fn delete(git: &Git, references: impl Iterator<Item = &str>) -> Result<(), GitFault> {
@@ -125,11 +101,7 @@ mod tests {
         }
         let git = quarantine.git(ObjectFormat::Sha1).await.expect("a clone");
         assert!(packs(&git) < PACKS_MAX);
-        let refs = git
-            .run("for-each-ref", &["for-each-ref"])
-            .await
-            .expect("a list")
-            .stdout;
+        let refs = git.run("for-each-ref", &["for-each-ref"]).await.expect("a list").stdout;
         assert!(String::from_utf8_lossy(&refs).lines().count() < REFS_KEPT + PACKS_MAX / 2);
         // The ref of the first landing is gone.
         expect_approval(&evaluator, &commits[0], &commits[1]).await;

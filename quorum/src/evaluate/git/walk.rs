@@ -76,11 +76,7 @@ pub(super) async fn change(
     limits: &Limits,
 ) -> Result<Change, GitFault> {
     let (new_tree, parents) = commit(objects, new).await?;
-    let mut change = Change {
-        descends: true,
-        commits: 1,
-        ..Change::default()
-    };
+    let mut change = Change { descends: true, commits: 1, ..Change::default() };
     let old_tree = match old {
         None => None,
         Some(old) => {
@@ -101,12 +97,7 @@ pub(super) async fn differing_paths(
     old: Option<&ObjectId>,
     new: &ObjectId,
 ) -> Result<Vec<String>, GitFault> {
-    let limits = Limits {
-        file_bytes_max: 0,
-        changed_bytes_max: 0,
-        changed_files_max: PATHS_MAX,
-        commits_max: 0,
-    };
+    let limits = Limits { file_bytes_max: 0, changed_bytes_max: 0, changed_files_max: PATHS_MAX, commits_max: 0 };
     let old = match old {
         Some(old) => Some(commit(objects, old).await?.0),
         None => None,
@@ -114,10 +105,7 @@ pub(super) async fn differing_paths(
     let (new, mut change) = (commit(objects, new).await?.0, Change::default());
     compare(objects, old, new, &limits, &mut change).await?;
     match change.truncated {
-        true => Err(GitFault::TooMany {
-            what: "changed paths",
-            max: PATHS_MAX,
-        }),
+        true => Err(GitFault::TooMany { what: "changed paths", max: PATHS_MAX }),
         false => Ok(change.paths.into_keys().collect()),
     }
 }
@@ -162,16 +150,10 @@ async fn compare(
     while let Some((prefix, depth, old, new)) = pairs.pop() {
         folders += 1;
         if folders + pairs.len() as u64 > FOLDERS_MAX {
-            return Err(GitFault::TooMany {
-                what: "changed folders",
-                max: FOLDERS_MAX,
-            });
+            return Err(GitFault::TooMany { what: "changed folders", max: FOLDERS_MAX });
         }
         if depth > DEPTH_MAX {
-            return Err(GitFault::TooMany {
-                what: "levels of folders",
-                max: DEPTH_MAX as u64,
-            });
+            return Err(GitFault::TooMany { what: "levels of folders", max: DEPTH_MAX as u64 });
         }
         let before = entries(objects, old.as_ref()).await?;
         let after = entries(objects, new.as_ref()).await?;
@@ -183,13 +165,9 @@ async fn compare(
             }
             let path = format!("{prefix}{}", String::from_utf8_lossy(name));
             if path.len() > PATH_BYTES_MAX {
-                return Err(GitFault::TooMany {
-                    what: "bytes in a path",
-                    max: PATH_BYTES_MAX as u64,
-                });
+                return Err(GitFault::TooMany { what: "bytes in a path", max: PATH_BYTES_MAX as u64 });
             }
-            let folder =
-                |entry: Option<&Entry>| entry.filter(|it| it.is_tree()).map(|it| it.id.clone());
+            let folder = |entry: Option<&Entry>| entry.filter(|it| it.is_tree()).map(|it| it.id.clone());
             let (old_folder, new_folder) = (folder(old_entry), folder(new_entry));
             if old_folder.is_some() || new_folder.is_some() {
                 pairs.push((format!("{path}/"), depth + 1, old_folder, new_folder));
@@ -214,11 +192,7 @@ async fn compare(
 }
 
 /// The new state of an entry. Verifies the hash of a file, unless the file exceeds the limit.
-async fn state(
-    objects: &mut Objects,
-    entry: Option<&Entry>,
-    limits: &Limits,
-) -> Result<PathState, GitFault> {
+async fn state(objects: &mut Objects, entry: Option<&Entry>, limits: &Limits) -> Result<PathState, GitFault> {
     let Some(entry) = entry else {
         return Ok(PathState::Deleted);
     };
@@ -227,9 +201,7 @@ async fn state(
         MODE_FILE => {
             let size = objects.size("blob", &entry.id).await?;
             if size <= limits.file_bytes_max {
-                objects
-                    .read("blob", &entry.id, limits.file_bytes_max)
-                    .await?;
+                objects.read("blob", &entry.id, limits.file_bytes_max).await?;
             }
             Ok(PathState::File(size))
         }
@@ -238,15 +210,9 @@ async fn state(
 }
 
 /// Returns the tree and the parents of a commit.
-async fn commit(
-    objects: &mut Objects,
-    id: &ObjectId,
-) -> Result<(ObjectId, Vec<ObjectId>), GitFault> {
+async fn commit(objects: &mut Objects, id: &ObjectId) -> Result<(ObjectId, Vec<ObjectId>), GitFault> {
     let bytes = objects.read("commit", id, OBJECT_BYTES_MAX).await?;
-    parse_commit(&bytes, id.format()).ok_or(GitFault::Malformed {
-        kind: "commit",
-        id: id.clone(),
-    })
+    parse_commit(&bytes, id.format()).ok_or(GitFault::Malformed { kind: "commit", id: id.clone() })
 }
 
 fn parse_commit(bytes: &[u8], format: ObjectFormat) -> Option<(ObjectId, Vec<ObjectId>)> {
@@ -266,18 +232,12 @@ fn parse_commit(bytes: &[u8], format: ObjectFormat) -> Option<(ObjectId, Vec<Obj
     Some((tree, parents))
 }
 
-async fn entries(
-    objects: &mut Objects,
-    tree: Option<&ObjectId>,
-) -> Result<BTreeMap<Vec<u8>, Entry>, GitFault> {
+async fn entries(objects: &mut Objects, tree: Option<&ObjectId>) -> Result<BTreeMap<Vec<u8>, Entry>, GitFault> {
     let Some(id) = tree else {
         return Ok(BTreeMap::new());
     };
     let bytes = objects.read("tree", id, OBJECT_BYTES_MAX).await?;
-    parse_tree(&bytes, id.format()).ok_or(GitFault::Malformed {
-        kind: "tree",
-        id: id.clone(),
-    })
+    parse_tree(&bytes, id.format()).ok_or(GitFault::Malformed { kind: "tree", id: id.clone() })
 }
 
 /// Parses a tree. Each entry has an octal mode, a space, a name, NUL and an id. Refuses names that occur twice, leave
@@ -293,9 +253,7 @@ fn parse_tree(mut bytes: &[u8], format: ObjectFormat) -> Option<BTreeMap<Vec<u8>
         bytes = &bytes[end + 1..];
         let id = ObjectId::new(bytes.get(..format.len())?)?;
         bytes = &bytes[format.len()..];
-        let reserved = matches!(name.as_slice(), b"" | b"." | b"..")
-            || name.contains(&b'/')
-            || is_git_folder(&name);
+        let reserved = matches!(name.as_slice(), b"" | b"." | b"..") || name.contains(&b'/') || is_git_folder(&name);
         if reserved || entries.insert(name, Entry { mode, id }).is_some() {
             return None;
         }
@@ -317,10 +275,7 @@ mod parsing {
         let parsed = parse_tree(&good, ObjectFormat::Sha1).expect("a tree");
         assert_eq!(parsed[&b"b".to_vec()].mode, MODE_TREE);
         for name in ["", ".", "..", ".git", ".GIT", ".git .", "git~1", "a/b"] {
-            assert!(
-                parse_tree(&entry("100644", name), ObjectFormat::Sha1).is_none(),
-                "{name}"
-            );
+            assert!(parse_tree(&entry("100644", name), ObjectFormat::Sha1).is_none(), "{name}");
         }
         let twice = [entry("100644", "a"), entry("100644", "a")].concat();
         assert!(parse_tree(&twice, ObjectFormat::Sha1).is_none());

@@ -51,8 +51,7 @@ pub(super) fn read(
     if let Authentication::Signature(key) = authentication {
         check_signature(reply, key, scope)?;
     }
-    let answer: Answer = json::read(&reply.body)
-        .map_err(|fault| format!("the judge's answer is invalid: {fault}"))?;
+    let answer: Answer = json::read(&reply.body).map_err(|fault| format!("the judge's answer is invalid: {fault}"))?;
     if answer.intent_digest != case.frozen.digest().to_string() {
         return Err("the judge answered about another intent".to_owned());
     }
@@ -68,30 +67,20 @@ pub(super) fn read(
         Verdict::Approve if reasons.is_empty() => {
             Err("the judge approved without reasons: it must say what it checked".to_owned())
         }
-        Verdict::Approve => Ok(Report {
-            seen: reasons,
-            against: Vec::new(),
-        }),
+        Verdict::Approve => Ok(Report { seen: reasons, against: Vec::new() }),
         Verdict::Reject => {
             let mut against = vec!["the judge rejects".to_owned()];
             against.extend(reasons);
-            Ok(Report {
-                seen: Vec::new(),
-                against,
-            })
+            Ok(Report { seen: Vec::new(), against })
         }
     }
 }
 
 /// The signature covers the exact bytes of the body, so it does not depend on a canonical form of JSON.
 fn check_signature(reply: &Reply, key: &PublicKey, scope: Scope) -> Result<(), String> {
-    let signature = reply
-        .signature
-        .as_deref()
-        .and_then(|it| hex::decode(it).ok());
+    let signature = reply.signature.as_deref().and_then(|it| hex::decode(it).ok());
     let signature = signature.and_then(|it| it.try_into().ok()).map(Signature);
     let signature = signature.ok_or("the judge's answer is not signed")?;
     let message = preimage(RECORD_TYPE, &scope, &Digest::of(&reply.body));
-    verify(key, &message, &signature)
-        .map_err(|_| "another key has signed the judge's answer".into())
+    verify(key, &message, &signature).map_err(|_| "another key has signed the judge's answer".into())
 }

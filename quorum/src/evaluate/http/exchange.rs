@@ -27,10 +27,7 @@ impl Judge {
     pub(super) async fn ask(&self, question: Vec<u8>) -> Result<Reply, String> {
         let answered = self.0.ask(question, check_head).await;
         let answer = answered.map_err(|fault| format!("the judge {fault}"))?;
-        Ok(Reply {
-            signature: header(answer.headers(), SIGNATURE),
-            body: answer.into_body(),
-        })
+        Ok(Reply { signature: header(answer.headers(), SIGNATURE), body: answer.into_body() })
     }
 }
 

@@ -33,10 +33,7 @@ pub struct HttpEvaluator {
 impl HttpEvaluator {
     async fn judge(&self, case: &Case) -> Result<Report, String> {
         // The signature must be for the organism epoch in which the intent was frozen.
-        let scope = Scope {
-            organism_id: self.organism,
-            organism_epoch: case.intent().expected_store_epoch,
-        };
+        let scope = Scope { organism_id: self.organism, organism_epoch: case.intent().expected_store_epoch };
         let reply = self.judge.ask(question::of(case, scope)).await?;
         answer::read(&reply, &self.authentication, case, scope)
     }

@@ -68,14 +68,8 @@ pub(super) fn of(case: &Case, scope: Scope) -> Vec<u8> {
         proposer: intent.proposer_subject_id.as_str(),
         caller: intent.caller_subject_id.as_str(),
         authority: intent.decision_subject_id.as_str(),
-        executor: intent
-            .executor_subject_id_optional
-            .as_ref()
-            .map(|it| it.as_str()),
-        promotion_target: intent
-            .promotion_target_subject_id_optional
-            .as_ref()
-            .map(|it| it.as_str()),
+        executor: intent.executor_subject_id_optional.as_ref().map(|it| it.as_str()),
+        promotion_target: intent.promotion_target_subject_id_optional.as_ref().map(|it| it.as_str()),
         mode: intent.active_mode.word(),
         variant: intent.required_authority_variant.word(),
         tier: intent.tier.word(),
@@ -91,8 +85,5 @@ pub(super) fn of(case: &Case, scope: Scope) -> Vec<u8> {
 }
 
 fn resource(changed: &ResourceRef) -> Resource<'_> {
-    Resource {
-        realm: changed.realm(),
-        path: changed.path(),
-    }
+    Resource { realm: changed.realm(), path: changed.path() }
 }

@@ -39,13 +39,9 @@ impl HttpConfig {
     ///
     /// # Errors
     /// [`SetupFailure::Setting`].
-    pub(in crate::evaluate) fn evaluator(
-        &self,
-        organism: OrganismId,
-    ) -> Result<HttpEvaluator, SetupFailure> {
+    pub(in crate::evaluate) fn evaluator(&self, organism: OrganismId) -> Result<HttpEvaluator, SetupFailure> {
         let key = "evaluate.http.url";
-        let url =
-            HttpService::parse_url(&self.url).map_err(|fault| SetupFailure::setting(key, fault))?;
+        let url = HttpService::parse_url(&self.url).map_err(|fault| SetupFailure::setting(key, fault))?;
         let (client_certificate, authentication) = self.authentication()?;
         let mut service = HttpService::new(url, self.connector(client_certificate)?);
         if !self.proxy.is_empty() {
@@ -53,17 +49,10 @@ impl HttpConfig {
                 .through_proxy(&self.proxy)
                 .map_err(|fault| SetupFailure::setting("evaluate.http.proxy", fault))?;
         }
-        Ok(HttpEvaluator {
-            judge: Judge(service),
-            authentication,
-            organism,
-        })
+        Ok(HttpEvaluator { judge: Judge(service), authentication, organism })
     }
 
-    fn connector(
-        &self,
-        own: Option<ClientCertificate<'_>>,
-    ) -> Result<ExternalConnector, SetupFailure> {
+    fn connector(&self, own: Option<ClientCertificate<'_>>) -> Result<ExternalConnector, SetupFailure> {
         let connector = match (self.authority.as_os_str().is_empty(), own) {
             (false, _) => ExternalConnector::new(&self.authority, own, "http/1.1"),
             (true, None) => ExternalConnector::with_system_roots(None),
@@ -77,20 +66,11 @@ impl HttpConfig {
     }
 
     /// How answers are authenticated. Exactly one way must be set, because an attacker would use the weaker of two.
-    fn authentication(
-        &self,
-    ) -> Result<(Option<ClientCertificate<'_>>, Authentication), SetupFailure> {
+    fn authentication(&self) -> Result<(Option<ClientCertificate<'_>>, Authentication), SetupFailure> {
         let set = |path: &PathBuf| !path.as_os_str().is_empty();
         let key = "evaluate.http.judge_key";
-        match (
-            set(&self.certificate),
-            set(&self.key),
-            self.judge_key.is_empty(),
-        ) {
-            (true, true, true) => Ok((
-                Some((&self.certificate, &self.key)),
-                Authentication::Connection,
-            )),
+        match (set(&self.certificate), set(&self.key), self.judge_key.is_empty()) {
+            (true, true, true) => Ok((Some((&self.certificate, &self.key)), Authentication::Connection)),
             (false, false, false) => {
                 let texts = std::slice::from_ref(&self.judge_key);
                 let judge = keys::parse(key, texts)?.into_iter().next();

@@ -91,8 +91,7 @@ impl Authority {
         let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
             .with_protocol_versions(&[self.version])
             .expect("a supported version");
-        let clients =
-            WebPkiClientVerifier::builder_with_provider(Arc::new(self.roots.clone()), provider);
+        let clients = WebPkiClientVerifier::builder_with_provider(Arc::new(self.roots.clone()), provider);
         let builder = if mutual {
             builder.with_client_cert_verifier(clients.build().expect("a verifier"))
         } else {
@@ -106,10 +105,7 @@ impl Authority {
         let asked = Arc::new(AtomicUsize::new(0));
         let acceptor = TlsAcceptor::from(Arc::new(config));
         tokio::spawn(serve(listener, acceptor, answer, Arc::clone(&asked)));
-        Judge {
-            url: format!("https://localhost:{port}/judge?of=land"),
-            asked,
-        }
+        Judge { url: format!("https://localhost:{port}/judge?of=land"), asked }
     }
 }
 
@@ -122,12 +118,7 @@ struct Judge {
     asked: Arc<AtomicUsize>,
 }
 
-async fn serve(
-    listener: TcpListener,
-    acceptor: TlsAcceptor,
-    answer: Answer,
-    asked: Arc<AtomicUsize>,
-) {
+async fn serve(listener: TcpListener, acceptor: TlsAcceptor, answer: Answer, asked: Arc<AtomicUsize>) {
     while let Ok((tcp, _)) = listener.accept().await {
         // TLS reports the refusal to the client.
         let Ok(mut tls) = acceptor.accept(tcp).await else {
@@ -142,10 +133,7 @@ async fn serve(
         let Some((head, body)) = parts(&request) else {
             continue;
         };
-        assert!(
-            head.starts_with("POST /judge?of=land HTTP/1.1\r\n"),
-            "{head}"
-        );
+        assert!(head.starts_with("POST /judge?of=land HTTP/1.1\r\n"), "{head}");
         assert!(head.contains("\r\nuser-agent: redlatch/"), "{head}");
         assert!(head.contains("\r\naccept-encoding: identity"), "{head}");
         asked.fetch_add(1, Ordering::SeqCst);
@@ -203,10 +191,7 @@ fn approves(change: fn(&mut Value)) -> Answer {
 }
 
 fn case() -> Case {
-    Case {
-        nonce: Digest::of(b"drawn"),
-        ..land_case(&[], &[1; 20], vec![])
-    }
+    Case { nonce: Digest::of(b"drawn"), ..land_case(&[], &[1; 20], vec![]) }
 }
 
 async fn ask(config: &HttpConfig) -> Result<Report, String> {
@@ -257,14 +242,8 @@ async fn sends_the_frozen_intent_and_reports_the_judges_verdict() {
 async fn rejects_if_the_judges_answer_is_malformed_or_about_another_question() {
     type Change = fn(&mut Value);
     let changes: [(Change, &str); 8] = [
-        (
-            |it| it["nonce"] = "00".repeat(32).into(),
-            "another question",
-        ),
-        (
-            |it| it["intent_digest"] = "00".repeat(32).into(),
-            "another intent",
-        ),
+        (|it| it["nonce"] = "00".repeat(32).into(), "another question"),
+        (|it| it["intent_digest"] = "00".repeat(32).into(), "another intent"),
         (|it| it["verdict"] = "maybe".into(), "unknown variant"),
         (|it| it["unless"] = "it rains".into(), "unknown field"),
         (|it| it["reasons"] = json!([" "]), "without reasons"),
@@ -290,13 +269,7 @@ async fn rejects_redirects_other_content_types_and_oversized_answers() {
     };
     let answers: [(Answer, &str); 10] = [
         (
-            Arc::new(move |it| {
-                response(
-                    "200 OK",
-                    &format!("{JSON}content-encoding: gzip\r\n"),
-                    &good(it),
-                )
-            }),
+            Arc::new(move |it| response("200 OK", &format!("{JSON}content-encoding: gzip\r\n"), &good(it))),
             "it is compressed",
         ),
         (Arc::new(twice), "occurs twice"),
@@ -307,18 +280,9 @@ async fn rejects_redirects_other_content_types_and_oversized_answers() {
             }),
             "status is 307",
         ),
-        (
-            Arc::new(move |it| response("202 Accepted", JSON, &good(it))),
-            "status is 202",
-        ),
-        (
-            Arc::new(move |it| response("200 OK", "content-type: text/html\r\n", &good(it))),
-            "not application/json",
-        ),
-        (
-            Arc::new(|_| response("200 OK", JSON, &[b' '; 70_000])),
-            "length limit",
-        ),
+        (Arc::new(move |it| response("202 Accepted", JSON, &good(it))), "status is 202"),
+        (Arc::new(move |it| response("200 OK", "content-type: text/html\r\n", &good(it))), "not application/json"),
+        (Arc::new(|_| response("200 OK", JSON, &[b' '; 70_000])), "length limit"),
         (
             Arc::new(|_| {
                 let head = format!("HTTP/1.1 200 OK\r\n{JSON}transfer-encoding: chunked\r\n\r\n");
@@ -327,10 +291,7 @@ async fn rejects_redirects_other_content_types_and_oversized_answers() {
             }),
             "length limit",
         ),
-        (
-            Arc::new(|_| response("200 OK", &format!("x: {}\r\n", "y".repeat(40_000)), b"")),
-            "did not answer",
-        ),
+        (Arc::new(|_| response("200 OK", &format!("x: {}\r\n", "y".repeat(40_000)), b"")), "did not answer"),
         (
             Arc::new(move |it| {
                 let mut cut = response("200 OK", JSON, &good(it));
@@ -401,10 +362,7 @@ async fn reaches_the_judge_through_the_configured_proxy() {
         let target = request.split(' ').nth(1).expect("CONNECT host:port");
         let mut judge = TcpStream::connect(target).await.expect("the judge");
         opened.fetch_add(1, Ordering::SeqCst);
-        caller
-            .write_all(b"HTTP/1.1 200 OK\r\n\r\n")
-            .await
-            .expect("sent");
+        caller.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.expect("sent");
         let _ = tokio::io::copy_bidirectional(&mut caller, &mut judge).await;
     });
     assert_eq!(ask(&config).await.expect("an answer").against, [""; 0]);
@@ -426,10 +384,7 @@ fn signs(key: SigningKey, scope: Scope, alter: fn(&mut Vec<u8>)) -> Answer {
 #[tokio::test]
 async fn accepts_only_answers_signed_by_the_judge_for_this_organism() {
     let authority = Authority::new();
-    let later = Scope {
-        organism_epoch: scope().organism_epoch + 1,
-        ..scope()
-    };
+    let later = Scope { organism_epoch: scope().organism_epoch + 1, ..scope() };
     let altered: fn(&mut Vec<u8>) = |body| body.push(b' ');
     for (answer, says) in [
         (signs(judge_key(), scope(), |_| {}), None),
@@ -471,56 +426,21 @@ fn requires_exactly_one_way_to_authenticate_answers() {
     let authority = Authority::new();
     let url = || "https://judge.example/".to_owned();
     let fits = |config: &HttpConfig| config.evaluator(scope().organism_id).map(drop);
-    let (mutual, signed) = (
-        authority.asks_with_certificate(url()),
-        authority.asks_for_signature(url()),
-    );
+    let (mutual, signed) = (authority.asks_with_certificate(url()), authority.asks_for_signature(url()));
     fits(&mutual).expect("mutual TLS");
     fits(&signed).expect("a signature");
     type Change = fn(&mut HttpConfig);
     let changes: [(&HttpConfig, Change, &str); 10] = [
-        (
-            &signed,
-            |it| it.proxy = "proxy:3128".into(),
-            "evaluate.http.proxy",
-        ),
-        (
-            &signed,
-            |it| it.judge_key.clear(),
-            "evaluate.http.judge_key",
-        ),
-        (
-            &signed,
-            |it| it.judge_key.push('0'),
-            "evaluate.http.judge_key",
-        ),
-        (
-            &signed,
-            |it| it.key = "own.key".into(),
-            "evaluate.http.judge_key",
-        ),
-        (
-            &mutual,
-            |it| it.judge_key = judge_key().public_key().to_string(),
-            "evaluate.http.judge_key",
-        ),
+        (&signed, |it| it.proxy = "proxy:3128".into(), "evaluate.http.proxy"),
+        (&signed, |it| it.judge_key.clear(), "evaluate.http.judge_key"),
+        (&signed, |it| it.judge_key.push('0'), "evaluate.http.judge_key"),
+        (&signed, |it| it.key = "own.key".into(), "evaluate.http.judge_key"),
+        (&mutual, |it| it.judge_key = judge_key().public_key().to_string(), "evaluate.http.judge_key"),
         (&mutual, |it| it.key = PathBuf::new(), "evaluate.http"),
-        (
-            &mutual,
-            |it| it.authority = PathBuf::new(),
-            "evaluate.http.authority",
-        ),
+        (&mutual, |it| it.authority = PathBuf::new(), "evaluate.http.authority"),
         (&mutual, |it| it.authority = it.key.clone(), "evaluate.http"),
-        (
-            &mutual,
-            |it| it.url = "http://judge.example/".into(),
-            "evaluate.http.url",
-        ),
-        (
-            &mutual,
-            |it| it.url = "https://me:secret@judge.example/".into(),
-            "evaluate.http.url",
-        ),
+        (&mutual, |it| it.url = "http://judge.example/".into(), "evaluate.http.url"),
+        (&mutual, |it| it.url = "https://me:secret@judge.example/".into(), "evaluate.http.url"),
     ];
     for (at, (config, change, key)) in changes.into_iter().enumerate() {
         let mut changed = config.clone();
@@ -532,14 +452,8 @@ fn requires_exactly_one_way_to_authenticate_answers() {
 
 #[test]
 fn the_question_about_a_guarded_call_has_the_call() {
-    let scope = redlatch_types::Scope {
-        organism_id: redlatch_types::OrganismId(Digest::ZERO),
-        organism_epoch: 1,
-    };
+    let scope = redlatch_types::Scope { organism_id: redlatch_types::OrganismId(Digest::ZERO), organism_epoch: 1 };
     let question = super::question::of(&crate::evaluate::testing::call_case(), scope);
     let question: Value = serde_json::from_slice(&question).expect("JSON");
-    assert_eq!(
-        question["call"]["arguments"],
-        json!([{ "name": "tag", "value": "next" }])
-    );
+    assert_eq!(question["call"]["arguments"], json!([{ "name": "tag", "value": "next" }]));
 }

@@ -60,28 +60,19 @@ impl ImpactEvaluator {
     async fn ask(&self, case: &Case, land: &LandPayload) -> Result<Report, String> {
         let started = Monotonic::now();
         let new = ObjectId::new(&land.new.0).ok_or("the candidate is not a full object id")?;
-        let landing = LandingRefs {
-            candidate: &new,
-            evidence: &case.intent().evidence,
-        };
+        let landing = LandingRefs { candidate: &new, evidence: &case.intent().evidence };
         let clone = self.quarantine.clone_with(landing).await?;
         let old = match land.old.0.as_slice() {
             [] => self.quarantine.fork_point(case, &new).await,
             bytes => Some(ObjectId::new(bytes).ok_or("the old head is not a full object id")?),
         };
         let old = old.map(|it| it.to_string()).unwrap_or_default();
-        let request = Request::Impact(Impact {
-            target: format!("{old}..{new}"),
-            limit: Some(FILES_MAX),
-        });
+        let request = Request::Impact(Impact { target: format!("{old}..{new}"), limit: Some(FILES_MAX) });
         // The verifier itself never opens a file in this folder.
         let cache = clone.with_extension("brain");
         file::create_private_folder(&cache).map_err(|error| error.to_string())?;
-        let options = [
-            format!("--repo={}", clone.display()),
-            format!("--at={new}"),
-            format!("--cache={}", cache.display()),
-        ];
+        let options =
+            [format!("--repo={}", clone.display()), format!("--at={new}"), format!("--cache={}", cache.display())];
         let command = ["--local", "-o", "json", "ask"].map(str::to_owned);
         let job = Job {
             arguments: options.into_iter().chain(command).collect(),
@@ -95,8 +86,8 @@ impl ImpactEvaluator {
             if !status.success() {
                 return Err(failure(status, output));
             }
-            let answer = json::read(output)
-                .map_err(|why| format!("cannot read the answer of redlatch-brain: {why}"))?;
+            let answer =
+                json::read(output).map_err(|why| format!("cannot read the answer of redlatch-brain: {why}"))?;
             Ok(rules.judge(&new.to_string(), &answer))
         };
         self.program.run(started, job, judge).await

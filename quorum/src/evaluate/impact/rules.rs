@@ -48,16 +48,12 @@ impl Rules {
             self.hops
         );
         let limits = answer.limits.iter().map(|it| it.text.clone());
-        Report {
-            seen: std::iter::once(counts).chain(limits).collect(),
-            against,
-        }
+        Report { seen: std::iter::once(counts).chain(limits).collect(), against }
     }
 
     /// A shared history does not count, because the proposer writes a part of it.
     fn is_reached(&self, hit: &Hit) -> bool {
-        !matches!(hit.kind, HitKind::Target | HitKind::CoChange)
-            && hit.hops.is_none_or(|hops| hops <= self.hops)
+        !matches!(hit.kind, HitKind::Target | HitKind::CoChange) && hit.hops.is_none_or(|hops| hops <= self.hops)
     }
 }
 
@@ -69,10 +65,7 @@ fn gap(commit: &str, answer: &Answer) -> Option<String> {
     if answer.verdict == Verdict::Abstain {
         return Some(answer.reason.clone());
     }
-    let is_truncated = answer
-        .limits
-        .iter()
-        .any(|it| it.kind == LimitKind::Truncated);
+    let is_truncated = answer.limits.iter().any(|it| it.kind == LimitKind::Truncated);
     is_truncated.then(|| "the list of files is truncated; land smaller changes".to_owned())
 }
 
@@ -106,11 +99,7 @@ mod tests {
     }
 
     fn objections(answer: &Answer) -> Vec<String> {
-        let rules = Rules {
-            guarded: vec![Pattern::new("pay/**").expect("a pattern")],
-            hops: 2,
-            dependants_max: 2,
-        };
+        let rules = Rules { guarded: vec![Pattern::new("pay/**").expect("a pattern")], hops: 2, dependants_max: 2 };
         rules.judge("c1", answer).against
     }
 
@@ -137,10 +126,7 @@ mod tests {
         assert!(objections(&answer(&hits)).is_empty());
         hits.push(hits[0]);
         let against = objections(&answer(&hits));
-        assert!(
-            against[0].contains("3 dependants; at most 2"),
-            "{against:?}"
-        );
+        assert!(against[0].contains("3 dependants; at most 2"), "{against:?}");
     }
 
     #[test]

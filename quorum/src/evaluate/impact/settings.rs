@@ -64,10 +64,7 @@ impl ImpactConfig {
         let deadline = Duration::from_millis(self.deadline_ms);
         let longest = Duration::from_millis(EVALUATION_MS_MAX) - MARGIN;
         if deadline.is_zero() || deadline > longest {
-            let what = format!(
-                "must be 1 to {}: no ballot waits longer",
-                longest.as_millis()
-            );
+            let what = format!("must be 1 to {}: no ballot waits longer", longest.as_millis());
             return Err(SetupFailure::setting("evaluate.impact.deadline_ms", what));
         }
         let program = CommandConfig {
@@ -81,10 +78,7 @@ impl ImpactConfig {
             may_lack: self.may_lack.clone(),
             ..CommandConfig::default()
         };
-        let host = Host {
-            deadline: Duration::MAX,
-            ..*host
-        };
+        let host = Host { deadline: Duration::MAX, ..*host };
         let program = program.sandboxed(Name::new("impact").expect("a name"), &host);
         Ok(ImpactEvaluator {
             program: program.map_err(|what| SetupFailure::setting("evaluate.impact", what))?,
@@ -103,19 +97,12 @@ impl ImpactConfig {
         }
         if self.dependants_max > FILES_MAX {
             let what = format!("must be at most {FILES_MAX}: the brain lists no more");
-            return Err(SetupFailure::setting(
-                "evaluate.impact.dependants_max",
-                what,
-            ));
+            return Err(SetupFailure::setting("evaluate.impact.dependants_max", what));
         }
         let guarded = self.guarded_paths.iter().map(|it| Pattern::new(it));
-        let guarded = guarded.collect::<Result<_, _>>().map_err(|error| {
-            SetupFailure::setting("evaluate.impact.guarded_paths", error.to_string())
-        })?;
-        Ok(Rules {
-            guarded,
-            hops: self.hops,
-            dependants_max: self.dependants_max as usize,
-        })
+        let guarded = guarded
+            .collect::<Result<_, _>>()
+            .map_err(|error| SetupFailure::setting("evaluate.impact.guarded_paths", error.to_string()))?;
+        Ok(Rules { guarded, hops: self.hops, dependants_max: self.dependants_max as usize })
     }
 }

@@ -33,8 +33,7 @@ enum Verdict {
 /// The JSON schema of an answer. The verdict comes last, so that the model writes its reasons first.
 pub(super) fn schema() -> Value {
     let text = json!({"type": "string"});
-    let finding =
-        object_schema(json!({"file": text, "line": {"type": "integer"}, "problem": text}));
+    let finding = object_schema(json!({"file": text, "line": {"type": "integer"}, "problem": text}));
     object_schema(json!({
         "findings": {"type": "array", "items": finding},
         "summary": text,
@@ -47,32 +46,19 @@ pub(super) fn schema() -> Value {
 /// # Errors
 /// A sentence, if the answer is not in the schema, or is not about this change.
 pub(super) fn read(bytes: &[u8], model: &str, paths: &[String]) -> Result<Report, String> {
-    let answer: Answer =
-        json::read(bytes).map_err(|fault| format!("the model's answer is invalid: {fault}"))?;
+    let answer: Answer = json::read(bytes).map_err(|fault| format!("the model's answer is invalid: {fault}"))?;
     if answer.summary.trim().is_empty() {
         return Err("the model's answer has no summary".to_owned());
     }
-    let findings = answer
-        .findings
-        .iter()
-        .map(|it| format!("{}:{}: {}", it.file, it.line, it.problem));
+    let findings = answer.findings.iter().map(|it| format!("{}:{}: {}", it.file, it.line, it.problem));
     let summary = |verb| [format!("{model} {verb}: {}", answer.summary)];
     if answer.verdict == Verdict::Reject {
         let against = summary("rejects").into_iter().chain(findings).collect();
-        return Ok(Report {
-            seen: Vec::new(),
-            against,
-        });
+        return Ok(Report { seen: Vec::new(), against });
     }
     if let Some(other) = answer.findings.iter().find(|it| !paths.contains(&it.file)) {
-        return Err(format!(
-            "the model's answer is about {:?}, which the change does not touch",
-            other.file
-        ));
+        return Err(format!("the model's answer is about {:?}, which the change does not touch", other.file));
     }
     let seen = summary("approves").into_iter().chain(findings).collect();
-    Ok(Report {
-        seen,
-        against: Vec::new(),
-    })
+    Ok(Report { seen, against: Vec::new() })
 }

@@ -46,10 +46,7 @@ impl ModelEvaluator {
     ///
     /// # Errors
     /// [`SetupFailure::Setting`].
-    pub(super) fn new(
-        config: &ModelConfig,
-        quarantine: &Arc<Quarantine>,
-    ) -> Result<ModelEvaluator, SetupFailure> {
+    pub(super) fn new(config: &ModelConfig, quarantine: &Arc<Quarantine>) -> Result<ModelEvaluator, SetupFailure> {
         if !(1..=EVALUATION_MS_MAX).contains(&config.deadline_ms) {
             let what = format!("must be 1 to {EVALUATION_MS_MAX}: no ballot waits longer");
             return Err(SetupFailure::setting("evaluate.model.deadline_ms", what));
@@ -80,14 +77,9 @@ impl ModelEvaluator {
             return Ok(Report::against("this evaluator judges landings only"));
         };
         let new = ObjectId::new(&land.new.0).ok_or("the candidate is not a full object id")?;
-        let landing = LandingRefs {
-            candidate: &new,
-            evidence: &intent.evidence,
-        };
+        let landing = LandingRefs { candidate: &new, evidence: &intent.evidence };
         let limit = self.input_bytes_max;
-        let patch = self
-            .quarantine
-            .patch(case, landing, ObjectId::new(&land.old.0), limit);
+        let patch = self.quarantine.patch(case, landing, ObjectId::new(&land.old.0), limit);
         let patch = patch.await?.ok_or_else(|| {
             format!("the diff and the messages have more than {limit} bytes, so the model cannot read them: land smaller changes")
         })?;
@@ -98,10 +90,7 @@ impl ModelEvaluator {
             self.instructions
         );
         let data = data(land, &self.results(landing).await, &patch);
-        let answer = self
-            .provider
-            .ask(&system, &format!("{mark}\n{data}\n{mark}"), until)
-            .await?;
+        let answer = self.provider.ask(&system, &format!("{mark}\n{data}\n{mark}"), until).await?;
         answer::read(&answer, self.provider.model(), &patch.paths)
     }
 
@@ -109,19 +98,10 @@ impl ModelEvaluator {
     async fn results(&self, landing: LandingRefs<'_>) -> Vec<String> {
         let mut lines = Vec::new();
         for digest in landing.evidence {
-            let bytes = self
-                .quarantine
-                .evidence(landing, digest)
-                .await
-                .unwrap_or_default();
-            if let Ok(Ok(signed)) =
-                Envelope::from_canonical(&bytes).map(|it| it.open::<GateReceiptV1>())
-            {
+            let bytes = self.quarantine.evidence(landing, digest).await.unwrap_or_default();
+            if let Ok(Ok(signed)) = Envelope::from_canonical(&bytes).map(|it| it.open::<GateReceiptV1>()) {
                 let it = signed.record();
-                lines.push(format!(
-                    "{} ({}): {}",
-                    it.gate_id, it.command, it.verdict_and_findings.verdict
-                ));
+                lines.push(format!("{} ({}): {}", it.gate_id, it.command, it.verdict_and_findings.verdict));
             }
         }
         lines

@@ -22,35 +22,20 @@ pub struct KeptReceipt {
 impl Governance {
     /// Whether an intent expects the versions of the blocks in force.
     pub(crate) fn has_versions_of(&self, intent: &SovereignActionIntentV1) -> bool {
-        let expected = (
-            intent.expected_boundary_version,
-            intent.expected_contract_version,
-        );
-        expected == self.constitution.versions_for(&intent.payload)
-            || Bug::StaleBlockLands.planted()
+        let expected = (intent.expected_boundary_version, intent.expected_contract_version);
+        expected == self.constitution.versions_for(&intent.payload) || Bug::StaleBlockLands.planted()
     }
 }
 
 impl Authority {
     /// The receipts of a branch's blocks that hold for the present versions and files.
-    pub fn fresh_block_receipts(
-        &self,
-        branch: ResourceId,
-    ) -> impl Iterator<Item = &BlockReceiptV1> {
-        let blocks = self
-            .governance
-            .iter()
-            .flat_map(|it| &it.constitution.blocks);
-        blocks
-            .filter(move |it| it.branch.id() == branch)
-            .filter_map(|block| {
-                let kept = self
-                    .block_receipts
-                    .get(&(block.branch.repository.clone(), block.name.clone()))?;
-                let is_fresh = block.has_scope(&kept.receipt.scope)
-                    && self.head_of(&block.branch) == Some(&kept.head);
-                (is_fresh || Bug::StaleReceiptIsFresh.planted()).then_some(&kept.receipt)
-            })
+    pub fn fresh_block_receipts(&self, branch: ResourceId) -> impl Iterator<Item = &BlockReceiptV1> {
+        let blocks = self.governance.iter().flat_map(|it| &it.constitution.blocks);
+        blocks.filter(move |it| it.branch.id() == branch).filter_map(|block| {
+            let kept = self.block_receipts.get(&(block.branch.repository.clone(), block.name.clone()))?;
+            let is_fresh = block.has_scope(&kept.receipt.scope) && self.head_of(&block.branch) == Some(&kept.head);
+            (is_fresh || Bug::StaleReceiptIsFresh.planted()).then_some(&kept.receipt)
+        })
     }
 }
 
@@ -69,30 +54,11 @@ pub(crate) fn amended(state: &mut Authority, next: &ConstitutionV1) {
 pub(crate) fn landed(state: &mut Authority, intent: &IntentDigest) -> Option<()> {
     let intent = &state.intents.get(intent)?.intent;
     let (land, governance) = intent.payload.land().zip(state.governance.as_ref())?;
-    for block in governance
-        .constitution
-        .blocks
-        .iter()
-        .filter(|it| it.branch == land.resource)
-    {
-        let (key, head) = (
-            (block.branch.repository.clone(), block.name.clone()),
-            land.new.clone(),
-        );
-        if let Some(receipt) = intent
-            .blocks
-            .iter()
-            .find(|it| it.scope.name == block.name)
-            .cloned()
-        {
-            state
-                .block_receipts
-                .insert(key, KeptReceipt { receipt, head });
-        } else if let Some(kept) = state
-            .block_receipts
-            .get_mut(&key)
-            .filter(|it| it.head == land.old)
-        {
+    for block in governance.constitution.blocks.iter().filter(|it| it.branch == land.resource) {
+        let (key, head) = ((block.branch.repository.clone(), block.name.clone()), land.new.clone());
+        if let Some(receipt) = intent.blocks.iter().find(|it| it.scope.name == block.name).cloned() {
+            state.block_receipts.insert(key, KeptReceipt { receipt, head });
+        } else if let Some(kept) = state.block_receipts.get_mut(&key).filter(|it| it.head == land.old) {
             kept.head = head;
         }
     }

@@ -1,12 +1,10 @@
 //! Decides requests for checks and their results, and demands the results when a landing is frozen.
 
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::limits::{
-    BLOCK_SCOPE_BYTES_MAX, CHECK_RECEIPT_BYTES_MAX, CHECKS_OPEN_PER_SUBJECT_MAX,
-};
+use redlatch_types::limits::{BLOCK_SCOPE_BYTES_MAX, CHECK_RECEIPT_BYTES_MAX, CHECKS_OPEN_PER_SUBJECT_MAX};
 use redlatch_types::records::{
-    BlockReceiptV1, BlockScopeV1, CheckJobV1, CheckRequestV1, CheckV1, ClientIdentityV1,
-    GateReceiptV1, LandPayload, OldTestsV1, ProposalV1,
+    BlockReceiptV1, BlockScopeV1, CheckJobV1, CheckRequestV1, CheckV1, ClientIdentityV1, GateReceiptV1, LandPayload,
+    OldTestsV1, ProposalV1,
 };
 use redlatch_types::{Digest, Name, Refusal, Signed};
 
@@ -30,33 +28,17 @@ pub(crate) fn request(state: &Authority, command: &ClientCommand<CheckRequestV1>
     };
     let (governance, request) = (governance(state)?, &command.payload);
     let (land, caller) = (&request.land, &subject.subject_id);
-    ensure(
-        subject.scopes.contains(&land.resource.repository),
-        Refusal::Unauthorized,
-    )?;
-    let are_ids = matches!(
-        (land.old.0.len(), land.new.0.len()),
-        (0 | 20, 20) | (0 | 32, 32)
-    );
-    let fits = request
-        .pull_request_optional
-        .iter()
-        .all(|it| it.head.0.len() == land.new.0.len());
+    ensure(subject.scopes.contains(&land.resource.repository), Refusal::Unauthorized)?;
+    let are_ids = matches!((land.old.0.len(), land.new.0.len()), (0 | 20, 20) | (0 | 32, 32));
+    let fits = request.pull_request_optional.iter().all(|it| it.head.0.len() == land.new.0.len());
     ensure(are_ids && fits, Refusal::UnlandableCandidate)?;
-    let check = governance
-        .requested_check(request)
-        .ok_or(Refusal::StaleScope)?;
+    let check = governance.requested_check(request).ok_or(Refusal::StaleScope)?;
     state.check_stopped_by(land, caller).map_or(Ok(()), Err)?;
-    ensure(
-        state.knows_base(land, request.base_optional.as_ref()),
-        Refusal::StaleHead,
-    )?;
+    ensure(state.knows_base(land, request.base_optional.as_ref()), Refusal::StaleHead)?;
 
     let accepted = Accepted::CheckRequested(request.job_id());
     let known = state.checks.get(&request.job_id());
-    if known.is_some_and(|it| {
-        state.open_check(it).is_some() || state.passed_check(it, caller).is_some()
-    }) {
+    if known.is_some_and(|it| state.open_check(it).is_some() || state.passed_check(it, caller).is_some()) {
         return Ok((Vec::new(), accepted));
     }
     let own = state.checks.values().filter(|it| it.requester == *caller);
@@ -66,11 +48,7 @@ pub(crate) fn request(state: &Authority, command: &ClientCommand<CheckRequestV1>
         request: request.clone(),
         check: check.clone(),
         url_optional: governance.repositories.get(&check.repository).cloned(),
-        blocks: governance
-            .constitution
-            .ratified_blocks(&check.repository)
-            .cloned()
-            .collect(),
+        blocks: governance.constitution.ratified_blocks(&check.repository).cloned().collect(),
     };
     let event = Event::CheckRequested(Box::new(job), origination(command, caller));
     Ok((vec![event], accepted))
@@ -80,51 +58,26 @@ pub(crate) fn request(state: &Authority, command: &ClientCommand<CheckRequestV1>
 pub(crate) fn report(state: &Authority, signed: &Signed<GateReceiptV1>) -> Decision {
     let (governance, receipt, envelope) = (governance(state)?, signed.record(), signed.envelope());
     check_scope(governance, signed.scope())?;
-    let scopes = receipt
-        .check_optional
-        .as_ref()
-        .map_or(0, |it| it.blocks.len());
-    ensure(
-        envelope.body.0.len() <= CHECK_RECEIPT_BYTES_MAX + scopes * BLOCK_SCOPE_BYTES_MAX,
-        Refusal::LimitExceeded,
-    )?;
-    let runner = governance
-        .subject_by_key(signed.key())
-        .ok_or(Refusal::Unauthorized)?;
-    let (id, checked) = receipt
-        .job_id()
-        .zip(receipt.check_optional.as_ref())
-        .ok_or(Refusal::CandidateMismatch)?;
+    let scopes = receipt.check_optional.as_ref().map_or(0, |it| it.blocks.len());
+    ensure(envelope.body.0.len() <= CHECK_RECEIPT_BYTES_MAX + scopes * BLOCK_SCOPE_BYTES_MAX, Refusal::LimitExceeded)?;
+    let runner = governance.subject_by_key(signed.key()).ok_or(Refusal::Unauthorized)?;
+    let (id, checked) = receipt.job_id().zip(receipt.check_optional.as_ref()).ok_or(Refusal::CandidateMismatch)?;
     let job = state.checks.get(&id).ok_or(Refusal::Expired)?;
     if let Some(first) = &job.result {
         ensure(first.receipt == *envelope, Refusal::AlreadySpent)?;
         return Ok((Vec::new(), Accepted::CheckReported(id)));
     }
     ensure(checked.request_id == job.request_id, Refusal::AlreadySpent)?;
-    let check = governance
-        .requested_check(&job.request)
-        .ok_or(Refusal::StaleScope)?;
-    ensure(
-        governance.may_check(runner, check, &job.requester),
-        Refusal::Unauthorized,
-    )?;
+    let check = governance.requested_check(&job.request).ok_or(Refusal::StaleScope)?;
+    ensure(governance.may_check(runner, check, &job.requester), Refusal::Unauthorized)?;
     // A policy knows a receipt by its name alone.
-    ensure(
-        receipt.gate_id == check.name && receipt.command == check.command,
-        Refusal::StaleScope,
-    )?;
+    ensure(receipt.gate_id == check.name && receipt.command == check.command, Refusal::StaleScope)?;
     let blocks = || governance.constitution.ratified_blocks(&check.repository);
-    let has_all_blocks = blocks().count() == scopes
-        && blocks()
-            .zip(&checked.blocks)
-            .all(|(block, it)| block.has_scope(it));
+    let has_all_blocks =
+        blocks().count() == scopes && blocks().zip(&checked.blocks).all(|(block, it)| block.has_scope(it));
     let has_tests = checked.old_tests_optional.is_none() || !check.terms.test_paths.is_empty();
     ensure(has_all_blocks && has_tests, Refusal::StaleScope)?;
-    let event = Event::CheckReported(
-        runner.subject_id.clone(),
-        Box::new(receipt.clone()),
-        envelope.clone(),
-    );
+    let event = Event::CheckReported(runner.subject_id.clone(), Box::new(receipt.clone()), envelope.clone());
     Ok((vec![event], Accepted::CheckReported(id)))
 }
 
@@ -155,34 +108,21 @@ pub(crate) fn check_landing(
         return Ok(Checked::default());
     };
     let (constitution, branch) = (&governance.constitution, &land.resource);
-    let expected = (
-        proposal.expected_boundary_version,
-        proposal.expected_contract_version,
-    );
+    let expected = (proposal.expected_boundary_version, proposal.expected_contract_version);
     // Without blocks a later rule refuses other versions, as in earlier builds.
-    let is_current = constitution.blocks.is_empty()
-        || expected == constitution.block_versions(&branch.repository);
+    let is_current = constitution.blocks.is_empty() || expected == constitution.block_versions(&branch.repository);
     require(is_current, Refusal::StaleScope, Bug::StaleBlockLands)?;
     let required = || constitution.possible_checks_of(branch);
     ensure(waived.is_sorted_by(|a, b| a < b), Refusal::NotCanonical)?;
-    let are_required = waived
-        .iter()
-        .all(|name| required().any(|it| it.name == *name));
+    let are_required = waived.iter().all(|name| required().any(|it| it.name == *name));
     ensure(are_required, Refusal::StaleScope)?;
     let is_known = base.is_none() && required().next().is_none() || state.knows_base(land, base);
     require(is_known, Refusal::StaleHead, Bug::AnyBaseCounts)?;
 
     let mut checked = Checked::default();
-    checked.demand(
-        state,
-        caller,
-        (proposal, land),
-        constitution.checks_of(branch),
-    )?;
+    checked.demand(state, caller, (proposal, land), constitution.checks_of(branch))?;
     for block in constitution.touched_blocks(branch, &checked.signed) {
-        let required = block
-            .checks_of(branch)
-            .filter(|_| !Bug::BlockUnchecked.planted());
+        let required = block.checks_of(branch).filter(|_| !Bug::BlockUnchecked.planted());
         let checks = checked.demand(state, caller, (proposal, land), required)?;
         let scope = block.scope_in(&checked.signed);
         checked.blocks.push(BlockReceiptV1 { scope, checks });
@@ -203,19 +143,14 @@ impl Checked {
         for check in checks.filter(|it| !proposal.waived_checks.contains(&it.name)) {
             let job = state.check_job(land, proposal.base_optional.as_ref(), check);
             let passed = job.and_then(|it| state.passed_check(it, &caller.subject_id));
-            let passed =
-                passed.filter(|it| proposal.evidence.contains(&it.receipt.evidence_digest()));
+            let passed = passed.filter(|it| proposal.evidence.contains(&it.receipt.evidence_digest()));
             require(passed.is_some(), Refusal::CheckMissing, Bug::LandsUnchecked)?;
             let Some(passed) = passed else { continue };
             if passed.is_redefined && !Bug::RedefinedCheckCounts.planted() {
                 self.redefined.push(check.name.clone());
             }
-            let weakened = passed
-                .weakened
-                .as_deref()
-                .filter(|_| !Bug::WeakenedTestsCount.planted());
-            self.weakened
-                .extend(weakened.map(|it| (check.name.clone(), it.clone())));
+            let weakened = passed.weakened.as_deref().filter(|_| !Bug::WeakenedTestsCount.planted());
+            self.weakened.extend(weakened.map(|it| (check.name.clone(), it.clone())));
             self.signed.extend_from_slice(&passed.blocks);
             receipts.push((check.name.clone(), passed.receipt.evidence_digest()));
         }

@@ -15,8 +15,8 @@ use minicbor::{Decode, Encode};
 use redlatch_types::event::{Accepted, Origination};
 use redlatch_types::limits::{CHECK_TTL_MS, CHECKS_KEPT_PER_SUBJECT_MAX};
 use redlatch_types::records::{
-    ActorKind, BaseV1, BlockScopeV1, CheckRequestV1, CheckV1, ClientIdentityV1, GateReceiptV1,
-    GitRef, LandPayload, OldTestsV1,
+    ActorKind, BaseV1, BlockScopeV1, CheckRequestV1, CheckV1, ClientIdentityV1, GateReceiptV1, GitRef, LandPayload,
+    OldTestsV1,
 };
 use redlatch_types::{Envelope, EventId, Refusal, SubjectId};
 
@@ -83,12 +83,7 @@ impl Governance {
     }
 
     /// Whether a subject may run this check for a proposer. No person checks their own work.
-    pub fn may_check(
-        &self,
-        runner: &ClientIdentityV1,
-        check: &CheckV1,
-        proposer: &SubjectId,
-    ) -> bool {
+    pub fn may_check(&self, runner: &ClientIdentityV1, check: &CheckV1, proposer: &SubjectId) -> bool {
         let proposer = self.subjects.get(proposer).map(ClientIdentityV1::person);
         runner.actor_kind == ActorKind::Runner
             && check.runners.contains(&runner.subject_id)
@@ -99,12 +94,7 @@ impl Governance {
 
 impl Authority {
     /// The job for one check of a landing.
-    pub(crate) fn check_job(
-        &self,
-        land: &LandPayload,
-        base: Option<&BaseV1>,
-        check: &CheckV1,
-    ) -> Option<&CheckJob> {
+    pub(crate) fn check_job(&self, land: &LandPayload, base: Option<&BaseV1>, check: &CheckV1) -> Option<&CheckJob> {
         let request = CheckRequestV1 {
             land: land.clone(),
             base_optional: base.cloned(),
@@ -124,19 +114,13 @@ impl Authority {
     }
 
     /// The result of a job, if a landing of this proposer can use it.
-    pub fn passed_check<'a>(
-        &'a self,
-        job: &'a CheckJob,
-        proposer: &SubjectId,
-    ) -> Option<&'a CheckResult> {
+    pub fn passed_check<'a>(&'a self, job: &'a CheckJob, proposer: &SubjectId) -> Option<&'a CheckResult> {
         let governance = self.governance.as_ref()?;
         let result = job.result.as_ref().filter(|it| it.has_passed)?;
         let runner = governance.subject_by_key(&result.receipt.key)?;
         let counts = result.receipt.scope == governance.scope()
             && governance.may_check(runner, governance.requested_check(&job.request)?, proposer)
-            && self
-                .check_stopped_by(&job.request.land, &runner.subject_id)
-                .is_none();
+            && self.check_stopped_by(&job.request.land, &runner.subject_id).is_none();
         counts.then_some(result)
     }
 
@@ -149,16 +133,11 @@ impl Authority {
     /// that with the repository. A new branch can name the head of a protected branch that needs at least the same
     /// checks.
     pub fn knows_base(&self, land: &LandPayload, base: Option<&BaseV1>) -> bool {
-        let is_current = self
-            .head_of(&land.resource)
-            .is_none_or(|it| *it == land.old);
+        let is_current = self.head_of(&land.resource).is_none_or(|it| *it == land.old);
         let Some((base, governance)) = base.zip(self.governance.as_ref()) else {
             return is_current;
         };
-        let left = GitRef {
-            repository: land.resource.repository.clone(),
-            reference: base.reference.clone(),
-        };
+        let left = GitRef { repository: land.resource.repository.clone(), reference: base.reference.clone() };
         let mut required = governance.constitution.possible_checks_of(&land.resource);
         is_current
             && land.old.0.is_empty()
@@ -173,16 +152,9 @@ pub(crate) fn requested(state: &mut Authority, request: &CheckRequestV1, origin:
     let id = request.job_id();
     store_first_outcome(state, origin, Accepted::CheckRequested(id));
     state.checks.remove(&id);
-    let own = || {
-        state
-            .checks
-            .iter()
-            .filter(|(_, it)| it.requester == origin.subject_id)
-    };
+    let own = || state.checks.iter().filter(|(_, it)| it.requester == origin.subject_id);
     let ended = own().filter(|(_, it)| state.open_check(it).is_none());
-    let oldest = ended
-        .min_by_key(|(_, it)| it.requested_at)
-        .map(|(id, _)| *id);
+    let oldest = ended.min_by_key(|(_, it)| it.requested_at).map(|(id, _)| *id);
     if let Some(oldest) = oldest.filter(|_| own().count() >= CHECKS_KEPT_PER_SUBJECT_MAX) {
         state.checks.remove(&oldest);
     }
@@ -197,26 +169,14 @@ pub(crate) fn requested(state: &mut Authority, request: &CheckRequestV1, origin:
 }
 
 /// Stores a result.
-pub(crate) fn reported(
-    state: &mut Authority,
-    runner: &SubjectId,
-    receipt: &GateReceiptV1,
-    envelope: &Envelope,
-) {
+pub(crate) fn reported(state: &mut Authority, runner: &SubjectId, receipt: &GateReceiptV1, envelope: &Envelope) {
     if let Some(job) = receipt.job_id().and_then(|id| state.checks.get_mut(&id)) {
         job.result = Some(CheckResult {
             runner: runner.clone(),
             receipt: envelope.clone(),
             has_passed: receipt.check(&job.request.land.candidate_digest()).is_ok(),
-            is_redefined: receipt
-                .check_optional
-                .as_ref()
-                .is_none_or(|it| it.is_redefined),
-            blocks: receipt
-                .check_optional
-                .iter()
-                .flat_map(|it| it.blocks.clone())
-                .collect(),
+            is_redefined: receipt.check_optional.as_ref().is_none_or(|it| it.is_redefined),
+            blocks: receipt.check_optional.iter().flat_map(|it| it.blocks.clone()).collect(),
             weakened: receipt
                 .check_optional
                 .as_ref()
@@ -229,7 +189,5 @@ pub(crate) fn reported(
 /// Forgets the jobs that have expired.
 pub(crate) fn drop_expired(state: &mut Authority) {
     let now = state.clock.state_time;
-    state
-        .checks
-        .retain(|_, it| now < it.requested_at.saturating_add(CHECK_TTL_MS));
+    state.checks.retain(|_, it| now < it.requested_at.saturating_add(CHECK_TTL_MS));
 }

@@ -12,19 +12,16 @@
 use redlatch_types::event::{Accepted, Event, Ground};
 use redlatch_types::limits::{ADMISSION_LEVEL, KEY_ROTATION_WAIT_MS};
 use redlatch_types::records::{
-    ActionPayload, AuthorityVariant, AutonomyActivationReceiptV1, AutonomyEpochV1, AutonomyGrantV1,
-    ClientIdentityV1, CommitMarkerV1, ConstitutionV1, GrantPayload, HumanKeyV1, KeyPayload,
-    RedScope, ResetPayload, RestoredGrant, SafetyState, SovereignActionIntentV1, SubjectPayload,
-    Tier, grants_digest,
+    ActionPayload, AuthorityVariant, AutonomyActivationReceiptV1, AutonomyEpochV1, AutonomyGrantV1, ClientIdentityV1,
+    CommitMarkerV1, ConstitutionV1, GrantPayload, HumanKeyV1, KeyPayload, RedScope, ResetPayload, RestoredGrant,
+    SafetyState, SovereignActionIntentV1, SubjectPayload, Tier, grants_digest,
 };
 use redlatch_types::{Canonical, Digest, GrantId, KeyEpoch, Refusal, TransactionId};
 
 use super::fence::{check_still_authorised, fence, one_step_per_entry};
 use super::payload::check_payload;
 use super::{Decision, bundled, effects, governance, require, roster, terms};
-use crate::authority::{
-    Authority, EffectStage, Governance, Intent, IntentStage, Transaction, TransactionStage,
-};
+use crate::authority::{Authority, EffectStage, Governance, Intent, IntentStage, Transaction, TransactionStage};
 use crate::evidence;
 use crate::evolve::evolve;
 use crate::planted::Bug;
@@ -33,10 +30,7 @@ use crate::scope::Act;
 /// Puts a committed change into force.
 pub(super) fn activate(state: &Authority, id: &TransactionId) -> Decision {
     let governance = governance(state)?;
-    let transaction = state
-        .transactions
-        .get(id)
-        .ok_or(Refusal::UnknownTransaction)?;
+    let transaction = state.transactions.get(id).ok_or(Refusal::UnknownTransaction)?;
     let digest = transaction.transaction.binding.intent_digest;
     let live = state.intents.get(&digest).ok_or(Refusal::UnknownIntent)?;
     let TransactionStage::Committed(marker, effect) = &transaction.stage else {
@@ -68,9 +62,7 @@ pub(super) fn activate(state: &Authority, id: &TransactionId) -> Decision {
     require(in_time, Refusal::EffectLapsed, Bug::ActivatedAfterItsTime)?;
     check_still_authorised(state, live)?;
     effects::check(state, governance, &live.intent)?;
-    let proposer = governance
-        .enrolled(&live.intent.proposer_subject_id)
-        .ok_or(Refusal::Unauthorized)?;
+    let proposer = governance.enrolled(&live.intent.proposer_subject_id).ok_or(Refusal::Unauthorized)?;
     check_payload(state, governance, proposer, &live.intent.payload)?;
     let events = activation_events(state, governance, live, transaction, marker)?;
     Ok((events, accepted))
@@ -156,9 +148,7 @@ fn voided(state: &Authority, governance: &Governance, marker: &CommitMarkerV1) -
         !matches!(it.stage, IntentStage::InTransaction(_))
             && it.intent.autonomy_epoch == governance.epoch.autonomy_epoch
     });
-    waiting
-        .map(|(digest, _)| Event::Voided(*digest, marker.transaction_id))
-        .collect()
+    waiting.map(|(digest, _)| Event::Voided(*digest, marker.transaction_id)).collect()
 }
 
 fn receipt(
@@ -177,9 +167,7 @@ fn receipt(
         (evidence, intent.rollback.digest(&intent.payload))
     };
     AutonomyActivationReceiptV1 {
-        previous_mode_epoch_digest: Digest::of(
-            &(before.epoch.active_mode, before.epoch.autonomy_epoch).to_canonical(),
-        ),
+        previous_mode_epoch_digest: Digest::of(&(before.epoch.active_mode, before.epoch.autonomy_epoch).to_canonical()),
         previous_constitution_epoch: before.constitution.constitution_epoch,
         previous_autonomy_epoch: before.epoch.autonomy_epoch,
         target_constitution_digest: after.constitution.digest(),
@@ -226,11 +214,7 @@ fn changes(
             if let SubjectPayload::Admit(admit) = &**change {
                 let keys = admit.human_keys.iter().cloned().map(KeyPayload::Enrol);
                 events.extend(keys.flat_map(|it| key_changes(governance, &it, now)));
-                let grant = admit
-                    .grant_optional
-                    .iter()
-                    .cloned()
-                    .map(GrantPayload::Promote);
+                let grant = admit.grant_optional.iter().cloned().map(GrantPayload::Promote);
                 events.extend(grant.flat_map(|it| grant_changes(governance, &it, marker, now)));
             }
             events
@@ -241,8 +225,7 @@ fn changes(
             vec![Event::RosterChanged(Box::new(next))]
         }
         ActionPayload::VerifierSetChange(verifiers) => {
-            let (roster, constitution) =
-                roster::with_verifiers(governance, verifiers).ok_or(Refusal::KernelFloor)?;
+            let (roster, constitution) = roster::with_verifiers(governance, verifiers).ok_or(Refusal::KernelFloor)?;
             vec![
                 Event::RosterChanged(Box::new(roster)),
                 amended(constitution),
@@ -251,11 +234,9 @@ fn changes(
         }
         ActionPayload::ResetFrozen(reset) => reset_changes(state, governance, reset),
         ActionPayload::AdoptHead(moved) => vec![Event::HeadAdopted(Box::new(moved.clone()))],
-        ActionPayload::ResolveEffect(resolve) => vec![Event::EffectResolved(
-            resolve.transaction_id,
-            resolve.outcome,
-            resolve.observed_head.clone(),
-        )],
+        ActionPayload::ResolveEffect(resolve) => {
+            vec![Event::EffectResolved(resolve.transaction_id, resolve.outcome, resolve.observed_head.clone())]
+        }
         ActionPayload::Land(_)
         | ActionPayload::ReleasePromote(_)
         | ActionPayload::BlockRatify(_)
@@ -265,12 +246,7 @@ fn changes(
     })
 }
 
-fn grant_changes(
-    governance: &Governance,
-    change: &GrantPayload,
-    marker: &CommitMarkerV1,
-    now: u64,
-) -> Vec<Event> {
+fn grant_changes(governance: &Governance, change: &GrantPayload, marker: &CommitMarkerV1, now: u64) -> Vec<Event> {
     let given = |replaced: Option<GrantId>, terms: AutonomyGrantV1| {
         let grant = AutonomyGrantV1 {
             promotion_receipt_id: Digest::of(&marker.to_canonical()),
@@ -286,9 +262,7 @@ fn grant_changes(
         GrantPayload::Demote(id, tier) => {
             let stored = governance.grants.get(id).into_iter();
             let demoted = stored.map(|it| lowered(governance, &it.grant, *tier, now));
-            demoted
-                .map(|it| Event::GrantDemoted(*id, Box::new(it)))
-                .collect()
+            demoted.map(|it| Event::GrantDemoted(*id, Box::new(it))).collect()
         }
         GrantPayload::Revoke(id) => vec![Event::GrantRevoked(*id)],
         GrantPayload::Renew(renewal) => {
@@ -300,9 +274,7 @@ fn grant_changes(
                 expires_at: renewal.expires_at,
                 ..it.grant.clone()
             });
-            renewed
-                .map(|it| given(Some(renewal.grant_id), it))
-                .collect()
+            renewed.map(|it| given(Some(renewal.grant_id), it)).collect()
         }
         GrantPayload::Restore(restoration) => {
             let restored = |it: &RestoredGrant| {
@@ -319,12 +291,7 @@ fn grant_changes(
 }
 
 /// The grant after a demotion to `tier`. No restoration leads above this tier.
-pub(super) fn lowered(
-    governance: &Governance,
-    grant: &AutonomyGrantV1,
-    tier: Tier,
-    now: u64,
-) -> AutonomyGrantV1 {
+pub(super) fn lowered(governance: &Governance, grant: &AutonomyGrantV1, tier: Tier, now: u64) -> AutonomyGrantV1 {
     let restorable = grant.restorable_tier_optional.map(|it| it.min(tier));
     AutonomyGrantV1 {
         max_tier: tier.min(grant.max_tier),
@@ -336,11 +303,7 @@ pub(super) fn lowered(
 }
 
 /// The events that change a subject.
-pub(super) fn subject_changes(
-    governance: &Governance,
-    change: &SubjectPayload,
-    now: u64,
-) -> Vec<Event> {
+pub(super) fn subject_changes(governance: &Governance, change: &SubjectPayload, now: u64) -> Vec<Event> {
     let enrolled = |subject: &ClientIdentityV1| {
         // Readers learn of a revocation only if the record still has its admission.
         let known = governance.subjects.get(&subject.subject_id);
@@ -374,10 +337,7 @@ pub(super) fn subject_changes(
                 .map(|(id, _)| Event::GrantRevoked(*id))
                 .collect();
             events.extend(governance.subjects.get(subject).map(|identity| {
-                Event::SubjectChanged(Box::new(ClientIdentityV1 {
-                    revoked_at_optional: Some(now),
-                    ..identity.clone()
-                }))
+                Event::SubjectChanged(Box::new(ClientIdentityV1 { revoked_at_optional: Some(now), ..identity.clone() }))
             }));
             events
         }
@@ -395,19 +355,13 @@ pub(super) fn key_changes(governance: &Governance, change: &KeyPayload, now: u64
             }))
         })
     };
-    let enrolled = |key: &HumanKeyV1| {
-        Event::HumanKeyChanged(Box::new(HumanKeyV1 {
-            created_at: now,
-            ..key.clone()
-        }))
-    };
+    let enrolled = |key: &HumanKeyV1| Event::HumanKeyChanged(Box::new(HumanKeyV1 { created_at: now, ..key.clone() }));
     match change {
         KeyPayload::Enrol(key) => vec![enrolled(key)],
         // The replaced key decides nothing any more.
-        KeyPayload::Rotate(old, key) => retired_key(old, Some(now), Some(now))
-            .into_iter()
-            .chain([enrolled(key)])
-            .collect(),
+        KeyPayload::Rotate(old, key) => {
+            retired_key(old, Some(now), Some(now)).into_iter().chain([enrolled(key)]).collect()
+        }
         KeyPayload::Revoke(old) => retired_key(old, None, Some(now)).into_iter().collect(),
     }
 }
@@ -417,9 +371,7 @@ pub(super) fn key_changes(governance: &Governance, change: &KeyPayload, now: u64
 fn reset_changes(state: &Authority, governance: &Governance, reset: &ResetPayload) -> Vec<Event> {
     let mut events = vec![Event::GroundsReset(reset.grounds.clone())];
     for (id, stored) in &governance.grants {
-        if reset_lowers(state.grounds.values(), reset, &stored.grant)
-            && !Bug::ResetKeepsTiers.planted()
-        {
+        if reset_lowers(state.grounds.values(), reset, &stored.grant) && !Bug::ResetKeepsTiers.planted() {
             let can_restore = governance.feature_level >= ADMISSION_LEVEL;
             let grant = AutonomyGrantV1 {
                 restorable_tier_optional: can_restore.then_some(stored.grant.max_tier),

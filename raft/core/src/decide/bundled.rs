@@ -2,13 +2,10 @@
 //! it would pass as an action of its own.
 
 use redlatch_types::event::Event;
-use redlatch_types::limits::{
-    ADMISSION_TTL_MS_MAX, ENROLMENT_BYTES_MAX, REPOSITORIES_MAX, SCOPES_MAX,
-};
+use redlatch_types::limits::{ADMISSION_TTL_MS_MAX, ENROLMENT_BYTES_MAX, REPOSITORIES_MAX, SCOPES_MAX};
 use redlatch_types::records::{
-    ActionPayload, ActorKind, AdmissionV1, AdmitPayload, ClientIdentityV1, ORGANISM_REALM,
-    RenewalPayload, RepositoryPayload, RestorationPayload, RosterNode, RosterPayload,
-    SubjectPayload,
+    ActionPayload, ActorKind, AdmissionV1, AdmitPayload, ClientIdentityV1, ORGANISM_REALM, RenewalPayload,
+    RepositoryPayload, RestorationPayload, RosterNode, RosterPayload, SubjectPayload,
 };
 use redlatch_types::{Digest, GrantId, PublicKey, Refusal, SubjectId};
 
@@ -31,24 +28,14 @@ pub(super) fn check_admissions(
         })
     };
     let node_holds = |it: &RosterNode, admission| {
-        holds(
-            admission,
-            "node",
-            it.name.as_str(),
-            &[it.log_key, it.cosigner_key, it.record_key],
-        )
+        holds(admission, "node", it.name.as_str(), &[it.log_key, it.cosigner_key, it.record_key])
     };
     let is_sound = if let Some(it) = subject_of(governance, payload) {
         let role = match it.actor_kind == ActorKind::Human {
             true => "person",
             false => it.actor_kind.word(),
         };
-        holds(
-            it.admission_optional.as_deref(),
-            role,
-            it.subject_id.as_str(),
-            &[it.public_key],
-        )
+        holds(it.admission_optional.as_deref(), role, it.subject_id.as_str(), &[it.public_key])
     } else if let ActionPayload::RosterChange(change) = payload {
         match &**change {
             RosterPayload::Join(it) => node_holds(it, it.admission_optional.as_deref()),
@@ -59,17 +46,10 @@ pub(super) fn check_admissions(
             RosterPayload::Promote(_) | RosterPayload::Remove(_) | RosterPayload::Builds(_) => true,
         }
     } else if let ActionPayload::VerifierSetChange(seats) = payload {
-        let mut changed = seats
-            .iter()
-            .filter(|it| !governance.roster.verifiers.contains(it));
+        let mut changed = seats.iter().filter(|it| !governance.roster.verifiers.contains(it));
         changed.all(|it| {
             let keys = [it.vote_key, it.witness_key];
-            holds(
-                it.admission_optional.as_deref(),
-                "verifier",
-                it.verifier_id.as_str(),
-                &keys,
-            )
+            holds(it.admission_optional.as_deref(), "verifier", it.verifier_id.as_str(), &keys)
         })
     } else {
         true
@@ -94,9 +74,7 @@ pub(super) fn rotates_admitted_subject(governance: &Governance, payload: &Action
     let SubjectPayload::Rotate(subject) = &**change else {
         return false;
     };
-    governance
-        .enrolled(&subject.subject_id)
-        .is_some_and(|it| it.admission_optional.is_some())
+    governance.enrolled(&subject.subject_id).is_some_and(|it| it.admission_optional.is_some())
 }
 
 /// Whether the action sets the record of a subject that a check or the evidence rule lists. Its key makes evidence.
@@ -104,9 +82,7 @@ pub(super) fn sets_listed_runner(governance: &Governance, payload: &ActionPayloa
     let mut checks = governance.constitution.all_checks();
     subject_of(governance, payload).is_some_and(|subject| {
         checks.any(|it| it.runners.contains(&subject.subject_id))
-            || governance
-                .evidence_rule()
-                .is_some_and(|it| it.lists(&subject.subject_id))
+            || governance.evidence_rule().is_some_and(|it| it.lists(&subject.subject_id))
     })
 }
 
@@ -137,20 +113,10 @@ pub(super) fn repository_can_be_added(governance: &Governance, added: &Repositor
 }
 
 /// The events that add a repository to the scopes of its subjects.
-pub(super) fn scope_events(
-    governance: &Governance,
-    added: &RepositoryPayload,
-    now: u64,
-) -> Vec<Event> {
-    let subjects = added
-        .subjects
-        .iter()
-        .filter_map(|id| governance.enrolled(id));
+pub(super) fn scope_events(governance: &Governance, added: &RepositoryPayload, now: u64) -> Vec<Event> {
+    let subjects = added.subjects.iter().filter_map(|id| governance.enrolled(id));
     let widened = |subject: &ClientIdentityV1| {
-        let mut subject = ClientIdentityV1 {
-            created_at: now,
-            ..subject.clone()
-        };
+        let mut subject = ClientIdentityV1 { created_at: now, ..subject.clone() };
         subject.scopes.push(added.repository.name.clone());
         subject.scopes.sort();
         Event::SubjectChanged(Box::new(subject))
@@ -183,8 +149,7 @@ pub(super) fn check_restoration(
     let grants = &restoration.grants;
     for it in grants {
         let grant = &grant_of_another(governance, proposer, &it.grant_id, &it.subject_id)?.grant;
-        let was_as_high =
-            grant.max_tier < it.tier && Some(it.tier) <= grant.restorable_tier_optional;
+        let was_as_high = grant.max_tier < it.tier && Some(it.tier) <= grant.restorable_tier_optional;
         require(was_as_high, Refusal::KernelFloor, Bug::RestoredTooHigh)?;
     }
     let is_valid = !grants.is_empty()
@@ -201,14 +166,8 @@ fn grant_of_another<'a>(
     subject: &SubjectId,
 ) -> Result<&'a Grant, Refusal> {
     let stored = governance.grants.get(id);
-    let stored = stored
-        .filter(|it| it.grant.subject_id == *subject)
-        .ok_or(Refusal::WrongState)?;
+    let stored = stored.filter(|it| it.grant.subject_id == *subject).ok_or(Refusal::WrongState)?;
     let holder = governance.enrolled(subject).ok_or(Refusal::Unauthorized)?;
-    require(
-        holder.person() != proposer.person(),
-        Refusal::SelfAuthorization,
-        Bug::PromotesItself,
-    )?;
+    require(holder.person() != proposer.person(), Refusal::SelfAuthorization, Bug::PromotesItself)?;
     Ok(stored)
 }

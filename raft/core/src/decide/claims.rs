@@ -18,24 +18,15 @@ use crate::scope::Act;
 /// claim nor a rollback later.
 pub(super) fn claim(state: &Authority, claim: &Signed<EffectClaimV1>) -> Outcome {
     match try_claim(state, claim) {
-        Ok((events, accepted)) => Outcome {
-            events,
-            reply: Ok(accepted),
-        },
-        Err((refusal, events)) => Outcome {
-            events,
-            reply: Err(refusal),
-        },
+        Ok((events, accepted)) => Outcome { events, reply: Ok(accepted) },
+        Err((refusal, events)) => Outcome { events, reply: Err(refusal) },
     }
 }
 
 /// A refusal, and the record of a withheld effect if there is one.
 type ClaimRefused = (Refusal, Vec<Event>);
 
-fn try_claim(
-    state: &Authority,
-    claim: &Signed<EffectClaimV1>,
-) -> Result<(Vec<Event>, Accepted), ClaimRefused> {
+fn try_claim(state: &Authority, claim: &Signed<EffectClaimV1>) -> Result<(Vec<Event>, Accepted), ClaimRefused> {
     let without_events = |refusal| (refusal, Vec::new());
     let record = claim.record();
     let (live, transaction) = transaction_of_claim(state, claim).map_err(without_events)?;
@@ -65,19 +56,12 @@ fn try_claim(
         return Err((refusal, vec![withheld]));
     }
     // An effect from before the feature level of missions can be about money.
-    governance(state)
-        .and_then(|it| check_money(it, &live.intent.payload))
-        .map_err(without_events)?;
+    governance(state).and_then(|it| check_money(it, &live.intent.payload)).map_err(without_events)?;
     check_stop_path(state).map_err(without_events)?;
     // Marker and claim need an entry each, so that a RED can come between them.
     one_step_per_entry(state, &live.intent.digest()).map_err(without_events)?;
     Ok((
-        vec![Event::EffectClaimed(
-            record.transaction_id,
-            marker.marker,
-            record.effect_key,
-            claim.envelope().clone(),
-        )],
+        vec![Event::EffectClaimed(record.transaction_id, marker.marker, record.effect_key, claim.envelope().clone())],
         Accepted::EffectClaimed(marker.marker),
     ))
 }
@@ -119,19 +103,10 @@ fn transaction_of_executor<'a>(
     let governance = governance(state)?;
     check_scope(governance, scope)?;
     let subject = signer.ok_or(Refusal::Unauthorized)?;
-    let transaction = state
-        .transactions
-        .get(id)
-        .ok_or(Refusal::UnknownTransaction)?;
-    let live = state
-        .intents
-        .get(&transaction.transaction.binding.intent_digest)
-        .ok_or(Refusal::UnknownIntent)?;
-    let is_executor =
-        live.intent.executor_subject_id_optional.as_ref() == Some(&subject.subject_id);
-    is_executor
-        .then_some((live, transaction))
-        .ok_or(Refusal::Unauthorized)
+    let transaction = state.transactions.get(id).ok_or(Refusal::UnknownTransaction)?;
+    let live = state.intents.get(&transaction.transaction.binding.intent_digest).ok_or(Refusal::UnknownIntent)?;
+    let is_executor = live.intent.executor_subject_id_optional.as_ref() == Some(&subject.subject_id);
+    is_executor.then_some((live, transaction)).ok_or(Refusal::Unauthorized)
 }
 
 /// Reports how a claimed effect or an ordered rollback ended. The report counts only if it names

@@ -2,8 +2,7 @@
 
 use redlatch_types::event::{Accepted, Event, Origination};
 use redlatch_types::limits::{
-    COMMAND_EXPIRY_AHEAD_MS_MAX, IDEMPOTENCY_PER_SUBJECT_MAX, INTENTS_OPEN_MAX,
-    INTENTS_OPEN_PER_SUBJECT_MAX,
+    COMMAND_EXPIRY_AHEAD_MS_MAX, IDEMPOTENCY_PER_SUBJECT_MAX, INTENTS_OPEN_MAX, INTENTS_OPEN_PER_SUBJECT_MAX,
 };
 use redlatch_types::records::{
     ActorKind, CausalEnvelopeV1, ChallengeRequestV1, ClientIdentityV1, ProposalV1, WithdrawalV1,
@@ -91,9 +90,7 @@ fn check_envelope_fields(
     }
     let agree = agrees(envelope.mission_id_optional.as_ref(), payload.mission())
         && agrees(envelope.store_version_optional, payload.store_version())
-        && envelope
-            .target_digest_optional
-            .is_none_or(|named| named == payload.target())
+        && envelope.target_digest_optional.is_none_or(|named| named == payload.target())
         && agrees(envelope.block_id_optional, payload.block())
         && agrees(envelope.delegation_id_optional, payload.delegation());
     agree.then_some(()).ok_or(Refusal::CandidateMismatch)
@@ -108,9 +105,7 @@ pub(crate) fn check_client<'a, T: EnvelopeFields>(
     let governance = governance(state)?;
     let envelope = command.envelope.record();
     check_scope(governance, command.envelope.scope())?;
-    let subject = governance
-        .subject_by_key(command.envelope.key())
-        .ok_or(Refusal::Unauthorized)?;
+    let subject = governance.subject_by_key(command.envelope.key()).ok_or(Refusal::Unauthorized)?;
     // M1-I26: the signing key says who the caller is. A name in the body must agree with it.
     let names_itself = envelope.actor_id == subject.subject_id
         && envelope.issuer == subject.subject_id

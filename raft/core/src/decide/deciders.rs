@@ -10,8 +10,7 @@ use std::collections::BTreeSet;
 use redlatch_types::SubjectId;
 use redlatch_types::limits::APPROVALS_PER_INTENT_MAX;
 use redlatch_types::records::{
-    ActionClass, ActorKind, ClientIdentityV1, ConstitutionV1, HumanKeyV1, ORGANISM_REALM,
-    SafetyKernelV1,
+    ActionClass, ActorKind, ClientIdentityV1, ConstitutionV1, HumanKeyV1, ORGANISM_REALM, SafetyKernelV1,
 };
 
 use crate::authority::Governance;
@@ -19,11 +18,8 @@ use crate::registry::APPROVAL_LEVEL;
 
 /// Actions that persons must be able to decide in every mode. Without them an organism can never
 /// change again.
-const RECOVERY_ACTIONS: [ActionClass; 3] = [
-    ActionClass::ConstitutionAmend,
-    ActionClass::KeyChange,
-    ActionClass::ResetFrozen,
-];
+const RECOVERY_ACTIONS: [ActionClass; 3] =
+    [ActionClass::ConstitutionAmend, ActionClass::KeyChange, ActionClass::ResetFrozen];
 
 /// The organism as it would be after a change.
 pub(super) struct OrganismAfter<'a> {
@@ -65,39 +61,27 @@ impl<'a> OrganismAfter<'a> {
     pub(super) fn can_be_governed(&self) -> bool {
         let governance = self.governance;
         let keys = governance.human_keys.values().map(|enrolled| &enrolled.key);
-        let persons: BTreeSet<&SubjectId> = keys
-            .filter(|key| self.can_approve(key))
-            .map(|key| &key.subject_id)
-            .collect();
+        let persons: BTreeSet<&SubjectId> =
+            keys.filter(|key| self.can_approve(key)).map(|key| &key.subject_id).collect();
         // A credential works for one relying party only (WebAuthn L3 §5.8.3). With another name no
         // credential of the first relying party would work.
-        let keeps_first =
-            self.constitution.webauthn_rp_id == governance.constitution.webauthn_rp_id;
+        let keeps_first = self.constitution.webauthn_rp_id == governance.constitution.webauthn_rp_id;
         let required = self.constitution.human_approvals_required.max(1);
         // From this level on the journal decides with the approvals that it has recorded.
-        let can_be_recorded =
-            self.feature_level < APPROVAL_LEVEL || required <= APPROVALS_PER_INTENT_MAX as u64;
+        let can_be_recorded = self.feature_level < APPROVAL_LEVEL || required <= APPROVALS_PER_INTENT_MAX as u64;
         let has_enough_approvers = |proposer: &ClientIdentityV1| {
             let approvers = persons.iter().filter(|it| **it != proposer.person());
             approvers.count() as u64 >= required
         };
         keeps_first
             && can_be_recorded
-            && governance
-                .subjects
-                .values()
-                .any(|it| self.can_propose(it) && has_enough_approvers(it))
+            && governance.subjects.values().any(|it| self.can_propose(it) && has_enough_approvers(it))
     }
 
     fn can_approve(&self, key: &HumanKeyV1) -> bool {
         key.revoked_at_optional.is_none()
-            && self
-                .kernel
-                .human_attestation_classes
-                .contains(&key.attestation_class)
-            && RECOVERY_ACTIONS
-                .iter()
-                .all(|action| key.scopes.contains(action))
+            && self.kernel.human_attestation_classes.contains(&key.attestation_class)
+            && RECOVERY_ACTIONS.iter().all(|action| key.scopes.contains(action))
             && self.constitution.relying_party_of(key).is_some()
             && self
                 .governance
@@ -110,10 +94,7 @@ impl<'a> OrganismAfter<'a> {
     fn can_propose(&self, subject: &ClientIdentityV1) -> bool {
         subject.revoked_at_optional.is_none()
             && !matches!(subject.actor_kind, ActorKind::Gate | ActorKind::Brain)
-            && subject
-                .scopes
-                .iter()
-                .any(|it| it.as_str() == ORGANISM_REALM)
+            && subject.scopes.iter().any(|it| it.as_str() == ORGANISM_REALM)
             && self.removed_subject != Some(&subject.subject_id)
     }
 }

@@ -18,10 +18,7 @@ pub(super) fn check(
     if intent.effects.is_empty() {
         return Err(Refusal::UnknownAction);
     }
-    intent
-        .effects
-        .iter()
-        .try_for_each(|effect| check_one(state, governance, intent, *effect))
+    intent.effects.iter().try_for_each(|effect| check_one(state, governance, intent, *effect))
 }
 
 fn check_one(
@@ -38,10 +35,7 @@ fn check_one(
         // The rest of `decide` checks decision, capability and transaction. This check only makes
         // sure that the constitution allows the mode in which the action is decided.
         Effect::SovereignMutation => {
-            let mode_is_allowed = governance
-                .constitution
-                .allowed_autonomy_modes
-                .contains(&intent.active_mode);
+            let mode_is_allowed = governance.constitution.allowed_autonomy_modes.contains(&intent.active_mode);
             mode_is_allowed.then_some(()).ok_or(Refusal::WrongVariant)
         }
         Effect::ProcessSpawn | Effect::NetworkExpose => check_executor(governance, intent),
@@ -51,30 +45,16 @@ fn check_one(
 }
 
 /// Checks that the caller is enrolled for the resource's realm. An empty list allows none (M1-I8).
-fn check_caller_realm(
-    governance: &Governance,
-    intent: &SovereignActionIntentV1,
-) -> Result<(), Refusal> {
-    let caller = governance
-        .enrolled(&intent.caller_subject_id)
-        .ok_or(Refusal::Unauthorized)?;
+fn check_caller_realm(governance: &Governance, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
+    let caller = governance.enrolled(&intent.caller_subject_id).ok_or(Refusal::Unauthorized)?;
     let resource = intent.payload.resource();
-    let has_realm = caller
-        .scopes
-        .iter()
-        .any(|scope| scope.as_str() == resource.realm());
+    let has_realm = caller.scopes.iter().any(|scope| scope.as_str() == resource.realm());
     require(has_realm, Refusal::Unauthorized, Bug::RealmUnchecked)
 }
 
 /// Checks that the resource still has the version and the head that the intent expects (M1-I27).
-fn check_version_and_head(
-    state: &Authority,
-    intent: &SovereignActionIntentV1,
-) -> Result<(), Refusal> {
-    ensure(
-        governance(state)?.has_versions_of(intent),
-        Refusal::StaleScope,
-    )?;
+fn check_version_and_head(state: &Authority, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
+    ensure(governance(state)?.has_versions_of(intent), Refusal::StaleScope)?;
     let resource = state.resources.get(&intent.payload.resource().id());
     let version_fits = resource.map_or(0, |r| r.store_version) == intent.expected_store_version;
     let head = resource.and_then(|r| r.head.as_ref());
@@ -96,19 +76,11 @@ fn check_target(state: &Authority, intent: &SovereignActionIntentV1) -> Result<(
 
 /// Checks that the executor is an enrolled gate of the resource's realm. No other subject may start
 /// processes or open network ports there.
-fn check_executor(
-    governance: &Governance,
-    intent: &SovereignActionIntentV1,
-) -> Result<(), Refusal> {
+fn check_executor(governance: &Governance, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
     let name = intent.executor_subject_id_optional.as_ref();
-    let executor = name
-        .and_then(|name| governance.enrolled(name))
-        .ok_or(Refusal::Unauthorized)?;
+    let executor = name.and_then(|name| governance.enrolled(name)).ok_or(Refusal::Unauthorized)?;
     let resource = intent.payload.resource();
     let is_gate_of_realm = executor.actor_kind == ActorKind::Gate
-        && executor
-            .scopes
-            .iter()
-            .any(|scope| scope.as_str() == resource.realm());
+        && executor.scopes.iter().any(|scope| scope.as_str() == resource.realm());
     is_gate_of_realm.then_some(()).ok_or(Refusal::Unauthorized)
 }

@@ -12,9 +12,7 @@ use std::collections::BTreeSet;
 use redlatch_types::event::Ground;
 use redlatch_types::limits::SCOPE_LEVEL;
 use redlatch_types::reach::Reach;
-use redlatch_types::records::{
-    ActionPayload, AuthorityVariant, RedScope, ResetPayload, SovereignActionIntentV1,
-};
+use redlatch_types::records::{ActionPayload, AuthorityVariant, RedScope, ResetPayload, SovereignActionIntentV1};
 use redlatch_types::{GroundNumber, Refusal};
 
 use super::proof::check_stop_path;
@@ -58,13 +56,8 @@ pub(super) fn fence_command(state: &Authority, command: &Command) -> Result<(), 
 /// Refuses an act that a latch or freeze covers, by the rules of a feature level. Only a reset passes a freeze that covers
 /// it, and only if it names every ground.
 pub(crate) fn check_stops(state: &Authority, act: Act<'_>, level: u64) -> Result<(), Refusal> {
-    let intent = if let Act::Intent(live) = act {
-        Some(&live.intent)
-    } else {
-        None
-    };
-    let changes_organism =
-        matches!(act, Act::Organism) || intent.is_some_and(|it| !it.action.is_operational());
+    let intent = if let Act::Intent(live) = act { Some(&live.intent) } else { None };
+    let changes_organism = matches!(act, Act::Organism) || intent.is_some_and(|it| !it.action.is_operational());
     // Persons must be able to end a stop of everything.
     let is_consent = matches!(act, Act::Consent(..));
     let counts = |it: &&RedScope| !is_consent || **it != RedScope::Everything;
@@ -87,19 +80,14 @@ pub(crate) fn check_stops(state: &Authority, act: Act<'_>, level: u64) -> Result
 
 /// Whether the reset names live grounds only, and also names every other ground that shares a scope
 /// with them.
-pub fn names_every_ground<'a>(
-    grounds: impl Iterator<Item = &'a Ground> + Clone,
-    reset: &ResetPayload,
-) -> bool {
+pub fn names_every_ground<'a>(grounds: impl Iterator<Item = &'a Ground> + Clone, reset: &ResetPayload) -> bool {
     let named = |ground: &Ground| reset.grounds.contains(&ground.number);
     let scopes = grounds.clone().filter(|it| named(it));
     let scopes: Vec<&RedScope> = scopes.flat_map(|it| &it.scopes).collect();
     let live: BTreeSet<GroundNumber> = grounds.clone().map(|it| it.number).collect();
     let all_live = reset.grounds.iter().all(|number| live.contains(number));
     let shares = |scope: &RedScope| {
-        *scope == RedScope::Everything
-            || scopes.contains(&&RedScope::Everything)
-            || scopes.contains(&scope)
+        *scope == RedScope::Everything || scopes.contains(&&RedScope::Everything) || scopes.contains(&scope)
     };
     let mut others = grounds.filter(|it| !named(it));
     let no_ground_remains = others.all(|it| !it.scopes.iter().any(shares));
@@ -111,10 +99,7 @@ pub fn names_every_ground<'a>(
 /// freeze and amend the constitution. Otherwise nothing could end that state.
 fn allowed_after_expiry(intent: &SovereignActionIntentV1) -> bool {
     intent.required_authority_variant == AuthorityVariant::Human
-        && matches!(
-            intent.payload,
-            ActionPayload::ConstitutionAmend(_) | ActionPayload::ResetFrozen(_)
-        )
+        && matches!(intent.payload, ActionPayload::ConstitutionAmend(_) | ActionPayload::ResetFrozen(_))
 }
 
 /// Refuses an intent if the governance has changed since the freeze, a party is no longer enrolled,
@@ -140,21 +125,11 @@ pub(super) fn check_still_authorised(state: &Authority, intent: &Intent) -> Resu
         && i.action_policy_registry_digest == crate::registry::registry_digest()
         && i.expected_store_epoch == governance.organism_epoch;
     require(unchanged, Refusal::EpochFenced, Bug::GovernanceUnchecked)?;
-    let constitution_ended = governance
-        .constitution
-        .expires_at_optional
-        .is_some_and(|end| now >= end);
+    let constitution_ended = governance.constitution.expires_at_optional.is_some_and(|end| now >= end);
     let ended = constitution_ended && !allowed_after_expiry(i);
     require(!ended, Refusal::Expired, Bug::EndedConstitutionServes)?;
-    let parties = [
-        Some(&i.caller_subject_id),
-        i.executor_subject_id_optional.as_ref(),
-    ];
-    if parties
-        .into_iter()
-        .flatten()
-        .any(|subject| governance.enrolled(subject).is_none())
-    {
+    let parties = [Some(&i.caller_subject_id), i.executor_subject_id_optional.as_ref()];
+    if parties.into_iter().flatten().any(|subject| governance.enrolled(subject).is_none()) {
         return Err(Refusal::Unauthorized);
     }
     check_grant(state, i)?;
@@ -191,21 +166,13 @@ fn check_grant(state: &Authority, intent: &SovereignActionIntentV1) -> Result<()
 
 /// Refuses a second positive step of one intent in the same entry. Each step needs an entry of its
 /// own, so that a RED can come before it.
-pub(crate) fn one_step_per_entry(
-    state: &Authority,
-    intent: &redlatch_types::IntentDigest,
-) -> Result<(), Refusal> {
+pub(crate) fn one_step_per_entry(state: &Authority, intent: &redlatch_types::IntentDigest) -> Result<(), Refusal> {
     let first = !state.stepped.contains(intent);
     require(first, Refusal::TooEarly, Bug::StepsShareAnEntry)
 }
 
 /// Refuses a record that has expired, or that is valid for longer than `max`.
-pub(super) fn check_lifetime(
-    state: &Authority,
-    issued: u64,
-    expires: u64,
-    max: u64,
-) -> Result<(), Refusal> {
+pub(super) fn check_lifetime(state: &Authority, issued: u64, expires: u64, max: u64) -> Result<(), Refusal> {
     let now = state.clock.state_time;
     if expires <= now {
         return Err(Refusal::Expired);

@@ -4,8 +4,8 @@
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::{EFFECT_DEADLINE_MS_MAX, INTENT_TTL_MS_MAX};
 use redlatch_types::records::{
-    ActionPayload, ActorKind, AuthorityVariant, AutonomyGrantV1, CANONICALIZATION_VERSION,
-    ClientIdentityV1, GrantPayload, ProposalV1, SovereignActionIntentV1,
+    ActionPayload, ActorKind, AuthorityVariant, AutonomyGrantV1, CANONICALIZATION_VERSION, ClientIdentityV1,
+    GrantPayload, ProposalV1, SovereignActionIntentV1,
 };
 use redlatch_types::{Canonical, Digest, EventId, Name, Refusal, SubjectId};
 
@@ -48,10 +48,7 @@ pub(super) fn freeze(state: &Authority, command: &ClientCommand<ProposalV1>) -> 
         && earlier_decline.is_none()
     {
         true => classified,
-        false => Classification {
-            variant: AuthorityVariant::Human,
-            ..classified
-        },
+        false => Classification { variant: AuthorityVariant::Human, ..classified },
     };
     let grant = applicable_grant(governance, subject, proposal, &classified)?;
     check_roles(governance, subject, proposal)?;
@@ -74,12 +71,8 @@ pub(super) fn freeze(state: &Authority, command: &ClientCommand<ProposalV1>) -> 
     if state.intents.contains_key(&digest) {
         return Err(Refusal::WrongState);
     }
-    let event = Event::Frozen(
-        digest,
-        state.clock.state_time,
-        Box::new(intent),
-        origination(command, &subject.subject_id),
-    );
+    let event =
+        Event::Frozen(digest, state.clock.state_time, Box::new(intent), origination(command, &subject.subject_id));
     Ok((vec![event], Accepted::Frozen(digest)))
 }
 
@@ -97,10 +90,7 @@ fn with_authority(
     let is_autonomous_release = matches!(payload, ActionPayload::ReleasePromote(_))
         && classified.variant != AuthorityVariant::Human
         && state.open_candidate().is_some();
-    let for_persons = Classification {
-        variant: AuthorityVariant::Human,
-        ..classified
-    };
+    let for_persons = Classification { variant: AuthorityVariant::Human, ..classified };
     let unless_reached = || {
         let is_reached = governance.grants.values().any(|stored| {
             let grant = &stored.grant;
@@ -110,8 +100,7 @@ fn with_authority(
                 && now < grant.expires_at
                 && stored.left(now) > 0
         });
-        require(!is_reached, Refusal::WrongVariant, Bug::AgentPicksItsJudge)
-            .map(|()| for_persons.clone())
+        require(!is_reached, Refusal::WrongVariant, Bug::AgentPicksItsJudge).map(|()| for_persons.clone())
     };
     match (proposal.asks_persons_optional, proposal.applicable_grant_id) {
         (None, None) if is_reserved => Ok(for_persons),
@@ -146,10 +135,7 @@ fn covers(
         && (grant.action_classes.contains(&payload.class())
             || grant.action_classes.is_empty() && Bug::EmptyListAllows.planted())
         && grant.risk_domains.contains(&classified.risk)
-        && grant
-            .resource_environment_scope
-            .iter()
-            .any(|scope| resource.covered_by(scope))
+        && grant.resource_environment_scope.iter().any(|scope| resource.covered_by(scope))
 }
 
 /// The grant that covers the proposal. Persons can decide without a grant. A grant that the
@@ -161,15 +147,11 @@ fn applicable_grant<'a>(
     classified: &Classification,
 ) -> Result<Option<&'a AutonomyGrantV1>, Refusal> {
     let Some(id) = &proposal.applicable_grant_id else {
-        let human = classified.variant == AuthorityVariant::Human
-            && proposal.delegation_grant_digest_optional.is_none();
+        let human =
+            classified.variant == AuthorityVariant::Human && proposal.delegation_grant_digest_optional.is_none();
         return human.then_some(None).ok_or(Refusal::Unauthorized);
     };
-    let grant = &governance
-        .grants
-        .get(id)
-        .ok_or(Refusal::Unauthorized)?
-        .grant;
+    let grant = &governance.grants.get(id).ok_or(Refusal::Unauthorized)?.grant;
     // M1-I26: a subject that uses another subject's grant must be named in the grant, and the
     // proposal must name the grant.
     let may_use_grant = match &proposal.delegation_grant_digest_optional {
@@ -184,11 +166,7 @@ fn applicable_grant<'a>(
 /// Checks the roles. The executor of an external effect is an enrolled gate of the realm, and not
 /// the proposer. A change inside the journal has no executor. A promotion names its target (M1-I12,
 /// M1-L7).
-fn check_roles(
-    governance: &Governance,
-    caller: &ClientIdentityV1,
-    proposal: &ProposalV1,
-) -> Result<(), Refusal> {
+fn check_roles(governance: &Governance, caller: &ClientIdentityV1, proposal: &ProposalV1) -> Result<(), Refusal> {
     let target = proposal.promotion_target_subject_id_optional.as_ref();
     // `check_payload` also refuses a promotion that the promoted person proposes with another
     // client.
@@ -207,10 +185,7 @@ fn check_roles(
     }
     let executor_id = proposal.executor_subject_id_optional.as_ref();
     if !proposal.payload.class().is_external() {
-        return executor_id
-            .is_none()
-            .then_some(())
-            .ok_or(Refusal::Unauthorized);
+        return executor_id.is_none().then_some(()).ok_or(Refusal::Unauthorized);
     }
     let name = executor_id.ok_or(Refusal::Unauthorized)?;
     if *name == caller.subject_id {
@@ -218,11 +193,8 @@ fn check_roles(
     }
     let executor = governance.enrolled(name).ok_or(Refusal::Unauthorized)?;
     let realm = proposal.payload.resource();
-    let is_gate_of_realm = executor.actor_kind == ActorKind::Gate
-        && executor
-            .scopes
-            .iter()
-            .any(|scope| scope.as_str() == realm.realm());
+    let is_gate_of_realm =
+        executor.actor_kind == ActorKind::Gate && executor.scopes.iter().any(|scope| scope.as_str() == realm.realm());
     is_gate_of_realm.then_some(()).ok_or(Refusal::Unauthorized)
 }
 
@@ -240,9 +212,7 @@ fn check_times(state: &Authority, proposal: &ProposalV1) -> Result<(), Refusal> 
 
 fn check_evidence(proposal: &ProposalV1) -> Result<(), Refusal> {
     let is_sorted = proposal.evidence.windows(2).all(|w| w[0] < w[1]);
-    (is_sorted && proposal.evidence.len() <= 64)
-        .then_some(())
-        .ok_or(Refusal::NotCanonical)
+    (is_sorted && proposal.evidence.len() <= 64).then_some(()).ok_or(Refusal::NotCanonical)
 }
 
 /// Builds the intent from the client's proposal and from the state, over which the client has no
@@ -348,10 +318,7 @@ impl Digests {
         Digests {
             candidate,
             risk_scope,
-            organism_repo_brain: digest_of(&(
-                governance.organism_id,
-                resource.realm().as_bytes().to_vec(),
-            )),
+            organism_repo_brain: digest_of(&(governance.organism_id, resource.realm().as_bytes().to_vec())),
             mission_candidate_promotion: digest_of(&(mission, candidate, promotion)),
             mode_grant_tier_risk_budget: digest_of(&(
                 governance.epoch.active_mode,

@@ -5,20 +5,14 @@ use std::collections::BTreeSet;
 
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::{NODES_MAX, VERIFIER_SEATS};
-use redlatch_types::records::{
-    ActorKind, GenesisV1, KeyConfirmationV1, Mode, OrganismKind, RosterV1, grants_digest,
-};
+use redlatch_types::records::{ActorKind, GenesisV1, KeyConfirmationV1, Mode, OrganismKind, RosterV1, grants_digest};
 use redlatch_types::sign::check_key;
-use redlatch_types::{
-    AutonomyEpoch, Canonical, ConstitutionEpoch, Digest, PublicKey, Refusal, Signed,
-};
+use redlatch_types::{AutonomyEpoch, Canonical, ConstitutionEpoch, Digest, PublicKey, Refusal, Signed};
 
 use super::deciders::{OrganismAfter, can_hold_keys};
 use super::fence::fence;
 use super::payload::key_is_well_formed;
-use super::{
-    Decision, check_scope, governance, later_records, relying_parties, require, roster, terms,
-};
+use super::{Decision, check_scope, governance, later_records, relying_parties, require, roster, terms};
 use crate::authority::Authority;
 use crate::evolve::evolve;
 use crate::planted::Bug;
@@ -31,8 +25,8 @@ pub(super) fn bootstrap(state: &Authority, genesis: &Signed<GenesisV1>) -> Decis
         return Err(Refusal::AlreadyBootstrapped);
     }
     let record = genesis.record();
-    let signed_by_its_root = genesis.key() == &record.kernel.pinned_external_root_key
-        && genesis.scope() == &record.scope();
+    let signed_by_its_root =
+        genesis.key() == &record.kernel.pinned_external_root_key && genesis.scope() == &record.scope();
     if !signed_by_its_root {
         return Err(Refusal::Unauthorized);
     }
@@ -57,8 +51,7 @@ fn check(genesis: &GenesisV1) -> Option<()> {
         (1..=FEATURE_LEVEL).contains(&genesis.feature_level),
         later_records::genesis_is_readable(genesis),
         relying_parties::are_sound(&genesis.constitution),
-        genesis.feature_level < APPROVAL_LEVEL
-            || relying_parties::first_is_sound(&genesis.constitution),
+        genesis.feature_level < APPROVAL_LEVEL || relying_parties::first_is_sound(&genesis.constitution),
         keys_are_distinct(genesis),
         subjects_are_sound(genesis),
         constitution_is_sound(genesis),
@@ -90,26 +83,16 @@ fn keys_are_distinct(genesis: &GenesisV1) -> bool {
 }
 
 fn subjects_are_sound(genesis: &GenesisV1) -> bool {
-    let are_sorted = genesis
-        .subjects
-        .windows(2)
-        .all(|w| w[0].subject_id < w[1].subject_id);
+    let are_sorted = genesis.subjects.windows(2).all(|w| w[0].subject_id < w[1].subject_id);
     let parties = roster::names(&genesis.roster);
     let no_party_is_a_subject = genesis.subjects.iter().all(|s| {
         let name = s.subject_id.as_str();
         !parties.contains(name) && name != terms::OWNER && name != terms::ISSUER
     });
-    let grants_name_subjects = genesis.grants.iter().all(|g| {
-        genesis
-            .subjects
-            .iter()
-            .any(|s| s.subject_id == g.subject_id)
-    });
+    let grants_name_subjects =
+        genesis.grants.iter().all(|g| genesis.subjects.iter().any(|s| s.subject_id == g.subject_id));
     // Grants start under the genesis' own constitution and in its first epoch.
-    let first_epoch = genesis
-        .activations
-        .last()
-        .map(|a| a.activated_autonomy_epoch);
+    let first_epoch = genesis.activations.last().map(|a| a.activated_autonomy_epoch);
     let grants_begin_here = genesis.grants.iter().all(|g| {
         g.constitution_epoch == genesis.constitution.constitution_epoch
             && Some(g.autonomy_epoch) == first_epoch
@@ -127,11 +110,7 @@ fn subjects_are_sound(genesis: &GenesisV1) -> bool {
 /// allowed kind, and appears once.
 fn human_keys_are_sound(genesis: &GenesisV1) -> bool {
     let are_sorted = genesis.human_keys.windows(2).all(|w| w[0].id() < w[1].id());
-    let credentials: BTreeSet<_> = genesis
-        .human_keys
-        .iter()
-        .map(|k| &k.credential_id)
-        .collect();
+    let credentials: BTreeSet<_> = genesis.human_keys.iter().map(|k| &k.credential_id).collect();
     // One authenticator must not count as two persons.
     let keys: BTreeSet<_> = genesis.human_keys.iter().map(|k| &k.public_key).collect();
     let each_sound = genesis.human_keys.iter().all(|key| {
@@ -145,15 +124,9 @@ fn human_keys_are_sound(genesis: &GenesisV1) -> bool {
             && key.rotated_at_optional.is_none()
             && key_is_well_formed(key, genesis.feature_level)
             && genesis.constitution.relying_party_of(key).is_some()
-            && genesis
-                .kernel
-                .human_attestation_classes
-                .contains(&key.attestation_class)
+            && genesis.kernel.human_attestation_classes.contains(&key.attestation_class)
     });
-    are_sorted
-        && credentials.len() == genesis.human_keys.len()
-        && keys.len() == genesis.human_keys.len()
-        && each_sound
+    are_sorted && credentials.len() == genesis.human_keys.len() && keys.len() == genesis.human_keys.len() && each_sound
 }
 
 fn constitution_is_sound(genesis: &GenesisV1) -> bool {
@@ -184,42 +157,27 @@ fn activations_chain(genesis: &GenesisV1) -> bool {
             && receipt.target_constitution_digest == genesis.constitution.digest()
             && receipt.safety_kernel_digest == genesis.kernel.digest()
             && receipt.quorum_policy_digest == constitution.quorum_policy_digest()
-            && (
-                receipt.previous_constitution_epoch,
-                receipt.previous_constitution_digest,
-            ) == constitution_before
+            && (receipt.previous_constitution_epoch, receipt.previous_constitution_digest) == constitution_before
             && receipt.issued_at <= receipt.activates_at
             && receipt.activates_at <= genesis.created_at
-            && genesis
-                .constitution
-                .allowed_autonomy_modes
-                .contains(&receipt.activated_mode);
+            && genesis.constitution.allowed_autonomy_modes.contains(&receipt.activated_mode);
         if !follows {
             return false;
         }
-        previous =
-            Digest::of(&(receipt.activated_mode, receipt.activated_autonomy_epoch).to_canonical());
+        previous = Digest::of(&(receipt.activated_mode, receipt.activated_autonomy_epoch).to_canonical());
         epoch = receipt.activated_autonomy_epoch;
         constitution_before = (constitution.constitution_epoch, constitution.digest());
     }
-    let first_is_human = genesis
-        .activations
-        .first()
-        .is_some_and(|r| r.activated_mode == Mode::HumanGated);
-    let last_names_grants = genesis
-        .activations
-        .last()
-        .is_some_and(|r| r.grants_digest == grants_digest(genesis.grants.iter()));
+    let first_is_human = genesis.activations.first().is_some_and(|r| r.activated_mode == Mode::HumanGated);
+    let last_names_grants =
+        genesis.activations.last().is_some_and(|r| r.grants_digest == grants_digest(genesis.grants.iter()));
     grants_allowed && first_is_human && last_names_grants && genesis.activations.len() <= expected
 }
 
 /// Activates a key of the quorum. All four verifiers of the roster must confirm the same
 /// transcript. So no verifier is left with a share of another key. While a key is in force, no
 /// other key is accepted. A change of the verifiers voids the key first.
-pub(super) fn activate_quorum_key(
-    state: &Authority,
-    confirmations: &[Signed<KeyConfirmationV1>],
-) -> Decision {
+pub(super) fn activate_quorum_key(state: &Authority, confirmations: &[Signed<KeyConfirmationV1>]) -> Decision {
     let governance = governance(state)?;
     let first = confirmations.first().ok_or(Refusal::InsufficientQuorum)?;
     let confirmed_key = first.record();
@@ -243,10 +201,7 @@ pub(super) fn activate_quorum_key(
     let mut confirmed = BTreeSet::new();
     for confirmation in confirmations {
         check_scope(governance, confirmation.scope())?;
-        let verifier = governance
-            .roster
-            .verifier_by_vote_key(confirmation.key())
-            .ok_or(Refusal::Unauthorized)?;
+        let verifier = governance.roster.verifier_by_vote_key(confirmation.key()).ok_or(Refusal::Unauthorized)?;
         let record = confirmation.record();
         let same = record.verifier_id == verifier.verifier_id
             && record.quorum_key_epoch == confirmed_key.quorum_key_epoch
@@ -267,8 +222,5 @@ pub(super) fn activate_quorum_key(
         confirmed_key.public_key_package_digest,
         confirmations.iter().map(|c| c.envelope().clone()).collect(),
     );
-    Ok((
-        vec![event],
-        Accepted::QuorumKeyActivated(confirmed_key.quorum_key_epoch),
-    ))
+    Ok((vec![event], Accepted::QuorumKeyActivated(confirmed_key.quorum_key_epoch)))
 }

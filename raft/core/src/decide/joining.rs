@@ -26,8 +26,7 @@ pub(super) fn advance(state: &Authority, next: &RosterV1) -> Decision {
     }
     fence(state, Act::Organism)?;
     let mut nodes = governance.roster.nodes.iter();
-    let is_decided =
-        nodes.any(|it| roster_after_step(governance, it.node_id).as_ref() == Some(next));
+    let is_decided = nodes.any(|it| roster_after_step(governance, it.node_id).as_ref() == Some(next));
     require(is_decided, Refusal::WrongState, Bug::UndecidedRosterStep)?;
     Ok((vec![Event::RosterChanged(Box::new(next.clone()))], accepted))
 }
@@ -39,8 +38,5 @@ pub fn roster_after_step(governance: &Governance, id: NodeId) -> Option<RosterV1
     if node.seat == Seat::Learner {
         return roster::after(governance, &RosterPayload::Promote(id));
     }
-    roster::after(
-        governance,
-        &RosterPayload::Remove(joining.replaces_optional?),
-    )
+    roster::after(governance, &RosterPayload::Remove(joining.replaces_optional?))
 }

@@ -9,10 +9,9 @@ use redlatch_types::limits::{
     BRAIN_LEVEL, CALL_LEVEL, CHECK_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL, RUN_LEVEL, SCOPE_LEVEL,
 };
 use redlatch_types::records::{
-    ActionPayload, ActorKind, AutonomyGrantV1, BlockPayload, CheckV1, ClientIdentityV1,
-    ConstitutionV1, ContractV1, EvidenceActV1, GateReceiptV1, GenesisV1, GrantPayload, HumanKeyV1,
-    KeyPayload, MissionActV1, ProposalV1, RollbackPlan, RootActV1, RosterV1, RunnerEvidence,
-    SubjectPayload,
+    ActionPayload, ActorKind, AutonomyGrantV1, BlockPayload, CheckV1, ClientIdentityV1, ConstitutionV1, ContractV1,
+    EvidenceActV1, GateReceiptV1, GenesisV1, GrantPayload, HumanKeyV1, KeyPayload, MissionActV1, ProposalV1,
+    RollbackPlan, RootActV1, RosterV1, RunnerEvidence, SubjectPayload,
 };
 
 use crate::admit::Command;
@@ -51,29 +50,21 @@ fn first_level(command: &Command) -> Option<u64> {
     match command {
         Command::Mission(it) if is_of_run_level(&it.payload.act) => Some(RUN_LEVEL),
         Command::VerifyMission(it) if has_terms(&it.record.contract) => Some(RUN_LEVEL),
-        Command::Mission(_) | Command::VerifyMission(_) | Command::AnswerMission(_) => {
-            Some(MISSION_LEVEL)
-        }
+        Command::Mission(_) | Command::VerifyMission(_) | Command::AnswerMission(_) => Some(MISSION_LEVEL),
         Command::RequestCheck(_) | Command::ReportCheck(_) => Some(CHECK_LEVEL),
         Command::ReportGate(_) => Some(FORGE_LEVEL),
         Command::Evidence(_) => Some(EVIDENCE_LEVEL),
         Command::RootAct(act) if !act.record().roster.builds.is_empty() => Some(EVIDENCE_LEVEL),
         Command::ReportOutcome(it) if it.record().result_optional.is_some() => Some(CALL_LEVEL),
-        Command::FreezeIntent(freeze) if is_of_call_level(&freeze.payload.payload) => {
-            Some(CALL_LEVEL)
-        }
+        Command::FreezeIntent(freeze) if is_of_call_level(&freeze.payload.payload) => Some(CALL_LEVEL),
         Command::FreezeIntent(freeze) if is_of_forge_level(&freeze.payload) => Some(FORGE_LEVEL),
         Command::AdvanceRoster(_) => Some(ADMISSION_LEVEL),
-        Command::FreezeIntent(freeze) if is_of_admission_level(&freeze.payload) => {
-            Some(ADMISSION_LEVEL)
-        }
+        Command::FreezeIntent(freeze) if is_of_admission_level(&freeze.payload) => Some(ADMISSION_LEVEL),
         Command::RootAct(act) if has_admissions(act.record()) => Some(ADMISSION_LEVEL),
         Command::FreezeIntent(freeze) => first_level_of_payload(&freeze.payload.payload),
         Command::RootAct(act) => {
             let act = act.record();
-            let is_later = act.persons_optional.is_some()
-                || act.only_adds_pins()
-                || has_added_pins(&act.roster);
+            let is_later = act.persons_optional.is_some() || act.only_adds_pins() || has_added_pins(&act.roster);
             is_later.then_some(APPROVAL_LEVEL)
         }
         Command::Bootstrap(..)
@@ -137,11 +128,7 @@ fn is_of_scope_level(command: &Command) -> bool {
 
 /// Whether a receipt in the command says what has become of the old tests.
 fn has_old_tests(command: &Command) -> bool {
-    let has = |it: &GateReceiptV1| {
-        it.check_optional
-            .iter()
-            .any(|it| it.old_tests_optional.is_some())
-    };
+    let has = |it: &GateReceiptV1| it.check_optional.iter().any(|it| it.old_tests_optional.is_some());
     matches!(command, Command::ReportCheck(it) if has(it.record()))
         || matches!(command, Command::AuthorizePolicy(it) if it.receipts.iter().any(|it| has(it.record())))
         || matches!(command, Command::Evidence(it) if matches!(&it.payload, EvidenceActV1::Gate(_, it) if has(it)))
@@ -191,10 +178,9 @@ fn has_terms(contract: &ContractV1) -> bool {
 }
 
 fn is_of_forge_level(proposal: &ProposalV1) -> bool {
-    let has_protections = matches!(&proposal.payload, ActionPayload::ConstitutionAmend(it) if !it.constitution.protections.is_empty());
-    has_protections
-        || proposal.pull_request_optional.is_some()
-        || proposal.rollback == RollbackPlan::Revert
+    let has_protections =
+        matches!(&proposal.payload, ActionPayload::ConstitutionAmend(it) if !it.constitution.protections.is_empty());
+    has_protections || proposal.pull_request_optional.is_some() || proposal.rollback == RollbackPlan::Revert
 }
 
 fn is_of_call_level(payload: &ActionPayload) -> bool {
@@ -224,19 +210,11 @@ fn has_admissions(act: &RootActV1) -> bool {
 
 fn first_level_of_payload(payload: &ActionPayload) -> Option<u64> {
     match payload {
-        ActionPayload::ConstitutionAmend(it) if it.constitution.evidence_optional.is_some() => {
-            Some(EVIDENCE_LEVEL)
-        }
-        ActionPayload::ConstitutionAmend(amend) if !amend.constitution.mission_refs.is_empty() => {
-            Some(MISSION_LEVEL)
-        }
-        ActionPayload::ConstitutionAmend(amend) => {
-            lists_relying_parties(&amend.constitution).then_some(APPROVAL_LEVEL)
-        }
+        ActionPayload::ConstitutionAmend(it) if it.constitution.evidence_optional.is_some() => Some(EVIDENCE_LEVEL),
+        ActionPayload::ConstitutionAmend(amend) if !amend.constitution.mission_refs.is_empty() => Some(MISSION_LEVEL),
+        ActionPayload::ConstitutionAmend(amend) => lists_relying_parties(&amend.constitution).then_some(APPROVAL_LEVEL),
         ActionPayload::KeyChange(change) => match &**change {
-            KeyPayload::Enrol(key) | KeyPayload::Rotate(_, key) => {
-                names_relying_party(key).then_some(APPROVAL_LEVEL)
-            }
+            KeyPayload::Enrol(key) | KeyPayload::Rotate(_, key) => names_relying_party(key).then_some(APPROVAL_LEVEL),
             KeyPayload::Revoke(_) => None,
         },
         ActionPayload::Land(..)
@@ -272,32 +250,22 @@ fn has_later_approval(command: &Command) -> bool {
 /// Whether builds of the genesis' feature level can read it. No genesis has admissions, because
 /// the parties of a founding have certificates. It has no blocks either, because persons ratify each one.
 pub(super) fn genesis_is_readable(genesis: &GenesisV1) -> bool {
-    let has_admissions = genesis.roster.has_admissions()
-        || genesis
-            .subjects
-            .iter()
-            .any(|it| it.admission_optional.is_some());
-    if has_admissions
-        || !genesis.constitution.blocks.is_empty()
-        || genesis.grants.iter().any(is_later_grant)
-    {
+    let has_admissions =
+        genesis.roster.has_admissions() || genesis.subjects.iter().any(|it| it.admission_optional.is_some());
+    if has_admissions || !genesis.constitution.blocks.is_empty() || genesis.grants.iter().any(is_later_grant) {
         return false;
     }
     if genesis.feature_level < CHECK_LEVEL && !genesis.constitution.checks.is_empty() {
         return false;
     }
-    if genesis.feature_level < SCOPE_LEVEL
-        && genesis.constitution.checks.iter().any(has_check_terms)
-    {
+    if genesis.feature_level < SCOPE_LEVEL && genesis.constitution.checks.iter().any(has_check_terms) {
         return false;
     }
-    let has_evidence =
-        genesis.constitution.evidence_optional.is_some() || !genesis.roster.builds.is_empty();
+    let has_evidence = genesis.constitution.evidence_optional.is_some() || !genesis.roster.builds.is_empty();
     if genesis.feature_level < EVIDENCE_LEVEL && has_evidence {
         return false;
     }
-    let has_brain =
-        !genesis.constitution.served_paths.is_empty() || genesis.subjects.iter().any(is_brain);
+    let has_brain = !genesis.constitution.served_paths.is_empty() || genesis.subjects.iter().any(is_brain);
     if genesis.feature_level < BRAIN_LEVEL && has_brain {
         return false;
     }
@@ -323,9 +291,7 @@ fn lists_relying_parties(constitution: &ConstitutionV1) -> bool {
 /// Whether the roster has lists of builds or policies that were added to the first ones.
 fn has_added_pins(roster: &RosterV1) -> bool {
     let parties = [&roster.sentinel, &roster.actuator];
-    parties
-        .iter()
-        .any(|it| !(it.added_builds.is_empty() && it.added_policies.is_empty()))
+    parties.iter().any(|it| !(it.added_builds.is_empty() && it.added_policies.is_empty()))
 }
 
 fn names_relying_party(key: &HumanKeyV1) -> bool {

@@ -61,17 +61,12 @@ pub(crate) type Decision = Result<(Vec<Event>, Accepted), Refusal>;
 /// Decides `command` against `state`.
 pub fn decide(state: &Authority, command: &Command) -> Outcome {
     if let Err(refusal) = later_records::check(state, command) {
-        return Outcome {
-            events: Vec::new(),
-            reply: Err(refusal),
-        };
+        return Outcome { events: Vec::new(), reply: Err(refusal) };
     }
     let decision = match command {
         Command::Bootstrap(genesis) => genesis::bootstrap(state, genesis),
         Command::Tick(number, readings) => tick::tick(state, *number, readings),
-        Command::ActivateQuorumKey(confirmations) => {
-            genesis::activate_quorum_key(state, confirmations)
-        }
+        Command::ActivateQuorumKey(confirmations) => genesis::activate_quorum_key(state, confirmations),
         Command::FreezeIntent(freeze) => freeze::freeze(state, freeze),
         Command::Withdraw(withdraw) => client::withdraw(state, withdraw),
         Command::Authorize(submitted) => authorize::by_quorum(state, submitted),
@@ -115,24 +110,14 @@ pub fn decide(state: &Authority, command: &Command) -> Outcome {
         Ok((events, accepted))
     });
     match decision {
-        Ok((events, accepted)) => Outcome {
-            events,
-            reply: Ok(accepted),
-        },
-        Err(refusal) => Outcome {
-            events: audit(state, command, refusal),
-            reply: Err(refusal),
-        },
+        Ok((events, accepted)) => Outcome { events, reply: Ok(accepted) },
+        Err(refusal) => Outcome { events: audit(state, command, refusal), reply: Err(refusal) },
     }
 }
 
 /// Refuses a command unless `holds` is true. A test can plant `bug` to switch off this check.
 pub(crate) fn require(holds: bool, refusal: Refusal, bug: Bug) -> Result<(), Refusal> {
-    if holds || bug.planted() {
-        Ok(())
-    } else {
-        Err(refusal)
-    }
+    if holds || bug.planted() { Ok(()) } else { Err(refusal) }
 }
 
 /// Refuses a command unless `holds` is true.
@@ -147,8 +132,7 @@ pub(crate) fn governance(state: &Authority) -> Result<&Governance, Refusal> {
 
 /// Refuses a record that was signed for another organism or another organism epoch.
 pub(crate) fn check_scope(governance: &Governance, scope: &Scope) -> Result<(), Refusal> {
-    let is_current = scope.organism_id == governance.organism_id
-        && scope.organism_epoch == governance.organism_epoch;
+    let is_current = scope.organism_id == governance.organism_id && scope.organism_epoch == governance.organism_epoch;
     is_current.then_some(()).ok_or(Refusal::WrongOrganism)
 }
 
@@ -159,9 +143,7 @@ fn check_signer<T>(
     key: &redlatch_types::PublicKey,
 ) -> Result<(), Refusal> {
     check_scope(governance, signed.scope())?;
-    (signed.key() == key)
-        .then_some(())
-        .ok_or(Refusal::Unauthorized)
+    (signed.key() == key).then_some(()).ok_or(Refusal::Unauthorized)
 }
 
 /// Writes an audit line for a refused command of an enrolled subject. The number per subject and
@@ -174,15 +156,9 @@ fn audit(state: &Authority, command: &Command, refusal: Refusal) -> Vec<Event> {
         return Vec::new();
     };
     let written = state.audits.get(&subject.subject_id).copied().unwrap_or(0);
-    if check_scope(governance, envelope.scope()).is_err()
-        || written >= AUDITS_PER_SUBJECT_AND_TICK_MAX
-    {
+    if check_scope(governance, envelope.scope()).is_err() || written >= AUDITS_PER_SUBJECT_AND_TICK_MAX {
         return Vec::new();
     }
     let command_digest: Digest = envelope.digest();
-    vec![Event::Refused(
-        subject.subject_id.clone(),
-        refusal,
-        command_digest,
-    )]
+    vec![Event::Refused(subject.subject_id.clone(), refusal, command_digest)]
 }

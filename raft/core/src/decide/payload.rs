@@ -5,13 +5,11 @@
 //! lawful any more.
 
 use redlatch_types::event::Event;
-use redlatch_types::limits::{
-    CREDENTIAL_ID_LEN_MAX, GRANTS_MAX, HUMAN_KEYS_MAX, SCOPES_MAX, SUBJECTS_MAX,
-};
+use redlatch_types::limits::{CREDENTIAL_ID_LEN_MAX, GRANTS_MAX, HUMAN_KEYS_MAX, SCOPES_MAX, SUBJECTS_MAX};
 use redlatch_types::records::{
-    ActionPayload, ActorKind, AttestationClass, AutonomyGrantV1, ClientIdentityV1, ConstitutionV1,
-    GrantPayload, HumanKeyV1, KeyPayload, LandPayload, ModePayload, ORGANISM_REALM, OutcomeKind,
-    PromotionPayload, ResolvePayload, SubjectPayload, SwapPayload, Tier,
+    ActionPayload, ActorKind, AttestationClass, AutonomyGrantV1, ClientIdentityV1, ConstitutionV1, GrantPayload,
+    HumanKeyV1, KeyPayload, LandPayload, ModePayload, ORGANISM_REALM, OutcomeKind, PromotionPayload, ResolvePayload,
+    SubjectPayload, SwapPayload, Tier,
 };
 use redlatch_types::sign::check_key;
 use redlatch_types::{Digest, HumanKeyId, PublicKey, Refusal};
@@ -47,10 +45,7 @@ pub(super) fn check_payload(
             let next = &amend.constitution;
             terms::amendment_holds(governance, next)
                 && (ends_after_its_start(state, next) || Bug::EndedOnArrival.planted())
-                && leaves_enough_persons(&OrganismAfter {
-                    constitution: next,
-                    ..OrganismAfter::unchanged(governance)
-                })
+                && leaves_enough_persons(&OrganismAfter { constitution: next, ..OrganismAfter::unchanged(governance) })
         }
         ActionPayload::BlockChange(it) => return terms::with_block(governance, it).map(drop),
         ActionPayload::EvidenceChange(it) => {
@@ -66,14 +61,10 @@ pub(super) fn check_payload(
         }
         ActionPayload::KeyChange(change) => return check_key_change(governance, proposer, change),
         ActionPayload::RosterChange(change) => roster::after(governance, change).is_some(),
-        ActionPayload::VerifierSetChange(verifiers) => {
-            roster::with_verifiers(governance, verifiers).is_some()
-        }
+        ActionPayload::VerifierSetChange(verifiers) => roster::with_verifiers(governance, verifiers).is_some(),
         // The fence checks which grounds are live. This check only requires at least one ground, in
         // ascending order.
-        ActionPayload::ResetFrozen(reset) => {
-            !reset.grounds.is_empty() && reset.grounds.windows(2).all(|w| w[0] < w[1])
-        }
+        ActionPayload::ResetFrozen(reset) => !reset.grounds.is_empty() && reset.grounds.windows(2).all(|w| w[0] < w[1]),
         ActionPayload::ResolveEffect(resolve) => return check_resolution(state, resolve),
         ActionPayload::AdoptHead(moved) => return crate::gates::check_adoption(state, moved),
     };
@@ -91,10 +82,7 @@ fn check_parts(
         return Ok(());
     };
     let mut after = state.without_actions();
-    evolve(
-        &mut after,
-        &Event::SubjectChanged(Box::new(admit.subject.clone())),
-    );
+    evolve(&mut after, &Event::SubjectChanged(Box::new(admit.subject.clone())));
     for part in payload.parts() {
         check_payload(&after, governance(&after)?, proposer, &part)?;
         if let ActionPayload::KeyChange(change) = part
@@ -126,9 +114,7 @@ fn check_landing(land: &LandPayload) -> Result<(), Refusal> {
         && land.new.0.iter().any(|b| *b != 0)
         && land.resource.repository.as_str() != ORGANISM_REALM
         && land.resource.reference.as_str().starts_with("refs/");
-    is_well_formed
-        .then_some(())
-        .ok_or(Refusal::UnlandableCandidate)
+    is_well_formed.then_some(()).ok_or(Refusal::UnlandableCandidate)
 }
 
 fn check_swap(swap: &SwapPayload) -> Result<(), Refusal> {
@@ -139,18 +125,13 @@ fn check_swap(swap: &SwapPayload) -> Result<(), Refusal> {
         && swap.old != swap.new
         && swap.resource.realm.as_str() != ORGANISM_REALM
         && !swap.resource.path.as_str().is_empty();
-    is_well_formed
-        .then_some(())
-        .ok_or(Refusal::UnlandableCandidate)
+    is_well_formed.then_some(()).ok_or(Refusal::UnlandableCandidate)
 }
 
 /// M1-I18: a mode needs an activation of its own and gate receipts, and the constitution must allow
 /// it.
 fn check_mode_change(governance: &Governance, mode: &ModePayload) -> Result<(), Refusal> {
-    let allowed = governance
-        .constitution
-        .allowed_autonomy_modes
-        .contains(&mode.mode)
+    let allowed = governance.constitution.allowed_autonomy_modes.contains(&mode.mode)
         && mode.mode != governance.epoch.active_mode
         && (mode.gate_receipts_digest != Digest::ZERO || Bug::ModeWithoutGates.planted())
         && mode.rollback_plan_digest != Digest::ZERO;
@@ -169,9 +150,7 @@ fn check_grant_change(
             let stored = governance.grants.get(id).ok_or(Refusal::WrongState)?;
             // A lowered grant can still be demoted, so that it is never restored higher.
             let highest = stored.grant.restorable_tier_optional;
-            (*tier < highest.unwrap_or(stored.grant.max_tier))
-                .then_some(())
-                .ok_or(Refusal::KernelFloor)
+            (*tier < highest.unwrap_or(stored.grant.max_tier)).then_some(()).ok_or(Refusal::KernelFloor)
         }
         GrantPayload::Renew(it) => bundled::check_renewal(state, governance, proposer, it),
         GrantPayload::Restore(it) => bundled::check_restoration(governance, proposer, it),
@@ -192,15 +171,9 @@ fn check_promotion(
     promotion: &PromotionPayload,
 ) -> Result<(), Refusal> {
     let grant = &promotion.grant;
-    let target = governance
-        .enrolled(&grant.subject_id)
-        .ok_or(Refusal::Unauthorized)?;
+    let target = governance.enrolled(&grant.subject_id).ok_or(Refusal::Unauthorized)?;
     let promotes_itself = target.person() == proposer.person();
-    require(
-        !promotes_itself,
-        Refusal::SelfAuthorization,
-        Bug::PromotesItself,
-    )?;
+    require(!promotes_itself, Refusal::SelfAuthorization, Bug::PromotesItself)?;
     let replaced = match &promotion.replaces_optional {
         Some(id) => Some(&governance.grants.get(id).ok_or(Refusal::WrongState)?.grant),
         None => None,
@@ -212,8 +185,7 @@ fn check_promotion(
         }
         None => grant.max_tier <= Tier::A1,
     };
-    let has_free_place =
-        promotion.replaces_optional.is_some() || governance.grants.len() < GRANTS_MAX;
+    let has_free_place = promotion.replaces_optional.is_some() || governance.grants.len() < GRANTS_MAX;
     let bounded = |len: usize| (1..=SCOPES_MAX).contains(&len);
     let is_valid = one_step
         && has_free_place
@@ -243,8 +215,7 @@ fn has_same_terms(old: &AutonomyGrantV1, new: &AutonomyGrantV1) -> bool {
         && old.resource_environment_scope == new.resource_environment_scope
         && old.delegate_subject_ids == new.delegate_subject_ids
         && new.budget <= old.budget
-        && new.daily_budget_optional.unwrap_or(u64::MAX)
-            <= old.daily_budget_optional.unwrap_or(u64::MAX)
+        && new.daily_budget_optional.unwrap_or(u64::MAX) <= old.daily_budget_optional.unwrap_or(u64::MAX)
 }
 
 fn check_subject_change(
@@ -258,33 +229,22 @@ fn check_subject_change(
             new.then_some(()).ok_or(Refusal::KernelFloor)
         }
         SubjectPayload::Admit(admit) => {
-            let new = subject_can_be_enrolled(governance, &admit.subject)
-                && bundled::is_for_one_subject(admit);
+            let new = subject_can_be_enrolled(governance, &admit.subject) && bundled::is_for_one_subject(admit);
             new.then_some(()).ok_or(Refusal::KernelFloor)
         }
         SubjectPayload::AddRepository(added) => {
-            let new = subject_can_be_enrolled(governance, &added.gate)
-                && bundled::repository_can_be_added(governance, added);
+            let new =
+                subject_can_be_enrolled(governance, &added.gate) && bundled::repository_can_be_added(governance, added);
             new.then_some(()).ok_or(Refusal::KernelFloor)
         }
         // What persons read as a new key must not also be a new admission.
         SubjectPayload::Rotate(it) if it.admission_optional.is_some() => Err(Refusal::KernelFloor),
         SubjectPayload::Rotate(_) | SubjectPayload::Rescope(..) | SubjectPayload::Readmit(..) => {
-            let subject = &change
-                .record(|id| governance.enrolled(id))
-                .ok_or(Refusal::WrongState)?;
-            let known = governance
-                .enrolled(&subject.subject_id)
-                .ok_or(Refusal::WrongState)?;
-            let governs = |it: &ClientIdentityV1| {
-                it.scopes
-                    .iter()
-                    .any(|scope| scope.as_str() == ORGANISM_REALM)
-            };
-            let without_subject = OrganismAfter {
-                removed_subject: Some(&subject.subject_id),
-                ..OrganismAfter::unchanged(governance)
-            };
+            let subject = &change.record(|id| governance.enrolled(id)).ok_or(Refusal::WrongState)?;
+            let known = governance.enrolled(&subject.subject_id).ok_or(Refusal::WrongState)?;
+            let governs = |it: &ClientIdentityV1| it.scopes.iter().any(|scope| scope.as_str() == ORGANISM_REALM);
+            let without_subject =
+                OrganismAfter { removed_subject: Some(&subject.subject_id), ..OrganismAfter::unchanged(governance) };
             let is_allowed = subject_can_be_rotated(governance, known, subject)
                 && (governs(subject) || !governs(known) || leaves_enough_persons(&without_subject));
             is_allowed.then_some(()).ok_or(Refusal::KernelFloor)
@@ -319,8 +279,7 @@ pub(super) fn subject_can_be_rotated(
     known: &ClientIdentityV1,
     subject: &ClientIdentityV1,
 ) -> bool {
-    let keeps_key =
-        governance.feature_level >= ADMISSION_LEVEL && known.public_key == subject.public_key;
+    let keeps_key = governance.feature_level >= ADMISSION_LEVEL && known.public_key == subject.public_key;
     known.actor_kind == subject.actor_kind
         && known.person_optional == subject.person_optional
         && subject_is_sound(governance, subject)
@@ -343,18 +302,11 @@ fn key_is_new(governance: &Governance, key: &PublicKey) -> bool {
         && *key != governance.kernel.pinned_external_root_key
         && !roster::keys(&governance.roster).contains(key)
         && governance.subjects.values().all(|s| s.public_key != *key)
-        && governance
-            .quorum_key
-            .as_ref()
-            .is_none_or(|q| q.group_key != *key);
+        && governance.quorum_key.as_ref().is_none_or(|q| q.group_key != *key);
     new || Bug::KeyInTwoPlaces.planted()
 }
 
-fn check_key_change(
-    governance: &Governance,
-    proposer: &ClientIdentityV1,
-    change: &KeyPayload,
-) -> Result<(), Refusal> {
+fn check_key_change(governance: &Governance, proposer: &ClientIdentityV1, change: &KeyPayload) -> Result<(), Refusal> {
     match change {
         KeyPayload::Enrol(key) => {
             // No person enrols an approval key for themselves (M1-I12).
@@ -366,19 +318,15 @@ fn check_key_change(
         }
         KeyPayload::Rotate(old, key) => {
             let live = live_key(governance, old)?;
-            let is_allowed = live.subject_id == key.subject_id
-                && live.scopes == key.scopes
-                && key_can_be_enrolled(governance, key);
+            let is_allowed =
+                live.subject_id == key.subject_id && live.scopes == key.scopes && key_can_be_enrolled(governance, key);
             is_allowed.then_some(()).ok_or(Refusal::KernelFloor)
         }
         KeyPayload::Revoke(old) => {
             let key = live_key(governance, old)?;
-            leaves_enough_persons(&OrganismAfter {
-                removed_key: Some(key),
-                ..OrganismAfter::unchanged(governance)
-            })
-            .then_some(())
-            .ok_or(Refusal::KernelFloor)
+            leaves_enough_persons(&OrganismAfter { removed_key: Some(key), ..OrganismAfter::unchanged(governance) })
+                .then_some(())
+                .ok_or(Refusal::KernelFloor)
         }
     }
 }
@@ -398,12 +346,11 @@ pub(super) fn key_can_be_enrolled(governance: &Governance, key: &HumanKeyV1) -> 
     let person = governance
         .enrolled(&key.subject_id)
         .filter(|subject| can_hold_keys(subject, governance.feature_level))
-        .is_some_and(|subject| {
-            subject.actor_kind == ActorKind::Human || Bug::AgentHoldsKeys.planted()
-        });
-    let new = governance.human_keys.values().all(|stored| {
-        stored.key.credential_id != key.credential_id && stored.key.public_key != key.public_key
-    });
+        .is_some_and(|subject| subject.actor_kind == ActorKind::Human || Bug::AgentHoldsKeys.planted());
+    let new = governance
+        .human_keys
+        .values()
+        .all(|stored| stored.key.credential_id != key.credential_id && stored.key.public_key != key.public_key);
     governance.human_keys.len() < HUMAN_KEYS_MAX
         && person
         && new
@@ -411,20 +358,14 @@ pub(super) fn key_can_be_enrolled(governance: &Governance, key: &HumanKeyV1) -> 
         && key.rotated_at_optional.is_none()
         && key_is_well_formed(key, governance.feature_level)
         && governance.constitution.relying_party_of(key).is_some()
-        && governance
-            .kernel
-            .human_attestation_classes
-            .contains(&key.attestation_class)
+        && governance.kernel.human_attestation_classes.contains(&key.attestation_class)
 }
 
 /// The checks of a key that need no state except the feature level.
 pub(super) fn key_is_well_formed(key: &HumanKeyV1, feature_level: u64) -> bool {
-    CredentialKey::from_cose(&key.public_key.0)
-        .is_ok_and(|public_key| public_key.feature_level() <= feature_level)
+    CredentialKey::from_cose(&key.public_key.0).is_ok_and(|public_key| public_key.feature_level() <= feature_level)
         && (1..=CREDENTIAL_ID_LEN_MAX).contains(&key.credential_id.0.len())
-        && (feature_level < APPROVAL_LEVEL
-            || class_fits_backup_flag(key)
-            || Bug::ClassUnchecked.planted())
+        && (feature_level < APPROVAL_LEVEL || class_fits_backup_flag(key) || Bug::ClassUnchecked.planted())
 }
 
 /// Whether the key's class says the same as its backup flag. The flag is the only evidence, because
@@ -443,15 +384,8 @@ fn check_resolution(state: &Authority, resolve: &ResolvePayload) -> Result<(), R
     if let Some(ordered) = state.rollbacks.get(&resolve.transaction_id) {
         return rollback::check_resolution(state, ordered, resolve);
     }
-    let transaction = state
-        .transactions
-        .get(&resolve.transaction_id)
-        .ok_or(Refusal::UnknownTransaction)?;
-    let open = matches!(
-        transaction.stage,
-        TransactionStage::Committed(_, EffectStage::Claimed(..) | EffectStage::Unknown)
-    );
-    (open && resolve.outcome != OutcomeKind::OutcomeUnknown)
-        .then_some(())
-        .ok_or(Refusal::WrongState)
+    let transaction = state.transactions.get(&resolve.transaction_id).ok_or(Refusal::UnknownTransaction)?;
+    let open =
+        matches!(transaction.stage, TransactionStage::Committed(_, EffectStage::Claimed(..) | EffectStage::Unknown));
+    (open && resolve.outcome != OutcomeKind::OutcomeUnknown).then_some(()).ok_or(Refusal::WrongState)
 }

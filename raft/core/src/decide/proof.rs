@@ -16,11 +16,7 @@ use crate::planted::Bug;
 use crate::registry::PROOF_LEVEL;
 
 /// Records a pulse that sentinel and actuator have signed.
-pub(super) fn prove(
-    state: &Authority,
-    pulse: &Signed<TestPulseV1>,
-    heard: &Signed<PulseHeardV1>,
-) -> Decision {
+pub(super) fn prove(state: &Authority, pulse: &Signed<TestPulseV1>, heard: &Signed<PulseHeardV1>) -> Decision {
     let governance = governance(state)?;
     check_signer(governance, pulse, &governance.roster.sentinel.key)?;
     check_signer(governance, heard, &governance.roster.actuator.key)?;

@@ -37,25 +37,13 @@ pub(crate) fn begin(state: &Authority, kept: JournalHeadV1, act: &Signed<RootAct
         NotApplied::NotByTheRoot | NotApplied::OtherPins => Refusal::Unauthorized,
         NotApplied::OutOfOrder => Refusal::WrongState,
     })?;
-    require(
-        recovery.kept == kept,
-        Refusal::StaleHead,
-        Bug::OtherLeavesKept,
-    )?;
-    require(
-        recovery.history > before.history,
-        Refusal::WrongState,
-        Bug::HistoryRepeated,
-    )?;
+    require(recovery.kept == kept, Refusal::StaleHead, Bug::OtherLeavesKept)?;
+    require(recovery.history > before.history, Refusal::WrongState, Bug::HistoryRepeated)?;
     // No leaf raises a number by more than one. A party may know more leaves than the act, so half
     // of the numbers stay free for them.
     let lost = recovery.last_seen.size.saturating_sub(kept.size);
     let reached = highest_number(state, before).saturating_add(lost);
-    require(
-        recovery.last_number / 2 >= reached,
-        Refusal::WrongState,
-        Bug::NumbersRepeated,
-    )?;
+    require(recovery.last_number / 2 >= reached, Refusal::WrongState, Bug::NumbersRepeated)?;
     // Lost leaves may have raised the level and listed builds.
     let knows_builds = before.feature_level >= EVIDENCE_LEVEL || lost > 0;
     let is_sound = (lost > 0 || recovery.last_seen == kept)
@@ -91,23 +79,14 @@ pub(crate) fn highest_number(state: &Authority, governance: &Governance) -> u64 
 
 /// Whether the act continues the sentinel's outbox at the last entry in the kept leaves, or at a
 /// later one. A new sentinel has an outbox of its own.
-fn keeps_outbox(
-    state: &Authority,
-    governance: &Governance,
-    act: &RootActV1,
-    recovery: &RecoveryV1,
-) -> bool {
-    act.roster.sentinel.key != governance.roster.sentinel.key
-        || recovery.outbox_epoch >= state.outbox.number
+fn keeps_outbox(state: &Authority, governance: &Governance, act: &RootActV1, recovery: &RecoveryV1) -> bool {
+    act.roster.sentinel.key != governance.roster.sentinel.key || recovery.outbox_epoch >= state.outbox.number
 }
 
 /// Repeats the revocations and key changes of the lost leaves. `after` is the state after the act,
 /// and gets each change. Subjects and keys that the kept leaves do not have are lost, so they need
 /// no revocation.
-pub(super) fn revoke_again(
-    after: &mut Authority,
-    recovery: &RecoveryV1,
-) -> Result<Vec<Event>, Refusal> {
+pub(super) fn revoke_again(after: &mut Authority, recovery: &RecoveryV1) -> Result<Vec<Event>, Refusal> {
     let now = after.clock.state_time;
     let mut events = Vec::new();
     if Bug::RevocationsForgotten.planted() {
@@ -120,9 +99,7 @@ pub(super) fn revoke_again(
         };
         let change = match subject.revoked_at_optional {
             Some(_) => SubjectPayload::Revoke(subject.subject_id.clone()),
-            None if subject_can_be_rotated(organism, known, subject) => {
-                SubjectPayload::Rotate(subject.clone())
-            }
+            None if subject_can_be_rotated(organism, known, subject) => SubjectPayload::Rotate(subject.clone()),
             None => return Err(Refusal::KernelFloor),
         };
         let changes = subject_changes(organism, &change, now);

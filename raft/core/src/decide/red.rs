@@ -8,9 +8,7 @@
 use redlatch_types::event::{Accepted, ChainPlace, Event, Ground, GroundCause};
 use redlatch_types::limits::RED_EARLY_MAX;
 use redlatch_types::mandate::{Mandate, mandate};
-use redlatch_types::records::{
-    OutboxAckV1, RedLatchReceiptV1, RedScope, SentinelRedOutboxV1, SovereignActionIntentV1,
-};
+use redlatch_types::records::{OutboxAckV1, RedLatchReceiptV1, RedScope, SentinelRedOutboxV1, SovereignActionIntentV1};
 use redlatch_types::{Digest, GroundNumber, LatchNumber, OutboxEpoch, Refusal, Signed};
 
 use super::{Decision, check_signer, governance};
@@ -52,10 +50,7 @@ pub(super) fn latch(state: &Authority, segment: &[RedEntry]) -> Decision {
 type RedWithSource<'a> = (&'a RedEntry, Option<&'a SovereignActionIntentV1>);
 
 /// The live intent that triggered a RED.
-fn source_of<'a>(
-    state: &'a Authority,
-    entry: &SentinelRedOutboxV1,
-) -> Option<&'a SovereignActionIntentV1> {
+fn source_of<'a>(state: &'a Authority, entry: &SentinelRedOutboxV1) -> Option<&'a SovereignActionIntentV1> {
     let live = state.intents.get(&entry.source_intent_digest_optional?)?;
     Some(&live.intent)
 }
@@ -72,13 +67,7 @@ fn latch_one(
         return if repeated || state.outbox.broken.len() >= RED_EARLY_MAX {
             (None, None)
         } else {
-            with_number(latch_event(
-                state,
-                governance,
-                (red, source),
-                None,
-                ChainPlace::Unreadable,
-            ))
+            with_number(latch_event(state, governance, (red, source), None, ChainPlace::Unreadable))
         };
     };
     // The root covers the entry's number. Admission has checked that.
@@ -87,39 +76,23 @@ fn latch_one(
     let known_latch = known_latch.map(|l| l.receipt.latch_epoch);
     match chain_position(state, entry) {
         ChainPosition::Repeat => (None, known_latch),
-        ChainPosition::NowInOrder => (
-            Some(Event::RedChained(
-                entry.outbox_epoch,
-                entry.signed_outbox_root_digest,
-            )),
-            known_latch,
-        ),
+        ChainPosition::NowInOrder => {
+            (Some(Event::RedChained(entry.outbox_epoch, entry.signed_outbox_root_digest)), known_latch)
+        }
         ChainPosition::Broken if state.outbox.broken.contains(&body) => (None, known_latch),
         // The limit of remembered broken REDs is reached. They already freeze everything, so one
         // more changes nothing.
         ChainPosition::Broken if state.outbox.broken.len() >= RED_EARLY_MAX => (None, known_latch),
         ChainPosition::Early if state.outbox.early.len() >= RED_EARLY_MAX => (None, known_latch),
-        ChainPosition::Broken => with_number(latch_event(
-            state,
-            governance,
-            (red, source),
-            Some(entry),
-            ChainPlace::Broken,
-        )),
-        ChainPosition::Early => with_number(latch_event(
-            state,
-            governance,
-            (red, source),
-            Some(entry),
-            ChainPlace::Early,
-        )),
-        ChainPosition::Next => with_number(latch_event(
-            state,
-            governance,
-            (red, source),
-            Some(entry),
-            ChainPlace::Next,
-        )),
+        ChainPosition::Broken => {
+            with_number(latch_event(state, governance, (red, source), Some(entry), ChainPlace::Broken))
+        }
+        ChainPosition::Early => {
+            with_number(latch_event(state, governance, (red, source), Some(entry), ChainPlace::Early))
+        }
+        ChainPosition::Next => {
+            with_number(latch_event(state, governance, (red, source), Some(entry), ChainPlace::Next))
+        }
     }
 }
 
@@ -175,18 +148,11 @@ fn chain_position(state: &Authority, entry: &SentinelRedOutboxV1) -> ChainPositi
     let is_watermark = number == outbox.number;
     if is_watermark {
         let same = outbox.root == Some(entry.signed_outbox_root_digest);
-        return if same && !Bug::RedLatchedAgain.planted() {
-            ChainPosition::Repeat
-        } else {
-            ChainPosition::Broken
-        };
+        return if same && !Bug::RedLatchedAgain.planted() { ChainPosition::Repeat } else { ChainPosition::Broken };
     }
-    let live =
-        latches_of_current_sentinel(state).find(|l| l.receipt.sentinel_outbox_epoch == number);
+    let live = latches_of_current_sentinel(state).find(|l| l.receipt.sentinel_outbox_epoch == number);
     match live {
-        Some(l) if l.receipt.sentinel_outbox_root_digest != entry.signed_outbox_root_digest => {
-            ChainPosition::Broken
-        }
+        Some(l) if l.receipt.sentinel_outbox_root_digest != entry.signed_outbox_root_digest => ChainPosition::Broken,
         _ if number == OutboxEpoch(0) => ChainPosition::Broken,
         _ => ChainPosition::Repeat,
     }
@@ -204,10 +170,7 @@ fn latch_event(
     let envelope = red.signed.envelope();
     let current_epoch = envelope.scope.organism_epoch == governance.organism_epoch;
     let mandate = match entry {
-        Some(entry)
-            if (chain_position == ChainPlace::Next && current_epoch)
-                || Bug::GapStopsItsScopeOnly.planted() =>
-        {
+        Some(entry) if (chain_position == ChainPlace::Next && current_epoch) || Bug::GapStopsItsScopeOnly.planted() => {
             mandate(&entry.red_verdict, source).at_level(governance.feature_level)
         }
         _ => Mandate::everything(),
@@ -232,24 +195,13 @@ fn latch_event(
 fn ground_of(state: &Authority, receipt: &RedLatchReceiptV1, chain_position: ChainPlace) -> Ground {
     let number: GroundNumber = state.issued.ground.next();
     let (scopes, cause) = match chain_position {
-        ChainPlace::Next => (
-            receipt.mandate.scopes.clone(),
-            GroundCause::Latch(receipt.latch_epoch),
-        ),
-        ChainPlace::Early => (
-            vec![RedScope::Everything],
-            GroundCause::ChainGap(receipt.sentinel_outbox_epoch),
-        ),
-        ChainPlace::Broken | ChainPlace::Unreadable => (
-            vec![RedScope::Everything],
-            GroundCause::ChainBreak(receipt.sentinel_outbox_epoch),
-        ),
+        ChainPlace::Next => (receipt.mandate.scopes.clone(), GroundCause::Latch(receipt.latch_epoch)),
+        ChainPlace::Early => (vec![RedScope::Everything], GroundCause::ChainGap(receipt.sentinel_outbox_epoch)),
+        ChainPlace::Broken | ChainPlace::Unreadable => {
+            (vec![RedScope::Everything], GroundCause::ChainBreak(receipt.sentinel_outbox_epoch))
+        }
     };
-    Ground {
-        number,
-        scopes,
-        cause,
-    }
+    Ground { number, scopes, cause }
 }
 
 /// The sentinel has received the end of the stop, so the latch leaves the live state. Its ground
@@ -261,11 +213,7 @@ pub(super) fn acknowledge(state: &Authority, ack: &Signed<OutboxAckV1>) -> Decis
     let accepted = Accepted::OutboxAcknowledged(record.latch);
     let Some(latch) = state.latches.get(&record.latch) else {
         let issued = record.latch.0 >= 1 && record.latch <= state.issued.latch;
-        return if issued {
-            Ok((Vec::new(), accepted))
-        } else {
-            Err(Refusal::WrongState)
-        };
+        return if issued { Ok((Vec::new(), accepted)) } else { Err(Refusal::WrongState) };
     };
     let is_terminal = matches!(latch.state, LatchState::Terminal(_));
     let closes = (is_terminal || Bug::ClosedBeforeItsEnd.planted())
@@ -274,11 +222,5 @@ pub(super) fn acknowledge(state: &Authority, ack: &Signed<OutboxAckV1>) -> Decis
     if !closes {
         return Err(Refusal::WrongState);
     }
-    Ok((
-        vec![Event::OutboxAcknowledged(
-            record.latch,
-            ack.envelope().clone(),
-        )],
-        accepted,
-    ))
+    Ok((vec![Event::OutboxAcknowledged(record.latch, ack.envelope().clone())], accepted))
 }

@@ -19,15 +19,11 @@ const LABEL_LEN_MAX: usize = 63;
 pub(super) fn are_sound(constitution: &ConstitutionV1) -> bool {
     let listed = &constitution.relying_parties;
     let names: BTreeSet<&str> = listed.iter().map(|party| party.rp_id.as_str()).collect();
-    listed.len() <= RELYING_PARTIES_MAX
-        && names.len() == listed.len()
-        && listed.iter().all(is_sound)
+    listed.len() <= RELYING_PARTIES_MAX && names.len() == listed.len() && listed.iter().all(is_sound)
 }
 
 fn is_sound(party: &RelyingPartyV1) -> bool {
-    is_domain(party.rp_id.as_str())
-        && !party.origins.is_empty()
-        && origins_are_sound(&party.origins, &party.rp_id)
+    is_domain(party.rp_id.as_str()) && !party.origins.is_empty() && origins_are_sound(&party.origins, &party.rp_id)
 }
 
 /// Whether the origins of the first relying party are sound. Without any, its keys cannot be used.
@@ -72,14 +68,10 @@ fn is_domain(name: &str) -> bool {
         (1..=LABEL_LEN_MAX).contains(&label.len())
             && !label.starts_with('-')
             && !label.ends_with('-')
-            && label
-                .bytes()
-                .all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
+            && label.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
     };
     let is_number = |label: &str| label.bytes().all(|b| b.is_ascii_digit());
-    name.len() <= DOMAIN_LEN_MAX
-        && name.split('.').all(is_label)
-        && !name.rsplit('.').next().is_some_and(is_number)
+    name.len() <= DOMAIN_LEN_MAX && name.split('.').all(is_label) && !name.rsplit('.').next().is_some_and(is_number)
 }
 
 #[cfg(test)]
@@ -89,11 +81,7 @@ mod tests {
     #[test]
     fn accepts_exact_origins_of_the_relying_party_only() {
         let sound = |origin| origin_is_sound(origin, "ops.example");
-        for origin in [
-            "https://ops.example",
-            "https://ops.example:8443",
-            "https://console.ops.example",
-        ] {
+        for origin in ["https://ops.example", "https://ops.example:8443", "https://console.ops.example"] {
             assert!(sound(origin), "{origin}");
         }
         for origin in [
@@ -140,18 +128,7 @@ mod tests {
             assert!(is_domain(name), "{name}");
         }
         let long = "a".repeat(LABEL_LEN_MAX + 1);
-        for name in [
-            "",
-            ".",
-            "a..b",
-            "-a",
-            "a-",
-            "A",
-            "a_b",
-            "127.0.0.1",
-            "[::1]",
-            &long,
-        ] {
+        for name in ["", ".", "a..b", "-a", "a-", "A", "a_b", "127.0.0.1", "[::1]", &long] {
             assert!(!is_domain(name), "{name}");
         }
     }

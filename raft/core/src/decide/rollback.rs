@@ -10,9 +10,7 @@
 //! Only an answer ends an order. So an order in the journal never expires.
 
 use redlatch_types::event::Accepted;
-use redlatch_types::records::{
-    EffectOutcomeV1, OutcomeKind, ResolvePayload, RollbackOrderV1, SafetyMarkerV1,
-};
+use redlatch_types::records::{EffectOutcomeV1, OutcomeKind, ResolvePayload, RollbackOrderV1, SafetyMarkerV1};
 use redlatch_types::{Refusal, Signed};
 
 use super::{Decision, check_scope, claims, governance, require};
@@ -39,11 +37,7 @@ pub(super) fn ordered(state: &Authority, stop: &SafetyMarkerV1) -> Vec<RollbackO
 
 /// Records the executor's answer to a rollback. The answer counts only if it names this order and
 /// may follow the last answer.
-pub(super) fn answer(
-    state: &Authority,
-    rollback: &Rollback,
-    outcome: &Signed<EffectOutcomeV1>,
-) -> Decision {
+pub(super) fn answer(state: &Authority, rollback: &Rollback, outcome: &Signed<EffectOutcomeV1>) -> Decision {
     let (order, record) = (&rollback.order, outcome.record());
     let governance = governance(state)?;
     check_scope(governance, outcome.scope())?;
@@ -73,21 +67,14 @@ fn may_follow(last: Option<OutcomeKind>, next: OutcomeKind) -> bool {
     match last {
         None => true,
         Some(OutcomeKind::Done) => false,
-        Some(OutcomeKind::Failed | OutcomeKind::OutcomeUnknown) => {
-            next != OutcomeKind::OutcomeUnknown
-        }
+        Some(OutcomeKind::Failed | OutcomeKind::OutcomeUnknown) => next != OutcomeKind::OutcomeUnknown,
     }
 }
 
 /// Whether the executor has claimed the effect and not reported its outcome.
 fn is_being_made(state: &Authority, order: &RollbackOrderV1) -> bool {
     let transaction = state.transactions.get(&order.compensates);
-    transaction.is_some_and(|it| {
-        matches!(
-            it.stage,
-            TransactionStage::Committed(_, EffectStage::Claimed(..))
-        )
-    })
+    transaction.is_some_and(|it| matches!(it.stage, TransactionStage::Committed(_, EffectStage::Claimed(..))))
 }
 
 /// Checks that a person may report how a rollback ended: only if its executor has not answered, or
@@ -98,9 +85,7 @@ pub(super) fn check_resolution(
     resolve: &ResolvePayload,
 ) -> Result<(), Refusal> {
     let is_consistent = resolve.outcome != OutcomeKind::OutcomeUnknown
-        && rollback
-            .order
-            .admits(resolve.outcome, &resolve.observed_head);
+        && rollback.order.admits(resolve.outcome, &resolve.observed_head);
     // If the effect's claim is still open, a person must resolve the claim first. The effect may
     // still be made.
     (!rollback.has_outcome() && is_consistent && !is_being_made(state, &rollback.order))

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use redlatch_types::event::{Accepted, Event, Ground, GroundCause};
 use redlatch_types::limits::{NODES_MAX, VERIFIER_SEATS, VOTERS_MAX, VOTERS_MIN};
 use redlatch_types::records::{
-    ActorKind, AddedPinV1, FeatureSupportV1, KeyPayload, RedScope, RejoinV1, ReplacedPersonsV1,
-    RootActV1, Seat, SubjectPayload,
+    ActorKind, AddedPinV1, FeatureSupportV1, KeyPayload, RedScope, RejoinV1, ReplacedPersonsV1, RootActV1, Seat,
+    SubjectPayload,
 };
 use redlatch_types::{GroundNumber, Refusal, Signed, SubjectId};
 
@@ -32,16 +32,10 @@ pub(super) fn act(state: &Authority, act: &Signed<RootActV1>) -> Decision {
     let before = governance(state)?;
     check_signer(before, act, &before.kernel.pinned_external_root_key)?;
     let record = act.record();
-    if record.number != before.root_acts + 1
-        || record.previous_kernel_digest != before.kernel.digest()
-    {
+    if record.number != before.root_acts + 1 || record.previous_kernel_digest != before.kernel.digest() {
         return Err(Refusal::WrongState);
     }
-    require(
-        record.recovery_optional.is_none(),
-        Refusal::WrongState,
-        Bug::RecoveredWhileRunning,
-    )?;
+    require(record.recovery_optional.is_none(), Refusal::WrongState, Bug::RecoveredWhileRunning)?;
     if record.only_adds_pins() {
         return add_pins(before, act);
     }
@@ -53,17 +47,10 @@ pub(super) fn act(state: &Authority, act: &Signed<RootActV1>) -> Decision {
 }
 
 /// Puts a checked act into force. `ground` is the number of the freeze.
-pub(super) fn put_into_force(
-    state: &Authority,
-    act: &Signed<RootActV1>,
-    ground: GroundNumber,
-) -> Decision {
+pub(super) fn put_into_force(state: &Authority, act: &Signed<RootActV1>, ground: GroundNumber) -> Decision {
     let (before, record) = (governance(state)?, act.record());
-    let ground = Ground {
-        number: ground,
-        scopes: vec![RedScope::Everything],
-        cause: GroundCause::RootAct(record.number),
-    };
+    let ground =
+        Ground { number: ground, scopes: vec![RedScope::Everything], cause: GroundCause::RootAct(record.number) };
     let signed = act.envelope().clone();
     let event = Event::RootActed(Box::new(record.clone()), Some(ground), signed);
     let mut after = state.without_actions();
@@ -76,8 +63,7 @@ pub(super) fn put_into_force(
     }
     // If no person can govern the organism before the act, the act must still be able to stop
     // everything. But an act that replaces persons must name enough of them.
-    let needs_deciders =
-        record.persons_optional.is_some() || OrganismAfter::unchanged(before).can_be_governed();
+    let needs_deciders = record.persons_optional.is_some() || OrganismAfter::unchanged(before).can_be_governed();
     let can_be_governed = OrganismAfter::unchanged(governance(&after)?).can_be_governed();
     let keeps_deciders = can_be_governed || !needs_deciders;
     require(keeps_deciders, Refusal::KernelFloor, Bug::NobodyLeft)?;
@@ -100,17 +86,9 @@ fn add_pins(before: &Governance, act: &Signed<RootActV1>) -> Decision {
         return Err(Refusal::KernelFloor);
     }
     let keeps_builds = builds.iter().all(AddedPinV1::only_adds_builds);
-    require(
-        keeps_builds,
-        Refusal::KernelFloor,
-        Bug::AddedBuildsUnchecked,
-    )?;
+    require(keeps_builds, Refusal::KernelFloor, Bug::AddedBuildsUnchecked)?;
     let keeps_rules = policies.iter().all(AddedPinV1::only_adds_repositories);
-    require(
-        keeps_rules,
-        Refusal::KernelFloor,
-        Bug::AddedPoliciesUnchecked,
-    )?;
+    require(keeps_rules, Refusal::KernelFloor, Bug::AddedPoliciesUnchecked)?;
     let event = Event::RootActed(Box::new(record.clone()), None, act.envelope().clone());
     Ok((vec![event], Accepted::RootActed(record.number)))
 }
@@ -125,10 +103,7 @@ pub(super) fn apply(state: &mut Authority, events: Vec<Event>) -> Vec<Event> {
 
 /// Revokes all approval keys, and enrols the subjects and keys of the act. They pass the checks of
 /// an enrolment. `after` is the state after the act, and gets each change.
-fn replace_persons(
-    after: &mut Authority,
-    persons: &ReplacedPersonsV1,
-) -> Result<Vec<Event>, Refusal> {
+fn replace_persons(after: &mut Authority, persons: &ReplacedPersonsV1) -> Result<Vec<Event>, Refusal> {
     let now = after.clock.state_time;
     let names: BTreeSet<&SubjectId> = persons.subjects.iter().map(|it| &it.subject_id).collect();
     if names.len() != persons.subjects.len() {
@@ -174,10 +149,7 @@ pub(super) fn is_allowed(governance: &Governance, act: &RootActV1) -> bool {
     let roster = &act.roster;
     let voters = roster.voters().count();
     let replaces_sentinel = roster.sentinel.key != governance.roster.sentinel.key;
-    let next = Governance {
-        kernel: act.kernel.clone(),
-        ..governance.clone()
-    };
+    let next = Governance { kernel: act.kernel.clone(), ..governance.clone() };
     let constitution = governance.constitution.after_root_act(act);
     terms::floors_hold(&act.kernel, governance.kind)
         && terms::pins_match(&act.kernel, roster)
@@ -193,15 +165,9 @@ pub(super) fn is_allowed(governance: &Governance, act: &RootActV1) -> bool {
 
 /// Raises the feature level after every node of the roster has signed that it supports the level,
 /// and if enough persons can decide at that level.
-pub(super) fn raise_feature_level(
-    state: &Authority,
-    supports: &[Signed<FeatureSupportV1>],
-) -> Decision {
+pub(super) fn raise_feature_level(state: &Authority, supports: &[Signed<FeatureSupportV1>]) -> Decision {
     let governance = governance(state)?;
-    let level = supports
-        .first()
-        .map(|s| s.record().feature_level)
-        .ok_or(Refusal::FeatureLevel)?;
+    let level = supports.first().map(|s| s.record().feature_level).ok_or(Refusal::FeatureLevel)?;
     let accepted = Accepted::FeatureLevelRaised(level);
     if level == governance.feature_level {
         return Ok((Vec::new(), accepted));
@@ -213,10 +179,7 @@ pub(super) fn raise_feature_level(
     let mut nodes = BTreeSet::new();
     for support in supports {
         let record = support.record();
-        let node = governance
-            .roster
-            .node(record.node_id)
-            .ok_or(Refusal::Unauthorized)?;
+        let node = governance.roster.node(record.node_id).ok_or(Refusal::Unauthorized)?;
         check_signer(governance, support, &node.record_key)?;
         let same = record.feature_level == level
             && record.roster_epoch == governance.roster.roster_epoch
@@ -230,10 +193,7 @@ pub(super) fn raise_feature_level(
     }
     // A level may count fewer subjects as approvers.
     let before = OrganismAfter::unchanged(governance);
-    let organism_after = OrganismAfter {
-        feature_level: level,
-        ..before
-    };
+    let organism_after = OrganismAfter { feature_level: level, ..before };
     let keeps_deciders = organism_after.can_be_governed() || !before.can_be_governed();
     require(keeps_deciders, Refusal::KernelFloor, Bug::NobodyLeft)?;
     let envelopes = supports.iter().map(|s| s.envelope().clone()).collect();
@@ -247,10 +207,7 @@ pub(super) fn rejoin(state: &Authority, rejoin: &Signed<RejoinV1>) -> Decision {
     let governance = governance(state)?;
     check_scope(governance, rejoin.scope())?;
     let record = rejoin.record();
-    let node = governance
-        .roster
-        .node(record.node_id)
-        .ok_or(Refusal::Unauthorized)?;
+    let node = governance.roster.node(record.node_id).ok_or(Refusal::Unauthorized)?;
     if node.record_key != *rejoin.key() || record.record_key != node.record_key {
         return Err(Refusal::Unauthorized);
     }

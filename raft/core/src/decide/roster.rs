@@ -4,9 +4,7 @@
 use std::collections::BTreeSet;
 
 use redlatch_types::limits::{NODES_MAX, VERIFIER_SEATS, VOTERS_MAX, VOTERS_MIN};
-use redlatch_types::records::{
-    ConstitutionV1, JoiningV1, RosterNode, RosterPayload, RosterV1, RosterVerifier, Seat,
-};
+use redlatch_types::records::{ConstitutionV1, JoiningV1, RosterNode, RosterPayload, RosterV1, RosterVerifier, Seat};
 use redlatch_types::sign::check_key;
 use redlatch_types::{NodeId, PublicKey};
 
@@ -23,32 +21,25 @@ pub(super) fn after(governance: &Governance, change: &RosterPayload) -> Option<R
             let can_join = node.seat == Seat::Learner
                 && roster.nodes.len() < NODES_MAX
                 && node_is_new(governance, node)
-                && node
-                    .joining_optional
-                    .is_none_or(|it| can_complete(roster, it));
+                && node.joining_optional.is_none_or(|it| can_complete(roster, it));
             next.nodes.push(can_join.then(|| node.clone())?);
             next.nodes.sort_by_key(|n| n.node_id);
         }
         RosterPayload::Promote(id) => {
             let node = next.nodes.iter_mut().find(|n| n.node_id == *id)?;
-            let can_be_promoted =
-                node.seat == Seat::Learner && roster.voters().count() < VOTERS_MAX;
+            let can_be_promoted = node.seat == Seat::Learner && roster.voters().count() < VOTERS_MAX;
             node.seat = can_be_promoted.then_some(Seat::Voter)?;
-            node.joining_optional
-                .take_if(|it| it.replaces_optional.is_none());
+            node.joining_optional.take_if(|it| it.replaces_optional.is_none());
         }
         RosterPayload::Remove(id) => {
             let node = roster.node(*id)?;
             let can_leave = node.seat == Seat::Learner || roster.voters().count() > VOTERS_MIN;
             can_leave.then_some(())?;
             next.nodes.retain(|n| n.node_id != *id);
-            next.nodes
-                .iter_mut()
-                .for_each(|node| forget_replaced(node, *id));
+            next.nodes.iter_mut().for_each(|node| forget_replaced(node, *id));
         }
         RosterPayload::Builds(builds) => {
-            next.builds =
-                (builds.is_valid() && *builds != roster.builds).then(|| builds.clone())?;
+            next.builds = (builds.is_valid() && *builds != roster.builds).then(|| builds.clone())?;
         }
         RosterPayload::Readmit(id, admission) => {
             let node = next.nodes.iter_mut().find(|n| n.node_id == *id)?;
@@ -62,21 +53,13 @@ pub(super) fn after(governance: &Governance, change: &RosterPayload) -> Option<R
 
 /// Whether a new node could become a voter, and the node that it replaces exists.
 fn can_complete(roster: &RosterV1, joining: JoiningV1) -> bool {
-    roster.voters().count() < VOTERS_MAX
-        && joining
-            .replaces_optional
-            .is_none_or(|id| roster.node(id).is_some())
+    roster.voters().count() < VOTERS_MAX && joining.replaces_optional.is_none_or(|id| roster.node(id).is_some())
 }
 
 /// A node whose predecessor has left has nothing more to replace.
 fn forget_replaced(node: &mut RosterNode, removed: NodeId) {
-    if node
-        .joining_optional
-        .is_some_and(|it| it.replaces_optional == Some(removed))
-    {
-        let promotion = JoiningV1 {
-            replaces_optional: None,
-        };
+    if node.joining_optional.is_some_and(|it| it.replaces_optional == Some(removed)) {
+        let promotion = JoiningV1 { replaces_optional: None };
         node.joining_optional = (node.seat == Seat::Learner).then_some(promotion);
     }
 }
@@ -100,8 +83,7 @@ pub(super) fn nodes_are_numbered(nodes: &[RosterNode]) -> bool {
 /// Whether the seats have the numbers 1 to 4. The number is the point at which the seat's key share
 /// lies (RFC 9591).
 pub(super) fn verifiers_are_numbered(verifiers: &[RosterVerifier]) -> bool {
-    verifiers.len() == VERIFIER_SEATS
-        && verifiers.iter().zip(1u16..).all(|(v, n)| v.identifier == n)
+    verifiers.len() == VERIFIER_SEATS && verifiers.iter().zip(1u16..).all(|(v, n)| v.identifier == n)
 }
 
 fn node_is_new(governance: &Governance, node: &RosterNode) -> bool {
@@ -134,14 +116,9 @@ pub(super) fn with_verifiers(
     let sound = verifiers_are_numbered(verifiers)
         && named.len() == verifiers.len()
         && keys_are_distinct(governance, &roster)
-        && !governance
-            .subjects
-            .keys()
-            .any(|s| named.contains(s.as_str()));
+        && !governance.subjects.keys().any(|s| named.contains(s.as_str()));
     let mut constitution = governance.constitution.successor();
-    constitution
-        .independence_spec
-        .four_voting_verifier_principals = roster.verifier_seats();
+    constitution.independence_spec.four_voting_verifier_principals = roster.verifier_seats();
     let is_allowed = sound && terms::constitution_holds(&constitution, &governance.kernel, &roster);
     is_allowed.then_some((roster, constitution))
 }

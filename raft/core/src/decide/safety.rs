@@ -10,8 +10,8 @@ use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::SAFETY_ATTEMPT_TTL_MS;
 use redlatch_types::mandate::{Mandate, NegativeVerb};
 use redlatch_types::records::{
-    AbortReason, AutonomyEpochV1, AutonomyGrantV1, Rebase, RedScope, SafetyActionIntentV1,
-    SafetyCapabilityV1, SafetyMarkerV1, SafetyState, TransactionVariant, grants_digest,
+    AbortReason, AutonomyEpochV1, AutonomyGrantV1, Rebase, RedScope, SafetyActionIntentV1, SafetyCapabilityV1,
+    SafetyMarkerV1, SafetyState, TransactionVariant, grants_digest,
 };
 use redlatch_types::{LatchNumber, Refusal, Signed, TransactionId};
 
@@ -42,28 +42,18 @@ pub(super) fn store_intent(state: &Authority, attempt: &SafetyActionIntentV1) ->
         attempt_idempotency_key: attempt.attempt_idempotency_key,
         nonce: attempt.nonce,
     };
-    let reused = previous.is_some_and(|p| {
-        p.nonce == attempt.nonce || p.attempt_idempotency_key == attempt.attempt_idempotency_key
-    });
-    let derived = SafetyActionIntentV1::derive(
-        &latch.receipt,
-        governance.roster.actuator.pin_digest(),
-        rebase,
-    );
+    let reused = previous
+        .is_some_and(|p| p.nonce == attempt.nonce || p.attempt_idempotency_key == attempt.attempt_idempotency_key);
+    let derived = SafetyActionIntentV1::derive(&latch.receipt, governance.roster.actuator.pin_digest(), rebase);
     let same = !reused && derived == *attempt;
     require(same, Refusal::MandateMismatch, Bug::MandateUnchecked)?;
-    Ok((
-        vec![Event::SafetyIntentStored(Box::new(derived))],
-        Accepted::SafetyStored(digest),
-    ))
+    Ok((vec![Event::SafetyIntentStored(Box::new(derived))], Accepted::SafetyStored(digest)))
 }
 
 /// The latch, if it is still PENDING. An attempt that comes too late gets `stale_latch_claim`.
 fn pending_latch(state: &Authority, number: LatchNumber) -> Result<&Latch, Refusal> {
     match state.latches.get(&number) {
-        Some(latch) if latch.state == LatchState::Pending || Bug::LatchHasTwoStops.planted() => {
-            Ok(latch)
-        }
+        Some(latch) if latch.state == LatchState::Pending || Bug::LatchHasTwoStops.planted() => Ok(latch),
         Some(_) => Err(Refusal::StaleLatchClaim),
         None if number.0 >= 1 && number <= state.issued.latch => Err(Refusal::StaleLatchClaim),
         None => Err(Refusal::WrongState),
@@ -76,10 +66,8 @@ fn is_attempt_valid(state: &Authority, attempt: &Attempt) -> bool {
     if Bug::AttemptNeverDies.planted() {
         return true;
     }
-    let current_epoch = state
-        .governance
-        .as_ref()
-        .is_some_and(|g| g.epoch.autonomy_epoch == attempt.intent.expected_autonomy_epoch);
+    let current_epoch =
+        state.governance.as_ref().is_some_and(|g| g.epoch.autonomy_epoch == attempt.intent.expected_autonomy_epoch);
     current_epoch && state.clock.state_time < attempt.stored_at + SAFETY_ATTEMPT_TTL_MS
 }
 
@@ -103,11 +91,7 @@ pub(super) fn prepare(state: &Authority, capability: &Signed<SafetyCapabilityV1>
         return Err(Refusal::Expired);
     }
     Ok((
-        vec![Event::SafetyPrepared(
-            id,
-            Box::new(record.clone()),
-            capability.envelope().clone(),
-        )],
+        vec![Event::SafetyPrepared(id, Box::new(record.clone()), capability.envelope().clone())],
         Accepted::SafetyPrepared(id),
     ))
 }
@@ -149,10 +133,7 @@ pub(super) fn claim(state: &Authority, id: &TransactionId) -> Decision {
     marker.compensates.sort();
     debug_assert!(marker.is_sound());
     let accepted = Accepted::SafetyCommitted(marker.marker);
-    let mut events = vec![
-        Event::LatchCommitting(number, *id),
-        Event::SafetyCommitted(Box::new(marker)),
-    ];
+    let mut events = vec![Event::LatchCommitting(number, *id), Event::SafetyCommitted(Box::new(marker))];
     let now = state.clock.state_time;
     let (grant_events, grants) = grants_after_stop(governance, &latch.receipt.mandate, now);
     if !Bug::EpochNotPublished.planted() {
@@ -173,11 +154,7 @@ pub(super) fn claim(state: &Authority, id: &TransactionId) -> Decision {
 
 /// Revokes or lowers the grants of the subjects that the mandate names. Also returns the grants
 /// that remain.
-fn grants_after_stop(
-    governance: &Governance,
-    mandate: &Mandate,
-    now: u64,
-) -> (Vec<Event>, Vec<AutonomyGrantV1>) {
+fn grants_after_stop(governance: &Governance, mandate: &Mandate, now: u64) -> (Vec<Event>, Vec<AutonomyGrantV1>) {
     let mut events = Vec::new();
     let mut remaining = Vec::new();
     for (id, stored) in &governance.grants {
@@ -208,17 +185,12 @@ fn abort_events(state: &Authority, latch: &Latch) -> Vec<Event> {
     if !mandate.verbs.contains(&NegativeVerb::AbortPrepare) {
         return Vec::new();
     }
-    let prepared = state
-        .transactions
-        .iter()
-        .filter(|(_, t)| t.stage == TransactionStage::Prepared);
+    let prepared = state.transactions.iter().filter(|(_, t)| t.stage == TransactionStage::Prepared);
     prepared
         .filter_map(|(id, t)| {
             let intent = t.transaction.binding.intent_digest;
             let act = Act::Intent(state.intents.get(&intent)?);
-            let covered = state
-                .reach(act, state.feature_level())
-                .meets(&mandate.scopes);
+            let covered = state.reach(act, state.feature_level()).meets(&mandate.scopes);
             covered.then_some(Event::Aborted(*id, intent, AbortReason::RedLatched))
         })
         .collect()
@@ -246,10 +218,7 @@ pub(super) fn finish(state: &Authority, id: &TransactionId) -> Decision {
     let number = latch.receipt.latch_epoch;
     match stage {
         LatchState::Terminal(_) => Ok((Vec::new(), Accepted::SafetyTerminal(number))),
-        LatchState::Committing(_) => Ok((
-            vec![Event::SafetyTerminal(number, *id)],
-            Accepted::SafetyTerminal(number),
-        )),
+        LatchState::Committing(_) => Ok((vec![Event::SafetyTerminal(number, *id)], Accepted::SafetyTerminal(number))),
         LatchState::Pending => Err(Refusal::WrongState),
     }
 }

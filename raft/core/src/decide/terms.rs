@@ -3,12 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_types::limits::{
-    CHECKS_MAX, CHECKS_PER_REPOSITORY_MAX, POLICY_CLAUSES_MAX, SCOPES_MAX,
-};
+use redlatch_types::limits::{CHECKS_MAX, CHECKS_PER_REPOSITORY_MAX, POLICY_CLAUSES_MAX, SCOPES_MAX};
 use redlatch_types::records::{
-    AttestationClass, BadBlock, BlockPayload, CANONICALIZATION_VERSION, CheckV1, ConstitutionV1,
-    Mode, OrganismKind, PolicyClauseV1, ProtectionV1, RosterV1, SafetyKernelV1, Tier,
+    AttestationClass, BadBlock, BlockPayload, CANONICALIZATION_VERSION, CheckV1, ConstitutionV1, Mode, OrganismKind,
+    PolicyClauseV1, ProtectionV1, RosterV1, SafetyKernelV1, Tier,
 };
 use redlatch_types::{Canonical, Digest, Refusal};
 
@@ -25,10 +23,8 @@ pub(crate) const ISSUER: &str = "journal";
 /// Checks the floors that only the root can change.
 pub(super) fn floors_hold(kernel: &SafetyKernelV1, kind: OrganismKind) -> bool {
     // A key in a file is allowed in development organisms only.
-    let keys_are_kept = kind == OrganismKind::Development
-        || !kernel
-            .human_attestation_classes
-            .contains(&AttestationClass::Software);
+    let keys_are_kept =
+        kind == OrganismKind::Development || !kernel.human_attestation_classes.contains(&AttestationClass::Software);
     kernel.minimum_verifier_seats >= 4
         && kernel.minimum_quorum_threshold >= 3
         && kernel.minimum_failure_domains >= 3
@@ -50,11 +46,7 @@ pub(super) fn pins_match(kernel: &SafetyKernelV1, roster: &RosterV1) -> bool {
 }
 
 /// Whether `constitution` keeps the kernel's floors and names exactly the roster's verifiers.
-pub(super) fn constitution_holds(
-    constitution: &ConstitutionV1,
-    kernel: &SafetyKernelV1,
-    roster: &RosterV1,
-) -> bool {
+pub(super) fn constitution_holds(constitution: &ConstitutionV1, kernel: &SafetyKernelV1, roster: &RosterV1) -> bool {
     let spec = &constitution.independence_spec;
     let seats = roster.verifier_seats();
     let domains: BTreeSet<_> = seats.iter().map(|s| &s.failure_domain).collect();
@@ -76,10 +68,7 @@ pub(super) fn constitution_holds(
         && checks_hold(&Vec::from_iter(constitution.all_checks()))
         && protections_hold(&constitution.protections)
         && constitution.check_served_paths().is_ok()
-        && constitution
-            .evidence_optional
-            .iter()
-            .all(|it| it.validate().is_ok())
+        && constitution.evidence_optional.iter().all(|it| it.validate().is_ok())
         && roster.builds.is_valid()
 }
 
@@ -133,31 +122,22 @@ pub(super) fn amendment_holds(governance: &Governance, next: &ConstitutionV1) ->
 }
 
 /// The constitution after a change of a block, if it keeps the floors.
-pub(super) fn with_block(
-    governance: &Governance,
-    change: &BlockPayload,
-) -> Result<ConstitutionV1, Refusal> {
-    let next = governance
-        .constitution
-        .after_block_change(change)
-        .map_err(|fault| match fault {
-            BadBlock::Paths | BadBlock::Checks => Refusal::KernelFloor,
-            BadBlock::Versions => Refusal::StaleScope,
-            BadBlock::Unchanged | BadBlock::Unknown => Refusal::WrongState,
-            BadBlock::Size => Refusal::LimitExceeded,
-        })?;
-    constitution_holds(&next, &governance.kernel, &governance.roster)
-        .then_some(next)
-        .ok_or(Refusal::KernelFloor)
+pub(super) fn with_block(governance: &Governance, change: &BlockPayload) -> Result<ConstitutionV1, Refusal> {
+    let next = governance.constitution.after_block_change(change).map_err(|fault| match fault {
+        BadBlock::Paths | BadBlock::Checks => Refusal::KernelFloor,
+        BadBlock::Versions => Refusal::StaleScope,
+        BadBlock::Unchanged | BadBlock::Unknown => Refusal::WrongState,
+        BadBlock::Size => Refusal::LimitExceeded,
+    })?;
+    constitution_holds(&next, &governance.kernel, &governance.roster).then_some(next).ok_or(Refusal::KernelFloor)
 }
 
 /// Whether the relying parties of `next` are sound. Origins that earlier builds have accepted may
 /// stay.
 fn relying_parties_hold(governance: &Governance, next: &ConstitutionV1) -> bool {
     let keeps_origins = next.webauthn_origins == governance.constitution.webauthn_origins;
-    let first_holds = governance.feature_level < APPROVAL_LEVEL
-        || keeps_origins
-        || relying_parties::first_is_sound(next);
+    let first_holds =
+        governance.feature_level < APPROVAL_LEVEL || keeps_origins || relying_parties::first_is_sound(next);
     first_holds && relying_parties::are_sound(next)
 }
 

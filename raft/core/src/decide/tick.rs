@@ -12,11 +12,7 @@ use crate::planted::Bug;
 
 /// Sets state time to the (f+1)-th largest reading, with f = (n-1)/2, but never below the old state
 /// time. So state time never goes back and never runs ahead of every honest clock.
-pub(super) fn tick(
-    state: &Authority,
-    number: TickNumber,
-    readings: &[Signed<ClockReadingV1>],
-) -> Decision {
+pub(super) fn tick(state: &Authority, number: TickNumber, readings: &[Signed<ClockReadingV1>]) -> Decision {
     let governance = governance(state)?;
     if number != state.clock.tick.next() {
         return Err(Refusal::WrongState);
@@ -25,10 +21,7 @@ pub(super) fn tick(
     let mut clocks = Vec::new();
     for reading in readings {
         check_scope(governance, reading.scope())?;
-        let voter = governance
-            .roster
-            .voter_by_record_key(reading.key())
-            .ok_or(Refusal::Unauthorized)?;
+        let voter = governance.roster.voter_by_record_key(reading.key()).ok_or(Refusal::Unauthorized)?;
         let record = reading.record();
         let is_current = record.node_id == voter.node_id
             && record.roster_epoch == governance.roster.roster_epoch
@@ -41,25 +34,16 @@ pub(super) fn tick(
     if clocks.len() < governance.roster.majority() {
         return Err(Refusal::TimeStale);
     }
-    let time = state_time(
-        state.clock.state_time,
-        governance.roster.voters().count(),
-        clocks,
-    );
+    let time = state_time(state.clock.state_time, governance.roster.voters().count(), clocks);
     let envelopes = readings.iter().map(|r| r.envelope().clone()).collect();
-    Ok((
-        vec![Event::Ticked(number, time, envelopes)],
-        Accepted::Ticked(number, time),
-    ))
+    Ok((vec![Event::Ticked(number, time, envelopes)], Accepted::Ticked(number, time)))
 }
 
 /// The new state time. `clocks` has a reading from at least a majority of the `voters`.
 fn state_time(previous: u64, voters: usize, mut clocks: Vec<u64>) -> u64 {
     clocks.sort_unstable_by(|a, b| b.cmp(a));
     let faulty_clocks_max = (voters - 1) / 2;
-    clocks
-        .get(faulty_clocks_max)
-        .map_or(previous, |reading| previous.max(*reading))
+    clocks.get(faulty_clocks_max).map_or(previous, |reading| previous.max(*reading))
 }
 
 #[cfg(test)]
@@ -70,10 +54,7 @@ mod tests {
     fn one_of_three_clocks_cannot_move_time_ahead_of_the_honest_ones() {
         assert_eq!(state_time(0, 3, vec![100, 101, u64::MAX]), 101);
         assert_eq!(state_time(0, 3, vec![100, u64::MAX]), 100);
-        assert_eq!(
-            state_time(0, 5, vec![100, 101, 102, u64::MAX, u64::MAX]),
-            102
-        );
+        assert_eq!(state_time(0, 5, vec![100, 101, 102, u64::MAX, u64::MAX]), 102);
     }
 
     #[test]

@@ -9,9 +9,7 @@ use redlatch_types::records::{
     AbortReason, AuthorizationSnapshotV1, AutonomyCapabilityV1, CommitMarkerV1, CommonBindingSet,
     PositiveAuthorityTransactionV1, SovereignActionIntentV1, TransactionVariant,
 };
-use redlatch_types::{
-    Canonical, CapabilityId, Digest, IntentDigest, MarkerNumber, Refusal, TransactionId,
-};
+use redlatch_types::{Canonical, CapabilityId, Digest, IntentDigest, MarkerNumber, Refusal, TransactionId};
 
 use super::fence::{check_still_authorised, fence, one_step_per_entry};
 use super::payload::check_payload;
@@ -25,11 +23,7 @@ use crate::scope::Act;
 
 /// Spends the capability and stores the values that COMMIT compares. Nothing is visible outside
 /// yet.
-pub(super) fn prepare(
-    state: &Authority,
-    digest: &IntentDigest,
-    capability: &CapabilityId,
-) -> Decision {
+pub(super) fn prepare(state: &Authority, digest: &IntentDigest, capability: &CapabilityId) -> Decision {
     let governance = governance(state)?;
     let live = state.intents.get(digest).ok_or(Refusal::UnknownIntent)?;
     let permit = match &live.stage {
@@ -52,10 +46,7 @@ pub(super) fn prepare(
     check_reservation(state, &live.intent, &id)?;
     check_budget(state, governance, &live.intent)?;
     let transaction = Box::new(compose(state, governance, live, permit, *capability));
-    Ok((
-        vec![Event::Prepared(id, transaction)],
-        Accepted::Prepared(id),
-    ))
+    Ok((vec![Event::Prepared(id, transaction)], Accepted::Prepared(id)))
 }
 
 /// The same capability gets the first outcome. Another capability is refused, because this intent
@@ -70,12 +61,7 @@ fn repeated_prepare(id: TransactionId, capability: &CapabilityId) -> Decision {
 
 /// Checks field by field that the capability belongs to this intent, decision and grant (M1-L8,
 /// M1-I13).
-fn check_permit(
-    governance: &Governance,
-    live: &Intent,
-    digest: &IntentDigest,
-    permit: &Permit,
-) -> Result<(), Refusal> {
+fn check_permit(governance: &Governance, live: &Intent, digest: &IntentDigest, permit: &Permit) -> Result<(), Refusal> {
     let (capability, intent) = (&permit.capability, &live.intent);
     let grant = match &intent.applicable_grant_id {
         Some(id) => Some(governance.grants.get(id).ok_or(Refusal::Unauthorized)?),
@@ -100,9 +86,7 @@ fn check_permit(
 fn check_expected(state: &Authority, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
     let governance = governance(state)?;
     effects::check(state, governance, intent)?;
-    let proposer = governance
-        .enrolled(&intent.proposer_subject_id)
-        .ok_or(Refusal::Unauthorized)?;
+    let proposer = governance.enrolled(&intent.proposer_subject_id).ok_or(Refusal::Unauthorized)?;
     check_payload(state, governance, proposer, &intent.payload)
 }
 
@@ -117,13 +101,9 @@ fn check_reservation(
     if resource.is_none() && state.resources.len() >= RESOURCES_MAX {
         return Err(Refusal::LimitExceeded);
     }
-    let holder = resource
-        .and_then(|r| r.reserved_by)
-        .filter(|h| h != requester && !overtakes(state, intent, h));
+    let holder = resource.and_then(|r| r.reserved_by).filter(|h| h != requester && !overtakes(state, intent, h));
     match holder {
-        Some(other) if holds(state, &other) && !Bug::ReservationIgnored.planted() => {
-            Err(Refusal::ResourceReserved)
-        }
+        Some(other) if holds(state, &other) && !Bug::ReservationIgnored.planted() => Err(Refusal::ResourceReserved),
         _ => Ok(()),
     }
 }
@@ -131,20 +111,13 @@ fn check_reservation(
 /// Under an evidence rule, a lowering does not wait for a rise, and no change waits for one that has lost its evidence.
 /// The first activation voids the other change.
 fn overtakes(state: &Authority, intent: &SovereignActionIntentV1, holder: &TransactionId) -> bool {
-    let governance = state
-        .governance
-        .as_ref()
-        .filter(|it| it.evidence_rule().is_some() && !intent.action.is_external());
-    let held = state
-        .transactions
-        .get(holder)
-        .and_then(|it| state.intents.get(&it.transaction.binding.intent_digest));
+    let governance =
+        state.governance.as_ref().filter(|it| it.evidence_rule().is_some() && !intent.action.is_external());
+    let held = state.transactions.get(holder).and_then(|it| state.intents.get(&it.transaction.binding.intent_digest));
     governance.zip(held).is_some_and(|(governance, held)| {
         let is_urgent = governance.is_lowered_by(&intent.payload)
-            && (held.intent.measured_optional.is_some()
-                || held.intent.payload.activates_at() > state.clock.state_time);
-        is_urgent && !Bug::LoweringWaits.planted()
-            || evidence::check_intent(state, &held.intent).is_err()
+            && (held.intent.measured_optional.is_some() || held.intent.payload.activates_at() > state.clock.state_time);
+        is_urgent && !Bug::LoweringWaits.planted() || evidence::check_intent(state, &held.intent).is_err()
     })
 }
 
@@ -156,14 +129,11 @@ pub(crate) fn holds(state: &Authority, id: &TransactionId) -> bool {
     match &transaction.stage {
         TransactionStage::Prepared => void_reason(state, transaction).is_none(),
         TransactionStage::Committed(marker, effect) => match effect {
-            EffectStage::Unclaimed => {
-                state.clock.state_time < marker.effect_deadline && is_current(state, transaction)
-            }
+            EffectStage::Unclaimed => state.clock.state_time < marker.effect_deadline && is_current(state, transaction),
             EffectStage::Claimed(..) | EffectStage::Unknown => true,
-            EffectStage::Done(_)
-            | EffectStage::Failed(_)
-            | EffectStage::Withheld(_)
-            | EffectStage::RolledBack(_) => false,
+            EffectStage::Done(_) | EffectStage::Failed(_) | EffectStage::Withheld(_) | EffectStage::RolledBack(_) => {
+                false
+            }
         },
     }
 }
@@ -177,20 +147,14 @@ fn is_current(state: &Authority, transaction: &Transaction) -> bool {
 }
 
 /// Checks that committed and prepared actions together stay within the grant's budget.
-fn check_budget(
-    state: &Authority,
-    governance: &Governance,
-    intent: &SovereignActionIntentV1,
-) -> Result<(), Refusal> {
+fn check_budget(state: &Authority, governance: &Governance, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
     let Some(id) = &intent.applicable_grant_id else {
         return Ok(());
     };
     let grant = governance.grants.get(id).ok_or(Refusal::Unauthorized)?;
     let preparing = state
         .prepared_transactions()
-        .filter(|(id, t, _)| {
-            t.transaction.applicable_grant_id == intent.applicable_grant_id && holds(state, id)
-        })
+        .filter(|(id, t, _)| t.transaction.applicable_grant_id == intent.applicable_grant_id && holds(state, id))
         .count() as u64;
     let within_budget = preparing < grant.left(state.clock.state_time);
     require(within_budget, Refusal::BudgetExceeded, Bug::BudgetIgnored)
@@ -214,19 +178,14 @@ fn compose(
         authority_decision_digest: permit.capability.authority_decision_digest,
         applicable_grant_id: live.intent.applicable_grant_id,
         sentinel_verdict_digest_optional: permit.decision.sentinel_verdict_digest_optional,
-        promotion_target_subject_id_optional: live
-            .intent
-            .promotion_target_subject_id_optional
-            .clone(),
+        promotion_target_subject_id_optional: live.intent.promotion_target_subject_id_optional.clone(),
         expected_active_mode: governance.epoch.active_mode,
         expected_activation_receipt_id: governance.epoch.activation_receipt_id,
         expected_pending_red_set_digest: state.pending_red_set_digest(),
         expected_red_latch_epoch: state.issued.latch,
         tick: state.clock.tick,
         prepared_at: now,
-        expires_at: (now + PREPARE_TTL_MS)
-            .min(permit.verdict_expires_at)
-            .min(live.intent.expires_at),
+        expires_at: (now + PREPARE_TTL_MS).min(permit.verdict_expires_at).min(live.intent.expires_at),
         decision_digest: permit.decision.decision_digest,
         effective_tier_optional: permit.decision.effective_tier_optional,
         idempotency_key: permit.capability.idempotency_key,
@@ -238,10 +197,7 @@ fn compose(
 /// Checks all conditions again at this position and writes the marker (M1-I34).
 pub(super) fn commit(state: &Authority, id: &TransactionId) -> Decision {
     let governance = governance(state)?;
-    let transaction = state
-        .transactions
-        .get(id)
-        .ok_or(Refusal::UnknownTransaction)?;
+    let transaction = state.transactions.get(id).ok_or(Refusal::UnknownTransaction)?;
     if let TransactionStage::Committed(marker, _) = &transaction.stage {
         return Ok((Vec::new(), Accepted::Committed(marker.marker)));
     }
@@ -256,10 +212,7 @@ pub(super) fn commit(state: &Authority, id: &TransactionId) -> Decision {
     check_reservation(state, &live.intent, id)?;
     let marker = marker_of(state, governance, live, transaction, *id);
     let number = marker.marker;
-    Ok((
-        vec![Event::Committed(Box::new(marker))],
-        Accepted::Committed(number),
-    ))
+    Ok((vec![Event::Committed(Box::new(marker))], Accepted::Committed(number)))
 }
 
 /// Checks that everything that PREPARE stored is still true (M1-I14, M1-I27).
@@ -270,9 +223,7 @@ fn revalidate(
     transaction: &Transaction,
 ) -> Result<(), Refusal> {
     let stored = &transaction.transaction;
-    if state.clock.state_time >= stored.expires_at
-        || state.clock.state_time >= transaction.verdict_expires_at
-    {
+    if state.clock.state_time >= stored.expires_at || state.clock.state_time >= transaction.verdict_expires_at {
         return Err(Refusal::Expired);
     }
     check_still_authorised(state, live)?;
@@ -284,8 +235,7 @@ fn revalidate(
         && stored.rollback_plan_digest == live.intent.rollback.digest(&live.intent.payload)
         && stored.expected_active_mode == governance.epoch.active_mode
         && stored.expected_activation_receipt_id == governance.epoch.activation_receipt_id
-        && stored.identity_role_binding_digest
-            == PositiveAuthorityTransactionV1::role_binding(&stored.binding);
+        && stored.identity_role_binding_digest == PositiveAuthorityTransactionV1::role_binding(&stored.binding);
     unchanged.then_some(()).ok_or(Refusal::EpochFenced)
 }
 
@@ -318,8 +268,7 @@ fn marker_of(
         transaction_digest: Digest::of(&transaction.transaction.to_canonical()),
         committed_at: now,
         authorization_snapshot: snapshot(state, governance),
-        effect_deadline: now.max(live.intent.payload.activates_at())
-            + live.intent.effect_deadline_ms,
+        effect_deadline: now.max(live.intent.payload.activates_at()) + live.intent.effect_deadline_ms,
         blocks: live.intent.blocks.clone(),
     }
 }
@@ -327,20 +276,14 @@ fn marker_of(
 /// Aborts a prepared transaction, if the given reason is true in this state.
 pub(super) fn abort(state: &Authority, id: &TransactionId, reason: &AbortReason) -> Decision {
     governance(state)?;
-    let transaction = state
-        .transactions
-        .get(id)
-        .ok_or(Refusal::UnknownTransaction)?;
+    let transaction = state.transactions.get(id).ok_or(Refusal::UnknownTransaction)?;
     if transaction.stage != TransactionStage::Prepared {
         return Err(Refusal::WrongState);
     }
     let is_true = void_reason(state, transaction).as_ref() == Some(reason);
     require(is_true, Refusal::WrongState, Bug::AbortForNoReason)?;
     let intent = transaction.transaction.binding.intent_digest;
-    Ok((
-        vec![Event::Aborted(*id, intent, reason.clone())],
-        Accepted::Aborted(*id),
-    ))
+    Ok((vec![Event::Aborted(*id, intent, reason.clone())], Accepted::Aborted(*id)))
 }
 
 /// The reason why a prepared transaction can no longer COMMIT. `None` if it still can.

@@ -77,38 +77,22 @@ impl SoftAuthenticator {
     ///
     /// # Errors
     /// [`BadSecret`] if `secret` is not a valid scalar.
-    pub fn es256(
-        secret: &[u8; 32],
-        credential_id: Vec<u8>,
-        counter: u32,
-    ) -> Result<SoftAuthenticator, BadSecret> {
+    pub fn es256(secret: &[u8; 32], credential_id: Vec<u8>, counter: u32) -> Result<SoftAuthenticator, BadSecret> {
         let key = p256::ecdsa::SigningKey::from_bytes(secret.into()).map_err(|_| BadSecret)?;
-        Ok(SoftAuthenticator {
-            credential_id,
-            secret: Secret::Es256(key),
-            counter,
-        })
+        Ok(SoftAuthenticator { credential_id, secret: Secret::Es256(key), counter })
     }
 
     /// An EdDSA credential from an RFC 8032 seed. The first assertion has the counter `counter +
     /// 1`.
     pub fn ed_dsa(seed: [u8; 32], credential_id: Vec<u8>, counter: u32) -> SoftAuthenticator {
-        SoftAuthenticator {
-            credential_id,
-            secret: Secret::EdDsa(SigningKey::from_seed(seed)),
-            counter,
-        }
+        SoftAuthenticator { credential_id, secret: Secret::EdDsa(SigningKey::from_seed(seed)), counter }
     }
 
     /// The record that enrols this credential for a person and for every action.
     ///
     /// # Errors
     /// [`BadCredentialKey`] if the public key is invalid.
-    pub fn enrolled(
-        &self,
-        person: SubjectId,
-        created_at: u64,
-    ) -> Result<HumanKeyV1, BadCredentialKey> {
+    pub fn enrolled(&self, person: SubjectId, created_at: u64) -> Result<HumanKeyV1, BadCredentialKey> {
         Ok(HumanKeyV1 {
             subject_id: person,
             credential_id: Bytes(self.credential_id.clone()),
@@ -144,9 +128,7 @@ impl SoftAuthenticator {
     /// constructors.
     pub fn public_key(&self) -> Result<CredentialKey, BadCredentialKey> {
         match &self.secret {
-            Secret::Es256(key) => {
-                CredentialKey::es256(key.verifying_key().to_encoded_point(false).as_bytes())
-            }
+            Secret::Es256(key) => CredentialKey::es256(key.verifying_key().to_encoded_point(false).as_bytes()),
             Secret::EdDsa(key) => CredentialKey::ed_dsa(key.public_key()),
         }
     }
@@ -196,12 +178,7 @@ impl SoftAuthenticator {
             }
             Secret::EdDsa(key) => key.sign(&message).0.to_vec(),
         };
-        SoftAssertion {
-            credential_id: self.credential_id.clone(),
-            authenticator_data,
-            client_data_json,
-            signature,
-        }
+        SoftAssertion { credential_id: self.credential_id.clone(), authenticator_data, client_data_json, signature }
     }
 }
 
@@ -213,10 +190,7 @@ pub fn client_data(origin: &str, challenge: &Digest) -> Vec<u8> {
 fn client_data_of(kind: &str, origin: &str, challenge: &Digest) -> Vec<u8> {
     let challenge = URL_SAFE_NO_PAD.encode(challenge.as_bytes());
     let origin: String = origin.chars().map(escaped).collect();
-    format!(
-        r#"{{"type":"{kind}","challenge":"{challenge}","origin":"{origin}","crossOrigin":false}}"#
-    )
-    .into_bytes()
+    format!(r#"{{"type":"{kind}","challenge":"{challenge}","origin":"{origin}","crossOrigin":false}}"#).into_bytes()
 }
 
 /// One character inside a JSON string, escaped as §5.8.1.1 requires.
@@ -258,15 +232,9 @@ mod tests {
     #[test]
     fn its_answers_are_accepted() {
         let origin = "https://ops.redlatch.test";
-        check_accepted(
-            SoftAuthenticator::es256(&[7; 32], vec![1], 7).unwrap(),
-            origin,
-        );
+        check_accepted(SoftAuthenticator::es256(&[7; 32], vec![1], 7).unwrap(), origin);
         check_accepted(SoftAuthenticator::ed_dsa([7; 32], vec![2], 7), origin);
-        check_accepted(
-            SoftAuthenticator::ed_dsa([7; 32], vec![2], 7),
-            "a\"\\\n\u{1f}é",
-        );
+        check_accepted(SoftAuthenticator::ed_dsa([7; 32], vec![2], 7), "a\"\\\n\u{1f}é");
     }
 
     #[test]
@@ -284,9 +252,6 @@ mod tests {
             SoftAuthenticator::es256(&[0xab; 32], vec![1], 0),
             SoftAuthenticator::ed_dsa([0xab; 32], vec![1], 0),
         );
-        assert!(
-            !printed.contains("abab") && !printed.contains("171, 171"),
-            "{printed}"
-        );
+        assert!(!printed.contains("abab") && !printed.contains("171, 171"), "{printed}");
     }
 }

@@ -89,16 +89,10 @@ pub(super) fn has_too_many_errors(spec: &MetricSpecV1, counts: &CaseCountsV1) ->
 
 /// What the counts lack. Empty if they meet the spec.
 pub fn shortfall(spec: &MetricSpecV1, role: CaseRole, counts: &CaseCountsV1) -> Vec<Shortfall> {
-    let needed = first_with(CASES_MAX + 1, |it| {
-        is_below(counts.errors, it, spec.error_ppm_max)
-    });
+    let needed = first_with(CASES_MAX + 1, |it| is_below(counts.errors, it, spec.error_ppm_max));
     let trials = needed.saturating_sub(counts.trials(role).min(CASES_MAX));
     let cases = spec.cases_min.saturating_sub(counts.cases);
-    let approvals = spec
-        .approvals_min
-        .max(1)
-        .saturating_sub(counts.approvals)
-        .max(trials);
+    let approvals = spec.approvals_min.max(1).saturating_sub(counts.approvals).max(trials);
     let (cases, approvals) = match role {
         // Each case of an agent without an error is an approval.
         CaseRole::Agent => (cases.max(approvals), 0),
@@ -119,13 +113,7 @@ mod tests {
     use super::*;
 
     fn counts(cases: u64, approvals: u64, errors: u64) -> CaseCountsV1 {
-        CaseCountsV1 {
-            cases,
-            approvals,
-            errors,
-            high_risk: 30,
-            ..CaseCountsV1::default()
-        }
+        CaseCountsV1 { cases, approvals, errors, high_risk: 30, ..CaseCountsV1::default() }
     }
 
     /// Each row has the least p with 20 Σ C(n, i) pⁱ (10⁶ − p)ⁿ⁻ⁱ < 10⁶ⁿ over i ≤ k, computed in unbounded integers.
@@ -152,10 +140,7 @@ mod tests {
         ] {
             assert_eq!(upper_bound_ppm(errors, trials), ppm, "{errors} of {trials}");
         }
-        assert_eq!(
-            [48_703, 50_000, MILLION].map(percent),
-            ["4.8703%", "5%", "100%"]
-        );
+        assert_eq!([48_703, 50_000, MILLION].map(percent), ["4.8703%", "5%", "100%"]);
     }
 
     #[test]
@@ -170,13 +155,7 @@ mod tests {
     #[test]
     fn an_agent_needs_60_93_or_124_cases() {
         for (errors, cases) in [(0, 60), (1, 93), (2, 124)] {
-            let lacks = |it| {
-                shortfall(
-                    &MetricSpecV1::AGENT,
-                    CaseRole::Agent,
-                    &counts(it, it - errors, errors),
-                )
-            };
+            let lacks = |it| shortfall(&MetricSpecV1::AGENT, CaseRole::Agent, &counts(it, it - errors, errors));
             assert_eq!(lacks(cases), []);
             assert_eq!(lacks(cases - 1), [Shortfall::Cases(1)]);
         }

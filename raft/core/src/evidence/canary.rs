@@ -23,19 +23,10 @@ pub struct Canary {
 
 impl Canary {
     /// The canary of a grant that replaces `old`. A renewal keeps it, or repeats it after an error.
-    pub(crate) fn of(
-        governance: &Governance,
-        old: Option<&Grant>,
-        new: &AutonomyGrantV1,
-    ) -> Option<Canary> {
-        let rule = governance
-            .evidence_rule()
-            .filter(|_| new.max_tier >= Tier::A3 && !Bug::CanarySkipped.planted())?;
-        let (tier, kept) = old.map_or((Tier::A0, None), |it| {
-            (it.grant.max_tier, it.canary_optional)
-        });
-        let begins =
-            tier < new.max_tier || tier == new.max_tier && kept.is_some_and(|it| it.has_failed());
+    pub(crate) fn of(governance: &Governance, old: Option<&Grant>, new: &AutonomyGrantV1) -> Option<Canary> {
+        let rule = governance.evidence_rule().filter(|_| new.max_tier >= Tier::A3 && !Bug::CanarySkipped.planted())?;
+        let (tier, kept) = old.map_or((Tier::A0, None), |it| (it.grant.max_tier, it.canary_optional));
+        let begins = tier < new.max_tier || tier == new.max_tier && kept.is_some_and(|it| it.has_failed());
         let first = Canary {
             actions_left: rule.canary_actions,
             wait_ms: rule.canary_seconds.saturating_mul(1_000),
@@ -56,11 +47,7 @@ impl Canary {
 
     /// How many actions it allows at state time `now`.
     pub fn left(&self, now: u64) -> u64 {
-        if self.has_ended(now) {
-            u64::MAX
-        } else {
-            self.actions_left
-        }
+        if self.has_ended(now) { u64::MAX } else { self.actions_left }
     }
 
     pub(crate) fn spend(&mut self, now: u64) {

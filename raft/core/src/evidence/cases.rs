@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use redlatch_types::event::{Event, Origination};
 use redlatch_types::limits::RECENT_ACTIONS;
 use redlatch_types::records::{
-    ActionClass, ActorKind, AuthorityVariant, CaseCountsV1, CaseRole, CohortV1, EvidenceActV1,
-    MeasurementV1, MetricSpecV1, MissionActV1, MissionBasis, MissionCommandV1, ORGANISM_REALM,
-    OutcomeKind, ResourceRef, ResourceScope, ReviewVerdict, RiskClass, RunActV1, Tier,
+    ActionClass, ActorKind, AuthorityVariant, CaseCountsV1, CaseRole, CohortV1, EvidenceActV1, MeasurementV1,
+    MetricSpecV1, MissionActV1, MissionBasis, MissionCommandV1, ORGANISM_REALM, OutcomeKind, ResourceRef,
+    ResourceScope, ReviewVerdict, RiskClass, RunActV1, Tier,
 };
 use redlatch_types::{Bytes, Canonical, Digest, EventId, IntentDigest, NotCanonical, SubjectId};
 
@@ -117,8 +117,8 @@ impl Cases {
         let (state, position) = (&before.authority, before.log.frontier.size());
         if let Event::ConstitutionAmended(next) = event {
             for role in CaseRole::ALL {
-                let [old, new] = [state.evidence_rule(), next.evidence_optional.as_deref()]
-                    .map(|it| Some(it?.spec(*role)));
+                let [old, new] =
+                    [state.evidence_rule(), next.evidence_optional.as_deref()].map(|it| Some(it?.spec(*role)));
                 if old != new && !Bug::SpecFollowsCases.planted() {
                     self.ratified.insert(*role, position);
                 }
@@ -136,10 +136,7 @@ impl Cases {
         match event {
             // One decline counts until persons approve, so an agent cannot hide it by a withdrawal.
             Event::DeclineRecorded(intent, ..) => {
-                _ = self
-                    .decided(state, position, intent)?
-                    .error
-                    .get_or_insert(position)
+                _ = self.decided(state, position, intent)?.error.get_or_insert(position)
             }
             Event::Authorized(it) => {
                 let action = self.decided(state, position, &it.decision.binding.intent_digest)?;
@@ -148,26 +145,13 @@ impl Cases {
             Event::EffectReported(id, OutcomeKind::Done, ..)
             | Event::EffectResolved(id, OutcomeKind::Done, _)
             | Event::Activated(id, ..) => {
-                let intent = &state
-                    .transactions
-                    .get(id)?
-                    .transaction
-                    .binding
-                    .intent_digest;
+                let intent = &state.transactions.get(id)?.transaction.binding.intent_digest;
                 self.action(intent)?.done_at = Some(state.clock.state_time);
             }
-            Event::RollbackOrdered(order) => {
-                _ = self
-                    .action(&order.intent_digest)?
-                    .error
-                    .get_or_insert(position)
-            }
+            Event::RollbackOrdered(order) => _ = self.action(&order.intent_digest)?.error.get_or_insert(position),
             Event::Mission(event) => {
                 if let MissionBasis::Command(origin) = &event.basis
-                    && let MissionActV1::Run(_, act) =
-                        MissionCommandV1::from_canonical(&origin.payload.0)
-                            .ok()?
-                            .act
+                    && let MissionActV1::Run(_, act) = MissionCommandV1::from_canonical(&origin.payload.0).ok()?.act
                     && let RunActV1::Review(commit, ..) = *act
                 {
                     self.shown.insert((origin.subject_id.clone(), commit));
@@ -187,20 +171,12 @@ impl Cases {
         Some(())
     }
 
-    fn follow_act(
-        &mut self,
-        before: &State,
-        act: &EvidenceActV1,
-        origin: &Origination,
-    ) -> Option<()> {
+    fn follow_act(&mut self, before: &State, act: &EvidenceActV1, origin: &Origination) -> Option<()> {
         let (state, position) = (&before.authority, before.log.frontier.size());
         let signer = origin.subject_id.clone();
         match act {
             EvidenceActV1::Request(cohort) => {
-                let (spec, now) = (
-                    state.evidence_rule()?.spec(cohort.role),
-                    state.clock.state_time,
-                );
+                let (spec, now) = (state.evidence_rule()?.spec(cohort.role), state.clock.state_time);
                 let answer = MeasurementV1 {
                     cohort: cohort.clone(),
                     spec_digest: spec.digest(),
@@ -219,21 +195,10 @@ impl Cases {
                 }
             }
             EvidenceActV1::MarkWrong(intent, agent, _) => {
-                _ = self
-                    .action(intent)
-                    .filter(|it| it.agent == *agent)?
-                    .error
-                    .get_or_insert(position)
+                _ = self.action(intent).filter(|it| it.agent == *agent)?.error.get_or_insert(position)
             }
             EvidenceActV1::Seal(intent, _) => {
-                let commit = state
-                    .intents
-                    .get(intent)?
-                    .intent
-                    .payload
-                    .land()?
-                    .new
-                    .clone();
+                let commit = state.intents.get(intent)?.intent.payload.land()?.new.clone();
                 self.sealed.insert((signer, *intent), commit);
             }
             EvidenceActV1::Reveal(intent, review, _) => {
@@ -251,31 +216,20 @@ impl Cases {
     }
 
     /// The action of an intent. Adds it at its first decision or decline.
-    fn decided(
-        &mut self,
-        state: &Authority,
-        position: u64,
-        digest: &IntentDigest,
-    ) -> Option<&mut Action> {
+    fn decided(&mut self, state: &Authority, position: u64, digest: &IntentDigest) -> Option<&mut Action> {
         if self.by_intent.contains_key(digest) {
             return self.action(digest);
         }
-        let (intent, constitution) = (
-            &state.intents.get(digest)?.intent,
-            &state.governance.as_ref()?.constitution,
-        );
-        let mut blocks = intent.blocks.iter().filter_map(|it| {
-            constitution.block(&intent.payload.land()?.resource.repository, &it.scope.name)
-        });
-        let hidden = state
-            .evidence_rule()?
-            .reviewers
+        let (intent, constitution) = (&state.intents.get(digest)?.intent, &state.governance.as_ref()?.constitution);
+        let mut blocks = intent
+            .blocks
             .iter()
-            .filter_map(|reviewer| {
-                let commit = self.sealed.get(&(reviewer.clone(), *digest))?;
-                let is_hidden = !self.shown.contains(&(reviewer.clone(), commit.clone()));
-                (is_hidden || Bug::VerdictShownEarly.planted()).then(|| (reviewer.clone(), None))
-            });
+            .filter_map(|it| constitution.block(&intent.payload.land()?.resource.repository, &it.scope.name));
+        let hidden = state.evidence_rule()?.reviewers.iter().filter_map(|reviewer| {
+            let commit = self.sealed.get(&(reviewer.clone(), *digest))?;
+            let is_hidden = !self.shown.contains(&(reviewer.clone(), commit.clone()));
+            (is_hidden || Bug::VerdictShownEarly.planted()).then(|| (reviewer.clone(), None))
+        });
         let action = Action {
             position,
             agent: intent.measured_subject().clone(),
@@ -300,38 +254,22 @@ impl Cases {
 
     /// The measurement that answers a request. `None` before its leaf, and after the next request for the cohort.
     pub fn answer(&self, cohort: &Digest, request: EventId) -> Option<&MeasurementV1> {
-        self.answers
-            .get(cohort)
-            .filter(|it| it.request_id == request)
+        self.answers.get(cohort).filter(|it| it.request_id == request)
     }
 
     fn first_leaf(&self, cohort: &CohortV1) -> u64 {
-        let demoted = self
-            .demoted
-            .get(&cohort.subject_id)
-            .filter(|_| cohort.role == CaseRole::Agent);
-        self.ratified
-            .get(&cohort.role)
-            .max(demoted)
-            .copied()
-            .unwrap_or(0)
+        let demoted = self.demoted.get(&cohort.subject_id).filter(|_| cohort.role == CaseRole::Agent);
+        self.ratified.get(&cohort.role).max(demoted).copied().unwrap_or(0)
     }
 
     /// The counts for each part of a cohort, at state time `now`.
     pub fn counts(&self, cohort: &CohortV1, spec: &MetricSpecV1, now: u64) -> Vec<CaseCountsV1> {
         let first_leaf = self.first_leaf(cohort);
-        cohort
-            .parts()
-            .map(|part| count(self.distinct(cohort, part), first_leaf, cohort, spec, now))
-            .collect()
+        cohort.parts().map(|part| count(self.distinct(cohort, part), first_leaf, cohort, spec, now)).collect()
     }
 
     /// One action for each commit in the range: its first error, or else its first effect.
-    fn distinct(
-        &self,
-        cohort: &CohortV1,
-        (class, scope): (ActionClass, &ResourceScope),
-    ) -> Vec<&Action> {
+    fn distinct(&self, cohort: &CohortV1, (class, scope): (ActionClass, &ResourceScope)) -> Vec<&Action> {
         let first_leaf = self.first_leaf(cohort);
         let is_own = |it: &Action| match cohort.role {
             CaseRole::Agent => it.agent == cohort.subject_id,
@@ -345,9 +283,8 @@ impl Cases {
         let is_error = |it: &Action| it.error >= Some(first_leaf) && it.position >= oldest;
         let mut distinct: BTreeMap<Digest, &Action> = BTreeMap::new();
         for it in &self.actions {
-            let is_covered = it.class == class
-                && cohort.risk_domains.contains(&it.risk)
-                && it.resource.covered_by(scope);
+            let is_covered =
+                it.class == class && cohort.risk_domains.contains(&it.risk) && it.resource.covered_by(scope);
             if is_covered && is_own(it) && it.done_at.or(it.error).is_some() {
                 let kept = distinct.entry(it.candidate).or_insert(it);
                 if is_error(it) && !is_error(kept) {
@@ -355,28 +292,19 @@ impl Cases {
                 }
             }
         }
-        distinct
-            .into_values()
-            .filter(|it| it.position >= first_leaf || is_error(it))
-            .collect()
+        distinct.into_values().filter(|it| it.position >= first_leaf || is_error(it)).collect()
     }
 
     /// The agents that act alone and have too many errors, each with their number. Runners report these to the sentinel.
     pub fn demotions(&self, state: &Authority) -> BTreeMap<SubjectId, u64> {
         let now = state.clock.state_time;
-        let grants = state
-            .governance
-            .iter()
-            .flat_map(|it| it.grants.values())
-            .map(|it| &it.grant);
-        let failing = grants
-            .filter(|it| it.max_tier >= Tier::A3 && now < it.expires_at)
-            .filter_map(|grant| {
-                let spec = &state.evidence_rule()?.agent_spec;
-                let counts = self.counts(&CohortV1::of_grant(grant), spec, now);
-                let failed = counts.iter().find(|it| has_too_many_errors(spec, it))?;
-                Some((grant.subject_id.clone(), failed.recent_errors))
-            });
+        let grants = state.governance.iter().flat_map(|it| it.grants.values()).map(|it| &it.grant);
+        let failing = grants.filter(|it| it.max_tier >= Tier::A3 && now < it.expires_at).filter_map(|grant| {
+            let spec = &state.evidence_rule()?.agent_spec;
+            let counts = self.counts(&CohortV1::of_grant(grant), spec, now);
+            let failed = counts.iter().find(|it| has_too_many_errors(spec, it))?;
+            Some((grant.subject_id.clone(), failed.recent_errors))
+        });
         failing.collect()
     }
 
@@ -386,14 +314,8 @@ impl Cases {
             return Vec::new();
         };
         let grants = || governance.grants.values();
-        let mut cohorts =
-            Vec::from_iter(grants().map(|it| (CohortV1::of_grant(&it.grant), Some(it))));
-        cohorts.extend(
-            governance
-                .reviewer_cohorts()
-                .into_iter()
-                .map(|it| (it, None)),
-        );
+        let mut cohorts = Vec::from_iter(grants().map(|it| (CohortV1::of_grant(&it.grant), Some(it))));
+        cohorts.extend(governance.reviewer_cohorts().into_iter().map(|it| (it, None)));
         let agents = governance.subjects.values().filter(|it| {
             it.actor_kind == ActorKind::Agent
                 && it.revoked_at_optional.is_none()
@@ -401,24 +323,14 @@ impl Cases {
         });
         for agent in agents {
             let name = &agent.subject_id;
-            let has_grant = |realm| {
-                grants().any(|it| it.grant.subject_id == *name && it.grant.reaches_into(realm))
-            };
-            let others = agent
-                .scopes
-                .iter()
-                .filter(|it| it.as_str() != ORGANISM_REALM && !has_grant(*it));
-            cohorts
-                .extend(others.map(|it| (CohortV1::of_landings(name, CaseRole::Agent, it), None)));
+            let has_grant = |realm| grants().any(|it| it.grant.subject_id == *name && it.grant.reaches_into(realm));
+            let others = agent.scopes.iter().filter(|it| it.as_str() != ORGANISM_REALM && !has_grant(*it));
+            cohorts.extend(others.map(|it| (CohortV1::of_landings(name, CaseRole::Agent, it), None)));
         }
         let mut standings = Vec::new();
         for (cohort, grant) in &cohorts {
             let (role, spec) = (cohort.role, rule.spec(cohort.role));
-            for ((action, resources), counts) in
-                cohort
-                    .parts()
-                    .zip(self.counts(cohort, spec, state.clock.state_time))
-            {
+            for ((action, resources), counts) in cohort.parts().zip(self.counts(cohort, spec, state.clock.state_time)) {
                 standings.push(Standing {
                     subject: cohort.subject_id.clone(),
                     role,
@@ -436,13 +348,7 @@ impl Cases {
     }
 }
 
-fn count(
-    mut actions: Vec<&Action>,
-    first_leaf: u64,
-    cohort: &CohortV1,
-    spec: &MetricSpecV1,
-    now: u64,
-) -> CaseCountsV1 {
+fn count(mut actions: Vec<&Action>, first_leaf: u64, cohort: &CohortV1, spec: &MetricSpecV1, now: u64) -> CaseCountsV1 {
     let mut counts = CaseCountsV1::default();
     let recent_max = RECENT_ACTIONS.max(spec.cases_min.saturating_mul(2));
     // An error is recent when it is found, however old its action is.
@@ -453,9 +359,7 @@ fn count(
             counts.recent += 1;
             counts.recent_errors += u64::from(is_error);
         }
-        let has_stood = it
-            .done_at
-            .is_some_and(|at| now.saturating_sub(at) / 1_000 >= spec.reversal_seconds)
+        let has_stood = it.done_at.is_some_and(|at| now.saturating_sub(at) / 1_000 >= spec.reversal_seconds)
             || Bug::WindowIgnored.planted();
         let is_approval = match it.verdicts.get(&cohort.subject_id).copied().flatten() {
             _ if is_agent => Some(it.is_approved),

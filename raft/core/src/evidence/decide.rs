@@ -1,12 +1,10 @@
 //! Checks changes of the rule, and what clients sign about evidence.
 
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::limits::{
-    COHORT_PARTS_MAX, MEASUREMENTS_MAX, MISSION_BYTES_MAX, SEALS_PER_REVIEWER_MAX,
-};
+use redlatch_types::limits::{COHORT_PARTS_MAX, MEASUREMENTS_MAX, MISSION_BYTES_MAX, SEALS_PER_REVIEWER_MAX};
 use redlatch_types::records::{
-    ActorKind, AuthorityVariant, CaseRole, ClientIdentityV1, CohortV1, ConstitutionV1,
-    EvidenceActV1, EvidenceRuleV1, MeasurementV1, ORGANISM_REALM, ReleaseTermsV1,
+    ActorKind, AuthorityVariant, CaseRole, ClientIdentityV1, CohortV1, ConstitutionV1, EvidenceActV1, EvidenceRuleV1,
+    MeasurementV1, ORGANISM_REALM, ReleaseTermsV1,
 };
 use redlatch_types::{Canonical, Digest, IntentDigest, Refusal, SubjectId};
 
@@ -26,40 +24,21 @@ impl EnvelopeFields for EvidenceActV1 {
 }
 
 /// The next constitution, with another evidence rule or with none.
-pub(crate) fn with_rule(
-    governance: &Governance,
-    rule: Option<&EvidenceRuleV1>,
-) -> Result<ConstitutionV1, Refusal> {
+pub(crate) fn with_rule(governance: &Governance, rule: Option<&EvidenceRuleV1>) -> Result<ConstitutionV1, Refusal> {
     ensure(governance.evidence_rule() != rule, Refusal::WrongState)?;
     if let Some(rule) = rule {
         rule.validate().map_err(|_| Refusal::KernelFloor)?;
         check_parties(governance, &rule.runners, &rule.reviewers)?;
-        rule.releases
-            .iter()
-            .try_for_each(|it| check_parties(governance, &it.runners, &it.reviewers))?;
+        rule.releases.iter().try_for_each(|it| check_parties(governance, &it.runners, &it.reviewers))?;
     }
-    Ok(ConstitutionV1 {
-        evidence_optional: rule.cloned().map(Box::new),
-        ..governance.constitution.successor()
-    })
+    Ok(ConstitutionV1 { evidence_optional: rule.cloned().map(Box::new), ..governance.constitution.successor() })
 }
 
-fn check_parties(
-    governance: &Governance,
-    runners: &[SubjectId],
-    reviewers: &[SubjectId],
-) -> Result<(), Refusal> {
+fn check_parties(governance: &Governance, runners: &[SubjectId], reviewers: &[SubjectId]) -> Result<(), Refusal> {
     let are = |names: &[SubjectId], kind| {
-        names.iter().all(|it| {
-            governance
-                .enrolled(it)
-                .is_some_and(|it| it.actor_kind == kind)
-        })
+        names.iter().all(|it| governance.enrolled(it).is_some_and(|it| it.actor_kind == kind))
     };
-    ensure(
-        are(runners, ActorKind::Runner) && are(reviewers, ActorKind::Agent),
-        Refusal::Unauthorized,
-    )
+    ensure(are(runners, ActorKind::Runner) && are(reviewers, ActorKind::Agent), Refusal::Unauthorized)
 }
 
 /// Refuses the mission of a release that could never be promoted. `authors` are its proposer and its agent.
@@ -71,13 +50,9 @@ pub(crate) fn check_release_terms(
     ensure(governance.permits_release(terms), Refusal::NotMeasured)?;
     for names in [&terms.runners, &terms.reviewers] {
         let enrolled = names.iter().filter_map(|it| governance.enrolled(it));
-        let able =
-            Vec::from_iter(enrolled.filter(|it| it.scopes.contains(&terms.branch.repository)));
+        let able = Vec::from_iter(enrolled.filter(|it| it.scopes.contains(&terms.branch.repository)));
         ensure(!able.is_empty(), Refusal::Unauthorized)?;
-        ensure(
-            able.iter().any(|it| is_apart(governance, it, authors)),
-            Refusal::SelfAuthorization,
-        )?;
+        ensure(able.iter().any(|it| is_apart(governance, it, authors)), Refusal::SelfAuthorization)?;
     }
     Ok(())
 }
@@ -88,10 +63,7 @@ pub(crate) fn command(state: &Authority, command: &ClientCommand<EvidenceActV1>)
         ClientCheck::Repeat(accepted) => return Ok((Vec::new(), accepted)),
         ClientCheck::New(subject) => subject,
     };
-    ensure(
-        command.payload_bytes.0.len() <= MISSION_BYTES_MAX,
-        Refusal::LimitExceeded,
-    )?;
+    ensure(command.payload_bytes.0.len() <= MISSION_BYTES_MAX, Refusal::LimitExceeded)?;
     let (act, name) = (&command.payload, &caller.subject_id);
     match act {
         EvidenceActV1::Request(cohort) => check_request(state, caller, cohort)?,
@@ -102,21 +74,9 @@ pub(crate) fn command(state: &Authority, command: &ClientCommand<EvidenceActV1>)
         }
         EvidenceActV1::Seal(intent, _) => check_sealer(state, caller, intent)?,
         EvidenceActV1::Reveal(intent, review, salt) => {
-            let (seal, _) = state
-                .evidence
-                .seals
-                .get(&(name.clone(), *intent))
-                .ok_or(Refusal::WrongState)?;
-            require(
-                !is_undecided(state, intent),
-                Refusal::WrongState,
-                Bug::VerdictShownEarly,
-            )?;
-            require(
-                review.seal(&intent.0, name, salt) == *seal,
-                Refusal::CandidateMismatch,
-                Bug::AnyVerdictOpens,
-            )?;
+            let (seal, _) = state.evidence.seals.get(&(name.clone(), *intent)).ok_or(Refusal::WrongState)?;
+            require(!is_undecided(state, intent), Refusal::WrongState, Bug::VerdictShownEarly)?;
+            require(review.seal(&intent.0, name, salt) == *seal, Refusal::CandidateMismatch, Bug::AnyVerdictOpens)?;
         }
         EvidenceActV1::Gate(..) | EvidenceActV1::Review(..) => {
             let candidate = state.open_candidate().ok_or(Refusal::UnknownMission)?;
@@ -130,10 +90,7 @@ pub(crate) fn command(state: &Authority, command: &ClientCommand<EvidenceActV1>)
     }
     let origin = origination(command, name);
     let accepted = Accepted::Evidence(origin.payload_digest);
-    Ok((
-        vec![Event::Evidence(Box::new(act.clone()), origin)],
-        accepted,
-    ))
+    Ok((vec![Event::Evidence(Box::new(act.clone()), origin)], accepted))
 }
 
 fn rule(state: &Authority) -> Result<&EvidenceRuleV1, Refusal> {
@@ -146,10 +103,7 @@ fn is_apart<'a>(
     subject: &ClientIdentityV1,
     others: impl IntoIterator<Item = &'a SubjectId>,
 ) -> bool {
-    others
-        .into_iter()
-        .filter_map(|it| governance.subjects.get(it))
-        .all(|it| it.person() != subject.person())
+    others.into_iter().filter_map(|it| governance.subjects.get(it)).all(|it| it.person() != subject.person())
 }
 
 /// Refuses a signer that a stop covers. Its key may be the reason for the stop.
@@ -159,34 +113,21 @@ fn check_not_stopped(state: &Authority, signer: &ClientIdentityV1) -> Result<(),
 }
 
 /// A request replaces the open one, so only a subject that can use the answer may send it.
-fn check_request(
-    state: &Authority,
-    caller: &ClientIdentityV1,
-    cohort: &CohortV1,
-) -> Result<(), Refusal> {
+fn check_request(state: &Authority, caller: &ClientIdentityV1, cohort: &CohortV1) -> Result<(), Refusal> {
     rule(state)?;
-    let release = state
-        .open_candidate()
-        .and_then(|it| state.mission(it.mission));
+    let release = state.open_candidate().and_then(|it| state.mission(it.mission));
     let may_ask = caller.scopes.iter().any(|it| it.as_str() == ORGANISM_REALM)
-        || cohort.role == CaseRole::Reviewer
-            && release.is_some_and(|it| it.agent == caller.subject_id);
+        || cohort.role == CaseRole::Reviewer && release.is_some_and(|it| it.agent == caller.subject_id);
     ensure(may_ask, Refusal::Unauthorized)?;
     let governance = governance(state)?;
     let is_known = match cohort.role {
-        CaseRole::Agent => governance
-            .grants
-            .values()
-            .any(|it| CohortV1::of_grant(&it.grant) == *cohort),
+        CaseRole::Agent => governance.grants.values().any(|it| CohortV1::of_grant(&it.grant) == *cohort),
         CaseRole::Reviewer => governance.reviewer_cohorts().contains(cohort),
     };
     ensure(is_known, Refusal::StaleScope)?;
     let kept = &state.evidence.measurings;
     let has_room = kept.len() < MEASUREMENTS_MAX || kept.contains_key(&cohort.digest());
-    ensure(
-        has_room && (1..=COHORT_PARTS_MAX).contains(&cohort.parts().count()),
-        Refusal::LimitExceeded,
-    )
+    ensure(has_room && (1..=COHORT_PARTS_MAX).contains(&cohort.parts().count()), Refusal::LimitExceeded)
 }
 
 /// Checks that a runner may answer a request. The two runners and the measured subject belong to three persons.
@@ -195,33 +136,16 @@ pub(super) fn check_measurer(
     runner: &ClientIdentityV1,
     measuring: &Measuring,
 ) -> Result<(), Refusal> {
-    let is_listed =
-        runner.actor_kind == ActorKind::Runner && rule(state)?.runners.contains(&runner.subject_id);
+    let is_listed = runner.actor_kind == ActorKind::Runner && rule(state)?.runners.contains(&runner.subject_id);
     require(is_listed, Refusal::Unauthorized, Bug::AnybodyMeasures)?;
     ensure(measuring.is_open(), Refusal::AlreadySpent)?;
-    let others = measuring
-        .reports
-        .iter()
-        .map(|(it, _)| it)
-        .chain([&measuring.cohort.subject_id]);
-    require(
-        is_apart(governance(state)?, runner, others),
-        Refusal::SelfAuthorization,
-        Bug::AnybodyMeasures,
-    )?;
+    let others = measuring.reports.iter().map(|(it, _)| it).chain([&measuring.cohort.subject_id]);
+    require(is_apart(governance(state)?, runner, others), Refusal::SelfAuthorization, Bug::AnybodyMeasures)?;
     check_not_stopped(state, runner)
 }
 
-fn check_measurement(
-    state: &Authority,
-    runner: &ClientIdentityV1,
-    it: &MeasurementV1,
-) -> Result<(), Refusal> {
-    let measuring = state
-        .evidence
-        .measurings
-        .get(&it.cohort.digest())
-        .ok_or(Refusal::Expired)?;
+fn check_measurement(state: &Authority, runner: &ClientIdentityV1, it: &MeasurementV1) -> Result<(), Refusal> {
+    let measuring = state.evidence.measurings.get(&it.cohort.digest()).ok_or(Refusal::Expired)?;
     check_measurer(state, runner, measuring)?;
     let is_answer = it.request_id == measuring.request_id
         && it.expires_at == measuring.expires_at
@@ -242,18 +166,12 @@ fn check_mark(
     rule(state)?;
     ensure(!is_undecided(state, intent), Refusal::WrongState)?;
     let is_of_agent = governance(state)?.subjects.contains_key(agent)
-        && state
-            .intents
-            .get(intent)
-            .is_none_or(|it| it.intent.measured_subject() == agent);
+        && state.intents.get(intent).is_none_or(|it| it.intent.measured_subject() == agent);
     ensure(is_of_agent, Refusal::CandidateMismatch)
 }
 
 pub(super) fn is_undecided(state: &Authority, intent: &IntentDigest) -> bool {
-    state
-        .intents
-        .get(intent)
-        .is_some_and(|it| it.stage == IntentStage::Frozen)
+    state.intents.get(intent).is_some_and(|it| it.stage == IntentStage::Frozen)
 }
 
 /// Checks that a reviewer may seal a verdict on this intent: a landing that persons decide, and have not answered.
@@ -263,41 +181,20 @@ pub(super) fn check_sealer(
     digest: &IntentDigest,
 ) -> Result<(), Refusal> {
     let (rule, name) = (rule(state)?, &reviewer.subject_id);
-    let intent = &state
-        .intents
-        .get(digest)
-        .ok_or(Refusal::UnknownIntent)?
-        .intent;
-    let is_case =
-        rule.hides_verdicts && intent.required_authority_variant == AuthorityVariant::Human;
-    let land = intent
-        .payload
-        .land()
-        .filter(|_| is_case)
-        .ok_or(Refusal::WrongState)?;
+    let intent = &state.intents.get(digest).ok_or(Refusal::UnknownIntent)?.intent;
+    let is_case = rule.hides_verdicts && intent.required_authority_variant == AuthorityVariant::Human;
+    let land = intent.payload.land().filter(|_| is_case).ok_or(Refusal::WrongState)?;
     ensure(
         rule.reviewers.contains(name) && reviewer.scopes.contains(&land.resource.repository),
         Refusal::Unauthorized,
     )?;
-    ensure(
-        is_apart(governance(state)?, reviewer, [&intent.caller_subject_id]),
-        Refusal::SelfAuthorization,
-    )?;
+    ensure(is_apart(governance(state)?, reviewer, [&intent.caller_subject_id]), Refusal::SelfAuthorization)?;
     let is_first = is_undecided(state, digest) && state.answers_of(*digest).next().is_none();
     require(is_first, Refusal::WrongState, Bug::VerdictSealedLate)?;
     let seals = &state.evidence.seals;
-    ensure(
-        !seals.contains_key(&(name.clone(), *digest)),
-        Refusal::AlreadySpent,
-    )?;
-    ensure(
-        seals.keys().filter(|(it, _)| it == name).count() < SEALS_PER_REVIEWER_MAX,
-        Refusal::LimitExceeded,
-    )?;
-    [name, &intent.caller_subject_id]
-        .into_iter()
-        .find_map(|it| state.check_stopped_by(land, it))
-        .map_or(Ok(()), Err)
+    ensure(!seals.contains_key(&(name.clone(), *digest)), Refusal::AlreadySpent)?;
+    ensure(seals.keys().filter(|(it, _)| it == name).count() < SEALS_PER_REVIEWER_MAX, Refusal::LimitExceeded)?;
+    [name, &intent.caller_subject_id].into_iter().find_map(|it| state.check_stopped_by(land, it)).map_or(Ok(()), Err)
 }
 
 /// Checks that a runner or reviewer is independent of the release's authors.
@@ -307,23 +204,10 @@ pub(super) fn check_attester(
     kind: ActorKind,
     candidate: &Candidate,
 ) -> Result<(), Refusal> {
-    let is_able = signer.actor_kind == kind
-        && signer
-            .scopes
-            .contains(&candidate.manifest.terms.branch.repository);
+    let is_able = signer.actor_kind == kind && signer.scopes.contains(&candidate.manifest.terms.branch.repository);
     ensure(is_able, Refusal::Unauthorized)?;
-    let mission = state
-        .mission(candidate.mission)
-        .ok_or(Refusal::UnknownMission)?;
-    let authors = [
-        &mission.proposer,
-        &mission.scope.first_agent,
-        &mission.agent,
-    ];
-    require(
-        is_apart(governance(state)?, signer, authors),
-        Refusal::SelfAuthorization,
-        Bug::AnybodyAttests,
-    )?;
+    let mission = state.mission(candidate.mission).ok_or(Refusal::UnknownMission)?;
+    let authors = [&mission.proposer, &mission.scope.first_agent, &mission.agent];
+    require(is_apart(governance(state)?, signer, authors), Refusal::SelfAuthorization, Bug::AnybodyAttests)?;
     check_not_stopped(state, signer)
 }

@@ -2,9 +2,9 @@
 
 use redlatch_types::limits::EVIDENCE_LEVEL;
 use redlatch_types::records::{
-    ActionClass, ActionPayload, AuthorityVariant, AutonomyGrantV1, CaseRole, CohortV1, GitRef,
-    GrantPayload, MeasuredV1, MeasurementV1, Mode, ORGANISM_REALM, ProposalV1, RELEASES,
-    ReleaseChannel, ReleaseTermsV1, ResourceRef, SovereignActionIntentV1, SubjectPayload, Tier,
+    ActionClass, ActionPayload, AuthorityVariant, AutonomyGrantV1, CaseRole, CohortV1, GitRef, GrantPayload,
+    MeasuredV1, MeasurementV1, Mode, ORGANISM_REALM, ProposalV1, RELEASES, ReleaseChannel, ReleaseTermsV1, ResourceRef,
+    SovereignActionIntentV1, SubjectPayload, Tier,
 };
 use redlatch_types::{GrantId, MissionId, Name, Refusal, SubjectId};
 
@@ -23,14 +23,10 @@ pub enum Missing {
     #[error("{0} needs {2} for {1}")]
     Cases(SubjectId, String, Shortfall),
     /// The grant of this subject has delegates.
-    #[error(
-        "the cases of {0} prove nothing about its delegates: give each agent a grant of its own"
-    )]
+    #[error("the cases of {0} prove nothing about its delegates: give each agent a grant of its own")]
     Delegates(SubjectId),
     /// No agent can be measured for this mode.
-    #[error(
-        "no agent has a grant for {0}, so nothing can be measured: give a first grant in that mode"
-    )]
+    #[error("no agent has a grant for {0}, so nothing can be measured: give a first grant in that mode")]
     Grant(Mode),
     /// No reviewer can be measured.
     #[error("this needs a calibrated reviewer, and the evidence rule lists none for it")]
@@ -39,9 +35,7 @@ pub enum Missing {
     #[error("only the open mission of a release promotes it: run redlatch release new")]
     Release,
     /// The rule has other terms for this release, or the release has no candidate.
-    #[error(
-        "release {0} has no candidate with the gates, runners and reviewers of the evidence rule"
-    )]
+    #[error("release {0} has no candidate with the gates, runners and reviewers of the evidence rule")]
     Terms(Name),
     /// The promotion names another digest.
     #[error("the promotion does not name the manifest that was tested")]
@@ -96,36 +90,22 @@ type Demand = (Vec<CohortV1>, Missing);
 
 fn demand_of(grant: &AutonomyGrantV1) -> Demand {
     let is_own = grant.delegate_subject_ids.is_empty() || Bug::DelegatesUnmeasured.planted();
-    (
-        Vec::from_iter(is_own.then(|| CohortV1::of_grant(grant))),
-        Missing::Delegates(grant.subject_id.clone()),
-    )
+    (Vec::from_iter(is_own.then(|| CohortV1::of_grant(grant))), Missing::Delegates(grant.subject_id.clone()))
 }
 
 impl Governance {
     /// One cohort for each reviewer of the rule in each of its repositories.
     pub fn reviewer_cohorts(&self) -> Vec<CohortV1> {
-        let listed = self
-            .evidence_rule()
-            .into_iter()
-            .flat_map(|it| &it.reviewers);
-        let cohorts = listed
-            .filter_map(|it| self.enrolled(it))
-            .flat_map(|reviewer| {
-                let repositories = reviewer
-                    .scopes
-                    .iter()
-                    .filter(|it| it.as_str() != ORGANISM_REALM);
-                repositories
-                    .map(|it| CohortV1::of_landings(&reviewer.subject_id, CaseRole::Reviewer, it))
-            });
+        let listed = self.evidence_rule().into_iter().flat_map(|it| &it.reviewers);
+        let cohorts = listed.filter_map(|it| self.enrolled(it)).flat_map(|reviewer| {
+            let repositories = reviewer.scopes.iter().filter(|it| it.as_str() != ORGANISM_REALM);
+            repositories.map(|it| CohortV1::of_landings(&reviewer.subject_id, CaseRole::Reviewer, it))
+        });
         cohorts.collect()
     }
 
     pub(super) fn permits_release(&self, terms: &ReleaseTermsV1) -> bool {
-        self.evidence_rule()
-            .is_none_or(|it| it.releases.contains(terms))
-            || Bug::ReleasePicksItsGates.planted()
+        self.evidence_rule().is_none_or(|it| it.releases.contains(terms)) || Bug::ReleasePicksItsGates.planted()
     }
 
     fn higher_mode(&self, payload: &ActionPayload) -> Option<Mode> {
@@ -151,10 +131,7 @@ impl Governance {
                 && it.max_tier >= Tier::A2
                 && now < it.expires_at
                 && it.action_classes.contains(&ActionClass::Land)
-                && it
-                    .resource_environment_scope
-                    .iter()
-                    .any(|it| resource.covered_by(it))
+                && it.resource_environment_scope.iter().any(|it| resource.covered_by(it))
         };
         self.evidence_rule().is_none()
             || mode == Mode::HumanGated
@@ -166,45 +143,24 @@ impl Governance {
     fn grant_demands(&self, change: &GrantPayload) -> Vec<Demand> {
         let kept = |id: &GrantId, tier: Option<Tier>| {
             let grant = &self.grants.get(id)?.grant;
-            (tier.unwrap_or(grant.max_tier) >= Tier::A3 && !Bug::RestoredUnmeasured.planted())
-                .then(|| demand_of(grant))
+            (tier.unwrap_or(grant.max_tier) >= Tier::A3 && !Bug::RestoredUnmeasured.planted()).then(|| demand_of(grant))
         };
         match change {
-            GrantPayload::Promote(it)
-                if it.grant.max_tier > Tier::A1 && !Bug::PromotedUnmeasured.planted() =>
-            {
+            GrantPayload::Promote(it) if it.grant.max_tier > Tier::A1 && !Bug::PromotedUnmeasured.planted() => {
                 vec![demand_of(&it.grant)]
             }
             GrantPayload::Renew(it) => Vec::from_iter(kept(&it.grant_id, None)),
-            GrantPayload::Restore(it) => it
-                .grants
-                .iter()
-                .filter_map(|it| kept(&it.grant_id, Some(it.tier)))
-                .collect(),
-            GrantPayload::Promote(_) | GrantPayload::Demote(..) | GrantPayload::Revoke(_) => {
-                Vec::new()
-            }
+            GrantPayload::Restore(it) => it.grants.iter().filter_map(|it| kept(&it.grant_id, Some(it.tier))).collect(),
+            GrantPayload::Promote(_) | GrantPayload::Demote(..) | GrantPayload::Revoke(_) => Vec::new(),
         }
     }
 
     /// A mode needs the cases of every grant that it would let act alone, and of at least one grant.
     fn mode_demands(&self, mode: Mode, now: u64) -> Vec<Demand> {
-        let grants = self
-            .grants
-            .values()
-            .map(|it| &it.grant)
-            .filter(|it| it.mode == mode && now < it.expires_at);
-        let mut demands = Vec::from_iter(
-            grants
-                .clone()
-                .filter(|it| it.max_tier >= Tier::A3)
-                .map(demand_of),
-        );
+        let grants = self.grants.values().map(|it| &it.grant).filter(|it| it.mode == mode && now < it.expires_at);
+        let mut demands = Vec::from_iter(grants.clone().filter(|it| it.max_tier >= Tier::A3).map(demand_of));
         if demands.is_empty() {
-            demands.push((
-                grants.map(CohortV1::of_grant).collect(),
-                Missing::Grant(mode),
-            ));
+            demands.push((grants.map(CohortV1::of_grant).collect(), Missing::Grant(mode)));
         }
         if mode == Mode::FullAutonomy && !Bug::ReviewerUncalibrated.planted() {
             demands.push((self.reviewer_cohorts(), Missing::Reviewer));
@@ -215,11 +171,7 @@ impl Governance {
 
 impl Authority {
     fn demands(&self, payload: &ActionPayload, by_persons: bool) -> Vec<Demand> {
-        let Some(governance) = self
-            .governance
-            .as_ref()
-            .filter(|it| it.evidence_rule().is_some())
-        else {
+        let Some(governance) = self.governance.as_ref().filter(|it| it.evidence_rule().is_some()) else {
             return Vec::new();
         };
         if let ActionPayload::GrantChange(change) = payload {
@@ -228,8 +180,7 @@ impl Authority {
             && !Bug::ModeUnmeasured.planted()
         {
             governance.mode_demands(mode, self.clock.state_time)
-        } else if let (ActionPayload::ReleasePromote(_), Some(candidate)) =
-            (payload, self.open_candidate())
+        } else if let (ActionPayload::ReleasePromote(_), Some(candidate)) = (payload, self.open_candidate())
             && !by_persons
             && !Bug::ReviewerUncalibrated.planted()
         {
@@ -247,11 +198,7 @@ impl Authority {
 
     /// The cohorts whose measurements an action can use. `by_persons` says whether persons decide it.
     pub fn cohorts_for(&self, payload: &ActionPayload, by_persons: bool) -> Vec<CohortV1> {
-        let mut cohorts = Vec::from_iter(
-            self.demands(payload, by_persons)
-                .into_iter()
-                .flat_map(|(it, _)| it),
-        );
+        let mut cohorts = Vec::from_iter(self.demands(payload, by_persons).into_iter().flat_map(|(it, _)| it));
         cohorts.sort_by_cached_key(CohortV1::digest);
         cohorts.dedup();
         cohorts
@@ -259,17 +206,13 @@ impl Authority {
 
     fn passed_measurement(&self, cohort: &CohortV1) -> Result<&MeasurementV1, Missing> {
         let kept = &self.evidence.measurings;
-        let measuring = kept.get(&cohort.digest()).or_else(|| {
-            kept.values()
-                .next()
-                .filter(|_| Bug::AnyCohortCounts.planted())
-        });
-        let agreed = measuring.and_then(|it| it.agreed.as_ref()).filter(|it| {
-            self.clock.state_time < it.expires_at || Bug::MeasurementNeverEnds.planted()
-        });
-        let (measurement, rule) = agreed
-            .zip(self.evidence_rule())
-            .ok_or_else(|| Missing::Measurement(cohort.subject_id.clone()))?;
+        let measuring =
+            kept.get(&cohort.digest()).or_else(|| kept.values().next().filter(|_| Bug::AnyCohortCounts.planted()));
+        let agreed = measuring
+            .and_then(|it| it.agreed.as_ref())
+            .filter(|it| self.clock.state_time < it.expires_at || Bug::MeasurementNeverEnds.planted());
+        let (measurement, rule) =
+            agreed.zip(self.evidence_rule()).ok_or_else(|| Missing::Measurement(cohort.subject_id.clone()))?;
         for ((action, scope), counts) in cohort.parts().zip(&measurement.counts) {
             if let Some(first) = shortfall(rule.spec(cohort.role), cohort.role, counts).first()
                 && !Bug::AnyCountsPass.planted()
@@ -286,55 +229,34 @@ impl Authority {
         let ResourceRef::External(resource) = payload.resource() else {
             return Ok(None);
         };
-        let open = self
-            .open_candidate()
-            .and_then(|it| Some((it, it.manifest.terms.channel_of(&resource)?)));
-        let (ActionPayload::ReleasePromote(swap), Some((candidate, channel))) = (payload, open)
-        else {
-            let is_release = payload.class() == ActionClass::ReleasePromote
-                || resource.path.as_str().starts_with(RELEASES);
+        let open = self.open_candidate().and_then(|it| Some((it, it.manifest.terms.channel_of(&resource)?)));
+        let (ActionPayload::ReleasePromote(swap), Some((candidate, channel))) = (payload, open) else {
+            let is_release =
+                payload.class() == ActionClass::ReleasePromote || resource.path.as_str().starts_with(RELEASES);
             let is_guarded = open.is_some() || is_release && self.evidence_rule().is_some();
-            return (!is_guarded || Bug::ReleaseWithoutManifest.planted())
-                .then_some(None)
-                .ok_or(Missing::Release);
+            return (!is_guarded || Bug::ReleaseWithoutManifest.planted()).then_some(None).ok_or(Missing::Release);
         };
         if swap.new != candidate.manifest.head() && !Bug::OtherBytesPromoted.planted() {
             return Err(Missing::Manifest);
         }
-        let is_due = channel == ReleaseChannel::Canary
-            || candidate.promoted.contains_key(&ReleaseChannel::Canary);
-        (is_due || Bug::StableBeforeCanary.planted())
-            .then_some(Some(candidate))
-            .ok_or(Missing::Canary)
+        let is_due = channel == ReleaseChannel::Canary || candidate.promoted.contains_key(&ReleaseChannel::Canary);
+        (is_due || Bug::StableBeforeCanary.planted()).then_some(Some(candidate)).ok_or(Missing::Canary)
     }
 
     /// The evidence that the journal has for an action. `None` if the action gives no autonomy and is no release.
     ///
     /// # Errors
     /// [`Missing`] names the first evidence that the action lacks.
-    pub fn evidence_for(
-        &self,
-        payload: &ActionPayload,
-        by_persons: bool,
-    ) -> Result<Option<MeasuredV1>, Missing> {
-        let Some(governance) = self
-            .governance
-            .as_ref()
-            .filter(|it| it.feature_level >= EVIDENCE_LEVEL && payload.land().is_none())
+    pub fn evidence_for(&self, payload: &ActionPayload, by_persons: bool) -> Result<Option<MeasuredV1>, Missing> {
+        let Some(governance) =
+            self.governance.as_ref().filter(|it| it.feature_level >= EVIDENCE_LEVEL && payload.land().is_none())
         else {
             return Ok(None);
         };
         let rule = governance.evidence_rule();
-        let for_mode = governance
-            .higher_mode(payload)
-            .and_then(|_| rule?.mode_release_optional.as_ref());
+        let for_mode = governance.higher_mode(payload).and_then(|_| rule?.mode_release_optional.as_ref());
         let candidate = match for_mode {
-            Some(name) => Some(
-                self.evidence
-                    .candidates
-                    .get(name)
-                    .ok_or_else(|| Missing::Terms(name.clone()))?,
-            ),
+            Some(name) => Some(self.evidence.candidates.get(name).ok_or_else(|| Missing::Terms(name.clone()))?),
             None => self.promoted_candidate(payload)?,
         };
         if let Some(candidate) = candidate {
@@ -347,10 +269,7 @@ impl Authority {
         }
         let mut measurements = Vec::new();
         for (cohorts, missing) in self.demands(payload, by_persons) {
-            let passed = cohorts
-                .iter()
-                .map(|it| self.passed_measurement(it))
-                .reduce(Result::or);
+            let passed = cohorts.iter().map(|it| self.passed_measurement(it)).reduce(Result::or);
             measurements.push(passed.unwrap_or(Err(missing))?.clone());
         }
         let gives_grant = matches!(payload, ActionPayload::SubjectChange(it)
@@ -359,15 +278,11 @@ impl Authority {
             payload.class(),
             ActionClass::GrantChange | ActionClass::ModeActivate | ActionClass::ReleasePromote
         );
-        Ok(
-            (gives_grant || is_measurable && !governance.is_lowered_by(payload)).then(|| {
-                MeasuredV1 {
-                    has_rule: rule.is_some(),
-                    measurements,
-                    manifest_optional: candidate.map(|it| it.manifest.clone()),
-                }
-            }),
-        )
+        Ok((gives_grant || is_measurable && !governance.is_lowered_by(payload)).then(|| MeasuredV1 {
+            has_rule: rule.is_some(),
+            measurements,
+            manifest_optional: candidate.map(|it| it.manifest.clone()),
+        }))
     }
 }
 
@@ -377,22 +292,12 @@ fn check(
     variant: AuthorityVariant,
     mission: Option<&MissionId>,
 ) -> Result<Option<MeasuredV1>, Refusal> {
-    let measured = state
-        .evidence_for(payload, variant == AuthorityVariant::Human)
-        .map_err(|it| it.refusal())?;
-    if payload.class().is_external()
-        && measured
-            .as_ref()
-            .is_some_and(|it| it.manifest_optional.is_some())
-    {
+    let measured = state.evidence_for(payload, variant == AuthorityVariant::Human).map_err(|it| it.refusal())?;
+    if payload.class().is_external() && measured.as_ref().is_some_and(|it| it.manifest_optional.is_some()) {
         let number = mission.and_then(MissionId::number);
         ensure(number == state.mission_in_slot(), Refusal::UnknownMission)?;
         let step = number.and_then(|it| state.mission(it)?.current_contract()?.landing_optional);
-        require(
-            step == Some(payload.resource().id()),
-            Refusal::StaleScope,
-            Bug::StableBeforeCanary,
-        )?;
+        require(step == Some(payload.resource().id()), Refusal::StaleScope, Bug::StableBeforeCanary)?;
     }
     Ok(measured)
 }
@@ -404,45 +309,21 @@ pub(crate) fn check_proposal(
     variant: AuthorityVariant,
 ) -> Result<Option<Box<MeasuredV1>>, Refusal> {
     let payload = &proposal.payload;
-    let measured = check(
-        state,
-        payload,
-        variant,
-        proposal.mission_id_optional.as_ref(),
-    )?;
+    let measured = check(state, payload, variant, proposal.mission_id_optional.as_ref())?;
     if let Some(rule) = state.evidence_rule()
         && governance(state)?.higher_mode(payload).is_some()
     {
-        let seconds = payload
-            .activates_at()
-            .saturating_sub(state.clock.state_time)
-            / 1_000;
-        require(
-            seconds >= rule.mode_delay_seconds,
-            Refusal::NotDue,
-            Bug::ModeUndelayed,
-        )?;
-        ensure(
-            payload.activates_at() < proposal.expires_at,
-            Refusal::Expired,
-        )?;
+        let seconds = payload.activates_at().saturating_sub(state.clock.state_time) / 1_000;
+        require(seconds >= rule.mode_delay_seconds, Refusal::NotDue, Bug::ModeUndelayed)?;
+        ensure(payload.activates_at() < proposal.expires_at, Refusal::Expired)?;
     }
     Ok(measured.map(Box::new))
 }
 
 /// Refuses a step of an intent whose evidence no longer holds.
-pub(crate) fn check_intent(
-    state: &Authority,
-    intent: &SovereignActionIntentV1,
-) -> Result<(), Refusal> {
+pub(crate) fn check_intent(state: &Authority, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
     if Bug::EvidenceCheckedOnce.planted() {
         return Ok(());
     }
-    check(
-        state,
-        &intent.payload,
-        intent.required_authority_variant,
-        intent.mission_id_optional.as_ref(),
-    )
-    .map(drop)
+    check(state, &intent.payload, intent.required_authority_variant, intent.mission_id_optional.as_ref()).map(drop)
 }

@@ -3,8 +3,7 @@
 use redlatch_types::event::{Accepted, Event, Origination};
 use redlatch_types::limits::{RELEASES_MAX, SEAL_TTL_MS};
 use redlatch_types::records::{
-    AutonomyGrantV1, CaseRole, EvidenceActV1, MissionChange, MissionEventV1, RedScope, ResourceRef,
-    ReviewVerdict, Tier,
+    AutonomyGrantV1, CaseRole, EvidenceActV1, MissionChange, MissionEventV1, RedScope, ResourceRef, ReviewVerdict, Tier,
 };
 use redlatch_types::{Digest, IntentDigest, SubjectId};
 
@@ -14,19 +13,12 @@ use crate::evolve::store_first_outcome;
 use crate::planted::Bug;
 
 /// Applies an act of a client.
-pub(crate) fn recorded(
-    state: &mut Authority,
-    act: &EvidenceActV1,
-    origin: &Origination,
-) -> Option<()> {
+pub(crate) fn recorded(state: &mut Authority, act: &EvidenceActV1, origin: &Origination) -> Option<()> {
     store_first_outcome(state, origin, Accepted::Evidence(origin.payload_digest));
     let signer = origin.subject_id.clone();
     match act {
         EvidenceActV1::Request(cohort) => {
-            let expires_at = state
-                .evidence_rule()?
-                .spec(cohort.role)
-                .expiry(state.clock.state_time);
+            let expires_at = state.evidence_rule()?.spec(cohort.role).expiry(state.clock.state_time);
             let kept = &mut state.evidence.measurings;
             let measuring = Measuring {
                 cohort: cohort.clone(),
@@ -48,32 +40,18 @@ pub(crate) fn recorded(
         }
         EvidenceActV1::MarkWrong(_, agent, _) => erred(state, agent, None),
         EvidenceActV1::Seal(intent, seal) => {
-            let expires_at = state
-                .intents
-                .get(intent)?
-                .intent
-                .expires_at
-                .saturating_add(SEAL_TTL_MS);
-            state
-                .evidence
-                .seals
-                .insert((signer, *intent), (*seal, expires_at));
+            let expires_at = state.intents.get(intent)?.intent.expires_at.saturating_add(SEAL_TTL_MS);
+            state.evidence.seals.insert((signer, *intent), (*seal, expires_at));
         }
         EvidenceActV1::Reveal(intent, ..) => _ = state.evidence.seals.remove(&(signer, *intent)),
-        EvidenceActV1::Gate(..) | EvidenceActV1::Review(..) => {
-            open_candidate(state)?.record(&signer, act)
-        }
+        EvidenceActV1::Gate(..) | EvidenceActV1::Review(..) => open_candidate(state)?.record(&signer, act),
     }
     Some(())
 }
 
 fn open_candidate(state: &mut Authority) -> Option<&mut Candidate> {
     let mission = state.mission_in_slot()?;
-    state
-        .evidence
-        .candidates
-        .values_mut()
-        .find(|it| it.mission == mission)
+    state.evidence.candidates.values_mut().find(|it| it.mission == mission)
 }
 
 /// The agent that loses an earned tier by this event, and its cases with it. A reset alone takes neither.
@@ -89,8 +67,7 @@ pub(super) fn demoted<'a>(before: &'a Authority, event: &Event) -> Option<&'a Su
         return None;
     };
     let old = &before.governance.as_ref()?.grants.get(id)?.grant;
-    (highest(old) > tier.max(Tier::A1) && !Bug::DemotionKeepsCases.planted())
-        .then_some(&old.subject_id)
+    (highest(old) > tier.max(Tier::A1) && !Bug::DemotionKeepsCases.planted()).then_some(&old.subject_id)
 }
 
 /// Updates the evidence, before the event changes anything else.
@@ -98,14 +75,8 @@ pub(crate) fn follow(state: &mut Authority, event: &Event) -> Option<()> {
     let agent_of = |intent| Some(state.intents.get(intent)?.intent.measured_subject().clone());
     match event {
         Event::Ticked(_, now, _) => {
-            state
-                .evidence
-                .measurings
-                .retain(|_, it| *now < it.expires_at || Bug::MeasurementNeverEnds.planted());
-            state
-                .evidence
-                .seals
-                .retain(|_, (_, expires_at)| *now < *expires_at);
+            state.evidence.measurings.retain(|_, it| *now < it.expires_at || Bug::MeasurementNeverEnds.planted());
+            state.evidence.seals.retain(|_, (_, expires_at)| *now < *expires_at);
         }
         Event::DeclineRecorded(intent, ..) => {
             let agent = agent_of(intent)?;
@@ -115,36 +86,24 @@ pub(crate) fn follow(state: &mut Authority, event: &Event) -> Option<()> {
             let agent = agent_of(&order.intent_digest)?;
             erred(state, &agent, None);
             for candidate in state.evidence.candidates.values_mut() {
-                candidate
-                    .promoted
-                    .retain(|_, it| *it != order.intent_digest);
+                candidate.promoted.retain(|_, it| *it != order.intent_digest);
             }
         }
         Event::GrantDemoted(..) | Event::GrantRevoked(_) => {
             let agent = demoted(state, event)?.clone();
-            state
-                .evidence
-                .measurings
-                .retain(|_, it| it.cohort.subject_id != agent);
+            state.evidence.measurings.retain(|_, it| it.cohort.subject_id != agent);
         }
-        Event::ConstitutionAmended(next)
-            if next.evidence_optional.as_deref() != state.evidence_rule() =>
-        {
+        Event::ConstitutionAmended(next) if next.evidence_optional.as_deref() != state.evidence_rule() => {
             if !Bug::SpecFollowsCases.planted() {
                 state.evidence.measurings.clear();
             }
             if next.evidence_optional.is_none() {
-                state
-                    .governance
-                    .as_mut()?
-                    .grants
-                    .values_mut()
-                    .for_each(|it| it.canary_optional = None);
+                state.governance.as_mut()?.grants.values_mut().for_each(|it| it.canary_optional = None);
             }
         }
-        Event::RedLatched(_, _, ground, _) => distrust(state, |it| {
-            ground.scopes.contains(&RedScope::Subject(it.clone()))
-        }),
+        Event::RedLatched(_, _, ground, _) => {
+            distrust(state, |it| ground.scopes.contains(&RedScope::Subject(it.clone())))
+        }
         Event::SubjectChanged(new) => {
             let old = state.governance.as_ref()?.subjects.get(&new.subject_id)?;
             if new.revoked_at_optional.is_some() || new.public_key != old.public_key {
@@ -171,22 +130,14 @@ fn erred(state: &mut Authority, agent: &SubjectId, declined: Option<IntentDigest
         return;
     }
     let seals = &state.evidence.seals;
-    state
-        .evidence
-        .measurings
-        .retain(|_, it| match it.cohort.role {
-            CaseRole::Agent => it.cohort.subject_id != *agent,
-            CaseRole::Reviewer => declined
-                .is_some_and(|intent| !seals.contains_key(&(it.cohort.subject_id.clone(), intent))),
-        });
-    let grants = state
-        .governance
-        .iter_mut()
-        .flat_map(|it| it.grants.values_mut());
-    for canary in grants
-        .filter(|it| it.grant.subject_id == *agent)
-        .filter_map(|it| it.canary_optional.as_mut())
-    {
+    state.evidence.measurings.retain(|_, it| match it.cohort.role {
+        CaseRole::Agent => it.cohort.subject_id != *agent,
+        CaseRole::Reviewer => {
+            declined.is_some_and(|intent| !seals.contains_key(&(it.cohort.subject_id.clone(), intent)))
+        }
+    });
+    let grants = state.governance.iter_mut().flat_map(|it| it.grants.values_mut());
+    for canary in grants.filter(|it| it.grant.subject_id == *agent).filter_map(|it| it.canary_optional.as_mut()) {
         canary.fail(state.clock.state_time);
     }
 }
@@ -196,24 +147,12 @@ fn distrust(state: &mut Authority, is_suspect: impl Fn(&SubjectId) -> bool) {
     if Bug::StoppedSignerCounts.planted() {
         return;
     }
-    if state
-        .evidence_rule()
-        .is_some_and(|it| it.runners.iter().any(&is_suspect))
-    {
+    if state.evidence_rule().is_some_and(|it| it.runners.iter().any(&is_suspect)) {
         state.evidence.measurings.clear();
     }
-    for candidate in state
-        .evidence
-        .candidates
-        .values_mut()
-        .filter(|it| !it.is_released())
-    {
-        candidate
-            .gates
-            .retain(|_, (runner, has_passed)| !(*has_passed && is_suspect(runner)));
-        candidate
-            .reviews
-            .retain(|it, verdict| !(*verdict == ReviewVerdict::Approve && is_suspect(it)));
+    for candidate in state.evidence.candidates.values_mut().filter(|it| !it.is_released()) {
+        candidate.gates.retain(|_, (runner, has_passed)| !(*has_passed && is_suspect(runner)));
+        candidate.reviews.retain(|it, verdict| !(*verdict == ReviewVerdict::Approve && is_suspect(it)));
     }
 }
 
@@ -226,13 +165,7 @@ fn follow_mission(state: &mut Authority, event: &MissionEventV1) -> Option<()> {
             let oldest = kept.values().map(|it| it.mission).min()?;
             kept.retain(|_, it| it.mission != oldest);
         }
-        kept.insert(
-            name,
-            Candidate {
-                is_undone,
-                ..Candidate::new(event.mission, manifest)
-            },
-        );
+        kept.insert(name, Candidate { is_undone, ..Candidate::new(event.mission, manifest) });
     } else if let MissionChange::Landed(intent) = &event.change {
         let resource = state.intents.get(intent)?.intent.payload.resource();
         let head = state.resources.get(&resource.id())?.head.clone()?;
@@ -240,9 +173,7 @@ fn follow_mission(state: &mut Authority, event: &MissionEventV1) -> Option<()> {
         let ResourceRef::External(resource) = resource else {
             return None;
         };
-        candidate
-            .promoted
-            .insert(candidate.manifest.terms.channel_of(&resource)?, *intent);
+        candidate.promoted.insert(candidate.manifest.terms.channel_of(&resource)?, *intent);
     }
     Some(())
 }

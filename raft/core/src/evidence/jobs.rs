@@ -41,27 +41,15 @@ impl Authority {
     /// The jobs whose results the journal would accept from this subject.
     pub fn evidence_jobs(&self, subject: &ClientIdentityV1) -> Vec<EvidenceJob> {
         let (evidence, name) = (&self.evidence, &subject.subject_id);
-        let requests = evidence
-            .measurings
-            .iter()
-            .filter(|(_, it)| check_measurer(self, subject, it).is_ok());
-        let mut jobs = Vec::from_iter(
-            requests.map(|(cohort, it)| EvidenceJob::Measure(*cohort, it.request_id)),
-        );
-        let decided = evidence
-            .seals
-            .keys()
-            .filter(|(it, intent)| it == name && !is_undecided(self, intent));
+        let requests = evidence.measurings.iter().filter(|(_, it)| check_measurer(self, subject, it).is_ok());
+        let mut jobs = Vec::from_iter(requests.map(|(cohort, it)| EvidenceJob::Measure(*cohort, it.request_id)));
+        let decided = evidence.seals.keys().filter(|(it, intent)| it == name && !is_undecided(self, intent));
         jobs.extend(decided.map(|(_, it)| EvidenceJob::Reveal(*it)));
         jobs.extend(self.release_job(subject));
-        if self
-            .evidence_rule()
-            .is_some_and(|it| it.hides_verdicts && it.reviewers.contains(name))
-        {
+        if self.evidence_rule().is_some_and(|it| it.hides_verdicts && it.reviewers.contains(name)) {
             // The scope of a mission says which providers may see its code, and its own reviews are not hidden.
             let open = self.unfinished_intents().filter(|(digest, it)| {
-                it.intent.mission_id_optional.is_none()
-                    && check_sealer(self, subject, digest).is_ok()
+                it.intent.mission_id_optional.is_none() && check_sealer(self, subject, digest).is_ok()
             });
             jobs.extend(open.map(|(it, _)| EvidenceJob::Seal(*it)));
         }
@@ -74,27 +62,15 @@ impl Authority {
         let (mission, terms) = (candidate.mission, &candidate.manifest.terms);
         let missing = candidate.check_passed().err()?;
         let (job, kind, listed) = if let Missing::GateNotRun(gate) = missing {
-            (
-                EvidenceJob::Gate(mission, gate),
-                ActorKind::Runner,
-                &terms.runners,
-            )
+            (EvidenceJob::Gate(mission, gate), ActorKind::Runner, &terms.runners)
         } else if missing == Missing::ReviewNotRun {
-            (
-                EvidenceJob::Review(mission),
-                ActorKind::Agent,
-                &terms.reviewers,
-            )
+            (EvidenceJob::Review(mission), ActorKind::Agent, &terms.reviewers)
         } else {
             return None;
         };
         let is_stopped = self.mission_stopped_by(mission).is_some()
-            || self
-                .stop_of(Act::Mission(mission, &subject.subject_id))
-                .is_some();
-        (!is_stopped
-            && listed.contains(&subject.subject_id)
-            && check_attester(self, subject, kind, candidate).is_ok())
-        .then_some(job)
+            || self.stop_of(Act::Mission(mission, &subject.subject_id)).is_some();
+        (!is_stopped && listed.contains(&subject.subject_id) && check_attester(self, subject, kind, candidate).is_ok())
+            .then_some(job)
     }
 }

@@ -89,59 +89,30 @@ impl Candidate {
     /// [`Refusal`] with the first reason.
     pub fn check(&self, signer: &SubjectId, act: &EvidenceActV1) -> Result<(), Refusal> {
         let (terms, digest) = (&self.manifest.terms, self.manifest.digest());
-        let check_target = |target| {
-            require(
-                target == (self.mission, digest),
-                Refusal::CandidateMismatch,
-                Bug::OtherCandidateCounts,
-            )
-        };
+        let check_target =
+            |target| require(target == (self.mission, digest), Refusal::CandidateMismatch, Bug::OtherCandidateCounts);
         if let EvidenceActV1::Review(mission, named, review) = act {
             check_target((*mission, *named))?;
-            require(
-                terms.reviewers.contains(signer),
-                Refusal::Unauthorized,
-                Bug::AnybodyAttests,
-            )?;
-            ensure(
-                !review.summary.as_str().trim().is_empty(),
-                Refusal::Incomplete,
-            )?;
+            require(terms.reviewers.contains(signer), Refusal::Unauthorized, Bug::AnybodyAttests)?;
+            ensure(!review.summary.as_str().trim().is_empty(), Refusal::Incomplete)?;
             return ensure(!self.reviews.contains_key(signer), Refusal::AlreadySpent);
         }
         let EvidenceActV1::Gate(mission, receipt) = act else {
             return Err(Refusal::WrongState);
         };
         check_target((*mission, receipt.release_candidate_digest))?;
-        require(
-            terms.runners.contains(signer),
-            Refusal::Unauthorized,
-            Bug::AnybodyAttests,
-        )?;
-        ensure(
-            terms
-                .required()
-                .any(|it| it == (&receipt.gate_id, &receipt.command)),
-            Refusal::StaleScope,
-        )?;
+        require(terms.runners.contains(signer), Refusal::Unauthorized, Bug::AnybodyAttests)?;
+        ensure(terms.required().any(|it| it == (&receipt.gate_id, &receipt.command)), Refusal::StaleScope)?;
         let has_files = receipt.artifact_digests == self.manifest.file_digests();
-        require(
-            has_files || receipt.check(&digest).is_err(),
-            Refusal::CandidateMismatch,
-            Bug::OtherBytesTested,
-        )?;
-        ensure(
-            !self.gates.contains_key(&receipt.gate_id),
-            Refusal::AlreadySpent,
-        )
+        require(has_files || receipt.check(&digest).is_err(), Refusal::CandidateMismatch, Bug::OtherBytesTested)?;
+        ensure(!self.gates.contains_key(&receipt.gate_id), Refusal::AlreadySpent)
     }
 
     /// Adds a result that [`Candidate::check`] has accepted.
     pub fn record(&mut self, signer: &SubjectId, act: &EvidenceActV1) {
         if let EvidenceActV1::Gate(_, receipt) = act {
             let has_passed = receipt.check(&receipt.release_candidate_digest).is_ok();
-            self.gates
-                .insert(receipt.gate_id.clone(), (signer.clone(), has_passed));
+            self.gates.insert(receipt.gate_id.clone(), (signer.clone(), has_passed));
         } else if let EvidenceActV1::Review(_, _, review) = act {
             self.reviews.insert(signer.clone(), review.verdict);
         }
@@ -154,12 +125,7 @@ impl Candidate {
 
     /// The state of the review. One objection outweighs all approvals.
     pub fn review(&self) -> GateState {
-        GateState::of(
-            self.reviews
-                .values()
-                .map(|it| *it == ReviewVerdict::Approve)
-                .min(),
-        )
+        GateState::of(self.reviews.values().map(|it| *it == ReviewVerdict::Approve).min())
     }
 
     /// Checks that the required gates and the review have passed.
@@ -170,12 +136,7 @@ impl Candidate {
         if self.is_undone {
             return Err(Missing::Undone);
         }
-        for (name, _) in self
-            .manifest
-            .terms
-            .required()
-            .filter(|_| !Bug::ReleaseUngated.planted())
-        {
+        for (name, _) in self.manifest.terms.required().filter(|_| !Bug::ReleaseUngated.planted()) {
             match self.gate(name) {
                 GateState::Passed => {}
                 GateState::Failed => return Err(Missing::GateFailed(name.clone())),
@@ -192,13 +153,8 @@ impl Candidate {
     /// Whether the final gate may be claimed: every gate has passed, including those that are not required, and the mode's
     /// authority has ratified both promotions (M1-I19).
     pub fn claims_final_gate(&self) -> bool {
-        let is_complete = self
-            .manifest
-            .terms
-            .gates
-            .iter()
-            .all(|it| self.gate(&it.name) == GateState::Passed)
-            && self.is_released();
+        let is_complete =
+            self.manifest.terms.gates.iter().all(|it| self.gate(&it.name) == GateState::Passed) && self.is_released();
         self.check_passed().is_ok() && (is_complete || Bug::FinalGateClaimedEarly.planted())
     }
 
@@ -211,10 +167,7 @@ impl Candidate {
 impl Authority {
     /// The candidate of a mission, unless a later one has replaced it.
     pub fn candidate(&self, mission: MissionNumber) -> Option<&Candidate> {
-        self.evidence
-            .candidates
-            .values()
-            .find(|it| it.mission == mission)
+        self.evidence.candidates.values().find(|it| it.mission == mission)
     }
 
     /// The candidate of the mission that has the slot.

@@ -18,11 +18,7 @@ pub(super) fn chained(outbox: &mut OutboxWatermark, number: OutboxEpoch, root: D
 pub(super) fn attempt_stored(state: &mut Authority, attempt: &SafetyActionIntentV1) {
     let stored_at = state.clock.state_time;
     if let Some(latch) = state.latches.get_mut(&attempt.latch_epoch) {
-        latch.attempt = Some(Attempt {
-            intent: attempt.clone(),
-            stored_at,
-            prepared: None,
-        });
+        latch.attempt = Some(Attempt { intent: attempt.clone(), stored_at, prepared: None });
     }
 }
 
@@ -40,10 +36,7 @@ pub(super) fn latch_claimed(state: &mut Authority, number: LatchNumber, id: Tran
 }
 
 pub(super) fn rollback_ordered(state: &mut Authority, order: &RollbackOrderV1) {
-    let ordered = Rollback {
-        order: order.clone(),
-        answer: None,
-    };
+    let ordered = Rollback { order: order.clone(), answer: None };
     state.rollbacks.insert(order.transaction_id, ordered);
     heads::rollback_ordered(state, order);
 }
@@ -64,10 +57,7 @@ pub(super) fn record_chain_position(
     place: ChainPlace,
     envelope: &Envelope,
 ) {
-    let (number, root) = (
-        receipt.sentinel_outbox_epoch,
-        receipt.sentinel_outbox_root_digest,
-    );
+    let (number, root) = (receipt.sentinel_outbox_epoch, receipt.sentinel_outbox_root_digest);
     match place {
         ChainPlace::Next => {
             outbox.number = number;
@@ -86,29 +76,16 @@ pub(super) fn latched(state: &mut Authority, receipt: &RedLatchReceiptV1, ground
     state.issued.latch = receipt.latch_epoch;
     state.issued.ground = ground.number;
     state.grounds.insert(ground.number, ground.clone());
-    let latch = Latch {
-        receipt: receipt.clone(),
-        state: LatchState::Pending,
-        attempt: None,
-    };
+    let latch = Latch { receipt: receipt.clone(), state: LatchState::Pending, attempt: None };
     state.latches.insert(receipt.latch_epoch, latch);
 }
 
 pub(super) fn grounds_reset(state: &mut Authority, grounds: &[GroundNumber]) {
-    let subjects = state
-        .governance
-        .iter()
-        .filter(|it| it.feature_level >= SCOPE_LEVEL);
+    let subjects = state.governance.iter().filter(|it| it.feature_level >= SCOPE_LEVEL);
     for subject in subjects.flat_map(|it| it.subjects.keys()) {
         let scope = RedScope::Subject(subject.clone());
-        if grounds
-            .iter()
-            .filter_map(|it| state.grounds.get(it))
-            .any(|it| it.scopes.contains(&scope))
-        {
-            state
-                .trusted_since
-                .insert(subject.clone(), state.clock.state_time);
+        if grounds.iter().filter_map(|it| state.grounds.get(it)).any(|it| it.scopes.contains(&scope)) {
+            state.trusted_since.insert(subject.clone(), state.clock.state_time);
         }
     }
     state.grounds.retain(|number, _| !grounds.contains(number));

@@ -7,9 +7,7 @@ use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
 use redlatch_types::limits::CHECK_LEVEL;
-use redlatch_types::records::{
-    DeclinerV1, MissionBasis, MissionChange, MissionEventV1, ProofMethod, candidate_digest,
-};
+use redlatch_types::records::{DeclinerV1, MissionBasis, MissionChange, MissionEventV1, ProofMethod, candidate_digest};
 use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, Name};
 
 use super::Mission;
@@ -65,9 +63,7 @@ impl Delivery {
 impl Mission {
     /// The decline because of which persons decide every landing of the current step.
     pub fn decline_at_step(&self) -> Option<&DeclinerV1> {
-        self.delivery
-            .declined
-            .get(&self.current_step().map(|it| it as u64))
+        self.delivery.declined.get(&self.current_step().map(|it| it as u64))
     }
 
     /// Sends all later landings of the current step to persons.
@@ -89,8 +85,7 @@ impl Mission {
         }
         self.delivery.passed.iter().find_map(|(step, it)| {
             self.proofs.get(usize::try_from(*step).ok()?)?.as_ref()?;
-            let landed =
-                candidate_digest(&it.repository, self.delivery.landed.get(&it.repository)?);
+            let landed = candidate_digest(&it.repository, self.delivery.landed.get(&it.repository)?);
             (landed != it.candidate).then_some((*step, landed))
         })
     }
@@ -103,40 +98,26 @@ pub(super) fn follow(state: &mut Authority, event: &MissionEventV1) -> Option<()
     let landing = |intent: &IntentDigest| state.intents.get(intent)?.intent.payload.land();
     if let MissionChange::Landed(intent) = &event.change {
         let land = landing(intent)?;
-        mission
-            .delivery
-            .landed
-            .insert(land.resource.repository.clone(), land.new.clone());
+        mission.delivery.landed.insert(land.resource.repository.clone(), land.new.clone());
     }
-    if let MissionChange::Repeated(..)
-    | MissionChange::ProofVoided(_)
-    | MissionChange::Distrusted(_) = &event.change
-    {
+    if let MissionChange::Repeated(..) | MissionChange::ProofVoided(_) | MissionChange::Distrusted(_) = &event.change {
         mission.delivery.voided_at = event.head;
     }
     if let MissionChange::ProofVoided(intent) = &event.change {
         let (land, landed) = (landing(intent)?, &mut mission.delivery.landed);
         landed.retain(|repository, it| *repository != land.resource.repository || *it != land.new);
         if !land.old.0.is_empty() {
-            landed
-                .entry(land.resource.repository.clone())
-                .or_insert(land.old.clone());
+            landed.entry(land.resource.repository.clone()).or_insert(land.old.clone());
         }
     }
-    if let (MissionChange::Proven(_), MissionBasis::Reading(reading)) =
-        (&event.change, &event.basis)
+    if let (MissionChange::Proven(_), MissionBasis::Reading(reading)) = (&event.change, &event.basis)
         && reading.contract.method == ProofMethod::Command
         && !mission.lacks_readiness()
     {
         let position = mission.path.last().filter(|it| it.branch.is_none())?;
-        let passed = PassedStep {
-            repository: reading.contract.place.clone(),
-            candidate: position.claim.as_ref()?.value,
-        };
-        mission
-            .delivery
-            .passed
-            .insert(mission.current_step()? as u64, passed);
+        let passed =
+            PassedStep { repository: reading.contract.place.clone(), candidate: position.claim.as_ref()?.value };
+        mission.delivery.passed.insert(mission.current_step()? as u64, passed);
     }
     Some(())
 }

@@ -8,8 +8,8 @@
 
 use redlatch_types::event::Event;
 use redlatch_types::records::{
-    BranchKind, FrozenContractV1, MissionBasis, MissionChange, MissionEventV1, OpenBranchV1,
-    ProofMethod, RollbackOrderV1, StepPhase, StepTermsV1,
+    BranchKind, FrozenContractV1, MissionBasis, MissionChange, MissionEventV1, OpenBranchV1, ProofMethod,
+    RollbackOrderV1, StepPhase, StepTermsV1,
 };
 use redlatch_types::{MissionNumber, Name, TransactionId};
 
@@ -24,9 +24,7 @@ pub(crate) fn consequences(state: &Authority, event: &Event) -> Vec<Event> {
         return Vec::new();
     }
     match event {
-        Event::EffectReported(id, ..) | Event::EffectResolved(id, ..) => {
-            landed(state, id).into_iter().collect()
-        }
+        Event::EffectReported(id, ..) | Event::EffectResolved(id, ..) => landed(state, id).into_iter().collect(),
         Event::RollbackOrdered(order) => undone(state, order).unwrap_or_default(),
         Event::Bootstrapped(..)
         | Event::Ticked(..)
@@ -86,16 +84,10 @@ pub(crate) fn consequences(state: &Authority, event: &Event) -> Vec<Event> {
 pub(crate) fn due(state: &Authority) -> Option<Event> {
     let missions = state.missions.as_ref()?;
     if let Some((number, mission, party)) = distrust::due(state) {
-        return Some(follows(
-            number,
-            mission.head,
-            MissionChange::Distrusted(party.clone()),
-        ));
+        return Some(follows(number, mission.head, MissionChange::Distrusted(party.clone())));
     }
     let now = state.clock.state_time;
-    let may_step = |number: MissionNumber, mission: &Mission| {
-        check_may_step(state, number, &mission.agent).is_ok()
-    };
+    let may_step = |number: MissionNumber, mission: &Mission| check_may_step(state, number, &mission.agent).is_ok();
     if let Some(number) = missions.slot
         && !Bug::SlotTakenTwice.planted()
     {
@@ -123,12 +115,7 @@ pub(crate) fn due(state: &Authority) -> Option<Event> {
 
 /// The event after `head`.
 fn follows(mission: MissionNumber, head: u64, change: MissionChange) -> Event {
-    Event::Mission(Box::new(MissionEventV1 {
-        mission,
-        head: head + 1,
-        change,
-        basis: MissionBasis::Journal,
-    }))
+    Event::Mission(Box::new(MissionEventV1 { mission, head: head + 1, change, basis: MissionBasis::Journal }))
 }
 
 /// Goes back to a step whose command has not passed on the landed commit. This only takes a proof away, so no RED
@@ -152,9 +139,7 @@ fn next_step(state: &Authority, mission: &Mission) -> Option<MissionChange> {
         let lands = it.landing.is_some_and(|it| is_in_flight(state, &it));
         it.proof.is_none() && !lands && it.heads != Some(heads(state, mission))
     });
-    Some(MissionChange::Advanced(
-        restarts && !Bug::MovedHeadUnseen.planted(),
-    ))
+    Some(MissionChange::Advanced(restarts && !Bug::MovedHeadUnseen.planted()))
 }
 
 /// The proof by a landing that took effect.
@@ -182,8 +167,7 @@ fn undone(state: &Authority, order: &RollbackOrderV1) -> Option<Vec<Event>> {
     let mut events = vec![follows(number, mission.head, voided)];
     let cause = Name::new(&format!("undone-{}", order.latch_epoch)).ok()?;
     let mut branches = mission.branches.values();
-    let is_known =
-        branches.any(|it| it.kind == BranchKind::Undone && (it.is_blocking || it.cause == cause));
+    let is_known = branches.any(|it| it.kind == BranchKind::Undone && (it.is_blocking || it.cause == cause));
     if !is_known {
         let branch = OpenBranchV1 {
             number: mission.last_branch + 1,

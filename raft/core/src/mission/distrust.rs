@@ -29,33 +29,20 @@ pub(super) fn due(state: &Authority) -> Option<(MissionNumber, &Mission, &Subjec
     };
     let missions = state.missions.as_ref()?;
     missions.live.iter().find_map(|(number, mission)| {
-        let confirmers = mission
-            .confirmed_by
-            .iter()
-            .filter(|_| missions.slot != Some(*number));
+        let confirmers = mission.confirmed_by.iter().filter(|_| missions.slot != Some(*number));
         let panels = mission.work.progress.values().flat_map(|it| &it.panel);
-        let mut parties = confirmers
-            .chain(&mission.provers)
-            .chain(panels.flat_map(|it| it.seals.keys()));
+        let mut parties = confirmers.chain(&mission.provers).chain(panels.flat_map(|it| it.seals.keys()));
         Some((*number, mission, parties.find(is_stopped)?))
     })
 }
 
 /// Keeps the provers of a mission up to date, and voids their word. The event has made its other changes.
 pub(super) fn follow(state: &mut Authority, event: &MissionEventV1) -> Option<()> {
-    let governance = state
-        .governance
-        .as_ref()
-        .filter(|it| it.feature_level >= SCOPE_LEVEL)?;
+    let governance = state.governance.as_ref().filter(|it| it.feature_level >= SCOPE_LEVEL)?;
     let missions = state.missions.as_mut()?;
-    let (mission, is_open) = (
-        missions.live.get_mut(&event.mission)?,
-        missions.slot == Some(event.mission),
-    );
+    let (mission, is_open) = (missions.live.get_mut(&event.mission)?, missions.slot == Some(event.mission));
     if let MissionChange::Proven(_) | MissionChange::BranchUnblocked(_) = event.change {
-        mission
-            .provers
-            .extend(signer(governance, &event.basis).cloned());
+        mission.provers.extend(signer(governance, &event.basis).cloned());
     } else if let MissionChange::Readied(..) = event.change {
         mission.provers.clear();
     } else if let MissionChange::Distrusted(party) = &event.change {
@@ -71,18 +58,11 @@ pub(super) fn follow(state: &mut Authority, event: &MissionEventV1) -> Option<()
 fn signer<'a>(governance: &'a Governance, basis: &MissionBasis) -> Option<&'a SubjectId> {
     match basis {
         MissionBasis::Reading(reading) => {
-            let (RunnerEvidence::Receipt(signed)
-            | RunnerEvidence::Readback(signed)
-            | RunnerEvidence::Failure(signed)) = &reading.evidence;
+            let (RunnerEvidence::Receipt(signed) | RunnerEvidence::Readback(signed) | RunnerEvidence::Failure(signed)) =
+                &reading.evidence;
             Some(&governance.subject_by_key(&signed.key)?.subject_id)
         }
-        MissionBasis::Answer(answer) => Some(
-            &governance
-                .human_keys
-                .get(&answer.assertion.key_id)?
-                .key
-                .subject_id,
-        ),
+        MissionBasis::Answer(answer) => Some(&governance.human_keys.get(&answer.assertion.key_id)?.key.subject_id),
         MissionBasis::Journal | MissionBasis::Command(_) => None,
     }
 }
@@ -103,17 +83,13 @@ fn void(mission: &mut Mission, party: &SubjectId, is_open: bool) {
     }
     for mut position in std::mem::take(&mut mission.path) {
         // The journal itself has seen a landing.
-        let is_landing = mission
-            .contract_at(&position)
-            .is_some_and(|it| it.method == ProofMethod::Landing);
+        let is_landing = mission.contract_at(&position).is_some_and(|it| it.method == ProofMethod::Landing);
         if position.proof.is_some() && !is_landing {
             position.restart();
         }
         if let Some(branch) = position.branch.and_then(|it| mission.branches.get_mut(&it)) {
             branch.is_blocking = true;
-            if let (BranchKind::CarryForward, Some((_, is_approved))) =
-                (branch.kind, &mut mission.work.carry_forward)
-            {
+            if let (BranchKind::CarryForward, Some((_, is_approved))) = (branch.kind, &mut mission.work.carry_forward) {
                 *is_approved = false;
             }
         }

@@ -4,15 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_types::event::{Accepted, Origination};
 use redlatch_types::records::{
-    ClosePacketV1, MissionBasis, MissionChange, MissionEventV1, MissionScopeV1, OpenBranchV1,
-    ProofMethod, StepPhase,
+    ClosePacketV1, MissionBasis, MissionChange, MissionEventV1, MissionScopeV1, OpenBranchV1, ProofMethod, StepPhase,
 };
 use redlatch_types::{Digest, IntentDigest, MissionNumber, Name, SubjectId};
 
-use super::{
-    Claim, Delivery, Mission, Position, Readiness, Work, delivery, distrust, mission_of, step_key,
-    work,
-};
+use super::{Claim, Delivery, Mission, Position, Readiness, Work, delivery, distrust, mission_of, step_key, work};
 use crate::authority::Authority;
 use crate::evolve::{end_intent, raise_counter, store_first_outcome};
 use crate::planted::Bug;
@@ -115,10 +111,7 @@ fn drafted(scope: &MissionScopeV1, proposer: &SubjectId) -> Mission {
 fn change(mission: &mut Mission, change: &MissionChange) {
     match change {
         MissionChange::Readied(digest, expires_at) => {
-            let record = Readiness {
-                digest: *digest,
-                expires_at: *expires_at,
-            };
+            let record = Readiness { digest: *digest, expires_at: *expires_at };
             readied(mission, record);
         }
         MissionChange::Confirmed(person, _) => {
@@ -295,20 +288,11 @@ fn proof_voided(mission: &mut Mission, intent: &IntentDigest) {
 
 /// Goes back to a step. The claim is the landed commit, so a runner can begin at once.
 fn repeated(mission: &mut Mission, step: u64, candidate: &Digest) {
-    if let Some(proof) = usize::try_from(step)
-        .ok()
-        .and_then(|it| mission.proofs.get_mut(it))
-    {
+    if let Some(proof) = usize::try_from(step).ok().and_then(|it| mission.proofs.get_mut(it)) {
         *proof = None;
     }
-    let claim = Claim {
-        by: mission.agent.clone(),
-        value: *candidate,
-    };
-    mission.path = vec![Position {
-        claim: Some(claim),
-        ..Position::new(None, 1)
-    }];
+    let claim = Claim { by: mission.agent.clone(), value: *candidate };
+    mission.path = vec![Position { claim: Some(claim), ..Position::new(None, 1) }];
 }
 
 fn closed(state: &mut Authority, number: MissionNumber, packet: &ClosePacketV1) {
@@ -331,9 +315,7 @@ pub(crate) fn intent_frozen(state: &mut Authority, digest: &IntentDigest) {
     let Some((number, mission)) = mission_of(state, &live.intent) else {
         return;
     };
-    let landing = mission
-        .current_contract()
-        .and_then(|it| it.landing_optional);
+    let landing = mission.current_contract().and_then(|it| it.landing_optional);
     let resource = live.intent.payload.resource();
     let is_landing = landing == Some(resource.id());
     let missions = state.missions.as_mut();

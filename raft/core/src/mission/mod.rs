@@ -36,12 +36,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::{
-    FrozenContractV1, ManifestV1, MissionDecision, MissionScopeV1, OpenBranchV1,
-    SovereignActionIntentV1, StepPhase,
+    FrozenContractV1, ManifestV1, MissionDecision, MissionScopeV1, OpenBranchV1, SovereignActionIntentV1, StepPhase,
 };
-use redlatch_types::{
-    Bytes, Canonical, Digest, IntentDigest, MissionNumber, Name, Refusal, SubjectId,
-};
+use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, MissionNumber, Name, Refusal, SubjectId};
 
 pub(crate) use decide::{answer, check_intent_step, check_money, check_proposal, command, verify};
 pub use delivery::{Delivery, PassedStep};
@@ -218,23 +215,12 @@ pub struct Claim {
 
 impl Position {
     fn new(branch: Option<u64>, attempt: u64) -> Position {
-        Position {
-            branch,
-            attempt,
-            heads: None,
-            claim: None,
-            landing: None,
-            proof: None,
-            failure: None,
-        }
+        Position { branch, attempt, heads: None, claim: None, landing: None, proof: None, failure: None }
     }
 
     /// Begins the next attempt, also while a branch interrupts the position.
     fn restart(&mut self) {
-        *self = Position {
-            heads: self.heads,
-            ..Position::new(self.branch, self.attempt + 1)
-        };
+        *self = Position { heads: self.heads, ..Position::new(self.branch, self.attempt + 1) };
     }
 }
 
@@ -246,10 +232,7 @@ impl Mission {
 
     /// The candidate, if the mission is a release.
     pub fn manifest(&self) -> Option<&ManifestV1> {
-        self.scope
-            .steps
-            .iter()
-            .find_map(|it| it.terms.release_optional.as_deref())
+        self.scope.steps.iter().find_map(|it| it.terms.release_optional.as_deref())
     }
 
     /// Whether the next step to prove is about readiness. The mission cannot be confirmed before.
@@ -279,11 +262,7 @@ impl Mission {
             MissionDecision::Approve | MissionDecision::Unblock(_) => self.judged()?,
             MissionDecision::Close(_) => (scope, Digest::ZERO),
         };
-        Some(Digest::of_parts(&[
-            b"redlatch/v1/mission-question\0",
-            subject.as_bytes(),
-            detail.as_bytes(),
-        ]))
+        Some(Digest::of_parts(&[b"redlatch/v1/mission-question\0", subject.as_bytes(), detail.as_bytes()]))
     }
 
     /// What a gate receipt must refer to, so that it proves the current contract: this attempt,
@@ -341,16 +320,12 @@ impl Authority {
     pub fn mission_stopped_by(&self, number: MissionNumber) -> Option<Refusal> {
         let mission = self.mission(number)?;
         let stop = self.stop_of(Act::Mission(number, &mission.agent));
-        stop.filter(|_| !Bug::MissionIgnoresRed.planted())
-            .or_else(|| check_stop_path(self).err())
+        stop.filter(|_| !Bug::MissionIgnoresRed.planted()).or_else(|| check_stop_path(self).err())
     }
 }
 
 /// The live mission for which an intent was proposed.
-fn mission_of<'a>(
-    state: &'a Authority,
-    intent: &SovereignActionIntentV1,
-) -> Option<(MissionNumber, &'a Mission)> {
+fn mission_of<'a>(state: &'a Authority, intent: &SovereignActionIntentV1) -> Option<(MissionNumber, &'a Mission)> {
     let number = intent.mission_id_optional.as_ref()?.number()?;
     Some((number, state.mission(number)?))
 }

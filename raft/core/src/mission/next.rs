@@ -92,9 +92,7 @@ fn at_work(mission: &Mission) -> NextAct {
         ProofMethod::Landing => NextAct::Land,
         ProofMethod::Judgement if needs_new_claim(mission, position) => NextAct::Claim,
         ProofMethod::Judgement => NextAct::Judge,
-        ProofMethod::Command | ProofMethod::Readback
-            if position.claim.is_some() && position.failure.is_none() =>
-        {
+        ProofMethod::Command | ProofMethod::Readback if position.claim.is_some() && position.failure.is_none() => {
             NextAct::Verify
         }
         ProofMethod::Command | ProofMethod::Readback => NextAct::Claim,
@@ -109,12 +107,7 @@ fn needs_new_claim(mission: &Mission, position: &Position) -> bool {
     position.attempt > 1 && position.claim.is_none() && !is_by_journal
 }
 
-fn outside_slot(
-    missions: &Missions,
-    number: MissionNumber,
-    mission: &Mission,
-    now: u64,
-) -> NextAct {
+fn outside_slot(missions: &Missions, number: MissionNumber, mission: &Mission, now: u64) -> NextAct {
     let readiness = mission.readiness.as_ref();
     if readiness.is_none_or(|it| now >= it.expires_at) {
         NextAct::Ready

@@ -5,16 +5,7 @@ use redlatch_types::records::{BlockReceiptV1, BlockV1, CheckTermsV1, CheckV1};
 use super::terms::{Term, list, term};
 
 pub(super) fn check(it: &CheckV1) -> Vec<Term> {
-    let CheckV1 {
-        repository,
-        name,
-        ref_prefixes,
-        command,
-        time_limit_seconds,
-        runners,
-        defining_paths,
-        terms,
-    } = it;
+    let CheckV1 { repository, name, ref_prefixes, command, time_limit_seconds, runners, defining_paths, terms } = it;
     let mut shown = vec![
         term("check", format!("{name} in {repository}")),
         term("  for refs", list(ref_prefixes)),
@@ -28,41 +19,20 @@ pub(super) fn check(it: &CheckV1) -> Vec<Term> {
 }
 
 fn check_terms(it: &CheckTermsV1) -> Vec<Term> {
-    let CheckTermsV1 {
-        setup_optional,
-        dependency_paths,
-        test_paths,
-        old_tests_may_change,
-        needs_lfs,
-    } = it;
+    let CheckTermsV1 { setup_optional, dependency_paths, test_paths, old_tests_may_change, needs_lfs } = it;
     let listed = |name, paths: &Vec<_>| (!paths.is_empty()).then(|| term(name, list(paths)));
     let terms = [
-        setup_optional
-            .as_ref()
-            .map(|it| term("  setup, with the network", it)),
+        setup_optional.as_ref().map(|it| term("  setup, with the network", it)),
         listed("  setup cached by", dependency_paths),
         listed("  tests", test_paths),
-        old_tests_may_change.then(|| {
-            term(
-                "  old tests",
-                "may change without persons, if the commit passes them",
-            )
-        }),
+        old_tests_may_change.then(|| term("  old tests", "may change without persons, if the commit passes them")),
         needs_lfs.then(|| term("  Git LFS files", "have their content")),
     ];
     terms.into_iter().flatten().collect()
 }
 
 pub(super) fn block(it: &BlockV1) -> Vec<Term> {
-    let BlockV1 {
-        name,
-        branch,
-        paths,
-        checks,
-        boundary_version,
-        contract_version,
-        risk_optional,
-    } = it;
+    let BlockV1 { name, branch, paths, checks, boundary_version, contract_version, risk_optional } = it;
     let mut terms = vec![
         term("block", format!("{name} in {}", branch.repository)),
         term("  paths", list(paths)),

@@ -1,8 +1,8 @@
 //! The terms of an evidence rule, of measurements and of releases.
 
 use redlatch_types::records::{
-    BuildsV1, CaseRole, EvidenceRuleV1, ManifestV1, MeasuredV1, MeasurementV1, MetricSpecV1,
-    ReleaseFileV1, ReleaseGateV1, ReleaseTermsV1,
+    BuildsV1, CaseRole, EvidenceRuleV1, ManifestV1, MeasuredV1, MeasurementV1, MetricSpecV1, ReleaseFileV1,
+    ReleaseGateV1, ReleaseTermsV1,
 };
 use redlatch_types::time::rfc3339;
 
@@ -33,11 +33,7 @@ pub(super) fn rule(it: Option<&EvidenceRuleV1>) -> Vec<Term> {
         term("seconds after a canary", canary_seconds),
         term("seconds before a higher mode", mode_delay_seconds),
     ];
-    terms.extend(
-        mode_release_optional
-            .iter()
-            .map(|it| term("a higher mode needs release", it)),
-    );
+    terms.extend(mode_release_optional.iter().map(|it| term("a higher mode needs release", it)));
     terms.extend(spec(CaseRole::Agent, agent_spec));
     terms.extend(spec(CaseRole::Reviewer, reviewer_spec));
     terms.extend(releases.iter().flat_map(release));
@@ -45,14 +41,7 @@ pub(super) fn rule(it: Option<&EvidenceRuleV1>) -> Vec<Term> {
 }
 
 fn spec(role: CaseRole, it: &MetricSpecV1) -> Vec<Term> {
-    let MetricSpecV1 {
-        cases_min,
-        approvals_min,
-        high_risk_min,
-        error_ppm_max,
-        reversal_seconds,
-        valid_seconds,
-    } = it;
+    let MetricSpecV1 { cases_min, approvals_min, high_risk_min, error_ppm_max, reversal_seconds, valid_seconds } = it;
     vec![
         term("required of each", role),
         term("  cases", cases_min),
@@ -79,24 +68,14 @@ fn release(it: &ReleaseTermsV1) -> Vec<Term> {
     } = it;
     let mut terms = vec![
         term("release", format!("{name} in {realm}")),
-        term(
-            "  from",
-            format!("{} {}", branch.repository, branch.reference),
-        ),
+        term("  from", format!("{} {}", branch.repository, branch.reference)),
     ];
-    for ReleaseGateV1 {
-        name,
-        about,
-        command_optional,
-    } in gates
-    {
+    for ReleaseGateV1 { name, about, command_optional } in gates {
         terms.push(match command_optional {
             Some(command) => term("  required gate", format!("{name}: {command}")),
             None => term("  gate that is NOT RUN", name),
         });
-        terms.extend(
-            (!about.as_str().is_empty()).then(|| term("  about", format!("{name}: {about}"))),
-        );
+        terms.extend((!about.as_str().is_empty()).then(|| term("  about", format!("{name}: {about}"))));
     }
     terms.extend([
         term("  rehearsal", rehearsal),
@@ -122,13 +101,9 @@ pub fn manifest_terms(it: &ManifestV1) -> Vec<(&'static str, String)> {
         definition_digest,
         created_at,
     } = it;
-    let file =
-        |kind,
-         ReleaseFileV1 {
-             name,
-             digest,
-             bytes,
-         }: &ReleaseFileV1| term(kind, format!("{name}, {bytes} bytes, SHA-256 {digest}"));
+    let file = |kind, ReleaseFileV1 { name, digest, bytes }: &ReleaseFileV1| {
+        term(kind, format!("{name}, {bytes} bytes, SHA-256 {digest}"))
+    };
     let mut terms = release(terms);
     terms.extend([
         term("manifest", it.digest()),
@@ -148,15 +123,8 @@ pub fn manifest_terms(it: &ManifestV1) -> Vec<(&'static str, String)> {
 
 /// The names and values with which persons read the evidence of an intent.
 pub fn measured_terms(it: &MeasuredV1) -> Vec<(&'static str, String)> {
-    let MeasuredV1 {
-        has_rule,
-        measurements,
-        manifest_optional,
-    } = it;
-    let verdict = match (
-        has_rule,
-        measurements.is_empty() && manifest_optional.is_none(),
-    ) {
+    let MeasuredV1 { has_rule, measurements, manifest_optional } = it;
+    let verdict = match (has_rule, measurements.is_empty() && manifest_optional.is_none()) {
         (false, _) => "not measured, because the constitution has no evidence rule",
         (true, true) => "not measured, because persons still decide each action",
         (true, false) => "meets the evidence rule",
@@ -173,38 +141,20 @@ pub fn measured_terms(it: &MeasuredV1) -> Vec<(&'static str, String)> {
 fn measurement(it: &MeasurementV1) -> Vec<Term> {
     let (cohort, end) = (&it.cohort, &it.end);
     let mut terms = vec![
-        term(
-            "measured",
-            format!("{} as {}", cohort.subject_id, cohort.role),
-        ),
-        term(
-            "  leaves",
-            format!(
-                "from {} before {}, root {}",
-                it.first_leaf, end.size, end.root
-            ),
-        ),
+        term("measured", format!("{} as {}", cohort.subject_id, cohort.role)),
+        term("  leaves", format!("from {} before {}, root {}", it.first_leaf, end.size, end.root)),
         term("  counts until", rfc3339(it.expires_at)),
     ];
     for ((action, scope), it) in cohort.parts().zip(&it.counts) {
         terms.extend([
-            term(
-                "  for",
-                format!("{action} on {} {}*", scope.repository, scope.ref_prefix),
-            ),
+            term("  for", format!("{action} on {} {}*", scope.repository, scope.ref_prefix)),
             term("  cases", it.cases),
             term("  approvals", it.approvals),
             term("  errors", it.errors),
-            term(
-                "  upper bound",
-                percent(upper_bound_ppm(it.errors, it.trials(cohort.role))),
-            ),
+            term("  upper bound", percent(upper_bound_ppm(it.errors, it.trials(cohort.role)))),
         ]);
         terms.push(match cohort.role {
-            CaseRole::Agent => term(
-                "  errors in the latest actions",
-                format!("{} of {}", it.recent_errors, it.recent),
-            ),
+            CaseRole::Agent => term("  errors in the latest actions", format!("{} of {}", it.recent_errors, it.recent)),
             CaseRole::Reviewer => term("  cases of high risk", it.high_risk),
         });
     }
@@ -213,7 +163,5 @@ fn measurement(it: &MeasurementV1) -> Vec<Term> {
 
 pub(super) fn listed_builds(BuildsV1 { nodes, verifiers }: &BuildsV1) -> Vec<Term> {
     let nodes = nodes.iter().map(|it| term("build of a node", it));
-    nodes
-        .chain(verifiers.iter().map(|it| term("build of a verifier", it)))
-        .collect()
+    nodes.chain(verifiers.iter().map(|it| term("build of a verifier", it))).collect()
 }

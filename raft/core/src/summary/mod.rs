@@ -40,16 +40,10 @@ pub fn summary(intent: &SovereignActionIntentV1, digest: &IntentDigest) -> Strin
         line("concerns", target);
     }
     if let Some(base) = &intent.base_optional {
-        line(
-            "new branch from",
-            &format!("{} at {}", base.reference, head(&base.head)),
-        );
+        line("new branch from", &format!("{} at {}", base.reference, head(&base.head)));
     }
     if let Some(request) = &intent.pull_request_optional {
-        line(
-            "pull request",
-            &format!("{} at {}", request.number, head(&request.head)),
-        );
+        line("pull request", &format!("{} at {}", request.number, head(&request.head)));
     }
     for it in &intent.blocks {
         line("block", &checks::block_receipt(it));
@@ -69,11 +63,7 @@ pub fn summary(intent: &SovereignActionIntentV1, digest: &IntentDigest) -> Strin
         line("DECLINED before", earlier);
     }
 
-    for (name, value) in intent
-        .measured_optional
-        .iter()
-        .flat_map(|it| measured_terms(it))
-    {
+    for (name, value) in intent.measured_optional.iter().flat_map(|it| measured_terms(it)) {
         line(name, &value);
     }
     for it in trial::lines(intent) {
@@ -124,10 +114,7 @@ pub fn what(payload: &ActionPayload) -> String {
         ActionPayload::SubjectChange(change) => subject_change(change),
         ActionPayload::KeyChange(change) => match &**change {
             KeyPayload::Enrol(key) => {
-                format!(
-                    "enrol a {} key of {}",
-                    key.attestation_class, key.subject_id
-                )
+                format!("enrol a {} key of {}", key.attestation_class, key.subject_id)
             }
             KeyPayload::Rotate(old, key) => format!("replace key {old} of {}", key.subject_id),
             KeyPayload::Revoke(old) => format!("revoke key {old}"),
@@ -137,19 +124,12 @@ pub fn what(payload: &ActionPayload) -> String {
         ActionPayload::EvidenceChange(None) => "REMOVE the evidence rule".to_owned(),
         ActionPayload::RosterChange(change) => roster_change(change),
         ActionPayload::VerifierSetChange(verifiers) => {
-            let names: Vec<String> = verifiers
-                .iter()
-                .map(|v| v.verifier_id.to_string())
-                .collect();
+            let names: Vec<String> = verifiers.iter().map(|v| v.verifier_id.to_string()).collect();
             format!("the verifiers become {}", names.join(", "))
         }
         ActionPayload::ResetFrozen(reset) => {
             let numbers: Vec<String> = reset.grounds.iter().map(ToString::to_string).collect();
-            format!(
-                "clear ground {}; cause: {}",
-                numbers.join(", "),
-                reset.cause
-            )
+            format!("clear ground {}; cause: {}", numbers.join(", "), reset.cause)
         }
         ActionPayload::AdoptHead(moved) => format!(
             "adopt UNDECIDED commits on {} of {}: from {} to {}",
@@ -170,9 +150,7 @@ pub fn what(payload: &ActionPayload) -> String {
         | ActionPayload::BlockRatify(_)
         | ActionPayload::BlockArchive(_)
         | ActionPayload::ExternalEffect(_) => {
-            payload.swap().map_or_else(String::new, |(old, new)| {
-                format!("from {} to {}", head(old), head(new))
-            })
+            payload.swap().map_or_else(String::new, |(old, new)| format!("from {} to {}", head(old), head(new)))
         }
     }
 }
@@ -191,22 +169,12 @@ fn roster_change(change: &RosterPayload) -> String {
         RosterPayload::Join(node) => {
             let replaced = node.joining_optional.and_then(|it| it.replaces_optional);
             let step = replaced.map_or("joins".to_owned(), |old| format!("replaces node {old}"));
-            format!(
-                "node {} ({}) {step}{}",
-                node.node_id,
-                node.name,
-                to_compare(node.admission_optional.as_deref())
-            )
+            format!("node {} ({}) {step}{}", node.node_id, node.name, to_compare(node.admission_optional.as_deref()))
         }
-        RosterPayload::Readmit(id, it) => format!(
-            "admit node {id} again, with the fingerprint {}",
-            it.fingerprint()
-        ),
-        RosterPayload::Builds(it) => format!(
-            "replace the lists of builds: {} for nodes, {} for verifiers",
-            it.nodes.len(),
-            it.verifiers.len()
-        ),
+        RosterPayload::Readmit(id, it) => format!("admit node {id} again, with the fingerprint {}", it.fingerprint()),
+        RosterPayload::Builds(it) => {
+            format!("replace the lists of builds: {} for nodes, {} for verifiers", it.nodes.len(), it.verifiers.len())
+        }
         RosterPayload::Promote(id) => format!("node {id} becomes a voter"),
         RosterPayload::Remove(id) => format!("node {id} leaves"),
     }
@@ -232,19 +200,13 @@ fn grant(change: &GrantPayload) -> String {
     match change {
         GrantPayload::Promote(promotion) => format!(
             "{} may act at {} in {}, {} times",
-            promotion.grant.subject_id,
-            promotion.grant.max_tier,
-            promotion.grant.mode,
-            promotion.grant.budget
+            promotion.grant.subject_id, promotion.grant.max_tier, promotion.grant.mode, promotion.grant.budget
         ),
         GrantPayload::Demote(id, tier) => format!("lower grant {id} to {tier}"),
         GrantPayload::Revoke(id) => format!("revoke grant {id}"),
         GrantPayload::Renew(it) => format!("{} may act {} more times", it.subject_id, it.budget),
         GrantPayload::Restore(it) => {
-            let tiers = it
-                .grants
-                .iter()
-                .map(|it| format!("{} to {}", it.subject_id, it.tier));
+            let tiers = it.grants.iter().map(|it| format!("{} to {}", it.subject_id, it.tier));
             format!("restore {}", tiers.collect::<Vec<_>>().join(", "))
         }
     }
@@ -253,10 +215,7 @@ fn grant(change: &GrantPayload) -> String {
 fn subject_change(change: &SubjectPayload) -> String {
     match change {
         SubjectPayload::Enrol(s) => format!("enrol {} with key {}", s.subject_id, s.public_key),
-        SubjectPayload::Readmit(id, it) => format!(
-            "admit {id} again, with the fingerprint {}",
-            it.fingerprint()
-        ),
+        SubjectPayload::Readmit(id, it) => format!("admit {id} again, with the fingerprint {}", it.fingerprint()),
         SubjectPayload::Rescope(id, scopes) => {
             format!("the scopes of {id} become {}", terms::list(scopes))
         }
@@ -297,7 +256,5 @@ fn subject_change(change: &SubjectPayload) -> String {
 
 /// The fingerprint that persons compare with the newcomer's, as the end of a sentence.
 fn to_compare(admission: Option<&AdmissionV1>) -> String {
-    admission.map_or_else(String::new, |it| {
-        format!(", with the fingerprint {}", it.fingerprint())
-    })
+    admission.map_or_else(String::new, |it| format!(", with the fingerprint {}", it.fingerprint()))
 }

@@ -6,12 +6,11 @@
 use std::fmt::Display;
 
 use redlatch_types::records::{
-    ActionPayload, AddedPinV1, AdmissionV1, AdmitPayload, AutonomyGrantV1, BlockPayload, CallV1,
-    ClientIdentityV1, ConstitutionV1, GrantPayload, HumanKeyV1, IndependenceSpecV1, JoiningV1,
-    KeyPayload, ModePayload, PinnedParty, PolicyClauseV1, PromotionPayload, ProtectionV1,
-    RecoveryV1, RelyingPartyV1, RenewalPayload, ReplacedPersonsV1, RepositoryPayload, RepositoryV1,
-    ResourceScope, RestorationPayload, RestoredGrant, RootActV1, RosterNode, RosterPayload,
-    RosterV1, RosterVerifier, SafetyKernelV1, ServedPathsV1, SubjectPayload, VerifierSeat,
+    ActionPayload, AddedPinV1, AdmissionV1, AdmitPayload, AutonomyGrantV1, BlockPayload, CallV1, ClientIdentityV1,
+    ConstitutionV1, GrantPayload, HumanKeyV1, IndependenceSpecV1, JoiningV1, KeyPayload, ModePayload, PinnedParty,
+    PolicyClauseV1, PromotionPayload, ProtectionV1, RecoveryV1, RelyingPartyV1, RenewalPayload, ReplacedPersonsV1,
+    RepositoryPayload, RepositoryV1, ResourceScope, RestorationPayload, RestoredGrant, RootActV1, RosterNode,
+    RosterPayload, RosterV1, RosterVerifier, SafetyKernelV1, ServedPathsV1, SubjectPayload, VerifierSeat,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Bytes, Digest, builds};
@@ -136,25 +135,11 @@ fn constitution(it: &ConstitutionV1) -> Vec<Term> {
 
 fn call(it: &CallV1) -> Vec<Term> {
     // The first lines of the summary name the action.
-    let CallV1 {
-        action: _,
-        definition_digest,
-        arguments,
-        inputs,
-    } = it;
-    let arguments = arguments
-        .iter()
-        .map(|it| term("argument", format!("{} = {}", it.name, it.value)));
-    let inputs = inputs.iter().map(|it| {
-        term(
-            "input",
-            format!("{}, {} bytes, SHA-256 {}", it.name, it.bytes, it.digest),
-        )
-    });
-    arguments
-        .chain(inputs)
-        .chain([term("definition", definition_digest)])
-        .collect()
+    let CallV1 { action: _, definition_digest, arguments, inputs } = it;
+    let arguments = arguments.iter().map(|it| term("argument", format!("{} = {}", it.name, it.value)));
+    let inputs =
+        inputs.iter().map(|it| term("input", format!("{}, {} bytes, SHA-256 {}", it.name, it.bytes, it.digest)));
+    arguments.chain(inputs).chain([term("definition", definition_digest)]).collect()
 }
 
 fn served(it: &ServedPathsV1) -> impl Iterator<Item = Term> {
@@ -164,34 +149,20 @@ fn served(it: &ServedPathsV1) -> impl Iterator<Item = Term> {
 }
 
 fn protection(it: &ProtectionV1) -> Vec<Term> {
-    let ProtectionV1 {
-        repository,
-        ref_prefixes,
-        allows_submodules,
-    } = it;
+    let ProtectionV1 { repository, ref_prefixes, allows_submodules } = it;
     let refs = match ref_prefixes.is_empty() {
         true => "all".to_owned(),
         false => format!("ONLY {}", list(ref_prefixes)),
     };
     vec![
         term("protected refs", format!("{refs} in {repository}")),
-        term(
-            "  submodules",
-            if *allows_submodules {
-                "allowed"
-            } else {
-                "refused"
-            },
-        ),
+        term("  submodules", if *allows_submodules { "allowed" } else { "refused" }),
     ]
 }
 
 fn relying_party(it: &RelyingPartyV1) -> Vec<Term> {
     let RelyingPartyV1 { rp_id, origins } = it;
-    vec![
-        term("another relying party", rp_id),
-        term("  asked at", list(origins)),
-    ]
+    vec![term("another relying party", rp_id), term("  asked at", list(origins))]
 }
 
 fn independence(it: &IndependenceSpecV1) -> Vec<Term> {
@@ -204,10 +175,7 @@ fn independence(it: &IndependenceSpecV1) -> Vec<Term> {
         proposer_executor_nonvoting,
     } = it;
     let seat = |it: &VerifierSeat| {
-        let VerifierSeat {
-            verifier_id,
-            failure_domain,
-        } = it;
+        let VerifierSeat { verifier_id, failure_domain } = it;
         term("votes", format!("{verifier_id} in {failure_domain}"))
     };
     let mut terms: Vec<Term> = four_voting_verifier_principals.iter().map(seat).collect();
@@ -216,23 +184,14 @@ fn independence(it: &IndependenceSpecV1) -> Vec<Term> {
         term("failure domains needed", minimum_failure_domains),
         term("isolation policy", blind_isolation_policy_digest),
         term("sentinel", nonvoting_sentinel_id),
-        term(
-            "proposer and executor kept from voting",
-            yes_or_no(*proposer_executor_nonvoting),
-        ),
+        term("proposer and executor kept from voting", yes_or_no(*proposer_executor_nonvoting)),
     ]);
     terms
 }
 
 fn clause(it: &PolicyClauseV1) -> Vec<Term> {
-    let PolicyClauseV1 {
-        clause_id,
-        action_classes,
-        risk_domains,
-        resource_environment_scope,
-        required_gates,
-        runners,
-    } = it;
+    let PolicyClauseV1 { clause_id, action_classes, risk_domains, resource_environment_scope, required_gates, runners } =
+        it;
     vec![
         term("policy clause", clause_id),
         term("  decides", list(action_classes)),
@@ -244,12 +203,7 @@ fn clause(it: &PolicyClauseV1) -> Vec<Term> {
 }
 
 fn activation(it: &ModePayload) -> Vec<Term> {
-    let ModePayload {
-        mode,
-        activates_at,
-        gate_receipts_digest,
-        rollback_plan_digest,
-    } = it;
+    let ModePayload { mode, activates_at, gate_receipts_digest, rollback_plan_digest } = it;
     vec![
         term("mode to be", mode),
         term("active from", rfc3339(*activates_at)),
@@ -259,12 +213,7 @@ fn activation(it: &ModePayload) -> Vec<Term> {
 }
 
 fn promotion(it: &PromotionPayload) -> Vec<Term> {
-    let PromotionPayload {
-        grant: it,
-        replaces_optional,
-        dataset_digest,
-        rollback_digest,
-    } = it;
+    let PromotionPayload { grant: it, replaces_optional, dataset_digest, rollback_digest } = it;
     let mut terms = grant(it);
     let replaces = replaces_optional.map_or_else(|| "none".to_owned(), |id| id.to_string());
     terms.extend([
@@ -385,16 +334,8 @@ fn human_key(it: &HumanKeyV1) -> Vec<Term> {
 }
 
 fn node(it: &RosterNode) -> Vec<Term> {
-    let RosterNode {
-        node_id,
-        name,
-        seat,
-        log_key,
-        cosigner_key,
-        record_key,
-        admission_optional,
-        joining_optional,
-    } = it;
+    let RosterNode { node_id, name, seat, log_key, cosigner_key, record_key, admission_optional, joining_optional } =
+        it;
     let mut terms = vec![
         term("node", node_id),
         term("name", name),
@@ -439,32 +380,20 @@ fn admission(it: Option<&AdmissionV1>) -> Vec<Term> {
     let Some(it) = it else {
         return Vec::new();
     };
-    let AdmissionV1 {
-        tls_key: _,
-        expires_at,
-        enrolment: _,
-        address,
-        peer_address,
-    } = it;
+    let AdmissionV1 { tls_key: _, expires_at, enrolment: _, address, peer_address } = it;
     let mut terms = vec![
         term("fingerprint", it.fingerprint()),
         term("TLS key", it.pin()),
         term("admitted until", rfc3339(*expires_at)),
     ];
     let addresses = [("address", address), ("address for nodes", peer_address)];
-    let addresses = addresses
-        .into_iter()
-        .filter(|(_, it)| !it.as_str().is_empty());
+    let addresses = addresses.into_iter().filter(|(_, it)| !it.as_str().is_empty());
     terms.extend(addresses.map(|(name, it)| term(name, it)));
     terms
 }
 
 fn admit(it: &AdmitPayload) -> Vec<Term> {
-    let AdmitPayload {
-        subject: admitted,
-        human_keys,
-        grant_optional,
-    } = it;
+    let AdmitPayload { subject: admitted, human_keys, grant_optional } = it;
     let mut terms = subject(admitted);
     terms.extend(human_keys.iter().flat_map(human_key));
     terms.extend(grant_optional.iter().flat_map(promotion));
@@ -472,16 +401,8 @@ fn admit(it: &AdmitPayload) -> Vec<Term> {
 }
 
 fn repository(it: &RepositoryPayload) -> Vec<Term> {
-    let RepositoryPayload {
-        repository: RepositoryV1 { name, url },
-        gate,
-        subjects,
-    } = it;
-    let terms = vec![
-        term("repository", name),
-        term("found at", url),
-        term("open to", list(subjects)),
-    ];
+    let RepositoryPayload { repository: RepositoryV1 { name, url }, gate, subjects } = it;
+    let terms = vec![term("repository", name), term("found at", url), term("open to", list(subjects))];
     [terms, subject(gate)].concat()
 }
 
@@ -499,10 +420,7 @@ fn renewal(it: &RenewalPayload) -> Vec<Term> {
         term("renews grant", grant_id),
         term("given to", subject_id),
         term("how often from now on", budget),
-        term(
-            "how often on one day",
-            daily_budget_optional.unwrap_or(*budget),
-        ),
+        term("how often on one day", daily_budget_optional.unwrap_or(*budget)),
         term("until", rfc3339(*expires_at)),
         term("on the data", dataset_digest),
         term("taken back by", rollback_digest),
@@ -510,28 +428,13 @@ fn renewal(it: &RenewalPayload) -> Vec<Term> {
 }
 
 fn restoration(it: &RestorationPayload) -> Vec<Term> {
-    let RestorationPayload {
-        grants,
-        dataset_digest,
-        rollback_digest,
-    } = it;
+    let RestorationPayload { grants, dataset_digest, rollback_digest } = it;
     let restored = |it: &RestoredGrant| {
-        let RestoredGrant {
-            grant_id,
-            subject_id,
-            tier,
-        } = it;
-        [
-            term("restores grant", grant_id),
-            term("  of", subject_id),
-            term("  to tier", tier),
-        ]
+        let RestoredGrant { grant_id, subject_id, tier } = it;
+        [term("restores grant", grant_id), term("  of", subject_id), term("  to tier", tier)]
     };
     let mut terms: Vec<Term> = grants.iter().flat_map(restored).collect();
-    terms.extend([
-        term("on the data", dataset_digest),
-        term("taken back by", rollback_digest),
-    ]);
+    terms.extend([term("on the data", dataset_digest), term("taken back by", rollback_digest)]);
     terms
 }
 
@@ -549,19 +452,9 @@ pub(super) fn of_root_act(it: &RootActV1) -> Vec<Term> {
         added_policies,
         recovery_optional,
     } = it;
-    let RosterV1 {
-        roster_epoch,
-        nodes,
-        verifiers,
-        sentinel,
-        actuator,
-        builds,
-    } = roster;
-    let mut terms = vec![
-        term("act of the root", number),
-        term("reason", reason),
-        term("follows kernel", previous_kernel_digest),
-    ];
+    let RosterV1 { roster_epoch, nodes, verifiers, sentinel, actuator, builds } = roster;
+    let mut terms =
+        vec![term("act of the root", number), term("reason", reason), term("follows kernel", previous_kernel_digest)];
     terms.extend(recovery_optional.iter().flat_map(recovery));
     terms.extend(added_builds.iter().flat_map(builds_to_add));
     terms.extend(added_policies.iter().flat_map(repositories_to_add));
@@ -593,9 +486,8 @@ fn recovery(it: &RecoveryV1) -> Vec<Term> {
         revoked_keys,
     } = it;
     let lost = last_seen.size.saturating_sub(kept.size);
-    let (revoked, changed): (Vec<_>, Vec<_>) = subjects
-        .iter()
-        .partition(|subject| subject.revoked_at_optional.is_some());
+    let (revoked, changed): (Vec<_>, Vec<_>) =
+        subjects.iter().partition(|subject| subject.revoked_at_optional.is_some());
     let mut terms = vec![
         term("new history of the journal", history),
         term("  leaves that it keeps", kept.size),
@@ -617,11 +509,7 @@ fn recovery(it: &RecoveryV1) -> Vec<Term> {
 
 /// The builds of the later list that the earlier one does not have.
 fn builds_to_add(it: &AddedPinV1) -> Vec<Term> {
-    let AddedPinV1 {
-        party,
-        earlier,
-        later,
-    } = it;
+    let AddedPinV1 { party, earlier, later } = it;
     let known = builds::parse(&earlier.0).unwrap_or_default();
     let all = builds::parse(&later.0).unwrap_or_default();
     let new = all.iter().filter(|build| !known.contains(build));
@@ -634,11 +522,7 @@ fn builds_to_add(it: &AddedPinV1) -> Vec<Term> {
 
 /// The entries of `allowed` that only the later policy has.
 fn repositories_to_add(it: &AddedPinV1) -> Vec<Term> {
-    let AddedPinV1 {
-        party,
-        earlier,
-        later,
-    } = it;
+    let AddedPinV1 { party, earlier, later } = it;
     let new = it.added_repositories().unwrap_or_default();
     let mut terms = vec![term("more repositories for", party)];
     terms.extend(new.iter().map(|entry| term("  new repository", entry)));
@@ -648,10 +532,7 @@ fn repositories_to_add(it: &AddedPinV1) -> Vec<Term> {
 }
 
 fn replaced_persons(it: &ReplacedPersonsV1) -> Vec<Term> {
-    let ReplacedPersonsV1 {
-        subjects,
-        human_keys,
-    } = it;
+    let ReplacedPersonsV1 { subjects, human_keys } = it;
     let mut terms = vec![term("earlier approval keys", "all are revoked")];
     terms.extend(subjects.iter().flat_map(subject));
     terms.extend(human_keys.iter().flat_map(human_key));
@@ -689,50 +570,21 @@ fn kernel(it: &SafetyKernelV1) -> Vec<Term> {
         term("canonicalization", canonicalization_version),
         term("verifier builds", verifier_binary_digest),
         term("sentinel pin", sentinel_identity_binary_policy_digest),
-        term(
-            "actuator pin",
-            safety_actuator_identity_binary_policy_digest,
-        ),
+        term("actuator pin", safety_actuator_identity_binary_policy_digest),
         term("seats at least", minimum_verifier_seats),
         term("votes at least", minimum_quorum_threshold),
         term("failure domains at least", minimum_failure_domains),
-        term(
-            "proposer and executor kept from voting",
-            yes_or_no(*proposer_executor_nonvoting),
-        ),
-        term(
-            "sentinel required and not voting",
-            yes_or_no(*sentinel_required_and_nonvoting),
-        ),
-        term(
-            "RED is an absolute veto",
-            yes_or_no(*sentinel_red_absolute_veto),
-        ),
-        term(
-            "outbox kept from rollback",
-            yes_or_no(*sentinel_outbox_antirollback_required),
-        ),
-        term(
-            "nothing without the sentinel",
-            yes_or_no(*required_sentinel_unavailable_fail_closed),
-        ),
+        term("proposer and executor kept from voting", yes_or_no(*proposer_executor_nonvoting)),
+        term("sentinel required and not voting", yes_or_no(*sentinel_required_and_nonvoting)),
+        term("RED is an absolute veto", yes_or_no(*sentinel_red_absolute_veto)),
+        term("outbox kept from rollback", yes_or_no(*sentinel_outbox_antirollback_required)),
+        term("nothing without the sentinel", yes_or_no(*required_sentinel_unavailable_fail_closed)),
     ]
 }
 
 fn party(role: &'static str, it: &PinnedParty) -> Vec<Term> {
-    let PinnedParty {
-        name,
-        key,
-        builds_digest,
-        policy_digest,
-        added_builds,
-        added_policies,
-    } = it;
-    let mut terms = vec![
-        term(role, name),
-        term("  key", key),
-        term("  builds", builds_digest),
-    ];
+    let PinnedParty { name, key, builds_digest, policy_digest, added_builds, added_policies } = it;
+    let mut terms = vec![term(role, name), term("  key", key), term("  builds", builds_digest)];
     terms.extend(added_builds.iter().map(|it| term("  or builds", it)));
     terms.push(term("  policy", policy_digest));
     terms.extend(added_policies.iter().map(|it| term("  or policy", it)));
@@ -751,10 +603,7 @@ pub(super) fn list<T: Display>(items: &[T]) -> String {
 
 fn scopes(items: &[ResourceScope]) -> String {
     joined(items.iter().map(|scope| {
-        let ResourceScope {
-            repository,
-            ref_prefix,
-        } = scope;
+        let ResourceScope { repository, ref_prefix } = scope;
         format!("{repository} {ref_prefix}*")
     }))
 }

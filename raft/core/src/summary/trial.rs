@@ -24,25 +24,15 @@ impl TrialVerdict {
 
     /// The evidence that states this verdict about a check.
     pub fn evidence(self, check: &CheckV1) -> Digest {
-        Digest::of_parts(&[
-            b"redlatch/v1/check-trial\0",
-            &check.digest().0,
-            self.text().as_bytes(),
-        ])
+        Digest::of_parts(&[b"redlatch/v1/check-trial\0", &check.digest().0, self.text().as_bytes()])
     }
 
     fn text(self) -> &'static str {
         match self {
-            TrialVerdict::Sound => {
-                "passes on the default branch, and fails if its source files are broken"
-            }
-            TrialVerdict::NoSources => {
-                "passes on the default branch, which has no source file to break"
-            }
+            TrialVerdict::Sound => "passes on the default branch, and fails if its source files are broken",
+            TrialVerdict::NoSources => "passes on the default branch, which has no source file to break",
             TrialVerdict::HeadFails => "FAILS on the default branch",
-            TrialVerdict::BrokenPasses => {
-                "DOES NOT TEST THE COMMIT: it passes although the source files are broken"
-            }
+            TrialVerdict::BrokenPasses => "DOES NOT TEST THE COMMIT: it passes although the source files are broken",
         }
     }
 }
@@ -54,15 +44,8 @@ pub(super) fn lines(intent: &SovereignActionIntentV1) -> Vec<String> {
     let ActionPayload::ConstitutionAmend(amend) = &intent.payload else {
         return Vec::new();
     };
-    let checks = amend
-        .constitution
-        .checks
-        .iter()
-        .filter(|it| !it.terms.is_empty() && !intent.evidence.is_empty());
-    let all =
-        checks.flat_map(|check| [Sound, NoSources, HeadFails, BrokenPasses].map(|it| (check, it)));
+    let checks = amend.constitution.checks.iter().filter(|it| !it.terms.is_empty() && !intent.evidence.is_empty());
+    let all = checks.flat_map(|check| [Sound, NoSources, HeadFails, BrokenPasses].map(|it| (check, it)));
     let stated = all.filter(|(check, it)| intent.evidence.contains(&it.evidence(check)));
-    stated
-        .map(|(check, it)| format!("check {} {}", check.name, it.text()))
-        .collect()
+    stated.map(|(check, it)| format!("check {} {}", check.name, it.text())).collect()
 }

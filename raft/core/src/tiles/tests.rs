@@ -13,14 +13,7 @@ fn paths(tiles: impl Iterator<Item = Tile>) -> Vec<String> {
 
 #[test]
 fn paths_are_those_of_the_specification() {
-    let path = |content, index, width| {
-        Tile {
-            content,
-            index,
-            width,
-        }
-        .to_string()
-    };
+    let path = |content, index, width| Tile { content, index, width }.to_string();
     let hashes = Content::Hashes;
     assert_eq!(path(hashes(0), 5, 256), "tile/0/005");
     assert_eq!(path(hashes(3), 1_234_067, 256), "tile/3/x001/x234/067");
@@ -45,13 +38,7 @@ fn a_tree_has_the_tiles_of_the_specification() {
     assert_eq!(row(3), (0, None));
     assert_eq!(
         paths(partial_tiles(70_000)),
-        [
-            "tile/0/273.p/112",
-            "tile/1/001.p/17",
-            "tile/2/000.p/1",
-            "tile/entries/273.p/112",
-            "tile/large/273.p/112",
-        ]
+        ["tile/0/273.p/112", "tile/1/001.p/17", "tile/2/000.p/1", "tile/entries/273.p/112", "tile/large/273.p/112",]
     );
     assert_eq!(paths(hash_tiles(0, 256)), ["tile/0/000", "tile/1/000.p/1"]);
     assert_eq!(paths(hash_tiles(0, 0)), [""; 0]);
@@ -61,14 +48,8 @@ fn a_tree_has_the_tiles_of_the_specification() {
 fn a_larger_tree_needs_only_the_new_tiles() {
     assert_eq!(paths(bundles(300, 300)), [""; 0]);
     assert_eq!(paths(bundles(256, 257)), ["tile/entries/001.p/1"]);
-    assert_eq!(
-        paths(bundles(300, 600)),
-        ["tile/entries/001", "tile/entries/002.p/88"]
-    );
-    assert_eq!(
-        paths(hash_tiles(300, 600)),
-        ["tile/0/001", "tile/0/002.p/88", "tile/1/000.p/2"]
-    );
+    assert_eq!(paths(bundles(300, 600)), ["tile/entries/001", "tile/entries/002.p/88"]);
+    assert_eq!(paths(hash_tiles(300, 600)), ["tile/0/001", "tile/0/002.p/88", "tile/1/000.p/2"]);
 }
 
 #[test]
@@ -80,19 +61,12 @@ fn leaves_come_back_from_their_bundle() {
         let (content, bytes) = leaves_to_bytes(&leaves);
         assert_eq!(content, expected);
         let width = leaves.len() as u64;
-        let bundle = Tile {
-            content,
-            index: 0,
-            width,
-        };
+        let bundle = Tile { content, index: 0, width };
         let read = bundle.read_leaves(&bytes).expect("a complete bundle");
         assert_eq!(read, leaves);
         let cut = bundle.read_leaves(&bytes[..bytes.len() - 1]);
         assert_eq!(cut, Err(BadTile::CutOff));
-        let wider = Tile {
-            width: width + 1,
-            ..bundle
-        };
+        let wider = Tile { width: width + 1, ..bundle };
         let other = wider.read_leaves(&bytes);
         assert!(matches!(other, Err(BadTile::OtherWidth { .. })));
     }
@@ -102,11 +76,7 @@ fn leaves_come_back_from_their_bundle() {
 fn hashes_come_back_from_their_tile() {
     let hashes = [leaf_hash(b"a"), leaf_hash(b"b")];
     let bytes = hashes_to_bytes(&hashes);
-    let tile = Tile {
-        content: Content::Hashes(0),
-        index: 0,
-        width: 2,
-    };
+    let tile = Tile { content: Content::Hashes(0), index: 0, width: 2 };
     assert_eq!(tile.read_hashes(&bytes).as_deref(), Ok(&hashes[..]));
     assert_eq!(tile.read_hashes(&bytes[1..]), Err(BadTile::CutOff));
     let one = tile.read_hashes(&bytes[DIGEST_LEN..]);

@@ -62,11 +62,7 @@ impl AuthenticatorData {
         if flags.has(Flags::ATTESTED) {
             return Err(AssertionRefused::AttestedCredential);
         }
-        Ok(AuthenticatorData {
-            rp_id_hash: Digest(*rp_id_hash),
-            flags,
-            counter: u32::from_be_bytes(*counter),
-        })
+        Ok(AuthenticatorData { rp_id_hash: Digest(*rp_id_hash), flags, counter: u32::from_be_bytes(*counter) })
     }
 
     /// Checks what [`AuthenticatorData::read`] ignores, as builds below feature level 7 do.

@@ -53,9 +53,8 @@ fn item(bytes: &[u8], depth: u8) -> Option<&[u8]> {
         4 => (0..argument).try_fold(rest, |rest, _| item(rest, depth + 1)),
         MAP => {
             let empty: &[u8] = &[];
-            let (_, rest) = (0..argument).try_fold((empty, rest), |(last, rest), _| {
-                pair(rest, depth + 1).filter(|(key, _)| *key > last)
-            })?;
+            let (_, rest) = (0..argument)
+                .try_fold((empty, rest), |(last, rest), _| pair(rest, depth + 1).filter(|(key, _)| *key > last))?;
             Some(rest)
         }
         _ => None,
@@ -75,9 +74,7 @@ fn head(bytes: &[u8]) -> Option<(u8, u64, &[u8])> {
     let (bytes, rest) = rest.split_at_checked(width)?;
     let argument = match width {
         0 => u64::from(info),
-        _ => bytes
-            .iter()
-            .fold(0, |sum, byte| sum << 8 | u64::from(*byte)),
+        _ => bytes.iter().fold(0, |sum, byte| sum << 8 | u64::from(*byte)),
     };
     let canonical = match (major, info) {
         // false, true, null, undefined, and floats of any width.

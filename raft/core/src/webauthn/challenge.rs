@@ -38,12 +38,7 @@ pub fn challenge(
 /// Its domain is another one, so a decline is never an approval, nor the other way round.
 pub fn decline_challenge(approval_challenge: &Digest, reason: &Text) -> Digest {
     let reason = reason.as_str().as_bytes();
-    Digest::of_parts(&[
-        DECLINE_DOMAIN,
-        approval_challenge.as_bytes(),
-        &(reason.len() as u64).to_be_bytes(),
-        reason,
-    ])
+    Digest::of_parts(&[DECLINE_DOMAIN, approval_challenge.as_bytes(), &(reason.len() as u64).to_be_bytes(), reason])
 }
 
 #[cfg(test)]
@@ -63,22 +58,13 @@ mod tests {
 
     impl Parts {
         fn challenge(&self) -> Digest {
-            challenge(
-                &self.scope,
-                &self.nonce,
-                &self.intent,
-                &self.summary,
-                &self.approver,
-            )
+            challenge(&self.scope, &self.nonce, &self.intent, &self.summary, &self.approver)
         }
     }
 
     fn parts() -> Parts {
         Parts {
-            scope: Scope {
-                organism_id: OrganismId(Digest([0x11; 32])),
-                organism_epoch: 7,
-            },
+            scope: Scope { organism_id: OrganismId(Digest([0x11; 32])), organism_epoch: 7 },
             nonce: Digest([0x22; 32]),
             intent: IntentDigest(Digest([0x33; 32])),
             summary: Digest([0x44; 32]),
@@ -93,14 +79,8 @@ mod tests {
         let mut second = parts();
         second.scope.organism_epoch = u64::MAX;
         second.approver = format!("b{}", "o".repeat(63)).parse().unwrap();
-        assert_eq!(
-            first.challenge().to_string(),
-            "aa5254083ab9c9b967d4085e1fc1c7c35ef176b0e6f83f00e80d30922d64f779"
-        );
-        assert_eq!(
-            second.challenge().to_string(),
-            "2aaec79f5aa28fe144e2ff98302ecf552c101e3bd527483da73ef156087f5426"
-        );
+        assert_eq!(first.challenge().to_string(), "aa5254083ab9c9b967d4085e1fc1c7c35ef176b0e6f83f00e80d30922d64f779");
+        assert_eq!(second.challenge().to_string(), "2aaec79f5aa28fe144e2ff98302ecf552c101e3bd527483da73ef156087f5426");
     }
 
     /// Computed by Python's hashlib, from the parts that docs/internals/approvals.md lists.
@@ -108,14 +88,8 @@ mod tests {
     fn a_decline_signs_its_reason_and_is_no_approval() {
         let approval = parts().challenge();
         let decline = |reason| decline_challenge(&approval, &Text::new(reason).unwrap());
-        assert_eq!(
-            decline("too late").to_string(),
-            "9aee5aff36d81c0e3f5916b9a8f971b2b643277c3d017afd499e726e8c9554cf"
-        );
-        assert_eq!(
-            decline("").to_string(),
-            "16eeed7df7cff326c3d980f892aafef4572de50d45e9f2d8ef805c1c10c9ee80"
-        );
+        assert_eq!(decline("too late").to_string(), "9aee5aff36d81c0e3f5916b9a8f971b2b643277c3d017afd499e726e8c9554cf");
+        assert_eq!(decline("").to_string(), "16eeed7df7cff326c3d980f892aafef4572de50d45e9f2d8ef805c1c10c9ee80");
     }
 
     #[test]

@@ -38,11 +38,7 @@ pub(super) fn object(bytes: &[u8]) -> Result<BTreeMap<String, Value>, Fault> {
     let mut members = BTreeMap::new();
     reader.members(1, |name, value| members.insert(name, value).is_none())?;
     reader.skip_space();
-    if reader.position == text.len() {
-        Ok(members)
-    } else {
-        Err(Fault::Malformed)
-    }
+    if reader.position == text.len() { Ok(members) } else { Err(Fault::Malformed) }
 }
 
 struct Reader<'a> {
@@ -62,11 +58,7 @@ impl Reader<'_> {
     }
 
     fn expect(&mut self, byte: u8) -> Result<(), Fault> {
-        if self.next()? == byte {
-            Ok(())
-        } else {
-            Err(Fault::Malformed)
-        }
+        if self.next()? == byte { Ok(()) } else { Err(Fault::Malformed) }
     }
 
     /// Skips `byte` if it comes next. Returns whether it did.
@@ -107,11 +99,7 @@ impl Reader<'_> {
     }
 
     /// Reads an object. `keep` takes each member and returns whether its name is new.
-    fn members(
-        &mut self,
-        depth: u8,
-        mut keep: impl FnMut(String, Value) -> bool,
-    ) -> Result<(), Fault> {
+    fn members(&mut self, depth: u8, mut keep: impl FnMut(String, Value) -> bool) -> Result<(), Fault> {
         self.open(b'{', depth)?;
         if self.skip_byte(b'}') {
             return Ok(());

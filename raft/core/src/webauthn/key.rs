@@ -177,11 +177,7 @@ impl CredentialKey {
             Kind::Rs256(modulus) if signature.len() != modulus.len() => return Err(malformed),
             Kind::Rs256(modulus) => rs256_holds(modulus, message, signature),
         };
-        if holds {
-            Ok(())
-        } else {
-            Err(AssertionRefused::BadSignature)
-        }
+        if holds { Ok(()) } else { Err(AssertionRefused::BadSignature) }
     }
 }
 
@@ -190,12 +186,8 @@ impl CredentialKey {
 fn rs256_holds(modulus: &[u8], message: &[u8], signature: &[u8]) -> bool {
     let modulus = rsa::BoxedUint::from_be_slice_vartime(modulus);
     let hash = redlatch_types::Digest::of(message);
-    let verify = |key: rsa::PublicKey| {
-        key.pkcs1v15_verify_prehash::<rsa::sha2::Sha256>(hash.as_bytes(), signature)
-    };
-    rsa::PublicKey::new(modulus, RSA_EXPONENT.into())
-        .and_then(verify)
-        .is_ok()
+    let verify = |key: rsa::PublicKey| key.pkcs1v15_verify_prehash::<rsa::sha2::Sha256>(hash.as_bytes(), signature);
+    rsa::PublicKey::new(modulus, RSA_EXPONENT.into()).and_then(verify).is_ok()
 }
 
 /// Without the library no signature holds.

@@ -12,9 +12,7 @@
 use redlatch_types::Digest;
 
 use super::authenticator_data::{AuthenticatorData, FIXED_LEN, Flags};
-use super::{
-    AssertionRefused, CLIENT_DATA_LEN_MAX, CREDENTIAL_ID_LEN_MAX, CredentialKey, client_data,
-};
+use super::{AssertionRefused, CLIENT_DATA_LEN_MAX, CREDENTIAL_ID_LEN_MAX, CredentialKey, client_data};
 
 /// Longest authenticatorData of a registration. The longest credential id and key need less.
 const REGISTRATION_DATA_LEN_MAX: usize = 4_096;
@@ -95,21 +93,12 @@ pub fn read_registration(
     rp_id: &str,
     origins: &[&str],
 ) -> Result<Registration, RegistrationRefused> {
-    if client_data_json.len() > CLIENT_DATA_LEN_MAX
-        || authenticator_data.len() > REGISTRATION_DATA_LEN_MAX
-    {
+    if client_data_json.len() > CLIENT_DATA_LEN_MAX || authenticator_data.len() > REGISTRATION_DATA_LEN_MAX {
         return Err(RegistrationRefused::TooLong);
     }
-    client_data::check(
-        client_data_json,
-        client_data::REGISTRATION,
-        challenge,
-        origins,
-    )
-    .map_err(client_data_refused)?;
-    let (fixed, rest) = authenticator_data
-        .split_first_chunk::<FIXED_LEN>()
-        .ok_or(RegistrationRefused::AuthenticatorDataMalformed)?;
+    client_data::check(client_data_json, client_data::REGISTRATION, challenge, origins).map_err(client_data_refused)?;
+    let (fixed, rest) =
+        authenticator_data.split_first_chunk::<FIXED_LEN>().ok_or(RegistrationRefused::AuthenticatorDataMalformed)?;
     let data = read_fixed(*fixed, rp_id)?;
     if fixed[FLAGS] & Flags::ATTESTED == 0 {
         return Err(RegistrationRefused::NoCredential);
@@ -128,15 +117,11 @@ pub fn read_registration(
 }
 
 /// Checks the part that registrations and assertions have in common, by the rules of assertions.
-fn read_fixed(
-    mut fixed: [u8; FIXED_LEN],
-    rp_id: &str,
-) -> Result<AuthenticatorData, RegistrationRefused> {
+fn read_fixed(mut fixed: [u8; FIXED_LEN], rp_id: &str) -> Result<AuthenticatorData, RegistrationRefused> {
     // An assertion has no new credential.
     fixed[FLAGS] &= !(Flags::ATTESTED | Flags::EXTENSIONS);
     let data = AuthenticatorData::read(&fixed).map_err(authenticator_data_refused)?;
-    data.check(rp_id, data.flags.backup_eligible())
-        .map_err(authenticator_data_refused)?;
+    data.check(rp_id, data.flags.backup_eligible()).map_err(authenticator_data_refused)?;
     Ok(data)
 }
 
@@ -154,29 +139,19 @@ fn split_credential_id(bytes: &[u8]) -> Result<(&[u8], &[u8]), RegistrationRefus
 }
 
 /// The reason for a person who creates a passkey. Both ceremonies share the check.
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "every other fault of this part makes it malformed"
-)]
+#[expect(clippy::wildcard_enum_match_arm, reason = "every other fault of this part makes it malformed")]
 fn client_data_refused(reason: AssertionRefused) -> RegistrationRefused {
     match reason {
         AssertionRefused::WrongType => RegistrationRefused::WrongType,
-        AssertionRefused::ChallengeMalformed | AssertionRefused::WrongChallenge => {
-            RegistrationRefused::WrongChallenge
-        }
+        AssertionRefused::ChallengeMalformed | AssertionRefused::WrongChallenge => RegistrationRefused::WrongChallenge,
         AssertionRefused::WrongOrigin => RegistrationRefused::WrongOrigin,
-        AssertionRefused::CrossOrigin | AssertionRefused::TopOrigin => {
-            RegistrationRefused::CrossOrigin
-        }
+        AssertionRefused::CrossOrigin | AssertionRefused::TopOrigin => RegistrationRefused::CrossOrigin,
         _ => RegistrationRefused::ClientDataMalformed,
     }
 }
 
 /// Like [`client_data_refused`], for the fixed part of the authenticator data.
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "every other fault of this part makes it malformed"
-)]
+#[expect(clippy::wildcard_enum_match_arm, reason = "every other fault of this part makes it malformed")]
 fn authenticator_data_refused(reason: AssertionRefused) -> RegistrationRefused {
     match reason {
         AssertionRefused::WrongRelyingParty => RegistrationRefused::WrongRelyingParty,
@@ -212,9 +187,7 @@ mod tests {
     }
 
     /// The result for a good registration with one change.
-    fn altered(
-        change: impl FnOnce(&mut SoftRegistration),
-    ) -> Result<Registration, RegistrationRefused> {
+    fn altered(change: impl FnOnce(&mut SoftRegistration)) -> Result<Registration, RegistrationRefused> {
         let made = authenticator(4).register(RP_ID, ORIGIN, &challenge());
         let mut registration = made.unwrap();
         change(&mut registration);
@@ -254,20 +227,12 @@ mod tests {
         for (was, text, reason) in [
             ("webauthn.create", "webauthn.get", WrongType),
             ("\"type\"", "\"kind\"", ClientDataMalformed),
-            (
-                "false}",
-                "false,\"type\":\"webauthn.create\"}",
-                ClientDataMalformed,
-            ),
+            ("false}", "false,\"type\":\"webauthn.create\"}", ClientDataMalformed),
             ("\"challenge\":\"", "\"challenge\":\"A", WrongChallenge),
             (ORIGIN, "http://localhost:7481", WrongOrigin),
             (ORIGIN, "https://localhost:7480", WrongOrigin),
             ("false", "true", CrossOrigin),
-            (
-                "false}",
-                "false,\"topOrigin\":\"https://top.test\"}",
-                CrossOrigin,
-            ),
+            ("false}", "false,\"topOrigin\":\"https://top.test\"}", CrossOrigin),
         ] {
             assert_eq!(with_client_data(was, text), Err(reason), "{text}");
         }

@@ -107,10 +107,7 @@ impl Case {
             counter: self.last_counter,
             backup_eligible: self.backup_eligible,
         };
-        let assertion = Assertion {
-            signature: &signature,
-            ..answer.as_assertion()
-        };
+        let assertion = Assertion { signature: &signature, ..answer.as_assertion() };
         verify(&credential, &challenge(), &assertion)
     }
 
@@ -133,19 +130,10 @@ fn refusals() -> Vec<(AssertionRefused, Case)> {
     };
     let with_challenge = |text: String| with_client_data(&challenge_text, &text);
     vec![
-        (
-            OtherCredential,
-            altered(|c| c.credential_id = vec![1, 2, 4]),
-        ),
+        (OtherCredential, altered(|c| c.credential_id = vec![1, 2, 4])),
         (OtherCredential, altered(|c| c.credential_id = vec![1, 2])),
         (OtherCredential, altered(|c| c.credential_id = vec![])),
-        (
-            TooLong,
-            with_client_data(
-                "false}",
-                &format!("false{}}}", " ".repeat(CLIENT_DATA_LEN_MAX)),
-            ),
-        ),
+        (TooLong, with_client_data("false}", &format!("false{}}}", " ".repeat(CLIENT_DATA_LEN_MAX)))),
         (
             TooLong,
             altered(|c| {
@@ -154,144 +142,51 @@ fn refusals() -> Vec<(AssertionRefused, Case)> {
             }),
         ),
         (ClientDataMalformed, altered(|c| c.client_data = Vec::new())),
-        (
-            ClientDataMalformed,
-            altered(|c| c.client_data.insert(0, 0xff)),
-        ),
+        (ClientDataMalformed, altered(|c| c.client_data.insert(0, 0xff))),
         (ClientDataMalformed, with_client_data("}", "},")),
-        (
-            ClientDataMalformed,
-            with_client_data("\"type\"", "\"kind\""),
-        ),
-        (
-            ClientDataMalformed,
-            with_client_data("\"challenge\"", "\"Challenge\""),
-        ),
-        (
-            ClientDataMalformed,
-            with_client_data("\"origin\"", "\"orig\""),
-        ),
-        (
-            ClientDataMalformed,
-            with_client_data("\"webauthn.get\"", "true"),
-        ),
-        (
-            ClientDataMalformed,
-            with_client_data(&format!("\"{ORIGIN}\""), "null"),
-        ),
+        (ClientDataMalformed, with_client_data("\"type\"", "\"kind\"")),
+        (ClientDataMalformed, with_client_data("\"challenge\"", "\"Challenge\"")),
+        (ClientDataMalformed, with_client_data("\"origin\"", "\"orig\"")),
+        (ClientDataMalformed, with_client_data("\"webauthn.get\"", "true")),
+        (ClientDataMalformed, with_client_data(&format!("\"{ORIGIN}\""), "null")),
         (ClientDataMalformed, with_client_data("false", "null")),
         (ClientDataMalformed, with_client_data("false", "\"false\"")),
         (ClientDataMalformed, with_client_data("false", "0")),
-        (
-            DuplicateName,
-            with_client_data("false}", "false,\"type\":\"webauthn.get\"}"),
-        ),
-        (
-            DuplicateName,
-            with_client_data("false}", "false,\"\\u0074ype\":1}"),
-        ),
-        (
-            DuplicateName,
-            with_client_data("false}", "false,\"x\":{\"y\":1,\"y\":1}}"),
-        ),
-        (
-            WrongType,
-            with_client_data("webauthn.get", "webauthn.create"),
-        ),
+        (DuplicateName, with_client_data("false}", "false,\"type\":\"webauthn.get\"}")),
+        (DuplicateName, with_client_data("false}", "false,\"\\u0074ype\":1}")),
+        (DuplicateName, with_client_data("false}", "false,\"x\":{\"y\":1,\"y\":1}}")),
+        (WrongType, with_client_data("webauthn.get", "webauthn.create")),
         (WrongType, with_client_data("webauthn.get", "payment.get")),
         (WrongType, with_client_data("webauthn.get", "webauthn.get ")),
         (WrongType, with_client_data("webauthn.get", "")),
-        (
-            ChallengeMalformed,
-            with_challenge(format!("{challenge_text}=")),
-        ),
-        (
-            ChallengeMalformed,
-            with_challenge(challenge_text.clone() + "AA"),
-        ),
-        (
-            ChallengeMalformed,
-            with_challenge(challenge_text[..42].to_owned()),
-        ),
+        (ChallengeMalformed, with_challenge(format!("{challenge_text}="))),
+        (ChallengeMalformed, with_challenge(challenge_text.clone() + "AA")),
+        (ChallengeMalformed, with_challenge(challenge_text[..42].to_owned())),
         (ChallengeMalformed, with_challenge(String::new())),
-        (
-            ChallengeMalformed,
-            with_challenge(stray_bits(&challenge_text)),
-        ),
-        (
-            ChallengeMalformed,
-            with_challenge(format!("+{}", &challenge_text[1..])),
-        ),
-        (
-            ChallengeMalformed,
-            with_challenge(format!("{} ", &challenge_text[..42])),
-        ),
-        (
-            WrongChallenge,
-            with_challenge(format!("{}A", &challenge_text[..42])),
-        ),
+        (ChallengeMalformed, with_challenge(stray_bits(&challenge_text))),
+        (ChallengeMalformed, with_challenge(format!("+{}", &challenge_text[1..]))),
+        (ChallengeMalformed, with_challenge(format!("{} ", &challenge_text[..42]))),
+        (WrongChallenge, with_challenge(format!("{}A", &challenge_text[..42]))),
         (WrongChallenge, with_challenge("A".repeat(43))),
-        (
-            WrongOrigin,
-            with_client_data(ORIGIN, "https://ops.redlatch.test.evil.example"),
-        ),
-        (
-            WrongOrigin,
-            with_client_data(ORIGIN, "http://ops.redlatch.test"),
-        ),
-        (
-            WrongOrigin,
-            with_client_data(ORIGIN, "https://OPS.redlatch.test:444"),
-        ),
-        (
-            WrongOrigin,
-            with_client_data(ORIGIN, "https://OPS.redlatch.test"),
-        ),
-        (
-            WrongOrigin,
-            with_client_data(ORIGIN, "https://ops.redlatch.test/"),
-        ),
-        (
-            WrongOrigin,
-            with_client_data(ORIGIN, "https://redlatch.test"),
-        ),
+        (WrongOrigin, with_client_data(ORIGIN, "https://ops.redlatch.test.evil.example")),
+        (WrongOrigin, with_client_data(ORIGIN, "http://ops.redlatch.test")),
+        (WrongOrigin, with_client_data(ORIGIN, "https://OPS.redlatch.test:444")),
+        (WrongOrigin, with_client_data(ORIGIN, "https://OPS.redlatch.test")),
+        (WrongOrigin, with_client_data(ORIGIN, "https://ops.redlatch.test/")),
+        (WrongOrigin, with_client_data(ORIGIN, "https://redlatch.test")),
         (WrongOrigin, with_client_data(ORIGIN, "null")),
         (WrongOrigin, with_client_data(ORIGIN, "")),
         (WrongOrigin, altered(|c| c.origins.clear())),
         (WrongOrigin, altered(|c| c.origins.truncate(1))),
         (CrossOrigin, with_client_data("false", "true")),
-        (
-            TopOrigin,
-            with_client_data("false}", "false,\"topOrigin\":\"https://top.test\"}"),
-        ),
-        (
-            TopOrigin,
-            with_client_data("false}", "false,\"topOrigin\":null}"),
-        ),
-        (
-            TopOrigin,
-            with_client_data("false}", &format!("false,\"topOrigin\":\"{ORIGIN}\"}}")),
-        ),
-        (
-            AuthenticatorDataTruncated,
-            altered(|c| c.edit_data = |data| data.truncate(36)),
-        ),
-        (
-            AuthenticatorDataTruncated,
-            altered(|c| c.edit_data = |data| data.truncate(32)),
-        ),
-        (
-            AuthenticatorDataTruncated,
-            altered(|c| c.edit_data = |data| data.truncate(31)),
-        ),
-        (
-            AuthenticatorDataTruncated,
-            altered(|c| c.edit_data = Vec::clear),
-        ),
-        (
-            WrongRelyingParty,
-            altered(|c| c.rp_id = "redlatch.test".to_owned()),
-        ),
+        (TopOrigin, with_client_data("false}", "false,\"topOrigin\":\"https://top.test\"}")),
+        (TopOrigin, with_client_data("false}", "false,\"topOrigin\":null}")),
+        (TopOrigin, with_client_data("false}", &format!("false,\"topOrigin\":\"{ORIGIN}\"}}"))),
+        (AuthenticatorDataTruncated, altered(|c| c.edit_data = |data| data.truncate(36))),
+        (AuthenticatorDataTruncated, altered(|c| c.edit_data = |data| data.truncate(32))),
+        (AuthenticatorDataTruncated, altered(|c| c.edit_data = |data| data.truncate(31))),
+        (AuthenticatorDataTruncated, altered(|c| c.edit_data = Vec::clear)),
+        (WrongRelyingParty, altered(|c| c.rp_id = "redlatch.test".to_owned())),
         (WrongRelyingParty, altered(|c| c.rp_id = ORIGIN.to_owned())),
         (UserNotPresent, altered(|c| c.flags = UV)),
         (UserNotPresent, altered(|c| c.flags = 0)),
@@ -314,18 +209,9 @@ fn refusals() -> Vec<(AssertionRefused, Case)> {
         ),
         (EligibilityChanged, altered(|c| c.flags |= BE)),
         (EligibilityChanged, altered(|c| c.backup_eligible = true)),
-        (
-            SignatureMalformed,
-            altered(|c| c.edit_signature = |_| Vec::new()),
-        ),
-        (
-            SignatureMalformed,
-            altered(|c| c.edit_signature = |signature| [signature, vec![0]].concat()),
-        ),
-        (
-            SignatureMalformed,
-            altered(|c| c.edit_signature = |signature| signature[..signature.len() - 1].to_vec()),
-        ),
+        (SignatureMalformed, altered(|c| c.edit_signature = |_| Vec::new())),
+        (SignatureMalformed, altered(|c| c.edit_signature = |signature| [signature, vec![0]].concat())),
+        (SignatureMalformed, altered(|c| c.edit_signature = |signature| signature[..signature.len() - 1].to_vec())),
         (
             BadSignature,
             altered(|c| {
@@ -375,11 +261,7 @@ fn stray_bits(text: &str) -> String {
 
 #[test]
 fn a_good_assertion_is_accepted() {
-    let verified = Verified {
-        counter: 5,
-        backup_eligible: false,
-        backed_up: false,
-    };
+    let verified = Verified { counter: 5, backup_eligible: false, backed_up: false };
     assert_eq!(Case::good().verdict(), Ok(verified));
 }
 
@@ -396,10 +278,7 @@ fn every_rule_refuses_alone() {
         assert_eq!(refused, Err(reason), "case {index}");
         reasons.insert(reason);
     }
-    assert!(
-        reasons.iter().eq(AssertionRefused::ALL),
-        "every reason needs a case"
-    );
+    assert!(reasons.iter().eq(AssertionRefused::ALL), "every reason needs a case");
 }
 
 /// Admission checks the signature alone, and accepts no data that the whole check would refuse to
@@ -440,18 +319,11 @@ fn accepts_optional_client_data_members() {
         Case::with_client_data(",\"crossOrigin\":false", ""),
         Case::with_client_data("{\"type\":\"webauthn.get\",", "{ ").with_type_last(),
         Case::with_client_data("false}", "false,\"x\":[{\"y\":1.5e3},null,\"type\"]}"),
-        Case::with_client_data(
-            "false}",
-            "false,\"tokenBinding\":{\"status\":\"supported\"}}",
-        ),
+        Case::with_client_data("false}", "false,\"tokenBinding\":{\"status\":\"supported\"}}"),
         Case::with_client_data("https:", "https\\u003a"),
         Case::with_client_data(ORIGIN, "https://other.test"),
     ] {
-        assert!(
-            case.verdict().is_ok(),
-            "{:?}",
-            case.client_data.escape_ascii().to_string()
-        );
+        assert!(case.verdict().is_ok(), "{:?}", case.client_data.escape_ascii().to_string());
     }
     let longest = CLIENT_DATA_LEN_MAX - Case::good().client_data.len();
     let case = Case::with_client_data("false}", &format!("false{}}}", " ".repeat(longest)));
@@ -461,8 +333,7 @@ fn accepts_optional_client_data_members() {
 impl Case {
     fn with_type_last(mut self) -> Case {
         self.client_data.pop();
-        self.client_data
-            .extend_from_slice(b" , \"type\" : \"webauthn.get\" } ");
+        self.client_data.extend_from_slice(b" , \"type\" : \"webauthn.get\" } ");
         self
     }
 }
@@ -475,10 +346,7 @@ fn backup_flags_are_reported() {
             c.backup_eligible = true;
         });
         let verified = case.verdict().unwrap();
-        assert_eq!(
-            (verified.backup_eligible, verified.backed_up),
-            (true, backed_up)
-        );
+        assert_eq!((verified.backup_eligible, verified.backed_up), (true, backed_up));
     }
 }
 
@@ -501,9 +369,7 @@ fn earlier_levels_read_extensions_to_the_last_byte() {
 #[test]
 fn counters_of_an_authenticator_that_never_counts_stay_zero() {
     let judge = |last, now| {
-        Case::altered(|c| (c.last_counter, c.counter) = (last, now))
-            .verdict()
-            .map(|verified| verified.counter)
+        Case::altered(|c| (c.last_counter, c.counter) = (last, now)).verdict().map(|verified| verified.counter)
     };
     assert_eq!(judge(0, 0), Ok(0));
     assert_eq!(judge(0, 1), Ok(1));

@@ -5,10 +5,7 @@ use redlatch_journal::development::genesis_at;
 use super::*;
 
 fn of_nodes(builds: &[u8]) -> BuildsV1 {
-    BuildsV1 {
-        nodes: builds.iter().map(|it| Digest([*it; 32])).collect(),
-        verifiers: Vec::new(),
-    }
+    BuildsV1 { nodes: builds.iter().map(|it| Digest([*it; 32])).collect(), verifiers: Vec::new() }
 }
 
 fn listing(builds: &[u8]) -> ActionPayload {
@@ -21,25 +18,13 @@ fn persons_list_builds_and_the_quorum_keeps_its_key() {
     for invalid in [&[][..], &[2, 1], &[1, 1]] {
         assert_eq!(world.refused_change(listing(invalid)), Refusal::KernelFloor);
     }
-    let with_grant = ProposalV1 {
-        applicable_grant_id: Some(world.grant("agent")),
-        ..world.change(listing(&[1]))
-    };
-    assert_eq!(
-        world.freeze_as("agent", &with_grant),
-        Err(Refusal::WrongVariant)
-    );
+    let with_grant = ProposalV1 { applicable_grant_id: Some(world.grant("agent")), ..world.change(listing(&[1])) };
+    assert_eq!(world.freeze_as("agent", &with_grant), Err(Refusal::WrongVariant));
     let intent = world.freeze_change(listing(&[1]));
-    assert_says(
-        &world,
-        intent,
-        &format!("build of a node: {}", Digest([1; 32])),
-    );
+    assert_says(&world, intent, &format!("build of a node: {}", Digest([1; 32])));
     world.make_change(listing(&[1, 2]));
     world.land(MAIN, NO_COMMIT, 1);
-    world.make_change(ActionPayload::VerifierSetChange(
-        world.governance().roster.verifiers,
-    ));
+    world.make_change(ActionPayload::VerifierSetChange(world.governance().roster.verifiers));
     assert_eq!(world.governance().roster.builds, of_nodes(&[1, 2]));
     world.make_change(listing(&[]));
     assert_replays(&world);
@@ -50,11 +35,7 @@ fn below_their_level_builds_leave_no_leaf() {
     let mut world = World::with_proven_stop_path(EVIDENCE_LEVEL - 1);
     for command in [
         world.freeze_command(GOVERNOR, "governor", &world.change(listing(&[1]))),
-        sealed_root_act(
-            &world,
-            &root_act(&world, |it| it.roster.builds = of_nodes(&[1])),
-            ROOT,
-        ),
+        sealed_root_act(&world, &root_act(&world, |it| it.roster.builds = of_nodes(&[1])), ROOT),
     ] {
         assert_leaves_no_leaf(&mut world, command);
     }
@@ -62,32 +43,18 @@ fn below_their_level_builds_leave_no_leaf() {
 
 #[test]
 fn a_genesis_and_a_recovery_can_list_builds_from_their_level_on() {
-    for (level, builds, is_accepted) in [
-        (EVIDENCE_LEVEL, [1, 2], true),
-        (EVIDENCE_LEVEL, [2, 1], false),
-        (EVIDENCE_LEVEL - 1, [1, 2], false),
-    ] {
+    for (level, builds, is_accepted) in
+        [(EVIDENCE_LEVEL, [1, 2], true), (EVIDENCE_LEVEL, [2, 1], false), (EVIDENCE_LEVEL - 1, [1, 2], false)]
+    {
         let mut genesis = genesis_at(parties(), level);
         genesis.roster.builds = of_nodes(&builds);
-        assert_eq!(
-            World::before_genesis()
-                .apply(seal_genesis(&genesis))
-                .reply
-                .is_ok(),
-            is_accepted
-        );
+        assert_eq!(World::before_genesis().apply(seal_genesis(&genesis)).reply.is_ok(), is_accepted);
 
         let mut world = World::at_level(level);
         let plain = recovery_act(&world, |_| {});
         let mut act = plain.record().clone();
         act.roster.builds = of_nodes(&builds);
-        let act = Envelope::seal(*plain.scope(), &key(ROOT), &act)
-            .open()
-            .unwrap();
-        assert_eq!(
-            world.state.begin_history(&act).is_ok(),
-            is_accepted,
-            "{level} {builds:?}"
-        );
+        let act = Envelope::seal(*plain.scope(), &key(ROOT), &act).open().unwrap();
+        assert_eq!(world.state.begin_history(&act).is_ok(), is_accepted, "{level} {builds:?}");
     }
 }

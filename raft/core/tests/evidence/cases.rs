@@ -60,12 +60,7 @@ fn only_an_approval_of_the_same_intent_takes_back_a_decline() {
 #[test]
 fn a_rollback_by_a_stop_is_an_error() {
     let (mut world, cases) = measured();
-    stop_and_undo(
-        &mut world,
-        &mut Outbox::new(),
-        &RedScope::Intent(cases[0]),
-        cases[0],
-    );
+    stop_and_undo(&mut world, &mut Outbox::new(), &RedScope::Intent(cases[0]), cases[0]);
     assert_eq!(numbers(&world, "agent"), [3, 3, 1]);
     assert_eq!(missing(&mut world, to_a2), no_measurement());
 }
@@ -74,20 +69,11 @@ fn a_rollback_by_a_stop_is_an_error() {
 pub(crate) fn a_person_marks_a_decided_action_with_a_reason_even_under_a_red() {
     let mut world = World::with_rule(|_| {});
     let (landed, open) = (world.land_cases([1])[0], world.freeze_case(2));
-    let mark =
-        |intent, agent, reason| EvidenceActV1::MarkWrong(intent, id(agent), Text::lossy(reason));
+    let mark = |intent, agent, reason| EvidenceActV1::MarkWrong(intent, id(agent), Text::lossy(reason));
     for (signer, act, refusal) in [
         ("other", mark(landed, "agent", "bad"), Refusal::Unauthorized),
-        (
-            "runner",
-            mark(landed, "agent", "bad"),
-            Refusal::Unauthorized,
-        ),
-        (
-            "alice",
-            mark(landed, "other", "bad"),
-            Refusal::CandidateMismatch,
-        ),
+        ("runner", mark(landed, "agent", "bad"), Refusal::Unauthorized),
+        ("alice", mark(landed, "other", "bad"), Refusal::CandidateMismatch),
         ("alice", mark(landed, "agent", " "), Refusal::Incomplete),
         ("alice", mark(open, "agent", "bad"), Refusal::WrongState),
     ] {
@@ -95,13 +81,8 @@ pub(crate) fn a_person_marks_a_decided_action_with_a_reason_even_under_a_red() {
     }
     // Only the leaves still say whose action it was.
     world.pass_seconds(2 * DAY_SECONDS);
-    world
-        .attest("alice", &mark(landed, "other", "bad"))
-        .unwrap();
-    assert_eq!(
-        ["agent", "other"].map(|it| numbers(&world, it)),
-        [[1, 1, 0], [0; 3]]
-    );
+    world.attest("alice", &mark(landed, "other", "bad")).unwrap();
+    assert_eq!(["agent", "other"].map(|it| numbers(&world, it)), [[1, 1, 0], [0; 3]]);
     world.latch(Outbox::new().red(&world, &RedScope::Everything));
     world.mark_wrong(landed);
     assert_eq!(numbers(&world, "agent"), [1, 1, 1]);
@@ -116,23 +97,12 @@ pub(crate) fn cases_begin_after_the_ratification_of_their_spec() {
     world.make_change(rule_change(|it| it.reviewer_spec.cases_min = 4));
     assert_eq!(world.measure("agent").counts[0].cases, 2);
 
-    let fitted = MetricSpecV1 {
-        cases_min: 2,
-        approvals_min: 2,
-        error_ppm_max: 800_000,
-        ..SMALL_SPEC
-    };
+    let fitted = MetricSpecV1 { cases_min: 2, approvals_min: 2, error_ppm_max: 800_000, ..SMALL_SPEC };
     world.make_change(rule_change(|it| it.agent_spec = fitted));
     assert_eq!(missing(&mut world, to_a2), no_measurement());
     world.land_cases(2..=3);
     let first_leaf = usize::try_from(world.measure("agent").first_leaf).unwrap();
-    assert_eq!(
-        Some(first_leaf),
-        world
-            .events
-            .iter()
-            .rposition(|it| it.word() == "constitution_amended")
-    );
+    assert_eq!(Some(first_leaf), world.events.iter().rposition(|it| it.word() == "constitution_amended"));
     assert_eq!(missing(&mut world, to_a2), more_cases(2));
 }
 
@@ -161,19 +131,8 @@ pub(crate) fn a_demotion_ends_the_cases_of_its_agent_only() {
         world.finish_approved(landing);
         let other = world.measure("other").cohort.digest();
         demote(&mut world);
-        assert_eq!(
-            ["agent", "other"].map(|it| numbers(&world, it)),
-            [[0; 3], [1, 1, 0]]
-        );
-        assert!(
-            world
-                .state
-                .authority
-                .evidence
-                .measurings
-                .keys()
-                .eq([&other])
-        );
+        assert_eq!(["agent", "other"].map(|it| numbers(&world, it)), [[0; 3], [1, 1, 0]]);
+        assert!(world.state.authority.evidence.measurings.keys().eq([&other]));
     }
 }
 

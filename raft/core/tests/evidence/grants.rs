@@ -26,25 +26,19 @@ pub(crate) fn m1_i11_a_promotion_needs_a_measurement_that_meets_the_spec_and_a_w
     assert_eq!(missing(&mut world, to_a2), more_cases(3));
     world.land_cases(1..=3);
     let measurement = world.measure("agent");
-    let no_way_back =
-        world.promotion(|it| (it.grant.max_tier, it.rollback_digest) = (Tier::A2, Digest::ZERO));
+    let no_way_back = world.promotion(|it| (it.grant.max_tier, it.rollback_digest) = (Tier::A2, Digest::ZERO));
     for change in [no_way_back, world.promotion_to(Tier::A3)] {
         assert_eq!(world.refused_change(change), Refusal::KernelFloor);
     }
     let intent = propose(&mut world, to_a2).unwrap();
-    assert_eq!(
-        world.intent(intent).measured_optional.unwrap().measurements,
-        [measurement]
-    );
+    assert_eq!(world.intent(intent).measured_optional.unwrap().measurements, [measurement]);
 }
 
 #[test]
 pub(crate) fn m1_l7_the_cases_of_another_agent_prove_nothing() {
     let mut world = World::with_rule(|_| {});
     for commit in 1..=3 {
-        let landing = world
-            .freeze_as("other", &world.case_proposal(commit))
-            .unwrap();
+        let landing = world.freeze_as("other", &world.case_proposal(commit)).unwrap();
         world.finish_approved(landing);
     }
     assert_eq!(world.measure("other").counts[0].cases, 3);
@@ -56,24 +50,13 @@ pub(crate) fn m1_l7_the_cases_of_another_agent_prove_nothing() {
 #[test]
 fn m1_l7_each_action_risk_and_resource_needs_cases_of_its_own() {
     let changes: [(Change<AutonomyGrantV1>, &str); 4] = [
-        (
-            |it| it.action_classes.push(ActionClass::ExternalEffect),
-            "external_effect on repo:refs/heads/",
-        ),
-        (
-            |it| it.risk_domains[0] = RiskClass::High,
-            "land on repo:refs/heads/",
-        ),
-        (
-            |it| it.resource_environment_scope[0].ref_prefix = Text::lossy(MAIN),
-            "land on repo:refs/heads/main",
-        ),
+        (|it| it.action_classes.push(ActionClass::ExternalEffect), "external_effect on repo:refs/heads/"),
+        (|it| it.risk_domains[0] = RiskClass::High, "land on repo:refs/heads/"),
+        (|it| it.resource_environment_scope[0].ref_prefix = Text::lossy(MAIN), "land on repo:refs/heads/main"),
         (
             |it| {
-                it.resource_environment_scope.push(ResourceScope {
-                    repository: id("web"),
-                    ref_prefix: Text::lossy("refs/"),
-                })
+                it.resource_environment_scope
+                    .push(ResourceScope { repository: id("web"), ref_prefix: Text::lossy("refs/") })
             },
             "land on web:refs/",
         ),
@@ -104,10 +87,7 @@ pub(crate) fn m1_i11_a3_is_renewed_and_restored_only_with_a_current_measurement(
     assert_eq!(missing(&mut world, renewal), no_measurement());
     stop_subject(&mut world, "agent", &[]);
     reset_all(&mut world);
-    assert_eq!(
-        missing(&mut world, |it| restoration(it, Tier::A3)),
-        no_measurement()
-    );
+    assert_eq!(missing(&mut world, |it| restoration(it, Tier::A3)), no_measurement());
     let lower = world.freeze_change(restoration(&world, Tier::A2));
     assert_says(&world, lower, "evidence: not measured");
 }
@@ -131,10 +111,7 @@ pub(crate) fn persons_decide_after_the_canary_until_its_actions_have_stood() {
     world.make_change(renewal(&world));
     let last = world.freeze_landing(MAIN, 4, 5);
     let extra = world.freeze_landing("refs/heads/extra", NO_COMMIT, 6);
-    let (last, extra) = (
-        world.prepare(last),
-        RawCommand::Prepare(extra, world.authorize(extra)),
-    );
+    let (last, extra) = (world.prepare(last), RawCommand::Prepare(extra, world.authorize(extra)));
     assert_eq!(world.refused(extra.clone()), Refusal::BudgetExceeded);
     world.ok(RawCommand::Commit(last));
     world.ok(world.claim(last, world.state.authority.issued.marker));
@@ -156,17 +133,11 @@ fn an_error_closes_the_canary_until_persons_renew_it_with_more_cases() {
     let next = world.freeze_landing(MAIN, 4, 5);
     let next = world.prepare(next);
     world.mark_wrong(wrong);
-    assert_eq!(
-        world.refused(RawCommand::Commit(next)),
-        Refusal::BudgetExceeded
-    );
+    assert_eq!(world.refused(RawCommand::Commit(next)), Refusal::BudgetExceeded);
     world.pass_seconds(600);
     assert_eq!(actions_left(&world), 0);
     world.measure("agent");
-    assert!(matches!(
-        missing(&mut world, renewal),
-        Missing::Cases(.., Shortfall::RecentErrors)
-    ));
+    assert!(matches!(missing(&mut world, renewal), Missing::Cases(.., Shortfall::RecentErrors)));
     world.land_cases([6]);
     world.measure("agent");
     world.make_change(renewal(&world));
@@ -175,11 +146,7 @@ fn an_error_closes_the_canary_until_persons_renew_it_with_more_cases() {
 
 #[test]
 pub(crate) fn in_an_autonomous_mode_a_worker_below_a2_needs_a_founder_for_its_next_attempt() {
-    for (tier, is_gated, retries) in [
-        (Tier::A1, false, false),
-        (Tier::A2, false, true),
-        (Tier::A1, true, true),
-    ] {
+    for (tier, is_gated, retries) in [(Tier::A1, false, false), (Tier::A2, false, true), (Tier::A1, true, true)] {
         let mut world = World::with_crew();
         world.make_change(rule_change(|it| it.runners.clear()));
         world.make_change(world.demotion("worker", tier));

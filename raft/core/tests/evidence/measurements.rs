@@ -41,16 +41,10 @@ pub(crate) fn a_measurement_answers_the_last_request() {
     let end = world.state.kept();
     let answer = world.request_measurement(&earlier.cohort);
     assert_eq!(answer.end, end);
-    assert_eq!(
-        world.report_measurement("runner", &earlier),
-        Err(Refusal::StaleScope)
-    );
+    assert_eq!(world.report_measurement("runner", &earlier), Err(Refusal::StaleScope));
     let changes: [(Change<MeasurementV1>, _); 4] = [
         (|it| it.expires_at += 1, Refusal::StaleScope),
-        (
-            |it| it.spec_digest = MetricSpecV1::AGENT.digest(),
-            Refusal::StaleScope,
-        ),
+        (|it| it.spec_digest = MetricSpecV1::AGENT.digest(), Refusal::StaleScope),
         (|it| it.counts.clear(), Refusal::StaleScope),
         (|it| it.cohort.subject_id = id("other"), Refusal::Expired),
     ];
@@ -66,63 +60,33 @@ pub(crate) fn two_listed_runners_of_two_other_persons_measure() {
     let (mut world, answer) = requested();
     world.enrol_as("fallback", ActorKind::Runner);
     for stranger in ["agent", "alice", "fallback"] {
-        assert_eq!(
-            world.report_measurement(stranger, &answer),
-            Err(Refusal::Unauthorized)
-        );
+        assert_eq!(world.report_measurement(stranger, &answer), Err(Refusal::Unauthorized));
     }
     let first = world.evidence_command("runner", &EvidenceActV1::Measure(Box::new(answer.clone())));
     assert_eq!(world.ok(first.clone()), world.ok(first));
-    assert_eq!(
-        world.report_measurement("runner", &answer),
-        Err(Refusal::SelfAuthorization)
-    );
+    assert_eq!(world.report_measurement("runner", &answer), Err(Refusal::SelfAuthorization));
     identity(&mut world, "agent").person_optional = Some(id("alice"));
     identity(&mut world, "runner").person_optional = Some(id("bob"));
     for person in ["alice", "bob"] {
         identity(&mut world, "runner2").person_optional = Some(id(person));
         assert_eq!(jobs(&world, "runner2"), []);
-        assert_eq!(
-            world.report_measurement("runner2", &answer),
-            Err(Refusal::SelfAuthorization)
-        );
+        assert_eq!(world.report_measurement("runner2", &answer), Err(Refusal::SelfAuthorization));
     }
     identity(&mut world, "runner2").person_optional = None;
-    assert_eq!(
-        jobs(&world, "runner2"),
-        [EvidenceJob::Measure(
-            answer.cohort.digest(),
-            answer.request_id
-        )]
-    );
+    assert_eq!(jobs(&world, "runner2"), [EvidenceJob::Measure(answer.cohort.digest(), answer.request_id)]);
     world.report_measurement("runner2", &answer).unwrap();
-    assert_eq!(
-        world.report_measurement("runner2", &answer),
-        Err(Refusal::AlreadySpent)
-    );
+    assert_eq!(world.report_measurement("runner2", &answer), Err(Refusal::AlreadySpent));
 }
 
 #[test]
 fn a_governor_requests_the_whole_cohort_of_a_grant() {
     let mut world = World::with_rule(|_| {});
     let mut cohort = world.cohort("agent");
-    assert_eq!(
-        world.attest("agent", &EvidenceActV1::Request(cohort.clone())),
-        Err(Refusal::Unauthorized)
-    );
+    assert_eq!(world.attest("agent", &EvidenceActV1::Request(cohort.clone())), Err(Refusal::Unauthorized));
     cohort.resources[0].ref_prefix = Text::lossy("refs/heads/good");
-    assert_eq!(
-        world.attest("governor", &EvidenceActV1::Request(cohort.clone())),
-        Err(Refusal::StaleScope)
-    );
-    regrant(&mut world, |it| {
-        it.resource_environment_scope
-            .resize(COHORT_PARTS_MAX + 1, cohort.resources.remove(0))
-    });
-    assert_eq!(
-        world.attest("governor", &EvidenceActV1::Request(world.cohort("agent"))),
-        Err(Refusal::LimitExceeded)
-    );
+    assert_eq!(world.attest("governor", &EvidenceActV1::Request(cohort.clone())), Err(Refusal::StaleScope));
+    regrant(&mut world, |it| it.resource_environment_scope.resize(COHORT_PARTS_MAX + 1, cohort.resources.remove(0)));
+    assert_eq!(world.attest("governor", &EvidenceActV1::Request(world.cohort("agent"))), Err(Refusal::LimitExceeded));
 }
 
 #[test]
@@ -134,10 +98,7 @@ pub(crate) fn a_measurement_ends_on_time_even_if_a_new_request_is_open() {
     world.pass_seconds(1);
     assert_eq!(missing(&mut world, to_a2), no_measurement());
     world.pass_seconds(SMALL_SPEC.valid_seconds);
-    assert_eq!(
-        world.report_measurement("runner", &late),
-        Err(Refusal::Expired)
-    );
+    assert_eq!(world.report_measurement("runner", &late), Err(Refusal::Expired));
 }
 
 #[test]
@@ -148,23 +109,13 @@ pub(crate) fn an_error_after_the_measurement_stops_each_later_step() {
         let intent = propose(&mut world, to_a2).unwrap();
         let capability = world.decide(intent);
         let id = PositiveAuthorityTransactionV1::id_of(&capability);
-        let steps = [
-            RawCommand::Prepare(intent, capability),
-            RawCommand::Commit(id),
-            RawCommand::Activate(id),
-        ];
+        let steps = [RawCommand::Prepare(intent, capability), RawCommand::Commit(id), RawCommand::Activate(id)];
         for step in &steps[..steps_before] {
             world.ok(step.clone());
         }
         world.mark_wrong(cases[0]);
-        assert_eq!(
-            world.refused(steps[steps_before].clone()),
-            Refusal::NotMeasured
-        );
-        assert_eq!(
-            world.report_measurement("runner", &under_way),
-            Err(Refusal::Expired)
-        );
+        assert_eq!(world.refused(steps[steps_before].clone()), Refusal::NotMeasured);
+        assert_eq!(world.report_measurement("runner", &under_way), Err(Refusal::Expired));
         // The promotion no longer reserves the grants.
         world.make_change(grants::renewal(&world));
     }
@@ -175,23 +126,14 @@ pub(crate) fn a_stop_a_new_key_or_a_revocation_of_a_runner_voids_its_measurement
     let (mut world, _) = measured();
     stop_subject(&mut world, "runner", &[]);
     let answer = world.request_measurement(&world.cohort("agent"));
-    assert_eq!(
-        world.report_measurement("runner", &answer),
-        Err(Refusal::Frozen)
-    );
+    assert_eq!(world.report_measurement("runner", &answer), Err(Refusal::Frozen));
     reset_all(&mut world);
     assert_eq!(missing(&mut world, to_a2), no_measurement());
     world.measure("agent");
     propose(&mut world, to_a2).unwrap();
 
-    let rotated = ClientIdentityV1 {
-        public_key: key(200).public_key(),
-        ..identity(&mut world, "runner2").clone()
-    };
-    for change in [
-        SubjectPayload::Rotate(rotated),
-        SubjectPayload::Revoke(id("runner")),
-    ] {
+    let rotated = ClientIdentityV1 { public_key: key(200).public_key(), ..identity(&mut world, "runner2").clone() };
+    for change in [SubjectPayload::Rotate(rotated), SubjectPayload::Revoke(id("runner"))] {
         let (mut world, _) = measured();
         world.make_change(ActionPayload::SubjectChange(Box::new(change)));
         assert_eq!(missing(&mut world, to_a2), no_measurement());
@@ -205,10 +147,7 @@ fn after_a_recovery_the_runners_measure_the_kept_cases_again() {
     world.land(MAIN, NO_COMMIT, 4);
     backup.recover(&mut world, |_| {});
     reset_all(&mut world);
-    assert_eq!(
-        missing(&mut world, |it| restoration(it, Tier::A3)),
-        no_measurement()
-    );
+    assert_eq!(missing(&mut world, |it| restoration(it, Tier::A3)), no_measurement());
     assert_eq!(world.measure("agent").counts[0].recent, 3);
     world.make_change(restoration(&world, Tier::A3));
     assert_replays(&world);

@@ -14,10 +14,7 @@ fn to_full(world: &World) -> ActionPayload {
 fn before_full_autonomy() -> World {
     let mut world = World::with_rule(|_| {});
     world.make_change(world.amendment(|it| it.allowed_autonomy_modes.push(Mode::FullAutonomy)));
-    assert_eq!(
-        missing(&mut world, to_full),
-        Missing::Grant(Mode::FullAutonomy)
-    );
+    assert_eq!(missing(&mut world, to_full), Missing::Grant(Mode::FullAutonomy));
     for commit in 1..=3 {
         world.land_judged(&world.case_proposal(commit), ReviewVerdict::Approve);
     }
@@ -34,10 +31,7 @@ pub(crate) fn m1_i18_a_higher_mode_needs_its_measurement_its_delay_and_its_activ
     assert_eq!(propose(&mut world, to_policy), Err(Refusal::NotMeasured));
     world.measure("agent");
     for early in [0, world.now() + MINUTE - 1] {
-        assert_eq!(
-            world.refused_change(mode_at(Mode::PolicyAutonomous, early)),
-            Refusal::NotDue
-        );
+        assert_eq!(world.refused_change(mode_at(Mode::PolicyAutonomous, early)), Refusal::NotDue);
     }
     let activation = RawCommand::Activate(world.commit_change(to_policy(&world)));
     world.pass_seconds(59);
@@ -52,14 +46,8 @@ pub(crate) fn m1_i18_a_higher_mode_needs_its_measurement_its_delay_and_its_activ
 fn refuses_a_higher_mode_whose_intent_ends_during_the_delay() {
     let (mut world, _) = measured();
     world.make_change(mode_at(Mode::HumanGated, 0));
-    let proposal = ProposalV1 {
-        expires_at: world.now() + MINUTE,
-        ..world.change(to_policy(&world))
-    };
-    assert_eq!(
-        world.freeze_as("governor", &proposal),
-        Err(Refusal::Expired)
-    );
+    let proposal = ProposalV1 { expires_at: world.now() + MINUTE, ..world.change(to_policy(&world)) };
+    assert_eq!(world.freeze_as("governor", &proposal), Err(Refusal::Expired));
 }
 
 #[test]
@@ -69,10 +57,7 @@ fn an_error_during_the_delay_prevents_the_mode() {
     let rise = world.commit_change(to_policy(&world));
     world.mark_wrong(cases[0]);
     world.pass_seconds(60);
-    assert_eq!(
-        world.refused(RawCommand::Activate(rise)),
-        Refusal::NotMeasured
-    );
+    assert_eq!(world.refused(RawCommand::Activate(rise)), Refusal::NotMeasured);
 }
 
 #[test]
@@ -84,18 +69,8 @@ fn a_mode_needs_the_cases_of_every_agent_that_would_act_alone() {
     world.make_change(mode_at(Mode::HumanGated, 0));
     world.land_cases(1..=3);
     world.measure("agent");
-    assert_eq!(
-        world
-            .state
-            .authority
-            .cohorts_for(&to_policy(&world), true)
-            .len(),
-        2
-    );
-    assert_eq!(
-        missing(&mut world, to_policy),
-        Missing::Measurement(id("other"))
-    );
+    assert_eq!(world.state.authority.cohorts_for(&to_policy(&world), true).len(), 2);
+    assert_eq!(missing(&mut world, to_policy), Missing::Measurement(id("other")));
     world.make_change(world.demotion("other", Tier::A2));
     propose(&mut world, to_policy).unwrap();
 }
@@ -108,10 +83,7 @@ fn a_rule_can_require_a_tested_release_for_a_higher_mode() {
     world.measure("agent");
     assert_eq!(missing(&mut world, to_policy), Missing::Terms(id("app")));
     world.open_release(&release_manifest());
-    assert_eq!(
-        missing(&mut world, to_policy),
-        Missing::GateNotRun(id("install"))
-    );
+    assert_eq!(missing(&mut world, to_policy), Missing::GateNotRun(id("install")));
     world.pass_release();
     let intent = propose(&mut world, to_policy).unwrap();
     assert_says(&world, intent, &release_manifest().digest().to_string());
@@ -120,10 +92,7 @@ fn a_rule_can_require_a_tested_release_for_a_higher_mode() {
 #[test]
 pub(crate) fn full_autonomy_and_its_releases_need_a_calibrated_reviewer() {
     let mut world = before_full_autonomy();
-    assert_eq!(
-        missing(&mut world, to_full),
-        Missing::Measurement(id("reviewer"))
-    );
+    assert_eq!(missing(&mut world, to_full), Missing::Measurement(id("reviewer")));
     world.measure("reviewer");
     let rise = world.commit_change(to_full(&world));
     world.pass_seconds(60);
@@ -133,17 +102,9 @@ pub(crate) fn full_autonomy_and_its_releases_need_a_calibrated_reviewer() {
     world.open_release(&release_manifest());
     world.pass_release();
     let grant_id = world.grant("agent");
-    let grant = &mut world
-        .governance_mut()
-        .grants
-        .get_mut(&grant_id)
-        .unwrap()
-        .grant;
-    (
-        grant.max_tier,
-        grant.action_classes[0],
-        grant.risk_domains[0],
-    ) = (Tier::A4, ActionClass::ReleasePromote, RiskClass::High);
+    let grant = &mut world.governance_mut().grants.get_mut(&grant_id).unwrap().grant;
+    (grant.max_tier, grant.action_classes[0], grant.risk_domains[0]) =
+        (Tier::A4, ActionClass::ReleasePromote, RiskClass::High);
     grant.resource_environment_scope[0].ref_prefix = Text::lossy(RELEASES);
     let swap = world.release_swap(&release_manifest(), ReleaseChannel::Canary);
     let alone = ProposalV1 {
@@ -151,13 +112,8 @@ pub(crate) fn full_autonomy_and_its_releases_need_a_calibrated_reviewer() {
         ..world.effect_proposal(ActionPayload::ReleasePromote(swap))
     };
     assert_eq!(world.freeze_as("agent", &alone), Err(Refusal::NotMeasured));
-    assert_eq!(
-        world.freeze_release(ReleaseChannel::Canary),
-        Err(Refusal::WrongVariant)
-    );
-    world
-        .attest("agent", &EvidenceActV1::Request(world.cohort("reviewer")))
-        .unwrap();
+    assert_eq!(world.freeze_release(ReleaseChannel::Canary), Err(Refusal::WrongVariant));
+    world.attest("agent", &EvidenceActV1::Request(world.cohort("reviewer"))).unwrap();
     world.measure("reviewer");
     let intent = world.freeze_as("agent", &alone).unwrap();
     world.commit(intent);
@@ -173,10 +129,7 @@ fn in_full_autonomy_persons_decide_a_release_that_no_grant_reaches() {
     world.open_release(&release_manifest());
     world.pass_release();
     let intent = world.promote_release(ReleaseChannel::Canary);
-    assert_eq!(
-        world.intent(intent).required_authority_variant,
-        AuthorityVariant::Human
-    );
+    assert_eq!(world.intent(intent).required_authority_variant, AuthorityVariant::Human);
 }
 
 #[test]
@@ -189,10 +142,7 @@ pub(crate) fn a_lowering_overtakes_a_committed_rise() {
     world.make_change(world.demotion("other", Tier::A0));
     world.pass_seconds(60);
     for rise in [mode, tier] {
-        assert_eq!(
-            world.refused(RawCommand::Activate(rise)),
-            Refusal::EpochFenced
-        );
+        assert_eq!(world.refused(RawCommand::Activate(rise)), Refusal::EpochFenced);
     }
     assert_replays(&world);
 }

@@ -9,14 +9,9 @@ fn a_reviewer_needs_200_cases_60_approvals_and_30_cases_of_high_risk() {
     let mut world = World::with_rule(|it| it.reviewer_spec = MetricSpecV1::REVIEWER);
     let unjudged = world.land_cases([201])[0];
     for commit in 1..=170 {
-        world.land_judged(
-            &world.case_proposal(commit),
-            if commit <= 30 { Approve } else { Reject },
-        );
+        world.land_judged(&world.case_proposal(commit), if commit <= 30 { Approve } else { Reject });
     }
-    world.make_change(super::super::blocks::ratify(|it| {
-        it.risk_optional = Some(RiskClass::High)
-    }));
+    world.make_change(super::super::blocks::ratify(|it| it.risk_optional = Some(RiskClass::High)));
     let land_in_block = |world: &mut World, commit| {
         let mut it = world.proposal("agent", MAIN, commit - 1, commit);
         (it.expected_boundary_version, it.expected_contract_version) =
@@ -32,31 +27,18 @@ fn a_reviewer_needs_200_cases_60_approvals_and_30_cases_of_high_risk() {
     }
     assert_eq!(
         standing(&world, "reviewer").missing,
-        [
-            Shortfall::Cases(1),
-            Shortfall::Approvals(1),
-            Shortfall::HighRisk(1)
-        ]
+        [Shortfall::Cases(1), Shortfall::Approvals(1), Shortfall::HighRisk(1)]
     );
     let last = land_in_block(&mut world, 200);
     let calibrated = standing(&world, "reviewer");
-    assert_eq!(
-        (calibrated.missing, calibrated.upper_bound_ppm),
-        (Vec::new(), 48_703)
-    );
+    assert_eq!((calibrated.missing, calibrated.upper_bound_ppm), (Vec::new(), 48_703));
     world.mark_wrong(last);
-    assert_eq!(
-        standing(&world, "reviewer").missing,
-        [Shortfall::Approvals(33)]
-    );
+    assert_eq!(standing(&world, "reviewer").missing, [Shortfall::Approvals(33)]);
 
     // A new error is among the agent's latest actions, although its landing is older than all of them.
     world.mark_wrong(unjudged);
     let agent = standing(&world, "agent").counts;
-    assert_eq!(
-        [agent.cases, agent.recent, agent.recent_errors],
-        [201, RECENT_ACTIONS, 2]
-    );
+    assert_eq!([agent.cases, agent.recent, agent.recent_errors], [201, RECENT_ACTIONS, 2]);
 }
 
 #[test]
@@ -73,10 +55,7 @@ fn a_reviewer_errs_only_by_approving_and_zero_approvals_never_pass() {
         decline(&mut world, commit, Reject);
     }
     assert_eq!(numbers(&world, "reviewer"), [3, 0, 0]);
-    assert_eq!(
-        standing(&world, "reviewer").missing,
-        [Shortfall::Approvals(3)]
-    );
+    assert_eq!(standing(&world, "reviewer").missing, [Shortfall::Approvals(3)]);
     world.measure("reviewer");
     decline(&mut world, 4, Approve);
     assert_eq!(numbers(&world, "reviewer"), [4, 1, 1]);
@@ -85,45 +64,24 @@ fn a_reviewer_errs_only_by_approving_and_zero_approvals_never_pass() {
 
 #[test]
 fn verdicts_are_not_hidden_by_default_and_then_give_no_cases() {
-    let mut world =
-        World::with_rule(|it| it.hides_verdicts = EvidenceRuleV1::new(Vec::new()).hides_verdicts);
+    let mut world = World::with_rule(|it| it.hides_verdicts = EvidenceRuleV1::new(Vec::new()).hides_verdicts);
     let intent = world.freeze_case(1);
     assert_eq!(jobs(&world, "reviewer"), []);
-    assert_eq!(
-        world.seal_verdict(intent, Approve),
-        Err(Refusal::WrongState)
-    );
+    assert_eq!(world.seal_verdict(intent, Approve), Err(Refusal::WrongState));
 }
 
 #[test]
 pub(crate) fn a_listed_reviewer_seals_once_before_any_person_answers() {
     let (mut world, decided) = earned();
-    let [open, answered] =
-        [4, 5].map(|it| world.freeze_as("other", &world.case_proposal(it)).unwrap());
+    let [open, answered] = [4, 5].map(|it| world.freeze_as("other", &world.case_proposal(it)).unwrap());
     let alone = world.freeze_landing(MAIN, NO_COMMIT, 6);
-    let own = world
-        .freeze_as("reviewer", &world.case_proposal(7))
-        .unwrap();
+    let own = world.freeze_as("reviewer", &world.case_proposal(7)).unwrap();
     world.alice_declines(answered);
-    for intent in [
-        answered,
-        decided[0],
-        alone,
-        world.freeze_revocation("other"),
-    ] {
-        assert_eq!(
-            world.seal_verdict(intent, Approve),
-            Err(Refusal::WrongState)
-        );
+    for intent in [answered, decided[0], alone, world.freeze_revocation("other")] {
+        assert_eq!(world.seal_verdict(intent, Approve), Err(Refusal::WrongState));
     }
-    assert_eq!(
-        world.seal_verdict(own, Approve),
-        Err(Refusal::SelfAuthorization)
-    );
-    assert_eq!(
-        world.attest("agent", &EvidenceActV1::Seal(open, digest("seal"))),
-        Err(Refusal::Unauthorized)
-    );
+    assert_eq!(world.seal_verdict(own, Approve), Err(Refusal::SelfAuthorization));
+    assert_eq!(world.attest("agent", &EvidenceActV1::Seal(open, digest("seal"))), Err(Refusal::Unauthorized));
     assert_eq!(jobs(&world, "reviewer"), [EvidenceJob::Seal(open)]);
     world.seal_verdict(open, Approve).unwrap();
     assert_eq!(world.seal_verdict(open, Reject), Err(Refusal::AlreadySpent));
@@ -134,18 +92,12 @@ pub(crate) fn the_sealed_verdict_opens_after_the_decision_even_under_a_red() {
     let mut world = World::with_rule(|_| {});
     let [intent, next] = [1, 2].map(|it| world.freeze_case(it));
     world.seal_verdict(intent, Approve).unwrap();
-    assert_eq!(
-        world.reveal_verdict(intent, Approve),
-        Err(Refusal::WrongState)
-    );
+    assert_eq!(world.reveal_verdict(intent, Approve), Err(Refusal::WrongState));
     world.finish_approved(intent);
     stop_subject(&mut world, "reviewer", &[]);
     assert_eq!(world.seal_verdict(next, Approve), Err(Refusal::Frozen));
     assert_eq!(jobs(&world, "reviewer"), [EvidenceJob::Reveal(intent)]);
-    assert_eq!(
-        world.reveal_verdict(intent, Reject),
-        Err(Refusal::CandidateMismatch)
-    );
+    assert_eq!(world.reveal_verdict(intent, Reject), Err(Refusal::CandidateMismatch));
     world.reveal_verdict(intent, Approve).unwrap();
     assert_eq!(numbers(&world, "reviewer"), [1, 1, 0]);
 }
@@ -182,10 +134,7 @@ pub(crate) fn a_verdict_that_stays_sealed_counts_only_against_its_reviewer() {
     world.seal_verdict(intent, Approve).unwrap();
     world.finish_approved(intent);
     world.pass_seconds(SEAL_TTL_MS / 1_000 + DAY_SECONDS);
-    assert_eq!(
-        world.reveal_verdict(intent, Approve),
-        Err(Refusal::WrongState)
-    );
+    assert_eq!(world.reveal_verdict(intent, Approve), Err(Refusal::WrongState));
     assert_eq!(world.measure("reviewer").counts[0].cases, 0);
     world.mark_wrong(intent);
     assert_eq!(numbers(&world, "reviewer"), [1, 1, 1]);

@@ -21,42 +21,25 @@ fn without_a_rule_any_file_promotes_and_persons_read_not_measured() {
         world.make_change(world.promotion_to(tier));
     }
     assert_eq!(world.held_grant("agent").canary_optional, None);
-    assert_eq!(
-        world.attest("governor", &EvidenceActV1::Request(world.cohort("agent"))),
-        Err(Refusal::WrongState)
-    );
+    assert_eq!(world.attest("governor", &EvidenceActV1::Request(world.cohort("agent"))), Err(Refusal::WrongState));
 }
 
 #[test]
 pub(crate) fn only_persons_change_the_rule_and_the_keys_that_it_lists() {
     let (mut world, _) = earned();
-    let changes: [Change<ConstitutionV1>; 2] = [
-        |it| it.evidence_optional = None,
-        |it| it.evidence_optional.as_mut().unwrap().canary_actions += 1,
-    ];
+    let changes: [Change<ConstitutionV1>; 2] =
+        [|it| it.evidence_optional = None, |it| it.evidence_optional.as_mut().unwrap().canary_actions += 1];
     for change in changes {
-        assert_eq!(
-            world.refused_change(world.amendment(change)),
-            Refusal::KernelFloor
-        );
+        assert_eq!(world.refused_change(world.amendment(change)), Refusal::KernelFloor);
     }
     let removal = ActionPayload::EvidenceChange(None);
     let [runner, reviewer] = ["runner2", "reviewer"].map(|name| {
-        let rotated = ClientIdentityV1 {
-            public_key: key(200).public_key(),
-            ..identity(&mut world, name).clone()
-        };
+        let rotated = ClientIdentityV1 { public_key: key(200).public_key(), ..identity(&mut world, name).clone() };
         ActionPayload::SubjectChange(Box::new(SubjectPayload::Rotate(rotated)))
     });
     for change in [removal.clone(), runner, reviewer] {
-        let with_grant = ProposalV1 {
-            applicable_grant_id: Some(world.grant("agent")),
-            ..world.change(change)
-        };
-        assert_eq!(
-            world.freeze_as("agent", &with_grant),
-            Err(Refusal::WrongVariant)
-        );
+        let with_grant = ProposalV1 { applicable_grant_id: Some(world.grant("agent")), ..world.change(change) };
+        assert_eq!(world.freeze_as("agent", &with_grant), Err(Refusal::WrongVariant));
     }
 
     let intent = world.freeze_change(removal.clone());
@@ -85,11 +68,7 @@ fn refuses_an_invalid_rule() {
         |it| it.releases[0].reviewers.clear(),
     ];
     for (n, change) in invalid.into_iter().enumerate() {
-        assert_eq!(
-            world.refused_change(rule_change(change)),
-            Refusal::KernelFloor,
-            "{n}"
-        );
+        assert_eq!(world.refused_change(rule_change(change)), Refusal::KernelFloor, "{n}");
     }
     let strangers: [Change<EvidenceRuleV1>; 3] = [
         |it| it.runners[0] = id("agent"),
@@ -97,15 +76,9 @@ fn refuses_an_invalid_rule() {
         |it| it.releases[0].reviewers[0] = id("runner"),
     ];
     for change in strangers {
-        assert_eq!(
-            world.refused_change(rule_change(change)),
-            Refusal::Unauthorized
-        );
+        assert_eq!(world.refused_change(rule_change(change)), Refusal::Unauthorized);
     }
-    assert_eq!(
-        world.refused_change(rule_change(|_| {})),
-        Refusal::WrongState
-    );
+    assert_eq!(world.refused_change(rule_change(|_| {})), Refusal::WrongState);
 }
 
 #[test]
@@ -133,33 +106,20 @@ fn below_its_level_evidence_leaves_no_leaf_and_an_upgrade_keeps_open_intents() {
     let (promotion, _) = world.commit_approved(intent);
     world.ok(RawCommand::Activate(promotion));
     world.make_change(rule_change(|_| {}));
-    assert_eq!(
-        missing(&mut world, |it| it.promotion_to(Tier::A3)),
-        no_measurement()
-    );
+    assert_eq!(missing(&mut world, |it| it.promotion_to(Tier::A3)), no_measurement());
     assert_replays(&world);
 }
 
 #[test]
 fn a_production_genesis_can_have_a_valid_rule_from_its_level_on() {
-    for (level, canary_actions, is_accepted) in [
-        (EVIDENCE_LEVEL, 1, true),
-        (EVIDENCE_LEVEL, 0, false),
-        (EVIDENCE_LEVEL - 1, 1, false),
-    ] {
+    for (level, canary_actions, is_accepted) in
+        [(EVIDENCE_LEVEL, 1, true), (EVIDENCE_LEVEL, 0, false), (EVIDENCE_LEVEL - 1, 1, false)]
+    {
         let mut genesis = genesis_at(parties(), level);
-        genesis.constitution.evidence_optional = Some(Box::new(EvidenceRuleV1 {
-            canary_actions,
-            ..EvidenceRuleV1::new(Vec::new())
-        }));
+        genesis.constitution.evidence_optional =
+            Some(Box::new(EvidenceRuleV1 { canary_actions, ..EvidenceRuleV1::new(Vec::new()) }));
         let mut world = World::before_genesis();
-        assert_eq!(
-            world
-                .apply(seal_genesis(&production(genesis)))
-                .reply
-                .is_ok(),
-            is_accepted
-        );
+        assert_eq!(world.apply(seal_genesis(&production(genesis))).reply.is_ok(), is_accepted);
         if is_accepted {
             assert_eq!(standing(&world, "agent").missing, [Shortfall::Cases(60)]);
         }
@@ -171,10 +131,7 @@ fn a_new_rule_keeps_the_grants_and_voids_a_promotion_without_evidence() {
     let mut world = World::with_runner(EVIDENCE_LEVEL);
     let promotion = world.commit_change(world.promotion_to(Tier::A4));
     world.make_change(rule_change(|it| *it = EvidenceRuleV1::new(Vec::new())));
-    assert_eq!(
-        world.refused(RawCommand::Activate(promotion)),
-        Refusal::EpochFenced
-    );
+    assert_eq!(world.refused(RawCommand::Activate(promotion)), Refusal::EpochFenced);
     world.land(MAIN, NO_COMMIT, 1);
     assert_eq!(standing(&world, "agent").missing, [Shortfall::Cases(60)]);
     assert_eq!(demotions(&world), []);

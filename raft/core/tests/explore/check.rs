@@ -31,11 +31,7 @@ fn explore(scenario: &Scenario, bug: Option<Bug>, threads: usize) -> Broken {
         _ => checker.join_and_report(&mut Progress { began }),
     };
     checker.model().search_is_over();
-    let broken: Broken = checker
-        .discoveries()
-        .into_iter()
-        .map(|(name, path)| (name, steps_as_text(path)))
-        .collect();
+    let broken: Broken = checker.discoveries().into_iter().map(|(name, path)| (name, steps_as_text(path))).collect();
     if bug.is_none() {
         let model = checker.model();
         println!(
@@ -48,11 +44,7 @@ fn explore(scenario: &Scenario, bug: Option<Bug>, threads: usize) -> Broken {
             began.elapsed(),
         );
         let unseen: Vec<&str> = model.unseen().iter().map(|s| s.text()).collect();
-        assert!(
-            unseen.is_empty() || !broken.is_empty(),
-            "{}: no path reached {unseen:?}",
-            scenario.name
-        );
+        assert!(unseen.is_empty() || !broken.is_empty(), "{}: no path reached {unseen:?}", scenario.name);
     }
     broken
 }
@@ -86,12 +78,7 @@ impl Reporter<Exploration> for Progress {
             );
         }
     }
-    fn report_discoveries(
-        &mut self,
-        _: &Exploration,
-        _: BTreeMap<&'static str, ReportDiscovery<Exploration>>,
-    ) {
-    }
+    fn report_discoveries(&mut self, _: &Exploration, _: BTreeMap<&'static str, ReportDiscovery<Exploration>>) {}
     fn delay(&self) -> Duration {
         Duration::from_secs(10)
     }
@@ -110,16 +97,8 @@ fn every_order_of_every_scenario_keeps_every_rule() {
     };
     for scenario in scenarios {
         let broken = explore(scenario, None, threads);
-        let stories: Vec<String> = broken
-            .iter()
-            .map(|(r, s)| format!("broken: {r}\n{s}"))
-            .collect();
-        assert!(
-            broken.is_empty(),
-            "{}\n{}",
-            scenario.name,
-            stories.join("\n")
-        );
+        let stories: Vec<String> = broken.iter().map(|(r, s)| format!("broken: {r}\n{s}")).collect();
+        assert!(broken.is_empty(), "{}\n{}", scenario.name, stories.join("\n"));
     }
 }
 
@@ -129,90 +108,26 @@ const BUGS_AND_BROKEN_RULES: &[(Bug, Scenario, Rule)] = &[
     (Bug::FreezeUnseen, scenario::CHANGE, Rule::I14),
     (Bug::EpochUnfenced, scenario::CHANGE, Rule::I14),
     (Bug::SubjectUnfenced, scenario::CHANGE, Rule::I15),
-    (
-        Bug::StepsShareAnEntry,
-        scenario::LANDINGS_ON_ONE_REF,
-        Rule::OneStep,
-    ),
-    (
-        Bug::ReservationIgnored,
-        scenario::LANDINGS_ON_ONE_REF,
-        Rule::Reserved,
-    ),
-    (
-        Bug::StaleHeadAccepted,
-        scenario::LANDINGS_ON_ONE_REF,
-        Rule::I27,
-    ),
-    (
-        Bug::GreenUnchecked,
-        scenario::LANDINGS_ON_ONE_REF,
-        Rule::I22,
-    ),
+    (Bug::StepsShareAnEntry, scenario::LANDINGS_ON_ONE_REF, Rule::OneStep),
+    (Bug::ReservationIgnored, scenario::LANDINGS_ON_ONE_REF, Rule::Reserved),
+    (Bug::StaleHeadAccepted, scenario::LANDINGS_ON_ONE_REF, Rule::I27),
+    (Bug::GreenUnchecked, scenario::LANDINGS_ON_ONE_REF, Rule::I22),
     (Bug::DecidedTwice, scenario::LANDINGS_ON_ONE_REF, Rule::I33),
-    (
-        Bug::AbortForNoReason,
-        scenario::LANDINGS_ON_ONE_REF,
-        Rule::Ended,
-    ),
-    (
-        Bug::ClaimedAfterItsTime,
-        scenario::LANDINGS_ON_ONE_REF,
-        Rule::Executor,
-    ),
-    (
-        Bug::MandateUnchecked,
-        scenario::LANDINGS_ON_ONE_REF,
-        Rule::I31,
-    ),
-    (
-        Bug::AnybodyActuates,
-        scenario::LANDINGS_ON_ONE_REF,
-        Rule::L2,
-    ),
-    (
-        Bug::RedLatchedAgain,
-        scenario::LANDINGS_ON_ONE_REF,
-        Rule::I32,
-    ),
+    (Bug::AbortForNoReason, scenario::LANDINGS_ON_ONE_REF, Rule::Ended),
+    (Bug::ClaimedAfterItsTime, scenario::LANDINGS_ON_ONE_REF, Rule::Executor),
+    (Bug::MandateUnchecked, scenario::LANDINGS_ON_ONE_REF, Rule::I31),
+    (Bug::AnybodyActuates, scenario::LANDINGS_ON_ONE_REF, Rule::L2),
+    (Bug::RedLatchedAgain, scenario::LANDINGS_ON_ONE_REF, Rule::I32),
     (Bug::ActivationUnfenced, scenario::CHANGE, Rule::I34),
     (Bug::ResetForgetsGrounds, scenario::RESETS, Rule::I14),
     (Bug::ResetKeepsTiers, scenario::RESETS, Rule::Whole),
-    (
-        Bug::AnyCapabilityPrepares,
-        scenario::LANDINGS_ON_ONE_REF,
-        Rule::I2,
-    ),
-    (
-        Bug::PreparedIsEnough,
-        scenario::LANDINGS_ON_ONE_REF,
-        Rule::I14,
-    ),
-    (
-        Bug::VerdictBeforeTheFreeze,
-        scenario::LANDINGS_ON_ONE_REF,
-        Rule::I22,
-    ),
-    (
-        Bug::AttemptNeverDies,
-        scenario::LANDINGS_ON_ONE_REF,
-        Rule::I35,
-    ),
-    (
-        Bug::LatchHasTwoStops,
-        scenario::LANDINGS_ON_ONE_REF,
-        Rule::I36,
-    ),
-    (
-        Bug::AttemptSpentTwice,
-        scenario::LANDINGS_ON_ONE_REF,
-        Rule::Refused,
-    ),
-    (
-        Bug::EpochNotPublished,
-        scenario::LANDINGS_ON_ONE_REF,
-        Rule::Epochs,
-    ),
+    (Bug::AnyCapabilityPrepares, scenario::LANDINGS_ON_ONE_REF, Rule::I2),
+    (Bug::PreparedIsEnough, scenario::LANDINGS_ON_ONE_REF, Rule::I14),
+    (Bug::VerdictBeforeTheFreeze, scenario::LANDINGS_ON_ONE_REF, Rule::I22),
+    (Bug::AttemptNeverDies, scenario::LANDINGS_ON_ONE_REF, Rule::I35),
+    (Bug::LatchHasTwoStops, scenario::LANDINGS_ON_ONE_REF, Rule::I36),
+    (Bug::AttemptSpentTwice, scenario::LANDINGS_ON_ONE_REF, Rule::Refused),
+    (Bug::EpochNotPublished, scenario::LANDINGS_ON_ONE_REF, Rule::Epochs),
     (Bug::GapStopsItsScopeOnly, scenario::RESETS, Rule::I32),
     (Bug::ActivatedAfterItsTime, scenario::CHANGE, Rule::Executor),
 ];
@@ -229,10 +144,7 @@ fn the_exploration_finds_planted_bugs_and_says_which_rule_they_break() {
             wrong.push((bug.name(), rule.text(), broken));
         }
     }
-    assert!(
-        wrong.is_empty(),
-        "bugs that broke other rules or none: {wrong:#?}"
-    );
+    assert!(wrong.is_empty(), "bugs that broke other rules or none: {wrong:#?}");
 }
 
 /// Number of states that the next test compares.
@@ -256,10 +168,7 @@ fn equal_shapes_have_equal_futures() {
             }
             compared += 1;
             let steps = model.successors(&node);
-            let future = steps
-                .iter()
-                .map(|a| (a.step.to_string(), a.next.shape()))
-                .collect();
+            let future = steps.iter().map(|a| (a.step.to_string(), a.next.shape())).collect();
             match futures.get(&node.shape()) {
                 None => {
                     futures.insert(node.shape(), future);
@@ -276,10 +185,6 @@ fn equal_shapes_have_equal_futures() {
                 }
             }
         }
-        assert!(
-            merged * 4 > compared,
-            "{}: only {merged} of {compared} states had a known shape",
-            scenario.name
-        );
+        assert!(merged * 4 > compared, "{}: only {merged} of {compared} states had a known shape", scenario.name);
     }
 }

@@ -49,18 +49,12 @@ fn digest_of(value: &impl Canonical) -> Digest {
 
 impl Composer {
     pub(super) fn new(scenario: Scenario) -> Composer {
-        Composer {
-            scenario,
-            signed_commands: RwLock::default(),
-        }
+        Composer { scenario, signed_commands: RwLock::default() }
     }
 
     /// The step that repeats a signed command, and the command.
     pub(super) fn again(&self, signed: SignedCommandId) -> (Step, Arc<Command>) {
-        let signed_commands = self
-            .signed_commands
-            .read()
-            .expect("no other thread may have panicked");
+        let signed_commands = self.signed_commands.read().expect("no other thread may have panicked");
         let (step, command) = &signed_commands.signed[signed.0 as usize];
         (Step::Again(Box::new(step.clone())), Arc::clone(command))
     }
@@ -73,16 +67,10 @@ impl Composer {
         match step {
             Step::Prepare(w, c) => unsigned(Command::Prepare(goal(w).intent?, goal(c).capability?)),
             Step::Commit(w) => unsigned(Command::Commit(goal(w).transaction?)),
-            Step::Abort(w, reason) => {
-                unsigned(Command::Abort(goal(w).transaction?, reason.clone()))
-            }
+            Step::Abort(w, reason) => unsigned(Command::Abort(goal(w).transaction?, reason.clone())),
             Step::Activate(w) => unsigned(Command::Activate(goal(w).transaction?)),
-            Step::ClaimSafety(r, a) => {
-                unsigned(Command::ClaimSafety(past.reds[*r].transaction(*a)?))
-            }
-            Step::FinishSafety(r, a) => {
-                unsigned(Command::FinishSafety(past.reds[*r].transaction(*a)?))
-            }
+            Step::ClaimSafety(r, a) => unsigned(Command::ClaimSafety(past.reds[*r].transaction(*a)?)),
+            Step::FinishSafety(r, a) => unsigned(Command::FinishSafety(past.reds[*r].transaction(*a)?)),
             Step::Again(_) => None,
             _ => {
                 let inputs_digest = self.inputs_digest(step, state, past)?;
@@ -100,38 +88,22 @@ impl Composer {
         let key = (step.clone(), inputs_digest);
         let found = |signed_commands: &SignedCommands| {
             let id = *signed_commands.ids.get(&key)?;
-            Some(id.map(|signed| {
-                (
-                    Arc::clone(&signed_commands.signed[signed.0 as usize].1),
-                    Some(signed),
-                )
-            }))
+            Some(id.map(|signed| (Arc::clone(&signed_commands.signed[signed.0 as usize].1), Some(signed))))
         };
-        if let Some(known) = found(
-            &self
-                .signed_commands
-                .read()
-                .expect("no other thread may have panicked"),
-        ) {
+        if let Some(known) = found(&self.signed_commands.read().expect("no other thread may have panicked")) {
             return known;
         }
         let command = sign_command().map(|raw| {
             let admitted = admit(&raw.to_canonical());
             Arc::new(admitted.expect("every command must have valid signatures"))
         });
-        let mut signed_commands = self
-            .signed_commands
-            .write()
-            .expect("no other thread may have panicked");
+        let mut signed_commands = self.signed_commands.write().expect("no other thread may have panicked");
         if let Some(known) = found(&signed_commands) {
             return known;
         }
         let signed = command.map(|command| {
             signed_commands.signed.push((step.clone(), command));
-            SignedCommandId(
-                u32::try_from(signed_commands.signed.len() - 1)
-                    .expect("fewer commands than u32::MAX"),
-            )
+            SignedCommandId(u32::try_from(signed_commands.signed.len() - 1).expect("fewer commands than u32::MAX"))
         });
         signed_commands.ids.insert(key.clone(), signed);
         found(&signed_commands)?
@@ -145,8 +117,7 @@ impl Composer {
             Step::Freeze(w) => {
                 let resource = state.resources.get(&self.resource(*w).id());
                 let head_and_version = resource.map(|r| (r.head.clone(), r.store_version));
-                let grants: Vec<GrantId> =
-                    state.governance.as_ref()?.grants.keys().copied().collect();
+                let grants: Vec<GrantId> = state.governance.as_ref()?.grants.keys().copied().collect();
                 let grounds: Vec<GroundNumber> = state.grounds.keys().copied().collect();
                 digest_of(&(now, epoch, head_and_version, grants, grounds))
             }
@@ -190,15 +161,9 @@ impl Composer {
     }
 
     /// The open challenge about an intent, and the counter of the authenticator that answers it.
-    fn open_challenge(
-        &self,
-        state: &Authority,
-        intent: &IntentDigest,
-    ) -> Option<(ChallengeId, u64)> {
+    fn open_challenge(&self, state: &Authority, intent: &IntentDigest) -> Option<(ChallengeId, u64)> {
         let challenges = state.challenges.iter();
-        let (id, _) = challenges
-            .clone()
-            .find(|(_, c)| c.binding.intent_digest == *intent)?;
+        let (id, _) = challenges.clone().find(|(_, c)| c.binding.intent_digest == *intent)?;
         let keys = &state.governance.as_ref()?.human_keys;
         let alices_key = keys.get(&human_key("alice", OWNER).id())?;
         Some((*id, u64::from(alices_key.counter)))
@@ -206,10 +171,9 @@ impl Composer {
 
     pub(super) fn resource(&self, goal: usize) -> ResourceRef {
         match self.scenario.goals[goal] {
-            Goal::Land(_, reference) => ResourceRef::GitRef(GitRef {
-                repository: id("repo"),
-                reference: Text::lossy(reference),
-            }),
+            Goal::Land(_, reference) => {
+                ResourceRef::GitRef(GitRef { repository: id("repo"), reference: Text::lossy(reference) })
+            }
             Goal::Demote | Goal::Reset(_) => ResourceRef::Organism(Text::default()),
         }
     }
@@ -223,9 +187,7 @@ impl Composer {
                 Some(world.challenge_command(past.goals[*w].intent?, &alice()))
             }
             Step::Withdraw(w) => self.withdraw(*w, state, past),
-            Step::Authorize(w, moment) => {
-                self.authorize(past.goals[*w].intent?, *w, state, *moment, None, 200)
-            }
+            Step::Authorize(w, moment) => self.authorize(past.goals[*w].intent?, *w, state, *moment, None, 200),
             Step::AuthorizeAgain(w) => {
                 let now = self.moment(state)?;
                 self.authorize(past.goals[*w].intent?, *w, state, now, None, 300)
@@ -234,9 +196,7 @@ impl Composer {
                 let now = self.moment(state)?;
                 self.authorize(past.goals[*w].intent?, *w, state, now, Some(*flaw), 400)
             }
-            Step::Claim(w, who) => {
-                Some(RawCommand::ClaimEffect(self.claim(*w, *who, state, past)?))
-            }
+            Step::Claim(w, who) => Some(RawCommand::ClaimEffect(self.claim(*w, *who, state, past)?)),
             Step::Report(w, outcome) => self.report(*w, *outcome, state, past),
             Step::Red(first, last) => self.red(*first, *last, state, past),
             Step::Store(r) => {
@@ -316,10 +276,7 @@ impl Composer {
 
     fn withdraw(&self, goal: usize, state: &Authority, past: &Past) -> Option<RawCommand> {
         let mut world = World::at(state.clone(), 1_000 * (goal as u64 + 1) + 500);
-        let payload = WithdrawalV1 {
-            intent_digest: past.goals[goal].intent?,
-            reason: Text::default(),
-        };
+        let payload = WithdrawalV1 { intent_digest: past.goals[goal].intent?, reason: Text::default() };
         let payload = payload.to_canonical();
         let (subject, n) = match self.scenario.goals[goal] {
             Goal::Land(agent, _) => (agent.name(), agent.key()),
@@ -355,13 +312,11 @@ impl Composer {
         let sealed = Envelope::seal(world.scope(), &key(SENTINEL), &green);
         let by_quorum = matches!(self.scenario.goals[goal], Goal::Land(..));
         if by_quorum && flaw == Some(Flaw::WrongVariant) {
-            return Some(RawCommand::AuthorizePolicy(Box::new(
-                command::PolicyAuthorization {
-                    intent_digest: intent,
-                    green: sealed,
-                    receipts: Vec::new(),
-                },
-            )));
+            return Some(RawCommand::AuthorizePolicy(Box::new(command::PolicyAuthorization {
+                intent_digest: intent,
+                green: sealed,
+                receipts: Vec::new(),
+            })));
         }
         if by_quorum {
             let voters = if too_few { 2 } else { 3 };
@@ -373,16 +328,13 @@ impl Composer {
         let (challenge, counter) = self.open_challenge(state, &intent)?;
         let mut alice = alice();
         let counter = u32::try_from(counter).ok()?;
-        alice.authenticator =
-            SoftAuthenticator::es256(&[OWNER + 100; 32], vec![OWNER; 16], counter).ok()?;
+        alice.authenticator = SoftAuthenticator::es256(&[OWNER + 100; 32], vec![OWNER; 16], counter).ok()?;
         let approval = world.approve(challenge, &mut alice);
-        Some(RawCommand::AuthorizeHuman(Box::new(
-            command::HumanAuthorization {
-                intent_digest: intent,
-                green: sealed,
-                approvals: if too_few { Vec::new() } else { vec![approval] },
-            },
-        )))
+        Some(RawCommand::AuthorizeHuman(Box::new(command::HumanAuthorization {
+            intent_digest: intent,
+            green: sealed,
+            approvals: if too_few { Vec::new() } else { vec![approval] },
+        })))
     }
 
     fn claim(&self, w: usize, who: Claimer, state: &Authority, past: &Past) -> Option<Envelope> {
@@ -405,13 +357,7 @@ impl Composer {
         Some(Envelope::seal(state.scope()?, &key(n), &record))
     }
 
-    fn report(
-        &self,
-        w: usize,
-        outcome: OutcomeKind,
-        state: &Authority,
-        past: &Past,
-    ) -> Option<RawCommand> {
+    fn report(&self, w: usize, outcome: OutcomeKind, state: &Authority, past: &Past) -> Option<RawCommand> {
         let claim = self.claim(w, Claimer::Gate, state, past)?;
         let open_claim = open_claim(state, &past.goals[w].transaction?);
         let intent = state.intents.get(&past.goals[w].intent?)?;
@@ -421,12 +367,7 @@ impl Composer {
             marker: past.goals[w].marker?,
             claim_digest: open_claim.unwrap_or_else(|| claim.digest()),
             outcome,
-            observed_head: if outcome == OutcomeKind::Done {
-                new
-            } else {
-                old
-            }
-            .clone(),
+            observed_head: if outcome == OutcomeKind::Done { new } else { old }.clone(),
             detail: Text::default(),
             result_optional: None,
         };
@@ -469,12 +410,7 @@ pub(super) fn scope(target: RedTarget, past: &Past) -> Option<RedScope> {
 }
 
 /// The next attempt at the stop of a RED, with an optional distortion.
-fn attempt(
-    red: usize,
-    state: &Authority,
-    past: &Past,
-    distortion: Option<Distortion>,
-) -> Option<SafetyActionIntentV1> {
+fn attempt(red: usize, state: &Authority, past: &Past, distortion: Option<Distortion>) -> Option<SafetyActionIntentV1> {
     let latch = past.reds[red].latch?;
     let previous = state.latches.get(&latch)?.attempt.as_ref();
     let previous = previous.map(|a| a.intent.clone());

@@ -1,9 +1,7 @@
 //! Milestones: events that an exploration must reach. Without them a rule could hold only because
 //! nothing happened.
 
-use redlatch_journal::authority::{
-    Authority, EffectStage, IntentStage, LatchState, TransactionStage,
-};
+use redlatch_journal::authority::{Authority, EffectStage, IntentStage, LatchState, TransactionStage};
 use redlatch_types::event::{ChainPlace, Event};
 use redlatch_types::records::AbortReason;
 
@@ -63,26 +61,13 @@ impl Milestones {
     }
 
     /// The milestones that this step reaches.
-    pub(super) fn of(
-        before: &Authority,
-        events: &[Event],
-        after: &Authority,
-        past: &Past,
-    ) -> Milestones {
+    pub(super) fn of(before: &Authority, events: &[Event], after: &Authority, past: &Past) -> Milestones {
         let mut seen = Milestones::default();
-        let committed = after
-            .transactions
-            .values()
-            .filter(|t| t.stage != TransactionStage::Prepared);
-        let stops = |wanted: fn(&LatchState) -> bool| {
-            after.latches.values().filter(|l| wanted(&l.state)).count() >= 2
-        };
+        let committed = after.transactions.values().filter(|t| t.stage != TransactionStage::Prepared);
+        let stops = |wanted: fn(&LatchState) -> bool| after.latches.values().filter(|l| wanted(&l.state)).count() >= 2;
         seen.add(Milestone::BothCommitted, committed.count() >= 2);
         seen.add(Milestone::TwoPending, stops(|s| *s == LatchState::Pending));
-        seen.add(
-            Milestone::BothTerminal,
-            stops(|s| matches!(s, LatchState::Terminal(_))),
-        );
+        seen.add(Milestone::BothTerminal, stops(|s| matches!(s, LatchState::Terminal(_))));
         seen.add(Milestone::ThirdEpoch, past.epoch_starts.len() >= 3);
         for event in events {
             seen.add_event(event, before, after);
@@ -93,12 +78,10 @@ impl Milestones {
     fn add_event(&mut self, event: &Event, before: &Authority, after: &Authority) {
         match event {
             Event::EffectReported(id, ..) => {
-                let done = after.transactions.get(id).is_some_and(|t| {
-                    matches!(
-                        t.stage,
-                        TransactionStage::Committed(_, EffectStage::Done(_))
-                    )
-                });
+                let done = after
+                    .transactions
+                    .get(id)
+                    .is_some_and(|t| matches!(t.stage, TransactionStage::Committed(_, EffectStage::Done(_))));
                 self.add(Milestone::Landed, done);
             }
             Event::EffectClaimed(..) => {
@@ -111,9 +94,8 @@ impl Milestones {
             Event::EffectWithheld(..) => self.add(Milestone::Withheld, true),
             Event::Ticked(..) => {
                 let mut undecided = before.intents.iter();
-                let lapsed = undecided.any(|(digest, live)| {
-                    live.stage == IntentStage::Frozen && !after.intents.contains_key(digest)
-                });
+                let lapsed = undecided
+                    .any(|(digest, live)| live.stage == IntentStage::Frozen && !after.intents.contains_key(digest));
                 self.add(Milestone::Lapsed, lapsed);
             }
             Event::Activated(..) => self.add(Milestone::Activated, true),

@@ -22,9 +22,7 @@ use redlatch_journal::{Authority, State};
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::records::*;
-use redlatch_types::{
-    Bytes, Digest, IntentDigest, LatchNumber, MarkerNumber, MissionNumber, TransactionId,
-};
+use redlatch_types::{Bytes, Digest, IntentDigest, LatchNumber, MarkerNumber, MissionNumber, TransactionId};
 
 use super::super::missions::rules::{check_event, check_state};
 use super::super::missions::{complete, short_brief};
@@ -40,21 +38,9 @@ struct Bound {
     states: usize,
 }
 
-const SMALL: Bound = Bound {
-    acts: 8,
-    branches: 2,
-    states: 1_000,
-};
-const FULL: Bound = Bound {
-    acts: 10,
-    branches: 2,
-    states: 2_500,
-};
-const WIDE: Bound = Bound {
-    acts: 12,
-    branches: 3,
-    states: 15_000,
-};
+const SMALL: Bound = Bound { acts: 8, branches: 2, states: 1_000 };
+const FULL: Bound = Bound { acts: 10, branches: 2, states: 2_500 };
+const WIDE: Bound = Bound { acts: 12, branches: 3, states: 15_000 };
 
 /// The mission that the RED stops.
 const STOPPED: MissionNumber = MissionNumber(1);
@@ -112,17 +98,9 @@ fn acts_about(number: MissionNumber, mission: &Mission, bound: &Bound) -> Vec<Ac
         }
         return acts;
     };
-    let claim = ClaimV1 {
-        value: digest("solved"),
-        note: LongText::default(),
-        used: Vec::new(),
-    };
+    let claim = ClaimV1 { value: digest("solved"), note: LongText::default(), used: Vec::new() };
     let failed = MissionDecision::Close(MissionDisposition::Failed);
-    acts.extend([
-        agent(MissionActV1::Claim(claim)),
-        Act::Verify(number),
-        person(failed),
-    ]);
+    acts.extend([agent(MissionActV1::Claim(claim)), Act::Verify(number), person(failed)]);
     if let Some(contract) = mission.current_contract() {
         acts.push(person(MissionDecision::Approve));
         let lands = contract.method == ProofMethod::Landing;
@@ -221,10 +199,7 @@ fn perform(world: &mut World, act: &Act) {
         other => matches!(other, Event::Refused(..)),
     };
     let is_unchanged = outcome.events.iter().all(was_due);
-    assert!(
-        outcome.reply.is_ok() || is_unchanged,
-        "a refusal must change nothing"
-    );
+    assert!(outcome.reply.is_ok() || is_unchanged, "a refusal must change nothing");
 }
 
 /// Prints the acts that broke a rule.
@@ -258,10 +233,7 @@ pub(super) fn checked_step<T>(
     world.events.clear();
     world.state.authority = before.clone();
     act(world);
-    let mut replayed = State {
-        authority: before.clone(),
-        ..State::new()
-    };
+    let mut replayed = State { authority: before.clone(), ..State::new() };
     for leaf in &world.leaves {
         let before = replayed.authority.clone();
         let event = replayed.replay(leaf).expect("every leaf must decode");
@@ -272,10 +244,7 @@ pub(super) fn checked_step<T>(
     }
     let mut after = world.state.authority.clone();
     after.stepped.clear();
-    assert!(
-        replayed.authority == after,
-        "a replay must give the same state"
-    );
+    assert!(replayed.authority == after, "a replay must give the same state");
     check_state(&after);
     after
 }
@@ -345,15 +314,11 @@ fn every_order_of_acts_keeps_the_rules_of_missions() {
         _ => SMALL,
     };
     // A landing has fewer states than a readback, because the agent claims nothing about it.
-    for (name, first, least) in [
-        ("a readback", short_brief(), bound.states),
-        ("a landing", landing_brief(), bound.states / 4),
-    ] {
+    for (name, first, least) in
+        [("a readback", short_brief(), bound.states), ("a landing", landing_brief(), bound.states / 4)]
+    {
         let states = explore(first, &bound);
-        println!(
-            "explored: two missions, one with {name}, up to {} acts\n  {states} unique states",
-            bound.acts
-        );
+        println!("explored: two missions, one with {name}, up to {} acts\n  {states} unique states", bound.acts);
         assert!(states >= least, "only {states} states");
     }
 }

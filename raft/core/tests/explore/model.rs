@@ -117,11 +117,7 @@ impl Exploration {
     }
 
     fn node(&self, state: Authority, past: Past, broken: Broken) -> Node {
-        Node {
-            shape: Shape::of(&self.scenario, &state, &past),
-            packed: self.pools.pack(state, past),
-            broken,
-        }
+        Node { shape: Shape::of(&self.scenario, &state, &past), packed: self.pools.pack(state, past), broken }
     }
 
     /// All steps that change the state, each with its result.
@@ -159,16 +155,10 @@ impl Exploration {
             Ok(accepted) => format!("{accepted:?}"),
             Err(refusal) => format!("refused: {}", refusal.code()),
         };
-        let audits_only = outcome
-            .events
-            .iter()
-            .all(|e| matches!(e, Event::Refused(..)));
+        let audits_only = outcome.events.iter().all(|e| matches!(e, Event::Refused(..)));
         if audits_only {
             let broken = rules::refused(before, past, &step, &outcome);
-            let next = Node {
-                broken,
-                ..node.clone()
-            };
+            let next = Node { broken, ..node.clone() };
             let reply = if broken.is_empty() {
                 return None;
             } else {
@@ -185,14 +175,7 @@ impl Exploration {
         after.stepped.clear();
         let withheld = matches!(outcome.events[..], [Event::EffectWithheld(..)]);
         broken.unless(outcome.reply.is_ok() || withheld, Rule::Refused);
-        let accepted_step = AcceptedStep {
-            before,
-            past,
-            step: &step,
-            command,
-            events: &outcome.events,
-            after: &after,
-        };
+        let accepted_step = AcceptedStep { before, past, step: &step, command, events: &outcome.events, after: &after };
         broken.add(accepted_step.broken());
         let first = past.epoch_starts.first().map_or(0, |(epoch, _)| epoch.0);
         if broken.is_empty() && rules::epoch(&after) >= first + self.scenario.epochs {
@@ -201,19 +184,10 @@ impl Exploration {
         let point = self.scenario.point(after.clock.state_time);
         // `steps` tries every RED again anyway, so accepted REDs need not be remembered.
         let repeatable = outcome.reply.is_ok() && !matches!(step, Step::Red(..));
-        let next = past.after(
-            &step,
-            command_id.filter(|_| repeatable),
-            &outcome.events,
-            point,
-        );
+        let next = past.after(&step, command_id.filter(|_| repeatable), &outcome.events, point);
         let seen = Milestones::of(before, &outcome.events, &after, &next);
         self.seen.fetch_or(seen.bits(), Ordering::Relaxed);
-        Some(Action {
-            reply: reply(),
-            step,
-            next: self.node(after, next, broken),
-        })
+        Some(Action { reply: reply(), step, next: self.node(after, next, broken) })
     }
 
     /// Checks that a second positive step of an intent is refused in the same entry. `decide` reads
@@ -230,12 +204,7 @@ impl Exploration {
         if after.stepped.is_empty() {
             return;
         }
-        let past = past.after(
-            step,
-            None,
-            events,
-            self.scenario.point(after.clock.state_time),
-        );
+        let past = past.after(step, None, events, self.scenario.point(after.clock.state_time));
         let stepped = |goal: &usize| {
             let intent = past.goals[*goal].intent;
             intent.is_some_and(|intent| after.stepped.contains(&intent))
@@ -257,8 +226,7 @@ impl Exploration {
                 };
                 self.decided.fetch_add(1, Ordering::Relaxed);
                 let outcome = decide(after, &command);
-                let is_refusal =
-                    |e: &Event| matches!(e, Event::Refused(..) | Event::EffectWithheld(..));
+                let is_refusal = |e: &Event| matches!(e, Event::Refused(..) | Event::EffectWithheld(..));
                 broken.unless(outcome.events.iter().all(is_refusal), Rule::OneStep);
             }
         }
@@ -292,11 +260,7 @@ impl Exploration {
             let moments = self.moments(state, past, history.frozen_at);
             let last = moments.len().saturating_sub(1);
             // A person approves now. The quorum may use a verdict that was signed earlier.
-            let signed = if human {
-                &moments[last..]
-            } else {
-                &moments[..]
-            };
+            let signed = if human { &moments[last..] } else { &moments[..] };
             steps.extend(signed.iter().map(|m| Step::Authorize(goal, *m)));
             steps.extend([Step::AuthorizeAgain(goal), Step::Withdraw(goal)]);
             if history.capability.is_none() {
@@ -313,10 +277,7 @@ impl Exploration {
             return;
         };
         steps.extend([Step::Commit(goal), Step::Activate(goal)]);
-        let prepared = state
-            .transactions
-            .get(&id)
-            .is_some_and(|t| t.stage == TransactionStage::Prepared);
+        let prepared = state.transactions.get(&id).is_some_and(|t| t.stage == TransactionStage::Prepared);
         if prepared {
             steps.extend(abort_reasons().into_iter().map(|r| Step::Abort(goal, r)));
         } else {
@@ -335,10 +296,7 @@ impl Exploration {
         for (i, (epoch, start)) in past.epoch_starts.iter().enumerate() {
             let ended = past.epoch_starts.get(i + 1).map_or(now, |(_, next)| *next);
             let points = (*start).max(frozen_at)..=ended;
-            moments.extend(points.map(|point| Moment {
-                point,
-                epoch: epoch.0,
-            }));
+            moments.extend(points.map(|point| Moment { point, epoch: epoch.0 }));
         }
         moments
     }

@@ -8,9 +8,7 @@ use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Arc, Mutex};
 
-use redlatch_journal::authority::{
-    Authority, Clock, Governance, Intent, Issued, Latch, Transaction,
-};
+use redlatch_journal::authority::{Authority, Clock, Governance, Intent, Issued, Latch, Transaction};
 use redlatch_types::{IntentDigest, LatchNumber, TransactionId};
 
 use super::past::Past;
@@ -67,18 +65,9 @@ impl Pools {
         let latches = std::mem::take(&mut state.latches);
         Packed {
             governance: self.governance.intern(state.governance.take()),
-            intents: intents
-                .into_iter()
-                .map(|i| self.intents.intern(i))
-                .collect(),
-            transactions: transactions
-                .into_iter()
-                .map(|t| self.transactions.intern(t))
-                .collect(),
-            latches: latches
-                .into_iter()
-                .map(|l| self.latches.intern(l))
-                .collect(),
+            intents: intents.into_iter().map(|i| self.intents.intern(i)).collect(),
+            transactions: transactions.into_iter().map(|t| self.transactions.intern(t)).collect(),
+            latches: latches.into_iter().map(|l| self.latches.intern(l)).collect(),
             clock: std::mem::take(&mut state.clock),
             issued: std::mem::take(&mut state.issued),
             rest: self.rest.intern(state),
@@ -111,12 +100,7 @@ impl Packed {
         let latches: Vec<usize> = self.latches.iter().map(address).collect();
         let mut hasher = DefaultHasher::new();
         (intents, transactions, latches).hash(&mut hasher);
-        (
-            address(&self.governance),
-            address(&self.rest),
-            address(&self.past),
-        )
-            .hash(&mut hasher);
+        (address(&self.governance), address(&self.rest), address(&self.past)).hash(&mut hasher);
         (self.clock, self.issued).hash(&mut hasher);
         hasher.finish()
     }

@@ -3,9 +3,7 @@
 
 use redlatch_types::event::Event;
 use redlatch_types::records::{RedLatchReceiptV1, SafetyActionIntentV1, SafetyCapabilityV1};
-use redlatch_types::{
-    AutonomyEpoch, CapabilityId, IntentDigest, LatchNumber, MarkerNumber, TransactionId,
-};
+use redlatch_types::{AutonomyEpoch, CapabilityId, IntentDigest, LatchNumber, MarkerNumber, TransactionId};
 
 use super::compose::SignedCommandId;
 use super::step::Step;
@@ -34,19 +32,14 @@ pub(super) struct RedPast {
 impl RedPast {
     /// The transaction of an attempt, by the attempt's number.
     pub(super) fn transaction(&self, attempt: u64) -> Option<TransactionId> {
-        let stored = self
-            .attempts
-            .iter()
-            .find(|a| a.attempt_sequence == attempt)?;
+        let stored = self.attempts.iter().find(|a| a.attempt_sequence == attempt)?;
         Some(SafetyCapabilityV1::of(stored).transaction_id())
     }
 }
 
 /// Index of the RED that caused the latch. `None` for other latches.
 pub(super) fn red_index(receipt: &RedLatchReceiptV1) -> Option<usize> {
-    usize::try_from(receipt.sentinel_outbox_epoch.0)
-        .ok()?
-        .checked_sub(1)
+    usize::try_from(receipt.sentinel_outbox_epoch.0).ok()?.checked_sub(1)
 }
 
 /// The past of one path.

@@ -204,10 +204,9 @@ fn is_first_outcome(state: &Authority, past: &Past, accepted: &Accepted) -> bool
         }
         Accepted::Activated(id, _) => matches!(effect(id), Some(EffectStage::Done(_))),
         Accepted::Latched(numbers) => numbers.iter().all(|n| past.red(*n).is_some()),
-        Accepted::SafetyTerminal(number) => state
-            .latches
-            .get(number)
-            .is_none_or(|l| matches!(l.state, LatchState::Terminal(_))),
+        Accepted::SafetyTerminal(number) => {
+            state.latches.get(number).is_none_or(|l| matches!(l.state, LatchState::Terminal(_)))
+        }
         Accepted::Aborted(_) | Accepted::Ticked(..) | Accepted::SafetyCommitted(_) => false,
         _ => true,
     }
@@ -226,10 +225,7 @@ pub(super) struct Stopped {
 
 impl Stopped {
     pub(super) fn is(state: &Authority, intent: &SovereignActionIntentV1) -> Stopped {
-        let mut pending = state
-            .latches
-            .values()
-            .filter(|l| !matches!(l.state, LatchState::Terminal(_)));
+        let mut pending = state.latches.values().filter(|l| !matches!(l.state, LatchState::Terminal(_)));
         let stops = |scopes: &[RedScope]| {
             let organism = !intent.action.is_operational();
             organism || scopes.iter().any(|s| covers(s, intent))
@@ -246,9 +242,7 @@ impl Stopped {
 /// Whether a reset names live grounds only, and also names every ground that shares a scope with
 /// them.
 pub(super) fn names_all_grounds(state: &Authority, reset: &ResetPayload) -> bool {
-    let overlap = |a: &RedScope, b: &RedScope| {
-        a == b || *a == RedScope::Everything || *b == RedScope::Everything
-    };
+    let overlap = |a: &RedScope, b: &RedScope| a == b || *a == RedScope::Everything || *b == RedScope::Everything;
     let mut reset_scopes = Vec::new();
     for number in &reset.grounds {
         let Some(ground) = state.grounds.get(number) else {
@@ -256,10 +250,7 @@ pub(super) fn names_all_grounds(state: &Authority, reset: &ResetPayload) -> bool
         };
         reset_scopes.extend(&ground.scopes);
     }
-    let mut remaining = state
-        .grounds
-        .values()
-        .filter(|g| !reset.grounds.contains(&g.number));
+    let mut remaining = state.grounds.values().filter(|g| !reset.grounds.contains(&g.number));
     let overlapped = remaining.any(|g| {
         let mut scopes = g.scopes.iter();
         scopes.any(|remaining| reset_scopes.iter().any(|n| overlap(remaining, n)))
@@ -268,13 +259,8 @@ pub(super) fn names_all_grounds(state: &Authority, reset: &ResetPayload) -> bool
 }
 
 /// A transaction and its intent.
-fn transaction_with_intent<'a>(
-    state: &'a Authority,
-    id: &TransactionId,
-) -> Option<(&'a Intent, &'a Transaction)> {
+fn transaction_with_intent<'a>(state: &'a Authority, id: &TransactionId) -> Option<(&'a Intent, &'a Transaction)> {
     let transaction = state.transactions.get(id)?;
-    let intent = state
-        .intents
-        .get(&transaction.transaction.binding.intent_digest)?;
+    let intent = state.intents.get(&transaction.transaction.binding.intent_digest)?;
     Some((intent, transaction))
 }

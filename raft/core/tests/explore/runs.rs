@@ -81,15 +81,10 @@ impl Past {
                 _ => {}
             },
             Event::Frozen(_, _, intent, _) => self.check_landing(before, intent),
-            Event::Committed(marker) => {
-                self.check_landing(before, &before.intents[&marker.intent_digest].intent)
-            }
+            Event::Committed(marker) => self.check_landing(before, &before.intents[&marker.intent_digest].intent),
             Event::EffectClaimed(id, ..) if intent_of(before, id).mission_id_optional.is_some() => {
                 assert!(before.grounds.is_empty(), "work under a RED");
-                assert!(
-                    !self.has_landed && self.is_approved(),
-                    "a landing outlives its run"
-                );
+                assert!(!self.has_landed && self.is_approved(), "a landing outlives its run");
                 self.has_landed = true;
             }
             _ => {}
@@ -113,20 +108,12 @@ impl Past {
             }
             RunChange::Started(_) => self.uncleaned += 1,
             RunChange::Delivered(commit) => self.commit = Some(commit.clone()),
-            RunChange::Checked(receipts) => {
-                check_receipts(before, self.commit.as_ref().unwrap(), receipts)
-            }
+            RunChange::Checked(receipts) => check_receipts(before, self.commit.as_ref().unwrap(), receipts),
             RunChange::Approved(by) => assert!(by.as_str() == "reviewer", "a worker reviews"),
             _ => {}
         }
         self.steps.push(change.word());
-        let order = [
-            "run_dispatched",
-            "run_started",
-            "run_delivered",
-            "run_checked",
-            "run_approved",
-        ];
+        let order = ["run_dispatched", "run_started", "run_delivered", "run_checked", "run_approved"];
         assert!(order.starts_with(&self.steps), "a step out of order");
         assert!(self.ids.last() == Some(run), "an old run reports");
         assert!(before.grounds.is_empty(), "work under a RED");
@@ -137,31 +124,18 @@ impl Past {
             return;
         };
         let is_reviewed = self.is_approved() && self.commit.as_ref() == Some(&land.new);
-        assert!(
-            intent.mission_id_optional.is_none() || is_reviewed,
-            "no review"
-        );
-        assert!(
-            intent.expected_boundary_version == 1 + boundary(before),
-            "an old boundary"
-        );
+        assert!(intent.mission_id_optional.is_none() || is_reviewed, "no review");
+        assert!(intent.expected_boundary_version == 1 + boundary(before), "an old boundary");
         check_receipts(before, &land.new, &intent.evidence);
     }
 }
 
 /// Checks that each check has passed on a commit. Every commit touches the block.
 fn check_receipts(state: &Authority, commit: &Bytes, evidence: &[Digest]) {
-    let own = state
-        .checks
-        .values()
-        .filter(|it| it.request.land.new == *commit);
+    let own = state.checks.values().filter(|it| it.request.land.new == *commit);
     let results = own.filter_map(|it| it.result.as_ref());
-    let passed =
-        results.filter(|it| it.has_passed && evidence.contains(&it.receipt.evidence_digest()));
-    assert!(
-        passed.count() == constitution(state).all_checks().count(),
-        "a check is missing"
-    );
+    let passed = results.filter(|it| it.has_passed && evidence.contains(&it.receipt.evidence_digest()));
+    assert!(passed.count() == constitution(state).all_checks().count(), "a check is missing");
 }
 
 fn constitution(state: &Authority) -> &ConstitutionV1 {
@@ -170,10 +144,7 @@ fn constitution(state: &Authority) -> &ConstitutionV1 {
 
 /// The boundary version of the block. 0 without a block.
 fn boundary(state: &Authority) -> u64 {
-    constitution(state)
-        .blocks
-        .first()
-        .map_or(0, |it| it.boundary_version)
+    constitution(state).blocks.first().map_or(0, |it| it.boundary_version)
 }
 
 fn intent_of<'a>(state: &'a Authority, id: &TransactionId) -> &'a SovereignActionIntentV1 {
@@ -211,9 +182,7 @@ fn acts(story: Story, state: &Authority, past: &Past) -> Vec<Act> {
                 Act::Review("reviewer", ReviewVerdict::Change),
                 Act::Fail(RunEnd::Refused),
             ]),
-            Story::Blocks => acts.extend(
-                [GateVerdict::Passed, GateVerdict::Failed].map(|it| Act::Check("part", it)),
-            ),
+            Story::Blocks => acts.extend([GateVerdict::Passed, GateVerdict::Failed].map(|it| Act::Check("part", it))),
         }
     }
     if story == Story::Blocks {
@@ -237,24 +206,14 @@ fn acts(story: Story, state: &Authority, past: &Past) -> Vec<Act> {
 fn perform(world: &mut World, past: &Past, act: Act) -> Option<()> {
     let agent = world.mission(WORK).agent.to_string();
     match act {
-        Act::Start => world
-            .report_as(&agent, RunActV1::Start(world.run_base()))
-            .ok()?,
-        Act::Deliver(run) => world
-            .report_about(
-                run,
-                &agent,
-                run_result(10 + u8::try_from(past.ids.len()).unwrap()),
-            )
-            .ok()?,
-        Act::Fail(end) => world
-            .report_as(&agent, RunActV1::Fail(end, DebriefV1::default()))
-            .ok()?,
+        Act::Start => world.report_as(&agent, RunActV1::Start(world.run_base())).ok()?,
+        Act::Deliver(run) => {
+            world.report_about(run, &agent, run_result(10 + u8::try_from(past.ids.len()).unwrap())).ok()?
+        }
+        Act::Fail(end) => world.report_as(&agent, RunActV1::Fail(end, DebriefV1::default())).ok()?,
         Act::TakeOver => {
             let other = ["worker", "fallback"].into_iter().find(|it| *it != agent)?;
-            world
-                .report_as(other, RunActV1::TakeOver(id(&agent)))
-                .ok()?;
+            world.report_as(other, RunActV1::TakeOver(id(&agent))).ok()?;
         }
         Act::Check(name, verdict) => check(world, world.run_commit(), name, verdict)?,
         Act::Review(subject, verdict) => world.review_as(subject, verdict).ok()?,
@@ -290,9 +249,7 @@ fn next_step(world: &World, id: TransactionId) -> Option<RawCommand> {
     Some(match &state.transactions[&id].stage {
         TransactionStage::Prepared => RawCommand::Commit(id),
         TransactionStage::Committed(it, EffectStage::Unclaimed) => world.claim(id, it.marker),
-        TransactionStage::Committed(it, _) => {
-            world.outcome(id, it.marker, OutcomeKind::Done, commit)
-        }
+        TransactionStage::Committed(it, _) => world.outcome(id, it.marker, OutcomeKind::Done, commit),
     })
 }
 
@@ -301,17 +258,12 @@ fn ratify(world: &mut World, path: &str) {
         name: id("part"),
         branch: world.last_run().terms.branch,
         paths: vec![Text::lossy(path)],
-        checks: vec![CheckV1 {
-            name: id("part"),
-            ..unit_check()
-        }],
+        checks: vec![CheckV1 { name: id("part"), ..unit_check() }],
         boundary_version: 0,
         contract_version: 0,
         risk_optional: None,
     });
-    world.make_change(ActionPayload::BlockChange(Box::new(BlockPayload::Ratify(
-        block,
-    ))));
+    world.make_change(ActionPayload::BlockChange(Box::new(BlockPayload::Ratify(block))));
 }
 
 /// Requests a check of a commit, and reports its result.
@@ -319,21 +271,14 @@ fn check(world: &mut World, commit: u8, name: &str, verdict: GateVerdict) -> Opt
     let request = CheckRequestV1 {
         land: world.run_proposal(commit).payload.land()?.clone(),
         base_optional: None,
-        definition_digest: CheckV1 {
-            name: id(name),
-            ..unit_check()
-        }
-        .digest(),
+        definition_digest: CheckV1 { name: id(name), ..unit_check() }.digest(),
         pull_request_optional: None,
     };
     let payload = request.to_canonical();
     let record = world.envelope_record("other", &payload);
     let signed = Envelope::seal(world.scope(), &key(OTHER_AGENT), &record);
     let requested = world.apply(RawCommand::RequestCheck(signed, Bytes(payload)));
-    requested
-        .reply
-        .ok()
-        .filter(|_| !requested.events.is_empty())?;
+    requested.reply.ok().filter(|_| !requested.events.is_empty())?;
     let blocks = constitution(&world.state.authority).blocks.iter();
     let checked = CheckedV1 {
         definition_digest: request.definition_digest,
@@ -347,9 +292,7 @@ fn check(world: &mut World, commit: u8, name: &str, verdict: GateVerdict) -> Opt
         (it.gate_id, it.check_optional) = (id(name), Some(checked));
         it.verdict_and_findings.verdict = verdict;
     };
-    world.ok(RawCommand::ReportCheck(gate_receipt(
-        world, commit, answer, RUNNER,
-    )));
+    world.ok(RawCommand::ReportCheck(gate_receipt(world, commit, answer, RUNNER)));
     Some(())
 }
 
@@ -368,8 +311,7 @@ fn propose_other(world: &mut World, flaw: Flaw) -> Option<()> {
         check(world, flaw as u8, "part", GateVerdict::Passed);
     }
     let mut proposal = world.run_proposal(flaw as u8);
-    (proposal.mission_id_optional, proposal.applicable_grant_id) =
-        (None, Some(world.grant("other")));
+    (proposal.mission_id_optional, proposal.applicable_grant_id) = (None, Some(world.grant("other")));
     proposal.expected_boundary_version -= u64::from(flaw == Flaw::OldVersions);
     propose(world, "other", &proposal)
 }
@@ -378,51 +320,20 @@ fn propose_other(world: &mut World, flaw: Flaw) -> Option<()> {
 fn shape(state: &Authority, past: &Past) -> impl Hash + Eq + use<> {
     let mission = state.mission(WORK).map(|it| {
         let run = it.open_run().map(|run| {
-            let own = state
-                .checks
-                .values()
-                .filter(|it| run.commit.as_ref() == Some(&it.request.land.new));
-            let results = own.filter_map(|it| {
-                Some((it.request.definition_digest, it.result.as_ref()?.has_passed))
-            });
-            (
-                run.phase,
-                run.worker.clone(),
-                run.packet.as_ref().map(|it| it.base.clone()),
-                BTreeSet::from_iter(results),
-            )
+            let own = state.checks.values().filter(|it| run.commit.as_ref() == Some(&it.request.land.new));
+            let results = own.filter_map(|it| Some((it.request.definition_digest, it.result.as_ref()?.has_passed)));
+            (run.phase, run.worker.clone(), run.packet.as_ref().map(|it| it.base.clone()), BTreeSet::from_iter(results))
         });
         let failures = it.current_progress().map(|it| it.failures);
-        (
-            run,
-            failures,
-            it.agent.clone(),
-            it.current_step(),
-            state.mission_next_act(WORK).map(|it| it.word()),
-        )
+        (run, failures, it.agent.clone(), it.current_step(), state.mission_next_act(WORK).map(|it| it.word()))
     });
     let epoch = state.governance.as_ref().unwrap().epoch.autonomy_epoch;
-    let landings = landings(state)
-        .map(|(id, commit, step)| (commit, step, intent_of(state, &id).autonomy_epoch == epoch));
-    let receipts = state
-        .block_receipts
-        .values()
-        .map(|it| (it.head.clone(), it.receipt.scope.boundary_version));
+    let landings =
+        landings(state).map(|(id, commit, step)| (commit, step, intent_of(state, &id).autonomy_epoch == epoch));
+    let receipts = state.block_receipts.values().map(|it| (it.head.clone(), it.receipt.scope.boundary_version));
     let red = (state.issued.latch, state.grounds.len());
-    let past = (
-        past.ids.len(),
-        past.steps.len(),
-        past.uncleaned,
-        past.has_landed,
-    );
-    (
-        mission,
-        BTreeSet::from_iter(landings),
-        Vec::from_iter(receipts),
-        boundary(state),
-        red,
-        past,
-    )
+    let past = (past.ids.len(), past.steps.len(), past.uncleaned, past.has_landed);
+    (mission, BTreeSet::from_iter(landings), Vec::from_iter(receipts), boundary(state), red, past)
 }
 
 /// Tries every order of acts with a budget for this many runs. Returns the number of states with different shapes.
@@ -434,11 +345,7 @@ fn explore(story: Story, runs: u64) -> usize {
     }
     let (first, mut start) = (world.last_run(), world.state.authority.clone());
     start.stepped.clear();
-    let past = Past {
-        ids: vec![first.id],
-        steps: vec!["run_dispatched"],
-        ..Past::default()
-    };
+    let past = Past { ids: vec![first.id], steps: vec!["run_dispatched"], ..Past::default() };
     let mut shapes = HashSet::from([shape(&start, &past)]);
     let mut waiting = VecDeque::from([(start, past, Vec::<Act>::new())]);
     let mut has_landed = false;
@@ -454,10 +361,7 @@ fn explore(story: Story, runs: u64) -> usize {
             );
             assert!(later.ids.len() as u64 <= runs, "over the budget");
             for fresh in next.fresh_block_receipts(first.terms.branch.id()) {
-                assert!(
-                    fresh.scope.boundary_version == boundary(&next),
-                    "a stale receipt"
-                );
+                assert!(fresh.scope.boundary_version == boundary(&next), "a stale receipt");
             }
             has_landed |= later.has_landed;
             if shapes.insert(shape(&next, &later)) {
@@ -494,12 +398,7 @@ fn the_exploration_finds_planted_bugs_in_runs_and_blocks() {
         (Bug::OldRunReports, Faults, 2, "an old run reports"),
         (Bug::AnybodyReviews, Faults, 1, "a worker reviews"),
         (Bug::LandsUnreviewed, Faults, 1, "no review"),
-        (
-            Bug::RunEndsInFlight,
-            Faults,
-            1,
-            "a landing outlives its run",
-        ),
+        (Bug::RunEndsInFlight, Faults, 1, "a landing outlives its run"),
         (Bug::RunOverBudget, Faults, 1, "over the budget"),
         (Bug::ClosesUncleaned, Faults, 1, "a checkout remains"),
         (Bug::BlockUnchecked, Blocks, 1, "a check is missing"),

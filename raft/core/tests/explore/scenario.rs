@@ -113,22 +113,10 @@ const FOUR_POINTS: &[u64] = &[0, 90, 180, 900];
 const THREE_POINTS: &[u64] = &[0, 180, 900];
 const ONE_POINT: &[u64] = &[0];
 
-const RED_EVERYTHING: Red = Red {
-    target: RedTarget::Everything,
-    verbs: END_AND_LOWER,
-};
-const RED_AGENT: Red = Red {
-    target: RedTarget::Subject(Agent::First),
-    verbs: NO_VERBS,
-};
-const RED_INTENT: Red = Red {
-    target: RedTarget::Intent(0),
-    verbs: END_AND_LOWER,
-};
-const RED_LANDINGS: Red = Red {
-    target: RedTarget::Landings,
-    verbs: NO_VERBS,
-};
+const RED_EVERYTHING: Red = Red { target: RedTarget::Everything, verbs: END_AND_LOWER };
+const RED_AGENT: Red = Red { target: RedTarget::Subject(Agent::First), verbs: NO_VERBS };
+const RED_INTENT: Red = Red { target: RedTarget::Intent(0), verbs: END_AND_LOWER };
+const RED_LANDINGS: Red = Red { target: RedTarget::Landings, verbs: NO_VERBS };
 
 /// The scenarios of `make explore`. Each has at least two intents, two latches, three attempts,
 /// three epochs and four points of time.
@@ -185,10 +173,7 @@ pub(super) const FULL: &[Scenario] = &[
     },
     Scenario {
         name: "a landing and a reset, RED on one agent, RED on everything",
-        goals: &[
-            Goal::Land(Agent::First, A),
-            Goal::Reset(GroundSelection::All),
-        ],
+        goals: &[Goal::Land(Agent::First, A), Goal::Reset(GroundSelection::All)],
         reds: &[RED_AGENT, RED_EVERYTHING],
         times: FOUR_POINTS,
         attempts: 3,
@@ -200,11 +185,7 @@ pub(super) const FULL: &[Scenario] = &[
 /// Three intents. The duration is not known in advance.
 pub(super) const WIDE: &[Scenario] = &[Scenario {
     name: "two landings on one ref and a reset, RED on one agent, RED on everything",
-    goals: &[
-        Goal::Land(Agent::First, A),
-        Goal::Land(Agent::Second, A),
-        Goal::Reset(GroundSelection::All),
-    ],
+    goals: &[Goal::Land(Agent::First, A), Goal::Land(Agent::Second, A), Goal::Reset(GroundSelection::All)],
     reds: &[RED_AGENT, RED_EVERYTHING],
     times: THREE_POINTS,
     attempts: 3,
@@ -226,12 +207,7 @@ pub(super) const LANDINGS_ON_ONE_REF: Scenario = Scenario {
     times: THREE_POINTS,
     attempts: 2,
     epochs: 2,
-    milestones: &[
-        Milestone::Landed,
-        Milestone::Aborted,
-        Milestone::Withheld,
-        Milestone::Lapsed,
-    ],
+    milestones: &[Milestone::Landed, Milestone::Aborted, Milestone::Withheld, Milestone::Lapsed],
 };
 
 /// Small: an activation beside a landing.
@@ -242,11 +218,7 @@ pub(super) const CHANGE: Scenario = Scenario {
     times: THREE_POINTS,
     attempts: 1,
     epochs: 3,
-    milestones: &[
-        Milestone::Landed,
-        Milestone::Activated,
-        Milestone::ThirdEpoch,
-    ],
+    milestones: &[Milestone::Landed, Milestone::Activated, Milestone::ThirdEpoch],
 };
 
 /// Small: a reset must name both grounds. One of them is not enough.

@@ -6,8 +6,8 @@
 //! this. A new field of `Authority` does not compile until it is added here.
 
 use redlatch_journal::authority::{
-    Authority, EffectStage, Governance, Intent, IntentStage, Latch, LatchState, Resource, Rollback,
-    Transaction, TransactionStage,
+    Authority, EffectStage, Governance, Intent, IntentStage, Latch, LatchState, Resource, Rollback, Transaction,
+    TransactionStage,
 };
 use redlatch_types::event::{Ground, GroundCause};
 use redlatch_types::limits::SAFETY_ATTEMPT_TTL_MS;
@@ -201,9 +201,7 @@ impl ShapeBuilder<'_> {
             _ => true,
         };
         let current = intent.autonomy_epoch.0 == self.epoch;
-        let granted = intent
-            .applicable_grant_id
-            .is_none_or(|grant| governance.grants.contains_key(&grant));
+        let granted = intent.applicable_grant_id.is_none_or(|grant| governance.grants.contains_key(&grant));
         match &live.stage {
             IntentStage::Frozen => {
                 self.tag(b'f');
@@ -220,11 +218,7 @@ impl ShapeBuilder<'_> {
             IntentStage::InTransaction(id) => match state.transactions.get(id) {
                 None => self.tag(b'?'),
                 Some(transaction) => {
-                    if !self.transaction(
-                        intent.expires_at,
-                        transaction,
-                        intent.action.is_external(),
-                    ) {
+                    if !self.transaction(intent.expires_at, transaction, intent.action.is_external()) {
                         return;
                     }
                 }
@@ -371,11 +365,7 @@ impl ShapeBuilder<'_> {
     }
 
     fn ground(&mut self, ground: &Ground) {
-        let Ground {
-            number: _,
-            scopes,
-            cause,
-        } = ground;
+        let Ground { number: _, scopes, cause } = ground;
         self.tag(b'g');
         self.scopes(scopes);
         match cause {

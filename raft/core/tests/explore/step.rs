@@ -70,12 +70,7 @@ pub(super) enum Flaw {
 }
 
 impl Flaw {
-    pub(super) const ALL: [Flaw; 4] = [
-        Flaw::Withheld,
-        Flaw::TwoVotes,
-        Flaw::WrongVariant,
-        Flaw::BeforeTheFreeze,
-    ];
+    pub(super) const ALL: [Flaw; 4] = [Flaw::Withheld, Flaw::TwoVotes, Flaw::WrongVariant, Flaw::BeforeTheFreeze];
 }
 
 /// The party that claims an effect.
@@ -107,12 +102,8 @@ pub(super) enum Distortion {
 }
 
 impl Distortion {
-    pub(super) const ALL: [Distortion; 4] = [
-        Distortion::ReusedNonce,
-        Distortion::Wider,
-        Distortion::OldEpoch,
-        Distortion::Skipped,
-    ];
+    pub(super) const ALL: [Distortion; 4] =
+        [Distortion::ReusedNonce, Distortion::Wider, Distortion::OldEpoch, Distortion::Skipped];
 }
 
 /// The party that signs the capability of a stop.
@@ -130,23 +121,14 @@ impl fmt::Display for Step {
         match self {
             Step::Freeze(w) => write!(f, "freeze intent {}", n(w)),
             Step::Challenge(w) => write!(f, "challenge a person about intent {}", n(w)),
-            Step::Authorize(w, m) => write!(
-                f,
-                "authorize intent {} by a verdict of time {} and epoch {}",
-                n(w),
-                m.point,
-                m.epoch
-            ),
+            Step::Authorize(w, m) => {
+                write!(f, "authorize intent {} by a verdict of time {} and epoch {}", n(w), m.point, m.epoch)
+            }
             Step::AuthorizeAgain(w) => write!(f, "authorize intent {} by another verdict", n(w)),
             Step::AuthorizeBadly(w, flaw) => write!(f, "authorize intent {} ({flaw:?})", n(w)),
             Step::Prepare(w, c) if w == c => write!(f, "prepare intent {}", n(w)),
             Step::Prepare(w, c) => {
-                write!(
-                    f,
-                    "prepare intent {} with intent {}'s capability",
-                    n(w),
-                    n(c)
-                )
+                write!(f, "prepare intent {} with intent {}'s capability", n(w), n(c))
             }
             Step::Commit(w) => write!(f, "commit intent {}", n(w)),
             Step::Abort(w, reason) => write!(f, "abort intent {} ({reason:?})", n(w)),

@@ -7,12 +7,7 @@ use super::*;
 /// A question to persons. A spending branch adds this amount to the budget.
 fn question(kind: BranchKind, amount: u64) -> BranchV1 {
     let judged = contract(StepPhase::Work, ProofMethod::Judgement, "offer", "yes");
-    BranchV1 {
-        kind,
-        contract: judged,
-        amount,
-        ..blocker("question")
-    }
+    BranchV1 { kind, contract: judged, amount, ..blocker("question") }
 }
 
 fn contract_digest(world: &World, mission: MissionNumber) -> Option<Digest> {
@@ -24,10 +19,7 @@ fn contract_digest(world: &World, mission: MissionNumber) -> Option<Digest> {
 pub(crate) fn ksp_g3_one_cause_has_one_open_branch() {
     let mut world = World::with_missions();
     let mission = world.start_mission(brief());
-    let noticed = BranchV1 {
-        is_blocking: false,
-        ..blocker("flaky-test")
-    };
+    let noticed = BranchV1 { is_blocking: false, ..blocker("flaky-test") };
     open(&mut world, mission, &noticed);
     open(&mut world, mission, &noticed);
     assert_eq!(world.mission(mission).branches.len(), 1);
@@ -76,10 +68,7 @@ fn branches_are_nested_up_to_a_limit() {
 fn a_mission_has_a_limited_number_of_open_branches() {
     let mut world = World::with_missions();
     let mission = world.start_mission(brief());
-    let noticed = |n: usize| BranchV1 {
-        is_blocking: false,
-        ..blocker(&format!("cause-{n}"))
-    };
+    let noticed = |n: usize| BranchV1 { is_blocking: false, ..blocker(&format!("cause-{n}")) };
     for n in 0..MISSION_BRANCHES_MAX {
         open(&mut world, mission, &noticed(n));
     }
@@ -157,10 +146,7 @@ fn ksp_g10_questions_ask_for_consent_spending_or_judgement() {
     let mut world = World::with_missions();
     let mission = world.start_mission(brief());
     let manual_work = question(BranchKind::ToolGap, 0);
-    let read_consent = BranchV1 {
-        kind: BranchKind::Consent,
-        ..blocker("login")
-    };
+    let read_consent = BranchV1 { kind: BranchKind::Consent, ..blocker("login") };
     let free_spending = question(BranchKind::Spending, 0);
     for branch in [manual_work, read_consent, free_spending] {
         let act = MissionActV1::Branch(Box::new(branch));
@@ -170,10 +156,7 @@ fn ksp_g10_questions_ask_for_consent_spending_or_judgement() {
     let undone = MissionActV1::Branch(Box::new(question(BranchKind::Undone, 0)));
     let refusal = refused_act(&mut world, mission, undone);
     assert_eq!(refusal, Refusal::Unauthorized);
-    let tool_gap = BranchV1 {
-        kind: BranchKind::ToolGap,
-        ..blocker("no-compiler")
-    };
+    let tool_gap = BranchV1 { kind: BranchKind::ToolGap, ..blocker("no-compiler") };
     open(&mut world, mission, &tool_gap);
     solve(&mut world, mission);
     open(&mut world, mission, &question(BranchKind::Consent, 0));

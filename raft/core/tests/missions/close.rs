@@ -35,17 +35,10 @@ pub(crate) fn ksp_g6_no_success_over_an_open_branch() {
 
 #[test]
 fn ksp_g6_a_founder_ends_a_mission_over_an_open_branch() {
-    for disposition in [
-        MissionDisposition::Failed,
-        MissionDisposition::Cancelled,
-        MissionDisposition::Superseded,
-    ] {
+    for disposition in [MissionDisposition::Failed, MissionDisposition::Cancelled, MissionDisposition::Superseded] {
         let mut world = World::with_missions();
         let mission = world.start_mission(brief());
-        world.propose_mission(BriefV1 {
-            supersedes_optional: Some(mission),
-            ..brief()
-        });
+        world.propose_mission(BriefV1 { supersedes_optional: Some(mission), ..brief() });
         open(&mut world, mission, &blocker("late-doubt"));
         alice_says(&mut world, mission, MissionDecision::Close(disposition));
         let packet = last_packet(&world);
@@ -163,11 +156,7 @@ pub(crate) fn ksp_g11_an_operator_confirms_records_of_ended_missions_only() {
     let open = world.start_mission(brief());
     world.act(cancelled, MissionActV1::Cancel);
     assert_eq!(last_packet(&world).end_number, 1);
-    let record = |head, count| MissionCommandV1 {
-        mission: MissionNumber(0),
-        head,
-        act: MissionActV1::Record(count),
-    };
+    let record = |head, count| MissionCommandV1 { mission: MissionNumber(0), head, act: MissionActV1::Record(count) };
     let early = world.mission_command(GOVERNOR, "governor", &record(0, 2));
     assert_eq!(world.refused(early), Refusal::WrongState);
     let by_agent = world.mission_command(AGENT, "agent", &record(0, 1));
@@ -186,17 +175,11 @@ pub(crate) fn ksp_g11_an_operator_confirms_records_of_ended_missions_only() {
 #[test]
 pub(crate) fn ksp_g12_the_privacy_receipt_lists_the_used_places_of_the_scope() {
     let mut world = World::with_missions();
-    let with_more = BriefV1 {
-        places: vec![id("another-host"), id("repo")],
-        ..brief()
-    };
+    let with_more = BriefV1 { places: vec![id("another-host"), id("repo")], ..brief() };
     let mission = world.start_mission(with_more);
     world.land_for(mission, NO_COMMIT, 1);
-    let claim = MissionActV1::Claim(ClaimV1 {
-        value: digest("value"),
-        note: LongText::default(),
-        used: vec![id("a-tracker")],
-    });
+    let claim =
+        MissionActV1::Claim(ClaimV1 { value: digest("value"), note: LongText::default(), used: vec![id("a-tracker")] });
     let refusal = refused_act(&mut world, mission, claim);
     assert_eq!(refusal, Refusal::Unauthorized);
     let mut elsewhere = blocker("elsewhere");

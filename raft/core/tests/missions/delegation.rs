@@ -10,11 +10,7 @@ pub(super) fn delegation(change: impl FnOnce(&mut WorkTermsV1)) -> MissionActV1 
         it.paths = vec![Text::lossy("src/part")];
         change(it);
     });
-    MissionActV1::Branch(Box::new(BranchV1 {
-        kind: BranchKind::Delegation,
-        contract,
-        ..blocker("part")
-    }))
+    MissionActV1::Branch(Box::new(BranchV1 { kind: BranchKind::Delegation, contract, ..blocker("part") }))
 }
 
 #[test]
@@ -32,10 +28,7 @@ pub(crate) fn a_delegation_has_fewer_paths_less_budget_and_the_same_judges() {
         assert_eq!(world.act_as("worker", wider), Err(Refusal::Unauthorized));
     }
     world.latch(Outbox::new().red(&world, &RedScope::Subject(id("worker"))));
-    assert_eq!(
-        world.act_as("worker", delegation(|_| {})),
-        Err(Refusal::RedLatched)
-    );
+    assert_eq!(world.act_as("worker", delegation(|_| {})), Err(Refusal::RedLatched));
 }
 
 #[test]
@@ -57,9 +50,7 @@ fn a_failed_delegation_returns_the_work_with_its_last_report() {
     let mut world = run_in(RunPhase::Executing);
     world.act_as("worker", delegation(|_| {})).unwrap();
     let report = next_event(&world);
-    world
-        .report_as("fallback", failure(RunEnd::Unready))
-        .unwrap();
+    world.report_as("fallback", failure(RunEnd::Unready)).unwrap();
     assert!(world.mission(WORK).branches.is_empty());
     assert_eq!(world.last_run().worker, id("worker"));
     assert!(sources(&mut world).contains(&report));
@@ -80,25 +71,13 @@ fn a_work_note_changes_only_the_head() {
 
 #[test]
 fn the_next_mission_receives_only_an_approved_carry_forward() {
-    for answer in [
-        MissionDecision::Approve,
-        MissionDecision::Decline,
-        MissionDecision::Unblock(1),
-    ] {
+    for answer in [MissionDecision::Approve, MissionDecision::Decline, MissionDecision::Unblock(1)] {
         let mut world = World::with_work(blocker("any").contract);
         prove_short(&mut world, WORK);
         let mut contract = contract(StepPhase::Work, ProofMethod::Judgement, "notes", "yes");
         contract.task_optional = Some(LongText::lossy("the test needs a clock"));
         let expected = (answer == MissionDecision::Approve).then_some(next_event(&world));
-        open(
-            &mut world,
-            WORK,
-            &BranchV1 {
-                kind: BranchKind::CarryForward,
-                contract,
-                ..blocker("notes")
-            },
-        );
+        open(&mut world, WORK, &BranchV1 { kind: BranchKind::CarryForward, contract, ..blocker("notes") });
         alice_says(&mut world, WORK, answer);
         world.act(WORK, complete());
         world.start_mission(brief_with_step(work_contract(|_| {})));

@@ -12,10 +12,7 @@ fn verified(
     commit: u8,
     change: impl FnOnce(&mut GateReceiptV1),
 ) -> RunnerEvidence {
-    let claimed = world
-        .proposal("agent", MAIN, NO_COMMIT, commit)
-        .payload
-        .candidate_digest();
+    let claimed = world.proposal("agent", MAIN, NO_COMMIT, commit).payload.candidate_digest();
     world.claim_value(mission, claimed);
     world.changed_receipt(mission, commit, change)
 }
@@ -25,10 +22,7 @@ fn report(world: &World, mission: MissionNumber, evidence: RunnerEvidence) -> Ra
 }
 
 fn next(world: &World, mission: MissionNumber) -> (Option<usize>, Option<NextAct>) {
-    (
-        world.mission(mission).current_step(),
-        world.state.authority.mission_next_act(mission),
-    )
+    (world.mission(mission).current_step(), world.state.authority.mission_next_act(mission))
 }
 
 #[test]
@@ -46,19 +40,9 @@ pub(crate) fn a_command_that_passed_on_another_commit_is_repeated_on_the_landed_
     let later = verified(&mut world, mission, 8, |_| {});
     world.ok(report(&world, mission, later));
     assert_eq!(next(&world, mission), (Some(0), Some(NextAct::Verify)));
-    world.ok(report(
-        &world,
-        mission,
-        world.changed_receipt(mission, 1, |_| {}),
-    ));
+    world.ok(report(&world, mission, world.changed_receipt(mission, 1, |_| {})));
     assert_eq!(next(&world, mission), (Some(2), Some(NextAct::Judge)));
-    assert_eq!(
-        decide_again(&world.leaves)
-            .expect("replayed")
-            .authority
-            .missions,
-        world.state.authority.missions
-    );
+    assert_eq!(decide_again(&world.leaves).expect("replayed").authority.missions, world.state.authority.missions);
 }
 
 #[test]
@@ -77,10 +61,7 @@ fn a_voided_receipt_never_counts_again() {
 
     world.land_for(mission, NO_COMMIT, 1);
     let fresh = verified(&mut world, mission, 1, |_| {});
-    assert_eq!(
-        world.refused(report(&world, mission, receipt)),
-        Refusal::StaleScope
-    );
+    assert_eq!(world.refused(report(&world, mission, receipt)), Refusal::StaleScope);
     world.ok(report(&world, mission, fresh));
 }
 
@@ -94,18 +75,11 @@ fn a_failure_is_recorded_and_the_agent_claims_again_or_gives_up() {
         other => other,
     };
     let passed = as_failure(verified(&mut world, mission, 1, |_| {}));
-    assert_eq!(
-        world.refused(report(&world, mission, passed)),
-        Refusal::WrongState
-    );
-    let failed = as_failure(verified(&mut world, mission, 1, |it| {
-        it.verdict_and_findings.verdict = GateVerdict::Failed
-    }));
+    assert_eq!(world.refused(report(&world, mission, passed)), Refusal::WrongState);
+    let failed =
+        as_failure(verified(&mut world, mission, 1, |it| it.verdict_and_findings.verdict = GateVerdict::Failed));
     world.ok(report(&world, mission, failed.clone()));
-    assert_eq!(
-        world.refused(report(&world, mission, failed)),
-        Refusal::AlreadySpent
-    );
+    assert_eq!(world.refused(report(&world, mission, failed)), Refusal::AlreadySpent);
     assert_eq!(next(&world, mission), (Some(1), Some(NextAct::Claim)));
 
     world.act(mission, MissionActV1::GiveUp(Text::lossy("it cannot work")));
@@ -121,12 +95,7 @@ fn the_agent_of_a_stopped_mission_neither_spends_nor_gives_up_nor_lands_on_its_r
 
     let reason = Text::lossy("a reason");
     let commands = [
-        world.act_command(
-            AGENT,
-            "agent",
-            mission,
-            MissionActV1::Spend(1, reason.clone()),
-        ),
+        world.act_command(AGENT, "agent", mission, MissionActV1::Spend(1, reason.clone())),
         world.act_command(AGENT, "agent", mission, MissionActV1::GiveUp(reason)),
         world.freeze_command(AGENT, "agent", &world.proposal("agent", MAIN, NO_COMMIT, 2)),
         RawCommand::Authorize(Box::new(world.authorization(earlier, &approvals()))),

@@ -2,8 +2,7 @@
 
 use redlatch_journal::Authority;
 use redlatch_types::limits::{
-    MISSION_BYTES_MAX, MISSION_DRAFTS_PER_SUBJECT_MAX, MISSION_LEVEL, MISSION_STEPS_MAX,
-    MISSIONS_LIVE_MAX,
+    MISSION_BYTES_MAX, MISSION_DRAFTS_PER_SUBJECT_MAX, MISSION_LEVEL, MISSION_STEPS_MAX, MISSIONS_LIVE_MAX,
 };
 
 use super::*;
@@ -60,9 +59,7 @@ fn a_mission_of_a_revoked_agent_opens_only_for_another_agent() {
     let mut world = World::with_missions();
     let mission = world.propose_mission(brief());
     let agent = world.governance_mut().subjects.get_mut(&id("agent"));
-    agent
-        .expect("the agent must be enrolled")
-        .revoked_at_optional = Some(START);
+    agent.expect("the agent must be enrolled").revoked_at_optional = Some(START);
     alice_says(&mut world, mission, MissionDecision::Confirm);
     assert_eq!(slot(&world), None);
     let assign = MissionActV1::Assign(id("other"));
@@ -80,29 +77,14 @@ fn ksp_gt1_a_brief_without_a_field_is_refused_by_name() {
         (|it| it.steps.clear(), MissingField::Steps),
         (|it| it.steps.reverse(), MissingField::Steps),
         (|it| it.steps.truncate(2), MissingField::Acceptance),
-        (
-            |it| it.contacts = vec![id("bob"), id("alice")],
-            MissingField::Contacts,
-        ),
+        (|it| it.contacts = vec![id("bob"), id("alice")], MissingField::Contacts),
         (|it| it.places.push(id("a-host")), MissingField::Places),
         (|it| it.places.clear(), MissingField::Place),
-        (
-            |it| it.steps[0].claim = Text::default(),
-            MissingField::Claim,
-        ),
-        (
-            |it| it.steps[1].expected = Text::lossy("failed"),
-            MissingField::Expected,
-        ),
+        (|it| it.steps[0].claim = Text::default(), MissingField::Claim),
+        (|it| it.steps[1].expected = Text::lossy("failed"), MissingField::Expected),
         (|it| it.steps[1].verifiers.clear(), MissingField::Verifiers),
-        (
-            |it| it.steps[3] = contract(StepPhase::Reset, ProofMethod::Judgement, "token", "yes"),
-            MissingField::Reset,
-        ),
-        (
-            |it| it.steps[0].phase = StepPhase::Readiness,
-            MissingField::Readiness,
-        ),
+        (|it| it.steps[3] = contract(StepPhase::Reset, ProofMethod::Judgement, "token", "yes"), MissingField::Reset),
+        (|it| it.steps[0].phase = StepPhase::Readiness, MissingField::Readiness),
     ];
     for (change, missing) in cases {
         let mut changed = brief();
@@ -140,16 +122,8 @@ fn ksp_g8_only_a_new_mission_changes_a_confirmed_scope() {
     let scope = world.mission(old).scope.clone();
     let superseded = || MissionDecision::Close(MissionDisposition::Superseded);
     let early = world.alice_answers(old, superseded());
-    assert_eq!(
-        world.refused(early),
-        Refusal::WrongState,
-        "no mission replaces it"
-    );
-    let wider = BriefV1 {
-        budget: 200,
-        supersedes_optional: Some(old),
-        ..brief()
-    };
+    assert_eq!(world.refused(early), Refusal::WrongState, "no mission replaces it");
+    let wider = BriefV1 { budget: 200, supersedes_optional: Some(old), ..brief() };
     let new = world.start_mission(wider);
     world.land_for(old, NO_COMMIT, 1);
     assert_eq!(world.mission(old).scope, scope);
@@ -174,10 +148,7 @@ fn ksp_g15_only_a_person_locks_a_scope() {
 #[test]
 fn only_missions_land_on_the_refs_that_the_constitution_lists() {
     let listed = |world: &World| {
-        let main = ResourceScope {
-            repository: id("repo"),
-            ref_prefix: Text::lossy(MAIN),
-        };
+        let main = ResourceScope { repository: id("repo"), ref_prefix: Text::lossy(MAIN) };
         world.amendment(|it| it.mission_refs = vec![main])
     };
     let mut earlier = World::with_proven_stop_path(MISSION_LEVEL - 1);

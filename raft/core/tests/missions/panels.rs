@@ -30,29 +30,16 @@ fn panel(world: &World) -> Digest {
 
 /// A member records the seal of this author's answer.
 pub(crate) fn seal(world: &mut World, member: &str, author: &str) -> Result<(), Refusal> {
-    let seal =
-        review_answer(ReviewVerdict::Approve).seal(&panel(world), &id(author), &digest("salt"));
+    let seal = review_answer(ReviewVerdict::Approve).seal(&panel(world), &id(author), &digest("salt"));
     world.report_about(panel(world), member, RunActV1::Seal(seal))
 }
 
 fn reveal(world: &mut World, member: &str, verdict: ReviewVerdict) -> Result<(), Refusal> {
-    world.report_about(
-        panel(world),
-        member,
-        RunActV1::Reveal(review_answer(verdict), digest("salt")),
-    )
+    world.report_about(panel(world), member, RunActV1::Reveal(review_answer(verdict), digest("salt")))
 }
 
-pub(crate) fn choose(
-    world: &mut World,
-    chair: &str,
-    verdict: ReviewVerdict,
-) -> Result<(), Refusal> {
-    world.report_about(
-        panel(world),
-        chair,
-        RunActV1::Choose(review_answer(verdict)),
-    )
+pub(crate) fn choose(world: &mut World, chair: &str, verdict: ReviewVerdict) -> Result<(), Refusal> {
+    world.report_about(panel(world), chair, RunActV1::Choose(review_answer(verdict)))
 }
 
 pub(crate) fn all_answer(world: &mut World) {
@@ -68,34 +55,15 @@ pub(crate) fn all_answer(world: &mut World) {
 pub(crate) fn each_answer_is_sealed_before_any_is_shown() {
     let (mut world, approve) = (with_panel(work_contract(|_| {})), ReviewVerdict::Approve);
     seal(&mut world, "worker", "worker").unwrap();
-    assert_eq!(
-        reveal(&mut world, "worker", approve),
-        Err(Refusal::WrongState)
-    );
-    assert_eq!(
-        seal(&mut world, "worker", "worker"),
-        Err(Refusal::WrongState)
-    );
-    assert_eq!(
-        seal(&mut world, "reviewer", "reviewer"),
-        Err(Refusal::Unauthorized)
-    );
+    assert_eq!(reveal(&mut world, "worker", approve), Err(Refusal::WrongState));
+    assert_eq!(seal(&mut world, "worker", "worker"), Err(Refusal::WrongState));
+    assert_eq!(seal(&mut world, "reviewer", "reviewer"), Err(Refusal::Unauthorized));
     seal(&mut world, "fallback", "fallback").unwrap();
     seal(&mut world, "other", "worker").unwrap();
-    assert_eq!(
-        reveal(&mut world, "worker", ReviewVerdict::Reject),
-        Err(Refusal::CandidateMismatch)
-    );
+    assert_eq!(reveal(&mut world, "worker", ReviewVerdict::Reject), Err(Refusal::CandidateMismatch));
     reveal(&mut world, "worker", approve).unwrap();
-    assert_eq!(
-        reveal(&mut world, "other", approve),
-        Err(Refusal::CandidateMismatch),
-        "a copied seal"
-    );
-    assert_eq!(
-        choose(&mut world, "reviewer", approve),
-        Err(Refusal::WrongState)
-    );
+    assert_eq!(reveal(&mut world, "other", approve), Err(Refusal::CandidateMismatch), "a copied seal");
+    assert_eq!(choose(&mut world, "reviewer", approve), Err(Refusal::WrongState));
 }
 
 #[test]
@@ -103,18 +71,9 @@ fn the_first_run_waits_for_the_plan_of_the_chair() {
     let (mut world, approve) = (with_panel(work_contract(|_| {})), ReviewVerdict::Approve);
     all_answer(&mut world);
     assert_eq!(world.mission(WORK).work.run, None);
-    assert_eq!(
-        choose(&mut world, "worker", approve),
-        Err(Refusal::Unauthorized)
-    );
-    let no_reason = RunActV1::Choose(ReviewV1 {
-        findings: Vec::new(),
-        ..review_answer(approve)
-    });
-    assert_eq!(
-        world.report_about(panel(&world), "reviewer", no_reason),
-        Err(Refusal::Incomplete)
-    );
+    assert_eq!(choose(&mut world, "worker", approve), Err(Refusal::Unauthorized));
+    let no_reason = RunActV1::Choose(ReviewV1 { findings: Vec::new(), ..review_answer(approve) });
+    assert_eq!(world.report_about(panel(&world), "reviewer", no_reason), Err(Refusal::Incomplete));
     let plan = next_event(&world);
     choose(&mut world, "reviewer", approve).unwrap();
     assert_eq!(sources(&mut world), [plan]);
@@ -130,10 +89,7 @@ fn after_its_time_limit_a_panel_needs_two_answers() {
     seal(&mut world, "worker", "worker").unwrap();
     seal(&mut world, "other", "other").unwrap();
     world.pass_seconds(60 + RUN_GRACE_SECONDS);
-    assert_eq!(
-        seal(&mut world, "fallback", "fallback"),
-        Err(Refusal::WrongState)
-    );
+    assert_eq!(seal(&mut world, "fallback", "fallback"), Err(Refusal::WrongState));
     assert_eq!(duties(&world, "other"), [DutyKind::Reveal]);
     assert_replays(&world);
 }
@@ -141,15 +97,8 @@ fn after_its_time_limit_a_panel_needs_two_answers() {
 #[test]
 fn a_rejected_step_is_not_proven_while_a_red_delays_the_founders_question() {
     let mut world = with_panel(blocker("any").contract);
-    let claim = MissionActV1::Claim(ClaimV1 {
-        value: digest("solved"),
-        note: LongText::default(),
-        used: Vec::new(),
-    });
-    assert_eq!(
-        world.act_as("agent", claim.clone()),
-        Err(Refusal::WrongState)
-    );
+    let claim = MissionActV1::Claim(ClaimV1 { value: digest("solved"), note: LongText::default(), used: Vec::new() });
+    assert_eq!(world.act_as("agent", claim.clone()), Err(Refusal::WrongState));
     all_answer(&mut world);
     let latch = world.latch(Outbox::new().red(&world, &RedScope::Subject(id("agent"))));
     assert_eq!(duties(&world, "reviewer"), []);
@@ -166,8 +115,5 @@ fn a_panel_takes_no_seal_after_a_recovery_that_has_lost_its_answers() {
     let backup = Backup::of(&world);
     all_answer(&mut world);
     backup.recover(&mut world, |_| {});
-    assert_eq!(
-        seal(&mut world, "worker", "worker"),
-        Err(Refusal::StaleScope)
-    );
+    assert_eq!(seal(&mut world, "worker", "worker"), Err(Refusal::StaleScope));
 }

@@ -12,19 +12,11 @@ fn world_with_contact() -> (World, Person, BriefV1) {
     for stored in keys.filter(|it| it.key.subject_id.as_str() == "bob") {
         stored.key.scopes.clear();
     }
-    let brief = BriefV1 {
-        contacts: vec![id("bob")],
-        ..short_brief()
-    };
+    let brief = BriefV1 { contacts: vec![id("bob")], ..short_brief() };
     (world, bob(), brief)
 }
 
-fn says(
-    world: &World,
-    mission: MissionNumber,
-    person: &mut Person,
-    decision: MissionDecision,
-) -> RawCommand {
+fn says(world: &World, mission: MissionNumber, person: &mut Person, decision: MissionDecision) -> RawCommand {
     let answer = world.mission_answer(mission, person, decision);
     RawCommand::AnswerMission(Box::new(answer))
 }
@@ -44,10 +36,9 @@ pub(crate) fn ksp_g9_a_contact_confirms_and_accepts_and_decides_nothing_else() {
     assert_eq!(slot(&world), None, "a contact cannot start a mission");
     alice_says(&mut world, mission, MissionDecision::Confirm);
     assert_eq!(slot(&world), Some(mission));
-    for decision in [
-        MissionDecision::Close(MissionDisposition::Failed),
-        MissionDecision::Close(MissionDisposition::Cancelled),
-    ] {
+    for decision in
+        [MissionDecision::Close(MissionDisposition::Failed), MissionDecision::Close(MissionDisposition::Cancelled)]
+    {
         let answer = says(&world, mission, &mut bob, decision);
         assert_eq!(world.refused(answer), Refusal::ApproverExcluded);
     }

@@ -20,26 +20,11 @@ pub(crate) fn ksp_g2_a_readback_proves_only_its_contract_scope_and_moment() {
     let cases: [(Change, Refusal); 7] = [
         (|it| it.mission = it.mission.next(), Refusal::StaleHead),
         (|it| it.head -= 1, Refusal::StaleHead),
-        (
-            |it| it.scope_digest = digest("another scope"),
-            Refusal::StaleScope,
-        ),
-        (
-            |it| it.contract_digest = digest("another contract"),
-            Refusal::StaleScope,
-        ),
-        (
-            |it| it.resolved_place = id("elsewhere"),
-            Refusal::Unauthorized,
-        ),
-        (
-            |it| it.content_digest = digest("other content"),
-            Refusal::CandidateMismatch,
-        ),
-        (
-            |it| it.result = Text::lossy("not solved"),
-            Refusal::NotProven,
-        ),
+        (|it| it.scope_digest = digest("another scope"), Refusal::StaleScope),
+        (|it| it.contract_digest = digest("another contract"), Refusal::StaleScope),
+        (|it| it.resolved_place = id("elsewhere"), Refusal::Unauthorized),
+        (|it| it.content_digest = digest("other content"), Refusal::CandidateMismatch),
+        (|it| it.result = Text::lossy("not solved"), Refusal::NotProven),
     ];
     for (change, expected) in cases {
         let reading = world.changed_readback(mission, &contract, RUNNER, change);
@@ -95,10 +80,7 @@ fn prd_n16_refuses_a_revoked_runner_and_a_readback_for_another_organism() {
         record = Some(it.clone());
     });
     let record = record.expect("the readback must be built");
-    let elsewhere = Scope {
-        organism_epoch: 2,
-        ..world.scope()
-    };
+    let elsewhere = Scope { organism_epoch: 2, ..world.scope() };
     let signed = Envelope::seal(elsewhere, &key(RUNNER), &record);
     let foreign = world.reading(mission, &contract, RunnerEvidence::Readback(signed));
     assert_eq!(world.refused(foreign), Refusal::WrongOrganism);
@@ -118,23 +100,11 @@ pub(crate) fn ksp_g2_a_gate_receipt_proves_only_its_contract_and_commit() {
     type Change = fn(&mut GateReceiptV1);
     let cases: [(u8, Change, Refusal); 5] = [
         (2, |_| {}, Refusal::CandidateMismatch),
-        (
-            1,
-            |it| it.verdict_and_findings.verdict = GateVerdict::Failed,
-            Refusal::NotProven,
-        ),
-        (
-            1,
-            |it| it.command = Text::lossy("true"),
-            Refusal::StaleScope,
-        ),
+        (1, |it| it.verdict_and_findings.verdict = GateVerdict::Failed, Refusal::NotProven),
+        (1, |it| it.command = Text::lossy("true"), Refusal::StaleScope),
         // Such a receipt can be for the same commit in another repository.
         (1, |it| it.evidence_refs.clear(), Refusal::StaleScope),
-        (
-            1,
-            |it| it.evidence_refs = vec![digest("another contract")],
-            Refusal::StaleScope,
-        ),
+        (1, |it| it.evidence_refs = vec![digest("another contract")], Refusal::StaleScope),
     ];
     for (commit, change, expected) in cases {
         let receipt = world.changed_receipt(mission, commit, change);

@@ -44,11 +44,7 @@ pub(crate) fn a_red_stops_the_steps_of_a_mission_and_keeps_its_slot() {
     world.stop(latch);
     assert_eq!(world.mission(mission).current_step(), Some(1));
     world.make_change(reset(&[1]));
-    assert_eq!(
-        world.mission(mission).current_step(),
-        Some(2),
-        "after the reset the mission goes on by itself"
-    );
+    assert_eq!(world.mission(mission).current_step(), Some(2), "after the reset the mission goes on by itself");
 }
 
 #[test]
@@ -112,18 +108,11 @@ fn a_red_that_undoes_a_landing_voids_its_proof_and_later_ones() {
     assert!(live.proofs.iter().all(Option::is_none));
     let branches: Vec<_> = live.branches.values().collect();
     assert_eq!(branches.len(), 1);
-    assert_eq!(
-        (branches[0].kind, branches[0].is_blocking),
-        (BranchKind::Undone, true)
-    );
+    assert_eq!((branches[0].kind, branches[0].is_blocking), (BranchKind::Undone, true));
     let undone = world.rollback_report(&order, OutcomeKind::Done, &order.old, GATE);
     world.ok(undone);
     alice_says(&mut world, mission, MissionDecision::Approve);
-    assert_eq!(
-        world.mission(mission).path.len(),
-        2,
-        "the RED still stops it"
-    );
+    assert_eq!(world.mission(mission).path.len(), 2, "the RED still stops it");
     world.make_change(reset(&[1]));
     assert_eq!(world.mission(mission).path.len(), 1);
     assert_eq!(world.mission(mission).current_step(), Some(0));
@@ -154,10 +143,7 @@ fn ksp_g7_a_person_ends_a_mission_after_a_failed_rollback() {
 fn ksp_g7_no_success_over_a_failed_rollback() {
     let mut world = World::with_missions();
     let mission = world.start_mission(short_brief());
-    let fix = BranchV1 {
-        contract: contract(StepPhase::Work, ProofMethod::Landing, MAIN, "done"),
-        ..blocker("a-bug")
-    };
+    let fix = BranchV1 { contract: contract(StepPhase::Work, ProofMethod::Landing, MAIN, "done"), ..blocker("a-bug") };
     open(&mut world, mission, &fix);
     let landed = world.land_for(mission, NO_COMMIT, 1);
     prove_short(&mut world, mission);
@@ -208,8 +194,5 @@ fn only_the_steps_of_a_mission_need_witnesses() {
         _ => None,
     });
     let steps: Vec<&str> = steps.collect();
-    assert_eq!(
-        steps,
-        ["opened", "advanced", "advanced", "closed", "opened"]
-    );
+    assert_eq!(steps, ["opened", "advanced", "advanced", "closed", "opened"]);
 }

@@ -36,11 +36,7 @@ fn recorded_mission() -> World {
 
 /// Applies the entry with this position in the log.
 fn apply(state: &mut State, position: usize, entry: &[Vec<u8>]) {
-    let entry_id = EntryId {
-        term: 1,
-        leader: 1,
-        index: position as u64 + 1,
-    };
+    let entry_id = EntryId { term: 1, leader: 1, index: position as u64 + 1 };
     state.apply(entry_id, entry);
 }
 
@@ -86,9 +82,7 @@ fn a_panel_and_its_runs_survive_a_snapshot_and_a_repeat_after_each_entry() {
     let mut world = panels::with_panel(work_contract(|_| {}));
     panels::all_answer(&mut world);
     panels::choose(&mut world, "reviewer", ReviewVerdict::Approve).unwrap();
-    world
-        .act_as("agent", delegation::delegation(|_| {}))
-        .unwrap();
+    world.act_as("agent", delegation::delegation(|_| {})).unwrap();
     world.run_until(RunPhase::Landed);
     runs::take_over(&mut world).unwrap();
     world.run_until(RunPhase::Landed);

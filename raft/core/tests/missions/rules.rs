@@ -5,9 +5,7 @@ use redlatch_journal::Authority;
 use redlatch_journal::authority::{EffectStage, TransactionStage};
 use redlatch_journal::mission::{Mission, Position};
 use redlatch_types::IntentDigest;
-use redlatch_types::limits::{
-    MISSION_BRANCHES_MAX, MISSION_NESTED_BRANCHES_MAX, MISSIONS_LIVE_MAX,
-};
+use redlatch_types::limits::{MISSION_BRANCHES_MAX, MISSION_NESTED_BRANCHES_MAX, MISSIONS_LIVE_MAX};
 
 use super::*;
 
@@ -92,10 +90,7 @@ fn check_advance(before: &Mission, restarts: bool, after: &Mission) {
     let (left, interrupted) = before.path.split_last().expect("the mission must work");
     let branch = left.branch.and_then(|it| before.branches.get(&it));
     let is_unblocked = branch.is_some_and(|it| !it.is_blocking);
-    assert!(
-        left.proof.is_some() || is_unblocked,
-        "no step without proof"
-    );
+    assert!(left.proof.is_some() || is_unblocked, "no step without proof");
     let Some(interrupted) = interrupted.last() else {
         let proven = |mission: &Mission| mission.proofs.iter().flatten().count();
         assert_eq!(proven(after), proven(before) + 1);
@@ -106,10 +101,7 @@ fn check_advance(before: &Mission, restarts: bool, after: &Mission) {
         assert_eq!(returned.attempt, interrupted.attempt + 1);
         assert_eq!(returned.claim, None);
     } else {
-        let expected = Position {
-            heads: None,
-            ..interrupted.clone()
-        };
+        let expected = Position { heads: None, ..interrupted.clone() };
         assert_eq!(*returned, expected);
     }
 }

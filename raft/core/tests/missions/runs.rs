@@ -6,13 +6,8 @@ use redlatch_types::limits::{MISSION_LEVEL, RUN_GRACE_SECONDS};
 
 use super::*;
 
-pub(super) const OPEN_PHASES: [RunPhase; 5] = [
-    RunPhase::Dispatching,
-    RunPhase::Executing,
-    RunPhase::Gate,
-    RunPhase::Review,
-    RunPhase::MergeWait,
-];
+pub(super) const OPEN_PHASES: [RunPhase; 5] =
+    [RunPhase::Dispatching, RunPhase::Executing, RunPhase::Gate, RunPhase::Review, RunPhase::MergeWait];
 
 /// A world whose first run is in this phase.
 pub(super) fn run_in(phase: RunPhase) -> World {
@@ -74,20 +69,14 @@ pub(crate) fn a_run_lands_and_its_mission_completes_only_after_the_cleanup() {
     assert_eq!(duties(&world, "worker"), [DutyKind::Execute]);
     assert_eq!(duties(&world, "fallback"), []);
     world.run_until(RunPhase::Executing);
-    assert_eq!(
-        world.report_as("worker", RunActV1::Clean),
-        Err(Refusal::WrongState)
-    );
+    assert_eq!(world.report_as("worker", RunActV1::Clean), Err(Refusal::WrongState));
     world.run_until(RunPhase::Review);
     assert_eq!(duties(&world, "reviewer"), [DutyKind::Review]);
     world.run_until(RunPhase::Landed);
     assert_eq!(world.mission(WORK).spent, 10);
     alice_says(&mut world, WORK, MissionDecision::Approve);
     assert_eq!(world.act_as("worker", complete()), Err(Refusal::NotProven));
-    assert_eq!(
-        world.report_as("fallback", RunActV1::Clean),
-        Err(Refusal::Unauthorized)
-    );
+    assert_eq!(world.report_as("fallback", RunActV1::Clean), Err(Refusal::Unauthorized));
     world.report_as("worker", RunActV1::Clean).unwrap();
     assert_eq!(duties(&world, "worker"), [DutyKind::Complete]);
     world.act_as("worker", complete()).unwrap();
@@ -111,27 +100,12 @@ fn a_founder_answers_for_the_checkout_of_a_lost_worker() {
 fn refuses_work_without_a_required_check_or_an_independent_reviewer() {
     let mut world = World::with_crew();
     for (step, refusal) in [
-        (
-            work_contract(|it| it.reviewers.clear()),
-            Refusal::Incomplete,
-        ),
+        (work_contract(|it| it.reviewers.clear()), Refusal::Incomplete),
         (work_contract(|it| it.checks.clear()), Refusal::Incomplete),
-        (
-            work_contract(|it| it.hosts.push(id("unlisted"))),
-            Refusal::Incomplete,
-        ),
-        (
-            work_contract(|it| it.checks.push(id("echo"))),
-            Refusal::CheckMissing,
-        ),
-        (
-            work_contract(|it| it.workers.push(id("runner"))),
-            Refusal::Unauthorized,
-        ),
-        (
-            work_contract(|it| it.reviewers.push(id("fallback"))),
-            Refusal::SelfAuthorization,
-        ),
+        (work_contract(|it| it.hosts.push(id("unlisted"))), Refusal::Incomplete),
+        (work_contract(|it| it.checks.push(id("echo"))), Refusal::CheckMissing),
+        (work_contract(|it| it.workers.push(id("runner"))), Refusal::Unauthorized),
+        (work_contract(|it| it.reviewers.push(id("fallback"))), Refusal::SelfAuthorization),
     ] {
         let new = MissionActV1::New(Box::new(brief_with_step(step)));
         assert_eq!(refused_act(&mut world, WORK, new), refusal);
@@ -141,40 +115,21 @@ fn refuses_work_without_a_required_check_or_an_independent_reviewer() {
 #[test]
 fn prd_n05_only_the_named_worker_reports_and_only_what_it_can_know() {
     let mut world = run_in(RunPhase::Dispatching);
-    for act in [
-        RunActV1::Start(world.run_base()),
-        run_result(2),
-        failure(RunEnd::Refused),
-    ] {
+    for act in [RunActV1::Start(world.run_base()), run_result(2), failure(RunEnd::Refused)] {
         for subject in ["runner", "reviewer", "fallback", "agent"] {
-            assert_eq!(
-                world.report_as(subject, act.clone()),
-                Err(Refusal::Unauthorized)
-            );
+            assert_eq!(world.report_as(subject, act.clone()), Err(Refusal::Unauthorized));
         }
         world.report_as("worker", act).unwrap();
     }
-    assert_eq!(
-        world.report_as("worker", failure(RunEnd::Stopped)),
-        Err(Refusal::Unauthorized)
-    );
-    assert_eq!(
-        world.report_as("other", RunActV1::TakeOver(id("worker"))),
-        Err(Refusal::Unauthorized)
-    );
-    assert_eq!(
-        world.act_as("worker", MissionActV1::Assign(id("fallback"))),
-        Err(Refusal::Unauthorized)
-    );
+    assert_eq!(world.report_as("worker", failure(RunEnd::Stopped)), Err(Refusal::Unauthorized));
+    assert_eq!(world.report_as("other", RunActV1::TakeOver(id("worker"))), Err(Refusal::Unauthorized));
+    assert_eq!(world.act_as("worker", MissionActV1::Assign(id("fallback"))), Err(Refusal::Unauthorized));
 }
 
 #[test]
 pub(crate) fn prd_n06_an_execution_has_one_start_and_one_result() {
     let mut world = run_in(RunPhase::Dispatching);
-    assert_eq!(
-        world.report_as("worker", run_result(2)),
-        Err(Refusal::WrongState)
-    );
+    assert_eq!(world.report_as("worker", run_result(2)), Err(Refusal::WrongState));
     for act in [RunActV1::Start(world.run_base()), run_result(2)] {
         world.report_as("worker", act.clone()).unwrap();
         let repeat = world.apply_bytes(world.entries.last().unwrap().clone());
@@ -186,37 +141,19 @@ pub(crate) fn prd_n06_an_execution_has_one_start_and_one_result() {
 #[test]
 pub(crate) fn prd_n20_only_a_confirmed_reviewer_judges_the_checked_commit_once() {
     let (mut world, approve) = (run_in(RunPhase::Gate), ReviewVerdict::Approve);
-    assert_eq!(
-        world.review_as("reviewer", approve),
-        Err(Refusal::WrongState)
-    );
+    assert_eq!(world.review_as("reviewer", approve), Err(Refusal::WrongState));
     world.run_until(RunPhase::Review);
     for worker in ["worker", "fallback"] {
-        assert_eq!(
-            world.review_as(worker, approve),
-            Err(Refusal::SelfAuthorization)
-        );
+        assert_eq!(world.review_as(worker, approve), Err(Refusal::SelfAuthorization));
     }
-    assert_eq!(
-        world.review_as("other", approve),
-        Err(Refusal::Unauthorized)
-    );
+    assert_eq!(world.review_as("other", approve), Err(Refusal::Unauthorized));
     let run = world.last_run();
-    for (commit, packet) in [
-        (world.run_base(), run.packet.unwrap().digest()),
-        (run.commit.unwrap(), Digest::ZERO),
-    ] {
+    for (commit, packet) in [(world.run_base(), run.packet.unwrap().digest()), (run.commit.unwrap(), Digest::ZERO)] {
         let act = RunActV1::Review(commit, packet, review_answer(approve));
-        assert_eq!(
-            world.report_as("reviewer", act),
-            Err(Refusal::CandidateMismatch)
-        );
+        assert_eq!(world.report_as("reviewer", act), Err(Refusal::CandidateMismatch));
     }
     world.run_until(RunPhase::MergeWait);
-    assert_eq!(
-        world.review_as("reviewer", ReviewVerdict::Reject),
-        Err(Refusal::WrongState)
-    );
+    assert_eq!(world.review_as("reviewer", ReviewVerdict::Reject), Err(Refusal::WrongState));
 }
 
 #[test]
@@ -224,42 +161,21 @@ pub(crate) fn only_the_checked_and_reviewed_commit_lands() {
     let mut world = run_in(RunPhase::Review);
     assert_eq!(world.freeze_run(), Err(Refusal::NotProven));
     let mut proposal = world.run_proposal(world.run_commit());
-    let outside = ProposalV1 {
-        mission_id_optional: None,
-        ..proposal.clone()
-    };
-    assert_eq!(
-        world.freeze_as("worker", &outside),
-        Err(Refusal::UnknownMission)
-    );
-    let shortcut = BranchV1 {
-        contract: brief().steps.remove(0),
-        ..blocker("shortcut")
-    };
-    assert_eq!(
-        world.act_as("worker", MissionActV1::Branch(Box::new(shortcut))),
-        Err(Refusal::Unauthorized)
-    );
+    let outside = ProposalV1 { mission_id_optional: None, ..proposal.clone() };
+    assert_eq!(world.freeze_as("worker", &outside), Err(Refusal::UnknownMission));
+    let shortcut = BranchV1 { contract: brief().steps.remove(0), ..blocker("shortcut") };
+    assert_eq!(world.act_as("worker", MissionActV1::Branch(Box::new(shortcut))), Err(Refusal::Unauthorized));
 
     world.run_until(RunPhase::MergeWait);
     let other = world.checked(world.run_proposal(99), |_| {});
-    assert_eq!(
-        world.freeze_as("worker", &other),
-        Err(Refusal::CandidateMismatch)
-    );
+    assert_eq!(world.freeze_as("worker", &other), Err(Refusal::CandidateMismatch));
     proposal.waived_checks = vec![id("unit")];
-    assert_eq!(
-        world.freeze_as("worker", &proposal),
-        Err(Refusal::CheckMissing)
-    );
+    assert_eq!(world.freeze_as("worker", &proposal), Err(Refusal::CheckMissing));
 
     let intent = world.freeze_run().unwrap();
     let prepared = world.prepare(intent);
     world.report_as("worker", failure(RunEnd::Refused)).unwrap();
-    assert_eq!(
-        world.refused(RawCommand::Commit(prepared)),
-        Refusal::StaleScope
-    );
+    assert_eq!(world.refused(RawCommand::Commit(prepared)), Refusal::StaleScope);
 }
 
 #[test]
@@ -268,16 +184,10 @@ pub(crate) fn refuses_a_result_for_an_old_attempt_and_an_empty_change() {
     let old = world.last_run().id;
     world.report_as("worker", failure(RunEnd::Lost)).unwrap();
     world.run_until(RunPhase::Executing);
-    assert_eq!(
-        world.report_about(old, "worker", run_result(2)),
-        Err(Refusal::StaleScope)
-    );
+    assert_eq!(world.report_about(old, "worker", run_result(2)), Err(Refusal::StaleScope));
     for commit in [world.run_base(), Bytes::default()] {
         let empty = RunActV1::Deliver(commit, DebriefV1::default());
-        assert_eq!(
-            world.report_as("worker", empty),
-            Err(Refusal::UnlandableCandidate)
-        );
+        assert_eq!(world.report_as("worker", empty), Err(Refusal::UnlandableCandidate));
     }
 }
 
@@ -292,15 +202,8 @@ fn a_fallback_takes_over_in_each_phase_and_the_replaced_worker_only_cleans() {
         }
         take_over(&mut world).unwrap();
         assert_eq!(world.last_run().id == old.id, old.commit.is_some());
-        assert!(
-            world
-                .report_about(old.id, "worker", run_result(99))
-                .is_err()
-        );
-        assert_eq!(
-            world.report_as("worker", run_result(99)),
-            Err(Refusal::Unauthorized)
-        );
+        assert!(world.report_about(old.id, "worker", run_result(99)).is_err());
+        assert_eq!(world.report_as("worker", run_result(99)), Err(Refusal::Unauthorized));
         let cleaned = world.report_about(old.id, "worker", RunActV1::Clean);
         assert_eq!(cleaned.is_ok(), old.packet.is_some());
         assert_eq!(duties(&world, "worker"), []);
@@ -317,15 +220,11 @@ fn a_rate_limit_no_progress_or_two_failures_give_the_work_to_the_fallback() {
         assert_eq!(world.last_run().worker, id("fallback"));
     }
     let mut world = run_in(RunPhase::Executing);
-    world
-        .report_as("worker", failure(RunEnd::ForbiddenPath))
-        .unwrap();
+    world.report_as("worker", failure(RunEnd::ForbiddenPath)).unwrap();
     assert_eq!(world.last_run().worker, id("worker"));
     world.run_until(RunPhase::Gate);
     let proposal = world.run_proposal(world.run_commit());
-    world.checked(proposal, |it| {
-        it.verdict_and_findings.verdict = GateVerdict::Failed
-    });
+    world.checked(proposal, |it| it.verdict_and_findings.verdict = GateVerdict::Failed);
     assert_eq!(ends(&world), [RunEnd::ForbiddenPath, RunEnd::CheckFailed]);
     assert_eq!(world.last_run().worker, id("fallback"));
     assert_replays(&world);
@@ -343,10 +242,7 @@ fn a_moved_base_starts_a_new_attempt_on_the_new_head() {
             world.report_as("worker", run_result(2)).unwrap();
         }
         assert_eq!(ends(&world), [RunEnd::BaseMoved]);
-        assert_eq!(
-            world.report_as("worker", old_start),
-            Err(Refusal::StaleHead)
-        );
+        assert_eq!(world.report_as("worker", old_start), Err(Refusal::StaleHead));
         world.run_until(RunPhase::Landed);
     }
 }
@@ -383,10 +279,7 @@ fn a_rejection_calls_a_founder_who_may_have_ordered_the_work() {
 pub(crate) fn a_budget_that_ends_during_a_run_prevents_only_the_next_one() {
     let mut world = run_in(RunPhase::Executing);
     let spend = |amount| MissionActV1::Spend(amount, Text::lossy("tokens"));
-    assert_eq!(
-        world.act_as("worker", spend(91)),
-        Err(Refusal::BudgetExceeded)
-    );
+    assert_eq!(world.act_as("worker", spend(91)), Err(Refusal::BudgetExceeded));
     world.act_as("worker", spend(90)).unwrap();
     request_change(&mut world);
     assert_eq!(stall(&world), Some(Stall::Budget));
@@ -402,15 +295,10 @@ fn the_worker_claims_a_later_command_and_its_failure_calls_a_founder() {
     world.start_mission(brief.clone());
     world.run_until(RunPhase::Landed);
     let value = world.last_run().landing().unwrap().candidate_digest();
-    let claim = ClaimV1 {
-        value,
-        note: LongText::default(),
-        used: Vec::new(),
-    };
+    let claim = ClaimV1 { value, note: LongText::default(), used: Vec::new() };
     world.act_as("worker", MissionActV1::Claim(claim)).unwrap();
     let fail = |it: &mut GateReceiptV1| it.verdict_and_findings.verdict = GateVerdict::Failed;
-    let RunnerEvidence::Receipt(receipt) = world.changed_receipt(WORK, world.run_commit(), fail)
-    else {
+    let RunnerEvidence::Receipt(receipt) = world.changed_receipt(WORK, world.run_commit(), fail) else {
         unreachable!();
     };
     world.ok(world.reading(WORK, &brief.steps[1], RunnerEvidence::Failure(receipt)));
@@ -436,20 +324,14 @@ fn below_their_level_runs_leave_no_leaf_and_no_state() {
     for act in [
         MissionActV1::New(Box::new(brief_with_step(work_contract(|_| {})))),
         MissionActV1::Branch(Box::new(timed)),
-        MissionActV1::Branch(Box::new(BranchV1 {
-            kind: BranchKind::CarryForward,
-            ..blocker("notes")
-        })),
+        MissionActV1::Branch(Box::new(BranchV1 { kind: BranchKind::CarryForward, ..blocker("notes") })),
         MissionActV1::Run(Digest::ZERO, Box::new(RunActV1::Clean)),
         MissionActV1::Note(LongText::lossy("a note")),
     ] {
         commands.push(world.act_command(AGENT, "agent", WORK, act));
     }
     for outcome in world.apply_together(commands) {
-        assert_eq!(
-            (outcome.reply, outcome.events),
-            (Err(Refusal::FeatureLevel), Vec::new())
-        );
+        assert_eq!((outcome.reply, outcome.events), (Err(Refusal::FeatureLevel), Vec::new()));
     }
     open(&mut world, WORK, &blocker("any"));
     solve(&mut world, WORK);

@@ -40,12 +40,7 @@ fn contract_of(mission: &Mission) -> Option<ContractV1> {
 
 fn question() -> BranchV1 {
     let judged = contract(StepPhase::Work, ProofMethod::Judgement, "offer", "yes");
-    BranchV1 {
-        kind: BranchKind::Spending,
-        contract: judged,
-        amount: 10,
-        ..blocker("budget")
-    }
+    BranchV1 { kind: BranchKind::Spending, contract: judged, amount: 10, ..blocker("budget") }
 }
 
 fn key_of(agent: &SubjectId) -> u8 {
@@ -181,11 +176,7 @@ impl RandomRun {
             ProofMethod::Command => candidate(&self.world),
             ProofMethod::Readback => digest("content"),
         };
-        let claim = ClaimV1 {
-            value: claimed,
-            note: LongText::default(),
-            used: vec![id("repo")],
-        };
+        let claim = ClaimV1 { value: claimed, note: LongText::default(), used: vec![id("repo")] };
         self.act(number, MissionActV1::Claim(claim))?;
         let reading = match contract.method {
             ProofMethod::Command => {
@@ -252,10 +243,7 @@ impl RandomRun {
         let (number, _) = self.slot()?;
         let branch = match a % 3 {
             0 => question(),
-            _ => BranchV1 {
-                is_blocking: b.is_multiple_of(2),
-                ..blocker(&format!("cause-{}", b % 16))
-            },
+            _ => BranchV1 { is_blocking: b.is_multiple_of(2), ..blocker(&format!("cause-{}", b % 16)) },
         };
         self.act(number, MissionActV1::Branch(Box::new(branch)))
     }
@@ -337,11 +325,7 @@ fn run_steps(steps: &[Step]) {
 /// The random numbers have a fixed seed, so that every run tests the same sequences.
 #[test]
 fn random_work_keeps_every_rule_and_replays_to_the_same_state() {
-    let config = ProptestConfig {
-        cases: 48,
-        failure_persistence: None,
-        ..ProptestConfig::default()
-    };
+    let config = ProptestConfig { cases: 48, failure_persistence: None, ..ProptestConfig::default() };
     let rng = TestRng::deterministic_rng(RngAlgorithm::ChaCha);
     let mut runner = TestRunner::new_with_rng(config, rng);
     let steps = proptest::collection::vec(any::<Step>(), 1..100);

@@ -14,21 +14,14 @@ fn subject(name: &str) -> RedScope {
 pub(crate) fn a_red_ends_a_run_in_each_phase_and_its_reset_dispatches_another() {
     for phase in OPEN_PHASES {
         let before = run_in(phase);
-        for scope in [
-            RedScope::Mission(WORK.id()),
-            RedScope::Repository(id("repo")),
-            subject("worker"),
-            subject("agent"),
-        ] {
+        for scope in
+            [RedScope::Mission(WORK.id()), RedScope::Repository(id("repo")), subject("worker"), subject("agent")]
+        {
             let mut world = World::at(before.state.authority.clone(), 1_000);
             world.latch(Outbox::new().red(&world, &scope));
             assert_eq!(ends(&world), [RunEnd::Stopped], "{scope:?} in {phase}");
             assert!(take_over(&mut world).is_err());
-            assert!(
-                world
-                    .report_as("worker", RunActV1::Start(world.run_base()))
-                    .is_err()
-            );
+            assert!(world.report_as("worker", RunActV1::Start(world.run_base())).is_err());
             let cleaned = world.report_as("worker", RunActV1::Clean);
             assert_eq!(cleaned.is_ok(), phase != RunPhase::Dispatching);
             assert_eq!(duties(&world, "worker"), []);
@@ -39,11 +32,7 @@ pub(crate) fn a_red_ends_a_run_in_each_phase_and_its_reset_dispatches_another() 
         world.pass_seconds(2 * RUN_GRACE_SECONDS);
         assert_eq!(world.mission(WORK).open_run(), None);
         world.make_change(reset(&[1]));
-        assert_eq!(
-            world.mission(WORK).current_progress().unwrap().runs,
-            1,
-            "a RED costs no attempt"
-        );
+        assert_eq!(world.mission(WORK).current_progress().unwrap().runs, 1, "a RED costs no attempt");
         world.run_until(RunPhase::MergeWait);
         assert_replays(&world);
     }
@@ -53,21 +42,13 @@ pub(crate) fn a_red_ends_a_run_in_each_phase_and_its_reset_dispatches_another() 
 fn a_stopped_reviewer_approves_nothing_and_a_stopped_fallback_gets_no_work() {
     let mut world = run_in(RunPhase::Review);
     world.latch(Outbox::new().red(&world, &subject("reviewer")));
-    assert_eq!(
-        world.review_as("reviewer", ReviewVerdict::Approve),
-        Err(Refusal::RedLatched)
-    );
+    assert_eq!(world.review_as("reviewer", ReviewVerdict::Approve), Err(Refusal::RedLatched));
 
     let mut world = run_in(RunPhase::Executing);
     world.latch(Outbox::new().red(&world, &subject("fallback")));
     assert_eq!(take_over(&mut world), Err(Refusal::RedLatched));
-    world
-        .report_as("worker", failure(RunEnd::RateLimited))
-        .unwrap();
-    assert_eq!(
-        duties(&world, "worker"),
-        [DutyKind::Clean, DutyKind::Execute]
-    );
+    world.report_as("worker", failure(RunEnd::RateLimited)).unwrap();
+    assert_eq!(duties(&world, "worker"), [DutyKind::Clean, DutyKind::Execute]);
 }
 
 #[test]
@@ -91,19 +72,13 @@ pub(crate) fn only_the_gate_ends_a_run_whose_landing_is_claimed() {
     let intent = world.freeze_run().unwrap();
     let (transaction, marker) = world.commit(intent);
     world.ok(world.claim(transaction, marker));
-    assert_eq!(
-        world.report_as("worker", failure(RunEnd::Refused)),
-        Err(Refusal::ResourceReserved)
-    );
+    assert_eq!(world.report_as("worker", failure(RunEnd::Refused)), Err(Refusal::ResourceReserved));
     take_over(&mut world).unwrap();
     assert_eq!(world.freeze_run(), Err(Refusal::ResourceReserved));
     world.pass_seconds(RUN_MERGE_WAIT_SECONDS + RUN_GRACE_SECONDS);
     world.latch(Outbox::new().red(&world, &RedScope::Everything));
     world.ok(world.outcome(transaction, marker, OutcomeKind::Done, world.run_commit()));
-    assert_eq!(
-        (world.last_run().phase, ends(&world)),
-        (RunPhase::Landed, Vec::new())
-    );
+    assert_eq!((world.last_run().phase, ends(&world)), (RunPhase::Landed, Vec::new()));
     assert_replays(&world);
 }
 
@@ -140,21 +115,12 @@ fn a_recovery_ends_the_run_and_repeats_no_execution_id() {
     backup.recover(&mut world, |_| {});
     assert_eq!(world.mission(WORK).open_run(), None);
     world.pass_seconds(1);
-    let grounds: Vec<_> = world
-        .state
-        .authority
-        .grounds
-        .keys()
-        .map(|it| it.0)
-        .collect();
+    let grounds: Vec<_> = world.state.authority.grounds.keys().map(|it| it.0).collect();
     world.make_change(reset(&grounds));
     assert_eq!(world.mission(WORK).head, head);
     world.run_until(RunPhase::Executing);
     for old in [kept, lost] {
-        assert_eq!(
-            world.report_about(old, "worker", run_result(2)),
-            Err(Refusal::StaleScope)
-        );
+        assert_eq!(world.report_about(old, "worker", run_result(2)), Err(Refusal::StaleScope));
     }
     assert_replays(&world);
 }
@@ -162,22 +128,13 @@ fn a_recovery_ends_the_run_and_repeats_no_execution_id() {
 #[test]
 fn a_blocking_branch_and_the_end_of_the_mission_end_a_run() {
     let mut world = run_in(RunPhase::MergeWait);
-    world
-        .act_as("worker", MissionActV1::Branch(Box::new(blocker("any"))))
-        .unwrap();
+    world.act_as("worker", MissionActV1::Branch(Box::new(blocker("any")))).unwrap();
     assert_eq!(ends(&world), [RunEnd::Interrupted]);
     alice_says(&mut world, WORK, MissionDecision::Unblock(1));
     world.run_until(RunPhase::Executing);
     let run = world.last_run().id;
-    alice_says(
-        &mut world,
-        WORK,
-        MissionDecision::Close(MissionDisposition::Cancelled),
-    );
-    assert_eq!(
-        world.report_about(run, "worker", run_result(2)),
-        Err(Refusal::UnknownMission)
-    );
+    alice_says(&mut world, WORK, MissionDecision::Close(MissionDisposition::Cancelled));
+    assert_eq!(world.report_about(run, "worker", run_result(2)), Err(Refusal::UnknownMission));
     assert_replays(&world);
 }
 
@@ -196,10 +153,7 @@ fn a_removed_check_or_reviewer_ends_the_run_and_calls_a_founder() {
 
 #[test]
 fn each_phase_has_a_time_limit() {
-    for (phase, seconds) in OPEN_PHASES
-        .into_iter()
-        .zip([0, 60, 60, 60, RUN_MERGE_WAIT_SECONDS])
-    {
+    for (phase, seconds) in OPEN_PHASES.into_iter().zip([0, 60, 60, 60, RUN_MERGE_WAIT_SECONDS]) {
         let mut world = run_in(phase);
         world.pass_seconds(seconds + RUN_GRACE_SECONDS - 1);
         assert_eq!(ends(&world), []);

@@ -22,10 +22,7 @@ pub(crate) struct WitnessProgress {
 impl WitnessProgress {
     /// Starts with the first roster of this history and no links.
     pub(crate) fn new(first: TrustedRoster) -> WitnessProgress {
-        WitnessProgress {
-            finished: 0,
-            trust: first,
-        }
+        WitnessProgress { finished: 0, trust: first }
     }
 }
 
@@ -52,10 +49,7 @@ impl<E: Engine> StateMachine<E> {
     ///
     /// # Errors
     /// Any fault of the store.
-    pub(crate) async fn witness_links(
-        &self,
-        progress: &mut WitnessProgress,
-    ) -> Result<(), StorageFault> {
+    pub(crate) async fn witness_links(&self, progress: &mut WitnessProgress) -> Result<(), StorageFault> {
         let links = self.links()?;
         let mut finished = progress.finished;
         let mut trust = progress.trust.clone();

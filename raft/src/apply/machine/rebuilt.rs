@@ -80,10 +80,8 @@ impl RebuiltState {
         let mut next = self.last.map_or(0, |last| last.index + 1);
         while next < end {
             let range = next..end.min(next.saturating_add(ENTRIES_PER_READ));
-            let entries = reader
-                .try_get_log_entries(range)
-                .await
-                .map_err(|error| corrupt(engine, "log", &error.to_string()))?;
+            let entries =
+                reader.try_get_log_entries(range).await.map_err(|error| corrupt(engine, "log", &error.to_string()))?;
             if entries.is_empty() {
                 return Err(corrupt(engine, "log", "an applied entry is missing"));
             }
@@ -98,22 +96,13 @@ impl RebuiltState {
             }
         }
         if self.last != Some(applied.log_id) {
-            return Err(corrupt(
-                engine,
-                "last applied",
-                "the log has another entry at this index",
-            ));
+            return Err(corrupt(engine, "last applied", "the log has another entry at this index"));
         }
         self.membership = applied.membership;
         Ok(())
     }
 
-    fn replay_entry<E: Engine>(
-        &mut self,
-        entry: &Entry,
-        archive: &Archive<E>,
-        engine: &E,
-    ) -> Result<(), StorageFault> {
+    fn replay_entry<E: Engine>(&mut self, entry: &Entry, archive: &Archive<E>, engine: &E) -> Result<(), StorageFault> {
         let log_id = entry.log_id;
         self.last = Some(log_id);
         match &entry.payload {
@@ -129,28 +118,18 @@ impl RebuiltState {
                 let applied = self.state.apply_admitted(entry, &commands);
                 for (position, leaf) in (applied.first_leaf..).zip(&applied.leaves) {
                     if archive.leaf(position)?.as_ref() != Some(leaf) {
-                        return Err(corrupt(
-                            engine,
-                            "journal",
-                            "a stored leaf differs from the applied event",
-                        ));
+                        return Err(corrupt(engine, "journal", "a stored leaf differs from the applied event"));
                     }
                 }
                 self.head = head_of(&applied, &self.state).or(self.head);
-                self.pending_snapshot = self
-                    .pending_snapshot_of(log_id, &applied)
-                    .or(self.pending_snapshot.take());
+                self.pending_snapshot = self.pending_snapshot_of(log_id, &applied).or(self.pending_snapshot.take());
             }
         }
         Ok(())
     }
 
     fn pending_snapshot_of(&self, log_id: LogId, applied: &Applied) -> Option<PendingSnapshot> {
-        let leaf = applied
-            .leaves
-            .last()
-            .filter(|_| applied.state_root.is_some())?
-            .clone();
+        let leaf = applied.leaves.last().filter(|_| applied.state_root.is_some())?.clone();
         let roster = applied_roster(&self.state)?;
         if !Seats::of(&roster).equals(self.membership.membership()) {
             return None;
@@ -161,11 +140,6 @@ impl RebuiltState {
             snapshot_id: snapshot::id_of(Some(&log_id)),
         };
         let size = self.state.log.frontier.size();
-        Some(PendingSnapshot {
-            size,
-            meta,
-            state: self.state.to_bytes_with(&applied.authority),
-            leaf,
-        })
+        Some(PendingSnapshot { size, meta, state: self.state.to_bytes_with(&applied.authority), leaf })
     }
 }

@@ -9,8 +9,7 @@ use redlatch_types::event::Event;
 use redlatch_types::in_force::RootInForce;
 use redlatch_types::records::{AutonomyEpochV1, Mode, PinnedParty, RosterNode, RosterV1, Seat};
 use redlatch_types::{
-    AutonomyEpoch, Canonical, ConstitutionEpoch, KeyEpoch, Name, NodeId, OrganismId, RosterEpoch,
-    Scope, merkle,
+    AutonomyEpoch, Canonical, ConstitutionEpoch, KeyEpoch, Name, NodeId, OrganismId, RosterEpoch, Scope, merkle,
 };
 use std::sync::Arc;
 
@@ -24,11 +23,7 @@ use crate::log::log_store::LogStore;
 use crate::members::rejoined::RejoinRecord;
 
 fn origin() -> Origin {
-    Origin {
-        stage: Stage::Development,
-        organism: OrganismId(Digest::of(b"o")),
-        history: 0,
-    }
+    Origin { stage: Stage::Development, organism: OrganismId(Digest::of(b"o")), history: 0 }
 }
 
 fn key(node: u64, purpose: u8) -> SigningKey {
@@ -86,9 +81,7 @@ fn journal(count: u8, salt: u8) -> (SimDisk, SimEngine, Vec<UnsignedHead>) {
 }
 
 /// A journal of these leaves.
-fn journal_of(
-    leaves: impl IntoIterator<Item = Vec<u8>>,
-) -> (SimDisk, SimEngine, Vec<UnsignedHead>) {
+fn journal_of(leaves: impl IntoIterator<Item = Vec<u8>>) -> (SimDisk, SimEngine, Vec<UnsignedHead>) {
     let disk = SimDisk::new();
     let engine = disk.open().expect("opens");
     let mut frontier = Frontier::new();
@@ -121,11 +114,7 @@ fn a_cosignature_has_the_time_of_signing_from_its_feature_level_on() {
     let (_disk, engine, tree_heads) = journal(1, 0);
     let cosigner = cosigner(1, engine);
     let time_of = |has_signing_time, state_time_ms| {
-        let head = UnsignedHead {
-            has_signing_time,
-            state_time_ms,
-            ..tree_heads[0]
-        };
+        let head = UnsignedHead { has_signing_time, state_time_ms, ..tree_heads[0] };
         let (signed, _) = cosigner.try_sign(head, true).expect("signed");
         assert_eq!(head_keys(3).verify(&signed), Ok(()));
         signed.time_ms
@@ -134,11 +123,7 @@ fn a_cosignature_has_the_time_of_signing_from_its_feature_level_on() {
     assert_eq!(time_of(false, 5_000), 5_000);
     assert!(time_of(true, 5_000) >= now);
     let later = now + 60 * 60 * 1_000;
-    assert_eq!(
-        time_of(true, later),
-        later,
-        "the clock is behind state time"
-    );
+    assert_eq!(time_of(true, later), later, "the clock is behind state time");
 }
 
 #[test]
@@ -155,10 +140,7 @@ fn a_receipt_needs_a_majority() {
     );
     let (peer_head, _) = two.try_sign(tree_head, true).expect("signed");
     one.receive(vec![peer_head]);
-    let receipt = one
-        .receipt(2, RequiredSigners::Nodes)
-        .expect("readable")
-        .expect("a majority has signed");
+    let receipt = one.receipt(2, RequiredSigners::Nodes).expect("readable").expect("a majority has signed");
     assert_eq!(receipt.leaf, vec![2, 0]);
     let leaf = merkle::leaf_hash(&receipt.leaf);
     merkle::verify_inclusion(2, 5, &leaf, &receipt.proof.hashes, &tree_head.root).expect("proven");
@@ -184,10 +166,7 @@ fn counts_repeated_heads_by_the_current_roster() {
     assert_eq!(one.cosigned(), None, "two of five are no majority");
     one.follow(head_keys(3));
     one.receive(vec![peer_head]);
-    assert!(
-        one.cosigned().is_some(),
-        "two of three are a majority again"
-    );
+    assert!(one.cosigned().is_some(), "two of three are a majority again");
 }
 
 #[test]
@@ -231,25 +210,17 @@ fn never_signs_a_lower_head() {
     let one = cosigner(1, engine);
     assert!(one.try_sign(tree_heads[4], true).is_some());
     assert!(one.try_sign(tree_heads[2], true).is_none());
-    assert!(
-        one.try_sign(tree_heads[4], true).is_some(),
-        "signing the same head again must be allowed"
-    );
+    assert!(one.try_sign(tree_heads[4], true).is_some(), "signing the same head again must be allowed");
     assert!(one.try_sign(tree_heads[5], true).is_some());
 }
 
 #[test]
 fn signs_nothing_after_a_restart_until_the_tree_has_caught_up() {
     let (_disk, engine, tree_heads) = journal(6, 0);
-    let (_, record) = cosigner(1, engine.clone())
-        .try_sign(tree_heads[4], true)
-        .expect("signed");
+    let (_, record) = cosigner(1, engine.clone()).try_sign(tree_heads[4], true).expect("signed");
     persist(&engine, record);
     let restarted = cosigner(1, engine);
-    assert!(
-        restarted.try_sign(tree_heads[2], true).is_none(),
-        "a smaller tree must wait"
-    );
+    assert!(restarted.try_sign(tree_heads[2], true).is_none(), "a smaller tree must wait");
     assert_eq!(restarted.fork(), None, "a smaller tree is no fork");
     assert!(restarted.try_sign(tree_heads[4], true).is_some());
     assert!(restarted.try_sign(tree_heads[5], true).is_some());
@@ -266,65 +237,42 @@ fn proves_a_fork_once_it_has_a_head_of_its_own_tree() {
     let (foreign, _) = liar.try_sign(other_heads[3], true).expect("signed");
     one.receive(vec![foreign.clone()]);
     assert!(one.fork().is_some());
-    assert_eq!(
-        one.contradiction(),
-        None,
-        "a node that has signed nothing has no proof yet"
-    );
+    assert_eq!(one.contradiction(), None, "a node that has signed nothing has no proof yet");
     let peers = [2, 3].map(|node| cosigner(node, engine.clone()));
     let heads = peers.iter().map(|it| it.try_sign(tree_heads[4], true));
     let heads = heads.map(|it| it.expect("signed").0);
     one.receive(heads.collect());
-    let (found, own_head) = one
-        .contradiction()
-        .expect("the heads of its peers must complete the proof");
+    let (found, own_head) = one.contradiction().expect("the heads of its peers must complete the proof");
     let text = |size, root: &Digest| head_keys(3).text(size, root);
     assert_eq!(found.text(), text(foreign.size, &foreign.root));
-    assert_eq!(
-        own_head.text(),
-        text(tree_heads[4].size, &tree_heads[4].root)
-    );
+    assert_eq!(own_head.text(), text(tree_heads[4].size, &tree_heads[4].root));
 }
 
 #[test]
 fn signs_nothing_if_the_journal_differs_from_the_signed_one() {
     let (_disk, engine, tree_heads) = journal(6, 0);
-    let (_, record) = cosigner(1, engine)
-        .try_sign(tree_heads[4], true)
-        .expect("signed");
+    let (_, record) = cosigner(1, engine).try_sign(tree_heads[4], true).expect("signed");
     let (_other_disk, other, other_heads) = journal(6, 1);
     persist(&other, record);
     let restarted = cosigner(1, other);
     assert!(restarted.try_sign(other_heads[5], true).is_none());
     assert!(restarted.fork().is_some());
-    assert!(
-        restarted.try_sign(other_heads[5], true).is_none(),
-        "the node must never sign again"
-    );
+    assert!(restarted.try_sign(other_heads[5], true).is_none(), "the node must never sign again");
 }
 
 #[test]
 fn a_held_red_withholds_positive_markers_until_a_stop() {
     let (_disk, engine, tree_heads) = journal(6, 0);
     let one = cosigner(1, engine);
-    let head_of = |at: usize, kind| UnsignedHead {
-        kind,
-        ..tree_heads[at]
-    };
+    let head_of = |at: usize, kind| UnsignedHead { kind, ..tree_heads[at] };
     one.hold(CosignHold::RedHeld);
-    assert!(
-        one.try_sign(head_of(0, HeadKind::Neutral), true).is_some(),
-        "a neutral head must be signed"
-    );
+    assert!(one.try_sign(head_of(0, HeadKind::Neutral), true).is_some(), "a neutral head must be signed");
     assert!(one.try_sign(head_of(1, HeadKind::Positive), true).is_none());
     assert!(
         one.try_sign(head_of(2, HeadKind::Neutral), true).is_none(),
         "a head above the withheld marker must be withheld too"
     );
-    assert!(
-        one.try_sign(head_of(3, HeadKind::Stop), true).is_some(),
-        "the head of a stop must be signed"
-    );
+    assert!(one.try_sign(head_of(3, HeadKind::Stop), true).is_some(), "the head of a stop must be signed");
     assert!(one.try_sign(head_of(4, HeadKind::Positive), true).is_none());
     let (lifted, _) = one.hold(CosignHold::None).expect("the withheld head");
     assert_eq!(lifted.size, 5);
@@ -366,9 +314,7 @@ fn a_fork_by_a_peer_stops_all_signing() {
     let one = cosigner(1, engine);
     let (own_head, _) = one.try_sign(tree_heads[3], true).expect("signed");
     one.announce(6, Some(own_head));
-    let (forked, _) = cosigner(2, other)
-        .try_sign(other_heads[3], true)
-        .expect("signed");
+    let (forked, _) = cosigner(2, other).try_sign(other_heads[3], true).expect("signed");
     one.receive(vec![forked.clone()]);
     assert_eq!(one.fork().map(|fork| *fork.found), Some(forked));
     assert!(one.try_sign(tree_heads[5], true).is_none());
@@ -379,29 +325,17 @@ fn a_node_without_a_vote_signs_no_heads() {
     let (_disk, engine, tree_heads) = journal(6, 0);
     let one = cosigner(1, engine);
     one.hold(CosignHold::RedHeld);
-    let positive = UnsignedHead {
-        kind: HeadKind::Positive,
-        ..tree_heads[1]
-    };
+    let positive = UnsignedHead { kind: HeadKind::Positive, ..tree_heads[1] };
     assert!(one.try_sign(positive, true).is_none());
     assert!(one.try_sign(tree_heads[2], false).is_none());
-    assert!(
-        one.hold(CosignHold::None).is_none(),
-        "the withheld head must be forgotten"
-    );
-    assert!(
-        one.try_sign(tree_heads[3], true).is_some(),
-        "a node that has its vote back must sign"
-    );
+    assert!(one.hold(CosignHold::None).is_none(), "the withheld head must be forgotten");
+    assert!(one.try_sign(tree_heads[3], true).is_some(), "a node that has its vote back must sign");
 }
 
 /// Trust in the first roster, which has three voters.
 fn trusted_roster() -> TrustedRoster {
     let root = RootInForce {
-        scope: Scope {
-            organism_id: origin().organism,
-            organism_epoch: 1,
-        },
+        scope: Scope { organism_id: origin().organism, organism_epoch: 1 },
         key: key(9, 9).public_key(),
         kernel_digest: Digest::ZERO,
         acts: 0,
@@ -427,10 +361,7 @@ fn a_peer_without_new_links_causes_no_fsync() {
 #[test]
 fn takes_only_links_up_to_the_applied_roster() {
     let changed = |epoch| {
-        let next = RosterV1 {
-            roster_epoch: RosterEpoch(epoch),
-            ..roster(3)
-        };
+        let next = RosterV1 { roster_epoch: RosterEpoch(epoch), ..roster(3) };
         Event::RosterChanged(Box::new(next)).to_canonical()
     };
     let (_disk, engine, tree_heads) = journal_of((2..=4).map(changed));
@@ -439,11 +370,7 @@ fn takes_only_links_up_to_the_applied_roster() {
     one.announce(3, Some(own_head));
     let (peer_head, _) = two.try_sign(tree_heads[2], true).expect("signed");
     one.receive(vec![peer_head]);
-    let link = |at| {
-        one.receipt(at, RequiredSigners::Nodes)
-            .expect("readable")
-            .expect("a majority has signed")
-    };
+    let link = |at| one.receipt(at, RequiredSigners::Nodes).expect("readable").expect("a majority has signed");
     let accepted_epochs = |applied, links: Vec<Receipt>| {
         let links = chain::links_after(trusted_roster(), RosterEpoch(applied), links);
         links.iter().map(|(epoch, _)| epoch.0).collect::<Vec<_>>()

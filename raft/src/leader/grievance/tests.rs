@@ -18,12 +18,7 @@ fn red(number: u8) -> GrievanceCause {
 
 fn complaint(leader_term: LeaderTerm, cause: GrievanceCause, at: Monotonic) -> Complaint {
     let log = LOG;
-    Complaint {
-        leader_term,
-        cause,
-        log,
-        at,
-    }
+    Complaint { leader_term, cause, log, at }
 }
 
 /// Node 2, what it knows, and the time at which the test began.
@@ -72,22 +67,14 @@ impl Case {
         self.record_complaint_of(ms, 3, LEADER_TERM, cause);
     }
 
-    fn record_complaint_of(
-        &mut self,
-        ms: u64,
-        peer: u64,
-        leader_term: LeaderTerm,
-        cause: GrievanceCause,
-    ) {
+    fn record_complaint_of(&mut self, ms: u64, peer: u64, leader_term: LeaderTerm, cause: GrievanceCause) {
         let received = complaint(leader_term, cause, self.at(ms));
         self.watchdog.record_peer_complaint(peer, received);
     }
 
     fn complains(&mut self, ms: u64) -> bool {
         let effects = self.check(ms);
-        effects
-            .iter()
-            .any(|it| matches!(it, Effect::StopAnswering(..)))
+        effects.iter().any(|it| matches!(it, Effect::StopAnswering(..)))
     }
 
     fn campaigns(&mut self, ms: u64) -> bool {
@@ -103,13 +90,7 @@ fn ignores_a_leader_that_keeps_a_red_and_tells_the_peers() {
     let until = case.at(JOURNAL_WAIT_MS + SILENCE_MS);
     let effects = case.check(JOURNAL_WAIT_MS);
     let tell = Effect::SendComplaint(LEADER_TERM, red(1));
-    assert_eq!(
-        effects,
-        [
-            Effect::StopAnswering(LEADER_TERM, red(1), until),
-            tell.clone()
-        ]
-    );
+    assert_eq!(effects, [Effect::StopAnswering(LEADER_TERM, red(1), until), tell.clone()]);
     assert_eq!(case.check(JOURNAL_WAIT_MS + 200), [tell]);
     assert_eq!(case.check(JOURNAL_WAIT_MS + SILENCE_MS), []);
 }
@@ -123,13 +104,7 @@ fn a_complaint_affects_only_its_own_leader() {
         Effect::SendComplaint(LEADER_TERM, cause),
         Effect::Campaign(LEADER_TERM, cause),
     ];
-    let (other, again) = (
-        LeaderTerm { leader: 3, term: 6 },
-        LeaderTerm {
-            term: 6,
-            ..LEADER_TERM
-        },
-    );
+    let (other, again) = (LeaderTerm { leader: 3, term: 6 }, LeaderTerm { term: 6, ..LEADER_TERM });
     for effect in effects {
         assert!(effect.is_due(Some(LEADER_TERM)), "{effect:?}");
         for next in [None, Some(other), Some(again)] {
@@ -235,8 +210,7 @@ fn the_longest_log_campaigns_first() {
         let mut case = Case::new();
         case.complains(JOURNAL_WAIT_MS);
         let received = complaint(LEADER_TERM, red(1), case.at(JOURNAL_WAIT_MS));
-        case.watchdog
-            .record_peer_complaint(3, Complaint { log, ..received });
+        case.watchdog.record_peer_complaint(3, Complaint { log, ..received });
         assert!(!case.campaigns(JOURNAL_WAIT_MS + wait_ms - 1));
         assert!(case.campaigns(JOURNAL_WAIT_MS + wait_ms));
     }
@@ -290,10 +264,7 @@ fn joins_a_peers_complaint_after_half_of_its_pause() {
     case.record_peer_complaint(47_000, red(1));
     assert!(!case.complains(47_900));
     case.record_peer_complaint(48_000, red(2));
-    assert!(
-        !case.complains(48_000),
-        "it must not join for a RED that it does not hold"
-    );
+    assert!(!case.complains(48_000), "it must not join for a RED that it does not hold");
     case.record_complaint_of(48_000, 3, LeaderTerm { leader: 1, term: 4 }, red(1));
     assert!(!case.complains(48_000), "it must not join for another term");
     case.record_peer_complaint(48_000, red(1));
@@ -336,14 +307,8 @@ impl Cluster {
                 caught_up: true,
                 voters: voters.clone(),
             };
-            let effects = self
-                .nodes
-                .get_mut(&id)
-                .expect("a node")
-                .check(now, &observation);
-            effects
-                .into_iter()
-                .for_each(|it| self.carry_out(ms, id, it));
+            let effects = self.nodes.get_mut(&id).expect("a node").check(now, &observation);
+            effects.into_iter().for_each(|it| self.carry_out(ms, id, it));
         }
     }
 
@@ -359,19 +324,13 @@ impl Cluster {
             }
             Effect::SendComplaint(leader_term, cause) => {
                 let peers = self.nodes.iter_mut().filter(|(peer, _)| **peer != id);
-                peers.for_each(|(_, peer)| {
-                    peer.record_peer_complaint(id, complaint(leader_term, cause, now))
-                });
+                peers.for_each(|(_, peer)| peer.record_peer_complaint(id, complaint(leader_term, cause, now)));
             }
             Effect::Campaign(leader_term, _) if leader_term == self.leader_term => {
-                let ignores_leader = |(ignored, until): &&(LeaderTerm, Monotonic)| {
-                    *ignored == leader_term && *until > now
-                };
+                let ignores_leader =
+                    |(ignored, until): &&(LeaderTerm, Monotonic)| *ignored == leader_term && *until > now;
                 let complaining = self.silent.values().filter(ignores_leader).count();
-                assert!(
-                    complaining > self.nodes.len() / 2,
-                    "only a majority may depose the leader"
-                );
+                assert!(complaining > self.nodes.len() / 2, "only a majority may depose the leader");
                 let term = leader_term.term + 1;
                 self.leader_term = LeaderTerm { leader: id, term };
                 self.deposed.push(ms);

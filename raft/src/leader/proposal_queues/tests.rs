@@ -6,16 +6,11 @@ use redlatch_types::Refusal;
 use super::*;
 
 fn queues() -> Queues {
-    Queues::new(ProposerLimits {
-        client_commands_max: 3,
-        client_bytes_max: 1_000,
-    })
+    Queues::new(ProposerLimits { client_commands_max: 3, client_bytes_max: 1_000 })
 }
 
 fn admit(queues: &Queues, class: Class, tag: u8) -> Ticket {
-    queues
-        .admit(class, vec![tag])
-        .expect("the queue must have room")
+    queues.admit(class, vec![tag]).expect("the queue must have room")
 }
 
 fn commands(queues: &Queues, clients: ClientCommands, tick: Option<Vec<u8>>) -> Vec<Vec<u8>> {
@@ -27,11 +22,8 @@ fn commands(queues: &Queues, clients: ClientCommands, tick: Option<Vec<u8>>) -> 
 #[test]
 fn puts_commands_of_a_stop_before_the_tick_and_client_commands() {
     let queues = queues();
-    let _tickets = [
-        admit(&queues, Class::Client, 4),
-        admit(&queues, Class::Safety, 2),
-        admit(&queues, Class::Client, 5),
-    ];
+    let _tickets =
+        [admit(&queues, Class::Client, 4), admit(&queues, Class::Safety, 2), admit(&queues, Class::Client, 5)];
     let batch = commands(&queues, ClientCommands::Include, Some(vec![3]));
     assert_eq!(batch, vec![vec![2], vec![3], vec![4], vec![5]]);
 }
@@ -39,11 +31,7 @@ fn puts_commands_of_a_stop_before_the_tick_and_client_commands() {
 #[test]
 fn the_entry_of_a_red_contains_neither_tick_nor_client_commands() {
     let queues = queues();
-    let _tickets = [
-        admit(&queues, Class::Client, 4),
-        admit(&queues, Class::Safety, 2),
-        admit(&queues, Class::Red, 1),
-    ];
+    let _tickets = [admit(&queues, Class::Client, 4), admit(&queues, Class::Safety, 2), admit(&queues, Class::Red, 1)];
     let next = || commands(&queues, ClientCommands::Include, Some(vec![3]));
     assert_eq!(next(), vec![vec![1], vec![2]]);
     assert_eq!(next(), vec![vec![3], vec![4]]);
@@ -52,10 +40,7 @@ fn the_entry_of_a_red_contains_neither_tick_nor_client_commands() {
 #[test]
 fn reds_may_use_one_entry_more_than_other_commands() {
     let queues = queues();
-    let _others = [
-        admit(&queues, Class::Client, 4),
-        admit(&queues, Class::Safety, 2),
-    ];
+    let _others = [admit(&queues, Class::Client, 4), admit(&queues, Class::Safety, 2)];
     assert_eq!(queues.free_entry(0), Some(FreeEntry::ForAll));
     assert_eq!(queues.free_entry(1), None);
     let _red = admit(&queues, Class::Red, 1);
@@ -66,33 +51,19 @@ fn reds_may_use_one_entry_more_than_other_commands() {
 #[test]
 fn only_client_commands_wait_for_a_tick() {
     let queues = queues();
-    let _tickets = [
-        admit(&queues, Class::Client, 4),
-        admit(&queues, Class::Safety, 2),
-        admit(&queues, Class::Red, 1),
-    ];
-    assert_eq!(
-        commands(&queues, ClientCommands::Wait, None),
-        vec![vec![1], vec![2]]
-    );
-    assert_eq!(
-        commands(&queues, ClientCommands::Wait, None),
-        Vec::<Vec<u8>>::new()
-    );
+    let _tickets = [admit(&queues, Class::Client, 4), admit(&queues, Class::Safety, 2), admit(&queues, Class::Red, 1)];
+    assert_eq!(commands(&queues, ClientCommands::Wait, None), vec![vec![1], vec![2]]);
+    assert_eq!(commands(&queues, ClientCommands::Wait, None), Vec::<Vec<u8>>::new());
     assert_eq!(queues.lengths().client, 1);
 }
 
 #[test]
 fn limits_client_commands_but_not_reds() {
     let queues = queues();
-    let _tickets: Vec<_> = (0..3)
-        .map(|tag| admit(&queues, Class::Client, tag))
-        .collect();
+    let _tickets: Vec<_> = (0..3).map(|tag| admit(&queues, Class::Client, tag)).collect();
     let refused = queues.admit(Class::Client, vec![9]).map(drop);
     assert_eq!(refused, Err(ProposeError::LimitExceeded));
-    let _reds: Vec<_> = (0..100)
-        .map(|tag| admit(&queues, Class::Red, tag))
-        .collect();
+    let _reds: Vec<_> = (0..100).map(|tag| admit(&queues, Class::Red, tag)).collect();
     assert_eq!(commands(&queues, ClientCommands::Include, None).len(), 100);
     assert_eq!(commands(&queues, ClientCommands::Include, None).len(), 3);
 }
@@ -120,20 +91,12 @@ fn refuses_a_command_that_is_too_long() {
 fn other_commands_wait_if_reds_fill_a_batch() {
     let queues = queues();
     let _client = admit(&queues, Class::Client, 7);
-    let _reds: Vec<_> = (0..BATCH_COMMANDS_MAX)
-        .map(|_| admit(&queues, Class::Red, 1))
-        .collect();
+    let _reds: Vec<_> = (0..BATCH_COMMANDS_MAX).map(|_| admit(&queues, Class::Red, 1)).collect();
     let segments = queues.next(ClientCommands::Include, 1);
-    assert!(
-        !segments.tick,
-        "a batch full of REDs must have no room for the tick"
-    );
+    assert!(!segments.tick, "a batch full of REDs must have no room for the tick");
     let (batch, _) = segments.ordered(None);
     assert_eq!(batch.len(), BATCH_COMMANDS_MAX);
-    assert_eq!(
-        commands(&queues, ClientCommands::Include, Some(vec![3])),
-        vec![vec![3], vec![7]]
-    );
+    assert_eq!(commands(&queues, ClientCommands::Include, Some(vec![3])), vec![vec![3], vec![7]]);
 }
 
 #[test]
@@ -148,10 +111,7 @@ fn a_timeout_is_certain_only_while_the_command_waits() {
     );
 
     let taken = admit(&queues, Class::Client, 2);
-    assert_eq!(
-        commands(&queues, ClientCommands::Include, None),
-        vec![vec![2]]
-    );
+    assert_eq!(commands(&queues, ClientCommands::Include, None), vec![vec![2]]);
     assert_eq!(taken.give_up(), ProposeError::Indeterminate);
 }
 
@@ -162,21 +122,10 @@ fn each_caller_gets_its_own_outcome() {
     let mut second = admit(&queues, Class::Client, 2);
     let segments = queues.next(ClientCommands::Include, 1);
     let (_, waiting) = segments.ordered(Some(vec![3]));
-    let outcome = |refusal| Outcome {
-        events: vec![],
-        reply: Err(refusal),
-    };
+    let outcome = |refusal| Outcome { events: vec![], reply: Err(refusal) };
     let applied = AppliedEntry {
-        entry: EntryId {
-            term: 1,
-            leader: 1,
-            index: 9,
-        },
-        outcomes: vec![
-            outcome(Refusal::RedLatched),
-            outcome(Refusal::TimeStale),
-            outcome(Refusal::Expired),
-        ],
+        entry: EntryId { term: 1, leader: 1, index: 9 },
+        outcomes: vec![outcome(Refusal::RedLatched), outcome(Refusal::TimeStale), outcome(Refusal::Expired)],
         positions: vec![3..3, 3..3, 3..3],
         size: 3,
     };
@@ -196,15 +145,9 @@ fn refuses_waiting_commands_when_the_node_does_not_lead() {
     let mut red = admit(&queues, Class::Red, 1);
     let mut client = admit(&queues, Class::Client, 2);
     let leader = Some(NodeId(3));
-    queues.refuse(
-        &[Class::Red, Class::Client],
-        ProposeError::NotLeader { leader },
-    );
+    queues.refuse(&[Class::Red, Class::Client], ProposeError::NotLeader { leader });
     for ticket in [&mut red, &mut client] {
-        let answer = ticket
-            .outcome()
-            .now_or_never()
-            .expect("the caller must have an answer");
+        let answer = ticket.outcome().now_or_never().expect("the caller must have an answer");
         assert_eq!(answer, Err(ProposeError::NotLeader { leader }));
     }
 }
@@ -212,9 +155,7 @@ fn refuses_waiting_commands_when_the_node_does_not_lead() {
 #[test]
 fn an_entry_holds_a_limited_number_of_client_commands() {
     let queues = Queues::new(ProposerLimits::default());
-    let _tickets: Vec<_> = (0..=CLIENT_COMMANDS_MAX)
-        .map(|_| admit(&queues, Class::Client, 1))
-        .collect();
+    let _tickets: Vec<_> = (0..=CLIENT_COMMANDS_MAX).map(|_| admit(&queues, Class::Client, 1)).collect();
     let next = || commands(&queues, ClientCommands::Include, None).len();
     assert_eq!([next(), next()], [CLIENT_COMMANDS_MAX, 1]);
 }
@@ -227,10 +168,7 @@ fn abandoned_commands_take_no_room_in_a_batch() {
         assert_eq!(abandoned.give_up(), ProposeError::Unavailable);
     }
     let _live = admit(&queues, Class::Client, 2);
-    assert_eq!(
-        commands(&queues, ClientCommands::Include, None),
-        vec![vec![2]]
-    );
+    assert_eq!(commands(&queues, ClientCommands::Include, None), vec![vec![2]]);
 }
 
 /// Queues after an entry with the commands of this many clients.

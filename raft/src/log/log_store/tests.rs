@@ -35,16 +35,9 @@ fn id(term: u64, index: u64) -> LogId {
 }
 
 fn entry(term: u64, index: u64) -> Entry {
-    let content = BatchContent {
-        term,
-        leader: 1,
-        commands: vec![index.to_be_bytes().to_vec()],
-    };
+    let content = BatchContent { term, leader: 1, commands: vec![index.to_be_bytes().to_vec()] };
     let payload = EntryPayload::Normal(Batch::new(&content).expect("small"));
-    Entry {
-        log_id: id(term, index),
-        payload,
-    }
+    Entry { log_id: id(term, index), payload }
 }
 
 fn entries(term: u64, indexes: std::ops::RangeInclusive<u64>) -> Vec<Entry> {
@@ -69,10 +62,7 @@ fn an_acknowledged_append_survives_power_loss() {
     disk.power_loss(0);
     let mut store = start(&disk);
     assert_eq!(log_ids(&mut store), ids(1, 1..=3));
-    let durable = Durable {
-        vote: Some(Vote::new(2, 3)),
-        last: Some(id(1, 3)),
-    };
+    let durable = Durable { vote: Some(Vote::new(2, 3)), last: Some(id(1, 3)) };
     assert_eq!(store.durable(), durable);
 }
 
@@ -83,11 +73,7 @@ fn only_synced_entries_count_as_durable() {
     block_on(append(&mut store, entries(1, 1..=1))).expect("the write must succeed");
     disk.hold_syncs();
     block_on(store.blocking_append(entries(1, 2..=2))).expect("openraft must not wait");
-    assert_eq!(
-        log_ids(&mut store),
-        ids(1, 1..=2),
-        "followers get the entry"
-    );
+    assert_eq!(log_ids(&mut store), ids(1, 1..=2), "followers get the entry");
     assert_eq!(store.durable().last, Some(id(1, 1)));
     assert_eq!(store.synced(2).now_or_never(), None, "the fsync still runs");
     assert_eq!(
@@ -97,10 +83,7 @@ fn only_synced_entries_count_as_durable() {
     );
     assert!(store.is_stalled(Duration::ZERO));
     assert!(!store.is_stalled(Duration::MAX));
-    assert!(
-        store.save_vote(&Vote::new(2, 3)).now_or_never().is_none(),
-        "the vote must wait for the fsync too"
-    );
+    assert!(store.save_vote(&Vote::new(2, 3)).now_or_never().is_none(), "the vote must wait for the fsync too");
     assert_eq!(store.durable().vote, None);
     disk.power_loss(0);
     assert_eq!(log_ids(&mut start(&disk)), ids(1, 1..=1));
@@ -165,23 +148,16 @@ fn refuses_every_call_after_a_failed_fsync() {
     disk.fail_syncs(1);
     block_on(append(&mut store, entries(1, 2..=2))).expect_err("EIO");
     // The disk would report success now.
-    block_on(append(&mut store, entries(1, 2..=2)))
-        .expect_err("the store must refuse every call after a fault");
-    block_on(store.save_vote(&Vote::new(1, 1)))
-        .expect_err("the store must refuse every call after a fault");
+    block_on(append(&mut store, entries(1, 2..=2))).expect_err("the store must refuse every call after a fault");
+    block_on(store.save_vote(&Vote::new(1, 1))).expect_err("the store must refuse every call after a fault");
     block_on(store.truncate(id(1, 1))).expect_err("the store must refuse every call after a fault");
     block_on(store.purge(id(1, 1))).expect_err("the store must refuse every call after a fault");
-    block_on(store.try_get_log_entries(..))
-        .expect_err("the store must refuse every call after a fault");
+    block_on(store.try_get_log_entries(..)).expect_err("the store must refuse every call after a fault");
     block_on(store.read_vote()).expect_err("the store must refuse every call after a fault");
     block_on(store.get_log_state()).expect_err("the store must refuse every call after a fault");
     assert_eq!(store.durable().last, Some(id(1, 1)));
     disk.kill();
-    assert_eq!(
-        log_ids(&mut start(&disk)),
-        ids(1, 1..=1),
-        "only synced entries survive"
-    );
+    assert_eq!(log_ids(&mut start(&disk)), ids(1, 1..=1), "only synced entries survive");
 }
 
 #[test]
@@ -204,10 +180,7 @@ fn reads_new_entries_like_older_ones() {
     disk.fail_syncs(1);
     block_on(append(&mut store, entries(2, 6..=6))).expect_err("EIO");
     let after_fault = read(&mut store, 5..6);
-    assert_eq!(
-        after_fault, None,
-        "the store must refuse every call after a fault"
-    );
+    assert_eq!(after_fault, None, "the store must refuse every call after a fault");
 }
 
 #[test]
@@ -217,21 +190,8 @@ fn a_failed_fsync_is_reported() {
     disk.fail_syncs(1);
     let error = block_on(append(&mut store, entries(1, 1..=1))).expect_err("EIO");
     assert!(error.to_string().contains("simulated EIO"), "{error}");
-    let failed = store
-        .engine()
-        .failed()
-        .now_or_never()
-        .expect("the process must learn of the fault");
-    assert!(
-        matches!(
-            failed,
-            StorageFault::Io {
-                during: "syncing",
-                ..
-            }
-        ),
-        "{failed:?}"
-    );
+    let failed = store.engine().failed().now_or_never().expect("the process must learn of the fault");
+    assert!(matches!(failed, StorageFault::Io { during: "syncing", .. }), "{failed:?}");
 }
 
 #[test]
@@ -246,10 +206,7 @@ fn recovers_from_a_crash_between_truncate_and_append() {
     assert_eq!(store.durable().last, Some(id(1, 2)));
     block_on(append(&mut store, entries(2, 3..=4))).expect("the write must succeed");
     disk.power_loss(0);
-    assert_eq!(
-        log_ids(&mut start(&disk)),
-        [ids(1, 1..=2), ids(2, 3..=4)].concat()
-    );
+    assert_eq!(log_ids(&mut start(&disk)), [ids(1, 1..=2), ids(2, 3..=4)].concat());
 }
 
 #[test]
@@ -266,10 +223,7 @@ fn purge_survives_power_loss_and_is_the_last_log_id_of_an_empty_log() {
     disk.power_loss(0);
     let mut store = start(&disk);
     let state = block_on(store.get_log_state()).expect("readable");
-    assert_eq!(
-        (state.last_purged_log_id, state.last_log_id),
-        (Some(id(2, 9)), Some(id(2, 9)))
-    );
+    assert_eq!((state.last_purged_log_id, state.last_log_id), (Some(id(2, 9)), Some(id(2, 9))));
     assert_eq!(store.durable().last, Some(id(2, 9)));
     block_on(append(&mut store, entries(2, 10..=10))).expect("follows the purge point");
 }
@@ -284,10 +238,7 @@ fn writes_waiting_rows_with_the_next_append() {
     block_on(append(&mut store, entries(1, 1..=1))).expect("the write must succeed");
     disk.power_loss(0);
     let store = start(&disk);
-    assert_eq!(
-        store.engine().get(Family::Meta, b"peer/2"),
-        Ok(Some(b"new".to_vec()))
-    );
+    assert_eq!(store.engine().get(Family::Meta, b"peer/2"), Ok(Some(b"new".to_vec())));
 }
 
 #[test]
@@ -318,24 +269,11 @@ fn reports_a_damaged_log_entry() {
     let disk = SimDisk::new();
     let mut store = start(&disk);
     block_on(append(&mut store, entries(1, 1..=3))).expect("the write must succeed");
-    let sound = store
-        .engine()
-        .get(Family::Log, &log_key(2))
-        .expect("readable")
-        .expect("there");
+    let sound = store.engine().get(Family::Log, &log_key(2)).expect("readable").expect("there");
     let mut flipped = sound.clone();
     flipped[12] ^= 1;
-    let misplaced = store
-        .engine()
-        .get(Family::Log, &log_key(1))
-        .expect("readable")
-        .expect("there");
-    for damaged in [
-        Some(flipped),
-        Some(sound[..9].to_vec()),
-        Some(misplaced),
-        None,
-    ] {
+    let misplaced = store.engine().get(Family::Log, &log_key(1)).expect("readable").expect("there");
+    for damaged in [Some(flipped), Some(sound[..9].to_vec()), Some(misplaced), None] {
         let mut batch = WriteBatch::new();
         match &damaged {
             Some(value) => batch.put(Family::Log, log_key(2), value.clone()),
@@ -345,10 +283,7 @@ fn reports_a_damaged_log_entry() {
         block_on(store.write_synced(batch)).expect("the write must succeed");
         block_on(store.try_get_log_entries(1..4)).expect_err("entry 2 is damaged");
         let fault = store.engine().failed().now_or_never().expect("fatal");
-        assert!(
-            matches!(fault, StorageFault::Corrupt { .. }),
-            "{damaged:?}: {fault:?}"
-        );
+        assert!(matches!(fault, StorageFault::Corrupt { .. }), "{damaged:?}: {fault:?}");
     }
 }
 
@@ -363,10 +298,7 @@ fn refuses_a_log_with_a_gap_after_its_purge_point() {
     block_on(store.write_synced(batch)).expect("the write must succeed");
     disk.kill();
     let opened = LogStore::open(disk.open().expect("the disk must open"));
-    assert!(
-        matches!(opened, Err(StorageFault::Corrupt { .. })),
-        "{opened:?}"
-    );
+    assert!(matches!(opened, Err(StorageFault::Corrupt { .. })), "{opened:?}");
 }
 
 #[test]
@@ -375,53 +307,22 @@ fn limits_the_bytes_of_one_read() {
     let mut store = start(&disk);
     let large = |index| {
         let commands = vec![vec![7; 1 << 19]; 2];
-        let content = BatchContent {
-            term: 1,
-            leader: 1,
-            commands,
-        };
+        let content = BatchContent { term: 1, leader: 1, commands };
         let payload = EntryPayload::Normal(Batch::new(&content).expect("within limits"));
-        Entry {
-            log_id: id(1, index),
-            payload,
-        }
+        Entry { log_id: id(1, index), payload }
     };
     block_on(append(&mut store, (1..=12).map(large))).expect("the write must succeed");
     let limited = block_on(store.limited_get_log_entries(1, 13)).expect("readable");
     assert_eq!(limited[0].log_id, id(1, 1));
-    assert!(
-        (4..=8).contains(&limited.len()),
-        "{} entries of 1 MiB",
-        limited.len()
-    );
-    assert_eq!(
-        block_on(store.try_get_log_entries(1..13))
-            .expect("readable")
-            .len(),
-        12
-    );
-    assert_eq!(
-        block_on(store.limited_get_log_entries(3, 3))
-            .expect("readable")
-            .len(),
-        0
-    );
+    assert!((4..=8).contains(&limited.len()), "{} entries of 1 MiB", limited.len());
+    assert_eq!(block_on(store.try_get_log_entries(1..13)).expect("readable").len(), 12);
+    assert_eq!(block_on(store.limited_get_log_entries(3, 3)).expect("readable").len(), 0);
 }
 
 #[test]
 fn every_vote_round_trips_and_no_bytes_panic() {
-    let unnamed = Vote {
-        leader_id: LeaderId {
-            term: 3,
-            voted_for: None,
-        },
-        committed: false,
-    };
-    for vote in [
-        unnamed,
-        Vote::new(3, 9),
-        Vote::new_committed(u64::MAX, u64::MAX),
-    ] {
+    let unnamed = Vote { leader_id: LeaderId { term: 3, voted_for: None }, committed: false };
+    for vote in [unnamed, Vote::new(3, 9), Vote::new_committed(u64::MAX, u64::MAX)] {
         let bytes = encode_vote(&vote);
         assert_eq!(decode_vote(&bytes), Some(vote));
         for cut in 0..bytes.len() {

@@ -12,10 +12,7 @@ fn set(nodes: &[u64]) -> BTreeSet<u64> {
 }
 
 fn seats(voters: &[u64], learners: &[u64]) -> Seats {
-    Seats {
-        voters: set(voters),
-        learners: set(learners),
-    }
+    Seats { voters: set(voters), learners: set(learners) }
 }
 
 fn membership(configurations: &[&[u64]], learners: &[u64]) -> Membership {
@@ -61,20 +58,11 @@ fn accepts_only_membership_steps_towards_the_roster() {
         // A joint step ends with its own voters, and no other step begins before.
         (&[&[1, 2], &[1, 2, 3]], &[&[1, 2, 3]], &[], true),
         (&[&[1, 2], &[1, 2, 3]], &[&[1, 2]], &[], false),
-        (
-            &[&[1, 2], &[1, 2, 3]],
-            &[&[1, 2, 3], &[1, 2, 3, 4]],
-            &[],
-            false,
-        ),
+        (&[&[1, 2], &[1, 2, 3]], &[&[1, 2, 3], &[1, 2, 3, 4]], &[], false),
     ];
     for (now, next, learners, passes) in rows {
         let (before, after) = (membership(now, &[]), membership(next, learners));
-        assert_eq!(
-            roster.permits(&before, &after),
-            passes,
-            "{now:?} {next:?} {learners:?}"
-        );
+        assert_eq!(roster.permits(&before, &after), passes, "{now:?} {next:?} {learners:?}");
     }
     assert!(!roster.equals(&membership(&[&[1, 2], &[1, 2, 3]], &[])));
     assert!(!roster.equals(&membership(&[&[1, 2]], &[])));
@@ -83,10 +71,7 @@ fn accepts_only_membership_steps_towards_the_roster() {
 }
 
 fn entry(index: u64, payload: EntryPayload<crate::log::config::TypeConfig>) -> Entry {
-    Entry {
-        log_id: LogId::new(CommittedLeaderId::new(3, 0), index),
-        payload,
-    }
+    Entry { log_id: LogId::new(CommittedLeaderId::new(3, 0), index), payload }
 }
 
 #[test]
@@ -97,16 +82,10 @@ fn cuts_an_append_before_the_first_forbidden_membership() {
         entry(8, EntryPayload::Membership(membership(&[&[1, 2, 3]], &[]))),
         entry(9, EntryPayload::Membership(membership(joint, &[]))),
         entry(10, EntryPayload::Blank),
-        entry(
-            11,
-            EntryPayload::Membership(membership(&[&[1, 2, 3, 4]], &[])),
-        ),
+        entry(11, EntryPayload::Membership(membership(&[&[1, 2, 3, 4]], &[]))),
     ];
     let now = membership(&[&[1, 2, 3]], &[]);
-    assert_eq!(
-        seats(&[1, 2, 3], &[4]).accepted_count(&now, Some(6), &entries),
-        2
-    );
+    assert_eq!(seats(&[1, 2, 3], &[4]).accepted_count(&now, Some(6), &entries), 2);
     // Once the roster event is applied, the next step passes, and then its end.
     let promoted = seats(&[1, 2, 3, 4], &[]);
     assert_eq!(promoted.accepted_count(&now, Some(8), &entries[2..]), 3);
@@ -121,10 +100,7 @@ fn cuts_an_append_before_the_first_forbidden_membership() {
 /// roster of their time.
 #[test]
 fn does_not_check_applied_entries_again() {
-    let entries = [entry(
-        0,
-        EntryPayload::Membership(membership(&[&[1, 2, 3]], &[])),
-    )];
+    let entries = [entry(0, EntryPayload::Membership(membership(&[&[1, 2, 3]], &[])))];
     let (roster, now) = (seats(&[2, 3, 4], &[]), membership(&[&[2, 3, 4]], &[]));
     assert_eq!(roster.accepted_count(&now, Some(0), &entries), 1);
     assert_eq!(roster.accepted_count(&now, None, &entries), 0);
@@ -134,165 +110,39 @@ fn does_not_check_applied_entries_again() {
 fn finds_the_next_step() {
     use Step as S;
     let id = NodeId;
-    type Row<'a> = (
-        &'a [&'a [u64]],
-        &'a [u64],
-        (&'a [u64], &'a [u64]),
-        &'a [u64],
-        &'a [u64],
-        Step,
-    );
+    type Row<'a> = (&'a [&'a [u64]], &'a [u64], (&'a [u64], &'a [u64]), &'a [u64], &'a [u64], Step);
     // Columns: membership and its learners; roster with voters and learners; nodes that caught up;
     // nodes with a new disk.
     let rows: [Row<'_>; 19] = [
         (&[], &[], (&[1, 2, 3], &[]), &[], &[], S::Followed),
         (&[&[1, 2, 3]], &[], (&[1, 2, 3], &[]), &[], &[], S::Followed),
         // Join, then Promote once the node has caught up.
-        (
-            &[&[1, 2, 3]],
-            &[],
-            (&[1, 2, 3], &[4]),
-            &[],
-            &[],
-            S::AddLearner(id(4)),
-        ),
-        (
-            &[&[1, 2, 3]],
-            &[4],
-            (&[1, 2, 3], &[4]),
-            &[4],
-            &[],
-            S::Followed,
-        ),
-        (
-            &[&[1, 2, 3]],
-            &[4],
-            (&[1, 2, 3, 4], &[]),
-            &[],
-            &[],
-            S::Await(id(4)),
-        ),
-        (
-            &[&[1, 2, 3]],
-            &[4],
-            (&[1, 2, 3, 4], &[]),
-            &[4],
-            &[],
-            S::Promote(id(4)),
-        ),
+        (&[&[1, 2, 3]], &[], (&[1, 2, 3], &[4]), &[], &[], S::AddLearner(id(4))),
+        (&[&[1, 2, 3]], &[4], (&[1, 2, 3], &[4]), &[4], &[], S::Followed),
+        (&[&[1, 2, 3]], &[4], (&[1, 2, 3, 4], &[]), &[], &[], S::Await(id(4))),
+        (&[&[1, 2, 3]], &[4], (&[1, 2, 3, 4], &[]), &[4], &[], S::Promote(id(4))),
         // A node was promoted before it received anything.
-        (
-            &[&[1, 2, 3]],
-            &[],
-            (&[1, 2, 3, 4], &[]),
-            &[4],
-            &[],
-            S::AddLearner(id(4)),
-        ),
+        (&[&[1, 2, 3]], &[], (&[1, 2, 3, 4], &[]), &[4], &[], S::AddLearner(id(4))),
         // Any leader that finds a joint step ends it, under any roster.
-        (
-            &[&[1, 2, 3], &[1, 2, 3, 4]],
-            &[],
-            (&[1, 2, 3], &[]),
-            &[],
-            &[],
-            S::Close,
-        ),
+        (&[&[1, 2, 3], &[1, 2, 3, 4]], &[], (&[1, 2, 3], &[]), &[], &[], S::Close),
         // Removal: a voter leaves by a joint step, a learner at once.
-        (
-            &[&[1, 2, 3, 4]],
-            &[],
-            (&[2, 3, 4], &[]),
-            &[],
-            &[],
-            S::Retire(id(1)),
-        ),
-        (
-            &[&[1, 2, 3]],
-            &[4],
-            (&[1, 2, 3], &[]),
-            &[4],
-            &[],
-            S::Drop(id(4)),
-        ),
+        (&[&[1, 2, 3, 4]], &[], (&[2, 3, 4], &[]), &[], &[], S::Retire(id(1))),
+        (&[&[1, 2, 3]], &[4], (&[1, 2, 3], &[]), &[4], &[], S::Drop(id(4))),
         // A node that rejoined stops voting, leaves the membership, and starts anew.
-        (
-            &[&[1, 2, 3]],
-            &[],
-            (&[1, 3], &[2]),
-            &[2],
-            &[2],
-            S::Retire(id(2)),
-        ),
-        (
-            &[&[1, 3]],
-            &[],
-            (&[1, 3], &[2]),
-            &[],
-            &[],
-            S::AddLearner(id(2)),
-        ),
+        (&[&[1, 2, 3]], &[], (&[1, 3], &[2]), &[2], &[2], S::Retire(id(2))),
+        (&[&[1, 3]], &[], (&[1, 3], &[2]), &[], &[], S::AddLearner(id(2))),
         // A learner with a new disk also starts anew.
-        (
-            &[&[1, 2, 3]],
-            &[4],
-            (&[1, 2, 3], &[4]),
-            &[4],
-            &[4],
-            S::Drop(id(4)),
-        ),
+        (&[&[1, 2, 3]], &[4], (&[1, 2, 3], &[4]), &[4], &[4], S::Drop(id(4))),
         // The membership is several rosters behind. A replaced node stays until its replacement is
         // ready.
-        (
-            &[&[1, 2, 3]],
-            &[4],
-            (&[2, 3, 4], &[]),
-            &[],
-            &[],
-            S::Await(id(4)),
-        ),
-        (
-            &[&[1, 2, 3]],
-            &[4],
-            (&[2, 3, 4], &[]),
-            &[4],
-            &[],
-            S::Promote(id(4)),
-        ),
-        (
-            &[&[1, 2, 3, 4]],
-            &[5],
-            (&[2, 3, 5], &[]),
-            &[],
-            &[],
-            S::Retire(id(1)),
-        ),
+        (&[&[1, 2, 3]], &[4], (&[2, 3, 4], &[]), &[], &[], S::Await(id(4))),
+        (&[&[1, 2, 3]], &[4], (&[2, 3, 4], &[]), &[4], &[], S::Promote(id(4))),
+        (&[&[1, 2, 3, 4]], &[5], (&[2, 3, 5], &[]), &[], &[], S::Retire(id(1))),
         // The leader, node 2, is replaced. Its replacement would accept nothing from it.
-        (
-            &[&[1, 2, 3]],
-            &[4],
-            (&[1, 3, 4], &[]),
-            &[3],
-            &[],
-            S::HandOver,
-        ),
-        (
-            &[&[1, 2, 3]],
-            &[4],
-            (&[1, 3, 4], &[]),
-            &[],
-            &[],
-            S::Await(id(4)),
-        ),
+        (&[&[1, 2, 3]], &[4], (&[1, 3, 4], &[]), &[3], &[], S::HandOver),
+        (&[&[1, 2, 3]], &[4], (&[1, 3, 4], &[]), &[], &[], S::Await(id(4))),
         // Removed nodes go first, because they may prevent a purge of the log.
-        (
-            &[&[1, 2, 3]],
-            &[4, 9],
-            (&[1, 2, 3, 4], &[]),
-            &[4],
-            &[],
-            S::Drop(id(9)),
-        ),
+        (&[&[1, 2, 3]], &[4, 9], (&[1, 2, 3, 4], &[]), &[4], &[], S::Drop(id(9))),
     ];
     for (number, (configurations, learners, (voters, waiting), caught_up, rejoined_nodes, step)) in
         rows.into_iter().enumerate()
@@ -331,10 +181,7 @@ fn membership_after(now: &Membership, step: Step) -> Membership {
         }
         Step::Promote(node) | Step::Retire(node) => {
             let before = configurations.last().cloned().unwrap_or_default();
-            let after = before
-                .symmetric_difference(&set(&[node.0]))
-                .copied()
-                .collect();
+            let after = before.symmetric_difference(&set(&[node.0])).copied().collect();
             vec![before, after]
         }
     };

@@ -41,10 +41,7 @@ fn all_nodes_begin_with_equal_stores() {
     assert_eq!(second.expect("the leaves must be kept"), first);
     assert_eq!(one.image(), other.image());
 
-    world
-        .state
-        .begin_history(&act)
-        .expect("the act must follow");
+    world.state.begin_history(&act).expect("the act must follow");
     assert_eq!(first.history, 1);
     assert_eq!(first.digest, world.state.digest());
     let beginning = open(&one).expect("the store must be complete");
@@ -99,11 +96,7 @@ fn no_node_opens_a_store_whose_restore_was_interrupted() {
     let seeded = restore(&complete, &world.leaves, act.envelope(), &mut |_| {});
     seeded.expect("the leaves must be kept");
     let whole = [&new, &complete].map(image_after);
-    let crashes = [
-        (FailedWrite::Absent, usize::MAX),
-        (FailedWrite::Present, usize::MAX),
-        (FailedWrite::Present, 0),
-    ];
+    let crashes = [(FailedWrite::Absent, usize::MAX), (FailedWrite::Present, usize::MAX), (FailedWrite::Present, 0)];
     for failing in 0..=world.leaves.len() as u64 {
         for (left, survivors) in crashes {
             let disk = SimDisk::new();
@@ -131,10 +124,7 @@ fn only_the_mark_of_a_restore_keeps_a_node_from_an_incomplete_store() {
     let act = recovery_act(&world, |_| {});
     let disk = SimDisk::new();
     let few = restore(&disk, &world.leaves[..2], act.envelope(), &mut |_| {});
-    assert!(matches!(
-        few,
-        Err(SeedError::LeavesMissing { found: 2, .. })
-    ));
+    assert!(matches!(few, Err(SeedError::LeavesMissing { found: 2, .. })));
     assert!(matches!(open(&disk), Err(StartError::HalfRestored)));
     let _planted = Bug::HalfRestoredOpens.plant();
     assert!(open(&disk).is_ok());
@@ -151,17 +141,11 @@ fn refuses_other_leaves_other_acts_and_used_stores() {
         restore(&disk, leaves, act, &mut |_| {}).err()
     };
     let refused = restore(&world.leaves, other.envelope());
-    assert!(matches!(
-        refused,
-        Some(SeedError::Refused(Refusal::StaleHead))
-    ));
+    assert!(matches!(refused, Some(SeedError::Refused(Refusal::StaleHead))));
     let mut repeated = world.leaves.clone();
     repeated[1] = repeated[0].clone();
     let refused = restore(&repeated, act.envelope());
-    assert!(matches!(
-        refused,
-        Some(SeedError::BadLeaf { position: 1, .. })
-    ));
+    assert!(matches!(refused, Some(SeedError::BadLeaf { position: 1, .. })));
     let genesis = development_genesis();
     let no_act = Envelope::seal(genesis.scope(), &redlatch_kit::key(1), &genesis);
     let refused = restore(&world.leaves, &no_act);

@@ -5,9 +5,7 @@ use redlatch_journal::tree::Frontier;
 use redlatch_types::checkpoint::{Origin, Stage};
 use redlatch_types::note::{Note, SignatureLine};
 use redlatch_types::receipt::TlogProof;
-use redlatch_types::{
-    Bytes, Canonical, OrganismId, PublicKey, Scope, Signature, SigningKey, merkle,
-};
+use redlatch_types::{Bytes, Canonical, OrganismId, PublicKey, Scope, Signature, SigningKey, merkle};
 use tempfile::TempDir;
 
 use super::*;
@@ -42,11 +40,7 @@ impl Rig {
         archive::put(&mut batch, 0, (0..SIZE).map(leaf), &nodes, []);
         block_on(engine.write(batch, Durability::Synced)).expect("written");
         let copier = copier(engine, place.path());
-        Rig {
-            place,
-            disk,
-            copier,
-        }
+        Rig { place, disk, copier }
     }
 
     /// Writes all files of the journal.
@@ -81,38 +75,21 @@ impl Rig {
 
 fn copier(engine: SimEngine, place: &std::path::Path) -> Copier<SimEngine> {
     let folder = TileFolder::new(&place.join("archive"));
-    let scope = Scope {
-        organism_id: OrganismId(Digest::ZERO),
-        organism_epoch: 1,
-    };
+    let scope = Scope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 };
     Copier {
         archive: Archive::with_folder(engine, Some(folder.clone())),
         folder,
-        genesis: Envelope {
-            scope,
-            key: PublicKey([1; 32]),
-            body: Bytes(vec![1]),
-            signature: Signature([2; 64]),
-        },
+        genesis: Envelope { scope, key: PublicKey([1; 32]), body: Bytes(vec![1]), signature: Signature([2; 64]) },
         history: 0,
     }
 }
 
 fn head(size: u64, root: Digest) -> CosignedHead {
-    let origin = Origin {
-        stage: Stage::Development,
-        organism: OrganismId(Digest::ZERO),
-        history: 0,
-    };
+    let origin = Origin { stage: Stage::Development, organism: OrganismId(Digest::ZERO), history: 0 };
     let text = Checkpoint { origin, size, root }.to_string();
     let key = SigningKey::from_seed([7; 32]);
     let line = SignatureLine::by_log(origin.log_name(), &key, &text);
-    CosignedHead {
-        size,
-        root,
-        time_ms: 0,
-        note: Note::new(text, line).expect("a checkpoint"),
-    }
+    CosignedHead { size, root, time_ms: 0, note: Note::new(text, line).expect("a checkpoint") }
 }
 
 type Proofs = (Option<Digest>, Option<Vec<Digest>>, Option<Vec<Digest>>);
@@ -168,11 +145,7 @@ fn the_folder_has_the_act_that_began_the_history() {
     let head = head(SIZE, Digest::ZERO);
     let link = |leaf: Vec<u8>| Receipt {
         leaf,
-        proof: TlogProof {
-            index: begun.first_leaf,
-            hashes: Vec::new(),
-            head: head.note.clone(),
-        },
+        proof: TlogProof { index: begun.first_leaf, hashes: Vec::new(), head: head.note.clone() },
     };
     let links = [link(begun.leaves[0].clone()), link(leaf(1))];
     let published = rig.copier.publish(SIZE, &head, &links);
@@ -190,11 +163,7 @@ fn a_power_loss_leaves_each_leaf_in_the_store_or_in_the_folder() {
     let deletion = archive::move_out(0, TILE_WIDTH);
     block_on(rig.engine().write(deletion, Durability::Buffered)).expect("written");
     rig.disk.power_loss(0);
-    let Rig {
-        place,
-        disk,
-        copier: old,
-    } = rig;
+    let Rig { place, disk, copier: old } = rig;
     drop(old);
     let copier = copier(disk.open().expect("opens"), place.path());
     assert_eq!(copier.archive.moved(), Ok(0));
@@ -213,11 +182,9 @@ fn a_file_that_cannot_be_read_is_an_error_and_not_a_missing_leaf() {
     let good = std::fs::read(&file).expect("readable");
     let mut bad = good.clone();
     bad[9] ^= 1;
-    redlatch_link::file::replace_file(&file, &bad, redlatch_link::file::Access::Public)
-        .expect("written");
-    let is_unreadable = |read: Result<_, StorageFault>| {
-        matches!(read.map(drop), Err(StorageFault::Archive { first: 0, .. }))
-    };
+    redlatch_link::file::replace_file(&file, &bad, redlatch_link::file::Access::Public).expect("written");
+    let is_unreadable =
+        |read: Result<_, StorageFault>| matches!(read.map(drop), Err(StorageFault::Archive { first: 0, .. }));
     assert!(is_unreadable(archive.leaf(3)));
     assert!(rig.copier.check_some(0).is_err(), "the check notices it");
     assert_eq!(archive.leaf(300), Ok(Some(leaf(300))), "another file");
@@ -225,8 +192,7 @@ fn a_file_that_cannot_be_read_is_an_error_and_not_a_missing_leaf() {
     assert!(is_unreadable(archive.leaf(3)));
     assert_eq!(archive.leaf(599), Ok(Some(leaf(599))), "the store works");
     // A copy from another node repairs it.
-    redlatch_link::file::replace_file(&file, &good, redlatch_link::file::Access::Public)
-        .expect("written");
+    redlatch_link::file::replace_file(&file, &good, redlatch_link::file::Access::Public).expect("written");
     assert_eq!(archive.leaf(3), Ok(Some(leaf(3))));
     assert_eq!(rig.copier.check_some(7).ok(), Some(2), "begins again");
 }
@@ -263,18 +229,14 @@ fn refuses_a_folder_of_another_node_or_journal_and_an_unmounted_one() {
     assert_eq!(copier.claim("n1", SIZE).ok(), Some(Some(0)), "a new folder");
     rig.copy();
     let other_node = copier.claim("n2", SIZE);
-    let taken =
-        |error: &OffloadError| matches!(error, OffloadError::Folder(TileFolderError::Taken { .. }));
+    let taken = |error: &OffloadError| matches!(error, OffloadError::Folder(TileFolderError::Taken { .. }));
     assert!(other_node.is_err_and(|error| taken(&error)));
     assert_eq!(copier.claim("n1", SIZE - 1).ok(), Some(None), "it is ahead");
 
     let published = copier.publish(0, &head(SIZE, Digest::ZERO), &[]);
     published.expect("written");
     let other_journal = copier.claim("n1", SIZE);
-    assert!(matches!(
-        other_journal,
-        Err(OffloadError::OtherJournal { .. })
-    ));
+    assert!(matches!(other_journal, Err(OffloadError::OtherJournal { .. })));
 
     rig.copy();
     rig.move_out();

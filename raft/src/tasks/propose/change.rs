@@ -27,9 +27,7 @@ pub(super) fn next_step<E: Engine>(shared: &Shared<E>, raft: &Raft) -> Step {
     let last = metrics.last_log_index.unwrap_or_default();
     let replication = metrics.replication.iter().flatten();
     let is_near_end = |at: u64| at.saturating_add(CAUGHT_UP_ENTRIES) >= last;
-    let log_ends: BTreeMap<u64, u64> = replication
-        .filter_map(|(node, at)| Some((*node, at.as_ref()?.index)))
-        .collect();
+    let log_ends: BTreeMap<u64, u64> = replication.filter_map(|(node, at)| Some((*node, at.as_ref()?.index))).collect();
     let nodes_with = |log_end: &dyn Fn(u64) -> bool| -> BTreeSet<u64> {
         let nodes = log_ends.iter().filter(|(_, at)| log_end(**at));
         nodes.map(|(node, _)| *node).collect()
@@ -38,11 +36,9 @@ pub(super) fn next_step<E: Engine>(shared: &Shared<E>, raft: &Raft) -> Step {
     // A node can be promoted again before it has left the membership. It then stays a voter. Its
     // vote is above this leader's term (see `rejoin::floor`), so it refuses this leader. The leader
     // of the next term remembers no log of it.
-    let remains_voter =
-        |node| seats.voters.contains(&node) && membership.voter_ids().any(|it| it == node);
-    let rejoined_nodes = shared
-        .rejoined_nodes
-        .retain(|node| membership.get_node(&node).is_some() && !remains_voter(node));
+    let remains_voter = |node| seats.voters.contains(&node) && membership.voter_ids().any(|it| it == node);
+    let rejoined_nodes =
+        shared.rejoined_nodes.retain(|node| membership.get_node(&node).is_some() && !remains_voter(node));
     MembershipView {
         own_id: shared.own_id,
         seats: &seats,

@@ -5,9 +5,7 @@ use futures::executor::block_on;
 
 use super::*;
 
-const OPTIONS: RocksOptions = RocksOptions {
-    ballast_bytes: 1 << 16,
-};
+const OPTIONS: RocksOptions = RocksOptions { ballast_bytes: 1 << 16 };
 const ROWS: u64 = 12;
 
 fn open(dir: &Path) -> Result<RocksEngine, StorageFault> {
@@ -30,9 +28,7 @@ fn store_with_one_log(dir: &Path) -> PathBuf {
         put(&engine, at).expect("the write must succeed");
     }
     drop(engine);
-    let logs = fs::read_dir(dir.join("db"))
-        .expect("listed")
-        .map(|file| file.expect("entry").path());
+    let logs = fs::read_dir(dir.join("db")).expect("listed").map(|file| file.expect("entry").path());
     let mut logs: Vec<_> = logs
         .filter(|path| path.extension().is_some_and(|name| name == "log"))
         .filter(|path| path.metadata().is_ok_and(|meta| meta.len() > 0))
@@ -50,27 +46,12 @@ fn batches_after_opening(dir: &Path, log: &Path, bytes: &[u8]) -> Option<u64> {
         let file = file.expect("entry");
         fs::copy(file.path(), copy.path().join("db").join(file.file_name())).expect("copied");
     }
-    fs::write(
-        copy.path()
-            .join("db")
-            .join(log.file_name().expect("a file")),
-        bytes,
-    )
-    .expect("written");
+    fs::write(copy.path().join("db").join(log.file_name().expect("a file")), bytes).expect("written");
     let engine = open(copy.path()).ok()?;
-    let expected: Vec<Row> = (0..ROWS)
-        .map(|at| (at.to_be_bytes().to_vec(), at.to_string().into_bytes()))
-        .collect();
-    let found = engine
-        .scan(Family::Log, &[], &[u8::MAX; 9], usize::MAX)
-        .expect("readable");
-    assert!(
-        expected.starts_with(&found),
-        "the store must hold an unaltered prefix: {found:?}"
-    );
-    let leaves = engine
-        .scan(Family::Leaves, &[], &[u8::MAX; 9], usize::MAX)
-        .expect("readable");
+    let expected: Vec<Row> = (0..ROWS).map(|at| (at.to_be_bytes().to_vec(), at.to_string().into_bytes())).collect();
+    let found = engine.scan(Family::Log, &[], &[u8::MAX; 9], usize::MAX).expect("readable");
+    assert!(expected.starts_with(&found), "the store must hold an unaltered prefix: {found:?}");
+    let leaves = engine.scan(Family::Leaves, &[], &[u8::MAX; 9], usize::MAX).expect("readable");
     assert_eq!(leaves, found, "both families must hold the same batches");
     Some(found.len() as u64)
 }
@@ -83,12 +64,8 @@ fn opens_a_cut_log_with_all_complete_batches() {
     assert_eq!(batches_after_opening(dir.path(), &log, &bytes), Some(ROWS));
     let mut before = 0;
     for cut in (0..bytes.len()).step_by(23) {
-        let kept = batches_after_opening(dir.path(), &log, &bytes[..cut])
-            .expect("a store with a cut log must open");
-        assert!(
-            kept >= before && kept < ROWS,
-            "a longer log must not lose batches: {kept} in {cut} bytes"
-        );
+        let kept = batches_after_opening(dir.path(), &log, &bytes[..cut]).expect("a store with a cut log must open");
+        assert!(kept >= before && kept < ROWS, "a longer log must not lose batches: {kept} in {cut} bytes");
         before = kept;
     }
     assert_eq!(before, ROWS - 1, "only the cut record may be lost");
@@ -114,10 +91,7 @@ fn a_flipped_bit_never_changes_a_value() {
             }
         }
     }
-    assert!(
-        refused > 5 * torn,
-        "most flips must be refused: {refused} refused, {torn} taken for a cut log"
-    );
+    assert!(refused > 5 * torn, "most flips must be refused: {refused} refused, {torn} taken for a cut log");
     // A flip inside the last acknowledged value is always refused.
     let mut flipped = bytes.clone();
     let last = flipped.len() - 1;
@@ -213,10 +187,7 @@ fn a_write_after_a_background_error_fails_for_good() {
     put(&engine, 1).expect("the write must succeed");
     break_flushes(&engine);
     put(&engine, 2).expect_err("a write after a failed flush must fail");
-    let fault = engine
-        .failed()
-        .now_or_never()
-        .expect("the process must learn of the fault");
+    let fault = engine.failed().now_or_never().expect("the process must learn of the fault");
     assert!(matches!(fault, StorageFault::Io { .. }), "{fault:?}");
 }
 
@@ -229,10 +200,7 @@ fn an_idle_store_notices_a_background_error() {
     // No call is made. The writing thread notices the fault by itself.
     let fault = block_on(engine.failed());
     let during = "writing in the background";
-    assert!(
-        matches!(fault, StorageFault::Io { during: found, .. } if found == during),
-        "{fault:?}"
-    );
+    assert!(matches!(fault, StorageFault::Io { during: found, .. } if found == during), "{fault:?}");
 }
 
 #[test]
@@ -241,42 +209,25 @@ fn a_full_volume_frees_the_ballast_and_records_the_reason() {
     let ballast = dir.path().join("ballast");
     let engine = open(dir.path()).expect("the store must open");
     put(&engine, 1).expect("the write must succeed");
-    assert_eq!(
-        ballast.metadata().expect("reserved").len(),
-        OPTIONS.ballast_bytes
-    );
-    engine.record_fault(StorageFault::Full {
-        detail: "no space left".into(),
-    });
+    assert_eq!(ballast.metadata().expect("reserved").len(), OPTIONS.ballast_bytes);
+    engine.record_fault(StorageFault::Full { detail: "no space left".into() });
     assert!(!ballast.exists(), "the ballast must be freed");
-    let reason =
-        fs::read_to_string(dir.path().join("stopped")).expect("the reason must be recorded");
+    let reason = fs::read_to_string(dir.path().join("stopped")).expect("the reason must be recorded");
     assert!(reason.contains("full"), "{reason}");
     put(&engine, 2).expect_err("a stopped store must refuse writes");
     drop(engine);
     let engine = open(dir.path()).expect("the store must open once there is room");
     assert!(ballast.exists() && !dir.path().join("stopped").exists());
-    assert_eq!(
-        engine.get(Family::Log, &1_u64.to_be_bytes()),
-        Ok(Some(b"1".to_vec()))
-    );
+    assert_eq!(engine.get(Family::Log, &1_u64.to_be_bytes()), Ok(Some(b"1".to_vec())));
     assert_eq!(engine.get(Family::Log, &2_u64.to_be_bytes()), Ok(None));
 }
 
 #[test]
 fn a_store_without_room_for_its_ballast_does_not_open() {
     let dir = tempfile::tempdir().expect("temporary directory");
-    let refused = RocksEngine::open(
-        dir.path(),
-        RocksOptions {
-            ballast_bytes: 1 << 60,
-        },
-    );
+    let refused = RocksEngine::open(dir.path(), RocksOptions { ballast_bytes: 1 << 60 });
     assert!(refused.is_err());
-    assert!(
-        !dir.path().join("ballast").exists(),
-        "a partial ballast must be removed"
-    );
+    assert!(!dir.path().join("ballast").exists(), "a partial ballast must be removed");
     open(dir.path()).expect("the store must open with a ballast that fits");
 }
 
@@ -290,10 +241,7 @@ fn a_store_without_its_format_record_is_not_opened() {
     block_on(engine.write(batch, Durability::Synced)).expect("the write must succeed");
     drop(engine);
     let refused = open(dir.path()).map(drop);
-    assert!(
-        matches!(refused, Err(StorageFault::Corrupt { .. })),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, Err(StorageFault::Corrupt { .. })), "{refused:?}");
 }
 
 #[test]

@@ -52,11 +52,7 @@ impl Rig for MutantRig {
             }
             opened => opened,
         };
-        Ok(Mutant {
-            flaw: self.flaw,
-            inner: opened?,
-            delayed: Arc::default(),
-        })
+        Ok(Mutant { flaw: self.flaw, inner: opened?, delayed: Arc::default() })
     }
     fn disk(&self) -> Option<&SimDisk> {
         Some(&self.disk)
@@ -86,13 +82,7 @@ impl Engine for Mutant {
         self.inner.get(family, key)
     }
 
-    fn scan(
-        &self,
-        family: Family,
-        from: &[u8],
-        to: &[u8],
-        limit: usize,
-    ) -> Result<Vec<Row>, StorageFault> {
+    fn scan(&self, family: Family, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Row>, StorageFault> {
         self.place_delayed();
         self.inner.scan(family, from, to, limit)
     }
@@ -121,20 +111,12 @@ impl Engine for Mutant {
 }
 
 impl Mutant {
-    async fn write_with_flaw(
-        &self,
-        batch: WriteBatch,
-        durability: Durability,
-    ) -> Result<(), StorageFault> {
+    async fn write_with_flaw(&self, batch: WriteBatch, durability: Durability) -> Result<(), StorageFault> {
         let synced = durability == Durability::Synced;
         match self.flaw {
             Flaw::DropsSync => self.inner.write(batch, Durability::Buffered).await,
             Flaw::OpensDamaged => self.inner.write(batch, durability).await,
-            Flaw::AnswersBeforeSync => self
-                .inner
-                .write(batch, durability)
-                .now_or_never()
-                .unwrap_or(Ok(())),
+            Flaw::AnswersBeforeSync => self.inner.write(batch, durability).now_or_never().unwrap_or(Ok(())),
             Flaw::Reorders => {
                 let earlier = std::mem::take(&mut *self.delayed.lock().expect("no panic"));
                 if !synced && earlier.is_empty() {
@@ -222,10 +204,7 @@ fn every_broken_engine_is_caught() {
         (Flaw::OpensDamaged, "a_damaged_log_is_refused"),
     ];
     for (flaw, expected_check) in expected {
-        let failures = failures(|| MutantRig {
-            flaw,
-            disk: SimDisk::new(),
-        });
+        let failures = failures(|| MutantRig { flaw, disk: SimDisk::new() });
         assert!(
             failures.iter().any(|(check, _)| *check == expected_check),
             "{expected_check} must catch {flaw:?}; failed checks: {failures:?}"

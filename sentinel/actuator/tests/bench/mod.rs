@@ -22,11 +22,7 @@ use world::{ACTUATOR, SENTINEL, key, prove};
 
 /// A verifier for an organism whose root has never acted.
 pub fn verifier(scope: Scope) -> RedVerifier {
-    RedVerifier {
-        scope,
-        sentinel: key(SENTINEL).public_key(),
-        former: Vec::new(),
-    }
+    RedVerifier { scope, sentinel: key(SENTINEL).public_key(), former: Vec::new() }
 }
 
 /// A submitted command, with the fields that identify its answer.
@@ -62,11 +58,7 @@ pub struct Actuator {
 }
 
 fn signer(scope: Scope, own: u8, pin: Digest) -> Signer {
-    Signer {
-        scope,
-        key: key(own),
-        pin,
-    }
+    Signer { scope, key: key(own), pin }
 }
 
 impl Actuator {
@@ -78,15 +70,8 @@ impl Actuator {
     /// sentinels.
     pub fn with_key(world: &world::World, own: u8, former: Vec<PublicKey>) -> Actuator {
         let governance = world.governance();
-        let verifier = RedVerifier {
-            scope: world.scope(),
-            sentinel: governance.roster.sentinel.key,
-            former,
-        };
-        let (pin, epoch) = (
-            governance.roster.actuator.pin_digest(),
-            governance.epoch.autonomy_epoch,
-        );
+        let verifier = RedVerifier { scope: world.scope(), sentinel: governance.roster.sentinel.key, former };
+        let (pin, epoch) = (governance.roster.actuator.pin_digest(), governance.epoch.autonomy_epoch);
         let mut out = Vec::new();
         let signer = signer(verifier.scope, own, pin);
         let (attempts, _) = Attempts::open(signer, epoch, [], 0, &mut out);
@@ -136,15 +121,9 @@ impl Actuator {
                 attempts::Effect::Forget(latch) => {
                     self.attempt_disk.remove(&latch);
                 }
-                attempts::Effect::Submit {
-                    latch,
-                    attempt,
-                    command,
-                } => self.submitted.push(Submitted {
-                    latch,
-                    attempt,
-                    command,
-                }),
+                attempts::Effect::Submit { latch, attempt, command } => {
+                    self.submitted.push(Submitted { latch, attempt, command })
+                }
                 attempts::Effect::Ask(latch) => self.asks.push(Some(latch)),
                 attempts::Effect::AskLive => self.asks.push(None),
                 attempts::Effect::Alarm(alarm) => self.alarms.push(alarm),
@@ -198,18 +177,10 @@ impl Actuator {
         let mut out = Vec::new();
         let mut draw = draws(&mut self.draws);
         if matches!(event, Event::RedLatched(..)) {
-            let result = self.attempts.handle_latch(
-                &proven,
-                &self.verifier,
-                source,
-                self.now,
-                &mut draw,
-                &mut out,
-            );
+            let result = self.attempts.handle_latch(&proven, &self.verifier, source, self.now, &mut draw, &mut out);
             result.unwrap();
         } else {
-            self.attempts
-                .handle_event(&proven, self.now, &mut draw, &mut out);
+            self.attempts.handle_event(&proven, self.now, &mut draw, &mut out);
         }
         drop(draw);
         self.run_attempts(out);
@@ -219,8 +190,7 @@ impl Actuator {
         let mut out = Vec::new();
         let mut draw = draws(&mut self.draws);
         let (latch, attempt) = (to.latch, to.attempt);
-        self.attempts
-            .handle_reply(latch, attempt, reply, self.now, &mut draw, &mut out);
+        self.attempts.handle_reply(latch, attempt, reply, self.now, &mut draw, &mut out);
         drop(draw);
         self.run_attempts(out);
     }
@@ -235,9 +205,7 @@ impl Actuator {
     }
 
     pub fn holds(&self, scope: &RedScope) -> bool {
-        self.hold
-            .held()
-            .any(|h| h.scope == *scope || h.scope == RedScope::Everything)
+        self.hold.held().any(|h| h.scope == *scope || h.scope == RedScope::Everything)
     }
 }
 

@@ -20,19 +20,13 @@ pub struct Head {
 
 impl Head {
     /// The head of an empty chain.
-    pub const ZERO: Head = Head {
-        number: OutboxEpoch(0),
-        root: Digest::ZERO,
-    };
+    pub const ZERO: Head = Head { number: OutboxEpoch(0), root: Digest::ZERO };
 
     /// The last RED that a recovery of the journal names.
     pub fn named_by(recovery: &RecoveryV1) -> Head {
         match recovery.outbox_epoch {
             OutboxEpoch(0) => Head::ZERO,
-            number => Head {
-                number,
-                root: recovery.outbox_root,
-            },
+            number => Head { number, root: recovery.outbox_root },
         }
     }
 }
@@ -112,9 +106,7 @@ impl ChainReader {
     /// Checks that `envelope` is the next entry.
     pub(super) fn next(&mut self, envelope: &Envelope) -> Result<SentinelRedOutboxV1, ChainFault> {
         let after = self.head.number;
-        let signed = envelope
-            .open::<SentinelRedOutboxV1>()
-            .map_err(|_| ChainFault::NotSigned { after })?;
+        let signed = envelope.open::<SentinelRedOutboxV1>().map_err(|_| ChainFault::NotSigned { after })?;
         let entry = signed.record();
         let (number, expected) = (entry.outbox_epoch, after.next());
         if *signed.key() != self.owner.key || signed.scope().organism_id != self.owner.organism_id {
@@ -127,10 +119,7 @@ impl ChainReader {
         if entry.previous_outbox_root_digest != self.head.root || !entry.has_valid_root() {
             return Err(ChainFault::Unlinked { number });
         }
-        self.head = Head {
-            number,
-            root: entry.signed_outbox_root_digest,
-        };
+        self.head = Head { number, root: entry.signed_outbox_root_digest };
         Ok(entry.clone())
     }
 }

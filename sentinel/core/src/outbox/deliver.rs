@@ -40,10 +40,7 @@ impl Outbox {
             })));
         }
         for to in self.lanes.receivers() {
-            let is_due = self
-                .lanes
-                .lane_mut(to)
-                .is_some_and(|lane| lane.take_turn(now));
+            let is_due = self.lanes.lane_mut(to).is_some_and(|lane| lane.take_turn(now));
             if !is_due {
                 continue;
             }
@@ -77,19 +74,15 @@ impl Outbox {
                 acknowledgements: self.acknowledgements(),
             },
         };
-        let has_content = !delivery.segment.is_empty()
-            || !delivery.running_stops.is_empty()
-            || !delivery.acknowledgements.is_empty();
+        let has_content =
+            !delivery.segment.is_empty() || !delivery.running_stops.is_empty() || !delivery.acknowledgements.is_empty();
         has_content.then_some(delivery)
     }
 
     /// The number up to which all entries are proven to be latched. Nodes do not need these entries
     /// any more.
     fn latched_through(&self) -> OutboxEpoch {
-        let unlatched = self
-            .entries
-            .iter()
-            .find(|(_, e)| e.progress == Progress::Chained);
+        let unlatched = self.entries.iter().find(|(_, e)| e.progress == Progress::Chained);
         match unlatched {
             Some((number, _)) => OutboxEpoch(number.0.saturating_sub(1)),
             None => self.state.head.number,
@@ -128,11 +121,7 @@ impl Outbox {
         });
         terminal
             .map(|(outbox_epoch, latch)| {
-                let record = OutboxAckV1 {
-                    latch,
-                    outbox_epoch,
-                    sentinel_key: self.writer.key.public_key(),
-                };
+                let record = OutboxAckV1 { latch, outbox_epoch, sentinel_key: self.writer.key.public_key() };
                 Envelope::seal(self.writer.scope, &self.writer.key, &record)
             })
             .collect()

@@ -19,9 +19,7 @@ use redlatch_types::records::{RedScope, Text};
 use redlatch_types::{Digest, OutboxEpoch};
 
 use super::request::lost_request;
-use super::{
-    Damage, Effect, Head, Link, Outbox, Progress, RedRequest, StandingV1, is_open, record_of,
-};
+use super::{Damage, Effect, Head, Link, Outbox, Progress, RedRequest, StandingV1, is_open, record_of};
 use crate::planted::Bug;
 
 /// The history of the journal that an outbox has entered.
@@ -52,10 +50,7 @@ impl Outbox {
         if recovery.history <= self.history() {
             return;
         }
-        self.state.entered = Some(EnteredV1 {
-            history: recovery.history,
-            position: start.position(),
-        });
+        self.state.entered = Some(EnteredV1 { history: recovery.history, position: start.position() });
         self.plan_write(None);
         // A sentinel that was named later has begun its chain in this history.
         if start.sentinel == self.writer.key.public_key() {
@@ -82,11 +77,7 @@ impl Outbox {
         };
         let (closed_reds, later_reds): (Vec<_>, Vec<_>) = standing.into_iter().partition(is_closed);
         let requests: Vec<RedRequest> = closed_reds.iter().map(|it| self.repeated(it)).collect();
-        let in_new_history = |it: StandingV1| StandingV1 {
-            ground: None,
-            is_over: false,
-            ..it
-        };
+        let in_new_history = |it: StandingV1| StandingV1 { ground: None, is_over: false, ..it };
         self.state.standing = later_reds.into_iter().map(in_new_history).collect();
         self.close_through(closed);
         if !Bug::StandingForgotten.planted() {
@@ -115,20 +106,12 @@ impl Outbox {
                 out,
             );
         }
-        if is_rolled_back {
-            known
-        } else {
-            self.state.head
-        }
+        if is_rolled_back { known } else { self.state.head }
     }
 
     /// Signs a RED in force as the next entry. If there is no room, it joins the RED on everything.
     fn sign_again(&mut self, red: StandingV1, request: RedRequest) {
-        let number = if self.has_room() {
-            self.chain(&request, Link::Previous)
-        } else {
-            self.entry_for(request)
-        };
+        let number = if self.has_room() { self.chain(&request, Link::Previous) } else { self.entry_for(request) };
         if let Some(standing) = self.standing_mut(number) {
             let repeats = standing.repeats.get_or_insert_default();
             repeats.push(red.number);
@@ -146,9 +129,7 @@ impl Outbox {
         let scope = match (&red.scope, &red.proposer) {
             // The intent has ended with its stop, and the journal would stop everything for an
             // intent that it does not know. Its proposer is still stopped.
-            (RedScope::Intent(_), Some(proposer)) if verdict.is_none() => {
-                RedScope::Subject(proposer.clone())
-            }
+            (RedScope::Intent(_), Some(proposer)) if verdict.is_none() => RedScope::Subject(proposer.clone()),
             (scope, _) => scope.clone(),
         };
         let of_scope = match scope {
@@ -166,16 +147,12 @@ impl Outbox {
             scope,
             verbs: verdict.map_or_else(Vec::new, |it| {
                 let verbs = it.negative_verbs.iter();
-                verbs
-                    .filter_map(|verb| NegativeVerb::from_number(*verb))
-                    .collect()
+                verbs.filter_map(|verb| NegativeVerb::from_number(*verb)).collect()
             }),
             rollback_plan: verdict.and_then(|it| it.rollback_candidate_plan_digest_optional),
             source: record.map_or(of_scope, |it| it.source_intent_digest_optional),
             proposer: red.proposer.clone(),
-            reason: Text::lossy(&format!(
-                "repeats RED {number} in a new history of the journal: {reason}"
-            )),
+            reason: Text::lossy(&format!("repeats RED {number} in a new history of the journal: {reason}")),
             issued_at: verdict.map_or(0, |it| it.issued_at),
         }
     }

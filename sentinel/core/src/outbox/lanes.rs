@@ -72,11 +72,7 @@ impl Lanes {
 
 impl Lane {
     fn new(acknowledged: OutboxEpoch) -> Lane {
-        Lane {
-            acknowledged,
-            pause: RETRY_FIRST_MS,
-            due: None,
-        }
+        Lane { acknowledged, pause: RETRY_FIRST_MS, due: None }
     }
 
     pub(super) fn make_due(&mut self, now: u64) {

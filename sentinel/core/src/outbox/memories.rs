@@ -77,9 +77,7 @@ impl Outbox {
     /// outbox is damaged.
     pub fn head_to_count(&self) -> Option<Head> {
         let head = self.state.head;
-        let is_behind = self
-            .counter_head
-            .is_some_and(|counter_head| counter_head != head);
+        let is_behind = self.counter_head.is_some_and(|counter_head| counter_head != head);
         (is_behind && self.state.damage.is_none()).then_some(head)
     }
 

@@ -46,8 +46,7 @@ use redlatch_types::event::Event;
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::{RedLatchReceiptV1, RedVerdictV1, SentinelRedOutboxV1};
 use redlatch_types::{
-    Bytes, Canonical, Digest, Envelope, GroundNumber, IntentDigest, NodeId, OutboxEpoch, Scope,
-    SigningKey, VerifierId,
+    Bytes, Canonical, Digest, Envelope, GroundNumber, IntentDigest, NodeId, OutboxEpoch, Scope, SigningKey, VerifierId,
 };
 
 pub use chain::{ChainFault, Head, Owner, verify_chain};
@@ -59,9 +58,7 @@ pub use memories::{Memory, OtherMemories, VERIFIERS_OFFLINE_MAX};
 pub use request::{RedRequest, stops};
 use request::{asks_for, coalesce, is_everything, lost_request, verdict_record, widened};
 pub use standing::{OutboxStatus, STANDING_KEPT_MAX, STANDING_MAX};
-pub use stored::{
-    Corrupt, Damage, Found, Keep, Link, OutboxStateV1, Progress, StandingV1, StoredEntryV1, Write,
-};
+pub use stored::{Corrupt, Damage, Found, Keep, Link, OutboxStateV1, Progress, StandingV1, StoredEntryV1, Write};
 
 /// Most entries whose stop is not complete. The last slot is reserved for scope *everything*.
 pub const OPEN_MAX: usize = 128;
@@ -206,16 +203,8 @@ impl Outbox {
     ///
     /// # Errors
     /// [`Corrupt`] if the records are missing or unreadable, or do not form a complete chain.
-    pub fn open(
-        writer: Writer,
-        found: &Found,
-        now: u64,
-        out: &mut Vec<Effect>,
-    ) -> Result<Outbox, Corrupt> {
-        let owner = Owner {
-            organism_id: writer.scope.organism_id,
-            key: writer.key.public_key(),
-        };
+    pub fn open(writer: Writer, found: &Found, now: u64, out: &mut Vec<Effect>) -> Result<Outbox, Corrupt> {
+        let owner = Owner { organism_id: writer.scope.organism_id, key: writer.key.public_key() };
         let (mut state, entries) = stored::read(owner, found)?;
         let before = state.generation;
         state.generation = before.saturating_add(1);
@@ -232,10 +221,8 @@ impl Outbox {
         entries: BTreeMap<OutboxEpoch, StoredEntryV1>,
         expected_generation: Option<u64>,
     ) -> Outbox {
-        let verdicts = entries
-            .iter()
-            .filter_map(|(number, entry)| Some((*number, verdict_of(&entry.envelope)?)))
-            .collect();
+        let verdicts =
+            entries.iter().filter_map(|(number, entry)| Some((*number, verdict_of(&entry.envelope)?))).collect();
         Outbox {
             lanes: Lanes::new(&writer.nodes, state.base.number),
             writer,
@@ -279,13 +266,7 @@ impl Outbox {
     /// Takes an answer of the actuator. `stored` is the value of [`Outbox::stored`] when the
     /// request was sent. Answers can overtake each other, so later acknowledgements do not count
     /// against this answer.
-    pub fn handle_answer(
-        &mut self,
-        stored: OutboxEpoch,
-        known: Head,
-        now: u64,
-        out: &mut Vec<Effect>,
-    ) {
+    pub fn handle_answer(&mut self, stored: OutboxEpoch, known: Head, now: u64, out: &mut Vec<Effect>) {
         let remembered = known.number;
         if remembered < stored {
             let forgotten = Forgotten { stored, remembered };
@@ -314,10 +295,7 @@ impl Outbox {
 
     /// The part of the outbox that the judge needs.
     pub fn outbox_status(&self) -> OutboxStatus<'_> {
-        OutboxStatus {
-            health: self.health(),
-            standing: &self.state.standing,
-        }
+        OutboxStatus { health: self.health(), standing: &self.state.standing }
     }
 
     /// When [`Outbox::handle_timeout`] is due next. `None` if nothing is pending.
@@ -346,31 +324,17 @@ impl Outbox {
 
     /// Chains REDs, stores them in one write and sends them. Returns the entry number for each
     /// request. Never refuses.
-    pub fn handle_reds(
-        &mut self,
-        reds: Vec<RedRequest>,
-        now: u64,
-        out: &mut Vec<Effect>,
-    ) -> Vec<OutboxEpoch> {
+    pub fn handle_reds(&mut self, reds: Vec<RedRequest>, now: u64, out: &mut Vec<Effect>) -> Vec<OutboxEpoch> {
         let (merged, indexes) = coalesce(reds);
         let numbers: Vec<_> = merged.into_iter().map(|red| self.entry_for(red)).collect();
         self.lanes.make_due(now);
         self.write_and_deliver(now, out);
-        indexes
-            .into_iter()
-            .filter_map(|index| numbers.get(index).copied())
-            .collect()
+        indexes.into_iter().filter_map(|index| numbers.get(index).copied()).collect()
     }
 
     /// Compares the outbox with the head that a party remembers. The actuator's answer also
     /// acknowledges all entries up to that head.
-    pub fn handle_remembered(
-        &mut self,
-        memory: Memory,
-        known: Head,
-        now: u64,
-        out: &mut Vec<Effect>,
-    ) {
+    pub fn handle_remembered(&mut self, memory: Memory, known: Head, now: u64, out: &mut Vec<Effect>) {
         let is_actuator = memory == Memory::Actuator;
         self.record_answer(memory, known);
         let agrees = self.compare(known, now, out);
@@ -383,11 +347,7 @@ impl Outbox {
         }
         if is_actuator {
             self.acknowledged = self.acknowledged.max(known.number);
-            let delivered_through = if agrees {
-                known.number
-            } else {
-                self.state.base.number
-            };
+            let delivered_through = if agrees { known.number } else { self.state.base.number };
             self.acknowledge(delivered_through, now);
         }
         self.write_and_deliver(now, out);
@@ -404,9 +364,7 @@ impl Outbox {
 
     fn follow_event(&mut self, event: &Event, now: u64, out: &mut Vec<Effect>) {
         match event {
-            Event::RedLatched(receipt, _, ground, envelope)
-                if envelope.key == self.writer.key.public_key() =>
-            {
+            Event::RedLatched(receipt, _, ground, envelope) if envelope.key == self.writer.key.public_key() => {
                 self.latched(receipt, ground.number, now, out);
             }
             Event::SafetyTerminal(latch, _) => {
@@ -489,10 +447,7 @@ impl Outbox {
     }
 
     /// The first open entry whose verdict and source match.
-    fn open_entry(
-        &self,
-        matches: impl Fn(&RedVerdictV1, Option<IntentDigest>) -> bool,
-    ) -> Option<OutboxEpoch> {
+    fn open_entry(&self, matches: impl Fn(&RedVerdictV1, Option<IntentDigest>) -> bool) -> Option<OutboxEpoch> {
         let open = self.entries.iter().filter(|(_, e)| is_open(e.progress));
         open.filter_map(|(number, entry)| {
             let verdict = self.verdicts.get(number)?;
@@ -596,17 +551,8 @@ impl Outbox {
     }
 
     /// Records the latch of a RED. A latch of an unknown or contradicting RED is damage.
-    fn latched(
-        &mut self,
-        receipt: &RedLatchReceiptV1,
-        ground: GroundNumber,
-        now: u64,
-        out: &mut Vec<Effect>,
-    ) {
-        let known = Head {
-            number: receipt.sentinel_outbox_epoch,
-            root: receipt.sentinel_outbox_root_digest,
-        };
+    fn latched(&mut self, receipt: &RedLatchReceiptV1, ground: GroundNumber, now: u64, out: &mut Vec<Effect>) {
+        let known = Head { number: receipt.sentinel_outbox_epoch, root: receipt.sentinel_outbox_root_digest };
         let is_own_entry = self.root_at(known.number) == Some(known.root);
         if known.number == OutboxEpoch(0) {
             // The journal could not read this entry, so this writer did not sign it.
@@ -685,19 +631,13 @@ impl Outbox {
     /// is not closed.
     pub fn check(&self) {
         let last = self.entries.last_key_value().map(|(n, _)| *n);
-        assert_eq!(
-            last.unwrap_or(self.state.base.number),
-            self.state.head.number
-        );
+        assert_eq!(last.unwrap_or(self.state.base.number), self.state.head.number);
         let mut before = self.state.base.number;
         for (number, entry) in &self.entries {
             assert!(entry.link != Link::Previous || *number == before.next());
             before = *number;
         }
-        let is_pending = self
-            .entries
-            .values()
-            .any(|e| e.progress != Progress::Closed);
+        let is_pending = self.entries.values().any(|e| e.progress != Progress::Closed);
         let has_nodes = self.lanes.receivers().len() > 1;
         assert!(!is_pending || !has_nodes || self.next_wakeup().is_some());
         assert!(self.unwritten.is_none());

@@ -39,19 +39,12 @@ fn scope_of(verdict: &RedVerdictV1) -> Option<RedScope> {
 }
 
 /// Whether an entry with this verdict and source asks for at least as much as `red`.
-pub(super) fn asks_for(
-    verdict: &RedVerdictV1,
-    source: Option<IntentDigest>,
-    red: &RedRequest,
-) -> bool {
+pub(super) fn asks_for(verdict: &RedVerdictV1, source: Option<IntentDigest>, red: &RedRequest) -> bool {
     let plan = verdict.rollback_candidate_plan_digest_optional;
     scope_of(verdict).as_ref() == Some(&red.scope)
         && source == red.source
         && plan == red.rollback_plan
-        && red
-            .verbs
-            .iter()
-            .all(|v| verdict.negative_verbs.contains(&v.number()))
+        && red.verbs.iter().all(|v| verdict.negative_verbs.contains(&v.number()))
 }
 
 /// Merges requests with the same scope, source and plan. A merged request has the latest reason and
@@ -63,9 +56,8 @@ pub(super) fn coalesce(reds: Vec<RedRequest>) -> (Vec<RedRequest>, Vec<usize>) {
         if let RedScope::Intent(intent) = red.scope {
             red.source = Some(intent);
         }
-        let same = |m: &RedRequest| {
-            (&m.scope, m.source, m.rollback_plan) == (&red.scope, red.source, red.rollback_plan)
-        };
+        let same =
+            |m: &RedRequest| (&m.scope, m.source, m.rollback_plan) == (&red.scope, red.source, red.rollback_plan);
         let index = merged.iter().position(same);
         indexes.push(index.unwrap_or(merged.len()));
         match index.and_then(|index| merged.get_mut(index)) {

@@ -36,14 +36,10 @@ impl<'a> OutboxStatus<'a> {
     /// Whether a RED covers `intent`. REDs on the grounds in `named` are left out.
     pub fn covers(&self, intent: &SovereignActionIntentV1, named: &[GroundNumber]) -> bool {
         let mut not_named = 0;
-        let covered = self
-            .standing
-            .iter()
-            .filter(|it| !is_on(it, named))
-            .any(|it| {
-                not_named += 1;
-                covers(&it.scope, intent)
-            });
+        let covered = self.standing.iter().filter(|it| !is_on(it, named)).any(|it| {
+            not_named += 1;
+            covers(&it.scope, intent)
+        });
         covered || not_named > STANDING_MAX
     }
 
@@ -73,9 +69,7 @@ impl<'a> OutboxStatus<'a> {
 }
 
 fn is_on(standing: &StandingV1, named: &[GroundNumber]) -> bool {
-    standing
-        .ground
-        .is_some_and(|ground| named.contains(&ground))
+    standing.ground.is_some_and(|ground| named.contains(&ground))
 }
 
 impl Outbox {
@@ -118,9 +112,6 @@ impl Outbox {
 
     /// The RED in force with this number.
     pub(super) fn standing_mut(&mut self, number: OutboxEpoch) -> Option<&mut StandingV1> {
-        self.state
-            .standing
-            .iter_mut()
-            .find(|it| it.number == number)
+        self.state.standing.iter_mut().find(|it| it.number == number)
     }
 }

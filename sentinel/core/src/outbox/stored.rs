@@ -7,9 +7,7 @@ use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::RedScope;
-use redlatch_types::{
-    Canonical, Envelope, GroundNumber, LatchNumber, NotCanonical, OutboxEpoch, SubjectId,
-};
+use redlatch_types::{Canonical, Envelope, GroundNumber, LatchNumber, NotCanonical, OutboxEpoch, SubjectId};
 
 use super::chain::{ChainFault, ChainReader, Head, Owner};
 use super::history::EnteredV1;

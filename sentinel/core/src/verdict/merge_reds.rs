@@ -25,10 +25,7 @@ pub(super) fn new_reds(calls: Vec<RedCall>, outbox_status: OutboxStatus<'_>) -> 
             None => new_reds.push(call),
         }
     }
-    new_reds
-        .into_iter()
-        .filter_map(|call| adapt_to_standing(call, outbox_status.standing))
-        .collect()
+    new_reds.into_iter().filter_map(|call| adapt_to_standing(call, outbox_status.standing)).collect()
 }
 
 /// Whether two calls lead to one RED.
@@ -40,10 +37,7 @@ fn is_one_stop(one: &RedCall, other: &RedCall) -> bool {
 
 /// Whether this scope contains only the work of one subject.
 const fn is_personal(scope: &RedScope) -> bool {
-    matches!(
-        scope,
-        RedScope::Intent(_) | RedScope::Mission(_) | RedScope::Subject(_)
-    )
+    matches!(scope, RedScope::Intent(_) | RedScope::Mission(_) | RedScope::Subject(_))
 }
 
 /// Merges two calls: the verbs of both, on the scope that freezes the subject.
@@ -92,11 +86,7 @@ fn adapt_to_standing(mut call: RedCall, standing: &[StandingV1]) -> Option<RedCa
         return Some(call);
     };
     let is_theirs = |it: &&StandingV1| it.proposer.as_ref() == Some(&proposer);
-    let mut earlier_reds = standing
-        .iter()
-        .filter(is_theirs)
-        .filter(|it| is_personal(&it.scope))
-        .peekable();
+    let mut earlier_reds = standing.iter().filter(is_theirs).filter(|it| is_personal(&it.scope)).peekable();
     let subject = RedScope::Subject(proposer.clone());
     let is_stopped = standing.iter().any(|it| stops(&it.scope, &subject));
     if earlier_reds.peek().is_none() && !is_stopped {

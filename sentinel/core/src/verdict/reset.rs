@@ -40,12 +40,7 @@ fn outcome_if_covered(intent: &SovereignActionIntentV1, facts: &FreezeFacts<'_>)
 impl Judge {
     /// Takes the proof that grounds were reset, after the outbox has taken it. If the cause of a
     /// rule is still present, the rule trips again at once.
-    pub fn handle_reset(
-        &self,
-        epochs: Epochs,
-        outbox_status: OutboxStatus<'_>,
-        out: &mut Vec<Effect>,
-    ) {
+    pub fn handle_reset(&self, epochs: Epochs, outbox_status: OutboxStatus<'_>, out: &mut Vec<Effect>) {
         let new_reds = merge_reds::new_reds(self.still_tripping(epochs), outbox_status);
         out.extend(new_reds.into_iter().map(Effect::Raise));
     }
@@ -102,10 +97,7 @@ impl Judge {
             let text = "too many intents have tripped rules to check them again; wait until they have expired";
             return (Outcome::CannotJudge, text.to_owned());
         }
-        (
-            Outcome::Satisfied,
-            "no cause is present any more".to_owned(),
-        )
+        (Outcome::Satisfied, "no cause is present any more".to_owned())
     }
 
     /// The REDs of all rules that still trip, for the intents that tripped them before.

@@ -186,9 +186,7 @@ impl Authority for Node {
         if caller(&request)?.role == Role::Actuator {
             shared.count_request("status", self.id);
         }
-        let status = self
-            .signed_status(&shared, request.get_ref())
-            .to_canonical();
+        let status = self.signed_status(&shared, request.get_ref()).to_canonical();
         Ok(Response::new(v1::StatusResponse { status }))
     }
 
@@ -235,10 +233,7 @@ impl Authority for Node {
         Ok(Response::new(Box::pin(leaves)))
     }
 
-    async fn resource(
-        &self,
-        request: Request<v1::ResourceRequest>,
-    ) -> Answer<v1::ResourceResponse> {
+    async fn resource(&self, request: Request<v1::ResourceRequest>) -> Answer<v1::ResourceResponse> {
         let id = ResourceId(digest(&request.get_ref().resource_id));
         let shared = self.lock()?;
         let resource = shared.world.state.authority.resources.get(&id);
@@ -255,10 +250,7 @@ impl Authority for Node {
         Ok(Response::new(self.lock()?.progress.clone()))
     }
 
-    async fn governance(
-        &self,
-        _: Request<v1::GovernanceRequest>,
-    ) -> Answer<v1::GovernanceResponse> {
+    async fn governance(&self, _: Request<v1::GovernanceRequest>) -> Answer<v1::GovernanceResponse> {
         let shared = self.lock()?;
         let in_force = (view(&shared)?.in_force)(&shared.world.state.authority);
         let mut in_force = in_force.expect("the genesis is applied");
@@ -282,10 +274,7 @@ impl Authority for Node {
         Ok(Response::new(v1::RostersResponse { links }))
     }
 
-    async fn rollbacks(
-        &self,
-        request: Request<v1::RollbacksRequest>,
-    ) -> Answer<v1::RollbacksResponse> {
+    async fn rollbacks(&self, request: Request<v1::RollbacksRequest>) -> Answer<v1::RollbacksResponse> {
         self.wait_if_silent().await;
         let shared = self.lock()?;
         let executor = request.get_ref().executor.parse().expect("a name");

@@ -32,15 +32,8 @@ impl World {
     /// The request for the check `unit` as persons have decided it.
     fn check_request(&self, proposal: &ProposalV1) -> CheckRequestV1 {
         let unit = unit_check();
-        let decided = self
-            .state
-            .authority
-            .governance
-            .iter()
-            .flat_map(|it| &it.constitution.checks);
-        let with_terms = decided
-            .filter(|it| !it.terms.is_empty())
-            .find(|it| it.name == unit.name);
+        let decided = self.state.authority.governance.iter().flat_map(|it| &it.constitution.checks);
+        let with_terms = decided.filter(|it| !it.terms.is_empty()).find(|it| it.name == unit.name);
         CheckRequestV1 {
             land: proposal.payload.land().expect("a landing").clone(),
             base_optional: proposal.base_optional.clone(),
@@ -53,19 +46,11 @@ impl World {
     pub fn request_check(&mut self, proposal: &ProposalV1) -> RawCommand {
         let payload = self.check_request(proposal).to_canonical();
         let record = self.envelope_record("agent", &payload);
-        RawCommand::RequestCheck(
-            Envelope::seal(self.scope(), &key(AGENT), &record),
-            Bytes(payload),
-        )
+        RawCommand::RequestCheck(Envelope::seal(self.scope(), &key(AGENT), &record), Bytes(payload))
     }
 
     /// A passed receipt with the key `n` for the last request about a proposed landing, after `change` has altered it.
-    pub fn check_receipt(
-        &self,
-        proposal: &ProposalV1,
-        n: u8,
-        change: impl FnOnce(&mut GateReceiptV1),
-    ) -> Envelope {
+    pub fn check_receipt(&self, proposal: &ProposalV1, n: u8, change: impl FnOnce(&mut GateReceiptV1)) -> Envelope {
         let request = self.check_request(proposal);
         let checked = CheckedV1 {
             definition_digest: request.definition_digest,
@@ -83,11 +68,7 @@ impl World {
     }
 
     /// Requests the check, reports a receipt, and returns the proposal with that evidence.
-    pub fn checked(
-        &mut self,
-        mut proposal: ProposalV1,
-        change: impl FnOnce(&mut GateReceiptV1),
-    ) -> ProposalV1 {
+    pub fn checked(&mut self, mut proposal: ProposalV1, change: impl FnOnce(&mut GateReceiptV1)) -> ProposalV1 {
         let request = self.request_check(&proposal);
         self.ok(request);
         let receipt = self.check_receipt(&proposal, RUNNER, change);

@@ -61,10 +61,7 @@ impl World {
     }
 
     pub fn enrol_as(&mut self, subject: &str, actor_kind: ActorKind) {
-        self.make_change(enrol(ClientIdentityV1 {
-            actor_kind,
-            ..new_subject(subject, key_of(subject))
-        }));
+        self.make_change(enrol(ClientIdentityV1 { actor_kind, ..new_subject(subject, key_of(subject)) }));
     }
 
     pub fn held_grant(&self, subject: &str) -> Grant {
@@ -90,10 +87,7 @@ impl World {
     pub fn evidence_command(&mut self, subject: &str, act: &EvidenceActV1) -> RawCommand {
         let payload = act.to_canonical();
         let record = self.envelope_record(subject, &payload);
-        RawCommand::Evidence(
-            Envelope::seal(self.scope(), &key(key_of(subject)), &record),
-            Bytes(payload),
-        )
+        RawCommand::Evidence(Envelope::seal(self.scope(), &key(key_of(subject)), &record), Bytes(payload))
     }
 
     /// A subject sends an act about evidence.
@@ -113,14 +107,9 @@ impl World {
 
     /// Requests a measurement. Returns the true answer, which no runner has sent yet.
     pub fn request_measurement(&mut self, cohort: &CohortV1) -> MeasurementV1 {
-        self.attest("governor", &EvidenceActV1::Request(cohort.clone()))
-            .unwrap();
+        self.attest("governor", &EvidenceActV1::Request(cohort.clone())).unwrap();
         let request = self.state.authority.evidence.measurings[&cohort.digest()].request_id;
-        self.ledger()
-            .cases
-            .answer(&cohort.digest(), request)
-            .unwrap()
-            .clone()
+        self.ledger().cases.answer(&cohort.digest(), request).unwrap().clone()
     }
 
     pub fn report_measurement(&mut self, runner: &str, it: &MeasurementV1) -> Result<(), Refusal> {
@@ -147,8 +136,7 @@ impl World {
     }
 
     pub fn freeze_case(&mut self, commit: u8) -> IntentDigest {
-        self.freeze_as("agent", &self.case_proposal(commit))
-            .unwrap()
+        self.freeze_as("agent", &self.case_proposal(commit)).unwrap()
     }
 
     /// Alice approves an intent, and it commits.
@@ -165,11 +153,7 @@ impl World {
     /// Alice approves an intent, and the gate makes its effect.
     pub fn finish_approved(&mut self, intent: IntentDigest) -> IntentDigest {
         let (transaction_id, marker) = self.commit_approved(intent);
-        let claim = Envelope::seal(
-            self.scope(),
-            &key(GATE),
-            &self.claim_record(transaction_id, marker),
-        );
+        let claim = Envelope::seal(self.scope(), &key(GATE), &self.claim_record(transaction_id, marker));
         let outcome = EffectOutcomeV1 {
             transaction_id,
             marker,
@@ -180,11 +164,7 @@ impl World {
             result_optional: None,
         };
         self.ok(RawCommand::ClaimEffect(claim));
-        self.ok(RawCommand::ReportOutcome(Envelope::seal(
-            self.scope(),
-            &key(GATE),
-            &outcome,
-        )));
+        self.ok(RawCommand::ReportOutcome(Envelope::seal(self.scope(), &key(GATE), &outcome)));
         intent
     }
 
@@ -209,31 +189,16 @@ impl World {
 
     /// Alice says that an action of the agent was wrong.
     pub fn mark_wrong(&mut self, intent: IntentDigest) {
-        self.attest(
-            "alice",
-            &EvidenceActV1::MarkWrong(intent, id("agent"), Text::lossy("reverted")),
-        )
-        .unwrap();
+        self.attest("alice", &EvidenceActV1::MarkWrong(intent, id("agent"), Text::lossy("reverted"))).unwrap();
     }
 
-    pub fn seal_verdict(
-        &mut self,
-        intent: IntentDigest,
-        verdict: ReviewVerdict,
-    ) -> Result<(), Refusal> {
+    pub fn seal_verdict(&mut self, intent: IntentDigest, verdict: ReviewVerdict) -> Result<(), Refusal> {
         let seal = review_answer(verdict).seal(&intent.0, &id("reviewer"), &digest("salt"));
         self.attest("reviewer", &EvidenceActV1::Seal(intent, seal))
     }
 
-    pub fn reveal_verdict(
-        &mut self,
-        intent: IntentDigest,
-        verdict: ReviewVerdict,
-    ) -> Result<(), Refusal> {
-        self.attest(
-            "reviewer",
-            &EvidenceActV1::Reveal(intent, review_answer(verdict), digest("salt")),
-        )
+    pub fn reveal_verdict(&mut self, intent: IntentDigest, verdict: ReviewVerdict) -> Result<(), Refusal> {
+        self.attest("reviewer", &EvidenceActV1::Reveal(intent, review_answer(verdict), digest("salt")))
     }
 
     /// A landing that is a case of the agent and of the reviewer.

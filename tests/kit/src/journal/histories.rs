@@ -19,11 +19,7 @@ pub fn full_history() -> World {
     let committed = world.freeze_landing("refs/heads/side", NO_COMMIT, 8);
     let (side, marker) = world.commit(committed);
     let mut outbox = Outbox::new();
-    let verdict = Outbox::verdict(
-        &RedScope::Subject(id("agent")),
-        &[NegativeVerb::Demote.number()],
-        None,
-    );
+    let verdict = Outbox::verdict(&RedScope::Subject(id("agent")), &[NegativeVerb::Demote.number()], None);
     let demote = outbox.push(world.scope(), None, verdict.to_canonical());
     let latch = world.latch(RawCommand::LatchRed(vec![demote]));
     let claim = world.claim(side, marker);
@@ -31,11 +27,7 @@ pub fn full_history() -> World {
     world.stop(latch);
     let ack = world.ack(latch, 1);
     world.ok(ack);
-    let verdict = Outbox::verdict(
-        &RedScope::Subject(id("other")),
-        &[NegativeVerb::Revoke.number()],
-        None,
-    );
+    let verdict = Outbox::verdict(&RedScope::Subject(id("other")), &[NegativeVerb::Revoke.number()], None);
     let revoke = outbox.push(world.scope(), None, verdict.to_canonical());
     let early = outbox.red(&world, &RedScope::Everything);
     world.ok(early.clone());
@@ -63,10 +55,7 @@ fn roll_back(world: &mut World, outbox: &mut Outbox, landed: TransactionId) {
     let latch = world.latch(RawCommand::LatchRed(vec![red]));
     world.stop(latch);
     let ordered = world.state.authority.rollbacks.values().next();
-    let order = ordered
-        .expect("the stop must order a rollback")
-        .order
-        .clone();
+    let order = ordered.expect("the stop must order a rollback").order.clone();
     let answer = world.rollback_report(&order, OutcomeKind::Done, &order.old, GATE);
     world.ok(answer);
 }
@@ -77,16 +66,9 @@ fn aborted_and_withdrawn(world: &mut World) {
     world.tick(START + 3 * MINUTE);
     world.ok(RawCommand::Abort(late, AbortReason::Expired));
     let digest = world.freeze_landing("refs/heads/regret", NO_COMMIT, 7);
-    let payload = WithdrawalV1 {
-        intent_digest: digest,
-        reason: Text::new("no longer wanted").unwrap(),
-    }
-    .to_canonical();
+    let payload = WithdrawalV1 { intent_digest: digest, reason: Text::new("no longer wanted").unwrap() }.to_canonical();
     let record = world.envelope_record("agent", &payload);
-    world.ok(RawCommand::Withdraw(
-        Envelope::seal(world.scope(), &key(AGENT), &record),
-        Bytes(payload),
-    ));
+    world.ok(RawCommand::Withdraw(Envelope::seal(world.scope(), &key(AGENT), &record), Bytes(payload)));
 }
 
 /// A history of an organism that changes its own governance.
@@ -108,13 +90,8 @@ pub fn governed_history() -> World {
     world.make_change(change);
     resolved_effect(&mut world);
     world.make_change(enrol(new_subject("new", 60)));
-    let second_key = HumanKeyV1 {
-        subject_id: id("bob"),
-        ..human_key("bob", 70)
-    };
-    world.make_change(ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(
-        second_key,
-    ))));
+    let second_key = HumanKeyV1 { subject_id: id("bob"), ..human_key("bob", 70) };
+    world.make_change(ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(second_key))));
     let change = world.promotion(|_| {});
     world.make_change(change);
     let red = Outbox::new().red(&world, &RedScope::Everything);
@@ -124,9 +101,7 @@ pub fn governed_history() -> World {
     world.raise_level(APPROVAL_LEVEL);
     rosters(&mut world);
     declined(&mut world);
-    let act = root_act(&world, |a| {
-        a.old_outbox_root_optional = world.state.authority.outbox.root
-    });
+    let act = root_act(&world, |a| a.old_outbox_root_optional = world.state.authority.outbox.root);
     let act = sealed_root_act(&world, &act, ROOT);
     world.ok(act);
     world
@@ -205,26 +180,12 @@ pub fn admission_history() -> World {
     let gate = ClientIdentityV1 {
         actor_kind: ActorKind::Gate,
         scopes: vec![id("web")],
-        admission_optional: Some(admission(
-            "gate",
-            "web-gate",
-            &[key(201).public_key()],
-            START + limits::DAY_MS,
-        )),
+        admission_optional: Some(admission("gate", "web-gate", &[key(201).public_key()], START + limits::DAY_MS)),
         ..new_subject("web-gate", 201)
     };
-    let repository = RepositoryV1 {
-        name: id("web"),
-        url: Text::lossy("https://git.example/web.git"),
-    };
-    let added = RepositoryPayload {
-        repository,
-        gate,
-        subjects: vec![id("agent")],
-    };
-    world.make_change(ActionPayload::SubjectChange(Box::new(
-        SubjectPayload::AddRepository(Box::new(added)),
-    )));
+    let repository = RepositoryV1 { name: id("web"), url: Text::lossy("https://git.example/web.git") };
+    let added = RepositoryPayload { repository, gate, subjects: vec![id("agent")] };
+    world.make_change(ActionPayload::SubjectChange(Box::new(SubjectPayload::AddRepository(Box::new(added)))));
     world
 }
 
@@ -239,10 +200,7 @@ pub fn assert_replays(world: &World) {
 }
 
 /// Checks M1-I34: no event permits a step of an intent whose scope was already frozen.
-pub fn assert_nothing_positive_in_a_stopped_scope(
-    before: &redlatch_journal::authority::Authority,
-    events: &[Event],
-) {
+pub fn assert_nothing_positive_in_a_stopped_scope(before: &redlatch_journal::authority::Authority, events: &[Event]) {
     for event in events {
         let intent = match event {
             Event::Authorized(body) => body.decision.binding.intent_digest,
@@ -275,10 +233,7 @@ pub fn drift_history() -> World {
     let mut world = World::with_proven_stop_path(limits::FORGE_LEVEL);
     world.land(MAIN, NO_COMMIT, 7);
     let moved = world.moved(MAIN, 7, 8);
-    let report = GateReportV1 {
-        moved: vec![moved.clone()],
-        ..GateReportV1::first(id("repo"))
-    };
+    let report = GateReportV1 { moved: vec![moved.clone()], ..GateReportV1::first(id("repo")) };
     world.ok(world.gate_report(&report, GATE));
     world.make_change(ActionPayload::AdoptHead(moved));
     world
@@ -287,11 +242,7 @@ pub fn drift_history() -> World {
 impl World {
     /// The move of a ref from `old` to `new`.
     pub fn moved(&self, reference: &str, old: u8, new: u8) -> LandPayload {
-        self.proposal("agent", reference, old, new)
-            .payload
-            .land()
-            .expect("a landing")
-            .clone()
+        self.proposal("agent", reference, old, new).payload.land().expect("a landing").clone()
     }
 
     /// A gate's report, signed with the key `n`.

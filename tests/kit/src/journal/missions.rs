@@ -37,12 +37,7 @@ pub fn brief() -> BriefV1 {
         steps: vec![
             contract(StepPhase::Work, ProofMethod::Landing, MAIN, "done"),
             contract(StepPhase::Work, ProofMethod::Command, "make test", "passed"),
-            contract(
-                StepPhase::Acceptance,
-                ProofMethod::Judgement,
-                "README.md",
-                "yes",
-            ),
+            contract(StepPhase::Acceptance, ProofMethod::Judgement, "README.md", "yes"),
             contract(StepPhase::Reset, ProofMethod::Readback, "token", "gone"),
         ],
         agent: id("agent"),
@@ -102,30 +97,16 @@ impl World {
     }
 
     /// A command of the subject with key `n` that names the mission's last event.
-    pub fn act_command(
-        &mut self,
-        n: u8,
-        subject: &str,
-        mission: MissionNumber,
-        act: MissionActV1,
-    ) -> RawCommand {
+    pub fn act_command(&mut self, n: u8, subject: &str, mission: MissionNumber, act: MissionActV1) -> RawCommand {
         let live = self.state.authority.mission(mission);
         let head = live.map_or(0, |it| it.head);
         self.mission_command(n, subject, &MissionCommandV1 { mission, head, act })
     }
     /// This command, signed with key `n`.
-    pub fn mission_command(
-        &mut self,
-        n: u8,
-        subject: &str,
-        command: &MissionCommandV1,
-    ) -> RawCommand {
+    pub fn mission_command(&mut self, n: u8, subject: &str, command: &MissionCommandV1) -> RawCommand {
         let payload = command.to_canonical();
         let record = self.envelope_record(subject, &payload);
-        RawCommand::Mission(
-            Envelope::seal(self.scope(), &key(n), &record),
-            Bytes(payload),
-        )
+        RawCommand::Mission(Envelope::seal(self.scope(), &key(n), &record), Bytes(payload))
     }
     /// The operator confirms the records of this many ended missions.
     pub fn confirm_records(&mut self, count: u64) -> Accepted {
@@ -195,11 +176,7 @@ impl World {
         answer
     }
     /// Alice's answer to the question of now. Her key may decide `land`.
-    pub fn alice_answers(
-        &mut self,
-        mission: MissionNumber,
-        decision: MissionDecision,
-    ) -> RawCommand {
+    pub fn alice_answers(&mut self, mission: MissionNumber, decision: MissionDecision) -> RawCommand {
         let mut alice = alice();
         alice.authenticator = self.alice.take().unwrap_or(alice.authenticator);
         let answer = self.mission_answer(mission, &mut alice, decision);
@@ -223,20 +200,11 @@ impl World {
 
     /// The agent's claim that the verifier will find `value`.
     pub fn claim_value(&mut self, mission: MissionNumber, value: Digest) -> Accepted {
-        let claim = ClaimV1 {
-            value,
-            note: LongText::lossy("see for yourself"),
-            used: vec![id("repo")],
-        };
+        let claim = ClaimV1 { value, note: LongText::lossy("see for yourself"), used: vec![id("repo")] };
         self.act(mission, MissionActV1::Claim(claim))
     }
     /// Evidence of the runner about the current contract.
-    pub fn reading(
-        &self,
-        mission: MissionNumber,
-        contract: &ContractV1,
-        evidence: RunnerEvidence,
-    ) -> RawCommand {
+    pub fn reading(&self, mission: MissionNumber, contract: &ContractV1, evidence: RunnerEvidence) -> RawCommand {
         RawCommand::VerifyMission(Box::new(MissionReadingV1 {
             mission,
             head: self.mission(mission).head,
@@ -263,12 +231,7 @@ impl World {
         RunnerEvidence::Receipt(gate_receipt(self, commit, refer_and_change, RUNNER))
     }
     /// The runner finds the expected value in a content with this digest.
-    pub fn readback(
-        &self,
-        mission: MissionNumber,
-        contract: &ContractV1,
-        content: Digest,
-    ) -> RawCommand {
+    pub fn readback(&self, mission: MissionNumber, contract: &ContractV1, content: Digest) -> RawCommand {
         self.changed_readback(mission, contract, RUNNER, |it| it.content_digest = content)
     }
     /// A readback after `change` has altered it, signed with key `n`.

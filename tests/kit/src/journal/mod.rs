@@ -32,13 +32,10 @@ mod recovery;
 mod releases;
 mod runs;
 mod stops;
-#[allow(
-    unused_imports,
-    reason = "not every user of this world has persons decide or changes the organism"
-)]
+#[allow(unused_imports, reason = "not every user of this world has persons decide or changes the organism")]
 pub use {
-    checks::*, evidence::*, histories::*, missions::*, organism::*, persons::*, recovery::*,
-    releases::*, runs::*, stops::*,
+    checks::*, evidence::*, histories::*, missions::*, organism::*, persons::*, recovery::*, releases::*, runs::*,
+    stops::*,
 };
 
 pub const START: u64 = 1_800_000_000_000;
@@ -70,12 +67,8 @@ pub const DEPUTY: u8 = 81;
 /// Proposes changes of the organism and approves none.
 pub const GOVERNOR: u8 = 82;
 /// Name, number of the vote key, and failure domain of each verifier.
-pub const VERIFIERS: [(&str, u8, &str); 4] = [
-    ("va", 20, "east"),
-    ("vb", 21, "north"),
-    ("vc", 22, "south"),
-    ("vd", 23, "west"),
-];
+pub const VERIFIERS: [(&str, u8, &str); 4] =
+    [("va", 20, "east"), ("vb", 21, "north"), ("vc", 22, "south"), ("vd", 23, "west")];
 pub const MAIN: &str = "refs/heads/main";
 /// The old commit of a landing on a reference that does not exist yet. Other commits are numbers
 /// from 1 on.
@@ -119,11 +112,8 @@ pub fn parties() -> Parties {
             admission_optional: None,
         })
         .collect();
-    let subject = |name: &str, kind, n| Subject {
-        subject_id: id(name),
-        actor_kind: kind,
-        public_key: key(n).public_key(),
-    };
+    let subject =
+        |name: &str, kind, n| Subject { subject_id: id(name), actor_kind: kind, public_key: key(n).public_key() };
     Parties {
         organism_name: id("test"),
         created_at: START,
@@ -231,10 +221,7 @@ impl World {
     }
 
     pub fn scope(&self) -> Scope {
-        self.state
-            .authority
-            .scope()
-            .expect("the genesis must be applied")
+        self.state.authority.scope().expect("the genesis must be applied")
     }
     pub fn now(&self) -> u64 {
         self.state.authority.clock.state_time
@@ -252,11 +239,7 @@ impl World {
     }
     pub fn apply_bytes(&mut self, bytes: Vec<Vec<u8>>) -> Vec<Outcome> {
         self.entries.push(bytes.clone());
-        let entry_id = EntryId {
-            term: 1,
-            leader: 1,
-            index: self.entries.len() as u64,
-        };
+        let entry_id = EntryId { term: 1, leader: 1, index: self.entries.len() as u64 };
         let applied = self.state.apply(entry_id, &bytes);
         assert_eq!(applied.outcomes.len(), bytes.len());
         self.events.extend(applied.events().cloned());
@@ -290,10 +273,7 @@ impl World {
             previous_tick: self.state.authority.clock.tick,
             clock_ms: *clock_ms,
         };
-        clocks
-            .iter()
-            .map(|c| Envelope::seal(self.scope(), &key(node_key(c.0)), &record(c)))
-            .collect()
+        clocks.iter().map(|c| Envelope::seal(self.scope(), &key(node_key(c.0)), &record(c))).collect()
     }
     pub fn tick(&mut self, time: u64) {
         let readings = self.readings(&[(1, time), (2, time)]);
@@ -311,19 +291,12 @@ impl World {
 
     /// A boot claim in the name of the first verifier, signed with this key.
     pub fn boot(&self, n: u8, generation: u64, boot: &str) -> RawCommand {
-        let claim = BootClaimV1 {
-            verifier_id: id(VERIFIERS[0].0),
-            generation,
-            boot: digest(boot),
-            key_epoch: KeyEpoch(0),
-        };
+        let claim =
+            BootClaimV1 { verifier_id: id(VERIFIERS[0].0), generation, boot: digest(boot), key_epoch: KeyEpoch(0) };
         RawCommand::CountBoot(Envelope::seal(self.scope(), &key(n), &claim))
     }
 
-    pub fn key_confirmations(
-        &self,
-        mut tamper: impl FnMut(usize, &mut KeyConfirmationV1),
-    ) -> Vec<Envelope> {
+    pub fn key_confirmations(&self, mut tamper: impl FnMut(usize, &mut KeyConfirmationV1)) -> Vec<Envelope> {
         let mut confirmations = Vec::new();
         for (i, (name, n, _)) in VERIFIERS.iter().enumerate() {
             let mut record = KeyConfirmationV1 {
@@ -349,26 +322,13 @@ impl World {
 
     /// A subject's proposal to move `reference` from commit `old` to commit `new`.
     pub fn proposal(&self, subject: &str, reference: &str, old: u8, new: u8) -> ProposalV1 {
-        let object = |n: u8| {
-            Bytes(if n == NO_COMMIT {
-                Vec::new()
-            } else {
-                vec![n; 20]
-            })
-        };
-        let resource = GitRef {
-            repository: id("repo"),
-            reference: Text::new(reference).unwrap(),
-        };
+        let object = |n: u8| Bytes(if n == NO_COMMIT { Vec::new() } else { vec![n; 20] });
+        let resource = GitRef { repository: id("repo"), reference: Text::new(reference).unwrap() };
         let stored = self.state.authority.resources.get(&resource.id());
         let version = stored.map_or(0, |stored| stored.store_version);
         ProposalV1 {
             audience: id("repo"),
-            payload: ActionPayload::Land(LandPayload {
-                resource,
-                old: object(old),
-                new: object(new),
-            }),
+            payload: ActionPayload::Land(LandPayload { resource, old: object(old), new: object(new) }),
             applicable_grant_id: Some(self.grant(subject)),
             executor_subject_id_optional: Some(id("gate")),
             delegation_grant_digest_optional: None,
@@ -410,10 +370,7 @@ impl World {
     pub fn freeze_command(&mut self, n: u8, subject: &str, proposal: &ProposalV1) -> RawCommand {
         let payload = proposal.to_canonical();
         let record = self.envelope_record(subject, &payload);
-        RawCommand::FreezeIntent(
-            Envelope::seal(self.scope(), &key(n), &record),
-            Bytes(payload),
-        )
+        RawCommand::FreezeIntent(Envelope::seal(self.scope(), &key(n), &record), Bytes(payload))
     }
     /// Applies a command that must freeze an intent.
     #[track_caller]
@@ -466,16 +423,9 @@ impl World {
         }
     }
     /// A valid authorization by the quorum with these votes.
-    pub fn authorization(
-        &mut self,
-        digest: IntentDigest,
-        verdicts: &[(usize, VoteVerdict)],
-    ) -> Authorization {
+    pub fn authorization(&mut self, digest: IntentDigest, verdicts: &[(usize, VoteVerdict)]) -> Authorization {
         let green = self.green_record(digest);
-        let votes: Vec<VoteV1> = verdicts
-            .iter()
-            .map(|(v, verdict)| self.vote(digest, *v, *verdict))
-            .collect();
+        let votes: Vec<VoteV1> = verdicts.iter().map(|(v, verdict)| self.vote(digest, *v, *verdict)).collect();
         self.authorization_with_votes(digest, green, votes)
     }
     pub fn authorization_with_votes(
@@ -485,24 +435,16 @@ impl World {
         votes: Vec<VoteV1>,
     ) -> Authorization {
         let scope = self.scope();
-        let sealed: Vec<Envelope> = votes
-            .iter()
-            .map(|v| Envelope::seal(scope, &key(vote_key(&v.verifier_id)), v))
-            .collect();
+        let sealed: Vec<Envelope> =
+            votes.iter().map(|v| Envelope::seal(scope, &key(vote_key(&v.verifier_id)), v)).collect();
         let green = Envelope::seal(scope, &self.sentinel(), &green);
         let mut seals: Vec<SealLine> = votes
             .iter()
             .zip(&sealed)
-            .map(|(v, e)| SealLine {
-                verifier_id: v.verifier_id.clone(),
-                seal: e.digest(),
-            })
+            .map(|(v, e)| SealLine { verifier_id: v.verifier_id.clone(), seal: e.digest() })
             .collect();
         seals.sort();
-        let sheet = SealSheetV1 {
-            intent_digest: digest,
-            seals,
-        };
+        let sheet = SealSheetV1 { intent_digest: digest, seals };
         let decision = self.decision(digest, &green, &votes, &sealed, &sheet);
         Authorization {
             intent_digest: digest,
@@ -601,13 +543,7 @@ impl World {
         let record = self.claim_record(id, marker);
         RawCommand::ClaimEffect(Envelope::seal(self.scope(), &key(GATE), &record))
     }
-    pub fn outcome(
-        &self,
-        id: TransactionId,
-        marker: MarkerNumber,
-        outcome: OutcomeKind,
-        head: u8,
-    ) -> RawCommand {
+    pub fn outcome(&self, id: TransactionId, marker: MarkerNumber, outcome: OutcomeKind, head: u8) -> RawCommand {
         let claim = match self.claim(id, marker) {
             RawCommand::ClaimEffect(envelope) => envelope.digest(),
             _ => unreachable!(),
@@ -659,8 +595,5 @@ pub fn approvals() -> Vec<(usize, VoteVerdict)> {
     (0..3).map(|v| (v, VoteVerdict::Approve)).collect()
 }
 pub fn vote_key(verifier: &VerifierId) -> u8 {
-    VERIFIERS
-        .iter()
-        .find(|(name, ..)| *name == verifier.as_str())
-        .map_or(99, |(_, vote_key, _)| *vote_key)
+    VERIFIERS.iter().find(|(name, ..)| *name == verifier.as_str()).map_or(99, |(_, vote_key, _)| *vote_key)
 }

@@ -45,12 +45,7 @@ pub fn gate_passed(world: &World) -> Envelope {
 
 /// A receipt that gate `unit` passed for `commit`, after `change` has altered it, signed with key
 /// `n`.
-pub fn gate_receipt(
-    world: &World,
-    commit: u8,
-    change: impl FnOnce(&mut GateReceiptV1),
-    n: u8,
-) -> Envelope {
+pub fn gate_receipt(world: &World, commit: u8, change: impl FnOnce(&mut GateReceiptV1), n: u8) -> Envelope {
     let ActionPayload::Land(land) = world.proposal("agent", MAIN, NO_COMMIT, commit).payload else {
         unreachable!();
     };
@@ -91,11 +86,7 @@ pub fn freeze_with_evidence(world: &mut World, evidence: &[&Envelope]) -> Intent
     world.freeze(command)
 }
 
-pub fn policy_authorization(
-    world: &mut World,
-    digest: IntentDigest,
-    receipts: Vec<Envelope>,
-) -> RawCommand {
+pub fn policy_authorization(world: &mut World, digest: IntentDigest, receipts: Vec<Envelope>) -> RawCommand {
     let green = world.green_record(digest);
     RawCommand::AuthorizePolicy(Box::new(PolicyAuthorization {
         intent_digest: digest,
@@ -114,10 +105,7 @@ pub fn next_root_act(world: &World) -> RootActV1 {
         number: governance.root_acts + 1,
         previous_kernel_digest: governance.kernel.digest(),
         kernel: governance.kernel,
-        roster: RosterV1 {
-            roster_epoch: governance.roster.roster_epoch.next(),
-            ..governance.roster
-        },
+        roster: RosterV1 { roster_epoch: governance.roster.roster_epoch.next(), ..governance.roster },
         old_outbox_root_optional: None,
         reason: Text::lossy("a test"),
         persons_optional: None,
@@ -151,10 +139,7 @@ pub fn replaced_persons(world: &World, persons: &[(&str, u8)]) -> ReplacedPerson
     };
     ReplacedPersonsV1 {
         subjects: persons.iter().map(subject).collect(),
-        human_keys: persons
-            .iter()
-            .map(|(name, n)| human_key(name, *n))
-            .collect(),
+        human_keys: persons.iter().map(|(name, n)| human_key(name, *n)).collect(),
     }
 }
 
@@ -234,10 +219,7 @@ pub fn production(mut record: GenesisV1) -> GenesisV1 {
 /// The admission of a party with these signing keys.
 pub fn admission(role: &str, name: &str, keys: &[PublicKey], expires_at: u64) -> Box<AdmissionV1> {
     let keys: Vec<String> = keys.iter().map(|it| format!(r#""key":"{it}""#)).collect();
-    let enrolment = format!(
-        r#"{{"role":"{role}","name":"{name}",{},"tls_key":"AAAA"}}"#,
-        keys.join(",")
-    );
+    let enrolment = format!(r#"{{"role":"{role}","name":"{name}",{},"tls_key":"AAAA"}}"#, keys.join(","));
     Box::new(AdmissionV1 {
         tls_key: Bytes(vec![0; 3]),
         expires_at,

@@ -16,18 +16,10 @@ pub struct Person {
 }
 
 pub fn alice() -> Person {
-    Person {
-        name: "alice",
-        client_key: OWNER,
-        authenticator: authenticator(OWNER),
-    }
+    Person { name: "alice", client_key: OWNER, authenticator: authenticator(OWNER) }
 }
 pub fn bob() -> Person {
-    Person {
-        name: "bob",
-        client_key: DEPUTY,
-        authenticator: authenticator(DEPUTY),
-    }
+    Person { name: "bob", client_key: DEPUTY, authenticator: authenticator(DEPUTY) }
 }
 
 /// The command that records an approval.
@@ -80,11 +72,7 @@ impl World {
         }
     }
     pub fn governance(&self) -> redlatch_journal::authority::Governance {
-        self.state
-            .authority
-            .governance
-            .clone()
-            .expect("the genesis must be applied")
+        self.state.authority.governance.clone().expect("the genesis must be applied")
     }
 
     /// Changes the organism's terms without a decision.
@@ -179,19 +167,11 @@ impl World {
         sign(challenge, person, rp_id, origin, &value)
     }
     /// The person's decline for this reason, not sent yet.
-    pub fn decline(
-        &self,
-        challenge: ChallengeId,
-        person: &mut Person,
-        reason: &str,
-    ) -> HumanDeclineV1 {
+    pub fn decline(&self, challenge: ChallengeId, person: &mut Person, reason: &str) -> HumanDeclineV1 {
         let reason = Text::lossy(reason);
         let approval = self.approval_challenge(challenge, person);
         let value = redlatch_journal::webauthn::decline_challenge(&approval, &reason);
-        HumanDeclineV1 {
-            assertion: sign(challenge, person, WEBAUTHN_RP_ID, WEBAUTHN_ORIGIN, &value),
-            reason,
-        }
+        HumanDeclineV1 { assertion: sign(challenge, person, WEBAUTHN_RP_ID, WEBAUTHN_ORIGIN, &value), reason }
     }
     /// What the person signs to approve.
     fn approval_challenge(&self, challenge: ChallengeId, person: &Person) -> Digest {
@@ -204,11 +184,7 @@ impl World {
             &id(person.name),
         )
     }
-    pub fn human_authorization(
-        &mut self,
-        digest: IntentDigest,
-        mut approvals: Vec<HumanApprovalV1>,
-    ) -> RawCommand {
+    pub fn human_authorization(&mut self, digest: IntentDigest, mut approvals: Vec<HumanApprovalV1>) -> RawCommand {
         approvals.sort_by_key(|a| a.challenge_id);
         let green = self.green_record(digest);
         RawCommand::AuthorizeHuman(Box::new(HumanAuthorization {
@@ -274,11 +250,7 @@ impl World {
         let replaced = self.grant("agent");
         let current = self.governance().grants[&replaced].grant.clone();
         let mut promotion = PromotionPayload {
-            grant: AutonomyGrantV1 {
-                max_tier: Tier::A4,
-                promotion_receipt_id: Digest::ZERO,
-                ..current
-            },
+            grant: AutonomyGrantV1 { max_tier: Tier::A4, promotion_receipt_id: Digest::ZERO, ..current },
             replaces_optional: Some(replaced),
             dataset_digest: digest("dataset"),
             rollback_digest: digest("rollback"),

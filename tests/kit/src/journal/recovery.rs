@@ -26,16 +26,9 @@ pub fn recovery_act(world: &World, change: impl FnOnce(&mut RecoveryV1)) -> Sign
     };
     change(&mut recovery);
     let last = recovery.last_number;
-    let mut act = RootActV1 {
-        number: last + 1,
-        recovery_optional: Some(recovery),
-        ..next_root_act(world)
-    };
+    let mut act = RootActV1 { number: last + 1, recovery_optional: Some(recovery), ..next_root_act(world) };
     act.roster.roster_epoch = RosterEpoch(last + 1);
-    let scope = Scope {
-        organism_epoch: last,
-        ..world.scope()
-    };
+    let scope = Scope { organism_epoch: last, ..world.scope() };
     let envelope = Envelope::seal(scope, &key(ROOT), &act);
     envelope.open().expect("the act must be signed")
 }
@@ -48,10 +41,7 @@ pub struct Backup {
 
 impl Backup {
     pub fn of(world: &World) -> Backup {
-        Backup {
-            state: world.state.clone(),
-            leaves: world.leaves.len(),
-        }
+        Backup { state: world.state.clone(), leaves: world.leaves.len() }
     }
 
     /// Loses all leaves after this backup, and begins history 1. `change` alters the recovery.
@@ -69,10 +59,7 @@ impl Backup {
 }
 
 /// Begins history 1 after the leaves of `world`.
-pub fn recover(
-    world: &mut World,
-    change: impl FnOnce(&mut RecoveryV1),
-) -> Result<Applied, Refusal> {
+pub fn recover(world: &mut World, change: impl FnOnce(&mut RecoveryV1)) -> Result<Applied, Refusal> {
     let act = recovery_act(world, change);
     let applied = world.state.begin_history(&act)?;
     world.leaves.extend(applied.leaves.iter().cloned());

@@ -14,18 +14,11 @@ pub fn release_manifest() -> ManifestV1 {
         about: Text::default(),
         command_optional: Some(Text::lossy("make test")),
     };
-    let file = |name: &str| ReleaseFileV1 {
-        name: Text::lossy(name),
-        digest: digest(name),
-        bytes: name.len() as u64,
-    };
+    let file = |name: &str| ReleaseFileV1 { name: Text::lossy(name), digest: digest(name), bytes: name.len() as u64 };
     ManifestV1 {
         terms: ReleaseTermsV1 {
             name: id("app"),
-            branch: GitRef {
-                repository: id("repo"),
-                reference: Text::lossy(MAIN),
-            },
+            branch: GitRef { repository: id("repo"), reference: Text::lossy(MAIN) },
             realm: id("repo"),
             gates: RELEASE_GATES.map(gate).to_vec(),
             rehearsal: id("rehearsal"),
@@ -49,26 +42,15 @@ pub fn release_manifest() -> ManifestV1 {
 impl World {
     /// The agent proposes the mission of a candidate, and Alice confirms it.
     pub fn open_release(&mut self, manifest: &ManifestV1) -> MissionNumber {
-        self.start_mission(BriefV1 {
-            budget: 10,
-            ..manifest.brief(id("agent"), Some(600))
-        })
+        self.start_mission(BriefV1 { budget: 10, ..manifest.brief(id("agent"), Some(600)) })
     }
 
     pub fn open_candidate(&self) -> Candidate {
-        self.state
-            .authority
-            .open_candidate()
-            .expect("a release must be open")
-            .clone()
+        self.state.authority.open_candidate().expect("a release must be open").clone()
     }
 
     /// A passed gate of the open release, after `change` has altered its receipt.
-    pub fn release_gate(
-        &self,
-        name: &str,
-        change: impl FnOnce(&mut GateReceiptV1),
-    ) -> EvidenceActV1 {
+    pub fn release_gate(&self, name: &str, change: impl FnOnce(&mut GateReceiptV1)) -> EvidenceActV1 {
         let candidate = self.open_candidate();
         let mut receipt = GateReceiptV1 {
             gate_id: id(name),
@@ -82,40 +64,26 @@ impl World {
 
     pub fn release_review(&self, verdict: ReviewVerdict) -> EvidenceActV1 {
         let candidate = self.open_candidate();
-        EvidenceActV1::Review(
-            candidate.mission,
-            candidate.manifest.digest(),
-            review_answer(verdict),
-        )
+        EvidenceActV1::Review(candidate.mission, candidate.manifest.digest(), review_answer(verdict))
     }
 
     pub fn pass_release_gates(&mut self) {
         for name in RELEASE_GATES {
-            self.attest("runner", &self.release_gate(name, |_| {}))
-                .unwrap();
+            self.attest("runner", &self.release_gate(name, |_| {})).unwrap();
         }
     }
 
     /// The open release passes its gates and its review.
     pub fn pass_release(&mut self) {
         self.pass_release_gates();
-        self.attest("reviewer", &self.release_review(ReviewVerdict::Approve))
-            .unwrap();
+        self.attest("reviewer", &self.release_review(ReviewVerdict::Approve)).unwrap();
     }
 
     /// The swap that gives a channel this candidate.
     pub fn release_swap(&self, manifest: &ManifestV1, channel: ReleaseChannel) -> SwapPayload {
         let resource = manifest.terms.resource(channel);
-        let stored = self
-            .state
-            .authority
-            .resources
-            .get(&ResourceRef::External(resource.clone()).id());
-        SwapPayload {
-            resource,
-            old: stored.and_then(|it| it.head.clone()).unwrap_or_default(),
-            new: manifest.head(),
-        }
+        let stored = self.state.authority.resources.get(&ResourceRef::External(resource.clone()).id());
+        SwapPayload { resource, old: stored.and_then(|it| it.head.clone()).unwrap_or_default(), new: manifest.head() }
     }
 
     /// A proposal of an effect without a grant, for the mission in the slot if there is one.
@@ -130,10 +98,7 @@ impl World {
 
     pub fn freeze_release(&mut self, channel: ReleaseChannel) -> Result<IntentDigest, Refusal> {
         let swap = self.release_swap(&self.open_candidate().manifest, channel);
-        self.freeze_as(
-            "agent",
-            &self.effect_proposal(ActionPayload::ReleasePromote(swap)),
-        )
+        self.freeze_as("agent", &self.effect_proposal(ActionPayload::ReleasePromote(swap)))
     }
 
     pub fn promote_release(&mut self, channel: ReleaseChannel) -> IntentDigest {

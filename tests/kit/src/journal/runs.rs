@@ -12,10 +12,7 @@ const CREW: [(&str, u8); 3] = [("worker", 40), ("fallback", 41), ("reviewer", 42
 /// A landing on `main` with three attempts, after `change` has altered its terms.
 pub fn work_contract(change: impl FnOnce(&mut WorkTermsV1)) -> ContractV1 {
     let mut work = WorkTermsV1 {
-        branch: GitRef {
-            repository: id("repo"),
-            reference: Text::lossy(MAIN),
-        },
+        branch: GitRef { repository: id("repo"), reference: Text::lossy(MAIN) },
         workers: vec![id("worker"), id("fallback")],
         reviewers: vec![id("reviewer")],
         checks: vec![id("unit")],
@@ -36,19 +33,12 @@ pub fn work_contract(change: impl FnOnce(&mut WorkTermsV1)) -> ContractV1 {
 /// This step, and Alice's acceptance.
 pub fn brief_with_step(step: ContractV1) -> BriefV1 {
     let acceptance = contract(StepPhase::Acceptance, ProofMethod::Judgement, "src", "yes");
-    BriefV1 {
-        steps: vec![step, acceptance],
-        ..brief()
-    }
+    BriefV1 { steps: vec![step, acceptance], ..brief() }
 }
 
 /// An answer with one finding.
 pub fn review_answer(verdict: ReviewVerdict) -> ReviewV1 {
-    ReviewV1 {
-        verdict,
-        summary: LongText::lossy("read it"),
-        findings: vec![Text::lossy("a finding")],
-    }
+    ReviewV1 { verdict, summary: LongText::lossy("read it"), findings: vec![Text::lossy("a finding")] }
 }
 
 /// The result of a run with this commit.
@@ -118,17 +108,8 @@ impl World {
     }
 
     /// A subject reports about the run or panel with this id.
-    pub fn report_about(
-        &mut self,
-        id: Digest,
-        subject: &str,
-        act: RunActV1,
-    ) -> Result<(), Refusal> {
-        let command = MissionCommandV1 {
-            mission: self.working(),
-            head: 0,
-            act: MissionActV1::Run(id, Box::new(act)),
-        };
+    pub fn report_about(&mut self, id: Digest, subject: &str, act: RunActV1) -> Result<(), Refusal> {
+        let command = MissionCommandV1 { mission: self.working(), head: 0, act: MissionActV1::Run(id, Box::new(act)) };
         let command = self.mission_command(key_of(subject), subject, &command);
         self.apply(command).reply.map(drop)
     }
@@ -148,11 +129,7 @@ impl World {
     pub fn review_as(&mut self, subject: &str, verdict: ReviewVerdict) -> Result<(), Refusal> {
         let run = self.last_run();
         let packet = run.packet.map_or(Digest::ZERO, |it| it.digest());
-        let act = RunActV1::Review(
-            run.commit.unwrap_or_default(),
-            packet,
-            review_answer(verdict),
-        );
+        let act = RunActV1::Review(run.commit.unwrap_or_default(), packet, review_answer(verdict));
         self.report_as(subject, act)
     }
 
@@ -162,35 +139,21 @@ impl World {
         let mut proposal = self.proposal(agent, MAIN, self.run_base().0[0], commit);
         let jobs = self.state.authority.checks.values();
         let own = jobs.filter(|it| Some(&it.request.land) == proposal.payload.land());
-        proposal.evidence = own
-            .filter_map(|it| Some(it.result.as_ref()?.receipt.evidence_digest()))
-            .collect();
+        proposal.evidence = own.filter_map(|it| Some(it.result.as_ref()?.receipt.evidence_digest())).collect();
         proposal.evidence.sort();
-        (
-            proposal.expected_boundary_version,
-            proposal.expected_contract_version,
-        ) = self
-            .governance()
-            .constitution
-            .versions_for(&proposal.payload);
+        (proposal.expected_boundary_version, proposal.expected_contract_version) =
+            self.governance().constitution.versions_for(&proposal.payload);
         proposal.mission_id_optional = Some(self.working().id());
         proposal
     }
 
     /// The commit of the last run.
     pub fn run_commit(&self) -> u8 {
-        self.last_run()
-            .commit
-            .expect("the run must have a result")
-            .0[0]
+        self.last_run().commit.expect("the run must have a result").0[0]
     }
 
     /// A subject proposes a landing.
-    pub fn freeze_as(
-        &mut self,
-        subject: &str,
-        proposal: &ProposalV1,
-    ) -> Result<IntentDigest, Refusal> {
+    pub fn freeze_as(&mut self, subject: &str, proposal: &ProposalV1) -> Result<IntentDigest, Refusal> {
         let command = self.freeze_command(key_of(subject), subject, proposal);
         match self.apply(command).reply? {
             Accepted::Frozen(intent) => Ok(intent),
@@ -218,31 +181,20 @@ impl World {
     pub fn run_until(&mut self, phase: RunPhase) {
         let first = self.last_run();
         let worker = first.worker.as_str();
-        for step in RunPhase::ALL
-            .iter()
-            .filter(|it| (first.phase..phase).contains(*it))
-        {
+        for step in RunPhase::ALL.iter().filter(|it| (first.phase..phase).contains(*it)) {
             let done = match step {
                 RunPhase::Dispatching => self.report_as(worker, RunActV1::Start(self.run_base())),
-                RunPhase::Executing => {
-                    self.report_as(worker, run_result(self.mission(self.working()).head as u8))
-                }
+                RunPhase::Executing => self.report_as(worker, run_result(self.mission(self.working()).head as u8)),
                 RunPhase::Gate => {
                     self.checked(self.run_proposal(self.run_commit()), |_| {});
                     Ok(())
                 }
                 RunPhase::Review => self.review_as("reviewer", ReviewVerdict::Approve),
-                _ => self
-                    .freeze_run()
-                    .map(|it| self.finish_landing(it))
-                    .map(drop),
+                _ => self.freeze_run().map(|it| self.finish_landing(it)).map(drop),
             };
             assert_eq!(done, Ok(()), "in the phase {step}");
         }
         let last = self.last_run();
-        assert!(
-            last.phase == phase || phase == RunPhase::Landed && last.id != first.id,
-            "{last:?}"
-        );
+        assert!(last.phase == phase || phase == RunPhase::Landed && last.id != first.id, "{last:?}");
     }
 }

@@ -21,12 +21,7 @@ impl Outbox {
         Outbox::of(SENTINEL)
     }
     pub fn of(sentinel: u8) -> Outbox {
-        Outbox {
-            sentinel,
-            number: 0,
-            root: Digest::ZERO,
-            entries: Vec::new(),
-        }
+        Outbox { sentinel, number: 0, root: Digest::ZERO, entries: Vec::new() }
     }
     pub fn verdict(scope: &RedScope, verbs: &[u64], plan: Option<Digest>) -> RedVerdictV1 {
         let (scope_kind, scope_value) = scope.to_kind_and_value();
@@ -40,21 +35,11 @@ impl Outbox {
             issued_at: START,
         }
     }
-    pub fn push(
-        &mut self,
-        scope: Scope,
-        source: Option<IntentDigest>,
-        verdict: Vec<u8>,
-    ) -> Envelope {
+    pub fn push(&mut self, scope: Scope, source: Option<IntentDigest>, verdict: Vec<u8>) -> Envelope {
         let verdict = Bytes(verdict);
         let number = OutboxEpoch(self.number + 1);
         let previous = self.root;
-        let root = SentinelRedOutboxV1::root_after(
-            &previous,
-            number,
-            &Digest::of(&verdict.0),
-            source.as_ref(),
-        );
+        let root = SentinelRedOutboxV1::root_after(&previous, number, &Digest::of(&verdict.0), source.as_ref());
         let record = SentinelRedOutboxV1 {
             outbox_epoch: number,
             previous_outbox_root_digest: previous,
@@ -71,12 +56,7 @@ impl Outbox {
     }
     /// A RED that orders the rollback of `source` by its bound plan, and of other effects in the
     /// scope.
-    pub fn red_with_rollback(
-        &mut self,
-        world: &World,
-        scope: &RedScope,
-        source: IntentDigest,
-    ) -> RawCommand {
+    pub fn red_with_rollback(&mut self, world: &World, scope: &RedScope, source: IntentDigest) -> RawCommand {
         let intent = world.intent(source);
         let plan = intent.rollback.digest(&intent.payload);
         let verbs = [NegativeVerb::Rollback.number()];
@@ -145,11 +125,7 @@ impl World {
     }
     /// The sentinel's acknowledgement of a latch, for the outbox entry with this number.
     pub fn ack(&self, latch: LatchNumber, number: u64) -> RawCommand {
-        let record = OutboxAckV1 {
-            latch,
-            outbox_epoch: OutboxEpoch(number),
-            sentinel_key: key(SENTINEL).public_key(),
-        };
+        let record = OutboxAckV1 { latch, outbox_epoch: OutboxEpoch(number), sentinel_key: key(SENTINEL).public_key() };
         RawCommand::AcknowledgeOutbox(Envelope::seal(self.scope(), &key(SENTINEL), &record))
     }
 }

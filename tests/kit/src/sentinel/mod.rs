@@ -29,20 +29,14 @@ use redlatch_types::receipt::{Receipt, TlogProof};
 use redlatch_types::records::*;
 use redlatch_types::*;
 use redlatch_watch::outbox::{
-    Damage, Delivery, Effect, Found, Head, Keep, Memory, OtherMemories, Outbox, OutboxStateV1,
-    RedRequest, StoredEntryV1, Write, Writer,
+    Damage, Delivery, Effect, Found, Head, Keep, Memory, OtherMemories, Outbox, OutboxStateV1, RedRequest,
+    StoredEntryV1, Write, Writer,
 };
 
-pub use journal::{
-    ACTUATOR, AGENT, GATE, MAIN, MINUTE, SENTINEL, START, World, approvals, digest, id, key,
-};
+pub use journal::{ACTUATOR, AGENT, GATE, MAIN, MINUTE, SENTINEL, START, World, approvals, digest, id, key};
 
 pub fn origin(scope: Scope) -> Origin {
-    Origin {
-        stage: Stage::Development,
-        organism: scope.organism_id,
-        history: 0,
-    }
+    Origin { stage: Stage::Development, organism: scope.organism_id, history: 0 }
 }
 
 pub fn policy(scope: Scope) -> Policy {
@@ -59,14 +53,7 @@ pub fn policy(scope: Scope) -> Policy {
 pub fn receipt(scope: Scope, event: &Event, nodes: &[u8]) -> Receipt {
     let leaf = event.to_canonical();
     let head = head(scope, 1, leaf_hash(&leaf), nodes);
-    Receipt {
-        leaf,
-        proof: TlogProof {
-            index: 0,
-            hashes: Vec::new(),
-            head,
-        },
-    }
+    Receipt { leaf, proof: TlogProof { index: 0, hashes: Vec::new(), head } }
 }
 
 /// A head, cosigned by `nodes`.
@@ -97,12 +84,7 @@ pub fn prove(scope: Scope, event: &Event) -> ProvenEvent {
 }
 
 pub fn writer(scope: Scope) -> Writer {
-    Writer {
-        scope,
-        key: key(SENTINEL),
-        nodes: (1..=3).map(NodeId).collect(),
-        others: OtherMemories::default(),
-    }
+    Writer { scope, key: key(SENTINEL), nodes: (1..=3).map(NodeId).collect(), others: OtherMemories::default() }
 }
 
 pub fn request(n: u64, scope: RedScope) -> RedRequest {
@@ -174,19 +156,9 @@ impl Sentinel {
     /// A sentinel whose outbox other parties remember too, besides journal and actuator.
     pub fn known_to(others: OtherMemories, scope: Scope) -> Sentinel {
         let mut out = Vec::new();
-        let writer = Writer {
-            others: others.clone(),
-            ..writer(scope)
-        };
+        let writer = Writer { others: others.clone(), ..writer(scope) };
         let outbox = Outbox::first(writer, &mut out);
-        let mut sentinel = Sentinel {
-            scope,
-            others,
-            outbox,
-            disk: Disk::default(),
-            now: 0,
-            alarms: Vec::new(),
-        };
+        let mut sentinel = Sentinel { scope, others, outbox, disk: Disk::default(), now: 0, alarms: Vec::new() };
         sentinel.run(out);
         sentinel
     }
@@ -207,10 +179,7 @@ impl Sentinel {
         for effect in out {
             match effect {
                 Effect::Persist(write) => {
-                    assert!(
-                        deliveries.is_empty(),
-                        "a write must come before all deliveries"
-                    );
+                    assert!(deliveries.is_empty(), "a write must come before all deliveries");
                     self.disk.write(&write);
                 }
                 Effect::Deliver(delivery) => deliveries.push(delivery),
@@ -230,8 +199,7 @@ impl Sentinel {
     /// Tells the outbox which head a party remembers.
     pub fn remembered(&mut self, memory: Memory, head: Head) -> Vec<Delivery> {
         let mut out = Vec::new();
-        self.outbox
-            .handle_remembered(memory, head, self.now, &mut out);
+        self.outbox.handle_remembered(memory, head, self.now, &mut out);
         self.run(out)
     }
     /// Shows a proven event of the journal.
@@ -254,10 +222,7 @@ impl Sentinel {
     }
     pub fn restart(&mut self) -> Vec<Delivery> {
         let mut out = Vec::new();
-        let writer = Writer {
-            others: self.others.clone(),
-            ..writer(self.scope)
-        };
+        let writer = Writer { others: self.others.clone(), ..writer(self.scope) };
         self.outbox = Outbox::open(writer, &self.disk.found(), self.now, &mut out).unwrap();
         self.run(out)
     }

@@ -10,11 +10,7 @@ fn facts() -> HostFacts {
     HostFacts {
         place: "node.toml".to_owned(),
         service: Some("redlatch-node"),
-        certificate: Some(Validity {
-            starts_at_ms: 0,
-            expires_at_ms: 400 * DAY_MS,
-            refused_reload: String::new(),
-        }),
+        certificate: Some(Validity { starts_at_ms: 0, expires_at_ms: 400 * DAY_MS, refused_reload: String::new() }),
         data: Some(DataFacts {
             path: "/data".into(),
             free_bytes: Some(FREE_BYTES_MIN),
@@ -29,20 +25,14 @@ fn facts() -> HostFacts {
 }
 
 fn taken() -> Listener {
-    Listener {
-        name: "peers".to_owned(),
-        address: "10.0.0.1:7400".to_owned(),
-        state: ListenerState::Taken,
-    }
+    Listener { name: "peers".to_owned(), address: "10.0.0.1:7400".to_owned(), state: ListenerState::Taken }
 }
 
 #[track_caller]
 fn finds(facts: &HostFacts, severity: Severity, words: &str) {
     let found = host(facts, DAY_MS);
     assert!(
-        found
-            .iter()
-            .any(|it| it.severity == severity && it.what.contains(words) && !it.next.is_empty()),
+        found.iter().any(|it| it.severity == severity && it.what.contains(words) && !it.next.is_empty()),
         "{words}: {found:?}"
     );
 }
@@ -77,29 +67,14 @@ fn reports_a_certificate_before_and_after_its_expiry() {
 
 #[test]
 fn reports_each_fault_of_the_data_folder() {
-    let with = |data: DataFacts| HostFacts {
-        data: Some(data),
-        ..facts()
-    };
-    let blocked = DataFacts {
-        is_blocked: true,
-        ..DataFacts::default()
-    };
+    let with = |data: DataFacts| HostFacts { data: Some(data), ..facts() };
+    let blocked = DataFacts { is_blocked: true, ..DataFacts::default() };
     finds(&with(blocked), Severity::Broken, "is not a folder");
-    let foreign = DataFacts {
-        refused_account: Some("redlatch-node".to_owned()),
-        ..DataFacts::default()
-    };
+    let foreign = DataFacts { refused_account: Some("redlatch-node".to_owned()), ..DataFacts::default() };
     finds(&with(foreign), Severity::Broken, "may not write");
-    let full = DataFacts {
-        free_bytes: Some(5 << 20),
-        ..DataFacts::default()
-    };
+    let full = DataFacts { free_bytes: Some(5 << 20), ..DataFacts::default() };
     finds(&with(full), Severity::Soon, "only 5 MiB are free");
-    let remote = DataFacts {
-        file_system: Some("nfs4".to_owned()),
-        ..DataFacts::default()
-    };
+    let remote = DataFacts { file_system: Some("nfs4".to_owned()), ..DataFacts::default() };
     finds(&with(remote), Severity::Broken, "is on nfs4");
 }
 
@@ -107,11 +82,7 @@ fn reports_each_fault_of_the_data_folder() {
 fn an_address_is_taken_by_another_process_if_the_own_one_does_not_run() {
     let mut all = facts();
     all.readiness = Some(Readiness::Silent("connection refused".to_owned()));
-    finds(
-        &all,
-        Severity::Broken,
-        "another process listens on 10.0.0.1:7400",
-    );
+    finds(&all, Severity::Broken, "another process listens on 10.0.0.1:7400");
     finds(&all, Severity::Broken, "redlatch-node does not run");
     all.listeners[0].state = ListenerState::Unusable("not of this host".to_owned());
     finds(&all, Severity::Broken, "no process can listen on");
@@ -123,10 +94,7 @@ fn the_start_check_is_listed_only_if_nothing_else_explains_it() {
     let refusal = || Failure::new(ExitCode::Usage, "unknown key `lsten`");
     all.start = Some(StartCheck::Refused(refusal()));
     finds(&all, Severity::Broken, "unknown key");
-    all.failed = vec![FailedCheck {
-        failure: Failure::new(ExitCode::Usage, "no genesis"),
-        denied: false,
-    }];
+    all.failed = vec![FailedCheck { failure: Failure::new(ExitCode::Usage, "no genesis"), denied: false }];
     assert_eq!(host(&all, DAY_MS).len(), 1);
     all.failed.clear();
     all.start = Some(StartCheck::NotRun(refusal()));
@@ -136,45 +104,28 @@ fn the_start_check_is_listed_only_if_nothing_else_explains_it() {
 #[test]
 fn explains_why_a_process_is_not_ready() {
     let mut all = facts();
-    let page = "not ready\nunmet peers: n2 is missing\nunmet fellows: n2 is missing\nmet   clock\nmet   counter: full\n";
+    let page =
+        "not ready\nunmet peers: n2 is missing\nunmet fellows: n2 is missing\nmet   clock\nmet   counter: full\n";
     all.readiness = Some(Readiness::Page(page.to_owned()));
-    finds(
-        &all,
-        Severity::Broken,
-        "waits for the other processes: n2 is missing",
-    );
+    finds(&all, Severity::Broken, "waits for the other processes: n2 is missing");
     finds(&all, Severity::Soon, "counter: full");
     assert_eq!(host(&all, DAY_MS).len(), 2);
 }
 
 #[test]
 fn reports_how_far_the_contact_with_a_peer_got() {
-    let found = |contact| {
-        peer(&PeerFacts {
-            name: "node/n2".to_owned(),
-            address: "n2.example:7400".to_owned(),
-            contact,
-        })
-    };
+    let found =
+        |contact| peer(&PeerFacts { name: "node/n2".to_owned(), address: "n2.example:7400".to_owned(), contact });
     let what = |contact| found(contact).expect("a finding").what;
     let why = || "reason".to_owned();
     assert!(what(Contact::UnknownHost(why())).contains("no IP address"));
     let unreachable = found(Contact::Unreachable(why())).expect("a finding");
-    assert!(
-        unreachable.next.contains("TCP port 7400"),
-        "{unreachable:?}"
-    );
+    assert!(unreachable.next.contains("TCP port 7400"), "{unreachable:?}");
     assert!(what(Contact::Silent(why())).contains("does not answer"));
-    let refused = Contact::NotTrusted {
-        text: "the key is not the pinned one".to_owned(),
-        next: None,
-    };
+    let refused = Contact::NotTrusted { text: "the key is not the pinned one".to_owned(), next: None };
     assert!(what(refused).contains("pinned"));
     assert_eq!(found(Contact::OnlyPort), None);
-    let answered = |clock_skew_ms| Contact::Answered {
-        build_id: None,
-        clock_skew_ms,
-    };
+    let answered = |clock_skew_ms| Contact::Answered { build_id: None, clock_skew_ms };
     assert_eq!(found(answered(None)), None);
     assert_eq!(found(answered(Some(2_000))), None);
     assert!(what(answered(Some(-9_500))).contains("9 s behind"));

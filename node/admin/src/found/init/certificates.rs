@@ -6,9 +6,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use rcgen::{
-    BasicConstraints, Certificate, CertificateParams, DistinguishedName, DnType,
-    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, PublicKeyData, SanType,
-    date_time_ymd,
+    BasicConstraints, Certificate, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
+    KeyPair, KeyUsagePurpose, PublicKeyData, SanType, date_time_ymd,
 };
 use redlatch_client::Failure;
 use redlatch_link::certificate::Leaf;
@@ -85,13 +84,7 @@ impl Authority {
     ///
     /// # Errors
     /// [`Failure`] if a file cannot be written.
-    pub(crate) fn issue(
-        &self,
-        organism: OrganismId,
-        role: Role,
-        name: &str,
-        folder: &Path,
-    ) -> Result<Digest, Failure> {
+    pub(crate) fn issue(&self, organism: OrganismId, role: Role, name: &str, folder: &Path) -> Result<Digest, Failure> {
         let identity = PeerIdentity::new(organism, role, name).map_err(|error| failed(&error))?;
         self.issue_with(params_of(&identity)?, folder)
     }
@@ -100,11 +93,7 @@ impl Authority {
     ///
     /// # Errors
     /// [`Failure`] if a file cannot be written.
-    pub fn issue_for_loopback(
-        &self,
-        identity: &PeerIdentity,
-        folder: &Path,
-    ) -> Result<Digest, Failure> {
+    pub fn issue_for_loopback(&self, identity: &PeerIdentity, folder: &Path) -> Result<Digest, Failure> {
         let mut params = params_of(identity)?;
         let address = SanType::IpAddress(Ipv4Addr::LOCALHOST.into());
         params.subject_alt_names.push(address);
@@ -148,17 +137,10 @@ impl Authority {
 ///
 /// # Errors
 /// [`Failure`] if the certificate cannot be made.
-pub(crate) fn self_signed(
-    identity: &PeerIdentity,
-    key: &KeyPair,
-    validity: (u64, u64),
-) -> Result<String, Failure> {
+pub(crate) fn self_signed(identity: &PeerIdentity, key: &KeyPair, validity: (u64, u64)) -> Result<String, Failure> {
     let mut params = named_params_of(identity)?;
     set_validity(&mut params, validity);
-    Ok(params
-        .self_signed(key)
-        .map_err(|error| failed(&error))?
-        .pem())
+    Ok(params.self_signed(key).map_err(|error| failed(&error))?.pem())
 }
 
 /// A request for a certificate (PKCS #10), as PEM.
@@ -167,9 +149,7 @@ pub(crate) fn self_signed(
 /// [`Failure`] if the request cannot be made.
 pub(crate) fn request(identity: &PeerIdentity, key: &KeyPair) -> Result<String, Failure> {
     let request = named_params_of(identity)?.serialize_request(key);
-    request
-        .and_then(|it| it.pem())
-        .map_err(|error| failed(&error))
+    request.and_then(|it| it.pem()).map_err(|error| failed(&error))
 }
 
 fn set_validity(params: &mut CertificateParams, (first, last): (u64, u64)) {
@@ -180,26 +160,18 @@ fn set_validity(params: &mut CertificateParams, (first, last): (u64, u64)) {
 /// Like [`params_of`], with a common name. An issuer must have a name, and authorities expect one in a request.
 fn named_params_of(identity: &PeerIdentity) -> Result<CertificateParams, Failure> {
     let mut params = params_of(identity)?;
-    params
-        .distinguished_name
-        .push(DnType::CommonName, identity.name.as_str());
+    params.distinguished_name.push(DnType::CommonName, identity.name.as_str());
     Ok(params)
 }
 
 /// Parameters of a process's certificate. It does not expire.
 fn params_of(identity: &PeerIdentity) -> Result<CertificateParams, Failure> {
-    let uri = identity
-        .to_string()
-        .try_into()
-        .map_err(|error| failed(&error))?;
+    let uri = identity.to_string().try_into().map_err(|error| failed(&error))?;
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
     params.subject_alt_names = vec![SanType::URI(uri)];
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-    params.extended_key_usages = vec![
-        ExtendedKeyUsagePurpose::ClientAuth,
-        ExtendedKeyUsagePurpose::ServerAuth,
-    ];
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth, ExtendedKeyUsagePurpose::ServerAuth];
     Ok(params)
 }
 
@@ -214,8 +186,5 @@ fn params(name: &str) -> CertificateParams {
 }
 
 fn failed(error: &dyn std::fmt::Display) -> Failure {
-    Failure::new(
-        ExitCode::Error,
-        format!("cannot create a certificate: {error}"),
-    )
+    Failure::new(ExitCode::Error, format!("cannot create a certificate: {error}"))
 }

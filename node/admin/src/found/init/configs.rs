@@ -35,10 +35,7 @@ pub struct ProcessFolder {
 impl ProcessFolder {
     /// The folder `parts` in the folder `organism`.
     pub fn new(organism: &Path, parts: &str) -> ProcessFolder {
-        ProcessFolder {
-            folder: organism.join(parts),
-            up: parts.split('/').map(|_| "..").collect(),
-        }
+        ProcessFolder { folder: organism.join(parts), up: parts.split('/').map(|_| "..").collect() }
     }
 
     /// Full path of a file in this folder.
@@ -61,26 +58,15 @@ impl ProcessFolder {
 ///
 /// # Errors
 /// [`Failure`] if there are too few free ports, or if a file cannot be written.
-pub(super) fn write(
-    folder: &Path,
-    genesis: &GenesisV1,
-    pins: Pins,
-    shape: &Shape,
-) -> Result<(), Failure> {
+pub(super) fn write(folder: &Path, genesis: &GenesisV1, pins: Pins, shape: &Shape) -> Result<(), Failure> {
     let roster = &genesis.roster;
     let crew = shape.crew.len() + shape.more_runners.len();
     let mut ports = Ports::free(roster.nodes.len(), roster.verifiers.len(), crew)?;
     if let Some(host_of) = shape.host_of {
         ports.move_to_hosts(roster, host_of);
     }
-    let writer = Writer {
-        addresses: addresses(genesis, &ports),
-        folder,
-        genesis,
-        pins,
-        ports,
-        forge: shape.forge.as_ref(),
-    };
+    let writer =
+        Writer { addresses: addresses(genesis, &ports), folder, genesis, pins, ports, forge: shape.forge.as_ref() };
     writer.nodes()?;
     writer.verifiers()?;
     writer.stops()?;
@@ -103,15 +89,9 @@ fn addresses(genesis: &GenesisV1, ports: &Ports) -> Addresses {
 }
 
 /// One of the listen addresses of each node, by node name.
-fn node_addresses(
-    genesis: &GenesisV1,
-    ports: &Ports,
-    pick: fn(&Listen) -> SocketAddr,
-) -> BTreeMap<String, String> {
+fn node_addresses(genesis: &GenesisV1, ports: &Ports, pick: fn(&Listen) -> SocketAddr) -> BTreeMap<String, String> {
     let nodes = genesis.roster.nodes.iter().zip(&ports.nodes);
-    nodes
-        .map(|(node, listen)| (node.name.to_string(), pick(listen).to_string()))
-        .collect()
+    nodes.map(|(node, listen)| (node.name.to_string(), pick(listen).to_string())).collect()
 }
 
 /// Settings that all configuration files share.
@@ -157,10 +137,7 @@ impl Writer<'_> {
             let process_folder = ProcessFolder::new(self.folder, &format!("nodes/{name}"));
             let files = self.files(&process_folder);
             let node = processes::node(name, files, &self.addresses, listen.clone());
-            write_private(
-                &process_folder.full_path("node.toml"),
-                &config::print(&node)?,
-            )?;
+            write_private(&process_folder.full_path("node.toml"), &config::print(&node)?)?;
         }
         Ok(())
     }
@@ -182,10 +159,7 @@ impl Writer<'_> {
                 repository,
                 more: BTreeMap::new(),
                 hosts: [verifiers::GitHost {
-                    prefix: process_folder
-                        .shared_file("repositories/")
-                        .display()
-                        .to_string(),
+                    prefix: process_folder.shared_file("repositories/").display().to_string(),
                     ..verifiers::GitHost::default()
                 }]
                 .into_iter()
@@ -195,10 +169,7 @@ impl Writer<'_> {
             let files = self.files(&process_folder);
             let (addresses, genesis) = (&self.addresses, self.genesis);
             let made = verifiers::config(name, files, addresses, genesis, candidates, *listen);
-            write_private(
-                &process_folder.full_path("verifier.toml"),
-                &config::print(&made)?,
-            )?;
+            write_private(&process_folder.full_path("verifier.toml"), &config::print(&made)?)?;
         }
         Ok(())
     }
@@ -211,17 +182,11 @@ impl Writer<'_> {
             stops::development_rules(self.genesis),
             self.ports.sentinel,
         );
-        write_private(
-            &process_folder.full_path("sentinel.toml"),
-            &config::print(&made)?,
-        )?;
+        write_private(&process_folder.full_path("sentinel.toml"), &config::print(&made)?)?;
         let process_folder = ProcessFolder::new(self.folder, "actuator");
         let files = self.files(&process_folder);
         let made = stops::actuator(files, &self.addresses, self.ports.actuator);
-        write_private(
-            &process_folder.full_path("actuator.toml"),
-            &config::print(&made)?,
-        )
+        write_private(&process_folder.full_path("actuator.toml"), &config::print(&made)?)
     }
 
     fn clients(&self, shape: &Shape) -> Result<(), Failure> {
@@ -230,18 +195,14 @@ impl Writer<'_> {
             let subfolder = format!("clients/{}", subject.subject_id);
             let process_folder = ProcessFolder::new(self.folder, &subfolder);
             let has_authenticator = process_folder.full_path(authenticator::FILE).exists();
-            let files = ProcessFiles {
-                data: process_folder.own_file("state"),
-                ..self.files(&process_folder)
-            };
+            let files = ProcessFiles { data: process_folder.own_file("state"), ..self.files(&process_folder) };
             let configured = match keys::role(subject.actor_kind) {
                 Role::Operator => processes::operator(files, &self.addresses),
                 _ => processes::client(files, &self.addresses),
             };
             let repository = self.repository();
             let gated = self.source(&process_folder);
-            let known =
-                sandbox.map(|_| (repository, RepositoryAddress(gated.display().to_string())));
+            let known = sandbox.map(|_| (repository, RepositoryAddress(gated.display().to_string())));
             let client = ClientConfig {
                 repositories: known.into_iter().collect(),
                 authenticator: match has_authenticator {
@@ -250,28 +211,16 @@ impl Writer<'_> {
                 },
                 ..configured
             };
-            write_private(
-                &process_folder.full_path("client.toml"),
-                &config::print(&client)?,
-            )?;
+            write_private(&process_folder.full_path("client.toml"), &config::print(&client)?)?;
             let is_service = keys::role(subject.actor_kind) == Role::Runner
-                || shape
-                    .crew
-                    .iter()
-                    .any(|(name, _)| name == subject.subject_id.as_str());
+                || shape.crew.iter().any(|(name, _)| name == subject.subject_id.as_str());
             if is_service && let Some((sandbox, address)) = sandbox.zip(diagnostics.next()) {
                 let service = runner::config(client.clone(), sandbox.clone(), *address);
-                write_private(
-                    &process_folder.full_path("runner.toml"),
-                    &config::print(&service)?,
-                )?;
+                write_private(&process_folder.full_path("runner.toml"), &config::print(&service)?)?;
             }
             if keys::role(subject.actor_kind) == Role::Gate {
                 let gate = processes::gate(client, self.repository(), self.ports.gate);
-                write_private(
-                    &process_folder.full_path("gate.toml"),
-                    &config::print(&gate)?,
-                )?;
+                write_private(&process_folder.full_path("gate.toml"), &config::print(&gate)?)?;
             }
         }
         Ok(())
@@ -336,17 +285,10 @@ impl Ports {
         let addresses = free_addresses(3 * nodes + 2 * verifiers + 7 + crew)?;
         let (of_nodes, rest) = addresses.split_at(3 * nodes);
         let (of_verifiers, rest) = rest.split_at(2 * verifiers);
-        let listen = |three: &[SocketAddr]| Listen {
-            peers: three[0],
-            clients: three[1],
-            diagnostics: three[2],
-        };
+        let listen = |three: &[SocketAddr]| Listen { peers: three[0], clients: three[1], diagnostics: three[2] };
         Ok(Ports {
             nodes: of_nodes.chunks_exact(3).map(listen).collect(),
-            verifiers: of_verifiers
-                .chunks_exact(2)
-                .map(|two| [two[0], two[1]])
-                .collect(),
+            verifiers: of_verifiers.chunks_exact(2).map(|two| [two[0], two[1]]).collect(),
             sentinel: [rest[0], rest[1]],
             actuator: [rest[2], rest[3], rest[4]],
             gate: rest[5],
@@ -394,10 +336,7 @@ fn reserve(address: SocketAddr) -> std::io::Result<()> {
 }
 
 fn no_ports(error: &std::io::Error) -> Failure {
-    Failure::new(
-        ExitCode::Unavailable,
-        format!("cannot find enough free loopback ports: {error}"),
-    )
+    Failure::new(ExitCode::Unavailable, format!("cannot find enough free loopback ports: {error}"))
 }
 
 #[cfg(test)]
@@ -407,13 +346,9 @@ mod tests {
     #[test]
     fn chooses_distinct_ports_below_the_outgoing_range() {
         let addresses = free_addresses(22).expect("free ports");
-        let ports: std::collections::BTreeSet<u16> =
-            addresses.iter().map(SocketAddr::port).collect();
+        let ports: std::collections::BTreeSet<u16> = addresses.iter().map(SocketAddr::port).collect();
         assert_eq!(ports.len(), 22);
-        assert!(
-            ports.iter().all(|port| PORT_RANGE.contains(port)),
-            "{ports:?}"
-        );
+        assert!(ports.iter().all(|port| PORT_RANGE.contains(port)), "{ports:?}");
     }
 
     #[test]

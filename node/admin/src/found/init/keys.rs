@@ -14,9 +14,7 @@ use redlatch_link::file::{self, Access};
 use redlatch_link::keys::create_key;
 use redlatch_link::{Role, world};
 use redlatch_types::pins::{any_build, any_policy};
-use redlatch_types::records::{
-    ActorKind, HumanKeyV1, PinnedParty, RosterNode, RosterVerifier, Seat,
-};
+use redlatch_types::records::{ActorKind, HumanKeyV1, PinnedParty, RosterNode, RosterVerifier, Seat};
 use redlatch_types::{FailureDomain, Name, NodeId, SigningKey, SubjectId, VerifierId};
 use zeroize::Zeroizing;
 
@@ -49,23 +47,14 @@ pub(super) fn read_passkeys(
     files: &[PathBuf],
     more_services: &[(&str, ActorKind)],
 ) -> Result<Vec<HumanKeyV1>, Failure> {
-    let keys: Vec<HumanKeyV1> = files
-        .iter()
-        .map(|file| key_record(file))
-        .collect::<Result<_, _>>()?;
-    let is_service = |name: &str| {
-        SERVICES
-            .iter()
-            .chain(more_services)
-            .any(|(service, _)| *service == name)
-    };
+    let keys: Vec<HumanKeyV1> = files.iter().map(|file| key_record(file)).collect::<Result<_, _>>()?;
+    let is_service = |name: &str| SERVICES.iter().chain(more_services).any(|(service, _)| *service == name);
     let mut names = keys.iter().map(|key| key.subject_id.as_str());
     match names.find(|name| name.contains('/') || is_service(name)) {
         None => Ok(keys),
         Some(name) => {
             let text = format!("a person of a development organism cannot be named {name}");
-            Err(Failure::new(ExitCode::Usage, text)
-                .hint("create the passkey again with another --person"))
+            Err(Failure::new(ExitCode::Usage, text).hint("create the passkey again with another --person"))
         }
     }
 }
@@ -155,11 +144,7 @@ impl Maker<'_> {
 
     fn subject(&mut self, subject_id: SubjectId, kind: ActorKind) -> Result<Subject, Failure> {
         let subfolder = Path::new("clients").join(subject_id.as_str());
-        Ok(Subject {
-            subject_id,
-            actor_kind: kind,
-            public_key: self.key(&subfolder, "signing.key")?.public_key(),
-        })
+        Ok(Subject { subject_id, actor_kind: kind, public_key: self.key(&subfolder, "signing.key")?.public_key() })
     }
 
     /// Creates a person's authenticator beside their signing key.
@@ -212,12 +197,8 @@ impl Keys {
         let (subjects, human_keys) = maker.subjects(more_services, passkeys)?;
         Ok(Keys {
             root: maker.key(Path::new("authority"), "root.key")?,
-            nodes: (1..=nodes)
-                .map(|number| maker.node(number))
-                .collect::<Result<_, _>>()?,
-            verifiers: (1..=VERIFIERS)
-                .map(|identifier| maker.verifier(identifier))
-                .collect::<Result<_, _>>()?,
+            nodes: (1..=nodes).map(|number| maker.node(number)).collect::<Result<_, _>>()?,
+            verifiers: (1..=VERIFIERS).map(|identifier| maker.verifier(identifier)).collect::<Result<_, _>>()?,
             sentinel: maker.pinned("sentinel")?,
             actuator: maker.pinned("actuator")?,
             subjects,

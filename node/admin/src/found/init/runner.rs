@@ -43,11 +43,7 @@ pub(crate) struct Sandbox {
 }
 
 /// Configures the service of the runner that has this client.
-pub(crate) fn config(
-    client: ClientConfig,
-    sandbox: Sandbox,
-    diagnostics: SocketAddr,
-) -> RunnerToml {
+pub(crate) fn config(client: ClientConfig, sandbox: Sandbox, diagnostics: SocketAddr) -> RunnerToml {
     RunnerToml {
         data: client.state,
         genesis: client.genesis,

@@ -42,9 +42,7 @@ pub(crate) struct Signal {
 
 /// The signals of a sentinel with these rules.
 pub(crate) fn signals(rules: &SentinelRules) -> Vec<Signal> {
-    Vec::from_iter(rules.demotes.then_some(Signal {
-        name: DEMOTION_SIGNAL,
-    }))
+    Vec::from_iter(rules.demotes.then_some(Signal { name: DEMOTION_SIGNAL }))
 }
 
 #[derive(Serialize)]
@@ -85,16 +83,7 @@ struct ActuatorListen {
 }
 
 /// The parts of the organism itself that people may change.
-const OWN_PARTS: [&str; 8] = [
-    "constitution",
-    "effects",
-    "grants",
-    "grounds",
-    "keys",
-    "mode",
-    "roster/",
-    "subjects",
-];
+const OWN_PARTS: [&str; 8] = ["constitution", "effects", "grants", "grounds", "keys", "mode", "roster/", "subjects"];
 
 /// The resources of the organism itself that resets and changes need, as rules of the sentinel.
 pub(crate) fn own_resources() -> [String; 8] {
@@ -104,9 +93,7 @@ pub(crate) fn own_resources() -> [String; 8] {
 /// The sentinel's rules that allow every branch and tag of these repositories, and of those that persons add. They also allow
 /// the calls and releases of every effector that persons admit.
 pub(crate) fn all_refs<'a>(repositories: impl Iterator<Item = &'a str>) -> Vec<String> {
-    let starts = repositories
-        .map(|it| format!("{it}:"))
-        .chain([EVERY_ADDED.to_owned()]);
+    let starts = repositories.map(|it| format!("{it}:")).chain([EVERY_ADDED.to_owned()]);
     starts
         .flat_map(|it| ["heads", "tags"].map(|kind| format!("{it}refs/{kind}/")))
         .chain([CALLS, RELEASES].map(|it| format!("{EVERY_ADDED}{it}")))
@@ -117,19 +104,11 @@ pub(crate) fn all_refs<'a>(repositories: impl Iterator<Item = &'a str>) -> Vec<S
 /// the organism.
 pub(super) fn development_rules(genesis: &GenesisV1) -> SentinelRules {
     let scopes = genesis.subjects.iter().flat_map(|subject| &subject.scopes);
-    let mut allowed = all_refs(
-        scopes
-            .map(|it| it.as_str())
-            .filter(|it| *it != ORGANISM_REALM),
-    );
+    let mut allowed = all_refs(scopes.map(|it| it.as_str()).filter(|it| *it != ORGANISM_REALM));
     allowed.extend(own_resources());
     allowed.sort();
     allowed.dedup();
-    SentinelRules {
-        allowed,
-        forbidden: Vec::new(),
-        demotes: true,
-    }
+    SentinelRules { allowed, forbidden: Vec::new(), demotes: true }
 }
 
 /// Configures the sentinel. It listens on `listen`: for the other parties, and for diagnostics.
@@ -146,43 +125,25 @@ pub(crate) fn sentinel(
         builds: files.builds,
         actuator: addresses.red_line.clone(),
         nodes: addresses.nodes.clone(),
-        keys: SentinelKeys {
-            sentinel: files.keys.join("signing.key"),
-        },
-        listen: SentinelListen {
-            service: listen[0],
-            diagnostics: listen[1],
-        },
+        keys: SentinelKeys { sentinel: files.keys.join("signing.key") },
+        listen: SentinelListen { service: listen[0], diagnostics: listen[1] },
         signals: signals(&rules),
         // The section `[rules]` has no such key.
-        rules: SentinelRules {
-            demotes: false,
-            ..rules
-        },
+        rules: SentinelRules { demotes: false, ..rules },
         tls: files.tls,
     }
 }
 
 /// Configures the actuator. It listens on `listen`: RED line, hold line and diagnostics.
-pub(crate) fn actuator(
-    files: ProcessFiles,
-    addresses: &Addresses,
-    listen: [SocketAddr; 3],
-) -> ActuatorToml {
+pub(crate) fn actuator(files: ProcessFiles, addresses: &Addresses, listen: [SocketAddr; 3]) -> ActuatorToml {
     ActuatorToml {
         data: files.data,
         genesis: files.genesis,
         policy: files.policy,
         builds: files.builds,
         nodes: addresses.nodes.clone(),
-        keys: ActuatorKeys {
-            actuator: files.keys.join("signing.key"),
-        },
-        listen: ActuatorListen {
-            red: listen[0],
-            hold: listen[1],
-            diagnostics: listen[2],
-        },
+        keys: ActuatorKeys { actuator: files.keys.join("signing.key") },
+        listen: ActuatorListen { red: listen[0], hold: listen[1], diagnostics: listen[2] },
         tls: files.tls,
     }
 }

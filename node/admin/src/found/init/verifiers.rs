@@ -126,10 +126,7 @@ pub(crate) fn config(
             witness: files.keys.join("witness.key"),
             share_passphrase: files.keys.join("share.passphrase"),
         },
-        listen: Listen {
-            ballots: listen[0],
-            diagnostics: listen[1],
-        },
+        listen: Listen { ballots: listen[0], diagnostics: listen[1] },
         evaluate: Evaluate {
             evaluators: (!can_judge).then(Vec::new),
             git: Git {
@@ -138,16 +135,8 @@ pub(crate) fn config(
                 symlinks: "inside",
                 hosts: candidates.hosts,
             },
-            evidence: Evidence {
-                runner_keys,
-                admitted_runners: true,
-                constitution_runners: true,
-            },
-            repositories: candidates
-                .more
-                .into_iter()
-                .map(|(name, source)| (name, Exceptions { source }))
-                .collect(),
+            evidence: Evidence { runner_keys, admitted_runners: true, constitution_runners: true },
+            repositories: candidates.more.into_iter().map(|(name, source)| (name, Exceptions { source })).collect(),
         },
         tls: files.tls,
     }

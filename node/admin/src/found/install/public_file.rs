@@ -34,12 +34,10 @@ impl PublicFile {
     /// # Errors
     /// [`Failure`] that names the file.
     pub(super) fn read(path: &Path) -> Result<PublicFile, Failure> {
-        Ok(
-            match AdmissionFileV1::from_canonical(&file::read_file(path)?) {
-                Ok(record) => PublicFile::Admission(Box::new(AdmissionFile::of(record)?)),
-                Err(_) => PublicFile::Bundle(Box::new(Bundle::read(path)?)),
-            },
-        )
+        Ok(match AdmissionFileV1::from_canonical(&file::read_file(path)?) {
+            Ok(record) => PublicFile::Admission(Box::new(AdmissionFile::of(record)?)),
+            Err(_) => PublicFile::Bundle(Box::new(Bundle::read(path)?)),
+        })
     }
 
     /// Its name in the party's folder.
@@ -83,9 +81,7 @@ impl PublicFile {
     pub(super) fn check_party(&self, party: &Enrolment) -> Result<(), Failure> {
         match self {
             PublicFile::Bundle(it) => check_enrolled(party, &it.plan),
-            PublicFile::Admission(it) if it.record.admission.enrolment.0 == party.to_json() => {
-                Ok(())
-            }
+            PublicFile::Admission(it) if it.record.admission.enrolment.0 == party.to_json() => Ok(()),
             PublicFile::Admission(it) => {
                 let (admitted, own) = (it.record.admission.fingerprint(), party.fingerprint());
                 let text = format!(
@@ -101,15 +97,11 @@ impl PublicFile {
     pub(super) fn check_validity(&self, party: &Enrolment) -> Result<(), Failure> {
         match self {
             PublicFile::Bundle(it) => check_certificate(party, it),
-            PublicFile::Admission(it) if world::now_unix_ms() < it.record.admission.expires_at => {
-                Ok(())
-            }
+            PublicFile::Admission(it) if world::now_unix_ms() < it.record.admission.expires_at => Ok(()),
             PublicFile::Admission(it) => {
-                let text = format!(
-                    "the admission has ended at {}",
-                    output::time(it.record.admission.expires_at)
-                );
-                Err(Failure::new(ExitCode::Refused, text).hint("check the clock of this host; if it is right, ask the operator for redlatch admit --renew"))
+                let text = format!("the admission has ended at {}", output::time(it.record.admission.expires_at));
+                Err(Failure::new(ExitCode::Refused, text)
+                    .hint("check the clock of this host; if it is right, ask the operator for redlatch admit --renew"))
             }
         }
     }
@@ -133,31 +125,20 @@ impl PublicFile {
                     ("tls/ca.pem", it.record.authority.0.clone()),
                     (CERTIFICATE, certificate(it, party)?.to_vec()),
                 ];
-                files.extend(
-                    configs::builds(&it.plan, party.role).map(|it| ("builds.txt", it.into_bytes())),
-                );
+                files.extend(configs::builds(&it.plan, party.role).map(|it| ("builds.txt", it.into_bytes())));
                 (files, Surroundings::of_bundle(it)?)
             }
             PublicFile::Admission(it) => {
                 let files = vec![
                     ("genesis.cbor", it.record.genesis.to_canonical()),
                     ("tls/ca.pem", it.record.authority.0.clone()),
-                    (
-                        CERTIFICATE,
-                        admitted_certificate(it, party, folder, issued)?,
-                    ),
+                    (CERTIFICATE, admitted_certificate(it, party, folder, issued)?),
                     ("tls/roster.cbor", it.roster.to_canonical()),
                 ];
                 (files, it.surroundings())
             }
         };
-        files.insert(
-            1,
-            (
-                "trust-policy.txt",
-                init::policy(self.genesis())?.to_string().into_bytes(),
-            ),
-        );
+        files.insert(1, ("trust-policy.txt", init::policy(self.genesis())?.to_string().into_bytes()));
         let configs = configs::print(party, &around, host)?.into_iter();
         files.extend(configs.map(|(name, text)| (name, text.into_bytes())));
         files.push((self.name(), self.to_bytes()));
@@ -172,29 +153,17 @@ fn admitted_certificate(
     folder: &Path,
     issued: Option<&Path>,
 ) -> Result<Vec<u8>, Failure> {
-    let (organism, end) = (
-        admitted.genesis.organism_id(),
-        admitted.record.admission.expires_at,
-    );
+    let (organism, end) = (admitted.genesis.organism_id(), admitted.record.admission.expires_at);
     let Some(path) = issued else {
         let key = enrol::tls_key(&folder.join("tls/tls.key"))?;
         // Clocks differ, and a certificate counts during its whole last second.
-        let validity = (
-            world::now_unix_ms().saturating_sub(DAY_MS),
-            end.saturating_sub(1_000),
-        );
-        return Ok(
-            self_signed(&certificates::identity(organism, party)?, &key, validity)?.into_bytes(),
-        );
+        let validity = (world::now_unix_ms().saturating_sub(DAY_MS), end.saturating_sub(1_000));
+        return Ok(self_signed(&certificates::identity(organism, party)?, &key, validity)?.into_bytes());
     };
     let pem = file::read_file(path)?;
     let leaf = certificates::check(&admitted.record.authority.0, organism, party, &pem)?;
     if leaf.validity().expires_at_ms > end {
-        let text = format!(
-            "{} lasts longer than the admission, which ends at {}",
-            path.display(),
-            output::time(end)
-        );
+        let text = format!("{} lasts longer than the admission, which ends at {}", path.display(), output::time(end));
         return Err(Failure::new(ExitCode::Refused, text).hint("have it issued for fewer days"));
     }
     Ok(pem)
@@ -207,10 +176,7 @@ fn check_enrolled(party: &Enrolment, plan: &Plan) -> Result<(), Failure> {
     match plan.parties.iter().find(|it| it.party() == name) {
         Some(enrolled) if enrolled == party => Ok(()),
         Some(_) => refuse(
-            format!(
-                "{}.enrol differs from what the root has signed for {name}",
-                party.name
-            ),
+            format!("{}.enrol differs from what the root has signed for {name}", party.name),
             "restore the file that was sent to the root's holder, or have a new bundle signed with this one",
         ),
         None => refuse(
@@ -238,8 +204,7 @@ fn check_certificate(party: &Enrolment, bundle: &Bundle) -> Result<(), Failure> 
     let validity = certificates::check(authority, organism, party, own)?.validity();
     let now = world::now_unix_ms();
     let (what, at, hint) = if now >= validity.expires_at_ms {
-        let hint =
-            "check the clock of this host; if it is right, ask the root's holder for a new bundle";
+        let hint = "check the clock of this host; if it is right, ask the root's holder for a new bundle";
         ("expired at", validity.expires_at_ms, hint)
     } else if now < validity.starts_at_ms {
         let hint = "set the clock of this host, then repeat the command";

@@ -41,9 +41,7 @@ impl Host {
             plan.parties.push(samples::party(number, role, "brain"));
         }
         let mut parties = plan.parties.iter_mut().zip(1..);
-        let (party, number) = parties
-            .find(|(party, _)| party.role == role)
-            .expect("a party with this role");
+        let (party, number) = parties.find(|(party, _)| party.role == role).expect("a party with this role");
         let tls = KeyPair::generate().expect("a key");
         party.tls_key = BASE64_STANDARD.encode(tls.subject_public_key_info());
         if role.has_seat() {
@@ -58,11 +56,7 @@ impl Host {
             let path = folder.path().join(format!("keys/{name}.key"));
             store_key(&path, &samples::signing_key(number, purpose)).expect("stored");
         }
-        let host = Host {
-            bundle: bundle(&plan, created_at),
-            party,
-            folder,
-        };
+        let host = Host { bundle: bundle(&plan, created_at), party, folder };
         host.write_private("tls/tls.key", &tls.serialize_pem());
         host.write_private("keys/share.passphrase", "correct horse battery staple");
         host.enrol(&host.party);
@@ -181,16 +175,10 @@ fn only_an_agent_becomes_a_worker_and_never_its_own_reviewer() {
     };
     let (runner, agent) = (Host::new(PartyRole::Runner), Host::new(PartyRole::Agent));
     runner.assert_refused(&as_worker(&runner), "an agent of their own");
-    let both = Install {
-        reviewer: Some("codex".to_owned()),
-        ..as_worker(&agent)
-    };
+    let both = Install { reviewer: Some("codex".to_owned()), ..as_worker(&agent) };
     agent.assert_refused(&both, "an agent of their own");
 
-    let (arguments, public) = (
-        as_worker(&agent),
-        PublicFile::Bundle(Box::new(agent.bundle.clone())),
-    );
+    let (arguments, public) = (as_worker(&agent), PublicFile::Bundle(Box::new(agent.bundle.clone())));
     let installation = Installation::new(&arguments, &public).expect("its bundle");
     installation.write().expect("written");
     let next = installation.next_step();
@@ -206,13 +194,9 @@ fn only_an_agent_becomes_a_worker_and_never_its_own_reviewer() {
 #[test]
 fn a_brain_gets_its_repositories_and_its_port_but_no_signing_key() {
     let host = Host::new(PartyRole::Brain);
-    let with = |text| Install {
-        repository: vec![repository(text).expect("a repository")],
-        ..host.arguments()
-    };
+    let with = |text| Install { repository: vec![repository(text).expect("a repository")], ..host.arguments() };
     host.assert_refused(&with("web=/srv/web.git"), "no repository named web");
-    host.install_with(&with("shop=/srv/shop.git"))
-        .expect("installed");
+    host.install_with(&with("shop=/srv/shop.git")).expect("installed");
     let service: serde_json::Value = host.config("brain.toml");
     assert_eq!(service["repositories"]["shop"], "/srv/shop.git");
     assert_eq!(service["listen"]["clients"], "0.0.0.0:7950");
@@ -222,10 +206,7 @@ fn a_brain_gets_its_repositories_and_its_port_but_no_signing_key() {
 /// The journal begins only with the words of all persons. So no person waits for the beginning.
 #[test]
 fn tells_persons_to_agree_and_operators_to_start() {
-    for (role, command) in [
-        (PartyRole::Person, "found agree"),
-        (PartyRole::Operator, "found start"),
-    ] {
+    for (role, command) in [(PartyRole::Person, "found agree"), (PartyRole::Operator, "found start")] {
         let host = Host::new(role);
         let arguments = host.arguments();
         let public = PublicFile::Bundle(Box::new(host.bundle.clone()));
@@ -252,19 +233,13 @@ fn a_verifier_rejects_everything_until_its_source_is_known() {
     let text = host.text("verifier.toml");
     assert!(text.contains("next line.\nevaluators = []\n"), "{text}");
     assert!(text.contains("\n# source = "), "{text}");
-    let chosen = |text: &str| Install {
-        repository: vec![repository(text).expect("a repository")],
-        ..host.arguments()
-    };
+    let chosen = |text: &str| Install { repository: vec![repository(text).expect("a repository")], ..host.arguments() };
     let unknown = chosen("other=/srv/other.git");
     host.assert_refused(&unknown, "no repository named other");
     let installed = host.install_with(&chosen("shop=https://git.example/shop.git"));
     assert_eq!(installed.expect("installed").written, ["verifier.toml"]);
     let text = host.text("verifier.toml");
-    assert!(
-        text.contains("\nsource = \"https://git.example/shop.git\"\n"),
-        "{text}"
-    );
+    assert!(text.contains("\nsource = \"https://git.example/shop.git\"\n"), "{text}");
     assert!(!text.contains("evaluators"), "{text}");
 }
 
@@ -321,16 +296,10 @@ fn keeps_a_configuration_that_a_person_has_changed() {
 fn compares_the_fingerprint_without_blanks_and_capitals() {
     let host = Host::new(PartyRole::Operator);
     let fingerprint = host.bundle.fingerprint();
-    let given = |text: String| Install {
-        fingerprint: Some(text),
-        ..host.arguments()
-    };
+    let given = |text: String| Install { fingerprint: Some(text), ..host.arguments() };
     let wrong = given(format!("{fingerprint} 0"));
     host.assert_refused(&wrong, "the fingerprint is not the one");
-    let unconfirmed = Install {
-        fingerprint: None,
-        ..host.arguments()
-    };
+    let unconfirmed = Install { fingerprint: None, ..host.arguments() };
     host.assert_refused(&unconfirmed, "the fingerprint is not the one");
     let typed = fingerprint.replace(' ', "").to_uppercase();
     host.install_with(&given(typed)).expect("the same");
@@ -339,16 +308,10 @@ fn compares_the_fingerprint_without_blanks_and_capitals() {
 #[test]
 fn refuses_a_bundle_for_another_host() {
     let host = Host::new(PartyRole::Node);
-    let moved = Enrolment {
-        address: "192.0.2.2".to_owned(),
-        ..host.party.clone()
-    };
+    let moved = Enrolment { address: "192.0.2.2".to_owned(), ..host.party.clone() };
     host.enrol(&moved);
     host.assert_refused(&host.arguments(), "differs from what the root has signed");
-    let renamed = Enrolment {
-        name: "n9".to_owned(),
-        ..host.party.clone()
-    };
+    let renamed = Enrolment { name: "n9".to_owned(), ..host.party.clone() };
     host.enrol(&renamed);
     host.assert_refused(&host.arguments(), "it does not name node/n9");
     std::fs::remove_file(host.path("host.enrol")).expect("removed");
@@ -401,10 +364,7 @@ fn refuses_another_bundle_over_existing_data() {
 #[test]
 fn listens_where_the_operator_says() {
     let host = Host::new(PartyRole::Actuator);
-    let everywhere = Install {
-        listen: Some(Ipv4Addr::UNSPECIFIED.into()),
-        ..host.arguments()
-    };
+    let everywhere = Install { listen: Some(Ipv4Addr::UNSPECIFIED.into()), ..host.arguments() };
     host.install_with(&everywhere).expect("installed");
     let text = host.text("actuator.toml");
     assert!(text.contains("red = \"0.0.0.0:7700\""), "{text}");

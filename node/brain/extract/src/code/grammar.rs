@@ -74,15 +74,7 @@ pub(super) struct Rules {
 }
 
 /// These fields of a pattern bind nothing.
-const OUTSIDE_PATTERN: [&str; 7] = [
-    "type",
-    "value",
-    "right",
-    "size",
-    "parameters",
-    "condition",
-    "key",
-];
+const OUTSIDE_PATTERN: [&str; 7] = ["type", "value", "right", "size", "parameters", "condition", "key"];
 const COMMENTS: &[&str] = &["//", "/*", "* ", "*/", "@"];
 
 const RUST: Rules = Rules {
@@ -90,10 +82,7 @@ const RUST: Rules = Rules {
         (Class::Name, "identifier shorthand_field_identifier"),
         (Class::TypeName, "type_identifier"),
         (Class::Member, "field_identifier"),
-        (
-            Class::Scope,
-            "function_item function_signature_item closure_expression",
-        ),
+        (Class::Scope, "function_item function_signature_item closure_expression"),
         (Class::Namespace, "mod_item"),
         (
             Class::Pattern,
@@ -101,24 +90,15 @@ const RUST: Rules = Rules {
             mut_pattern reference_pattern or_pattern captured_pattern match_pattern",
         ),
         (Class::Import, "use_declaration extern_crate_declaration"),
-        (
-            Class::Opaque,
-            "line_comment block_comment string_literal raw_string_literal lifetime label",
-        ),
+        (Class::Opaque, "line_comment block_comment string_literal raw_string_literal lifetime label"),
     ],
     places: &[
-        (
-            Role::Defines(Function),
-            "function_item.name function_signature_item.name macro_definition.name",
-        ),
+        (Role::Defines(Function), "function_item.name function_signature_item.name macro_definition.name"),
         (
             Role::Defines(Type),
             "struct_item.name enum_item.name union_item.name trait_item.name type_item.name associated_type.name",
         ),
-        (
-            Role::Defines(Constant),
-            "const_item.name static_item.name enum_variant.name",
-        ),
+        (Role::Defines(Constant), "const_item.name static_item.name enum_variant.name"),
         (Role::Defines(Module), "mod_item.name"),
         (
             Role::Bound,
@@ -167,21 +147,12 @@ const GO: Rules = Rules {
         (Class::Name, "identifier"),
         (Class::TypeName, "type_identifier"),
         (Class::Member, "field_identifier"),
-        (
-            Class::Scope,
-            "function_declaration method_declaration func_literal",
-        ),
+        (Class::Scope, "function_declaration method_declaration func_literal"),
         (Class::Pattern, "expression_list"),
-        (
-            Class::Opaque,
-            "interpreted_string_literal raw_string_literal",
-        ),
+        (Class::Opaque, "interpreted_string_literal raw_string_literal"),
     ],
     places: &[
-        (
-            Role::Defines(Function),
-            "function_declaration.name method_declaration.name method_elem.name",
-        ),
+        (Role::Defines(Function), "function_declaration.name method_declaration.name method_elem.name"),
         (Role::Defines(Type), "type_spec.name type_alias.name"),
         (Role::Declared, "const_spec.name var_spec.name"),
         (
@@ -198,24 +169,15 @@ const GO: Rules = Rules {
 /// JavaScript, TypeScript and TSX. Each grammar has only some of these kinds.
 const SCRIPT: Rules = Rules {
     classes: &[
-        (
-            Class::Name,
-            "identifier shorthand_property_identifier shorthand_property_identifier_pattern import",
-        ),
+        (Class::Name, "identifier shorthand_property_identifier shorthand_property_identifier_pattern import"),
         (Class::TypeName, "type_identifier"),
-        (
-            Class::Member,
-            "property_identifier private_property_identifier",
-        ),
+        (Class::Member, "property_identifier private_property_identifier"),
         (
             Class::Scope,
             "function_declaration generator_function_declaration function_expression generator_function \
             arrow_function method_definition",
         ),
-        (
-            Class::Pattern,
-            "object_pattern array_pattern rest_pattern assignment_pattern object_assignment_pattern",
-        ),
+        (Class::Pattern, "object_pattern array_pattern rest_pattern assignment_pattern object_assignment_pattern"),
         (Class::Opaque, "string regex jsx_closing_element"),
     ],
     places: &[
@@ -230,32 +192,17 @@ const SCRIPT: Rules = Rules {
             type_alias_declaration.name enum_declaration.name",
         ),
         (Role::Defines(Module), "internal_module.name module.name"),
-        (
-            Role::Defines(Constant),
-            "enum_body.name enum_assignment.name",
-        ),
+        (Role::Defines(Constant), "enum_body.name enum_assignment.name"),
         (Role::Declared, "variable_declarator.name"),
-        (
-            Role::Assigned,
-            "assignment_expression.left pair.key field_definition.property public_field_definition.name",
-        ),
+        (Role::Assigned, "assignment_expression.left pair.key field_definition.property public_field_definition.name"),
         (
             Role::Bound,
             "formal_parameters required_parameter.pattern optional_parameter.pattern arrow_function.parameter \
             catch_clause.parameter for_in_statement.left pair_pattern.value function_expression.name",
         ),
-        (
-            Role::Used,
-            "member_expression.property import_specifier.name export_specifier.name",
-        ),
-        (
-            Role::Ignored,
-            "import_specifier.alias export_specifier.alias",
-        ),
-        (
-            Role::Imported,
-            "import_statement.source export_statement.source import_require_clause.source",
-        ),
+        (Role::Used, "member_expression.property import_specifier.name export_specifier.name"),
+        (Role::Ignored, "import_specifier.alias export_specifier.alias"),
+        (Role::Imported, "import_statement.source export_statement.source import_require_clause.source"),
     ],
     preamble: COMMENTS,
 };
@@ -264,23 +211,14 @@ const JAVA: Rules = Rules {
     classes: &[
         (Class::Name, "identifier"),
         (Class::TypeName, "type_identifier"),
-        (
-            Class::Scope,
-            "method_declaration constructor_declaration lambda_expression static_initializer",
-        ),
-        (
-            Class::Body,
-            "class_body interface_body enum_body annotation_type_body",
-        ),
+        (Class::Scope, "method_declaration constructor_declaration lambda_expression static_initializer"),
+        (Class::Body, "class_body interface_body enum_body annotation_type_body"),
         (Class::Pattern, "inferred_parameters"),
         (Class::Import, "import_declaration"),
         (Class::Opaque, "package_declaration string_literal"),
     ],
     places: &[
-        (
-            Role::Defines(Function),
-            "method_declaration.name annotation_type_element_declaration.name",
-        ),
+        (Role::Defines(Function), "method_declaration.name annotation_type_element_declaration.name"),
         (
             Role::Defines(Type),
             "class_declaration.name interface_declaration.name enum_declaration.name record_declaration.name \
@@ -294,10 +232,7 @@ const JAVA: Rules = Rules {
             lambda_expression.parameters instanceof_expression.name",
         ),
         (Role::Used, "method_invocation.name field_access.field"),
-        (
-            Role::Ignored,
-            "constructor_declaration.name element_value_pair.key",
-        ),
+        (Role::Ignored, "constructor_declaration.name element_value_pair.key"),
     ],
     preamble: COMMENTS,
 };
@@ -316,15 +251,9 @@ const C: Rules = Rules {
         (Class::Opaque, "string_literal preproc_params"),
     ],
     places: &[
-        (
-            Role::Defines(Function),
-            "function_definition.declarator preproc_function_def.name",
-        ),
+        (Role::Defines(Function), "function_definition.declarator preproc_function_def.name"),
         (Role::Defines(Type), "type_definition.declarator"),
-        (
-            Role::DefinesWithBody(Type),
-            "struct_specifier.name union_specifier.name enum_specifier.name",
-        ),
+        (Role::DefinesWithBody(Type), "struct_specifier.name union_specifier.name enum_specifier.name"),
         (Role::Defines(Constant), "preproc_def.name enumerator.name"),
         (Role::Declared, "declaration.declarator"),
         (Role::Bound, "parameter_declaration.declarator"),
@@ -356,10 +285,7 @@ impl Language {
     }
 
     pub(super) fn is_script(self) -> bool {
-        matches!(
-            self,
-            Language::JavaScript | Language::TypeScript | Language::Tsx
-        )
+        matches!(self, Language::JavaScript | Language::TypeScript | Language::Tsx)
     }
 
     pub(super) fn rules(self) -> &'static Rules {
@@ -381,12 +307,8 @@ impl Language {
 }
 
 /// Each entry of the lists, with its meaning.
-pub(super) fn entries<T: Copy>(
-    lists: &'static [(T, &'static str)],
-) -> impl Iterator<Item = (T, &'static str)> {
-    lists
-        .iter()
-        .flat_map(|(meaning, list)| list.split_whitespace().map(|it| (*meaning, it)))
+pub(super) fn entries<T: Copy>(lists: &'static [(T, &'static str)]) -> impl Iterator<Item = (T, &'static str)> {
+    lists.iter().flat_map(|(meaning, list)| list.split_whitespace().map(|it| (*meaning, it)))
 }
 
 fn table(grammar: &tree_sitter::Language, rules: &Rules) -> Vec<Kind> {
@@ -394,14 +316,10 @@ fn table(grammar: &tree_sitter::Language, rules: &Rules) -> Vec<Kind> {
     // An unknown name gets the number 0, which no node has.
     let number = |name| usize::from(grammar.id_for_node_kind(name, true));
     for (role, place) in entries(rules.places) {
-        let (parent, field) = place
-            .split_once('.')
-            .map_or((place, None), |it| (it.0, grammar.field_id_for_name(it.1)));
+        let (parent, field) = place.split_once('.').map_or((place, None), |it| (it.0, grammar.field_id_for_name(it.1)));
         kinds[number(parent)].places.push((field, role));
     }
-    let outside = OUTSIDE_PATTERN
-        .iter()
-        .filter_map(|it| grammar.field_id_for_name(it));
+    let outside = OUTSIDE_PATTERN.iter().filter_map(|it| grammar.field_id_for_name(it));
     let outside: Vec<_> = outside.map(|it| (Some(it), Role::Plain)).collect();
     for (class, name) in entries(rules.classes) {
         let kind = &mut kinds[number(name)];

@@ -8,28 +8,15 @@ use crate::parse_only;
 use crate::samples::{self, outline, read};
 
 fn names(read: &Extraction) -> String {
-    read.references
-        .iter()
-        .map(|it| it.name.as_str())
-        .collect::<Vec<_>>()
-        .join(" ")
+    read.references.iter().map(|it| it.name.as_str()).collect::<Vec<_>>().join(" ")
 }
 
 fn imports(read: &Extraction) -> String {
-    read.imports
-        .iter()
-        .map(|it| it.target.as_str())
-        .collect::<Vec<_>>()
-        .join(" ")
+    read.imports.iter().map(|it| it.target.as_str()).collect::<Vec<_>>().join(" ")
 }
 
 fn signature<'a>(read: &'a Extraction, name: &str) -> &'a str {
-    &read
-        .symbols
-        .iter()
-        .find(|it| it.name == name)
-        .unwrap()
-        .signature
+    &read.symbols.iter().find(|it| it.name == name).unwrap().signature
 }
 
 /// Compares symbols, used names and imports.
@@ -52,18 +39,8 @@ fn reads_rust() {
             "self/wire crate/store crate/store/Store crate/store/disk/load crate/store/all self super/up self/tests/inner",
         ],
     );
-    assert_eq!(
-        signature(&read, "open"),
-        "pub fn open( config: &Config, done: fn(), ) -> Mode"
-    );
-    assert_eq!(
-        read.references
-            .iter()
-            .find(|it| it.name == "Mode")
-            .unwrap()
-            .lines,
-        [11, 15]
-    );
+    assert_eq!(signature(&read, "open"), "pub fn open( config: &Config, done: fn(), ) -> Mode");
+    assert_eq!(read.references.iter().find(|it| it.name == "Mode").unwrap().lines, [11, 15]);
 }
 
 #[test]
@@ -77,10 +54,7 @@ fn reads_python() {
             "os/path ./sibling ../core/db/load ../core/db/Base star",
         ],
     );
-    assert_eq!(
-        signature(&read, "sell"),
-        "def sell(self, item: Item, count=LIMIT, *rest)"
-    );
+    assert_eq!(signature(&read, "sell"), "def sell(self, item: Item, count=LIMIT, *rest)");
 }
 
 #[test]
@@ -153,23 +127,13 @@ fn reads_c() {
             "stdio.h db/store.h",
         ],
     );
-    assert_eq!(
-        signature(&read, "shop_open"),
-        "static shop_t *shop_open(struct item *first)"
-    );
+    assert_eq!(signature(&read, "shop_open"), "static shop_t *shop_open(struct item *first)");
 }
 
 #[test]
 fn every_rule_names_a_kind_and_a_field_of_its_grammar() {
     use Language::*;
-    for family in [
-        &[Rust][..],
-        &[Python],
-        &[Go],
-        &[JavaScript, TypeScript, Tsx],
-        &[Java],
-        &[C],
-    ] {
+    for family in [&[Rust][..], &[Python], &[Go], &[JavaScript, TypeScript, Tsx], &[Java], &[C]] {
         let rules = family[0].rules();
         let places = entries(rules.places).map(|it| it.1);
         for entry in entries(rules.classes).map(|it| it.1).chain(places) {
@@ -189,11 +153,7 @@ fn a_syntax_error_degrades_the_file_and_keeps_the_rest() {
     for (path, source) in samples::CODE {
         let broken = read(path, format!("{source}) ] ) ?\n"));
         assert_eq!(broken.outcome, Outcome::Degraded, "{path}");
-        assert_eq!(
-            broken.reason,
-            format!("syntax error on line {}", source.lines().count() + 1),
-            "{path}"
-        );
+        assert_eq!(broken.reason, format!("syntax error on line {}", source.lines().count() + 1), "{path}");
         assert_eq!(broken.imports, read(path, source).imports, "{path}");
     }
 }

@@ -15,10 +15,7 @@ use crate::bounds::{self, TARGET_BYTES_MAX, line_after, one_line};
 const HEAD_BYTES_MAX: usize = 4096;
 /// A signature begins with its line, to include `export` or a type, unless the definition begins further right.
 const SIGNATURE_COLUMN_MAX: usize = 60;
-static UNKNOWN: Kind = Kind {
-    class: Class::Other,
-    places: Vec::new(),
-};
+static UNKNOWN: Kind = Kind { class: Class::Other, places: Vec::new() };
 
 /// A node on the path from the root to the cursor.
 #[derive(Clone, Copy)]
@@ -43,9 +40,7 @@ impl<'t> Scope<'t> {
     /// Ends the scope, and returns the names that are not its variables.
     fn end(&mut self) -> impl Iterator<Item = (&'t str, u32)> + use<'t> {
         let Scope { variables, pending } = std::mem::take(self);
-        pending
-            .into_iter()
-            .filter(move |it| !variables.contains_key(it.0))
+        pending.into_iter().filter(move |it| !variables.contains_key(it.0))
     }
 }
 
@@ -101,16 +96,12 @@ fn line(node: Node<'_>) -> u32 {
 
 /// The value that a declaration or an assignment gives.
 fn value(owner: Node<'_>) -> Option<Node<'_>> {
-    owner
-        .child_by_field_name("value")
-        .or_else(|| owner.child_by_field_name("right"))
+    owner.child_by_field_name("value").or_else(|| owner.child_by_field_name("right"))
 }
 
 impl<'t> Walk<'t> {
     fn kind(&self, node: Node<'_>) -> &'static Kind {
-        self.kinds
-            .get(usize::from(node.kind_id()))
-            .unwrap_or(&UNKNOWN)
+        self.kinds.get(usize::from(node.kind_id())).unwrap_or(&UNKNOWN)
     }
 
     /// The role of the cursor's node, and the node that gives it.
@@ -131,42 +122,26 @@ impl<'t> Walk<'t> {
         }
         let kind = self.kind(node);
         let (role, owner) = self.role(cursor).unwrap_or((Role::Plain, node));
-        let frame = Frame {
-            node,
-            kind,
-            role,
-            owner,
-        };
+        let frame = Frame { node, kind, role, owner };
         match (kind.class, role) {
             (_, Role::Imported) => {
                 let target = source(node, self.text).trim_matches(['"', '\'', '`', '<', '>']);
                 self.import(target.to_owned(), node);
             }
             (Class::Opaque, _) => {}
-            (_, Role::Assigned)
-                if self.assigns_function(owner) && node.kind() == "member_expression" =>
-            {
-                self.define(
-                    node.child_by_field_name("property")?,
-                    SymbolKind::Function,
-                    owner,
-                );
+            (_, Role::Assigned) if self.assigns_function(owner) && node.kind() == "member_expression" => {
+                self.define(node.child_by_field_name("property")?, SymbolKind::Function, owner);
             }
             (Class::Name | Class::TypeName | Class::Member, _) => self.name(frame),
             (Class::Import, _) => {
                 for target in imports::targets(node, self.text, &self.modules) {
-                    self.uses
-                        .extend(target.name.map(|it| (it, line(target.node))));
+                    self.uses.extend(target.name.map(|it| (it, line(target.node))));
                     self.import(target.path, target.node);
                 }
             }
             (Class::Namespace, _) if node.child_by_field_name("body").is_none() => {
-                let name =
-                    source(node.child_by_field_name("name")?, self.text).trim_start_matches("r#");
-                self.import(
-                    imports::from_file(format!("self/{name}"), &self.modules),
-                    node,
-                );
+                let name = source(node.child_by_field_name("name")?, self.text).trim_start_matches("r#");
+                self.import(imports::from_file(format!("self/{name}"), &self.modules), node);
             }
             _ => return Some(frame),
         }
@@ -177,12 +152,9 @@ impl<'t> Walk<'t> {
         match frame.kind.class {
             Class::Scope => self.functions += 1,
             Class::Body => self.bodies += 1,
-            Class::Namespace => self.modules.push(
-                frame
-                    .node
-                    .child_by_field_name("name")
-                    .map_or("", |it| source(it, self.text)),
-            ),
+            Class::Namespace => {
+                self.modules.push(frame.node.child_by_field_name("name").map_or("", |it| source(it, self.text)))
+            }
             _ => {}
         }
         self.path.push(frame);
@@ -203,22 +175,12 @@ impl<'t> Walk<'t> {
     }
 
     fn scope(&mut self) -> &mut Scope<'t> {
-        if self.functions > 0 {
-            &mut self.function
-        } else {
-            &mut self.file
-        }
+        if self.functions > 0 { &mut self.function } else { &mut self.file }
     }
 
     fn import(&mut self, target: String, node: Node<'_>) {
         if !target.is_empty() {
-            bounds::push(
-                &mut self.read.imports,
-                Import {
-                    target,
-                    line: line(node),
-                },
-            );
+            bounds::push(&mut self.read.imports, Import { target, line: line(node) });
         }
     }
 
@@ -227,14 +189,9 @@ impl<'t> Walk<'t> {
     }
 
     fn name(&mut self, frame: Frame<'t>) {
-        let Frame {
-            node, role, owner, ..
-        } = frame;
+        let Frame { node, role, owner, .. } = frame;
         let name = source(node, self.text).trim_start_matches("r#");
-        let (Some(before), Some(after)) = (
-            self.text.get(..node.start_byte()),
-            self.text.get(node.end_byte()..),
-        ) else {
+        let (Some(before), Some(after)) = (self.text.get(..node.start_byte()), self.text.get(node.end_byte()..)) else {
             return;
         };
         let is_call = after.starts_with('(') || after.starts_with("::<");
@@ -247,14 +204,10 @@ impl<'t> Walk<'t> {
             (Role::DefinesWithBody(kind), _) if owner.child_by_field_name("body").is_some() => {
                 self.define(node, kind, owner)
             }
-            (Role::Assigned, _) if self.assigns_function(owner) => {
-                self.define(node, SymbolKind::Function, owner)
-            }
+            (Role::Assigned, _) if self.assigns_function(owner) => self.define(node, SymbolKind::Function, owner),
             (Role::Used, _) | (_, Class::TypeName) => self.uses.push(used),
             // A pattern of Rust names constants and variants too.
-            (Role::Bound | Role::Token, _) if is_capital && self.language == Language::Rust => {
-                self.uses.push(used)
-            }
+            (Role::Bound | Role::Token, _) if is_capital && self.language == Language::Rust => self.uses.push(used),
             (Role::Bound, _) => self.bind(name, owner),
             (Role::Declared, _) => self.declare(name, frame),
             (Role::Token, _) if after.starts_with("::") && !is_call => {}
@@ -268,11 +221,7 @@ impl<'t> Walk<'t> {
             }
             // In `let a = a()` the call comes before the variable.
             _ if is_call => {
-                let is_local = self
-                    .function
-                    .variables
-                    .get(name)
-                    .is_some_and(|end| *end <= node.start_byte());
+                let is_local = self.function.variables.get(name).is_some_and(|end| *end <= node.start_byte());
                 self.uses.extend((!is_local).then_some(used));
             }
             _ => self.scope().pending.push(used),
@@ -281,25 +230,18 @@ impl<'t> Walk<'t> {
 
     fn bind(&mut self, name: &'t str, owner: Node<'_>) {
         // The variable of a loop or an arm is visible before its owner ends.
-        let end = owner
-            .child_by_field_name("body")
-            .map_or(owner.end_byte(), |it| it.start_byte());
+        let end = owner.child_by_field_name("body").map_or(owner.end_byte(), |it| it.start_byte());
         self.scope().variables.entry(name).or_insert(end);
     }
 
     fn declare(&mut self, name: &'t str, Frame { node, owner, .. }: Frame<'t>) {
         let is_field = self.bodies > 0 && !name.starts_with(char::is_uppercase);
-        if self.language.is_script()
-            && value(owner).is_some_and(|it| source(it, self.text).starts_with("require("))
-        {
+        if self.language.is_script() && value(owner).is_some_and(|it| source(it, self.text).starts_with("require(")) {
             self.uses.push((name, line(node)));
         } else if self.functions > 0 || is_field {
             self.bind(name, owner);
         } else if self.assigns_function(owner)
-            || self
-                .path
-                .last()
-                .is_some_and(|it| it.node.kind() == "function_declarator")
+            || self.path.last().is_some_and(|it| it.node.kind() == "function_declarator")
         {
             self.define(node, SymbolKind::Function, owner);
         } else {
@@ -312,12 +254,7 @@ impl<'t> Walk<'t> {
             return;
         }
         let end = owner.end_position();
-        let first = line_after(
-            owner
-                .start_position()
-                .row
-                .saturating_sub(self.preamble_lines(owner)),
-        );
+        let first = line_after(owner.start_position().row.saturating_sub(self.preamble_lines(owner)));
         // A directive of C includes its line break.
         let last = line_after(end.row.saturating_sub(usize::from(end.column == 0)));
         self.read.symbols.push(Symbol {
@@ -336,50 +273,23 @@ impl<'t> Walk<'t> {
         if left.len() > SIGNATURE_COLUMN_MAX || left.contains(['{', '(', ',', ';']) {
             return 0;
         }
-        let above = self.text.get(
-            self.text
-                .floor_char_boundary(end.saturating_sub(HEAD_BYTES_MAX))..end,
-        );
+        let above = self.text.get(self.text.floor_char_boundary(end.saturating_sub(HEAD_BYTES_MAX))..end);
         let beginnings = self.language.rules().preamble;
-        let belongs = |line: &&str| {
-            matches!(*line, "*" | "#") || beginnings.iter().any(|it| line.starts_with(it))
-        };
-        above
-            .unwrap_or_default()
-            .lines()
-            .rev()
-            .map(str::trim)
-            .take_while(belongs)
-            .count()
+        let belongs = |line: &&str| matches!(*line, "*" | "#") || beginnings.iter().any(|it| line.starts_with(it));
+        above.unwrap_or_default().lines().rev().map(str::trim).take_while(belongs).count()
     }
 
     fn signature(&self, name: Node<'_>, kind: SymbolKind, owner: Node<'_>) -> String {
         // Annotations can be longer than a signature.
-        let first = if source(owner, self.text).starts_with('@') {
-            name
-        } else {
-            owner
-        };
-        let start = if first.start_position().column <= SIGNATURE_COLUMN_MAX {
-            line_start(first)
-        } else {
-            first.start_byte()
-        };
-        let body = owner
-            .child_by_field_name("body")
-            .or_else(|| value(owner)?.child_by_field_name("body"));
-        let end = body
-            .filter(|it| it.start_byte() > name.start_byte())
-            .map(|it| it.start_byte());
-        let limit = self
-            .text
-            .floor_char_boundary(end.unwrap_or(owner.end_byte()).min(start + HEAD_BYTES_MAX));
+        let first = if source(owner, self.text).starts_with('@') { name } else { owner };
+        let start =
+            if first.start_position().column <= SIGNATURE_COLUMN_MAX { line_start(first) } else { first.start_byte() };
+        let body = owner.child_by_field_name("body").or_else(|| value(owner)?.child_by_field_name("body"));
+        let end = body.filter(|it| it.start_byte() > name.start_byte()).map(|it| it.start_byte());
+        let limit = self.text.floor_char_boundary(end.unwrap_or(owner.end_byte()).min(start + HEAD_BYTES_MAX));
         let head = self.text.get(start..limit).unwrap_or_default();
-        let head = if end.is_some() || kind == SymbolKind::Function {
-            head
-        } else {
-            head.lines().next().unwrap_or_default()
-        };
+        let head =
+            if end.is_some() || kind == SymbolKind::Function { head } else { head.lines().next().unwrap_or_default() };
         one_line(head.trim_end().trim_end_matches(['{', ':', ';']))
     }
 
@@ -388,31 +298,19 @@ impl<'t> Walk<'t> {
         for (name, line) in self.uses.into_iter().chain(self.file.end()) {
             names.entry(name).or_default().push(line);
         }
-        self.read.references = names
-            .into_iter()
-            .map(|(name, lines)| Reference {
-                name: name.to_owned(),
-                lines,
-            })
-            .collect();
+        self.read.references =
+            names.into_iter().map(|(name, lines)| Reference { name: name.to_owned(), lines }).collect();
         self.read
     }
 }
 
 fn line_start(node: Node<'_>) -> usize {
-    node.start_byte()
-        .saturating_sub(node.start_position().column)
+    node.start_byte().saturating_sub(node.start_position().column)
 }
 
 /// `a` for text that begins with `("a")`.
 fn quoted_argument(call: &str) -> Option<&str> {
     let call = &call[..call.floor_char_boundary(TARGET_BYTES_MAX)];
-    let (argument, rest) = call
-        .strip_prefix('(')?
-        .trim_start()
-        .strip_prefix(['"', '\''])?
-        .split_once(['"', '\''])?;
-    rest.trim_start()
-        .starts_with([')', ','])
-        .then_some(argument)
+    let (argument, rest) = call.strip_prefix('(')?.trim_start().strip_prefix(['"', '\''])?.split_once(['"', '\''])?;
+    rest.trim_start().starts_with([')', ',']).then_some(argument)
 }

@@ -33,16 +33,11 @@ impl Extractor for Faulty {
             "hang" => loop {
                 std::thread::park();
             },
-            "raw" => (&self.0)
-                .write_all(bytes)
-                .and_then(|()| report("sent".to_owned())),
+            "raw" => (&self.0).write_all(bytes).and_then(|()| report("sent".to_owned())),
             "id" => report(std::process::id().to_string()),
             "lie" => Ok(Extraction {
                 symbols: vec![section("kept", 1, 99), section("outside", 99, 99)],
-                imports: vec![Import {
-                    target: "two\nlines".to_owned(),
-                    line: 1,
-                }],
+                imports: vec![Import { target: "two\nlines".to_owned(), line: 1 }],
                 ..Extraction::empty(Outcome::Ingested, "a\u{1b}\n".repeat(999))
             }),
             #[cfg(target_os = "linux")]
@@ -57,10 +52,7 @@ fn parsers_after(setup: &'static str) -> Parsers {
     Parsers::new(move || {
         let mut command = Command::new("/bin/sh");
         let script = format!("{setup} \"$0\" --exact {CHILD} as-child 3>&1 >/dev/null");
-        command
-            .env("SECRET", "1")
-            .args(["-c", &script])
-            .arg(std::env::current_exe().unwrap());
+        command.env("SECRET", "1").args(["-c", &script]).arg(std::env::current_exe().unwrap());
         command
     })
 }
@@ -75,18 +67,11 @@ fn child_id(parsers: &Parsers) -> Pid {
 
 /// Returns when the child has ended, and leaves its exit status to the pool.
 fn await_end(child: Pid) {
-    waitid(
-        WaitId::Pid(child),
-        WaitIdOptions::EXITED | WaitIdOptions::NOWAIT,
-    )
-    .unwrap();
+    waitid(WaitId::Pid(child), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT).unwrap();
 }
 
 fn assert_reads_every_format(parsers: &Parsers) {
-    let mut files: Vec<_> = samples::CODE
-        .iter()
-        .map(|(path, text)| (*path, Vec::from(*text)))
-        .collect();
+    let mut files: Vec<_> = samples::CODE.iter().map(|(path, text)| (*path, Vec::from(*text))).collect();
     files.extend([
         ("a.md", samples::MARKDOWN.repeat(500).into_bytes()),
         ("a.json", samples::JSON.into()),
@@ -97,11 +82,7 @@ fn assert_reads_every_format(parsers: &Parsers) {
         ("c.pdf", vec![b'a'; 200_000]),
     ]);
     for (path, bytes) in files {
-        assert_eq!(
-            parsers.extract(path, &bytes).unwrap(),
-            read(path, &bytes),
-            "{path}"
-        );
+        assert_eq!(parsers.extract(path, &bytes).unwrap(), read(path, &bytes), "{path}");
     }
 }
 
@@ -128,18 +109,11 @@ fn a_crash_or_an_invalid_reply_fails_only_its_file() {
     let parsers = parsers();
     for (path, bytes, reason) in [
         ("crash", &b"a"[..], "the parser crashed"),
-        (
-            "raw",
-            b"\xff\xff\xff\xff",
-            "the parser gave an invalid reply",
-        ),
+        ("raw", b"\xff\xff\xff\xff", "the parser gave an invalid reply"),
         ("raw", b"\0\0\0\x01\xff", "the parser gave an invalid reply"),
     ] {
         let before = child_id(&parsers);
-        assert_eq!(
-            parsers.extract(path, bytes).unwrap(),
-            Extraction::empty(Outcome::Failed, reason)
-        );
+        assert_eq!(parsers.extract(path, bytes).unwrap(), Extraction::empty(Outcome::Failed, reason));
         assert_ne!(child_id(&parsers), before);
     }
 }
@@ -175,11 +149,7 @@ fn a_child_that_dies_while_idle_fails_no_file() {
 fn the_parent_bounds_a_reply() {
     let read = parsers().extract("lie", b"one\ntwo\n").unwrap();
     assert_eq!(
-        (
-            read.outcome,
-            samples::outline(&read).as_str(),
-            read.imports.len()
-        ),
+        (read.outcome, samples::outline(&read).as_str(), read.imports.len()),
         (Outcome::Degraded, "Section kept 1-2", 0)
     );
 }
@@ -189,19 +159,10 @@ fn a_child_that_cannot_start_is_an_error() {
     let folder = tempfile::tempdir().unwrap();
     let program = folder.path().join("missing");
     let missing = Parsers::new(move || Command::new(&program));
-    assert_eq!(
-        missing.extract("a.rs", b"a").unwrap_err().kind(),
-        io::ErrorKind::NotFound
-    );
+    assert_eq!(missing.extract("a.rs", b"a").unwrap_err().kind(), io::ErrorKind::NotFound);
     assert!(missing.extract("a.rs", b"").is_ok());
-    let error = parsers_after("echo no such command >&2; exit 2;")
-        .extract("a.rs", b"a")
-        .unwrap_err()
-        .to_string();
-    assert!(
-        error.starts_with("cannot start the parser") && error.ends_with("no such command"),
-        "{error}"
-    );
+    let error = parsers_after("echo no such command >&2; exit 2;").extract("a.rs", b"a").unwrap_err().to_string();
+    assert!(error.starts_with("cannot start the parser") && error.ends_with("no such command"), "{error}");
 }
 
 #[cfg(target_os = "linux")]
@@ -222,20 +183,10 @@ mod linux {
             ("write", File::create(format!("{folder}/new")).is_ok()),
             ("socket", UnixDatagram::unbound().is_ok()),
             ("start", Command::new("/bin/true").status().is_ok()),
-            (
-                "allocate",
-                std::hint::black_box(&mut Vec::<u8>::new())
-                    .try_reserve(2 << 30)
-                    .is_ok(),
-            ),
+            ("allocate", std::hint::black_box(&mut Vec::<u8>::new()).try_reserve(2 << 30).is_ok()),
             ("secret", std::env::vars().any(|it| it.0 == "SECRET")),
         ];
-        attempts
-            .iter()
-            .filter(|it| it.1)
-            .map(|it| it.0)
-            .collect::<Vec<_>>()
-            .join(" ")
+        attempts.iter().filter(|it| it.1).map(|it| it.0).collect::<Vec<_>>().join(" ")
     }
 
     fn folder() -> tempfile::TempDir {
@@ -249,18 +200,9 @@ mod linux {
         let (parsers, folder) = (parsers(), folder());
         let path = folder.path().to_str().unwrap();
         assert!(allowed(path).starts_with("compute read write socket start"));
-        assert_eq!(
-            parsers.extract("probe", path.as_bytes()).unwrap().reason,
-            "compute"
-        );
+        assert_eq!(parsers.extract("probe", path.as_bytes()).unwrap().reason, "compute");
         // An old kernel has no Landlock.
-        assert!(
-            parsers
-                .missing_protections()
-                .unwrap()
-                .iter()
-                .all(|it| *it == Protection::Files)
-        );
+        assert!(parsers.missing_protections().unwrap().iter().all(|it| *it == Protection::Files));
     }
 
     #[test]
@@ -272,20 +214,10 @@ mod linux {
             let missing = crate::sandbox::restrict(crate::pdf::program());
             (missing, fs::read_dir("/usr/lib").is_ok(), allowed(path))
         };
-        let (missing, has_libraries, allowed) =
-            std::thread::scope(|scope| scope.spawn(confined).join().unwrap());
+        let (missing, has_libraries, allowed) = std::thread::scope(|scope| scope.spawn(confined).join().unwrap());
         assert!(has_libraries);
-        assert_eq!(
-            allowed.contains("read"),
-            missing.contains(&Protection::Files),
-            "{allowed}"
-        );
-        assert!(
-            !["write", "socket", "start"]
-                .iter()
-                .any(|it| allowed.contains(it)),
-            "{allowed}"
-        );
+        assert_eq!(allowed.contains("read"), missing.contains(&Protection::Files), "{allowed}");
+        assert!(!["write", "socket", "start"].iter().any(|it| allowed.contains(it)), "{allowed}");
     }
 
     #[test]
@@ -293,14 +225,7 @@ mod linux {
         let parsers = parsers();
         let child = child_id(&parsers);
         let mut process = super::super::lock(&parsers.idle).pop().unwrap();
-        send(
-            &mut process,
-            &Job {
-                path: "hang",
-                bytes: b"a",
-            },
-        )
-        .unwrap();
+        send(&mut process, &Job { path: "hang", bytes: b"a" }).unwrap();
         drop(parsers);
         await_end(child);
         assert!(!process.is_running());

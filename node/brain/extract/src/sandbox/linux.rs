@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use landlock::{
-    ABI, Access, AccessFs, Ruleset, RulesetAttr, RulesetCreatedAttr, RulesetError, RulesetStatus,
-    path_beneath_rules,
+    ABI, Access, AccessFs, Ruleset, RulesetAttr, RulesetCreatedAttr, RulesetError, RulesetStatus, path_beneath_rules,
 };
 use seccompiler::{
-    BackendError, BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition,
-    SeccompFilter, SeccompRule,
+    BackendError, BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter,
+    SeccompRule,
 };
 
 /// What `pdftotext` reads: libraries, and the tables of encodings.
@@ -86,9 +85,7 @@ const OPENING: &[(i64, u8)] = &[
 
 /// Returns whether the kernel enforces the rules. The filter covers the rights that the first Landlock lacks.
 pub(super) fn restrict_files(program: Option<&Path>) -> Result<bool, RulesetError> {
-    let readable = program
-        .into_iter()
-        .flat_map(|it| PROGRAM_FILES.into_iter().map(Path::new).chain([it]));
+    let readable = program.into_iter().flat_map(|it| PROGRAM_FILES.into_iter().map(Path::new).chain([it]));
     let status = Ruleset::default()
         .handle_access(AccessFs::from_all(ABI::V3))?
         .create()?
@@ -103,37 +100,20 @@ pub(super) fn restrict_calls(runs_program: bool) -> Result<(), seccompiler::Erro
 
 fn filter(runs_program: bool) -> Result<BpfProgram, BackendError> {
     let only_if = |argument, comparison, value: i32| {
-        let condition = SeccompCondition::new(
-            argument,
-            SeccompCmpArgLen::Dword,
-            comparison,
-            value.unsigned_abs().into(),
-        )?;
+        let condition =
+            SeccompCondition::new(argument, SeccompCmpArgLen::Dword, comparison, value.unsigned_abs().into())?;
         SeccompRule::new(vec![condition]).map(|it| vec![it])
     };
     let mut allowed: BTreeMap<_, _> = COMPUTING.iter().map(|it| (*it, Vec::new())).collect();
     // The higher commands can direct signals at other processes.
-    allowed.insert(
-        libc::SYS_fcntl,
-        only_if(1, SeccompCmpOp::Le, libc::F_GETFL)?,
-    );
+    allowed.insert(libc::SYS_fcntl, only_if(1, SeccompCmpOp::Le, libc::F_GETFL)?);
     if runs_program {
         allowed.extend(LOADING.iter().map(|it| (*it, Vec::new())));
-        let writing =
-            (libc::O_WRONLY | libc::O_RDWR | libc::O_CREAT | libc::O_TRUNC).unsigned_abs();
+        let writing = (libc::O_WRONLY | libc::O_RDWR | libc::O_CREAT | libc::O_TRUNC).unsigned_abs();
         for (call, flags) in OPENING {
-            allowed.insert(
-                *call,
-                only_if(*flags, SeccompCmpOp::MaskedEq(writing.into()), 0)?,
-            );
+            allowed.insert(*call, only_if(*flags, SeccompCmpOp::MaskedEq(writing.into()), 0)?);
         }
     }
     let refused = SeccompAction::Errno(libc::EPERM.unsigned_abs());
-    SeccompFilter::new(
-        allowed,
-        refused,
-        SeccompAction::Allow,
-        std::env::consts::ARCH.try_into()?,
-    )?
-    .try_into()
+    SeccompFilter::new(allowed, refused, SeccompAction::Allow, std::env::consts::ARCH.try_into()?)?.try_into()
 }

@@ -80,21 +80,13 @@ impl Bench<'_> {
     ///
     /// # Errors
     /// [`Error::Invalid`] if a clone has no task, or if both share one. Failures of `rg` and of an ingest.
-    pub fn quality(
-        &self,
-        name: &str,
-        count: usize,
-        unrelated: Option<&Bench<'_>>,
-    ) -> Result<Run, Error> {
+    pub fn quality(&self, name: &str, count: usize, unrelated: Option<&Bench<'_>>) -> Result<Run, Error> {
         let tasks = tasks::newest(self.repository, self.head, count)?;
         let foreign = match unrelated {
             Some(other) => tasks::newest(other.repository, other.head, count)?,
             None => Vec::new(),
         };
-        if let Some(shared) = foreign
-            .first()
-            .filter(|it| self.repository.resolve(&it.commit.to_string()).is_ok())
-        {
+        if let Some(shared) = foreign.first().filter(|it| self.repository.resolve(&it.commit.to_string()).is_ok()) {
             return Err(Error::Invalid(format!(
                 "{name} and the unrelated clone both have the commit {}: name another project",
                 shared.commit
@@ -104,24 +96,11 @@ impl Bench<'_> {
         let (mut previous, mut asked) = (None, BTreeSet::new());
         for (done, task) in tasks.iter().enumerate() {
             (self.progress)(done, tasks.len());
-            let snapshot = self
-                .ingest(task.parent, &Paths::all(), previous.as_ref())?
-                .0;
-            ripgrep.copy(
-                self.repository,
-                snapshot.files().iter().filter(|it| is_source(&it.path)),
-            )?;
-            let view = View {
-                repository: self.repository,
-                snapshot: &snapshot,
-                generation: 1,
-                extractor: self.extractor,
-            };
-            let exam = Exam {
-                view,
-                task,
-                ripgrep: &ripgrep,
-            };
+            let snapshot = self.ingest(task.parent, &Paths::all(), previous.as_ref())?.0;
+            ripgrep.copy(self.repository, snapshot.files().iter().filter(|it| is_source(&it.path)))?;
+            let view =
+                View { repository: self.repository, snapshot: &snapshot, generation: 1, extractor: self.extractor };
+            let exam = Exam { view, task, ripgrep: &ripgrep };
             samples.push(exam.subject()?);
             samples.extend(exam.impact()?);
             if let Some(previous) = &previous {
@@ -133,12 +112,7 @@ impl Bench<'_> {
             previous = Some(snapshot);
         }
         let files = previous.map_or(0, |it| it.files().len());
-        Ok(Run {
-            name: name.to_owned(),
-            commit: self.head.to_string(),
-            files,
-            samples,
-        })
+        Ok(Run { name: name.to_owned(), commit: self.head.to_string(), files, samples })
     }
 }
 
@@ -152,11 +126,7 @@ struct Exam<'a> {
 impl Exam<'_> {
     fn first_sources(&self, ranking: Vec<(FileId, u32)>, count: usize) -> Vec<String> {
         let paths = ranking.into_iter().map(|it| self.view.path(it.0));
-        paths
-            .filter(|it| is_source(it))
-            .take(count)
-            .map(str::to_owned)
-            .collect()
+        paths.filter(|it| is_source(it)).take(count).map(str::to_owned).collect()
     }
 
     fn best(&self, words: &str, weights: &Weights) -> Result<Vec<String>, Error> {
@@ -164,10 +134,7 @@ impl Exam<'_> {
     }
 
     fn seek(&self, question: Question, words: &str, expected: &[String]) -> Result<Sample, Error> {
-        let answer = self.view.seek(&Seek {
-            words: words.to_owned(),
-            limit: Some(SEEK_FILES),
-        })?;
+        let answer = self.view.seek(&Seek { words: words.to_owned(), limit: Some(SEEK_FILES) })?;
         let found = self.best(words, &Weights::MIXED)?;
         let is_right = match answer.verdict {
             Verdict::Abstain => expected.is_empty(),
@@ -183,22 +150,14 @@ impl Exam<'_> {
             score: is_right.into(),
             baseline: None,
             ripgrep: None,
-            is_shown: answer
-                .hits
-                .iter()
-                .any(|it| expected.contains(&it.anchor.path)),
+            is_shown: answer.hits.iter().any(|it| expected.contains(&it.anchor.path)),
             is_findable: false,
         })
     }
 
     fn subject(&self) -> Result<Sample, Error> {
-        let Task {
-            subject, modified, ..
-        } = self.task;
-        let by_words = self
-            .best(subject, &Weights::BM25)?
-            .iter()
-            .any(|it| modified.contains(it));
+        let Task { subject, modified, .. } = self.task;
+        let by_words = self.best(subject, &Weights::BM25)?.iter().any(|it| modified.contains(it));
         let by_matches = self
             .ripgrep
             .ranking(subject)?
@@ -217,12 +176,7 @@ impl Exam<'_> {
         let snapshot = self.view.snapshot;
         for name in words::identifiers(&self.task.subject).filter(|it| words::is_compound(it)) {
             for file in snapshot.definitions(name)? {
-                if snapshot
-                    .extraction(file)?
-                    .symbols
-                    .iter()
-                    .any(|it| it.name == name)
-                {
+                if snapshot.extraction(file)?.symbols.iter().any(|it| it.name == name) {
                     return Ok(true);
                 }
             }
@@ -234,35 +188,17 @@ impl Exam<'_> {
     fn impact(&self) -> Result<Option<Sample>, Error> {
         let (commit, mut expected) = (self.task.commit.to_string(), self.task.modified.clone());
         let input = expected.remove(snapshot::slot(&commit, expected.len()));
-        let Some(file) = self
-            .view
-            .snapshot
-            .find(&input)
-            .filter(|_| !expected.is_empty())
-        else {
+        let Some(file) = self.view.snapshot.find(&input).filter(|_| !expected.is_empty()) else {
             return Ok(None);
         };
-        let related = |weights| {
-            Ok::<_, Error>(self.first_sources(self.view.related(file, weights)?, IMPACT_FILES))
-        };
-        let recall = |found: &[String]| {
-            expected.iter().filter(|it| found.contains(it)).count() as f64 / expected.len() as f64
-        };
-        let verdict = self
-            .view
-            .impact(&Impact {
-                target: input.clone(),
-                limit: Some(1),
-            })?
-            .verdict;
+        let related = |weights| Ok::<_, Error>(self.first_sources(self.view.related(file, weights)?, IMPACT_FILES));
+        let recall =
+            |found: &[String]| expected.iter().filter(|it| found.contains(it)).count() as f64 / expected.len() as f64;
+        let verdict = self.view.impact(&Impact { target: input.clone(), limit: Some(1) })?.verdict;
         let found = related(&Weights::MIXED)?;
         Ok(Some(Sample {
             question: Question::Impact,
-            score: if verdict == Verdict::Abstain {
-                0.0
-            } else {
-                recall(&found)
-            },
+            score: if verdict == Verdict::Abstain { 0.0 } else { recall(&found) },
             baseline: Some(recall(&related(&Weights::CO_CHANGE)?)),
             commit,
             input,
@@ -276,18 +212,9 @@ impl Exam<'_> {
     }
 
     /// Asks for functions and types of the `previous` snapshot that no source file has any more.
-    fn deleted(
-        &self,
-        previous: &Snapshot,
-        asked: &mut BTreeSet<String>,
-    ) -> Result<Vec<Sample>, Error> {
+    fn deleted(&self, previous: &Snapshot, asked: &mut BTreeSet<String>) -> Result<Vec<Sample>, Error> {
         let (snapshot, mut samples) = (self.view.snapshot, Vec::new());
-        for (id, file) in previous
-            .files()
-            .iter()
-            .enumerate()
-            .filter(|it| is_source(&it.1.path))
-        {
+        for (id, file) in previous.files().iter().enumerate().filter(|it| is_source(&it.1.path)) {
             let kept = match snapshot.find(&file.path) {
                 Some(now) if snapshot.files()[now].blob == file.blob => continue,
                 Some(now) => snapshot.extraction(now)?.symbols,

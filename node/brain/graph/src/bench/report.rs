@@ -25,50 +25,26 @@ pub struct Gate {
 impl Gate {
     pub(super) fn new(measure: &str, target: &str, result: Option<(String, bool)>) -> Gate {
         let (measured, met) = result.unzip();
-        Gate {
-            measure: measure.to_owned(),
-            measured: measured.unwrap_or_default(),
-            target: target.to_owned(),
-            met,
-        }
+        Gate { measure: measure.to_owned(), measured: measured.unwrap_or_default(), target: target.to_owned(), met }
     }
 }
 
 /// Prints the gates as a Markdown table.
 pub(super) fn write_gates(f: &mut fmt::Formatter<'_>, gates: &[Gate]) -> fmt::Result {
     let row = |it: &Gate| {
-        let state = it
-            .met
-            .map_or("not measured", |met| if met { "met" } else { "missed" });
-        [&it.measure, &it.measured, &it.target, state]
-            .map(str::to_owned)
-            .to_vec()
+        let state = it.met.map_or("not measured", |met| if met { "met" } else { "missed" });
+        [&it.measure, &it.measured, &it.target, state].map(str::to_owned).to_vec()
     };
-    write_table(
-        f,
-        &["gate", "measured", "target", "result"],
-        gates.iter().map(row).collect(),
-    )
+    write_table(f, &["gate", "measured", "target", "result"], gates.iter().map(row).collect())
 }
 
-pub(super) fn write_table(
-    f: &mut fmt::Formatter<'_>,
-    headings: &[&str],
-    mut rows: Vec<Vec<String>>,
-) -> fmt::Result {
+pub(super) fn write_table(f: &mut fmt::Formatter<'_>, headings: &[&str], mut rows: Vec<Vec<String>>) -> fmt::Result {
     rows.insert(0, headings.iter().map(|it| (*it).to_owned()).collect());
-    let widths: Vec<usize> = (0..headings.len())
-        .map(|at| {
-            rows.iter()
-                .map(|it| it[at].chars().count())
-                .fold(3, usize::max)
-        })
-        .collect();
+    let widths: Vec<usize> =
+        (0..headings.len()).map(|at| rows.iter().map(|it| it[at].chars().count()).fold(3, usize::max)).collect();
     rows.insert(1, widths.iter().map(|it| "-".repeat(*it)).collect());
     for row in rows {
-        row.iter()
-            .zip(&widths)
-            .try_for_each(|(cell, width)| write!(f, "| {cell:width$} "))?;
+        row.iter().zip(&widths).try_for_each(|(cell, width)| write!(f, "| {cell:width$} "))?;
         writeln!(f, "|")?;
     }
     Ok(())
@@ -98,75 +74,35 @@ type Samples<'a> = [&'a Sample];
 type Measure = (&'static str, fn(&Samples<'_>) -> Option<Estimate>);
 
 const MEASURES: [Measure; 17] = [
-    ("seek: ripgrep", |all| {
-        share(asked(all, Question::Subject).filter_map(|it| Some(it.ripgrep? == 1.0)))
-    }),
-    ("seek: BM25", |all| {
-        share(asked(all, Question::Subject).map(|it| it.baseline == Some(1.0)))
-    }),
-    ("seek: brain", |all| {
-        share(asked(all, Question::Subject).map(is_hit))
-    }),
+    ("seek: ripgrep", |all| share(asked(all, Question::Subject).filter_map(|it| Some(it.ripgrep? == 1.0)))),
+    ("seek: BM25", |all| share(asked(all, Question::Subject).map(|it| it.baseline == Some(1.0)))),
+    ("seek: brain", |all| share(asked(all, Question::Subject).map(is_hit))),
     ("seek: brain minus BM25", |all| lead(all, Question::Subject)),
-    ("seek: brain, among files of all kinds", |all| {
-        share(asked(all, Question::Subject).map(|it| it.is_shown))
-    }),
-    ("seek: brain abstains", |all| {
-        share(asked(all, Question::Subject).map(abstains))
-    }),
+    ("seek: brain, among files of all kinds", |all| share(asked(all, Question::Subject).map(|it| it.is_shown))),
+    ("seek: brain abstains", |all| share(asked(all, Question::Subject).map(abstains))),
     ("findable: ripgrep", |all| {
-        share(
-            all.iter()
-                .filter(|it| it.is_findable)
-                .filter_map(|it| Some(it.ripgrep? == 1.0)),
-        )
+        share(all.iter().filter(|it| it.is_findable).filter_map(|it| Some(it.ripgrep? == 1.0)))
     }),
-    ("findable: BM25", |all| {
-        share(
-            all.iter()
-                .filter(|it| it.is_findable)
-                .map(|it| it.baseline == Some(1.0)),
-        )
-    }),
+    ("findable: BM25", |all| share(all.iter().filter(|it| it.is_findable).map(|it| it.baseline == Some(1.0)))),
     ("findable: brain", findable),
-    ("impact: co-change", |all| {
-        mean(asked(all, Question::Impact).filter_map(|it| it.baseline))
-    }),
-    ("impact: brain", |all| {
-        mean(asked(all, Question::Impact).map(|it| it.score))
-    }),
-    ("impact: brain minus co-change", |all| {
-        lead(all, Question::Impact)
-    }),
-    ("abstains: deleted symbols", |all| {
-        share(asked(all, Question::Deleted).map(abstains))
-    }),
-    ("abstains: unrelated subjects", |all| {
-        share(asked(all, Question::Unrelated).map(abstains))
-    }),
-    ("act: of all questions", |all| {
-        share(seeks(all).map(|it| it.verdict == Verdict::Act))
-    }),
+    ("impact: co-change", |all| mean(asked(all, Question::Impact).filter_map(|it| it.baseline))),
+    ("impact: brain", |all| mean(asked(all, Question::Impact).map(|it| it.score))),
+    ("impact: brain minus co-change", |all| lead(all, Question::Impact)),
+    ("abstains: deleted symbols", |all| share(asked(all, Question::Deleted).map(abstains))),
+    ("abstains: unrelated subjects", |all| share(asked(all, Question::Unrelated).map(abstains))),
+    ("act: of all questions", |all| share(seeks(all).map(|it| it.verdict == Verdict::Act))),
     ("wrong act: of all questions", wrong_acts),
     ("wrong act: of the act answers", |all| {
-        share(
-            seeks(all)
-                .filter(|it| it.verdict == Verdict::Act)
-                .map(is_wrong_act),
-        )
+        share(seeks(all).filter(|it| it.verdict == Verdict::Act).map(is_wrong_act))
     }),
 ];
 
 fn asked<'a>(all: &'a Samples<'a>, question: Question) -> impl Iterator<Item = &'a Sample> {
-    all.iter()
-        .copied()
-        .filter(move |it| it.question == question)
+    all.iter().copied().filter(move |it| it.question == question)
 }
 
 fn seeks<'a>(all: &'a Samples<'a>) -> impl Iterator<Item = &'a Sample> {
-    all.iter()
-        .copied()
-        .filter(|it| it.question != Question::Impact)
+    all.iter().copied().filter(|it| it.question != Question::Impact)
 }
 
 fn is_hit(sample: &Sample) -> bool {
@@ -198,52 +134,23 @@ impl Report {
     /// Judges `runs`. `earlier` has the runs of another build, if there are any.
     pub fn new(runs: Vec<Run>, earlier: &[Run]) -> Report {
         let all: Vec<&Sample> = runs.iter().flat_map(|it| &it.samples).collect();
-        let mut columns: Vec<Vec<&Sample>> =
-            runs.iter().map(|it| it.samples.iter().collect()).collect();
+        let mut columns: Vec<Vec<&Sample>> = runs.iter().map(|it| it.samples.iter().collect()).collect();
         columns.extend((runs.len() > 1).then(|| all.clone()));
-        let row = |(measure, estimate): Measure| Row {
-            measure,
-            estimates: columns.iter().map(|it| estimate(it)).collect(),
-        };
+        let row =
+            |(measure, estimate): Measure| Row { measure, estimates: columns.iter().map(|it| estimate(it)).collect() };
         let rows = MEASURES.map(row).into();
 
         // Sums of fractions are not exact.
-        let at_least = |it: Option<Estimate>, bound: f64| {
-            it.map(|it| (it.to_string(), it.value >= bound - 1e-9))
-        };
+        let at_least = |it: Option<Estimate>, bound: f64| it.map(|it| (it.to_string(), it.value >= bound - 1e-9));
         let tasks = asked(&all, Question::Subject).count();
         let unfindable = asked(&all, Question::Deleted).chain(asked(&all, Question::Unrelated));
         let mut gates = vec![
-            Gate::new(
-                "tasks",
-                "at least 200",
-                Some((tasks.to_string(), tasks >= 200)),
-            ),
-            Gate::new(
-                "findable, top five",
-                "at least 90",
-                at_least(findable(&all), 90.0),
-            ),
-            Gate::new(
-                "abstains when unfindable",
-                "at least 95",
-                at_least(share(unfindable.map(abstains)), 95.0),
-            ),
-            Gate::new(
-                "act on wrong ground",
-                "at most 1",
-                wrong_acts(&all).map(|it| (it.to_string(), it.value <= 1.0)),
-            ),
-            Gate::new(
-                "seek minus BM25",
-                "at least 5",
-                at_least(lead(&all, Question::Subject), 5.0),
-            ),
-            Gate::new(
-                "impact minus co-change",
-                "at least 3",
-                at_least(lead(&all, Question::Impact), 3.0),
-            ),
+            Gate::new("tasks", "at least 200", Some((tasks.to_string(), tasks >= 200))),
+            Gate::new("findable, top five", "at least 90", at_least(findable(&all), 90.0)),
+            Gate::new("abstains when unfindable", "at least 95", at_least(share(unfindable.map(abstains)), 95.0)),
+            Gate::new("act on wrong ground", "at most 1", wrong_acts(&all).map(|it| (it.to_string(), it.value <= 1.0))),
+            Gate::new("seek minus BM25", "at least 5", at_least(lead(&all, Question::Subject), 5.0)),
+            Gate::new("impact minus co-change", "at least 3", at_least(lead(&all, Question::Impact), 3.0)),
         ];
         gates.extend(regressions(&all, earlier));
         Report { gates, rows, runs }
@@ -252,22 +159,14 @@ impl Report {
 
 /// Compares the questions that both builds were asked. A loss is significant if its whole interval is below zero.
 fn regressions(all: &Samples<'_>, earlier: &[Run]) -> Vec<Gate> {
-    let earlier: BTreeMap<_, _> = earlier
-        .iter()
-        .flat_map(|it| &it.samples)
-        .map(|it| ((it.question, &it.commit, &it.input), it))
-        .collect();
+    let earlier: BTreeMap<_, _> =
+        earlier.iter().flat_map(|it| &it.samples).map(|it| ((it.question, &it.commit, &it.input), it)).collect();
     let gate = |name: &str, questions: &[Question], score: fn(&Sample) -> f64| {
         let asked = all.iter().filter(|it| questions.contains(&it.question));
-        let gain = mean(asked.filter_map(|it| {
-            Some(score(it) - score(earlier.get(&(it.question, &it.commit, &it.input))?))
-        }));
+        let gain =
+            mean(asked.filter_map(|it| Some(score(it) - score(earlier.get(&(it.question, &it.commit, &it.input))?))));
         let result = gain.map(|it| (format!("{it}, n={}", it.samples), it.high >= 0.0));
-        Gate::new(
-            &format!("{name} minus the earlier run"),
-            "no significant loss",
-            result,
-        )
+        Gate::new(&format!("{name} minus the earlier run"), "no significant loss", result)
     };
     let seeks = [Question::Subject, Question::Deleted, Question::Unrelated];
     vec![
@@ -281,36 +180,13 @@ fn regressions(all: &Samples<'_>, earlier: &[Run]) -> Vec<Gate> {
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut headings = vec!["percent (95 % interval)".to_owned()];
-        headings.extend(
-            self.runs
-                .iter()
-                .map(|it| format!("{} {:.8}, {} files", it.name, it.commit, it.files)),
-        );
+        headings.extend(self.runs.iter().map(|it| format!("{} {:.8}, {} files", it.name, it.commit, it.files)));
         headings.extend((self.runs.len() > 1).then(|| "pooled".to_owned()));
-        let cell = |it: &Option<Estimate>| {
-            it.map_or(String::new(), |it| format!("{it}, n={}", it.samples))
-        };
-        let row = |it: &Row| {
-            [it.measure.to_owned()]
-                .into_iter()
-                .chain(it.estimates.iter().map(cell))
-                .collect()
-        };
-        writeln!(
-            f,
-            "Every system ranks the source files of the task's parent, with their tests.\n"
-        )?;
-        write_table(
-            f,
-            &Vec::from_iter(headings.iter().map(String::as_str)),
-            self.rows.iter().map(row).collect(),
-        )?;
-        if self
-            .runs
-            .iter()
-            .flat_map(|it| &it.samples)
-            .all(|it| it.ripgrep.is_none())
-        {
+        let cell = |it: &Option<Estimate>| it.map_or(String::new(), |it| format!("{it}, n={}", it.samples));
+        let row = |it: &Row| [it.measure.to_owned()].into_iter().chain(it.estimates.iter().map(cell)).collect();
+        writeln!(f, "Every system ranks the source files of the task's parent, with their tests.\n")?;
+        write_table(f, &Vec::from_iter(headings.iter().map(String::as_str)), self.rows.iter().map(row).collect())?;
+        if self.runs.iter().flat_map(|it| &it.samples).all(|it| it.ripgrep.is_none()) {
             writeln!(f, "\nInstall `rg` for the rows of ripgrep.")?;
         }
         writeln!(f)?;

@@ -15,9 +15,7 @@ use crate::snapshot::File;
 use crate::words;
 
 /// A person would not search for these words, or for shorter ones.
-const FILLERS: [&str; 12] = [
-    "and", "are", "for", "from", "into", "not", "that", "the", "this", "when", "with", "use",
-];
+const FILLERS: [&str; 12] = ["and", "are", "for", "from", "into", "not", "that", "the", "this", "when", "with", "use"];
 
 pub(super) struct Ripgrep {
     folder: TempDir,
@@ -56,25 +54,21 @@ impl Ripgrep {
                         Blob::TooLarge | Blob::Missing => Vec::new(),
                     };
                     let copy = fs::File::create(self.folder.path().join(number.to_string()));
-                    copy.and_then(|mut it| it.write_all(&bytes))
-                        .map_err(Error::io("copy a file for rg"))?;
+                    copy.and_then(|mut it| it.write_all(&bytes)).map_err(Error::io("copy a file for rg"))?;
                     number
                 }
             };
             self.copies.insert(file.path.clone(), (number, file.blob));
         }
-        let remove =
-            |copy: (usize, ObjectId)| fs::remove_file(self.folder.path().join(copy.0.to_string()));
-        old.into_values()
-            .try_for_each(remove)
-            .map_err(Error::io("remove a temporary file"))
+        let remove = |copy: (usize, ObjectId)| fs::remove_file(self.folder.path().join(copy.0.to_string()));
+        old.into_values().try_for_each(remove).map_err(Error::io("remove a temporary file"))
     }
 
     /// Whether any of the files has exactly this text.
     pub(super) fn has(&self, text: &str) -> Result<bool, Error> {
         for (number, _) in self.copies.values() {
-            let bytes = fs::read(self.folder.path().join(number.to_string()))
-                .map_err(Error::io("read a temporary file"))?;
+            let bytes =
+                fs::read(self.folder.path().join(number.to_string())).map_err(Error::io("read a temporary file"))?;
             if String::from_utf8_lossy(&bytes).contains(text) {
                 return Ok(true);
             }
@@ -90,11 +84,8 @@ impl Ripgrep {
             Some((name.parse().ok()?, count.parse().ok()?))
         });
         let counts: BTreeMap<usize, u64> = counts.collect();
-        let mut found: Vec<_> = self
-            .copies
-            .iter()
-            .filter_map(|(path, copy)| Some((path.as_str(), counts.get(&copy.0)?)))
-            .collect();
+        let mut found: Vec<_> =
+            self.copies.iter().filter_map(|(path, copy)| Some((path.as_str(), counts.get(&copy.0)?))).collect();
         found.sort_by(|a, b| b.1.cmp(a.1));
         Ok(found.into_iter().map(|it| it.0).collect())
     }
@@ -102,40 +93,20 @@ impl Ripgrep {
     /// Runs `rg`, which prints the number of matches in each file.
     pub(super) fn search(&self, question: &str) -> Result<String, Error> {
         let all: Vec<&str> = words::identifiers(question).collect();
-        let telling: Vec<&str> = all
-            .iter()
-            .copied()
-            .filter(|it| it.len() > 2 && !FILLERS.contains(&it.to_lowercase().as_str()))
-            .collect();
+        let telling: Vec<&str> =
+            all.iter().copied().filter(|it| it.len() > 2 && !FILLERS.contains(&it.to_lowercase().as_str())).collect();
         if !self.is_installed || all.is_empty() || self.copies.is_empty() {
             return Ok(String::new());
         }
         let mut rg = Command::new("rg");
-        rg.args([
-            "--no-config",
-            "--no-ignore",
-            "--count-matches",
-            "--ignore-case",
-            "--fixed-strings",
-        ]);
-        rg.args(
-            if telling.is_empty() { all } else { telling }
-                .into_iter()
-                .flat_map(|word| ["-e", word]),
-        );
+        rg.args(["--no-config", "--no-ignore", "--count-matches", "--ignore-case", "--fixed-strings"]);
+        rg.args(if telling.is_empty() { all } else { telling }.into_iter().flat_map(|word| ["-e", word]));
         let failed = Error::io("run rg");
-        let output = rg
-            .arg(".")
-            .current_dir(self.folder.path())
-            .stdin(Stdio::null())
-            .output()
-            .map_err(&failed)?;
+        let output = rg.arg(".").current_dir(self.folder.path()).stdin(Stdio::null()).output().map_err(&failed)?;
         // The code 1 means no match.
         match output.status.code() {
             Some(0 | 1) => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
-            _ => Err(failed(io::Error::other(
-                String::from_utf8_lossy(&output.stderr).into_owned(),
-            ))),
+            _ => Err(failed(io::Error::other(String::from_utf8_lossy(&output.stderr).into_owned()))),
         }
     }
 }

@@ -91,25 +91,10 @@ fn timed<T, E>(work: impl FnOnce() -> Result<T, E>) -> Result<f64, E> {
 
 fn peak_kib(process: &str) -> Option<u64> {
     let status = fs::read_to_string(format!("/proc/{process}/status")).ok()?;
-    let own: u64 = status
-        .split_once("VmHWM:")?
-        .1
-        .split_whitespace()
-        .next()?
-        .parse()
-        .ok()?;
-    let threads = fs::read_dir(format!("/proc/{process}/task"))
-        .ok()?
-        .flatten();
-    let children: String = threads
-        .filter_map(|it| fs::read_to_string(it.path().join("children")).ok())
-        .collect();
-    Some(
-        own + children
-            .split_whitespace()
-            .filter_map(peak_kib)
-            .sum::<u64>(),
-    )
+    let own: u64 = status.split_once("VmHWM:")?.1.split_whitespace().next()?.parse().ok()?;
+    let threads = fs::read_dir(format!("/proc/{process}/task")).ok()?.flatten();
+    let children: String = threads.filter_map(|it| fs::read_to_string(it.path().join("children")).ok()).collect();
+    Some(own + children.split_whitespace().filter_map(peak_kib).sum::<u64>())
 }
 
 impl Bench<'_> {
@@ -119,24 +104,14 @@ impl Bench<'_> {
     /// As [`crate::ingest`].
     pub fn cost(&self, every: usize) -> Result<Cost, Error> {
         let paths = if every > 1 {
-            let chosen: BTreeSet<String> = self
-                .repository
-                .entries(self.head)?
-                .into_iter()
-                .step_by(every)
-                .map(|it| it.path)
-                .collect();
-            Paths::new(vec![format!("1 of {every}")], move |path| {
-                chosen.contains(path)
-            })
+            let chosen: BTreeSet<String> =
+                self.repository.entries(self.head)?.into_iter().step_by(every).map(|it| it.path).collect();
+            Paths::new(vec![format!("1 of {every}")], move |path| chosen.contains(path))
         } else {
             Paths::all()
         };
         let cost = Cost::of(&self.ingest(self.head, &paths, None)?);
-        Ok(Cost {
-            peak_kib: peak_kib("self"),
-            ..cost
-        })
+        Ok(Cost { peak_kib: peak_kib("self"), ..cost })
     }
 
     /// Measures the ingests, and the queries for the subjects of the newest `count` tasks.
@@ -149,10 +124,7 @@ impl Bench<'_> {
         // This ingest also brings git's files into memory for those that are measured.
         let snapshot = self.ingest(self.head, &Paths::all(), None)?.0;
         let mut ripgrep = Ripgrep::new()?;
-        ripgrep.copy(
-            self.repository,
-            snapshot.files().iter().filter(|it| it.outcome.is_read()),
-        )?;
+        ripgrep.copy(self.repository, snapshot.files().iter().filter(|it| it.outcome.is_read()))?;
         let mut speed = Speed {
             gates: Vec::new(),
             threads: threads(),
@@ -171,9 +143,7 @@ impl Bench<'_> {
             let query = |name| timed(|| (programs.query)(name, &task.subject)).map_err(&failed);
             speed.seek_ms.push(query("seek")?);
             if ripgrep.is_installed {
-                speed
-                    .ripgrep_ms
-                    .push(timed(|| ripgrep.search(&task.subject))?);
+                speed.ripgrep_ms.push(timed(|| ripgrep.search(&task.subject))?);
             }
             speed.north_ms.push(query("north")?);
         }
@@ -183,11 +153,7 @@ impl Bench<'_> {
 
     fn parse_time(&self, snapshot: &Snapshot, programs: &Programs<'_>) -> Result<f64, Error> {
         let mut files = Vec::new();
-        for file in snapshot
-            .files()
-            .iter()
-            .filter(|it| it.outcome.is_read() && is_source(&it.path))
-        {
+        for file in snapshot.files().iter().filter(|it| it.outcome.is_read() && is_source(&it.path)) {
             if let Blob::Bytes(bytes) = self.repository.read(file.blob)? {
                 files.push((file.path.clone(), bytes));
             }
@@ -205,18 +171,9 @@ impl Bench<'_> {
 
     fn one_file(&self, tasks: &[Task], mut snapshot: Snapshot) -> Result<Option<Cost>, Error> {
         let (paths, mut costs) = (Paths::all(), Vec::new());
-        for task in tasks
-            .iter()
-            .rev()
-            .filter(|it| it.touched == 1)
-            .take(SMALL_COMMITS)
-        {
+        for task in tasks.iter().rev().filter(|it| it.touched == 1).take(SMALL_COMMITS) {
             snapshot = self.ingest(task.parent, &paths, Some(&snapshot))?.0;
-            costs.push(Cost::of(&self.ingest(
-                task.commit,
-                &paths,
-                Some(&snapshot),
-            )?));
+            costs.push(Cost::of(&self.ingest(task.commit, &paths, Some(&snapshot))?));
         }
         costs.sort_by(|a, b| a.total_ms.total_cmp(&b.total_ms));
         Ok(costs.get(costs.len() / 2).copied())
@@ -234,10 +191,7 @@ impl Speed {
         };
         let medians = percentile(&self.seek_ms, 50).zip(percentile(&self.ripgrep_ms, 50));
         let (first, tenth) = (self.first, self.tenth);
-        let memory = first
-            .peak_kib
-            .zip(tenth.peak_kib)
-            .map(|(all, part)| all as f64 / part as f64);
+        let memory = first.peak_kib.zip(tenth.peak_kib).map(|(all, part)| all as f64 / part as f64);
         vec![
             Gate::new(
                 "warm seek beside rg, median",
@@ -245,30 +199,15 @@ impl Speed {
                 medians.map(|(seek, rg)| (format!("{seek:.1} ms beside {rg:.1} ms"), seek < rg)),
             ),
             at_most("warm seek, p95", percentile(&self.seek_ms, 95), 100.0, "ms"),
-            at_most(
-                "warm north, p95",
-                percentile(&self.north_ms, 95),
-                500.0,
-                "ms",
-            ),
-            at_most(
-                "first ingest beside parsing alone",
-                Some(first.total_ms / self.parse_ms),
-                3.0,
-                "times",
-            ),
+            at_most("warm north, p95", percentile(&self.north_ms, 95), 500.0, "ms"),
+            at_most("first ingest beside parsing alone", Some(first.total_ms / self.parse_ms), 3.0, "times"),
             at_most(
                 "one-file commit beside the first ingest",
                 self.one_file.map(|it| 100.0 * it.total_ms / first.total_ms),
                 5.0,
                 "%",
             ),
-            at_most(
-                "time at ten times the files",
-                Some(first.total_ms / tenth.total_ms),
-                12.0,
-                "times",
-            ),
+            at_most("time at ten times the files", Some(first.total_ms / tenth.total_ms), 12.0, "times"),
             at_most("memory at ten times the files", memory, 12.0, "times"),
         ]
     }
@@ -278,32 +217,13 @@ impl fmt::Display for Speed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let row = |name: &str, cost: Cost| {
             let mut cells = vec![name.to_owned(), cost.files.to_string()];
-            cells.extend(
-                [cost.total_ms, cost.history_ms, cost.references_ms].map(|it| format!("{it:.0}")),
-            );
-            cells.push(
-                cost.peak_kib
-                    .map_or(String::new(), |it| (it / 1024).to_string()),
-            );
+            cells.extend([cost.total_ms, cost.history_ms, cost.references_ms].map(|it| format!("{it:.0}")));
+            cells.push(cost.peak_kib.map_or(String::new(), |it| (it / 1024).to_string()));
             cells
         };
-        let mut rows = vec![
-            row("first", self.first),
-            row("first, every tenth file", self.tenth),
-        ];
+        let mut rows = vec![row("first", self.first), row("first, every tenth file", self.tenth)];
         rows.extend(self.one_file.map(|it| row("one-file commit", it)));
-        write_table(
-            f,
-            &[
-                "ingest",
-                "files",
-                "total ms",
-                "history ms",
-                "references ms",
-                "peak MiB",
-            ],
-            rows,
-        )?;
+        write_table(f, &["ingest", "files", "total ms", "history ms", "references ms", "peak MiB"], rows)?;
         writeln!(
             f,
             "\nParsing alone takes {:.0} ms. Threads: {}. Questions: {}.\n",

@@ -29,8 +29,7 @@ impl fmt::Display for Estimate {
 
 /// The share of `true`, with Wilson's interval.
 pub(super) fn share(outcomes: impl Iterator<Item = bool>) -> Option<Estimate> {
-    let (hits, samples) =
-        outcomes.fold((0, 0), |(hits, all), it| (hits + usize::from(it), all + 1));
+    let (hits, samples) = outcomes.fold((0, 0), |(hits, all), it| (hits + usize::from(it), all + 1));
     let (k, n) = (hits as f64, samples as f64);
     let (middle, radius) = (k + Z * Z / 2.0, Z * (k * (n - k) / n + Z * Z / 4.0).sqrt());
     let percent = |count: f64| (100.0 * count / (n + Z * Z)).clamp(0.0, 100.0);
@@ -55,21 +54,14 @@ pub(super) fn mean(values: impl Iterator<Item = f64>) -> Option<Estimate> {
     let mut means: Vec<f64> = (0..RESAMPLES).map(resample).collect();
     means.sort_by(f64::total_cmp);
     let tail = RESAMPLES / 40;
-    Some(Estimate {
-        value: percent(values.iter().sum()),
-        low: means[tail],
-        high: means[RESAMPLES - 1 - tail],
-        samples,
-    })
+    Some(Estimate { value: percent(values.iter().sum()), low: means[tail], high: means[RESAMPLES - 1 - tail], samples })
 }
 
 /// The smallest value that `percent` of the values do not exceed.
 pub(super) fn percentile(values: &[f64], percent: usize) -> Option<f64> {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);
-    sorted
-        .get((sorted.len() * percent).div_ceil(100).checked_sub(1)?)
-        .copied()
+    sorted.get((sorted.len() * percent).div_ceil(100).checked_sub(1)?).copied()
 }
 
 /// SplitMix64.
@@ -100,23 +92,15 @@ mod tests {
     fn the_bootstrap_repeats_and_agrees_with_the_normal_interval() {
         let estimate = || mean((0..400).map(|it| f64::from(it % 2))).unwrap();
         assert_eq!(estimate(), estimate());
-        let Estimate {
-            value, low, high, ..
-        } = estimate();
+        let Estimate { value, low, high, .. } = estimate();
         assert_eq!(value, 50.0);
-        assert!(
-            (low - 45.1).abs() < 0.5 && (high - 54.9).abs() < 0.5,
-            "{low} {high}"
-        );
+        assert!((low - 45.1).abs() < 0.5 && (high - 54.9).abs() < 0.5, "{low} {high}");
     }
 
     #[test]
     fn a_percentile_is_one_of_the_values() {
         let values: Vec<f64> = (1..=20).rev().map(f64::from).collect();
-        assert_eq!(
-            [50, 95].map(|it| percentile(&values, it)),
-            [Some(10.0), Some(19.0)]
-        );
+        assert_eq!([50, 95].map(|it| percentile(&values, it)), [Some(10.0), Some(19.0)]);
         assert_eq!(percentile(&[], 50), None);
     }
 }

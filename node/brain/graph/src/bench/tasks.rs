@@ -47,8 +47,8 @@ pub fn newest(repository: &Repository, head: ObjectId, count: usize) -> Result<V
     let fields: Vec<&str> = log.split('\0').skip(1).collect();
     let commits = fields.chunks_exact(3).filter_map(|it| {
         let ((commit, parent), subject) = (it[0].split_once(' ')?, it[1]);
-        let is_question = subject.split_whitespace().count() >= SUBJECT_WORDS_MIN
-            && subject.len() <= QUESTION_BYTES_MAX;
+        let is_question =
+            subject.split_whitespace().count() >= SUBJECT_WORDS_MIN && subject.len() <= QUESTION_BYTES_MAX;
         is_question.then_some((ObjectId::parse(parent)?, ObjectId::parse(commit)?, subject))
     });
     let mut tasks = Vec::new();
@@ -57,32 +57,18 @@ pub fn newest(repository: &Repository, head: ObjectId, count: usize) -> Result<V
             break;
         }
         let pairs: Vec<_> = batch.iter().map(|it| (it.0, it.1)).collect();
-        for (&(parent, commit, subject), differences) in
-            batch.iter().zip(repository.differences(&pairs)?)
-        {
+        for (&(parent, commit, subject), differences) in batch.iter().zip(repository.differences(&pairs)?) {
             let sources = differences.iter().filter(|it| is_source(&it.path));
-            let modified: Vec<String> = sources
-                .clone()
-                .filter(|it| it.old.is_some() && it.new.is_some())
-                .map(|it| it.path.clone())
-                .collect();
+            let modified: Vec<String> =
+                sources.clone().filter(|it| it.old.is_some() && it.new.is_some()).map(|it| it.path.clone()).collect();
             if !modified.is_empty() && sources.count() <= SOURCE_FILES_MAX {
-                tasks.push(Task {
-                    commit,
-                    parent,
-                    subject: subject.to_owned(),
-                    modified,
-                    touched: differences.len(),
-                });
+                tasks.push(Task { commit, parent, subject: subject.to_owned(), modified, touched: differences.len() });
             }
         }
     }
     if tasks.is_empty() {
-        let remedy = if repository.is_shallow() {
-            "run `git fetch --unshallow`"
-        } else {
-            "name a clone with more history"
-        };
+        let remedy =
+            if repository.is_shallow() { "run `git fetch --unshallow`" } else { "name a clone with more history" };
         let clone = repository.common_dir().display();
         return Err(Error::Invalid(format!(
             "{clone} has no commit that modifies 1 to {SOURCE_FILES_MAX} source files and has {SUBJECT_WORDS_MIN} words in its subject: {remedy}"

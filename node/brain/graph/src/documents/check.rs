@@ -32,15 +32,12 @@ pub(super) fn is_markdown(path: &str) -> bool {
 
 /// The last two parts of a cited symbol: `Client` and `open` for `net::Client::open()`.
 pub(super) fn name_of(cited: &str) -> (Option<&str>, &str) {
-    words::identifiers(cited).fold((None, ""), |(_, outer), name| {
-        (Some(outer).filter(|it| !it.is_empty()), name)
-    })
+    words::identifiers(cited).fold((None, ""), |(_, outer), name| (Some(outer).filter(|it| !it.is_empty()), name))
 }
 
 /// Sites differ in how they make a fragment of a heading, but all keep its letters and digits.
 fn letters(text: &str) -> String {
-    text.to_lowercase()
-        .replace(|it: char| !it.is_alphanumeric(), "")
+    text.to_lowercase().replace(|it: char| !it.is_alphanumeric(), "")
 }
 
 /// Replaces each `%NN` by its byte.
@@ -48,10 +45,7 @@ fn decoded(link: &str) -> String {
     let mut parts = link.split('%');
     let mut bytes = Vec::from(parts.next().unwrap_or_default());
     for part in parts {
-        match part
-            .split_at_checked(2)
-            .and_then(|(code, rest)| Some((hex::decode(code).ok()?, rest)))
-        {
+        match part.split_at_checked(2).and_then(|(code, rest)| Some((hex::decode(code).ok()?, rest))) {
             Some((byte, rest)) => bytes.extend(byte.into_iter().chain(rest.bytes())),
             None => bytes.extend("%".bytes().chain(part.bytes())),
         }
@@ -61,18 +55,10 @@ fn decoded(link: &str) -> String {
 
 impl<'a> Checker<'a> {
     pub(super) fn new(view: View<'a>, past: Past<'a>) -> Checker<'a> {
-        Checker {
-            view,
-            past,
-            versions: BTreeMap::new(),
-        }
+        Checker { view, past, versions: BTreeMap::new() }
     }
 
-    pub(super) fn judge(
-        &mut self,
-        document: FileId,
-        citation: &Citation,
-    ) -> Result<Judgement, Error> {
+    pub(super) fn judge(&mut self, document: FileId, citation: &Citation) -> Result<Judgement, Error> {
         let document = self.path_of(document);
         match citation.kind {
             CitationKind::Link => self.link(document, &citation.text),
@@ -88,9 +74,7 @@ impl<'a> Checker<'a> {
     fn is_folder(&self, path: &str) -> bool {
         let (files, folder) = (self.view.snapshot.files(), format!("{path}/"));
         path.is_empty()
-            || files
-                .get(files.partition_point(|it| it.path < folder))
-                .is_some_and(|it| it.path.starts_with(&folder))
+            || files.get(files.partition_point(|it| it.path < folder)).is_some_and(|it| it.path.starts_with(&folder))
     }
 
     fn link(&mut self, document: &str, link: &str) -> Result<Judgement, Error> {
@@ -110,8 +94,7 @@ impl<'a> Checker<'a> {
         }
         let page = format!("{}.md", path.trim_end_matches(".html"));
         if let Some(file) = snapshot.find(&path).or_else(|| snapshot.find(&page)) {
-            let has_headings =
-                is_markdown(self.path_of(file)) && snapshot.files()[file].outcome.is_read();
+            let has_headings = is_markdown(self.path_of(file)) && snapshot.files()[file].outcome.is_read();
             return match (has_headings, fragment) {
                 // Such a link only leads on, and claims nothing about the page.
                 (true, "") => Ok(Judgement::Fresh),
@@ -123,25 +106,16 @@ impl<'a> Checker<'a> {
         let is_of_site = target.starts_with(['/', '@'])
             || target.contains('{')
             || matches!(kinds::extension(&path).as_str(), "" | "html");
-        let is_below_file = path
-            .match_indices('/')
-            .any(|it| snapshot.find(&path[..it.0]).is_some());
+        let is_below_file = path.match_indices('/').any(|it| snapshot.find(&path[..it.0]).is_some());
         let is_dead = self.past.is_whole() && !is_of_site;
-        Ok(
-            match !is_below_file && (is_dead || self.past.had(document, &path)?) {
-                true => self.missing(&path),
-                false => Judgement::Unchecked,
-            },
-        )
+        Ok(match !is_below_file && (is_dead || self.past.had(document, &path)?) {
+            true => self.missing(&path),
+            false => Judgement::Unchecked,
+        })
     }
 
     fn missing(&self, path: &str) -> Judgement {
-        let respelled = self
-            .view
-            .snapshot
-            .files()
-            .iter()
-            .find(|it| it.path.eq_ignore_ascii_case(path));
+        let respelled = self.view.snapshot.files().iter().find(|it| it.path.eq_ignore_ascii_case(path));
         let reason = match (respelled, self.past.moved_to(path)) {
             (Some(file), _) => format!("the letter case differs from {}", file.path),
             (None, Some(new)) => format!("it has moved to {new}"),
@@ -150,50 +124,30 @@ impl<'a> Checker<'a> {
         Judgement::Found(Missing, reason)
     }
 
-    fn heading(
-        &mut self,
-        document: &str,
-        file: FileId,
-        fragment: &str,
-    ) -> Result<Judgement, Error> {
+    fn heading(&mut self, document: &str, file: FileId, fragment: &str) -> Result<Judgement, Error> {
         let Some(now) = self.version(file, self.view.snapshot.files()[file].blob)? else {
             return Ok(Judgement::Unchecked);
         };
         // `#usage-1` is the second heading "Usage".
-        let repeated = fragment
-            .rsplit_once(['-', '_'])
-            .and_then(|(name, number)| Some((letters(name), number.parse().ok()?)));
-        let find = |(wanted, number): (String, usize)| {
-            now.symbols
-                .iter()
-                .filter(|it| letters(&it.name) == wanted)
-                .nth(number)
-        };
+        let repeated =
+            fragment.rsplit_once(['-', '_']).and_then(|(name, number)| Some((letters(name), number.parse().ok()?)));
+        let find =
+            |(wanted, number): (String, usize)| now.symbols.iter().filter(|it| letters(&it.name) == wanted).nth(number);
         if let Some(section) = find((letters(fragment), 0)).or_else(|| find(repeated?)) {
             return self.part(document, file, &section.name);
         }
-        let explicit = [
-            format!("=\"{fragment}\""),
-            format!("='{fragment}'"),
-            format!("{{#{fragment}}}"),
-        ];
-        let is_line = fragment
-            .strip_prefix('L')
-            .is_some_and(|it| it.starts_with(|it: char| it.is_ascii_digit()));
+        let explicit = [format!("=\"{fragment}\""), format!("='{fragment}'"), format!("{{#{fragment}}}")];
+        let is_line = fragment.strip_prefix('L').is_some_and(|it| it.starts_with(|it: char| it.is_ascii_digit()));
         Ok(match fragment {
             _ if explicit.iter().any(|it| now.text.contains(it)) => Judgement::Fresh,
             _ if is_line || matches!(fragment, "top" | "readme") => Judgement::Unchecked,
-            _ => Judgement::Found(
-                Missing,
-                format!("{} has no such heading", self.path_of(file)),
-            ),
+            _ => Judgement::Found(Missing, format!("{} has no such heading", self.path_of(file))),
         })
     }
 
     fn path(&mut self, document: &str, cited: &str) -> Result<Judgement, Error> {
-        let folders = std::iter::successors(Some(kinds::folder(document)), |it| {
-            (!it.is_empty()).then(|| kinds::folder(it))
-        });
+        let folders =
+            std::iter::successors(Some(kinds::folder(document)), |it| (!it.is_empty()).then(|| kinds::folder(it)));
         let paths: Vec<String> = folders.filter_map(|it| kinds::join(it, cited)).collect();
         for path in &paths {
             match self.view.snapshot.find(path) {
@@ -203,9 +157,8 @@ impl<'a> Checker<'a> {
             }
         }
         let ending = format!("/{cited}");
-        let files: Vec<FileId> = (0..self.view.snapshot.files().len())
-            .filter(|it| self.path_of(*it).ends_with(&ending))
-            .collect();
+        let files: Vec<FileId> =
+            (0..self.view.snapshot.files().len()).filter(|it| self.path_of(*it).ends_with(&ending)).collect();
         match files[..] {
             [file] => return self.file(document, file),
             [_, _, ..] => return Ok(self.ambiguous(cited, &files)),
@@ -241,10 +194,8 @@ impl<'a> Checker<'a> {
             [] => {}
         }
         // A field, a key or a library's name is in the code without a definition.
-        for file in snapshot
-            .mentions(name)?
-            .into_iter()
-            .filter(|it| Language::of(&snapshot.files()[*it].path).is_some())
+        for file in
+            snapshot.mentions(name)?.into_iter().filter(|it| Language::of(&snapshot.files()[*it].path).is_some())
         {
             if words::identifiers(&self.view.text(file)?).any(|it| it == name) {
                 return Ok(Judgement::Unchecked);
@@ -252,10 +203,7 @@ impl<'a> Checker<'a> {
         }
         let definer = self.past.definer(document, name)?;
         Ok(definer.map_or(Judgement::Unchecked, |it| {
-            Judgement::Found(
-                Missing,
-                format!("{it} has defined {name}, and no source file has it now"),
-            )
+            Judgement::Found(Missing, format!("{it} has defined {name}, and no source file has it now"))
         }))
     }
 
@@ -268,21 +216,13 @@ impl<'a> Checker<'a> {
                 symbols.iter().any(|it| it.name == outer)
                     || words::identifiers(self.path_of(file)).any(|it| it == outer)
             };
-            let is_type = symbols
-                .iter()
-                .filter(|it| it.name == name)
-                .map(|it| it.kind == SymbolKind::Type)
-                .max();
+            let is_type = symbols.iter().filter(|it| it.name == name).map(|it| it.kind == SymbolKind::Type).max();
             if let Some(is_type) = is_type.filter(|_| outer.is_none_or(is_of)) {
                 ranked.push(((snapshot.files()[file].role == Role::Code, is_type), file));
             }
         }
         let best = ranked.iter().map(|it| it.0).max();
-        Ok(ranked
-            .into_iter()
-            .filter(|it| Some(it.0) == best)
-            .map(|it| it.1)
-            .collect())
+        Ok(ranked.into_iter().filter(|it| Some(it.0) == best).map(|it| it.1).collect())
     }
 
     fn file(&mut self, document: &str, file: FileId) -> Result<Judgement, Error> {
@@ -302,19 +242,15 @@ impl<'a> Checker<'a> {
         let Some(Some(old)) = self.past.since(document)?.get(path).copied() else {
             return Ok(Judgement::Fresh);
         };
-        let (Some(old), Some(new)) = (
-            self.version(file, old)?,
-            self.version(file, self.view.snapshot.files()[file].blob)?,
-        ) else {
+        let (Some(old), Some(new)) =
+            (self.version(file, old)?, self.version(file, self.view.snapshot.files()[file].blob)?)
+        else {
             return Ok(Judgement::Unchecked);
         };
         let content = |version: &Version| -> Vec<String> {
             let named = version.symbols.iter().filter(|it| it.name == name);
             let lines = named.flat_map(|it: &Symbol| lines_of(&version.text, it.lines));
-            lines
-                .filter(|it| !it.trim().is_empty())
-                .map(str::to_owned)
-                .collect()
+            lines.filter(|it| !it.trim().is_empty()).map(str::to_owned).collect()
         };
         Ok(match content(&old) == content(&new) {
             true => Judgement::Fresh,
@@ -325,10 +261,9 @@ impl<'a> Checker<'a> {
     fn version(&mut self, file: FileId, blob: ObjectId) -> Result<Option<Rc<Version>>, Error> {
         if !self.versions.contains_key(&(file, blob)) {
             let version = match self.view.snapshot.files()[file].blob == blob {
-                true => Some(Version {
-                    text: self.view.text(file)?,
-                    symbols: self.view.snapshot.extraction(file)?.symbols,
-                }),
+                true => {
+                    Some(Version { text: self.view.text(file)?, symbols: self.view.snapshot.extraction(file)?.symbols })
+                }
                 false => self.past.version(self.path_of(file), blob)?,
             };
             self.versions.insert((file, blob), version.map(Rc::new));

@@ -48,20 +48,9 @@ impl<'a> Past<'a> {
     ) -> Result<Past<'a>, Error> {
         let commits = history::stored(view.snapshot)?;
         let moves = history::moves(&commits);
-        let first = commits
-            .into_iter()
-            .flat_map(|it| it.paths.into_iter().map(move |path| (path, it.id)))
-            .collect();
+        let first = commits.into_iter().flat_map(|it| it.paths.into_iter().map(move |path| (path, it.id))).collect();
         let last = last_changes(view, documents.collect())?;
-        Ok(Past {
-            view,
-            last,
-            first,
-            moves,
-            differences: BTreeMap::new(),
-            names,
-            mentioned: BTreeMap::new(),
-        })
+        Ok(Past { view, last, first, moves, differences: BTreeMap::new(), names, mentioned: BTreeMap::new() })
     }
 
     /// Whether the snapshot has all files of its commit. If not, a path that it lacks may exist.
@@ -79,21 +68,13 @@ impl<'a> Past<'a> {
         if let Some(known) = self.differences.get(&commit) {
             return Ok(Rc::clone(known));
         }
-        let all = self
-            .view
-            .repository
-            .differences(&[(commit, self.view.snapshot.commit())])?;
+        let all = self.view.repository.differences(&[(commit, self.view.snapshot.commit())])?;
         // Git also lists paths that are not permitted. No answer may tell anything about them.
         let is_whole = self.is_whole();
-        let is_permitted = |path: &str| {
-            is_whole || self.first.contains_key(path) || self.view.snapshot.find(path).is_some()
-        };
+        let is_permitted =
+            |path: &str| is_whole || self.first.contains_key(path) || self.view.snapshot.find(path).is_some();
         let permitted = Rc::new(
-            all.into_iter()
-                .flatten()
-                .filter(|it| is_permitted(&it.path))
-                .map(|it| (it.path, it.old))
-                .collect(),
+            all.into_iter().flatten().filter(|it| is_permitted(&it.path)).map(|it| (it.path, it.old)).collect(),
         );
         self.differences.insert(commit, Rc::clone(&permitted));
         Ok(permitted)
@@ -101,37 +82,21 @@ impl<'a> Past<'a> {
 
     /// Whether a file or folder that is gone has had this path.
     pub(super) fn had(&mut self, document: &str, path: &str) -> Result<bool, Error> {
-        Ok(has_path(&self.first, path)
-            || has_path(&self.moves, path)
-            || has_path(&*self.since(document)?, path))
+        Ok(has_path(&self.first, path) || has_path(&self.moves, path) || has_path(&*self.since(document)?, path))
     }
 
     /// Where the file with this earlier path is now.
     pub(super) fn moved_to(&self, path: &str) -> Option<&String> {
-        self.moves
-            .get(path)
-            .filter(|it| self.view.snapshot.find(it).is_some())
+        self.moves.get(path).filter(|it| self.view.snapshot.find(it).is_some())
     }
 
     /// A source file that has defined `name` at the document's last or first change, and differs now.
     pub(super) fn definer(&mut self, document: &str, name: &str) -> Result<Option<String>, Error> {
-        for commit in [
-            self.last.get(document).copied(),
-            self.first.get(document).copied(),
-        ]
-        .into_iter()
-        .flatten()
-        {
-            for (path, blob) in self
-                .differences(commit)?
-                .iter()
-                .filter(|it| Language::of(it.0).is_some())
-            {
+        for commit in [self.last.get(document).copied(), self.first.get(document).copied()].into_iter().flatten() {
+            for (path, blob) in self.differences(commit)?.iter().filter(|it| Language::of(it.0).is_some()) {
                 let Some(blob) = *blob else { continue };
                 if self.mentions(blob, name)?
-                    && self
-                        .version(path, blob)?
-                        .is_some_and(|old| old.symbols.iter().any(|it| it.name == name))
+                    && self.version(path, blob)?.is_some_and(|old| old.symbols.iter().any(|it| it.name == name))
                 {
                     return Ok(Some(path.clone()));
                 }
@@ -161,61 +126,30 @@ impl<'a> Past<'a> {
     }
 
     fn parse(&self, path: &str, bytes: &[u8]) -> Result<Version, Error> {
-        let read = self
-            .view
-            .extractor
-            .extract(path, bytes)
-            .map_err(Error::io("parse an earlier version of a file"))?;
-        Ok(Version {
-            text: read.text.unwrap_or_else(|| text_of(bytes)),
-            symbols: read.symbols,
-        })
+        let read = self.view.extractor.extract(path, bytes).map_err(Error::io("parse an earlier version of a file"))?;
+        Ok(Version { text: read.text.unwrap_or_else(|| text_of(bytes)), symbols: read.symbols })
     }
 }
 
 fn has_path<T>(files: &BTreeMap<String, T>, path: &str) -> bool {
     let folder = format!("{path}/");
-    files.contains_key(path)
-        || files
-            .range(folder.clone()..)
-            .next()
-            .is_some_and(|it| it.0.starts_with(&folder))
+    files.contains_key(path) || files.range(folder.clone()..).next().is_some_and(|it| it.0.starts_with(&folder))
 }
 
 /// Follows first parents, so a document has changed when its branch was merged.
-fn last_changes<'a>(
-    view: View<'_>,
-    mut pending: BTreeSet<&'a str>,
-) -> Result<BTreeMap<&'a str, ObjectId>, Error> {
-    let (most, head) = (
-        format!("--max-count={}", history::COMMITS),
-        view.snapshot.commit(),
-    );
-    let list = view.repository.run(
-        &["rev-list", "--first-parent", &most, &head.to_string()],
-        &[],
-    )?;
-    let line: Vec<ObjectId> = list
-        .split(|it| *it == b'\n')
-        .filter_map(ObjectId::parse)
-        .collect();
+fn last_changes<'a>(view: View<'_>, mut pending: BTreeSet<&'a str>) -> Result<BTreeMap<&'a str, ObjectId>, Error> {
+    let (most, head) = (format!("--max-count={}", history::COMMITS), view.snapshot.commit());
+    let list = view.repository.run(&["rev-list", "--first-parent", &most, &head.to_string()], &[])?;
+    let line: Vec<ObjectId> = list.split(|it| *it == b'\n').filter_map(ObjectId::parse).collect();
     let pairs: Vec<_> = line.windows(2).map(|it| (it[1], it[0])).collect();
     let (mut last, mut rest, mut size) = (BTreeMap::new(), pairs.as_slice(), FIRST_BATCH);
     while !pending.is_empty() && !rest.is_empty() {
         let (batch, later) = rest.split_at(size.min(rest.len()));
         for ((_, commit), differences) in batch.iter().zip(view.repository.differences(batch)?) {
-            last.extend(
-                differences
-                    .iter()
-                    .filter_map(|it| Some((pending.take(it.path.as_str())?, *commit))),
-            );
+            last.extend(differences.iter().filter_map(|it| Some((pending.take(it.path.as_str())?, *commit))));
         }
         (rest, size) = (later, size * 4);
     }
-    last.extend(
-        pending
-            .into_iter()
-            .map(|it| (it, line.last().copied().unwrap_or(head))),
-    );
+    last.extend(pending.into_iter().map(|it| (it, line.last().copied().unwrap_or(head))));
     Ok(last)
 }

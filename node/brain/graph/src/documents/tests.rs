@@ -5,29 +5,16 @@ use crate::testing::Project;
 use crate::{Paths, ingest};
 
 const CODE: &str = "pub fn read_file() {}\n\npub fn write_file() {}\n\npub fn old_name() {}\n";
-const GUIDE: &str =
-    "# Set up & run\n\nOne.\n\n# Usage\n\nTwo.\n\n# Usage\n\n<a id=\"later\"></a>\n";
+const GUIDE: &str = "# Set up & run\n\nOne.\n\n# Usage\n\nTwo.\n\n# Usage\n\n<a id=\"later\"></a>\n";
 
 fn check(project: &Project, paths: &Paths, path: Option<&str>) -> Truth {
     let snapshot = ingest(&project.repository, &project.plan(paths)).unwrap().0;
-    let request = Documents {
-        path: path.map(str::to_owned),
-        limit: None,
-    };
-    project
-        .view(&snapshot)
-        .documents(&request)
-        .unwrap()
-        .truth
-        .unwrap()
+    let request = Documents { path: path.map(str::to_owned), limit: None };
+    project.view(&snapshot).documents(&request).unwrap().truth.unwrap()
 }
 
 fn findings(truth: &Truth) -> Vec<String> {
-    truth
-        .findings
-        .iter()
-        .map(|it| format!("{:?} {}", it.state, it.cited))
-        .collect()
+    truth.findings.iter().map(|it| format!("{:?} {}", it.state, it.cited)).collect()
 }
 
 #[test]
@@ -48,39 +35,13 @@ fn tells_fresh_changed_missing_and_ambiguous_citations_apart() {
     );
     project.git(&["mv", "src/gone.rs", "src/a.rs"]);
     let code = "use a::b;\r\n\r\npub fn read_file() {}\r\n\r\npub fn write_file() { todo() }\r\n";
-    project.commit(
-        "Change",
-        &[
-            ("src/io.rs", code),
-            ("docs/my guide.md", &GUIDE.replace("Two", "Three")),
-        ],
-    );
+    project.commit("Change", &[("src/io.rs", code), ("docs/my guide.md", &GUIDE.replace("Two", "Three"))]);
     let truth = check(&project, &Paths::all(), None);
-    let missing = [
-        "Missing old_name",
-        "Missing src/gone.rs",
-        "Missing docs/my%20guide.md#nowhere",
-    ];
-    let changed = [
-        "Changed write_file",
-        "Changed src/io.rs",
-        "Changed docs/my%20guide.md#usage",
-    ];
-    assert_eq!(
-        findings(&truth),
-        [&missing[..], &changed, &["Ambiguous shared_name()"]].concat()
-    );
+    let missing = ["Missing old_name", "Missing src/gone.rs", "Missing docs/my%20guide.md#nowhere"];
+    let changed = ["Changed write_file", "Changed src/io.rs", "Changed docs/my%20guide.md#usage"];
+    assert_eq!(findings(&truth), [&missing[..], &changed, &["Ambiguous shared_name()"]].concat());
     assert_eq!(truth.findings[1].reason, "it has moved to src/a.rs");
-    assert_eq!(
-        [
-            truth.documents,
-            truth.fresh,
-            truth.missing,
-            truth.changed,
-            truth.ambiguous
-        ],
-        [2, 4, 3, 3, 1]
-    );
+    assert_eq!([truth.documents, truth.fresh, truth.missing, truth.changed, truth.ambiguous], [2, 4, 3, 3, 1]);
 
     // An edit of the document answers the changes, but brings nothing back.
     project.commit("Edit", &[("README.md", &format!("{readme}\nMore.\n"))]);
@@ -96,46 +57,24 @@ fn raises_no_alarm_for_what_never_was_in_the_repository() {
         [c](guide.md#usage-1) [d](guide.md#later) [e](guide) [f](Guide.md) [g](never.md) [h](@/a.md)\n";
     project.commit(
         "Start",
-        &[
-            ("README.md", readme),
-            ("io.rs", CODE),
-            ("guide.md", GUIDE),
-            ("CHANGELOG.md", "[a](old.md)\n"),
-        ],
+        &[("README.md", readme), ("io.rs", CODE), ("guide.md", GUIDE), ("CHANGELOG.md", "[a](old.md)\n")],
     );
     let truth = check(&project, &Paths::all(), None);
     assert_eq!(findings(&truth), ["Missing Guide.md", "Missing never.md"]);
-    assert_eq!(
-        truth.findings[0].reason,
-        "the letter case differs from guide.md"
-    );
+    assert_eq!(truth.findings[0].reason, "the letter case differs from guide.md");
     assert_eq!((truth.unchecked, truth.fresh), (7, 3));
-    assert_eq!(
-        findings(&check(&project, &Paths::all(), Some("CHANGELOG.md"))),
-        ["Missing old.md"]
-    );
+    assert_eq!(findings(&check(&project, &Paths::all(), Some("CHANGELOG.md"))), ["Missing old.md"]);
 }
 
 #[test]
 fn says_nothing_about_paths_that_are_not_permitted() {
     let project = Project::new();
     let readme = "`old_name` `secret/gone.rs` `secret/io.rs` [a](../secret/io.rs)\n";
-    project.commit(
-        "Start",
-        &[
-            ("open/README.md", readme),
-            ("secret/io.rs", CODE),
-            ("secret/gone.rs", ""),
-        ],
-    );
+    project.commit("Start", &[("open/README.md", readme), ("secret/io.rs", CODE), ("secret/gone.rs", "")]);
     project.git(&["rm", "--quiet", "secret/gone.rs"]);
     project.commit("Change", &[("secret/io.rs", "\n")]);
     assert_eq!(check(&project, &Paths::all(), None).findings.len(), 4);
-    let truth = check(
-        &project,
-        &Paths::new(vec!["open".to_owned()], |it| it.starts_with("open/")),
-        None,
-    );
+    let truth = check(&project, &Paths::new(vec!["open".to_owned()], |it| it.starts_with("open/")), None);
     assert_eq!((findings(&truth), truth.unchecked), (Vec::new(), 4));
 }
 
@@ -144,26 +83,10 @@ fn refuses_an_unknown_path_and_says_what_it_leaves_out() {
     let project = Project::new();
     project.commit("Start", &[("docs/a.md", "[a](b.md) [c](c.md)\n")]);
     let snapshot = project.snapshot();
-    let ask = |path: &str| {
-        project.view(&snapshot).documents(&Documents {
-            path: Some(path.to_owned()),
-            limit: Some(1),
-        })
-    };
-    assert!(
-        ["doc", "../docs", ""]
-            .iter()
-            .all(|it| ask(it).is_err_and(|error| error.is_usage()))
-    );
+    let ask =
+        |path: &str| project.view(&snapshot).documents(&Documents { path: Some(path.to_owned()), limit: Some(1) });
+    assert!(["doc", "../docs", ""].iter().all(|it| ask(it).is_err_and(|error| error.is_usage())));
     let answer = ask("docs/").unwrap();
-    assert!(
-        answer
-            .limits
-            .iter()
-            .any(|it| it.kind == LimitKind::Truncated)
-    );
-    assert_eq!(
-        answer.truth.map(|it| (it.missing, it.findings.len())),
-        Some((2, 1))
-    );
+    assert!(answer.limits.iter().any(|it| it.kind == LimitKind::Truncated));
+    assert_eq!(answer.truth.map(|it| (it.missing, it.findings.len())), Some((2, 1)));
 }

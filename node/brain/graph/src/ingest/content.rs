@@ -4,9 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use minicbor::Encoder;
-use redlatch_brain_model::{
-    CitationKind, Extraction, Extractor, FILE_BYTES_MAX, Outcome, SymbolKind,
-};
+use redlatch_brain_model::{CitationKind, Extraction, Extractor, FILE_BYTES_MAX, Outcome, SymbolKind};
 use rustc_hash::FxHashMap;
 
 use crate::error::Error;
@@ -25,34 +23,23 @@ pub(super) fn read(
     entry: &Entry,
     splitter: &mut Splitter,
 ) -> Result<(File, Page<'static>), Error> {
-    let unread = |provider, outcome, reason: &str| {
-        (provider, Extraction::empty(outcome, reason), Vec::new())
-    };
+    let unread = |provider, outcome, reason: &str| (provider, Extraction::empty(outcome, reason), Vec::new());
     let provider = extractor.provider(&entry.path);
     let (provider, mut extraction, bytes) = match entry.mode {
         Mode::Link => unread(NO_PROVIDER, Outcome::Unsupported, "a symbolic link"),
         Mode::Submodule => unread(NO_PROVIDER, Outcome::Unsupported, "a submodule"),
         Mode::File => match repository.read(entry.blob)? {
             Blob::Missing => unread(NO_PROVIDER, Outcome::Failed, "the clone lacks its content"),
-            Blob::TooLarge => unread(
-                provider,
-                Outcome::Unsupported,
-                &format!("larger than {} MiB", FILE_BYTES_MAX >> 20),
-            ),
-            Blob::Bytes(bytes) => (
-                provider,
-                extractor
-                    .extract(&entry.path, &bytes)
-                    .map_err(Error::io("run the parser"))?,
-                bytes,
-            ),
+            Blob::TooLarge => {
+                unread(provider, Outcome::Unsupported, &format!("larger than {} MiB", FILE_BYTES_MAX >> 20))
+            }
+            Blob::Bytes(bytes) => {
+                (provider, extractor.extract(&entry.path, &bytes).map_err(Error::io("run the parser"))?, bytes)
+            }
         },
     };
     let text = if extraction.outcome.is_read() {
-        extraction
-            .text
-            .as_deref()
-            .map_or_else(|| String::from_utf8_lossy(&bytes), Into::into)
+        extraction.text.as_deref().map_or_else(|| String::from_utf8_lossy(&bytes), Into::into)
     } else {
         extraction = Extraction::empty(extraction.outcome, extraction.reason);
         "".into()
@@ -71,42 +58,21 @@ pub(super) fn read(
 
 /// The distinct items, one a line.
 fn list<'a>(items: impl Iterator<Item = &'a str>) -> String {
-    let items: BTreeSet<&str> = items
-        .filter(|it| !it.is_empty() && !it.contains(['\n', '\r']))
-        .collect();
+    let items: BTreeSet<&str> = items.filter(|it| !it.is_empty() && !it.contains(['\n', '\r'])).collect();
     items.into_iter().flat_map(|it| [it, "\n"]).collect()
 }
 
 /// The page of a file, and the number of its terms.
-fn page(
-    provider: &str,
-    extraction: &Extraction,
-    text: &str,
-    splitter: &mut Splitter,
-) -> (Page<'static>, u32) {
+fn page(provider: &str, extraction: &Extraction, text: &str, splitter: &mut Splitter) -> (Page<'static>, u32) {
     let (symbols, citations) = (&extraction.symbols, &extraction.citations);
-    let defines = list(
-        symbols
-            .iter()
-            .filter(|it| it.kind != SymbolKind::Section)
-            .map(|it| it.name.as_str()),
-    );
-    let cited_symbols = citations
-        .iter()
-        .filter(|it| it.kind == CitationKind::Symbol)
-        .filter_map(|it| identifiers(&it.text).last());
-    let uses = list(
-        extraction
-            .references
-            .iter()
-            .map(|it| it.name.as_str())
-            .chain(cited_symbols),
-    );
+    let defines = list(symbols.iter().filter(|it| it.kind != SymbolKind::Section).map(|it| it.name.as_str()));
+    let cited_symbols =
+        citations.iter().filter(|it| it.kind == CitationKind::Symbol).filter_map(|it| identifiers(&it.text).last());
+    let uses = list(extraction.references.iter().map(|it| it.name.as_str()).chain(cited_symbols));
 
     let mut keys = String::new();
-    let mut add = |field: Field, term: &str, count: u32| {
-        writeln!(keys, "{}{term} {count}", field.prefix()).unwrap_or_default()
-    };
+    let mut add =
+        |field: Field, term: &str, count: u32| writeln!(keys, "{}{term} {count}", field.prefix()).unwrap_or_default();
     let mut length = 0_u32;
     for (term, count) in splitter.count(identifiers(text)) {
         add(Field::Text, term, count);
@@ -126,12 +92,7 @@ fn page(
         defines: &defines,
         uses: &uses,
         imports: &list(extraction.imports.iter().map(|it| it.target.as_str())),
-        cites: &list(
-            citations
-                .iter()
-                .filter(|it| it.kind != CitationKind::Symbol)
-                .map(|it| it.text.as_str()),
-        ),
+        cites: &list(citations.iter().filter(|it| it.kind != CitationKind::Symbol).map(|it| it.text.as_str())),
         extraction: &minicbor::to_vec(extraction).unwrap_or_default(),
     });
     (page, length)
@@ -145,24 +106,16 @@ pub(super) fn segment<'a>(
     let mut with_paths = Vec::new();
     for (file, content) in files {
         let terms = splitter.count(identifiers(&file.path));
-        let path_keys: String = terms
-            .iter()
-            .map(|(term, count)| format!("{}{term} {count}\n", Field::Path.prefix()))
-            .collect();
+        let path_keys: String =
+            terms.iter().map(|(term, count)| format!("{}{term} {count}\n", Field::Path.prefix())).collect();
         with_paths.push((path_keys, content.keys));
     }
     let mut postings = FxHashMap::<&str, Vec<u8>>::default();
     for (position, (path_keys, keys)) in (0..).zip(&with_paths) {
-        for (key, count) in path_keys
-            .lines()
-            .chain(keys.lines())
-            .filter_map(|it| it.rsplit_once(' '))
-        {
+        for (key, count) in path_keys.lines().chain(keys.lines()).filter_map(|it| it.rsplit_once(' ')) {
             // Encoding into a vector cannot fail.
             let mut encoder = Encoder::new(postings.entry(key).or_default());
-            let _ = encoder
-                .u32(position)
-                .and_then(|it| it.u32(count.parse().unwrap_or(1)));
+            let _ = encoder.u32(position).and_then(|it| it.u32(count.parse().unwrap_or(1)));
         }
     }
     let mut postings: Vec<_> = postings.into_iter().collect();
@@ -170,9 +123,7 @@ pub(super) fn segment<'a>(
     let mut buckets = vec![Vec::new(); BUCKETS];
     for (key, files) in postings {
         let mut encoder = Encoder::new(&mut buckets[slot(key, BUCKETS)]);
-        let _ = encoder
-            .bytes(key.as_bytes())
-            .and_then(|it| it.bytes(&files));
+        let _ = encoder.bytes(key.as_bytes()).and_then(|it| it.bytes(&files));
     }
     buckets.into_iter().map(Page::new).collect()
 }

@@ -72,29 +72,18 @@ struct Listed {
 fn list(repository: &Repository, start: ObjectId, count: usize) -> Result<Vec<Listed>, Error> {
     let (count, start) = (format!("--max-count={count}"), start.to_string());
     let format = "--format=%x00%H %P%x00%s%x00";
-    let log = repository.run(
-        &["rev-list", &count, "--encoding=UTF-8", format, &start],
-        &[],
-    )?;
+    let log = repository.run(&["rev-list", &count, "--encoding=UTF-8", format, &start], &[])?;
     let log = String::from_utf8_lossy(&log);
     let fields: Vec<&str> = log.split('\0').skip(1).collect();
     let listed = fields.chunks_exact(3).filter_map(|it| {
         let mut ids = it[0].split(' ').filter_map(ObjectId::parse);
-        Some(Listed {
-            id: ids.next()?,
-            parents: ids.collect(),
-            subject: it[1].to_owned(),
-        })
+        Some(Listed { id: ids.next()?, parents: ids.collect(), subject: it[1].to_owned() })
     });
     Ok(listed.collect())
 }
 
 /// The commits after `previous`, if they form one short line. Git would list the history of `previous` behind them.
-fn line_since(
-    repository: &Repository,
-    start: ObjectId,
-    previous: &Snapshot,
-) -> Result<Option<Vec<Listed>>, Error> {
+fn line_since(repository: &Repository, start: ObjectId, previous: &Snapshot) -> Result<Option<Vec<Listed>>, Error> {
     if repository.is_shallow() || previous.is_shallow() {
         return Ok(None);
     }
@@ -106,35 +95,19 @@ fn line_since(
     Ok(line.iter().all(|it| it.parents.len() == 1).then_some(line))
 }
 
-pub(super) fn read(
-    repository: &Repository,
-    plan: &Plan<'_>,
-    files: &[File],
-) -> Result<History, Error> {
-    let previous = plan
-        .previous
-        .filter(|it| it.patterns() == plan.paths.patterns());
+pub(super) fn read(repository: &Repository, plan: &Plan<'_>, files: &[File]) -> Result<History, Error> {
+    let previous = plan.previous.filter(|it| it.patterns() == plan.paths.patterns());
     let (mut older, line) = match previous {
-        Some(previous) => (
-            stored(previous)?,
-            line_since(repository, plan.commit, previous)?,
-        ),
+        Some(previous) => (stored(previous)?, line_since(repository, plan.commit, previous)?),
         None => (Vec::new(), None),
     };
     let (listed, mut known) = match line {
         Some(line) => (line, FxHashMap::default()),
-        None => (
-            list(repository, plan.commit, COMMITS)?,
-            older.drain(..).map(|it| (it.id, it)).collect(),
-        ),
+        None => (list(repository, plan.commit, COMMITS)?, older.drain(..).map(|it| (it.id, it)).collect()),
     };
     // The oldest commit of a shallow clone has no parent, and gets one when the clone is deepened.
     let is_unknown = |it: &&Listed| known.get(&it.id).is_none_or(|known| !known.has_one_parent);
-    let unknown: Vec<&Listed> = listed
-        .iter()
-        .filter(|it| it.parents.len() == 1)
-        .filter(is_unknown)
-        .collect();
+    let unknown: Vec<&Listed> = listed.iter().filter(|it| it.parents.len() == 1).filter(is_unknown).collect();
     let mut lacks_trees = false;
     // In parts, so that many large commits are never in memory at once.
     for part in unknown.chunks(COMMITS / 4) {
@@ -155,34 +128,23 @@ pub(super) fn read(
         known
             .remove(&it.id)
             .filter(|_| it.parents.len() == 1)
-            .unwrap_or_else(|| Commit {
-                has_one_parent: false,
-                ..commit(it, &[])
-            })
+            .unwrap_or_else(|| Commit { has_one_parent: false, ..commit(it, &[]) })
     });
     let commits: Vec<Commit> = newer.chain(older).take(COMMITS).collect();
     Ok(History {
         changes: Page::of(&changes(&commits, files)),
         commits: Page::of(&commits),
-        is_shallow: lacks_trees
-            || repository.is_shallow() && listed.iter().any(|it| it.parents.is_empty()),
+        is_shallow: lacks_trees || repository.is_shallow() && listed.iter().any(|it| it.parents.is_empty()),
     })
 }
 
 fn commit(listed: &Listed, differences: &[Difference]) -> Commit {
     let kept = differences.iter().filter(|it| it.new.is_some());
-    let mut paths: Vec<String> = kept
-        .take(CHANGED_FILES_MAX + 1)
-        .map(|it| it.path.clone())
-        .collect();
+    let mut paths: Vec<String> = kept.take(CHANGED_FILES_MAX + 1).map(|it| it.path.clone()).collect();
     if paths.len() > CHANGED_FILES_MAX {
         paths.clear();
     }
-    let terms = words::terms(if paths.is_empty() {
-        ""
-    } else {
-        &listed.subject
-    });
+    let terms = words::terms(if paths.is_empty() { "" } else { &listed.subject });
     let terms: BTreeSet<String> = terms.into_iter().take(SUBJECT_TERMS_MAX).collect();
     let mut moves = pairs(differences, |it| it.old.or(it.new));
     moves.extend(pairs(differences, |it| file_name(&it.path)));
@@ -199,22 +161,13 @@ fn commit(listed: &Listed, differences: &[Difference]) -> Commit {
 }
 
 /// The pairs of a deleted and an added path that share a key with each other alone.
-fn pairs<'a, K: Hash + Eq>(
-    differences: &'a [Difference],
-    key: impl Fn(&'a Difference) -> K,
-) -> Vec<(String, String)> {
+fn pairs<'a, K: Hash + Eq>(differences: &'a [Difference], key: impl Fn(&'a Difference) -> K) -> Vec<(String, String)> {
     let mut groups = FxHashMap::<K, Vec<&Difference>>::default();
-    for difference in differences
-        .iter()
-        .filter(|it| it.old.is_none() || it.new.is_none())
-    {
+    for difference in differences.iter().filter(|it| it.old.is_none() || it.new.is_none()) {
         groups.entry(key(difference)).or_default().push(difference);
     }
     let pair = |group: Vec<&Difference>| {
-        let (old, new) = (
-            group.iter().find(|it| it.new.is_none())?,
-            group.iter().find(|it| it.old.is_none())?,
-        );
+        let (old, new) = (group.iter().find(|it| it.new.is_none())?, group.iter().find(|it| it.old.is_none())?);
         (group.len() == 2).then(|| (old.path.clone(), new.path.clone()))
     };
     groups.into_values().filter_map(pair).collect()
@@ -222,23 +175,12 @@ fn pairs<'a, K: Hash + Eq>(
 
 /// Names the files of each commit as they are today.
 fn changes(commits: &[Commit], files: &[File]) -> Vec<Change> {
-    let mut ids: FxHashMap<&str, FileId> = files
-        .iter()
-        .enumerate()
-        .map(|(id, it)| (it.path.as_str(), id))
-        .collect();
+    let mut ids: FxHashMap<&str, FileId> = files.iter().enumerate().map(|(id, it)| (it.path.as_str(), id)).collect();
     let mut changes = Vec::new();
     for commit in commits {
-        let files: BTreeSet<FileId> = commit
-            .paths
-            .iter()
-            .filter_map(|it| ids.get(it.as_str()).copied())
-            .collect();
+        let files: BTreeSet<FileId> = commit.paths.iter().filter_map(|it| ids.get(it.as_str()).copied()).collect();
         if !files.is_empty() {
-            changes.push(Change {
-                terms: commit.terms.clone(),
-                files: Vec::from_iter(files),
-            });
+            changes.push(Change { terms: commit.terms.clone(), files: Vec::from_iter(files) });
         }
         for (old, new) in &commit.moves {
             if let Some(id) = ids.get(new.as_str()).copied() {

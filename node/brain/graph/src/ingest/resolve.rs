@@ -58,9 +58,7 @@ fn beginnings(path: &str) -> impl Iterator<Item = &str> {
 fn module(path: &str, language: Option<Language>) -> &str {
     match language {
         None | Some(Language::C) => path,
-        Some(Language::Rust | Language::Python | Language::Script)
-            if FOLDER_FILES.contains(&kinds::stem(path)) =>
-        {
+        Some(Language::Rust | Language::Python | Language::Script) if FOLDER_FILES.contains(&kinds::stem(path)) => {
             folder(path)
         }
         Some(_) => path.rsplit_once('.').map_or(path, |it| it.0),
@@ -70,11 +68,8 @@ fn module(path: &str, language: Option<Language>) -> &str {
 impl<'a> Resolver<'a> {
     fn new(files: &'a [File], contents: &[Content<'a>]) -> Resolver<'a> {
         let languages: Vec<_> = files.iter().map(|it| Language::of(&it.path)).collect();
-        let modules: Vec<&str> = files
-            .iter()
-            .zip(&languages)
-            .map(|(file, language)| module(&file.path, *language))
-            .collect();
+        let modules: Vec<&str> =
+            files.iter().zip(&languages).map(|(file, language)| module(&file.path, *language)).collect();
         let mut resolver = Resolver {
             files,
             languages,
@@ -94,11 +89,7 @@ impl<'a> Resolver<'a> {
                 resolver.by_ending.entry(ending).or_default().push(id);
             }
             if matches!(language, Language::Go | Language::Java) {
-                resolver
-                    .packages
-                    .entry(folder(&files[id].path))
-                    .or_default()
-                    .push(id);
+                resolver.packages.entry(folder(&files[id].path)).or_default().push(id);
             }
         }
         resolver
@@ -107,19 +98,11 @@ impl<'a> Resolver<'a> {
     fn dependencies(&self, id: FileId, content: &Content<'_>) -> Vec<Link> {
         let mut links = BTreeMap::new();
         let mut add = |file, weight, is_certain| {
-            let link = links.entry(file).or_insert(Link {
-                file,
-                weight: 0,
-                is_certain,
-            });
+            let link = links.entry(file).or_insert(Link { file, weight: 0, is_certain });
             link.weight = link.weight.saturating_add(weight);
             link.is_certain |= is_certain;
         };
-        let mut imported: Vec<FileId> = content
-            .imports
-            .lines()
-            .flat_map(|it| self.imported(id, it))
-            .collect();
+        let mut imported: Vec<FileId> = content.imports.lines().flat_map(|it| self.imported(id, it)).collect();
         imported.extend(content.cites.lines().filter_map(|it| self.cited(id, it)));
         imported.sort_unstable();
         imported.dedup();
@@ -132,28 +115,18 @@ impl<'a> Resolver<'a> {
             let Some(defining) = self.definitions.get(name) else {
                 continue;
             };
-            let mut found: Vec<FileId> = scopes
-                .iter()
-                .flat_map(|scope| common(scope, defining))
-                .filter(|it| self.may_use(id, *it))
-                .collect();
+            let mut found: Vec<FileId> =
+                scopes.iter().flat_map(|scope| common(scope, defining)).filter(|it| self.may_use(id, *it)).collect();
             // A package can have many methods of one name.
             if found.len() > DEFINITIONS_MAX {
                 found.retain(|it| imported.binary_search(it).is_ok());
             }
             // A header only declares what another file defines.
             let is_open = found.is_empty() || self.languages[id] == Some(Language::C);
-            found
-                .iter()
-                .for_each(|file| add(*file, share(found.len()), true));
-            if is_open
-                && defining.len() <= DEFINITIONS_MAX
-                && own.binary_search(&name).is_err()
-                && is_distinctive(name)
+            found.iter().for_each(|file| add(*file, share(found.len()), true));
+            if is_open && defining.len() <= DEFINITIONS_MAX && own.binary_search(&name).is_err() && is_distinctive(name)
             {
-                let others = defining
-                    .iter()
-                    .filter(|it| self.may_use(id, **it) && !found.contains(it));
+                let others = defining.iter().filter(|it| self.may_use(id, **it) && !found.contains(it));
                 others.for_each(|file| add(*file, share(2 * defining.len()), false));
             }
         }
@@ -164,8 +137,7 @@ impl<'a> Resolver<'a> {
     /// Documents cite every language, and only tests use tests.
     fn may_use(&self, user: FileId, used: FileId) -> bool {
         let (user_role, used_role) = (self.files[user].role, self.files[used].role);
-        let is_related =
-            user_role == Role::Document || self.languages[user] == self.languages[used];
+        let is_related = user_role == Role::Document || self.languages[user] == self.languages[used];
         is_related && user != used && (used_role != Role::Test || user_role != Role::Code)
     }
 
@@ -174,21 +146,13 @@ impl<'a> Resolver<'a> {
         let own = folder(&self.files[id].path);
         let package = |name: &str| self.packages.get(name).map(Vec::as_slice);
         match self.languages[id] {
-            Some(Language::Go) => content
-                .imports
-                .lines()
-                .filter_map(|it| endings(it).find_map(package))
-                .chain(package(own))
-                .collect(),
+            Some(Language::Go) => {
+                content.imports.lines().filter_map(|it| endings(it).find_map(package)).chain(package(own)).collect()
+            }
             // Java's tests are in the same package as the code, below another root.
             Some(Language::Java) => {
-                let tested = own
-                    .contains("src/test/")
-                    .then(|| own.replacen("src/test/", "src/main/", 1));
-                package(own)
-                    .into_iter()
-                    .chain(tested.as_deref().and_then(package))
-                    .collect()
+                let tested = own.contains("src/test/").then(|| own.replacen("src/test/", "src/main/", 1));
+                package(own).into_iter().chain(tested.as_deref().and_then(package)).collect()
             }
             _ => Vec::new(),
         }
@@ -203,9 +167,9 @@ impl<'a> Resolver<'a> {
             (Some(Language::Go) | None, _) => return Vec::new(),
             (Some(Language::Rust), "self" | ".") => kinds::join(own, rest),
             (Some(Language::Rust), "super") => kinds::join(own, &target.replace("super", "..")),
-            (Some(Language::Rust), "crate") => beginnings(own)
-                .find(|it| kinds::file_name(it) == "src")
-                .and_then(|root| kinds::join(root, rest)),
+            (Some(Language::Rust), "crate") => {
+                beginnings(own).find(|it| kinds::file_name(it) == "src").and_then(|root| kinds::join(root, rest))
+            }
             (_, "." | "..") => kinds::join(folder(path), target),
             _ => None,
         };
@@ -221,19 +185,10 @@ impl<'a> Resolver<'a> {
             _ => 3,
         };
         for name in beginnings(target).take(tries) {
-            let candidates = self
-                .by_ending
-                .get(name)
-                .filter(|it| it.len() <= MODULES_MAX);
-            let is_meant = |it: &&FileId| {
-                self.may_use(id, **it) && self.is_importable(id, **it, name, anchored.is_some())
-            };
-            let found: Vec<FileId> = candidates
-                .into_iter()
-                .flatten()
-                .filter(is_meant)
-                .copied()
-                .collect();
+            let candidates = self.by_ending.get(name).filter(|it| it.len() <= MODULES_MAX);
+            let is_meant =
+                |it: &&FileId| self.may_use(id, **it) && self.is_importable(id, **it, name, anchored.is_some());
+            let found: Vec<FileId> = candidates.into_iter().flatten().filter(is_meant).copied().collect();
             if !found.is_empty() {
                 return self.nearest(path, found);
             }
@@ -243,28 +198,20 @@ impl<'a> Resolver<'a> {
 
     /// Whether `name`, with which the module of `file` ends, can mean that module. `json` does not mean `flask/json`.
     fn is_importable(&self, user: FileId, file: FileId, name: &str, is_anchored: bool) -> bool {
-        let root = self.modules[file]
-            .strip_suffix(name)
-            .unwrap_or_default()
-            .trim_end_matches('/');
+        let root = self.modules[file].strip_suffix(name).unwrap_or_default().trim_end_matches('/');
         if is_anchored || root.is_empty() {
             return root.is_empty();
         }
         name.contains('/')
             || self.languages[user] == Some(Language::C)
             || [self.modules[user], folder(&self.files[user].path)].contains(&root)
-            || (self.languages[user] == Some(Language::Python)
-                && matches!(kinds::file_name(root), "src" | "lib"))
+            || (self.languages[user] == Some(Language::Python) && matches!(kinds::file_name(root), "src" | "lib"))
     }
 
     /// Those of the files that share the most folders with `path`.
     fn nearest(&self, path: &str, mut files: Vec<FileId>) -> Vec<FileId> {
-        let shared = |file: &FileId| {
-            path.split('/')
-                .zip(self.files[*file].path.split('/'))
-                .take_while(|(a, b)| a == b)
-                .count()
-        };
+        let shared =
+            |file: &FileId| path.split('/').zip(self.files[*file].path.split('/')).take_while(|(a, b)| a == b).count();
         let most = files.iter().map(shared).max();
         files.retain(|it| Some(shared(it)) == most);
         files
@@ -273,23 +220,14 @@ impl<'a> Resolver<'a> {
     fn cited(&self, id: FileId, text: &str) -> Option<FileId> {
         let target = text.split(['#', '?']).next()?;
         let find = |path: String| self.files.binary_search_by(|it| it.path.cmp(&path)).ok();
-        [folder(&self.files[id].path), ""]
-            .into_iter()
-            .find_map(|base| find(kinds::join(base, target)?))
+        [folder(&self.files[id].path), ""].into_iter().find_map(|base| find(kinds::join(base, target)?))
     }
 }
 
 /// The files that are in both sorted lists.
 fn common<'a>(one: &'a [FileId], other: &'a [FileId]) -> impl Iterator<Item = FileId> + 'a {
-    let (short, long) = if one.len() < other.len() {
-        (one, other)
-    } else {
-        (other, one)
-    };
-    short
-        .iter()
-        .copied()
-        .filter(move |it| long.binary_search(it).is_ok())
+    let (short, long) = if one.len() < other.len() { (one, other) } else { (other, one) };
+    short.iter().copied().filter(move |it| long.binary_search(it).is_ok())
 }
 
 fn share(definitions: usize) -> u32 {

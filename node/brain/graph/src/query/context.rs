@@ -23,16 +23,10 @@ struct Packing {
 
 impl Packing {
     fn add(&mut self, hit: Hit) {
-        if !self
-            .listed
-            .insert((hit.anchor.path.clone(), hit.anchor.lines))
-        {
+        if !self.listed.insert((hit.anchor.path.clone(), hit.anchor.lines)) {
             return;
         }
-        match self
-            .budget
-            .checked_sub(hit.data.as_ref().map_or(0, String::len))
-        {
+        match self.budget.checked_sub(hit.data.as_ref().map_or(0, String::len)) {
             Some(rest) => {
                 self.budget = rest;
                 self.answer.hits.push(hit);
@@ -63,14 +57,12 @@ impl View<'_> {
             found.retain(|it| self.snapshot.files()[it.file].outcome.is_read());
             unknown.extend(found.is_empty().then_some(spec.as_str()));
             if found.iter().any(|it| it.file != found[0].file) {
-                packing.answer.limits.push(Limit {
-                    kind: LimitKind::AmbiguousName,
-                    text: self.ambiguity(spec, &found),
-                });
-                (packing.answer.verdict, packing.answer.reason) = (
-                    Verdict::Verify,
-                    format!("{spec} is ambiguous: name it as PATH:SYMBOL"),
-                );
+                packing
+                    .answer
+                    .limits
+                    .push(Limit { kind: LimitKind::AmbiguousName, text: self.ambiguity(spec, &found) });
+                (packing.answer.verdict, packing.answer.reason) =
+                    (Verdict::Verify, format!("{spec} is ambiguous: name it as PATH:SYMBOL"));
             }
             left_out += found.len().saturating_sub(PLACES_MAX);
             places.extend(found.into_iter().take(PLACES_MAX));
@@ -87,41 +79,22 @@ impl View<'_> {
             left_out += others;
         }
         let mut answer = packing.answer;
-        answer.limits.extend(not_listed(
-            left_out,
-            "related place",
-            "impact lists the users",
-        ));
+        answer.limits.extend(not_listed(left_out, "related place", "impact lists the users"));
         if !answer.omitted.is_empty() {
             answer.limits.push(Limit {
                 kind: LimitKind::Truncated,
-                text: format!(
-                    "{} did not fit into {budget} bytes",
-                    counted(answer.omitted.len(), "place")
-                ),
+                text: format!("{} did not fit into {budget} bytes", counted(answer.omitted.len(), "place")),
             });
         }
         if !unknown.is_empty() {
-            answer.verdict = if places.is_empty() {
-                Verdict::Abstain
-            } else {
-                Verdict::Verify
-            };
-            answer.reason = format!(
-                "{} that the brain could read",
-                self.unknown(&some_of(unknown))
-            );
+            answer.verdict = if places.is_empty() { Verdict::Abstain } else { Verdict::Verify };
+            answer.reason = format!("{} that the brain could read", self.unknown(&some_of(unknown)));
         }
         Ok(answer)
     }
 
     /// Adds as many lines of a place as fit into `allowed` bytes, and lists the rest as omitted.
-    fn add_source(
-        &self,
-        place: &Place,
-        mut allowed: usize,
-        packing: &mut Packing,
-    ) -> Result<(), Error> {
+    fn add_source(&self, place: &Place, mut allowed: usize, packing: &mut Packing) -> Result<(), Error> {
         let text = self.text(place.file)?;
         let lines = self.anchor_in(place, &text).lines;
         let (mut data, mut next) = (String::new(), lines.first);
@@ -130,22 +103,13 @@ impl View<'_> {
             data.extend([line, "\n"]);
             (allowed, next) = (allowed - line.len() - 1, next + 1);
         }
-        let part = |first, last| Place {
-            lines: Some(Lines { first, last }),
-            ..place.clone()
-        };
+        let part = |first, last| Place { lines: Some(Lines { first, last }), ..place.clone() };
         if source.peek().is_some() {
-            packing
-                .answer
-                .omitted
-                .push(self.anchor_in(&part(next, lines.last), &text));
+            packing.answer.omitted.push(self.anchor_in(&part(next, lines.last), &text));
         }
         if !data.is_empty() || text.is_empty() {
             let shown = part(lines.first, (next - 1).max(lines.first));
-            packing.add(Hit {
-                data: Some(data),
-                ..self.hit(HitKind::Target, &shown, &text, "asked about".to_owned())
-            });
+            packing.add(Hit { data: Some(data), ..self.hit(HitKind::Target, &shown, &text, "asked about".to_owned()) });
         }
         Ok(())
     }
@@ -153,28 +117,19 @@ impl View<'_> {
     /// Definitions that a place uses, its users, and its tests. Each has its signature. Also counts those left out.
     fn neighbours(&self, place: &Place) -> Result<(Vec<Hit>, usize), Error> {
         let references = self.snapshot.extraction(place.file)?.references;
-        let used = references.iter().filter(|it| {
-            place
-                .lines
-                .is_none_or(|lines| it.lines.iter().any(|line| lines.contains(*line)))
-        });
+        let used = references
+            .iter()
+            .filter(|it| place.lines.is_none_or(|lines| it.lines.iter().any(|line| lines.contains(*line))));
         let used: BTreeSet<&str> = used.map(|it| it.name.as_str()).collect();
         let mut links = self.snapshot.dependencies(place.file)?;
         links.sort_by_key(|it| (!it.is_certain, Reverse(it.weight)));
         let mut definitions = Vec::new();
-        for file in place
-            .lines
-            .map(|_| place.file)
-            .into_iter()
-            .chain(links.iter().map(|it| it.file).take(ANCHORS_MAX))
+        for file in place.lines.map(|_| place.file).into_iter().chain(links.iter().map(|it| it.file).take(ANCHORS_MAX))
         {
-            let is_shown =
-                |line| file == place.file && place.lines.is_some_and(|it| it.contains(line));
+            let is_shown = |line| file == place.file && place.lines.is_some_and(|it| it.contains(line));
             let symbols = self.snapshot.extraction(file)?.symbols.into_iter();
             definitions.extend(
-                symbols
-                    .filter(|it| used.contains(it.name.as_str()) && !is_shown(it.lines.first))
-                    .map(|it| (file, it)),
+                symbols.filter(|it| used.contains(it.name.as_str()) && !is_shown(it.lines.first)).map(|it| (file, it)),
             );
         }
         // A long name is less often a coincidence.
@@ -188,29 +143,16 @@ impl View<'_> {
                 &self.text(file)?,
                 format!("used by {}", self.path(place.file)),
             );
-            hits.push(Hit {
-                data: Some(symbol.signature),
-                ..hit
-            });
+            hits.push(Hit { data: Some(symbol.signature), ..hit });
         }
         let mut users = self.direct_users(place)?;
         users.sort_by_key(|it| Reverse(it.weight));
         let is_test = |file: usize| self.snapshot.files()[file].role == crate::kinds::Role::Test;
         let (tests, others): (Vec<_>, Vec<_>) = users.iter().partition(|it| is_test(it.place.file));
-        for user in others
-            .into_iter()
-            .take(NEIGHBOURS_MAX)
-            .chain(tests.into_iter().take(NEIGHBOURS_MAX))
-        {
+        for user in others.into_iter().take(NEIGHBOURS_MAX).chain(tests.into_iter().take(NEIGHBOURS_MAX)) {
             let symbols = self.snapshot.extraction(user.place.file)?.symbols;
-            let data = symbols
-                .into_iter()
-                .find(|it| Some(it.lines) == user.place.lines)
-                .map(|it| it.signature);
-            hits.push(Hit {
-                data,
-                ..self.reached_hit(user)?
-            });
+            let data = symbols.into_iter().find(|it| Some(it.lines) == user.place.lines).map(|it| it.signature);
+            hits.push(Hit { data, ..self.reached_hit(user)? });
         }
         let left_out = defined + users.len() - hits.len();
         Ok((hits, left_out))

@@ -44,35 +44,17 @@ impl View<'_> {
             return Ok(answer);
         }
         let related = self.relate(&targets)?;
-        let ranked = rank::best_first(
-            related
-                .iter()
-                .map(|(file, it)| (*file, it.relation.score(&Weights::MIXED)))
-                .collect(),
-        );
+        let ranked =
+            rank::best_first(related.iter().map(|(file, it)| (*file, it.relation.score(&Weights::MIXED))).collect());
         for (file, score) in ranked.iter().take(limit) {
-            answer.hits.push(Hit {
-                score: *score,
-                ..self.related_hit(*file, &related[file])?
-            });
+            answer.hits.push(Hit { score: *score, ..self.related_hit(*file, &related[file])? });
         }
         if ranked.len() > limit {
-            let text = format!(
-                "{} not listed: raise the limit",
-                counted(ranked.len() - limit, "more file")
-            );
-            answer.limits.push(Limit {
-                kind: LimitKind::Truncated,
-                text,
-            });
+            let text = format!("{} not listed: raise the limit", counted(ranked.len() - limit, "more file"));
+            answer.limits.push(Limit { kind: LimitKind::Truncated, text });
         }
-        let text =
-            "references match by name and import, so what is not listed may still be reached"
-                .to_owned();
-        answer.limits.push(Limit {
-            kind: LimitKind::NamesOnly,
-            text,
-        });
+        let text = "references match by name and import, so what is not listed may still be reached".to_owned();
+        answer.limits.push(Limit { kind: LimitKind::NamesOnly, text });
         let unread = self.unread_sources(&targets);
         let reached = related.values().filter(|it| it.reached.is_some()).count();
         (answer.verdict, answer.reason) = if unread.is_empty() {
@@ -87,18 +69,14 @@ impl View<'_> {
         } else {
             (
                 Verdict::Abstain,
-                format!(
-                    "the brain could not read {unread}, so it does not know what the change reaches"
-                ),
+                format!("the brain could not read {unread}, so it does not know what the change reaches"),
             )
         };
         Ok(answer)
     }
 
     fn unread_sources(&self, targets: &[Target]) -> String {
-        let files = targets
-            .iter()
-            .filter_map(|it| self.snapshot.files().get(it.file?));
+        let files = targets.iter().filter_map(|it| self.snapshot.files().get(it.file?));
         let unread = files.filter(|it| !it.outcome.is_read() && Language::of(&it.path).is_some());
         some_of(unread.map(|it| it.path.as_str()))
     }
@@ -109,78 +87,48 @@ impl View<'_> {
     /// [`Error::Corrupt`].
     pub fn related(&self, file: FileId, weights: &Weights) -> Result<Vec<(FileId, u32)>, Error> {
         let related = self.relate(&[Target::of(self.snapshot, &Place::whole(file))?])?;
-        Ok(rank::best_first(
-            related
-                .iter()
-                .map(|(file, it)| (*file, it.relation.score(weights)))
-                .collect(),
-        ))
+        Ok(rank::best_first(related.iter().map(|(file, it)| (*file, it.relation.score(weights))).collect()))
     }
 
     fn named_targets(&self, spec: &str, answer: &mut Answer) -> Result<Vec<Target>, Error> {
         let mut places = self.places(spec)?;
         if places.iter().any(|it| it.file != places[0].file) {
-            answer.limits.push(Limit {
-                kind: LimitKind::AmbiguousName,
-                text: self.ambiguity(spec, &places),
-            });
+            answer.limits.push(Limit { kind: LimitKind::AmbiguousName, text: self.ambiguity(spec, &places) });
         }
         if places.len() > FILES_MAX as usize {
             answer.reason = format!("{}: name one as PATH:SYMBOL", self.ambiguity(spec, &places));
             places.clear();
         }
         for place in &places {
-            answer.hits.push(self.hit(
-                HitKind::Target,
-                place,
-                &self.text(place.file)?,
-                "asked about".to_owned(),
-            ));
+            answer.hits.push(self.hit(HitKind::Target, place, &self.text(place.file)?, "asked about".to_owned()));
         }
-        places
-            .iter()
-            .map(|it| Target::of(self.snapshot, it))
-            .collect()
+        places.iter().map(|it| Target::of(self.snapshot, it)).collect()
     }
 
     fn relate(&self, targets: &[Target]) -> Result<BTreeMap<FileId, Related>, Error> {
         let mut all = BTreeMap::<FileId, Related>::new();
         for (file, reached) in reach::dependants(self.snapshot, targets, reach::HOPS)? {
             let reach = ONE / u64::from(reached.hops * reached.hops);
-            let usage = if reached.hops == 1 {
-                ONE * u64::from(reached.weight) / u64::from(reached.weight + 48)
-            } else {
-                0
-            };
+            let usage =
+                if reached.hops == 1 { ONE * u64::from(reached.weight) / u64::from(reached.weight + 48) } else { 0 };
             all.insert(
                 file,
                 Related {
-                    relation: Relation {
-                        reach,
-                        usage,
-                        ..Relation::default()
-                    },
+                    relation: Relation { reach, usage, ..Relation::default() },
                     reached: Some(reached),
                     partner: None,
                 },
             );
         }
         let files: Vec<FileId> = targets.iter().filter_map(|it| it.file).collect();
-        files
-            .iter()
-            .try_for_each(|target| self.add_co_changes(*target, &mut all))?;
+        files.iter().try_for_each(|target| self.add_co_changes(*target, &mut all))?;
         for target in &files {
             all.remove(target);
         }
         let activity = rank::activity(self.snapshot)?;
-        let folders: std::collections::BTreeSet<&str> = files
-            .iter()
-            .map(|it| kinds::folder(self.path(*it)))
-            .collect();
-        let stems: std::collections::BTreeSet<&str> = files
-            .iter()
-            .map(|it| kinds::tested_stem(self.path(*it)))
-            .collect();
+        let folders: std::collections::BTreeSet<&str> = files.iter().map(|it| kinds::folder(self.path(*it))).collect();
+        let stems: std::collections::BTreeSet<&str> =
+            files.iter().map(|it| kinds::tested_stem(self.path(*it))).collect();
         for (file, related) in &mut all {
             let path = self.path(*file);
             related.relation.activity = activity[*file];
@@ -190,26 +138,15 @@ impl View<'_> {
         for target in &files {
             for link in self.snapshot.dependencies(*target)? {
                 let weight = u64::from(link.weight);
-                all.entry(link.file)
-                    .and_modify(|it| it.relation.dependency = ONE * weight / (weight + 24));
+                all.entry(link.file).and_modify(|it| it.relation.dependency = ONE * weight / (weight + 24));
             }
         }
         Ok(all)
     }
 
-    fn add_co_changes(
-        &self,
-        target: FileId,
-        all: &mut BTreeMap<FileId, Related>,
-    ) -> Result<(), Error> {
+    fn add_co_changes(&self, target: FileId, all: &mut BTreeMap<FileId, Related>) -> Result<(), Error> {
         let (mut shared, mut total) = (BTreeMap::<FileId, (u64, usize)>::new(), ONE / 2);
-        for (age, change) in self
-            .snapshot
-            .changes()?
-            .iter()
-            .enumerate()
-            .filter(|it| it.1.files.contains(&target))
-        {
+        for (age, change) in self.snapshot.changes()?.iter().enumerate().filter(|it| it.1.files.contains(&target)) {
             // A small commit says more about its files.
             let weight = rank::recency(age) * 10 / (change.files.len() as u64 + 8);
             total += weight;
@@ -219,10 +156,7 @@ impl View<'_> {
             }
         }
         for (file, (weight, count)) in shared {
-            let (related, share) = (
-                all.entry(file).or_default(),
-                (weight * ONE * ONE / total).isqrt().max(1),
-            );
+            let (related, share) = (all.entry(file).or_default(), (weight * ONE * ONE / total).isqrt().max(1));
             if share > related.relation.co_change {
                 (related.relation.co_change, related.partner) = (share, Some((target, count)));
             }
@@ -231,13 +165,9 @@ impl View<'_> {
     }
 
     fn related_hit(&self, file: FileId, related: &Related) -> Result<Hit, Error> {
-        let history = related.partner.map(|(target, count)| {
-            format!(
-                "changed with {} in {}",
-                self.path(target),
-                counted(count, "commit")
-            )
-        });
+        let history = related
+            .partner
+            .map(|(target, count)| format!("changed with {} in {}", self.path(target), counted(count, "commit")));
         let Some(reached) = &related.reached else {
             return Ok(self.hit(
                 HitKind::CoChange,
@@ -262,31 +192,16 @@ impl View<'_> {
             (Some(name), None) => format!("{verb} {name}, which the change removes"),
             (None, file) => format!("{verb} {}", file.map_or("", |it| self.path(it))),
         };
-        Ok(Hit {
-            hops: Some(reached.hops),
-            ..self.hit(
-                kind,
-                &reached.place,
-                &self.text(reached.place.file)?,
-                reason,
-            )
-        })
+        Ok(Hit { hops: Some(reached.hops), ..self.hit(kind, &reached.place, &self.text(reached.place.file)?, reason) })
     }
 
     /// The files that use a place directly.
     pub(super) fn direct_users(&self, place: &Place) -> Result<Vec<Reached>, Error> {
-        Ok(
-            reach::dependants(self.snapshot, &[Target::of(self.snapshot, place)?], 1)?
-                .into_values()
-                .collect(),
-        )
+        Ok(reach::dependants(self.snapshot, &[Target::of(self.snapshot, place)?], 1)?.into_values().collect())
     }
 }
 
 /// The two sides of `OLD..NEW`. A path such as `../a` has none.
 pub fn commits_of(target: &str) -> Option<(&str, &str)> {
-    target
-        .trim()
-        .split_once("..")
-        .filter(|(old, new)| !old.ends_with('/') && !new.starts_with('/'))
+    target.trim().split_once("..").filter(|(old, new)| !old.ends_with('/') && !new.starts_with('/'))
 }

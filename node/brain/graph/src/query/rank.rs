@@ -97,23 +97,11 @@ impl Weights {
         },
     };
     /// Words alone.
-    pub const BM25: Weights = Weights {
-        seek: Signals {
-            words: 100,
-            ..Signals::NONE
-        },
-        roles: [ONE; 4],
-        impact: Relation::NONE,
-    };
+    pub const BM25: Weights =
+        Weights { seek: Signals { words: 100, ..Signals::NONE }, roles: [ONE; 4], impact: Relation::NONE };
     /// Common commits alone.
-    pub const CO_CHANGE: Weights = Weights {
-        seek: Signals::NONE,
-        roles: [ONE; 4],
-        impact: Relation {
-            co_change: 100,
-            ..Relation::NONE
-        },
-    };
+    pub const CO_CHANGE: Weights =
+        Weights { seek: Signals::NONE, roles: [ONE; 4], impact: Relation { co_change: 100, ..Relation::NONE } };
 }
 
 impl Signals {
@@ -145,26 +133,11 @@ impl Signals {
 }
 
 impl Relation {
-    const NONE: Relation = Relation {
-        co_change: 0,
-        reach: 0,
-        usage: 0,
-        dependency: 0,
-        same_folder: 0,
-        twin: 0,
-        activity: 0,
-    };
+    const NONE: Relation =
+        Relation { co_change: 0, reach: 0, usage: 0, dependency: 0, same_folder: 0, twin: 0, activity: 0 };
 
     fn values(&self) -> [u64; 7] {
-        [
-            self.co_change,
-            self.reach,
-            self.usage,
-            self.dependency,
-            self.same_folder,
-            self.twin,
-            self.activity,
-        ]
+        [self.co_change, self.reach, self.usage, self.dependency, self.same_folder, self.twin, self.activity]
     }
 
     pub(super) fn score(&self, weights: &Weights) -> u32 {
@@ -173,11 +146,7 @@ impl Relation {
 }
 
 fn mix(values: &[u64], weights: &[u64]) -> u64 {
-    values
-        .iter()
-        .zip(weights)
-        .map(|(value, weight)| value * weight)
-        .sum()
+    values.iter().zip(weights).map(|(value, weight)| value * weight).sum()
 }
 
 fn narrow(score: u64) -> u32 {
@@ -217,30 +186,18 @@ pub(super) fn recency(age: usize) -> u64 {
 
 /// Scales one signal, so that its largest value is [`ONE`].
 fn normalize(all: &mut [Signals], signal: fn(&mut Signals) -> &mut u64) {
-    let most = all
-        .iter_mut()
-        .map(|it| *signal(it))
-        .max()
-        .unwrap_or(0)
-        .max(1);
-    all.iter_mut()
-        .map(signal)
-        .for_each(|it| *it = *it * ONE / most);
+    let most = all.iter_mut().map(|it| *signal(it)).max().unwrap_or(0).max(1);
+    all.iter_mut().map(signal).for_each(|it| *it = *it * ONE / most);
 }
 
 /// How often and how lately each file has changed.
 pub(super) fn activity(snapshot: &Snapshot) -> Result<Vec<u64>, Error> {
     let mut all = vec![0; snapshot.files().len()];
     for (age, change) in snapshot.changes()?.iter().enumerate() {
-        change
-            .files
-            .iter()
-            .for_each(|file| all[*file] += recency(4 * age));
+        change.files.iter().for_each(|file| all[*file] += recency(4 * age));
     }
     let most = log2(ONE + 4 * all.iter().max().unwrap_or(&0)).max(1);
-    all.iter_mut()
-        .filter(|it| **it > 0)
-        .for_each(|it| *it = log2(ONE + 4 * *it) * ONE / most);
+    all.iter_mut().filter(|it| **it > 0).for_each(|it| *it = log2(ONE + 4 * *it) * ONE / most);
     Ok(all)
 }
 
@@ -274,71 +231,35 @@ pub(super) struct Evidence {
 
 /// The distinct words of a question, without stop words and the numbers of issues.
 fn content_words(question: &str) -> Vec<&str> {
-    let is_issue = |word: &str| {
-        word.bytes().all(|it| it.is_ascii_digit()) && question.contains(&format!("#{word}"))
-    };
-    let is_stop_word = |word: &str| {
-        STOP_WORDS
-            .split(' ')
-            .any(|it| it.eq_ignore_ascii_case(word))
-    };
+    let is_issue = |word: &str| word.bytes().all(|it| it.is_ascii_digit()) && question.contains(&format!("#{word}"));
+    let is_stop_word = |word: &str| STOP_WORDS.split(' ').any(|it| it.eq_ignore_ascii_case(word));
     let mut seen = BTreeSet::new();
-    let all: Vec<&str> = words::identifiers(question)
-        .filter(|it| seen.insert(*it))
-        .collect();
-    let kept: Vec<&str> = all
-        .iter()
-        .copied()
-        .filter(|it| !is_issue(it) && !is_stop_word(it))
-        .take(TERMS_MAX)
-        .collect();
+    let all: Vec<&str> = words::identifiers(question).filter(|it| seen.insert(*it)).collect();
+    let kept: Vec<&str> = all.iter().copied().filter(|it| !is_issue(it) && !is_stop_word(it)).take(TERMS_MAX).collect();
     if kept.is_empty() { all } else { kept }
 }
 
 impl Evidence {
     pub(super) fn gather(snapshot: &Snapshot, question: &str) -> Result<Evidence, Error> {
-        let signals = activity(snapshot)?
-            .into_iter()
-            .map(|activity| Signals {
-                activity,
-                ..Signals::NONE
-            })
-            .collect();
-        let mut evidence = Evidence {
-            terms: Vec::new(),
-            names: Vec::new(),
-            signals,
-            precedent: 0,
-        };
+        let signals = activity(snapshot)?.into_iter().map(|activity| Signals { activity, ..Signals::NONE }).collect();
+        let mut evidence = Evidence { terms: Vec::new(), names: Vec::new(), signals, precedent: 0 };
         let words = content_words(question);
         let mut seen = BTreeSet::new();
-        let terms = words
-            .iter()
-            .flat_map(|it| words::terms(it))
-            .filter(|it| seen.insert(it.clone()));
+        let terms = words.iter().flat_map(|it| words::terms(it)).filter(|it| seen.insert(it.clone()));
         evidence.add_terms(snapshot, terms.take(TERMS_MAX))?;
         evidence.add_names(snapshot, &words)?;
         evidence.add_history(snapshot)?;
         Ok(evidence)
     }
 
-    fn add_terms(
-        &mut self,
-        snapshot: &Snapshot,
-        terms: impl Iterator<Item = String>,
-    ) -> Result<(), Error> {
+    fn add_terms(&mut self, snapshot: &Snapshot, terms: impl Iterator<Item = String>) -> Result<(), Error> {
         let files = snapshot.files();
-        let average =
-            files.iter().map(|it| u64::from(it.length)).sum::<u64>() / files.len().max(1) as u64;
+        let average = files.iter().map(|it| u64::from(it.length)).sum::<u64>() / files.len().max(1) as u64;
         let mut counts = vec![0_u32; files.len()];
         for text in terms {
             let in_paths = snapshot.postings(Field::Path, &text)?;
             let mut having = Vec::new();
-            for (file, count) in snapshot
-                .postings(Field::Text, &text)?
-                .iter()
-                .chain(&in_paths)
-            {
+            for (file, count) in snapshot.postings(Field::Text, &text)?.iter().chain(&in_paths) {
                 having.extend((counts[*file] == 0).then_some(*file));
                 counts[*file] += count;
             }
@@ -346,19 +267,14 @@ impl Evidence {
             let weight = rarity(having.len(), files.len());
             for file in &having {
                 let length = u64::from(files[*file].length) * ONE / average.max(1);
-                self.signals[*file].words +=
-                    weight * saturated(std::mem::take(&mut counts[*file]), length);
+                self.signals[*file].words += weight * saturated(std::mem::take(&mut counts[*file]), length);
                 self.signals[*file].coverage += weight;
             }
             let in_path = rarity(in_paths.len(), files.len());
-            in_paths
-                .iter()
-                .for_each(|(file, _)| self.signals[*file].path += in_path);
+            in_paths.iter().for_each(|(file, _)| self.signals[*file].path += in_path);
             let in_names = snapshot.postings(Field::Names, &text)?;
             let in_name = rarity(in_names.len(), files.len());
-            in_names.iter().for_each(|(file, count)| {
-                self.signals[*file].names += in_name * saturated(*count, ONE)
-            });
+            in_names.iter().for_each(|(file, count)| self.signals[*file].names += in_name * saturated(*count, ONE));
             self.terms.push(Term {
                 text,
                 rarity: weight,
@@ -368,24 +284,14 @@ impl Evidence {
             });
         }
         let total = self.terms.iter().map(|it| it.rarity).sum::<u64>().max(1);
-        self.signals
-            .iter_mut()
-            .for_each(|it| it.coverage = it.coverage * ONE / total);
+        self.signals.iter_mut().for_each(|it| it.coverage = it.coverage * ONE / total);
         normalize(&mut self.signals, |it| &mut it.words);
         normalize(&mut self.signals, |it| &mut it.path);
         normalize(&mut self.signals, |it| &mut it.names);
-        for (file, signals) in files
-            .iter()
-            .zip(&mut self.signals)
-            .filter(|it| it.1.path * 2 >= ONE)
-        {
+        for (file, signals) in files.iter().zip(&mut self.signals).filter(|it| it.1.path * 2 >= ONE) {
             let parts = words::terms(kinds::stem(&file.path));
-            let asked = parts
-                .iter()
-                .filter(|part| self.terms.iter().any(|it| it.text == **part))
-                .count();
-            signals.file_name =
-                ONE * (asked * asked) as u64 / (parts.len() * parts.len()).max(1) as u64;
+            let asked = parts.iter().filter(|part| self.terms.iter().any(|it| it.text == **part)).count();
+            signals.file_name = ONE * (asked * asked) as u64 / (parts.len() * parts.len()).max(1) as u64;
         }
         Ok(())
     }
@@ -398,11 +304,7 @@ impl Evidence {
             for file in &definitions {
                 self.signals[*file].defines = (self.signals[*file].defines + share).min(ONE);
             }
-            self.names.push(Name {
-                text: (*word).to_owned(),
-                is_certain,
-                definitions,
-            });
+            self.names.push(Name { text: (*word).to_owned(), is_certain, definitions });
         }
         Ok(())
     }
@@ -411,10 +313,7 @@ impl Evidence {
         let changes = snapshot.changes()?;
         let mut having = vec![Vec::new(); self.terms.len()];
         for (age, change) in changes.iter().enumerate() {
-            let asked = change
-                .terms
-                .split(' ')
-                .filter_map(|term| self.terms.iter().position(|it| it.text == term));
+            let asked = change.terms.split(' ').filter_map(|term| self.terms.iter().position(|it| it.text == term));
             asked.for_each(|term| having[term].push(age));
         }
         let (mut shared, mut total) = (vec![0; changes.len()], 1);
@@ -427,74 +326,38 @@ impl Evidence {
         for (age, change) in changes.iter().enumerate().filter(|it| shared[it.0] > 0) {
             let share = shared[age] * ONE / total;
             self.precedent = self.precedent.max(share);
-            let weight =
-                share * share * share * recency(age) / (ONE * (change.files.len() as u64 + 2));
-            change
-                .files
-                .iter()
-                .for_each(|file| self.signals[*file].history += weight);
+            let weight = share * share * share * recency(age) / (ONE * (change.files.len() as u64 + 2));
+            change.files.iter().for_each(|file| self.signals[*file].history += weight);
         }
-        self.signals
-            .iter_mut()
-            .for_each(|it| it.history = it.history.isqrt());
+        self.signals.iter_mut().for_each(|it| it.history = it.history.isqrt());
         normalize(&mut self.signals, |it| &mut it.history);
         Ok(())
     }
 
     /// Whether the question is about this repository. The factors are fitted like [`Weights::MIXED`]. One of the `best`
     /// files with every term is enough.
-    pub(super) fn is_sufficient(
-        &self,
-        snapshot: &Snapshot,
-        best: &[FileId],
-    ) -> Result<bool, Error> {
-        let coverage = best
-            .iter()
-            .map(|it| self.signals[*it].coverage)
-            .max()
-            .unwrap_or(0);
+    pub(super) fn is_sufficient(&self, snapshot: &Snapshot, best: &[FileId]) -> Result<bool, Error> {
+        let coverage = best.iter().map(|it| self.signals[*it].coverage).max().unwrap_or(0);
         let precedent = (self.precedent * self.terms.len() as u64).min(12 * ONE);
-        let is_defined = self
-            .names
-            .iter()
-            .any(|it| it.is_certain && !it.definitions.is_empty());
-        let in_paths: u64 = self
-            .terms
-            .iter()
-            .filter(|it| it.is_in_path)
-            .map(|it| it.rarity)
-            .sum();
+        let is_defined = self.names.iter().any(|it| it.is_certain && !it.definitions.is_empty());
+        let in_paths: u64 = self.terms.iter().filter(|it| it.is_in_path).map(|it| it.rarity).sum();
         let in_paths = (in_paths * ONE / rarity(1, snapshot.files().len()).max(1)).min(3 * ONE);
-        let unknown = self
-            .terms
-            .iter()
-            .filter(|it| it.files.is_empty() && !it.is_in_history)
-            .count() as u64;
+        let unknown = self.terms.iter().filter(|it| it.files.is_empty() && !it.is_in_history).count() as u64;
         let is_young = snapshot.changes()?.len() < SHORT_HISTORY;
         // A young repository lacks many ordinary words. There, half of them are enough if one names a symbol or a file.
         let is_named = |it: &FileId| self.signals[*it].defines + self.signals[*it].file_name > 0;
-        if is_young && 2 * unknown <= self.terms.len() as u64 && best.first().is_some_and(is_named)
-        {
+        if is_young && 2 * unknown <= self.terms.len() as u64 && best.first().is_some_and(is_named) {
             return Ok(true);
         }
         let needed = if is_young { 18 } else { 27 };
-        let support =
-            27 * coverage + 14 * precedent + 24 * ONE * u64::from(is_defined) + 8 * in_paths;
+        let support = 27 * coverage + 14 * precedent + 24 * ONE * u64::from(is_defined) + 8 * in_paths;
         Ok(!best.is_empty() && support >= (needed + 10 * unknown.min(3)) * ONE)
     }
 
     /// The files that fit the question, best first.
-    pub(super) fn rank(
-        &mut self,
-        snapshot: &Snapshot,
-        weights: &Weights,
-    ) -> Result<Vec<(FileId, u32)>, Error> {
+    pub(super) fn rank(&mut self, snapshot: &Snapshot, weights: &Weights) -> Result<Vec<(FileId, u32)>, Error> {
         for (seed, _) in self.order(snapshot, weights).into_iter().take(SEEDS) {
-            for link in snapshot
-                .dependencies(seed)?
-                .into_iter()
-                .chain(snapshot.dependants(seed)?)
-            {
+            for link in snapshot.dependencies(seed)?.into_iter().chain(snapshot.dependants(seed)?) {
                 self.signals[link.file].neighbour += u64::from(link.weight).isqrt();
             }
         }
@@ -503,25 +366,12 @@ impl Evidence {
     }
 
     fn order(&self, snapshot: &Snapshot, weights: &Weights) -> Vec<(FileId, u32)> {
-        let asks_for = |stems: &[&str]| {
-            self.terms
-                .iter()
-                .any(|it| stems.contains(&it.text.as_str()))
-        };
+        let asks_for = |stems: &[&str]| self.terms.iter().any(|it| stems.contains(&it.text.as_str()));
         let [test, document, other, generated] = weights.roles;
         let test = if asks_for(&["test"]) { ONE } else { test };
-        let document = if asks_for(&["doc", "document", "readm", "guid", "manual"]) {
-            ONE
-        } else {
-            document
-        };
+        let document = if asks_for(&["doc", "document", "readm", "guid", "manual"]) { ONE } else { document };
         let mut ranked = Vec::new();
-        for (file, signals) in self
-            .signals
-            .iter()
-            .enumerate()
-            .filter(|it| it.1.words + it.1.history > 0)
-        {
+        for (file, signals) in self.signals.iter().enumerate().filter(|it| it.1.words + it.1.history > 0) {
             let factor = match snapshot.files()[file].role {
                 Role::Code => ONE,
                 Role::Test => test,
@@ -529,10 +379,7 @@ impl Evidence {
                 Role::Other => other,
                 Role::Generated => generated,
             };
-            ranked.push((
-                file,
-                narrow(mix(&signals.values(), &weights.seek.values()) * factor / ONE),
-            ));
+            ranked.push((file, narrow(mix(&signals.values(), &weights.seek.values()) * factor / ONE)));
         }
         best_first(ranked)
     }
@@ -560,13 +407,7 @@ mod tests {
 
     #[test]
     fn the_integer_logarithm_is_within_two_thousandths() {
-        for (number, exact) in [
-            (1_000, 0),
-            (1_500, 585),
-            (2_000, 1_000),
-            (10_000, 3_322),
-            (1_000_000_000, 19_932),
-        ] {
+        for (number, exact) in [(1_000, 0), (1_500, 585), (2_000, 1_000), (10_000, 3_322), (1_000_000_000, 19_932)] {
             assert!(log2(number).abs_diff(exact) <= 2, "{number}");
         }
     }

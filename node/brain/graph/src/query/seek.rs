@@ -1,8 +1,7 @@
 //! `seek` and `north`: the best files for a question, the best place in each, and how far to trust them.
 
 use redlatch_brain_model::{
-    Answer, Context, Hit, HitKind, Limit, LimitKind, North, Request, Seek, Symbol, SymbolKind,
-    Verdict,
+    Answer, Context, Hit, HitKind, Limit, LimitKind, North, Request, Seek, Symbol, SymbolKind, Verdict,
 };
 
 use super::rank::{Evidence, Name, ONE, Weights};
@@ -30,36 +29,19 @@ impl View<'_> {
         let mut ranked = evidence.rank(self.snapshot, &Weights::MIXED)?;
         let named = self.named_file(&request.words, &mut ranked)?;
         let (verdict, reason) = match named {
-            Some(file) => (
-                Verdict::Act,
-                format!("the question names {}", self.path(file)),
-            ),
+            Some(file) => (Verdict::Act, format!("the question names {}", self.path(file))),
             None => self.judge(&evidence, &ranked)?,
         };
         let mut answer = self.answer(verdict, reason);
-        for name in evidence
-            .names
-            .iter()
-            .filter(|it| it.is_certain && it.definitions.len() > 1)
-        {
+        for name in evidence.names.iter().filter(|it| it.is_certain && it.definitions.len() > 1) {
             let places: Vec<Place> = name.definitions.iter().copied().map(Place::whole).collect();
-            answer.limits.push(Limit {
-                kind: LimitKind::AmbiguousName,
-                text: self.ambiguity(&name.text, &places),
-            });
+            answer.limits.push(Limit { kind: LimitKind::AmbiguousName, text: self.ambiguity(&name.text, &places) });
         }
         if verdict != Verdict::Abstain {
             let left_out = ranked.len().saturating_sub(limit);
-            answer.limits.extend(not_listed(
-                left_out,
-                "weaker hit",
-                "seek with a higher limit",
-            ));
+            answer.limits.extend(not_listed(left_out, "weaker hit", "seek with a higher limit"));
             for (file, score) in ranked.into_iter().take(limit) {
-                answer.hits.push(Hit {
-                    score,
-                    ..self.best_place(&evidence, file, named == Some(file))?
-                });
+                answer.hits.push(Hit { score, ..self.best_place(&evidence, file, named == Some(file))? });
             }
         }
         Ok(answer)
@@ -70,38 +52,18 @@ impl View<'_> {
     /// # Errors
     /// As [`View::seek`].
     pub fn north(&self, request: &North) -> Result<Answer, Error> {
-        let mut answer = self.seek(&Seek {
-            words: request.task.clone(),
-            limit: Some(BEST_FILES),
-        })?;
-        let anchors: Vec<String> = answer
-            .hits
-            .iter()
-            .take(NEXT_ANCHORS)
-            .map(|it| it.anchor.to_string())
-            .collect();
-        answer.next = (!anchors.is_empty()).then_some(Request::Context(Context {
-            anchors,
-            budget: None,
-        }));
+        let mut answer = self.seek(&Seek { words: request.task.clone(), limit: Some(BEST_FILES) })?;
+        let anchors: Vec<String> = answer.hits.iter().take(NEXT_ANCHORS).map(|it| it.anchor.to_string()).collect();
+        answer.next = (!anchors.is_empty()).then_some(Request::Context(Context { anchors, budget: None }));
         Ok(answer)
     }
 
     /// If the question is the path of one file, puts that file first.
-    fn named_file(
-        &self,
-        question: &str,
-        ranked: &mut Vec<(FileId, u32)>,
-    ) -> Result<Option<FileId>, Error> {
+    fn named_file(&self, question: &str, ranked: &mut Vec<(FileId, u32)>) -> Result<Option<FileId>, Error> {
         if question.trim().contains([' ', ':']) {
             return Ok(None);
         }
-        let [
-            Place {
-                file, lines: None, ..
-            },
-        ] = self.places(question)?[..]
-        else {
+        let [Place { file, lines: None, .. }] = self.places(question)?[..] else {
             return Ok(None);
         };
         let score = ranked.first().map_or(1, |it| it.1);
@@ -110,87 +72,42 @@ impl View<'_> {
         Ok(Some(file))
     }
 
-    fn judge(
-        &self,
-        evidence: &Evidence,
-        ranked: &[(FileId, u32)],
-    ) -> Result<(Verdict, String), Error> {
-        let best: Vec<FileId> = ranked
-            .iter()
-            .take(BEST_FILES as usize)
-            .map(|it| it.0)
-            .collect();
+    fn judge(&self, evidence: &Evidence, ranked: &[(FileId, u32)]) -> Result<(Verdict, String), Error> {
+        let best: Vec<FileId> = ranked.iter().take(BEST_FILES as usize).map(|it| it.0).collect();
         let is_unknown = |name: &Name| {
             let whole = words::terms(&name.text).pop();
-            evidence
-                .terms
-                .iter()
-                .any(|it| Some(&it.text) == whole.as_ref() && it.files.is_empty())
+            evidence.terms.iter().any(|it| Some(&it.text) == whole.as_ref() && it.files.is_empty())
         };
-        let unknown = some_of(
-            evidence
-                .names
-                .iter()
-                .filter(|it| is_unknown(it))
-                .map(|it| it.text.as_str()),
-        );
+        let unknown = some_of(evidence.names.iter().filter(|it| is_unknown(it)).map(|it| it.text.as_str()));
         // Commits and the parts of a removed name still lead to files, but the name is in none of them.
-        let is_removed = evidence
-            .names
-            .iter()
-            .all(|it| it.is_certain && is_unknown(it));
+        let is_removed = evidence.names.iter().all(|it| it.is_certain && is_unknown(it));
         if is_removed || !evidence.is_sufficient(self.snapshot, &best)? {
             let reason = match unknown.is_empty() {
-                true => "no file has enough of these words: ask with fewer words, or with a name"
-                    .to_owned(),
+                true => "no file has enough of these words: ask with fewer words, or with a name".to_owned(),
                 false => format!("no file has {unknown}: ask with other words"),
             };
             return Ok((Verdict::Abstain, reason));
         }
-        let defined = evidence
-            .names
-            .iter()
-            .find(|it| it.is_certain && it.definitions == best[..1]);
+        let defined = evidence.names.iter().find(|it| it.is_certain && it.definitions == best[..1]);
         Ok(match (defined, unknown.is_empty()) {
-            (Some(name), true) => (
-                Verdict::Act,
-                format!("only {} defines {}", self.path(best[0]), name.text),
-            ),
-            (None, true) => (
-                Verdict::Verify,
-                "these files fit the words: read them first".to_owned(),
-            ),
-            (_, false) => (
-                Verdict::Verify,
-                format!("these files fit the words, but no file has {unknown}"),
-            ),
+            (Some(name), true) => (Verdict::Act, format!("only {} defines {}", self.path(best[0]), name.text)),
+            (None, true) => (Verdict::Verify, "these files fit the words: read them first".to_owned()),
+            (_, false) => (Verdict::Verify, format!("these files fit the words, but no file has {unknown}")),
         })
     }
 
     /// The symbol or section of a file that fits the question best, or else the whole file.
     fn best_place(&self, evidence: &Evidence, file: FileId, is_named: bool) -> Result<Hit, Error> {
         let (text, symbols) = (self.text(file)?, self.snapshot.extraction(file)?.symbols);
-        let defined = evidence
-            .names
-            .iter()
-            .filter(|it| it.is_certain && it.definitions.contains(&file));
-        let by_name = defined
-            .min_by_key(|it| it.definitions.len())
-            .and_then(|name| {
-                let exact = symbols.iter().find(|it| it.name == name.text);
-                exact.or_else(|| {
-                    symbols
-                        .iter()
-                        .find(|it| words::fold(&it.name) == words::fold(&name.text))
-                })
-            });
+        let defined = evidence.names.iter().filter(|it| it.is_certain && it.definitions.contains(&file));
+        let by_name = defined.min_by_key(|it| it.definitions.len()).and_then(|name| {
+            let exact = symbols.iter().find(|it| it.name == name.text);
+            exact.or_else(|| symbols.iter().find(|it| words::fold(&it.name) == words::fold(&name.text)))
+        });
         let mut reasons = Vec::from_iter(by_name.map(|it| format!("defines {}", it.name)));
         let has = |word: &&str| {
             words::terms(word).last().is_some_and(|term| {
-                evidence
-                    .terms
-                    .iter()
-                    .any(|it| it.text == *term && it.files.binary_search(&file).is_ok())
+                evidence.terms.iter().any(|it| it.text == *term && it.files.binary_search(&file).is_ok())
             })
         };
         let others = evidence
@@ -211,25 +128,13 @@ impl View<'_> {
             );
         }
         let reason = reasons.join("; ");
-        Ok(
-            match by_name
-                .or_else(|| by_words(evidence, &symbols, &text))
-                .filter(|_| !is_named)
-            {
-                Some(symbol) => {
-                    let kind = if symbol.kind == SymbolKind::Section {
-                        HitKind::Section
-                    } else {
-                        HitKind::Symbol
-                    };
-                    Hit {
-                        data: Some(symbol.signature.clone()),
-                        ..self.hit(kind, &Place::of(file, symbol), &text, reason)
-                    }
-                }
-                None => self.hit(HitKind::File, &Place::whole(file), &text, reason),
-            },
-        )
+        Ok(match by_name.or_else(|| by_words(evidence, &symbols, &text)).filter(|_| !is_named) {
+            Some(symbol) => {
+                let kind = if symbol.kind == SymbolKind::Section { HitKind::Section } else { HitKind::Symbol };
+                Hit { data: Some(symbol.signature.clone()), ..self.hit(kind, &Place::of(file, symbol), &text, reason) }
+            }
+            None => self.hit(HitKind::File, &Place::whole(file), &text, reason),
+        })
     }
 }
 
@@ -239,50 +144,27 @@ fn by_words<'a>(evidence: &Evidence, symbols: &'a [Symbol], text: &str) -> Optio
         return None;
     }
     let lower = text.to_ascii_lowercase();
-    let line_ends: Vec<usize> = lower
-        .match_indices('\n')
-        .map(|it| it.0)
-        .take(SEARCHED_LINES_MAX)
-        .collect();
-    let searched = if line_ends.len() == SEARCHED_LINES_MAX {
-        &lower[..line_ends[SEARCHED_LINES_MAX - 1]]
-    } else {
-        &lower
-    };
+    let line_ends: Vec<usize> = lower.match_indices('\n').map(|it| it.0).take(SEARCHED_LINES_MAX).collect();
+    let searched =
+        if line_ends.len() == SEARCHED_LINES_MAX { &lower[..line_ends[SEARCHED_LINES_MAX - 1]] } else { &lower };
     // A stem is the beginning of its word, except that `retry` becomes `retri`.
-    let stems: Vec<(&str, u64)> = evidence
-        .terms
-        .iter()
-        .map(|it| (it.text.strip_suffix('i').unwrap_or(&it.text), it.rarity))
-        .collect();
+    let stems: Vec<(&str, u64)> =
+        evidence.terms.iter().map(|it| (it.text.strip_suffix('i').unwrap_or(&it.text), it.rarity)).collect();
     let lines: Vec<Vec<usize>> = stems
         .iter()
         .map(|(stem, _)| {
-            searched
-                .match_indices(stem)
-                .map(|it| line_ends.partition_point(|end| *end < it.0) + 1)
-                .collect()
+            searched.match_indices(stem).map(|it| line_ends.partition_point(|end| *end < it.0) + 1).collect()
         })
         .collect();
     let score = |symbol: &Symbol| {
-        let (name, first, last) = (
-            symbol.name.to_ascii_lowercase(),
-            symbol.lines.first as usize,
-            symbol.lines.last as usize,
-        );
+        let (name, first, last) =
+            (symbol.name.to_ascii_lowercase(), symbol.lines.first as usize, symbol.lines.last as usize);
         let weight = |((stem, rarity), lines): (&(&str, u64), &Vec<usize>)| {
-            let is_inside = lines
-                .get(lines.partition_point(|it| *it < first))
-                .is_some_and(|it| *it <= last);
+            let is_inside = lines.get(lines.partition_point(|it| *it < first)).is_some_and(|it| *it <= last);
             rarity * (u64::from(is_inside) + u64::from(name.contains(stem)))
         };
-        stems.iter().zip(&lines).map(weight).sum::<u64>() * ONE
-            / (200 + last.saturating_sub(first) as u64)
+        stems.iter().zip(&lines).map(weight).sum::<u64>() * ONE / (200 + last.saturating_sub(first) as u64)
     };
-    let scored = symbols
-        .iter()
-        .rev()
-        .map(|it| (score(it), it))
-        .filter(|it| it.0 > 0);
+    let scored = symbols.iter().rev().map(|it| (score(it), it)).filter(|it| it.0 > 0);
     scored.max_by_key(|it| it.0).map(|it| it.1)
 }

@@ -26,10 +26,8 @@ const MANIFESTS: [(&str, &str); 8] = [
     ("build.gradle.kts", "gradle test"),
 ];
 /// Folders that only hold other parts.
-const CONTAINERS: [&str; 12] = [
-    "src", "lib", "pkg", "cmd", "internal", "modules", "packages", "main", "java", "com", "org",
-    "io",
-];
+const CONTAINERS: [&str; 12] =
+    ["src", "lib", "pkg", "cmd", "internal", "modules", "packages", "main", "java", "com", "org", "io"];
 /// Leaves room for a number, and for the name of a check.
 const NAME_BYTES_MAX: usize = 40;
 
@@ -46,43 +44,21 @@ pub(super) fn suggestions(
     uses: &[Vec<FileId>],
     ratified: &[Block],
 ) -> Vec<Suggestion> {
-    let homes: Vec<&str> = view
-        .snapshot
-        .files()
-        .iter()
-        .map(|it| home(view, &it.path))
-        .collect();
+    let homes: Vec<&str> = view.snapshot.files().iter().map(|it| home(view, &it.path)).collect();
     let mut groups = BTreeMap::<&str, Group<'_>>::new();
     // A command cannot show such a name faithfully.
     let is_plain = |path: &str| !path.contains(|it: char| it.is_control() || "\\*?".contains(it));
-    for file in unowned
-        .iter()
-        .copied()
-        .filter(|it| is_plain(view.path(*it)))
-    {
+    for file in unowned.iter().copied().filter(|it| is_plain(view.path(*it))) {
         let home = homes[file];
-        groups
-            .entry(home)
-            .or_insert_with(|| Group {
-                folders: vec![home],
-                ..Group::default()
-            })
-            .files
-            .insert(file);
+        groups.entry(home).or_insert_with(|| Group { folders: vec![home], ..Group::default() }).files.insert(file);
     }
-    let is_tests = |group: &Group<'_>| {
-        group
-            .files
-            .iter()
-            .all(|it| view.snapshot.files()[*it].role == Role::Test)
-    };
+    let is_tests = |group: &Group<'_>| group.files.iter().all(|it| view.snapshot.files()[*it].role == Role::Test);
     for tests in Vec::from_iter(groups.iter().filter(|it| is_tests(it.1)).map(|it| *it.0)) {
         let mut used = references(uses, &groups[tests], &homes);
         used.remove(tests);
         let all: usize = used.values().sum();
-        let tested = used.into_iter().find(|it| {
-            3 * it.1 > 2 * all && groups.get(it.0).is_some_and(|group| !is_tests(group))
-        });
+        let tested =
+            used.into_iter().find(|it| 3 * it.1 > 2 * all && groups.get(it.0).is_some_and(|group| !is_tests(group)));
         if let Some((tested, joining)) = tested.and_then(|it| Some((it.0, groups.remove(tests)?))) {
             let group = groups.entry(tested).or_default();
             group.folders.extend(joining.folders);
@@ -92,33 +68,22 @@ pub(super) fn suggestions(
     let mut groups: Vec<Group<'_>> = groups.into_values().collect();
     groups.sort_by_key(|it| Reverse(it.files.len()));
     let mut taken = ratified.iter().map(|it| it.name.clone()).collect();
-    groups
-        .iter()
-        .map(|it| suggestion(view, it, uses, &homes, &mut taken))
-        .collect()
+    groups.iter().map(|it| suggestion(view, it, uses, &homes, &mut taken)).collect()
 }
 
 fn manifest(view: View<'_>, folder: &str) -> Option<(&'static str, &'static str)> {
-    MANIFESTS.into_iter().find(|it| {
-        kinds::join(folder, it.0).is_some_and(|path| view.snapshot.find(&path).is_some())
-    })
+    MANIFESTS.into_iter().find(|it| kinds::join(folder, it.0).is_some_and(|path| view.snapshot.find(&path).is_some()))
 }
 
 /// The folder of a file's group.
 fn home<'a>(view: View<'_>, path: &'a str) -> &'a str {
     let folders = || path.match_indices('/').map(|it| &path[..it.0]);
     let package = folders().rfind(|it| manifest(view, it).is_some());
-    package
-        .or_else(|| folders().find(|it| !CONTAINERS.contains(&kinds::file_name(it))))
-        .unwrap_or(folder(path))
+    package.or_else(|| folders().find(|it| !CONTAINERS.contains(&kinds::file_name(it)))).unwrap_or(folder(path))
 }
 
 /// How many of a group's references go to each group.
-fn references<'a>(
-    uses: &[Vec<FileId>],
-    group: &Group<'_>,
-    homes: &[&'a str],
-) -> BTreeMap<&'a str, usize> {
+fn references<'a>(uses: &[Vec<FileId>], group: &Group<'_>, homes: &[&'a str]) -> BTreeMap<&'a str, usize> {
     let mut counts = BTreeMap::new();
     for used in group.files.iter().flat_map(|it| &uses[*it]) {
         *counts.entry(homes[*used]).or_default() += 1;
@@ -138,20 +103,11 @@ fn suggestion(
     let used = references(uses, group, homes);
     let inside: usize = group.folders.iter().filter_map(|it| used.get(it)).sum();
     let package = manifest(view, top);
-    let kind = package.map_or("a folder".to_owned(), |it| {
-        format!("a package by its {}", it.0)
-    });
-    let tests = if group.folders.len() > 1 {
-        ", with the tests that use it"
-    } else {
-        ""
-    };
+    let kind = package.map_or("a folder".to_owned(), |it| format!("a package by its {}", it.0));
+    let tests = if group.folders.len() > 1 { ", with the tests that use it" } else { "" };
     let reason = match used.values().sum::<usize>() {
         0 => format!("{kind}{tests}"),
-        all => format!(
-            "{kind}{tests}; {} % of its references stay inside",
-            100 * inside / all
-        ),
+        all => format!("{kind}{tests}; {} % of its references stay inside", 100 * inside / all),
     };
     let check = match package {
         Some((_, test)) if !top.is_empty() => {
@@ -159,21 +115,9 @@ fn suggestion(
         }
         _ => manifest(view, "").map_or("make test", |it| it.1).to_owned(),
     };
-    let options: String = paths
-        .iter()
-        .map(|it| format!(" --path={}", quoted(it)))
-        .collect();
-    let command = format!(
-        "redlatch block ratify {name}{options} --check={}",
-        quoted(&format!("test={check}"))
-    );
-    Suggestion {
-        name,
-        paths,
-        files: u32::try_from(group.files.len()).unwrap_or(u32::MAX),
-        reason,
-        command,
-    }
+    let options: String = paths.iter().map(|it| format!(" --path={}", quoted(it))).collect();
+    let command = format!("redlatch block ratify {name}{options} --check={}", quoted(&format!("test={check}")));
+    Suggestion { name, paths, files: u32::try_from(group.files.len()).unwrap_or(u32::MAX), reason, command }
 }
 
 /// Few patterns that cover the group's files, and no source file of another group or block.
@@ -205,27 +149,12 @@ fn patterns(view: View<'_>, group: &Group<'_>, homes: &[&str]) -> Vec<String> {
 fn free_name(folder: &str, taken: &mut BTreeSet<String>) -> String {
     let spelled = |text: &str| {
         let lower = text.to_lowercase();
-        let mut name = Vec::from_iter(
-            lower
-                .split(|it: char| !it.is_ascii_alphanumeric())
-                .filter(|it| !it.is_empty()),
-        )
-        .join("-");
+        let mut name =
+            Vec::from_iter(lower.split(|it: char| !it.is_ascii_alphanumeric()).filter(|it| !it.is_empty())).join("-");
         name.truncate(NAME_BYTES_MAX);
-        if name.is_empty() {
-            "top".to_owned()
-        } else {
-            name
-        }
+        if name.is_empty() { "top".to_owned() } else { name }
     };
-    let endings = folder
-        .rmatch_indices('/')
-        .map(|it| &folder[it.0..])
-        .chain([folder])
-        .map(spelled);
+    let endings = folder.rmatch_indices('/').map(|it| &folder[it.0..]).chain([folder]).map(spelled);
     let numbered = (2..).map(|number| format!("{}-{number}", spelled(folder)));
-    endings
-        .chain(numbered)
-        .find(|it| taken.insert(it.clone()))
-        .unwrap_or_default()
+    endings.chain(numbered).find(|it| taken.insert(it.clone())).unwrap_or_default()
 }

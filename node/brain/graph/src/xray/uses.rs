@@ -12,30 +12,18 @@ pub(super) fn all(view: View<'_>) -> Result<Vec<Vec<FileId>>, Error> {
     let files = view.snapshot.files();
     // Rust imports another crate by a name that only its manifest has.
     let mut crates = BTreeMap::new();
-    for (id, file) in files
-        .iter()
-        .enumerate()
-        .filter(|it| kinds::file_name(&it.1.path) == "Cargo.toml")
-    {
+    for (id, file) in files.iter().enumerate().filter(|it| kinds::file_name(&it.1.path) == "Cargo.toml") {
         crates.extend(crate_name(&view.text(id)?).map(|name| (kinds::folder(&file.path), name)));
     }
-    let crate_of = |path: &str| {
-        path.rmatch_indices('/')
-            .map(|it| &path[..it.0])
-            .chain([""])
-            .find_map(|it| crates.get(it))
-    };
+    let crate_of =
+        |path: &str| path.rmatch_indices('/').map(|it| &path[..it.0]).chain([""]).find_map(|it| crates.get(it));
     let uses = |user: FileId| {
         let imports = match Language::of(view.path(user)) {
             None => return Ok(Vec::new()),
             Some(Language::Rust) => view.snapshot.extraction(user)?.imports,
             Some(_) => Vec::new(),
         };
-        let is_imported = |name: &String| {
-            imports
-                .iter()
-                .any(|it| it.target.split('/').next() == Some(name))
-        };
+        let is_imported = |name: &String| imports.iter().any(|it| it.target.split('/').next() == Some(name));
         let links = view.snapshot.dependencies(user)?.into_iter();
         Ok(links
             .filter(|it| it.is_certain || crate_of(view.path(it.file)).is_some_and(is_imported))
@@ -47,9 +35,6 @@ pub(super) fn all(view: View<'_>) -> Result<Vec<Vec<FileId>>, Error> {
 
 fn crate_name(manifest: &str) -> Option<String> {
     let package = manifest.split_once("[package]")?.1;
-    let value = package
-        .lines()
-        .find_map(|it| it.split_once('=').filter(|it| it.0.trim() == "name"))?
-        .1;
+    let value = package.lines().find_map(|it| it.split_once('=').filter(|it| it.0.trim() == "name"))?.1;
     Some(value.split(['"', '\'']).nth(1)?.replace('-', "_"))
 }

@@ -6,9 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use redlatch_brain_graph::words;
 use redlatch_brain_model::record::{Kind, Soul};
 use redlatch_brain_model::report::Documents;
-use redlatch_brain_model::{
-    Answer, Context, HitKind, Impact, Limit, LimitKind, North, Seek, Verdict,
-};
+use redlatch_brain_model::{Answer, Context, HitKind, Impact, Limit, LimitKind, North, Seek, Verdict};
 
 use super::recall::{Memory, truncated};
 use super::{Call, is_within, members};
@@ -22,7 +20,8 @@ const CONTEXT_BYTES: u32 = 16_000;
 /// A note on a later hit of a search is shown only if its words match.
 const FIRST_HITS: usize = 3;
 /// Terms that say nothing about a subject.
-const FILLERS: &str = "the and for with that this from are not of to in is it on be an as at by or do how what where when which why we";
+const FILLERS: &str =
+    "the and for with that this from are not of to in is it on be an as at by or do how what where when which why we";
 
 /// What a query wants to see of the records.
 #[derive(Default)]
@@ -39,25 +38,14 @@ struct Interest<'a> {
 }
 
 fn paths(answer: &Answer) -> Vec<String> {
-    answer
-        .hits
-        .iter()
-        .map(|it| it.anchor.path.clone())
-        .collect()
+    answer.hits.iter().map(|it| it.anchor.path.clone()).collect()
 }
 
 impl Call<'_> {
     pub(super) fn seek(&self, request: &Seek) -> Result<Answer, Error> {
         let answer = self.brain.view.seek(request)?;
         let files = paths(&answer).into_iter().take(FIRST_HITS).collect();
-        self.advise(
-            answer,
-            &Interest {
-                words: &request.words,
-                files,
-                ..Interest::default()
-            },
-        )
+        self.advise(answer, &Interest { words: &request.words, files, ..Interest::default() })
     }
 
     pub(super) fn impact(&self, request: &Impact) -> Result<Answer, Error> {
@@ -65,50 +53,19 @@ impl Call<'_> {
     }
 
     /// Adds blocks, notes and locks for the hits, and for a file that does not exist yet.
-    pub(super) fn advise_on_change(
-        &self,
-        mut answer: Answer,
-        new_file: Option<&String>,
-    ) -> Result<Answer, Error> {
-        let files: Vec<String> = new_file
-            .cloned()
-            .into_iter()
-            .chain(paths(&answer))
-            .collect();
+    pub(super) fn advise_on_change(&self, mut answer: Answer, new_file: Option<&String>) -> Result<Answer, Error> {
+        let files: Vec<String> = new_file.cloned().into_iter().chain(paths(&answer)).collect();
         answer.blocks = self.blocks_of(&files);
-        self.advise(
-            answer,
-            &Interest {
-                locked: files.clone(),
-                files,
-                ..Interest::default()
-            },
-        )
+        self.advise(answer, &Interest { locked: files.clone(), files, ..Interest::default() })
     }
 
     pub(super) fn context(&self, request: &Context) -> Result<Answer, Error> {
         let answer = self.brain.view.context(request)?;
-        let used: usize = answer
-            .hits
-            .iter()
-            .filter_map(|it| it.data.as_ref())
-            .map(String::len)
-            .sum();
+        let used: usize = answer.hits.iter().filter_map(|it| it.data.as_ref()).map(String::len).sum();
         let budget = (request.budget.unwrap_or(CONTEXT_BYTES) as usize).saturating_sub(used);
-        let files = answer
-            .hits
-            .iter()
-            .filter(|it| it.kind == HitKind::Target)
-            .map(|it| it.anchor.path.clone())
-            .collect();
-        self.advise(
-            answer,
-            &Interest {
-                files,
-                budget: Some(budget),
-                ..Interest::default()
-            },
-        )
+        let files =
+            answer.hits.iter().filter(|it| it.kind == HitKind::Target).map(|it| it.anchor.path.clone()).collect();
+        self.advise(answer, &Interest { files, budget: Some(budget), ..Interest::default() })
     }
 
     pub(super) fn north(&self, request: &North) -> Result<Answer, Error> {
@@ -118,22 +75,13 @@ impl Call<'_> {
         answer.mission = self.mission.map(|it| format!("{}: {}", it.id, it.position));
         self.advise(
             answer,
-            &Interest {
-                words: &request.task,
-                locked: files.clone(),
-                files,
-                budget: None,
-                is_orientation: true,
-            },
+            &Interest { words: &request.task, locked: files.clone(), files, budget: None, is_orientation: true },
         )
     }
 
     fn blocks_of(&self, files: &[String]) -> Vec<String> {
         let blocks = self.brain.organism.blocks.iter();
-        blocks
-            .filter(|it| files.iter().map(String::as_str).any(members(it)))
-            .map(|it| it.name.clone())
-            .collect()
+        blocks.filter(|it| files.iter().map(String::as_str).any(members(it))).map(|it| it.name.clone()).collect()
     }
 
     fn advise(&self, mut answer: Answer, interest: &Interest<'_>) -> Result<Answer, Error> {
@@ -142,138 +90,72 @@ impl Call<'_> {
             Ok(memory) => memory,
             Err(error) => {
                 let text = format!("notes and locks are missing: {error}");
-                answer.limits.push(Limit {
-                    kind: LimitKind::DegradedPersistence,
-                    text,
-                });
+                answer.limits.push(Limit { kind: LimitKind::DegradedPersistence, text });
                 return Ok(answer);
             }
         };
-        let is_wanted = |lock: &&Entry| {
-            lock.body
-                .paths
-                .iter()
-                .any(|path| interest.locked.iter().any(|it| is_within(it, path)))
-        };
+        let is_wanted =
+            |lock: &&Entry| lock.body.paths.iter().any(|path| interest.locked.iter().any(|it| is_within(it, path)));
         let locks: Vec<&Entry> = current(&memory, Kind::Lock).filter(is_wanted).collect();
         let notes = self.ranked_notes(&memory, interest);
         let found = locks.len() + notes.len();
         let mut budget = interest.budget.unwrap_or(usize::MAX);
-        let fits = |it: &&(Rank, &Entry)| {
-            budget
-                .checked_sub(it.1.body.text.len())
-                .map(|rest| budget = rest)
-                .is_some()
-        };
+        let fits = |it: &&(Rank, &Entry)| budget.checked_sub(it.1.body.text.len()).map(|rest| budget = rest).is_some();
         let fitting = notes.iter().filter(fits).map(|it| it.1).take(RECORDS_MAX);
-        answer.records = locks
-            .into_iter()
-            .take(RECORDS_MAX)
-            .chain(fitting)
-            .map(|it| memory.show(it))
-            .collect::<Result<_, _>>()?;
-        answer.limits.extend(truncated(
-            found - answer.records.len(),
-            "list them with recall",
-        ));
+        answer.records =
+            locks.into_iter().take(RECORDS_MAX).chain(fitting).map(|it| memory.show(it)).collect::<Result<_, _>>()?;
+        answer.limits.extend(truncated(found - answer.records.len(), "list them with recall"));
         if answer.verdict == Verdict::Abstain && notes.iter().any(|it| it.0.terms > 0) {
-            (answer.verdict, answer.reason) = (
-                Verdict::Verify,
-                "no file matches, but a note does".to_owned(),
-            );
+            (answer.verdict, answer.reason) = (Verdict::Verify, "no file matches, but a note does".to_owned());
         }
-        if let Some(soul) = current(&memory, Kind::Soul)
-            .next()
-            .filter(|_| interest.is_orientation)
-        {
+        if let Some(soul) = current(&memory, Kind::Soul).next().filter(|_| interest.is_orientation) {
             self.add_soul(&memory, soul, &mut answer)?;
         }
         Ok(answer)
     }
 
     /// The notes that matter, best first. Among equal notes the newest is first.
-    fn ranked_notes<'m>(
-        &self,
-        memory: &'m Memory<'_>,
-        interest: &Interest<'_>,
-    ) -> Vec<(Rank, &'m Entry)> {
+    fn ranked_notes<'m>(&self, memory: &'m Memory<'_>, interest: &Interest<'_>) -> Vec<(Rank, &'m Entry)> {
         let notes: Vec<&Entry> = current(memory, Kind::Note).collect();
         if notes.is_empty() {
             return Vec::new();
         }
         let fillers = words::terms(FILLERS);
-        let asked: BTreeSet<String> = words::terms(interest.words)
-            .into_iter()
-            .filter(|it| !fillers.contains(it))
-            .collect();
+        let asked: BTreeSet<String> =
+            words::terms(interest.words).into_iter().filter(|it| !fillers.contains(it)).collect();
         // Half of a short question must match, and three terms of a long one.
         let needed = asked.len().div_ceil(2).clamp(1, 3);
-        let last_carried = notes
-            .iter()
-            .find(|it| it.sealed.is_none())
-            .map(|it| &it.body.author);
+        let last_carried = notes.iter().find(|it| it.sealed.is_none()).map(|it| &it.body.author);
         let view = &self.brain.view;
-        let files: BTreeMap<&str, usize> = interest
-            .files
-            .iter()
-            .enumerate()
-            .rev()
-            .map(|(at, it)| (it.as_str(), at))
-            .collect();
+        let files: BTreeMap<&str, usize> =
+            interest.files.iter().enumerate().rev().map(|(at, it)| (it.as_str(), at)).collect();
         let blob_of = |path: &&str| {
-            view.snapshot
-                .find(path)
-                .map(|it| (view.snapshot.files()[it].blob.to_string(), view.path(it)))
+            view.snapshot.find(path).map(|it| (view.snapshot.files()[it].blob.to_string(), view.path(it)))
         };
         let blobs: BTreeMap<String, &str> = files.keys().filter_map(blob_of).collect();
         let rank = |note: &Entry| {
             let terms = asked.iter().filter(|it| note.terms().contains(*it)).count();
-            let pins = note
-                .body
-                .pins
-                .iter()
-                .filter(|_| !memory.is_foreign(note) && !files.is_empty());
-            let positions = pins
-                .flat_map(|it| it.files(view, &blobs))
-                .filter_map(|it| files.get(it).copied());
+            let pins = note.body.pins.iter().filter(|_| !memory.is_foreign(note) && !files.is_empty());
+            let positions = pins.flat_map(|it| it.files(view, &blobs)).filter_map(|it| files.get(it).copied());
             Rank {
                 terms: if terms >= needed { terms } else { 0 },
                 file: positions.min().map(Reverse),
-                is_carried: interest.is_orientation
-                    && note.sealed.is_none()
-                    && Some(&note.body.author) == last_carried,
+                is_carried: interest.is_orientation && note.sealed.is_none() && Some(&note.body.author) == last_carried,
             }
         };
-        let mut ranked: Vec<_> = notes
-            .iter()
-            .map(|it| (rank(it), *it))
-            .filter(|it| it.0 != Rank::default())
-            .collect();
+        let mut ranked: Vec<_> = notes.iter().map(|it| (rank(it), *it)).filter(|it| it.0 != Rank::default()).collect();
         ranked.sort_by_key(|it| Reverse(it.0));
         ranked
     }
 
-    fn add_soul(
-        &self,
-        memory: &Memory<'_>,
-        soul: &Entry,
-        answer: &mut Answer,
-    ) -> Result<(), Error> {
+    fn add_soul(&self, memory: &Memory<'_>, soul: &Entry, answer: &mut Answer) -> Result<(), Error> {
         let (view, record) = (self.brain.view, memory.show(soul)?);
-        let Some(path) = record
-            .anchors
-            .first()
-            .map(|it| it.path.clone())
-            .filter(|_| record.changed.is_empty())
-        else {
+        let Some(path) = record.anchors.first().map(|it| it.path.clone()).filter(|_| record.changed.is_empty()) else {
             answer.records.push(record);
             return Ok(());
         };
         let anchor = view.anchor(&path)?;
-        let truth = match view.documents(&Documents {
-            path: Some(path),
-            limit: None,
-        }) {
+        let truth = match view.documents(&Documents { path: Some(path), limit: None }) {
             Err(error) if error.is_usage() => None,
             other => other?.truth,
         };
@@ -302,9 +184,5 @@ struct Rank {
 
 /// The records of a kind that still hold, newest first.
 fn current<'m>(memory: &'m Memory<'_>, kind: Kind) -> impl Iterator<Item = &'m Entry> {
-    memory
-        .reached()
-        .rev()
-        .map(|it| &**it)
-        .filter(move |it| it.body.kind == kind && memory.is_current(it))
+    memory.reached().rev().map(|it| &**it).filter(move |it| it.body.kind == kind && memory.is_current(it))
 }

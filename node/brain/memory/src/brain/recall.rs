@@ -33,24 +33,17 @@ pub(super) struct Memory<'a> {
 
 pub(super) fn truncated(count: usize, advice: &str) -> Option<Limit> {
     let text = format!("records that are not listed: {count}; {advice}");
-    (count > 0).then_some(Limit {
-        kind: LimitKind::Truncated,
-        text,
-    })
+    (count > 0).then_some(Limit { kind: LimitKind::Truncated, text })
 }
 
 impl<'a> Call<'a> {
     /// Whether a record counts for the caller. Of another mission's records only the locks do.
     pub(super) fn reaches(&self, body: &Body) -> bool {
-        body.kind == Kind::Lock
-            || body.mission.is_none()
-            || body.mission.as_ref() == self.mission_id()
+        body.kind == Kind::Lock || body.mission.is_none() || body.mission.as_ref() == self.mission_id()
     }
 
     pub(super) fn is_served(&self, body: &Body) -> bool {
-        body.pins
-            .iter()
-            .all(|it| self.brain.paths.permits(&it.anchor.path))
+        body.pins.iter().all(|it| self.brain.paths.permits(&it.anchor.path))
             && body.paths.iter().all(|it| self.brain.serves(it))
     }
 
@@ -66,12 +59,7 @@ impl<'a> Call<'a> {
                 text: text.clone(),
                 ..Body::default()
             };
-            notes.extend(
-                mission
-                    .carry_forward
-                    .iter()
-                    .map(|it| Arc::new(Entry::unsigned(note(it)))),
-            );
+            notes.extend(mission.carry_forward.iter().map(|it| Arc::new(Entry::unsigned(note(it)))));
         }
         notes
     }
@@ -79,11 +67,7 @@ impl<'a> Call<'a> {
     pub(super) fn memory(&self) -> Result<Memory<'a>, Error> {
         let Brain { store, shared, .. } = self.brain;
         let own = store.entries()?;
-        let shared = if std::ptr::eq(store, shared) {
-            own.clone()
-        } else {
-            shared.entries()?
-        };
+        let shared = if std::ptr::eq(store, shared) { own.clone() } else { shared.entries()? };
         let mut memory = Memory {
             call: *self,
             entries: self.carry_forward(),
@@ -97,8 +81,7 @@ impl<'a> Call<'a> {
             if let Some(of) = body.of.as_ref().filter(|_| self.reaches(body)) {
                 memory.successors.insert(of.clone(), entry.clone());
             }
-            let answers_hidden =
-                body.kind == Kind::Reply && body.of.as_ref().is_some_and(|it| hidden.contains(it));
+            let answers_hidden = body.kind == Kind::Reply && body.of.as_ref().is_some_and(|it| hidden.contains(it));
             if self.is_served(body) && !answers_hidden {
                 memory.entries.push(entry.clone());
             } else {
@@ -114,47 +97,28 @@ impl<'a> Call<'a> {
         let memory = self.memory()?;
         // A maintainer may read what missions have written. No query shows it.
         let is_visible = |it: &&Arc<Entry>| self.reaches(&it.body) || self.is_maintainer();
-        let mut answer = self
-            .brain
-            .view
-            .answer(Verdict::Verify, "records are claims of their authors");
+        let mut answer = self.brain.view.answer(Verdict::Verify, "records are claims of their authors");
         let listed: Vec<&Arc<Entry>> = match &request.id {
             Some(id) => {
                 let entry = memory.find(id, is_visible)?;
                 if let Some((query, commit)) = &entry.body.query {
                     answer = self.open(&entry.body, *query, commit)?;
                 }
-                memory
-                    .history(entry)
-                    .into_iter()
-                    .filter(is_visible)
-                    .collect()
+                memory.history(entry).into_iter().filter(is_visible).collect()
             }
             None => {
                 let is_listed = |it: &&Arc<Entry>| match request.kind {
                     Some(kind) => it.body.kind == kind && (request.all || memory.is_current(it)),
                     None => request.all || (memory.is_current(it) && it.body.kind != Kind::Reply),
                 };
-                memory
-                    .entries
-                    .iter()
-                    .filter(is_visible)
-                    .filter(is_listed)
-                    .collect()
+                memory.entries.iter().filter(is_visible).filter(is_listed).collect()
             }
         };
         let (older, latest) = listed.split_at(listed.len().saturating_sub(LISTED_MAX));
-        answer.records = latest
-            .iter()
-            .map(|it| memory.show(it))
-            .collect::<Result<_, _>>()?;
-        answer.limits.extend(truncated(
-            older.len(),
-            "name a kind, or find notes with seek",
-        ));
+        answer.records = latest.iter().map(|it| memory.show(it)).collect::<Result<_, _>>()?;
+        answer.limits.extend(truncated(older.len(), "name a kind, or find notes with seek"));
         if listed.is_empty() {
-            (answer.verdict, answer.reason) =
-                (Verdict::Abstain, "there is no such record".to_owned());
+            (answer.verdict, answer.reason) = (Verdict::Abstain, "there is no such record".to_owned());
         }
         Ok(answer)
     }
@@ -173,26 +137,15 @@ impl<'a> Call<'a> {
             };
             old = ingest(view.repository, &plan)?.0;
             // This snapshot was never published.
-            view = View {
-                snapshot: &old,
-                generation: 0,
-                ..view
-            };
+            view = View { snapshot: &old, generation: 0, ..view };
         }
         let text = body.text.clone();
         Ok(match query {
-            Query::Seek => view.seek(&Seek {
-                words: text,
-                limit: None,
-            }),
-            Query::Impact => view.impact(&Impact {
-                target: text,
-                limit: None,
-            }),
-            Query::Context => view.context(&Context {
-                anchors: body.pins.iter().map(Pin::spec).collect(),
-                budget: None,
-            }),
+            Query::Seek => view.seek(&Seek { words: text, limit: None }),
+            Query::Impact => view.impact(&Impact { target: text, limit: None }),
+            Query::Context => {
+                view.context(&Context { anchors: body.pins.iter().map(Pin::spec).collect(), budget: None })
+            }
             Query::North => view.north(&North { task: text }),
         }?)
     }
@@ -209,11 +162,7 @@ impl Memory<'_> {
             }
         } else if !self.foreign.contains(&note.id) {
             let served = brain.organism.served.get(origin);
-            let is_served = note
-                .body
-                .pins
-                .iter()
-                .all(|pin| served.is_some_and(|it| it.permits(&pin.anchor.path)));
+            let is_served = note.body.pins.iter().all(|pin| served.is_some_and(|it| it.permits(&pin.anchor.path)));
             if audit.body.kind != Kind::Promotion || !is_served {
                 return;
             }
@@ -230,46 +179,29 @@ impl Memory<'_> {
     }
 
     pub(super) fn is_foreign(&self, entry: &Entry) -> bool {
-        self.foreign
-            .contains(&entry.note.as_deref().unwrap_or(entry).id)
+        self.foreign.contains(&entry.note.as_deref().unwrap_or(entry).id)
     }
 
     /// The one record whose id starts with `id`.
-    pub(super) fn find(
-        &self,
-        id: &str,
-        is_visible: impl Fn(&&Arc<Entry>) -> bool,
-    ) -> Result<&Arc<Entry>, Error> {
+    pub(super) fn find(&self, id: &str, is_visible: impl Fn(&&Arc<Entry>) -> bool) -> Result<&Arc<Entry>, Error> {
         let prefix = id.trim().to_ascii_lowercase();
         if !(PREFIX_MIN..=64).contains(&prefix.len()) {
             return Err(Error::Invalid(format!(
                 "name a record by its id, or by the first {PREFIX_MIN} digits or more"
             )));
         }
-        let mut found = self
-            .entries
-            .iter()
-            .filter(is_visible)
-            .filter(|it| it.id.starts_with(&prefix));
-        let first = found
-            .next()
-            .ok_or_else(|| Error::NoRecord(prefix.clone()))?;
+        let mut found = self.entries.iter().filter(is_visible).filter(|it| it.id.starts_with(&prefix));
+        let first = found.next().ok_or_else(|| Error::NoRecord(prefix.clone()))?;
         match found.all(|it| it.id == first.id) {
             true => Ok(first),
-            false => Err(Error::Invalid(format!(
-                "several ids start with {prefix}: name more digits"
-            ))),
+            false => Err(Error::Invalid(format!("several ids start with {prefix}: name more digits"))),
         }
     }
 
     /// All revisions of a record, with their replies, promotions and rejections.
     fn history(&self, entry: &Arc<Entry>) -> Vec<&Arc<Entry>> {
         let mut neighbours = BTreeMap::<&str, Vec<&str>>::new();
-        for (id, of) in self
-            .entries
-            .iter()
-            .filter_map(|it| Some((&it.id, it.body.of.as_ref()?)))
-        {
+        for (id, of) in self.entries.iter().filter_map(|it| Some((&it.id, it.body.of.as_ref()?))) {
             neighbours.entry(id).or_default().push(of);
             neighbours.entry(of).or_default().push(id);
         }
@@ -278,10 +210,7 @@ impl Memory<'_> {
             ids.insert(id);
             pending.extend(neighbours.remove(id).unwrap_or_default());
         }
-        self.entries
-            .iter()
-            .filter(|it| ids.contains(it.id.as_str()))
-            .collect()
+        self.entries.iter().filter(|it| ids.contains(it.id.as_str())).collect()
     }
 
     /// The state of a record, apart from its anchors.
@@ -289,33 +218,23 @@ impl Memory<'_> {
         let (body, call) = (&entry.body, &self.call);
         let has_successor = self.successors.get(&entry.id).map(|it| it.body.kind);
         let audit = self.audits.get(&entry.note.as_deref().unwrap_or(entry).id);
-        let has_ended = body
-            .mission
-            .as_ref()
-            .is_some_and(|it| !call.brain.organism.is_open(it));
+        let has_ended = body.mission.as_ref().is_some_and(|it| !call.brain.organism.is_open(it));
         match body.kind {
             Kind::Report if has_successor == Some(Kind::Reply) => State::Settled,
             _ if has_successor.is_some() => State::Superseded,
             Kind::Report => State::Open,
-            Kind::Promotion | Kind::Rejection if audit.is_some_and(|it| it.id != entry.id) => {
-                State::Superseded
-            }
+            Kind::Promotion | Kind::Rejection if audit.is_some_and(|it| it.id != entry.id) => State::Superseded,
             Kind::Note if self.is_foreign(entry) => match audit.map(|it| it.body.kind) {
                 Some(Kind::Promotion) => State::Unchecked,
                 _ => State::Superseded,
             },
-            _ if has_ended || body.expires_ms().is_some_and(|it| it <= call.now_ms) => {
-                State::Expired
-            }
+            _ if has_ended || body.expires_ms().is_some_and(|it| it <= call.now_ms) => State::Expired,
             _ => State::Fresh,
         }
     }
 
     pub(super) fn is_current(&self, entry: &Entry) -> bool {
-        !matches!(
-            self.standing(entry),
-            State::Superseded | State::Settled | State::Expired
-        )
+        !matches!(self.standing(entry), State::Superseded | State::Settled | State::Expired)
     }
 
     /// A record as an answer shows it, with its anchors checked against the snapshot.
@@ -337,32 +256,18 @@ impl Memory<'_> {
                 Found::Changed => Some("has changed"),
                 Found::Gone => Some("is gone"),
             };
-            changed.extend(
-                cause.map(|it| format!("{} {it} since {:.12}", pin.spec(), pin.anchor.commit)),
-            );
+            changed.extend(cause.map(|it| format!("{} {it} since {:.12}", pin.spec(), pin.anchor.commit)));
             anchors.push(pin.anchor.clone());
         }
         let state = match self.standing(entry) {
             // A later step continues a trail, and replaces nothing.
-            state
-                if state != State::Fresh
-                    && (state, body.kind) != (State::Superseded, Kind::Trail) =>
-            {
-                state
-            }
+            state if state != State::Fresh && (state, body.kind) != (State::Superseded, Kind::Trail) => state,
             _ if changed.is_empty() => State::Fresh,
             _ => State::Stale,
         };
-        let is_shared =
-            |it: &&Arc<Entry>| it.body.kind == Kind::Promotion || self.is_foreign(entry);
-        let audit = if body.is_audit() {
-            Some(entry)
-        } else {
-            self.audits
-                .get(&entry.id)
-                .filter(is_shared)
-                .map(Arc::as_ref)
-        };
+        let is_shared = |it: &&Arc<Entry>| it.body.kind == Kind::Promotion || self.is_foreign(entry);
+        let audit =
+            if body.is_audit() { Some(entry) } else { self.audits.get(&entry.id).filter(is_shared).map(Arc::as_ref) };
         Ok(Record {
             id: entry.id.clone(),
             kind: body.kind,

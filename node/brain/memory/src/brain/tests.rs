@@ -24,10 +24,7 @@ const FILES: [(&str, &str); 4] = [
     ("src/retry.py", RETRY),
     ("src/client.py", CLIENT),
     ("secret/keys.py", "def master_key():\n    return 7\n"),
-    (
-        "HANDOVER.md",
-        "# Handover\n\nRead `src/retry.py`, and then [the plan](plan.md).\n",
-    ),
+    ("HANDOVER.md", "# Handover\n\nRead `src/retry.py`, and then [the plan](plan.md).\n"),
 ];
 
 struct World {
@@ -47,18 +44,9 @@ struct World {
 
 fn git(folder: &Path, arguments: &[&str]) -> String {
     let mut git = Command::new("git");
-    git.env("GIT_CONFIG_GLOBAL", "/dev/null")
-        .current_dir(folder);
-    let output = git
-        .args([
-            "-c",
-            "user.name=agent",
-            "-c",
-            "user.email=agent@example.org",
-        ])
-        .args(arguments)
-        .output()
-        .unwrap();
+    git.env("GIT_CONFIG_GLOBAL", "/dev/null").current_dir(folder);
+    let output =
+        git.args(["-c", "user.name=agent", "-c", "user.email=agent@example.org"]).args(arguments).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     String::from_utf8(output.stdout).unwrap()
 }
@@ -73,13 +61,7 @@ fn write(folder: &Path, files: &[(&str, &str)]) {
 
 fn snapshot_of(repository: &Repository, paths: &Paths) -> Snapshot {
     let commit = repository.resolve("HEAD").unwrap();
-    let plan = Plan {
-        commit,
-        paths,
-        previous: None,
-        extractor: &InProcess,
-        progress: &|_| ControlFlow::Continue(()),
-    };
+    let plan = Plan { commit, paths, previous: None, extractor: &InProcess, progress: &|_| ControlFlow::Continue(()) };
     ingest(repository, &plan).unwrap().0
 }
 
@@ -92,9 +74,7 @@ fn empty_store() -> Store {
 }
 
 fn without_secrets() -> Paths {
-    Paths::new(vec!["src".to_owned(), "HANDOVER.md".to_owned()], |it| {
-        it.starts_with("src/") || it == "HANDOVER.md"
-    })
+    Paths::new(vec!["src".to_owned(), "HANDOVER.md".to_owned()], |it| it.starts_with("src/") || it == "HANDOVER.md")
 }
 
 fn mission(id: &str, agent: &str) -> Mission {
@@ -107,11 +87,7 @@ fn mission(id: &str, agent: &str) -> Mission {
 }
 
 fn states(answer: &Answer) -> Vec<(&str, State)> {
-    answer
-        .records
-        .iter()
-        .map(|it| (it.text.as_str(), it.state))
-        .collect()
+    answer.records.iter().map(|it| (it.text.as_str(), it.state)).collect()
 }
 
 #[track_caller]
@@ -131,9 +107,7 @@ impl World {
         let organism = Organism {
             is_founded: true,
             maintainers: ["mia".to_owned()].into(),
-            keys: ["ann", "bob", "mia"]
-                .map(|it| (it.to_owned(), vec![key(it).public_key()]))
-                .into(),
+            keys: ["ann", "bob", "mia"].map(|it| (it.to_owned(), vec![key(it).public_key()])).into(),
             served: [("app".to_owned(), Paths::all())].into(),
             ..Organism::default()
         };
@@ -178,30 +152,9 @@ impl World {
     }
 
     fn answer(&self, subject: &str, request: &Request) -> Result<Answer, Error> {
-        let World {
-            name,
-            paths,
-            store,
-            shared,
-            marks,
-            organism,
-            ..
-        } = self;
-        let caller = Caller {
-            subject: subject.to_owned(),
-            mission: None,
-            is_remote: self.is_remote,
-        };
-        Brain {
-            view: self.view(),
-            name,
-            paths,
-            store,
-            shared,
-            marks,
-            organism,
-        }
-        .answer(request, &caller, self.now_ms)
+        let World { name, paths, store, shared, marks, organism, .. } = self;
+        let caller = Caller { subject: subject.to_owned(), mission: None, is_remote: self.is_remote };
+        Brain { view: self.view(), name, paths, store, shared, marks, organism }.answer(request, &caller, self.now_ms)
     }
 
     fn ask(&self, subject: &str, request: Value) -> Result<Answer, Error> {
@@ -211,25 +164,15 @@ impl World {
     /// Gets a draft, and signs it.
     fn signed(&self, subject: &str, record: Value) -> Result<Request, Error> {
         let draft = self.ask(subject, json!({ "remember": record }))?;
-        sign(
-            &serde_json::from_value(record).unwrap(),
-            &draft,
-            subject,
-            &key(subject),
-        )
+        sign(&serde_json::from_value(record).unwrap(), &draft, subject, &key(subject))
     }
 
     fn remember(&self, subject: &str, record: Value) -> Result<String, Error> {
-        Ok(self
-            .answer(subject, &self.signed(subject, record)?)?
-            .records
-            .remove(0)
-            .id)
+        Ok(self.answer(subject, &self.signed(subject, record)?)?.records.remove(0).id)
     }
 
     fn note(&self, subject: &str, text: &str, on: &str) -> String {
-        self.remember(subject, json!({ "text": text, "on": [on] }))
-            .unwrap()
+        self.remember(subject, json!({ "text": text, "on": [on] })).unwrap()
     }
 
     fn recall(&self, subject: &str, request: Value) -> Answer {
@@ -237,20 +180,14 @@ impl World {
     }
 
     fn record(&self, id: &str) -> Record {
-        self.recall("mia", json!({ "id": id }))
-            .records
-            .into_iter()
-            .find(|it| it.id == id)
-            .unwrap()
+        self.recall("mia", json!({ "id": id })).records.into_iter().find(|it| it.id == id).unwrap()
     }
 
     fn seek(&self, subject: &str, words: &str) -> Answer {
-        self.ask(subject, json!({ "seek": { "words": words } }))
-            .unwrap()
+        self.ask(subject, json!({ "seek": { "words": words } })).unwrap()
     }
 
     fn north(&self, subject: &str) -> Answer {
-        self.ask(subject, json!({ "north": { "task": "change give_up" } }))
-            .unwrap()
+        self.ask(subject, json!({ "north": { "task": "change give_up" } })).unwrap()
     }
 }

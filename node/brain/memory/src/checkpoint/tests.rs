@@ -37,10 +37,7 @@ pub(crate) fn kill_at(folder: &Path, step: &str) {
 #[cfg(target_os = "linux")]
 fn preload(name: &str, folder: &Path) -> PathBuf {
     let library = folder.join(format!("{name}.so"));
-    let source = format!(
-        "{}/../../../tests/preload/{name}.c",
-        env!("CARGO_MANIFEST_DIR")
-    );
+    let source = format!("{}/../../../tests/preload/{name}.c", env!("CARGO_MANIFEST_DIR"));
     let mut compiler = Command::new("cc");
     compiler.args(["-shared", "-fPIC", &source, "-ldl", "-o"]);
     assert!(compiler.arg(&library).status().unwrap().success());
@@ -49,17 +46,12 @@ fn preload(name: &str, folder: &Path) -> PathBuf {
 
 fn state(folder: &Path) -> Option<(String, u64, u64)> {
     let latest = Checkpoints::new(folder).latest().unwrap()?;
-    Some((
-        fs::read_to_string(latest.snapshot).unwrap(),
-        latest.generation,
-        latest.position,
-    ))
+    Some((fs::read_to_string(latest.snapshot).unwrap(), latest.generation, latest.position))
 }
 
 fn names(folder: &Path) -> Vec<String> {
     let entries = fs::read_dir(folder).unwrap();
-    let mut names =
-        Vec::from_iter(entries.map(|it| it.unwrap().file_name().into_string().unwrap()));
+    let mut names = Vec::from_iter(entries.map(|it| it.unwrap().file_name().into_string().unwrap()));
     names.sort();
     names
 }
@@ -81,16 +73,8 @@ fn a_kill_in_every_phase_of_a_checkpoint_leaves_the_old_or_the_new_state() {
         };
         assert_eq!(state(folder.path()), Some(expected), "{step}");
         checkpoints.write(b"next", 4, 40).unwrap();
-        assert_eq!(
-            state(folder.path()),
-            Some(("next".to_owned(), 4, 40)),
-            "{step}"
-        );
-        assert_eq!(
-            names(folder.path()).len(),
-            3,
-            "{step}: two checkpoints and CURRENT"
-        );
+        assert_eq!(state(folder.path()), Some(("next".to_owned(), 4, 40)), "{step}");
+        assert_eq!(names(folder.path()).len(), 3, "{step}: two checkpoints and CURRENT");
     }
 }
 
@@ -115,23 +99,13 @@ fn a_damaged_checkpoint_gives_way_to_the_previous_one() {
 fn a_full_disk_fails_the_checkpoint_and_keeps_the_old_one() {
     if let Some(folder) = suffering() {
         let error = Checkpoints::new(&folder).write(b"new", 2, 20).unwrap_err();
-        return assert!(
-            redlatch_base::exit::chain(&error).contains("No space left"),
-            "{error:?}"
-        );
+        return assert!(redlatch_base::exit::chain(&error).contains("No space left"), "{error:?}");
     }
     let root = tempfile::tempdir().unwrap();
-    let (library, folder) = (
-        preload("full_disk", root.path()),
-        root.path().join("data/db"),
-    );
+    let (library, folder) = (preload("full_disk", root.path()), root.path().join("data/db"));
     Checkpoints::new(&folder).write(b"old", 1, 10).unwrap();
     let mut full = again(&folder, "none");
-    let Output { status, stdout, .. } = full
-        .env("LD_PRELOAD", &library)
-        .env("FULL_DISK", &library)
-        .output()
-        .unwrap();
+    let Output { status, stdout, .. } = full.env("LD_PRELOAD", &library).env("FULL_DISK", &library).output().unwrap();
     let stdout = String::from_utf8_lossy(&stdout);
     assert!(status.success() && stdout.contains("1 passed"), "{stdout}");
     assert_eq!(state(&folder), Some(("old".to_owned(), 1, 10)));
@@ -149,14 +123,7 @@ fn a_checkpoint_and_its_name_are_synced_before_current_names_it() {
     let (folder, log) = (root.path().canonicalize().unwrap(), root.path().join("log"));
     let mut writer = again(&folder, "none");
     writer.env("LD_PRELOAD", preload("count_sync", &folder));
-    assert!(
-        writer
-            .env("COUNT_SYNC_LOG", &log)
-            .output()
-            .unwrap()
-            .status
-            .success()
-    );
+    assert!(writer.env("COUNT_SYNC_LOG", &log).output().unwrap().status.success());
     let partial = folder.join(PARTIAL);
     let name = |line: &str| match Path::new(line.splitn(3, ' ').last().unwrap()) {
         path if path == folder => "folder",
@@ -165,8 +132,6 @@ fn a_checkpoint_and_its_name_are_synced_before_current_names_it() {
         _ => CURRENT,
     };
     let synced = Vec::from_iter(fs::read_to_string(log).unwrap().lines().map(name));
-    let expected = [
-        "file", PARTIAL, "file", PARTIAL, "folder", CURRENT, "folder",
-    ];
+    let expected = ["file", PARTIAL, "file", PARTIAL, "folder", CURRENT, "folder"];
     assert!(synced.ends_with(&expected), "{synced:?}");
 }

@@ -11,15 +11,7 @@ const STEPS: [&str; 6] = ["plan", "copy", "add", "verify", "switch", "finish"];
 
 fn add(store: &Store, texts: &[&str]) {
     for text in texts {
-        store
-            .add(&plain_note(
-                "repo",
-                "agent",
-                text,
-                1_000,
-                &SigningKey::from_seed([7; 32]),
-            ))
-            .unwrap();
+        store.add(&plain_note("repo", "agent", text, 1_000, &SigningKey::from_seed([7; 32]))).unwrap();
     }
 }
 
@@ -41,10 +33,7 @@ fn import(folder: &StoreFolder, backup: &[u8]) -> Result<u64, MigrationError> {
 
 #[track_caller]
 fn assert_has(folder: &StoreFolder, texts: &[&str]) {
-    assert!(
-        folder.open().unwrap().backup().unwrap() == backup_of(texts),
-        "expected {texts:?}"
-    );
+    assert!(folder.open().unwrap().backup().unwrap() == backup_of(texts), "expected {texts:?}");
 }
 
 #[test]
@@ -53,10 +42,7 @@ fn a_kill_in_every_phase_of_a_migration_leaves_the_old_or_the_new_state_and_lose
     if let Some(path) = suffering() {
         return drop(import(&StoreFolder::lock(&path).unwrap(), &backup));
     }
-    for (step, later) in STEPS
-        .into_iter()
-        .flat_map(|it| [(it, &[][..]), (it, &["d"][..])])
-    {
+    for (step, later) in STEPS.into_iter().flat_map(|it| [(it, &[][..]), (it, &["d"][..])]) {
         let path = tempfile::tempdir().unwrap();
         drop(with_notes(path.path(), &["a", "b"]));
         kill_at(path.path(), &format!("brain.migration.{step}"));
@@ -67,11 +53,7 @@ fn a_kill_in_every_phase_of_a_migration_leaves_the_old_or_the_new_state_and_lose
             _ => (&["a", "b"][..], &["c"][..]),
         };
         assert_has(&folder, &[early, later].concat());
-        assert_eq!(
-            import(&folder, &backup).unwrap(),
-            late.len() as u64,
-            "{step}"
-        );
+        assert_eq!(import(&folder, &backup).unwrap(), late.len() as u64, "{step}");
         assert_has(&folder, &[early, later, late].concat());
     }
 }
@@ -81,15 +63,9 @@ fn changed_input_voids_the_plan() {
     let (path, backup) = (tempfile::tempdir().unwrap(), backup_of(&["c"]));
     let folder = with_notes(path.path(), &["a"]);
     let plan = folder.plan(&backup).unwrap();
-    assert!(matches!(
-        folder.migrate(&plan, &backup_of(&["d"])),
-        Err(MigrationError::Void)
-    ));
+    assert!(matches!(folder.migrate(&plan, &backup_of(&["d"])), Err(MigrationError::Void)));
     add(&folder.open().unwrap(), &["b"]);
-    assert!(matches!(
-        folder.migrate(&plan, &backup),
-        Err(MigrationError::Void)
-    ));
+    assert!(matches!(folder.migrate(&plan, &backup), Err(MigrationError::Void)));
     assert_has(&folder, &["a", "b"]);
 }
 
@@ -98,13 +74,8 @@ fn a_copy_with_other_records_is_never_switched_to() {
     let (path, backup) = (tempfile::tempdir().unwrap(), backup_of(&["b"]));
     let folder = with_notes(path.path(), &["a"]);
     add(&folder.store(1).unwrap(), &["a", "other"]);
-    folder
-        .record(&folder.plan(&backup).unwrap(), Phase::Copied, 1)
-        .unwrap();
-    assert!(matches!(
-        import(&folder, &backup),
-        Err(MigrationError::Differs)
-    ));
+    folder.record(&folder.plan(&backup).unwrap(), Phase::Copied, 1).unwrap();
+    assert!(matches!(import(&folder, &backup), Err(MigrationError::Differs)));
     assert_has(&folder, &["a"]);
     assert_eq!(import(&folder, &backup).unwrap(), 1);
     assert_has(&folder, &["a", "b"]);
@@ -114,21 +85,12 @@ fn a_copy_with_other_records_is_never_switched_to() {
 fn refuses_a_damaged_backup_an_open_store_and_a_lost_pointer() {
     let path = tempfile::tempdir().unwrap();
     let folder = with_notes(path.path(), &["a"]);
-    assert!(matches!(
-        import(&folder, b"no backup"),
-        Err(MigrationError::Records(_))
-    ));
+    assert!(matches!(import(&folder, b"no backup"), Err(MigrationError::Records(_))));
     assert_has(&folder, &["a"]);
     assert!(StoreFolder::lock(path.path()).is_err());
     let (backup, open) = (backup_of(&["b"]), folder.open().unwrap());
-    assert!(matches!(
-        import(&folder, &backup),
-        Err(MigrationError::Store(StoreError::Locked { .. }))
-    ));
+    assert!(matches!(import(&folder, &backup), Err(MigrationError::Store(StoreError::Locked { .. }))));
     drop((open, folder));
     std::fs::remove_file(path.path().join(CURRENT)).unwrap();
-    assert!(matches!(
-        StoreFolder::lock(path.path()).unwrap().open(),
-        Err(MigrationError::NoStore(_))
-    ));
+    assert!(matches!(StoreFolder::lock(path.path()).unwrap().open(), Err(MigrationError::NoStore(_))));
 }

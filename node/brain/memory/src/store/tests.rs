@@ -29,13 +29,7 @@ fn an_answered_write_survives_a_crash_and_a_failed_one_is_not_shown() {
     assert_eq!(summary.records, 1);
     disk.crash();
     disk.set_full(false);
-    assert_eq!(
-        Store::over(disk.open().unwrap())
-            .unwrap()
-            .summary()
-            .unwrap(),
-        summary
-    );
+    assert_eq!(Store::over(disk.open().unwrap()).unwrap().summary().unwrap(), summary);
 }
 
 #[test]
@@ -43,34 +37,21 @@ fn restore_adds_what_is_missing_also_after_an_editor_has_saved_the_backup() {
     let old = store_with(&["one", "two\nlines", "three"]);
     let backup = String::from_utf8(old.backup().unwrap()).unwrap();
     let new = store_with(&["one"]);
-    assert_eq!(
-        new.restore(format!("\u{feff}{}", backup.replace('\n', "\r\n")).as_bytes())
-            .unwrap(),
-        2
-    );
+    assert_eq!(new.restore(format!("\u{feff}{}", backup.replace('\n', "\r\n")).as_bytes()).unwrap(), 2);
     assert_eq!(new.restore(backup.as_bytes()).unwrap(), 0);
     assert_eq!(new.summary().unwrap(), old.summary().unwrap());
 }
 
 #[test]
 fn restore_takes_nothing_from_a_changed_or_cut_backup() {
-    let lines = [
-        note("one").to_string(),
-        note("two").to_string().replace("two", "ten"),
-    ];
-    let forged = format!(
-        "{}\n{}\n",
-        header_of(&summary_of(lines.iter().map(String::as_str))),
-        lines.join("\n")
-    );
+    let lines = [note("one").to_string(), note("two").to_string().replace("two", "ten")];
+    let forged = format!("{}\n{}\n", header_of(&summary_of(lines.iter().map(String::as_str))), lines.join("\n"));
     let backup = String::from_utf8(store_with(&["one", "two"]).backup().unwrap()).unwrap();
     let cut = backup.trim_end().rsplit_once('\n').unwrap().0;
     let store = store_with(&[]);
-    for (text, words) in [
-        (forged.as_str(), "line 3 of the backup: the signature"),
-        (cut, "records are missing"),
-        ("", "no backup"),
-    ] {
+    for (text, words) in
+        [(forged.as_str(), "line 3 of the backup: the signature"), (cut, "records are missing"), ("", "no backup")]
+    {
         let error = store.restore(text.as_bytes()).unwrap_err().to_string();
         assert!(error.contains(words), "{error}");
     }

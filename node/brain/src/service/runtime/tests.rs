@@ -4,12 +4,7 @@ use std::sync::atomic::AtomicU64;
 
 use super::*;
 
-const LIMITS: Limits = Limits {
-    workers: 2,
-    queue: 4,
-    loaded_max: 1,
-    job_ms: 600_000,
-};
+const LIMITS: Limits = Limits { workers: 2, queue: 4, loaded_max: 1, job_ms: 600_000 };
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 
 /// A snapshot is the paths that it was built for.
@@ -36,13 +31,7 @@ impl Backend for Fake {
         Ok(self.checkpoints.lock().unwrap().get(name).cloned())
     }
 
-    fn ingest(
-        &self,
-        _: &str,
-        source: &String,
-        _: Option<&String>,
-        _: &AtomicBool,
-    ) -> Result<Option<String>, String> {
+    fn ingest(&self, _: &str, source: &String, _: Option<&String>, _: &AtomicBool) -> Result<Option<String>, String> {
         self.ingests.fetch_add(1, Ordering::SeqCst);
         drop(self.gate.blocking_lock());
         assert_ne!(source, "panic");
@@ -53,10 +42,7 @@ impl Backend for Fake {
         if self.is_full.load(Ordering::SeqCst) {
             return Err("the disk is full".to_owned());
         }
-        self.checkpoints
-            .lock()
-            .unwrap()
-            .insert(name.to_owned(), (snapshot.clone(), generation));
+        self.checkpoints.lock().unwrap().insert(name.to_owned(), (snapshot.clone(), generation));
         Ok(())
     }
 }
@@ -69,20 +55,11 @@ fn start(limits: Limits) -> (Arc<Runtime<Fake>>, Diagnostics) {
 }
 
 fn serve(runtime: &Runtime<Fake>, sources: &[(&str, &str)]) {
-    runtime.serve(
-        sources
-            .iter()
-            .map(|it| (it.0.to_owned(), it.1.to_owned()))
-            .collect(),
-    );
+    runtime.serve(sources.iter().map(|it| (it.0.to_owned(), it.1.to_owned())).collect());
 }
 
 async fn read(runtime: &Arc<Runtime<Fake>>, name: &str) -> Result<(String, u64), Refusal> {
-    runtime
-        .call(name, Access::Read, |_, it| {
-            (it.snapshot.to_string(), it.generation)
-        })
-        .await
+    runtime.call(name, Access::Read, |_, it| (it.snapshot.to_string(), it.generation)).await
 }
 
 async fn until(holds: impl Fn() -> bool) {
@@ -91,42 +68,25 @@ async fn until(holds: impl Fn() -> bool) {
             world::sleep(Duration::from_millis(5)).await;
         }
     };
-    world::timeout(Duration::from_secs(60), waiting)
-        .await
-        .unwrap();
+    world::timeout(Duration::from_secs(60), waiting).await.unwrap();
 }
 
 fn remarks(diagnostics: &Diagnostics) -> String {
-    diagnostics
-        .readiness
-        .states()
-        .into_iter()
-        .filter_map(|it| it.note)
-        .collect()
+    diagnostics.readiness.states().into_iter().filter_map(|it| it.note).collect()
 }
 
 /// Reads, and writes later: a second writer in the same brain would lose a record.
 fn append(fake: &Fake, published: &Published<Fake>, number: u64) -> usize {
-    let mut records = fake
-        .records
-        .lock()
-        .unwrap()
-        .get(&*published.snapshot)
-        .cloned()
-        .unwrap_or_default();
+    let mut records = fake.records.lock().unwrap().get(&*published.snapshot).cloned().unwrap_or_default();
     std::thread::yield_now();
     records.push(number);
     let revision = records.len();
-    fake.records
-        .lock()
-        .unwrap()
-        .insert(published.snapshot.to_string(), records);
+    fake.records.lock().unwrap().insert(published.snapshot.to_string(), records);
     revision
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn ten_thousand_operations_of_concurrent_clients_lose_no_write_and_put_none_in_another_brain()
-{
+async fn ten_thousand_operations_of_concurrent_clients_lose_no_write_and_put_none_in_another_brain() {
     let (runtime, _) = start(LIMITS);
     serve(&runtime, &NAMES.map(|it| (it, it)));
     let name_of = |number: u64| NAMES[usize::try_from(number / 7 % 4).unwrap()];
@@ -136,12 +96,7 @@ async fn ten_thousand_operations_of_concurrent_clients_lose_no_write_and_put_non
             for number in (0..200).map(|it| client * 200 + it) {
                 let name = name_of(number);
                 let revision = loop {
-                    match runtime
-                        .call(name, Access::Write, move |fake, it| {
-                            append(fake, it, number)
-                        })
-                        .await
-                    {
+                    match runtime.call(name, Access::Write, move |fake, it| append(fake, it, number)).await {
                         Err(Refusal::QueueFull) => world::sleep(Duration::from_millis(1)).await,
                         written => break written.unwrap(),
                     }
@@ -157,42 +112,21 @@ async fn ten_thousand_operations_of_concurrent_clients_lose_no_write_and_put_non
     for name in NAMES {
         let mut stored = runtime.backend.records.lock().unwrap()[name].clone();
         stored.sort_unstable();
-        assert_eq!(
-            stored,
-            Vec::from_iter((0..5_000).filter(|it| name_of(*it) == name))
-        );
+        assert_eq!(stored, Vec::from_iter((0..5_000).filter(|it| name_of(*it) == name)));
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn health_and_calls_answer_while_a_job_runs_after_its_timeout() {
-    let (runtime, diagnostics) = start(Limits {
-        job_ms: 0,
-        ..LIMITS
-    });
-    runtime
-        .backend
-        .checkpoints
-        .lock()
-        .unwrap()
-        .insert("a".into(), ("src".into(), 7));
+    let (runtime, diagnostics) = start(Limits { job_ms: 0, ..LIMITS });
+    runtime.backend.checkpoints.lock().unwrap().insert("a".into(), ("src".into(), 7));
     let blocked = runtime.backend.gate.lock().await;
     serve(&runtime, &[("a", "src")]);
     until(|| remarks(&diagnostics).contains("a: running_after_timeout (ingest")).await;
     assert!(diagnostics.readiness.is_ready());
-    assert!(
-        diagnostics
-            .metrics
-            .render()
-            .contains("{state=\"running_after_timeout\"} 1")
-    );
+    assert!(diagnostics.metrics.render().contains("{state=\"running_after_timeout\"} 1"));
     assert_eq!(read(&runtime, "a").await, Ok(("src".into(), 7)));
-    assert_eq!(
-        runtime
-            .call("a", Access::Write, |fake, it| append(fake, it, 1))
-            .await,
-        Ok(1)
-    );
+    assert_eq!(runtime.call("a", Access::Write, |fake, it| append(fake, it, 1)).await, Ok(1));
     drop(blocked);
     until(|| diagnostics.metrics.render().contains("result=\"late\"")).await;
     assert_eq!(read(&runtime, "a").await, Ok(("src".into(), 7)));
@@ -227,8 +161,5 @@ async fn m1_i5_after_a_failed_checkpoint_the_brain_serves_on_and_stays_in_memory
     assert!(runtime.published("a").unwrap().status.is_degraded);
     runtime.backend.is_full.store(false, Ordering::SeqCst);
     until(|| runtime.published("a").is_err()).await;
-    assert_eq!(
-        runtime.backend.checkpoints.lock().unwrap()["a"],
-        ("a".into(), 1)
-    );
+    assert_eq!(runtime.backend.checkpoints.lock().unwrap()["a"], ("a".into(), 1));
 }

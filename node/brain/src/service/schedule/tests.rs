@@ -4,12 +4,7 @@ use redlatch_types::Digest;
 
 use super::*;
 
-const LIMITS: Limits = Limits {
-    workers: 1,
-    queue: 2,
-    loaded_max: 1,
-    job_ms: 100,
-};
+const LIMITS: Limits = Limits { workers: 1, queue: 2, loaded_max: 1, job_ms: 100 };
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 
 fn only_job(schedule: &mut Schedule, now_ms: u64) -> Job {
@@ -49,10 +44,7 @@ fn an_ingest_of_earlier_paths_is_cancelled_and_dropped() {
     schedule.change_source("a", true);
     assert_eq!(schedule.advance(1), [Action::Cancel("a".into())]);
     assert_eq!(schedule.finish(&job, Outcome::Ingested, 2), Verdict::Stale);
-    assert_eq!(
-        run(&mut schedule, Outcome::Ingested, 3),
-        Verdict::Publish(7)
-    );
+    assert_eq!(run(&mut schedule, Outcome::Ingested, 3), Verdict::Publish(7));
 }
 
 #[test]
@@ -77,10 +69,7 @@ fn m1_i5_a_brain_is_evicted_only_after_its_checkpoint_is_acknowledged() {
     assert_eq!(schedule.advance(RETRY_PAUSE_MS - 1), []);
     run(&mut schedule, Outcome::Saved, RETRY_PAUSE_MS);
     assert!(!schedule.brains["a"].is_degraded);
-    assert_eq!(
-        schedule.advance(RETRY_PAUSE_MS),
-        [Action::Evict("a".into())]
-    );
+    assert_eq!(schedule.advance(RETRY_PAUSE_MS), [Action::Evict("a".into())]);
 }
 
 /// What a runtime would hold after the schedule's actions.
@@ -146,34 +135,20 @@ impl Model {
 }
 
 fn history(seed: usize) -> Result<(), String> {
-    let mut schedule = Schedule::new(Limits {
-        workers: 1 + seed % 2,
-        ..LIMITS
-    });
+    let mut schedule = Schedule::new(Limits { workers: 1 + seed % 2, ..LIMITS });
     let mut model = Model::default();
     for step in 0..400 {
-        let drawn = Digest::of(format!("{seed} {step}").as_bytes())
-            .0
-            .map(usize::from);
+        let drawn = Digest::of(format!("{seed} {step}").as_bytes()).0.map(usize::from);
         let name = NAMES[drawn[1] % NAMES.len()];
         let access = [Access::Read, Access::Write][drawn[2] % 2];
         match drawn[0] % 12 {
             0 => {
                 schedule.change_source(name, drawn[2] > 50);
-                model
-                    .jobs
-                    .iter_mut()
-                    .for_each(|it| it.1 |= it.0.brain == name);
+                model.jobs.iter_mut().for_each(|it| it.1 |= it.0.brain == name);
             }
             1 => schedule.refresh(name),
-            2 => model
-                .calls
-                .extend(schedule.enter(name, access).ok().map(|()| (name, access))),
-            3 | 4 => model
-                .calls
-                .pop()
-                .into_iter()
-                .for_each(|it| schedule.leave(it.0, it.1)),
+            2 => model.calls.extend(schedule.enter(name, access).ok().map(|()| (name, access))),
+            3 | 4 => model.calls.pop().into_iter().for_each(|it| schedule.leave(it.0, it.1)),
             5 => model.now_ms += [10, 60, RETRY_PAUSE_MS][drawn[2] % 3],
             _ if model.jobs.is_empty() => {}
             _ => model.finish(&mut schedule, drawn[2] % model.jobs.len(), drawn[3] < 60),
@@ -181,10 +156,7 @@ fn history(seed: usize) -> Result<(), String> {
         model.advance(&mut schedule)?;
     }
     // Without new work and faults, everything is saved and the memory is within its limit.
-    model
-        .calls
-        .drain(..)
-        .for_each(|it| schedule.leave(it.0, it.1));
+    model.calls.drain(..).for_each(|it| schedule.leave(it.0, it.1));
     for _ in 0..100 {
         match model.jobs.is_empty() {
             true => model.now_ms += RETRY_PAUSE_MS,
@@ -192,17 +164,8 @@ fn history(seed: usize) -> Result<(), String> {
         }
         model.advance(&mut schedule)?;
     }
-    assert!(
-        model.jobs.is_empty() && model.memory.len() <= LIMITS.loaded_max,
-        "seed {seed}"
-    );
-    assert!(
-        model
-            .memory
-            .iter()
-            .all(|it| model.disk.get(it.0) == Some(it.1)),
-        "seed {seed}"
-    );
+    assert!(model.jobs.is_empty() && model.memory.len() <= LIMITS.loaded_max, "seed {seed}");
+    assert!(model.memory.iter().all(|it| model.disk.get(it.0) == Some(it.1)), "seed {seed}");
     Ok(())
 }
 

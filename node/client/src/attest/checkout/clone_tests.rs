@@ -37,12 +37,7 @@ impl Bench {
 
     fn shell(&self, script: &str) {
         let ended = Command::new("/bin/sh")
-            .args([
-                "-ec",
-                &format!(
-                    "git config --global user.name a; git config --global user.email a@b\n{script}"
-                ),
-            ])
+            .args(["-ec", &format!("git config --global user.name a; git config --global user.email a@b\n{script}")])
             .current_dir(self.source())
             .env("HOME", self.0.path())
             .env_remove("XDG_CONFIG_HOME")
@@ -52,26 +47,13 @@ impl Bench {
     }
 
     fn id(&self, name: &str) -> ObjectId {
-        Git::in_folder(Path::new(&self.source()))
-            .named_commit(name)
-            .expect("a commit")
-            .0
+        Git::in_folder(Path::new(&self.source())).named_commit(name).expect("a commit").0
     }
 
     /// A clone of `main`, without files.
     fn fetched(&self) -> (Git, ObjectId) {
-        let (work, id) = (
-            tempfile::tempdir_in(&self.0).expect("a folder").keep(),
-            self.id("main"),
-        );
-        let git = fetched(
-            &work,
-            &self.source(),
-            &id,
-            ObjectFormat::Sha1,
-            None,
-            &Reporter::default(),
-        );
+        let (work, id) = (tempfile::tempdir_in(&self.0).expect("a folder").keep(), self.id("main"));
+        let git = fetched(&work, &self.source(), &id, ObjectFormat::Sha1, None, &Reporter::default());
         (git.expect("a clone"), id)
     }
 
@@ -94,14 +76,8 @@ fn a_build_gets_lfs_content_and_line_ends_whatever_the_lfsconfig_says() {
     assert!(read(&git, "model.bin").ends_with("\n1000\n"));
     let file = git.folder().join("model.bin").metadata().expect("a file");
     assert_eq!((file.nlink(), file.mode() & 0o100), (1, 0o100));
-    assert_eq!(
-        [read(&git, "run.bat"), read(&git, "other")],
-        ["run\r\n", "a\n"]
-    );
-    assert!(
-        read(&git, "sample").starts_with("version "),
-        "it lacks the attribute"
-    );
+    assert_eq!([read(&git, "run.bat"), read(&git, "other")], ["run\r\n", "a\n"]);
+    assert!(read(&git, "sample").starts_with("version "), "it lacks the attribute");
     assert_eq!(git.line(&["status", "--short"]).expect("a status"), "");
 }
 
@@ -110,10 +86,7 @@ fn names_the_file_whose_lfs_content_is_missing_or_wrong() {
     let missing = "the gated repository does not give the Git LFS content of model.bin";
     for (damage, cause) in [
         ("rm -r .git/lfs/objects", missing),
-        (
-            "for it in .git/lfs/objects/*/*/*; do seq 1000 | tr 1 2 >$it; done",
-            missing,
-        ),
+        ("for it in .git/lfs/objects/*/*/*; do seq 1000 | tr 1 2 >$it; done", missing),
         (
             "git show HEAD:model.bin | sed 's/^size .*/size 9999/' >twin.bin; git add -A; git commit -qm twin",
             "the Git LFS content of twin.bin does not match its pointer",
@@ -122,10 +95,7 @@ fn names_the_file_whose_lfs_content_is_missing_or_wrong() {
         let bench = Bench::new();
         bench.shell(damage);
         let failure = bench.build().expect_err("a failure");
-        assert!(
-            failure.text.starts_with(cause) && failure.code == ExitCode::Error,
-            "{failure}"
-        );
+        assert!(failure.text.starts_with(cause) && failure.code == ExitCode::Error, "{failure}");
     }
 }
 
@@ -145,16 +115,9 @@ impl Sandbox for Host<'_> {
     }
 
     fn run<'a>(&'a self, task: Task<'a>) -> BoxFuture<'a, Result<TaskEnd, Failure>> {
-        let ended = Command::new("/bin/sh")
-            .args(["-c", task.command])
-            .current_dir(task.tree)
-            .output()
-            .expect("a shell");
-        let end = TaskEnd {
-            status: Ok(ended.status),
-            log: ended.stdout,
-            environment: Digest::ZERO,
-        };
+        let ended =
+            Command::new("/bin/sh").args(["-c", task.command]).current_dir(task.tree).output().expect("a shell");
+        let end = TaskEnd { status: Ok(ended.status), log: ended.stdout, environment: Digest::ZERO };
         Box::pin(async { Ok(end) })
     }
 }
@@ -164,30 +127,17 @@ async fn a_check_gets_lfs_content_on_request_and_within_its_limit() {
     let bench = Bench::new();
     bench.shell("git tag -am one v1; git tag free");
     let command = Text::lossy("git tag; tail -n 1 model.bin; cat run.bat; false");
-    let attest = Attest::of(
-        id("test"),
-        &id("demo"),
-        &bench.source(),
-        "main",
-        &command,
-        60,
-    );
+    let attest = Attest::of(id("test"), &id("demo"), &bench.source(), "main", &command, 60);
     for (needs_lfs, is_gate, disk_bytes_max, expected) in [
         (false, false, 3_000, "v1\nsize 3893\nrun\n"),
         (true, false, 5_000, "v1\n1000\nrun\n"),
         (false, true, 5_000, "v1\n1000\nrun\r\n"),
         (true, false, 4_000, "but the limit is 4000"),
     ] {
-        let host = Host {
-            bench: &bench,
-            disk_bytes_max,
-        };
+        let host = Host { bench: &bench, disk_bytes_max };
         let mut workspace = Workspace::fetch(&host, &attest).expect("a clone");
         workspace.terms.needs_lfs = needs_lfs;
-        workspace.artifacts = is_gate.then(|| Artifacts {
-            folder: bench.source().into(),
-            version: "1".to_owned(),
-        });
+        workspace.artifacts = is_gate.then(|| Artifacts { folder: bench.source().into(), version: "1".to_owned() });
         workspace.protection = Some(ProtectionV1 {
             repository: id("demo"),
             ref_prefixes: vec![Text::lossy("refs/tags/v")],
@@ -196,14 +146,9 @@ async fn a_check_gets_lfs_content_on_request_and_within_its_limit() {
         let first = workspace.run(None, None, Cache::None).await;
         let second = workspace.run_other(&bench.id("main"), Cache::None).await;
         for (receipt, log) in [first, second].map(|it| it.expect("a result")) {
-            let (log, findings) = (
-                String::from_utf8_lossy(&log),
-                receipt.verdict_and_findings.findings,
-            );
+            let (log, findings) = (String::from_utf8_lossy(&log), receipt.verdict_and_findings.findings);
             assert!(log.contains(expected), "{log}");
-            let has_note = findings
-                .iter()
-                .any(|it| it.as_str().contains("lacks 1 of the tags"));
+            let has_note = findings.iter().any(|it| it.as_str().contains("lacks 1 of the tags"));
             assert_eq!(has_note, log.starts_with("v1"), "{findings:?}");
         }
     }
@@ -215,9 +160,7 @@ fn an_editable_checkout_changes_to_another_commit_or_not_at_all() {
     let (git, base) = bench.fetched();
     check_out(&git, &base, ObjectFormat::Sha1).expect("a checkout");
     make_editable(&git, &bench.source(), &base.to_string()).expect("the content");
-    bench.shell(
-        "echo new >new.bin; rm other; git add -A; git commit -qm second; mv .git/lfs ../lfs",
-    );
+    bench.shell("echo new >new.bin; rm other; git add -A; git commit -qm second; mv .git/lfs ../lfs");
     let next = bench.id("main");
     fetch(git.folder(), &bench.source(), &next, &Reporter::default()).expect("a commit");
     make_editable(&git, &bench.source(), &next.to_string()).expect_err("no content");
@@ -225,16 +168,8 @@ fn an_editable_checkout_changes_to_another_commit_or_not_at_all() {
 
     bench.shell("rm -rf .git/lfs; mv ../lfs .git/lfs");
     make_editable(&git, &bench.source(), &next.to_string()).expect("the content");
-    assert_eq!(
-        [read(&git, "new.bin"), read(&git, "run.bat")],
-        ["new\n", "run\r\n"]
-    );
-    let status = git.line(&[
-        "-c",
-        "filter.lfs.process=git-lfs filter-process",
-        "status",
-        "--short",
-    ]);
+    assert_eq!([read(&git, "new.bin"), read(&git, "run.bat")], ["new\n", "run\r\n"]);
+    let status = git.line(&["-c", "filter.lfs.process=git-lfs filter-process", "status", "--short"]);
     assert_eq!(status.expect("a status"), "A  new.bin\nD  other");
     assert!(!git.folder().join("other").exists() && read(&git, "model.bin").ends_with("\n1000\n"));
 }
@@ -245,38 +180,24 @@ fn uploads_new_content_and_refuses_a_pointer_without_any() {
     let base = bench.id("main").to_string();
     bench.shell("echo new >new.bin; git add -A; git commit -qm second; rm -r .git/lfs/objects");
     let (git, id) = bench.fetched();
-    let added = LfsFiles::of(&git, &id.to_string())
-        .and_then(|it| it.not_in(&base))
-        .expect("a list");
-    let refused = added
-        .upload(&bench.source(), &[b"other\n".to_vec()])
-        .expect_err("no content");
-    assert!(
-        matches!(refused, LfsError::Missing { .. }) && refused.hint().is_some(),
-        "{refused}"
-    );
-    added
-        .upload(&bench.source(), &[b"new\n".to_vec(), b"other\n".to_vec()])
-        .expect("an upload");
+    let added = LfsFiles::of(&git, &id.to_string()).and_then(|it| it.not_in(&base)).expect("a list");
+    let refused = added.upload(&bench.source(), &[b"other\n".to_vec()]).expect_err("no content");
+    assert!(matches!(refused, LfsError::Missing { .. }) && refused.hint().is_some(), "{refused}");
+    added.upload(&bench.source(), &[b"new\n".to_vec(), b"other\n".to_vec()]).expect("an upload");
     bench.shell(r#"[ "$(cat .git/lfs/objects/*/*/*)" = new ]"#);
 }
 
 #[test]
 fn a_checkout_gets_only_the_protected_tags_of_its_history() {
     let bench = Bench::new();
-    bench.shell("git tag v0; git tag -am one v1; git commit -qm second --allow-empty; git tag -am mine free
-        git tag -am other v2 $(git commit-tree -p HEAD -m candidate HEAD^{tree}); git tag v3 HEAD^{tree}");
+    bench.shell(
+        "git tag v0; git tag -am one v1; git commit -qm second --allow-empty; git tag -am mine free
+        git tag -am other v2 $(git commit-tree -p HEAD -m candidate HEAD^{tree}); git tag v3 HEAD^{tree}",
+    );
     let (git, id) = bench.fetched();
-    let note = tags::add(&git, &bench.source(), &id, |it| {
-        it.starts_with("refs/tags/v")
-    })
-    .expect("tags");
+    let note = tags::add(&git, &bench.source(), &id, |it| it.starts_with("refs/tags/v")).expect("tags");
     assert!(note.is_some_and(|it| it.contains("lacks 1 of the tags")));
     assert_eq!(git.line(&["tag"]).expect("a list"), "v0\nv1");
-    assert!(
-        git.line(&["describe", &id.to_string()])
-            .expect("a name")
-            .starts_with("v1-1-g")
-    );
+    assert!(git.line(&["describe", &id.to_string()]).expect("a name").starts_with("v1-1-g"));
     assert!(git.commit(&bench.id("v2"), ObjectFormat::Sha1).is_err());
 }

@@ -20,10 +20,7 @@ use crate::escape;
 use crate::git::{Git, GitError};
 
 /// The first lines with which a pointer can begin.
-const VERSIONS: [&str; 2] = [
-    "version https://git-lfs.github.com/spec/v1",
-    "version https://hawser.github.com/spec/v1",
-];
+const VERSIONS: [&str; 2] = ["version https://git-lfs.github.com/spec/v1", "version https://hawser.github.com/spec/v1"];
 /// A pointer is smaller than this.
 pub(crate) const POINTER_BYTES_LIMIT: u64 = 1_024;
 /// Most object ids on one command line.
@@ -44,9 +41,7 @@ const OUTAGE_SIGNS: [&str; 3] = ["dial tcp", "i/o timeout", "connection reset"];
 pub(crate) enum LfsError {
     #[error("the commit has files of Git LFS, and git-lfs is not installed on this host")]
     NotInstalled,
-    #[error(
-        "with the content of Git LFS, the files of the commit have {bytes} bytes, but the limit is {limit}"
-    )]
+    #[error("with the content of Git LFS, the files of the commit have {bytes} bytes, but the limit is {limit}")]
     TooLarge { bytes: u64, limit: u64 },
     #[error("the gated repository does not give the Git LFS content of {path}: {reason}")]
     Missing { path: String, reason: String },
@@ -76,9 +71,7 @@ impl ProcessError for LfsError {
             LfsError::Missing { .. } | LfsError::Wrong(_) => {
                 "in a clone that has the content, run git lfs push --all with the gated repository"
             }
-            LfsError::Upload(_) | LfsError::Outage(_) => {
-                "check that the repository's host serves Git LFS to this user"
-            }
+            LfsError::Upload(_) | LfsError::Outage(_) => "check that the repository's host serves Git LFS to this user",
             _ => return None,
         };
         Some(hint.to_owned())
@@ -97,10 +90,7 @@ impl Pointer {
     pub(crate) fn parse(blob: &[u8]) -> Option<Pointer> {
         let lines: Vec<&str> = str::from_utf8(blob).ok()?.lines().collect();
         let field = |name: &str| lines.iter().find_map(|it| it.strip_prefix(name));
-        let pointer = Pointer {
-            id: field("oid sha256:")?.parse().ok()?,
-            bytes: field("size ")?.parse().ok()?,
-        };
+        let pointer = Pointer { id: field("oid sha256:")?.parse().ok()?, bytes: field("size ")?.parse().ok()? };
         (VERSIONS.contains(lines.first()?) && pointer.bytes > 0).then_some(pointer)
     }
 
@@ -125,31 +115,18 @@ impl<'a> LfsFiles<'a> {
         if !super::has_attributes(&listed) {
             return Ok(LfsFiles { clone, files });
         }
-        let small: Vec<(&str, &[u8])> =
-            listed.split(|it| *it == 0).filter_map(small_file).collect();
+        let small: Vec<(&str, &[u8])> = listed.split(|it| *it == 0).filter_map(small_file).collect();
         let folder = scratch(clone)?;
-        let indexed = clone
-            .clone()
-            .with("GIT_INDEX_FILE", folder.path().join("index"));
+        let indexed = clone.clone().with("GIT_INDEX_FILE", folder.path().join("index"));
         indexed.run(&["read-tree", revision])?;
         let paths: Vec<&[u8]> = small.iter().flat_map(|(_, path)| [*path, b"\0"]).collect();
-        let filters = indexed.run_with_input(
-            &["check-attr", "--cached", "--stdin", "-z", "filter"],
-            &paths.concat(),
-        )?;
+        let filters =
+            indexed.run_with_input(&["check-attr", "--cached", "--stdin", "-z", "filter"], &paths.concat())?;
         // Each answer is a path, the attribute and its value.
         let filters = filters.split(|it| *it == 0).skip(2).step_by(3);
-        let tracked: Vec<_> = small
-            .iter()
-            .zip(filters)
-            .filter(|(_, it)| *it == b"lfs")
-            .map(|it| it.0)
-            .collect();
+        let tracked: Vec<_> = small.iter().zip(filters).filter(|(_, it)| *it == b"lfs").map(|it| it.0).collect();
         let ids: Vec<&str> = tracked.iter().flat_map(|(id, _)| [*id, "\n"]).collect();
-        let blobs = clone.run_with_input(
-            &["cat-file", "--batch=%(objectsize)"],
-            ids.concat().as_bytes(),
-        )?;
+        let blobs = clone.run_with_input(&["cat-file", "--batch=%(objectsize)"], ids.concat().as_bytes())?;
         let mut rest = blobs.as_slice();
         for (_, path) in tracked {
             let blob = next_blob(&mut rest).ok_or(GitError::Unreadable("cat-file"))?;
@@ -169,11 +146,7 @@ impl<'a> LfsFiles<'a> {
 
     /// Refuses content that exceeds `limit`, together with the `used` bytes of the other files.
     pub(crate) fn within(self, used: u64, limit: u64) -> Result<LfsFiles<'a>, LfsError> {
-        let bytes = self
-            .files
-            .iter()
-            .map(|it| it.1.bytes)
-            .fold(used, u64::saturating_add);
+        let bytes = self.files.iter().map(|it| it.1.bytes).fold(used, u64::saturating_add);
         match bytes > limit {
             true => Err(LfsError::TooLarge { bytes, limit }),
             false => Ok(self),
@@ -201,10 +174,7 @@ impl<'a> LfsFiles<'a> {
         let (store, pointers, mut ids) = (scratch(self.clone)?, self.pointers(), Vec::new());
         let transfer = Transfer::new(store.path(), source)?;
         for content in contents {
-            let pointer = Pointer {
-                id: Digest::of(content),
-                bytes: content.len() as u64,
-            };
+            let pointer = Pointer { id: Digest::of(content), bytes: content.len() as u64 };
             if pointers.contains(&pointer) {
                 file::replace_file(&new_place(&pointer, store.path())?, content, Access::Public)?;
                 ids.push(pointer.id.to_string());
@@ -224,26 +194,20 @@ impl<'a> LfsFiles<'a> {
     /// Completes a store, and verifies it.
     fn fetch(&self, transfer: &Transfer) -> Result<(), LfsError> {
         // `git-lfs` fetches for a commit. This one has only the pointers.
-        let mut commit =
-            vec!["commit refs/wanted\ncommitter redlatch <> 0 +0000\ndata 0\n".to_owned()];
+        let mut commit = vec!["commit refs/wanted\ncommitter redlatch <> 0 +0000\ndata 0\n".to_owned()];
         for (name, Pointer { id, bytes }) in self.pointers().into_iter().enumerate() {
             let text = format!("{}\noid sha256:{id}\nsize {bytes}\n", VERSIONS[0]);
             commit.push(format!("M 644 inline {name}\ndata {}\n{text}", text.len()));
         }
-        Git::of_directory(&transfer.store)
-            .run_with_input(&["fast-import", "--quiet"], commit.concat().as_bytes())?;
+        Git::of_directory(&transfer.store).run_with_input(&["fast-import", "--quiet"], commit.concat().as_bytes())?;
         let reason = transfer.run(&["fetch", "origin", "refs/wanted"])?;
         for (path, pointer) in &self.files {
-            let (path, place) = (
-                escape::value(&path.to_string_lossy()),
-                pointer.place_in(&transfer.store),
-            );
+            let (path, place) = (escape::value(&path.to_string_lossy()), pointer.place_in(&transfer.store));
             let Ok(found) = place.metadata() else {
                 let reason = reason.unwrap_or_else(|| "git-lfs gave no reason".to_owned());
                 return Err(LfsError::Missing { path, reason });
             };
-            if found.len() != pointer.bytes || blocking(|| file::digest_file(&place))? != pointer.id
-            {
+            if found.len() != pointer.bytes || blocking(|| file::digest_file(&place))? != pointer.id {
                 return Err(LfsError::Wrong(path));
             }
         }
@@ -265,10 +229,7 @@ impl Downloaded<'_> {
         if files.is_empty() {
             return Ok(());
         }
-        let tree = clone
-            .folder()
-            .canonicalize()
-            .map_err(FileError::io("find", clone.folder()))?;
+        let tree = clone.folder().canonicalize().map_err(FileError::io("find", clone.folder()))?;
         for (path, pointer) in files {
             let path = tree.join(path);
             // Where a file system ignores letter case, a link of the commit can take the place of a file.
@@ -277,34 +238,20 @@ impl Downloaded<'_> {
             }
             self.copy(pointer, &path)?;
         }
-        let paths: Vec<&[u8]> = files
-            .iter()
-            .flat_map(|it| [it.0.as_os_str().as_bytes(), b"\0"])
-            .collect();
-        clone.run_with_input(
-            &["update-index", "--assume-unchanged", "-z", "--stdin"],
-            &paths.concat(),
-        )?;
+        let paths: Vec<&[u8]> = files.iter().flat_map(|it| [it.0.as_os_str().as_bytes(), b"\0"]).collect();
+        clone.run_with_input(&["update-index", "--assume-unchanged", "-z", "--stdin"], &paths.concat())?;
         Ok(())
     }
 
     /// Stores the content in the clone, where `git-lfs` finds it without the network.
     pub(crate) fn keep(&self) -> Result<(), LfsError> {
         let directory = self.lfs.clone.folder().join(".git");
-        self.lfs
-            .pointers()
-            .iter()
-            .try_for_each(|it| self.copy(it, &new_place(it, &directory)?))
+        self.lfs.pointers().iter().try_for_each(|it| self.copy(it, &new_place(it, &directory)?))
     }
 
     /// `git-lfs` links to the files of a local repository. A further link would let the account of a command own them.
     fn copy(&self, pointer: &Pointer, to: &Path) -> Result<(), LfsError> {
-        let copy = || {
-            io::copy(
-                &mut File::open(pointer.place_in(self.store.path()))?,
-                &mut File::create(to)?,
-            )
-        };
+        let copy = || io::copy(&mut File::open(pointer.place_in(self.store.path()))?, &mut File::create(to)?);
         blocking(copy).map_err(FileError::io("write", to))?;
         Ok(())
     }
@@ -322,28 +269,18 @@ impl Transfer {
         let local = Git::of_directory(store);
         local.run(&["init", "-q", "--bare", "--template="])?;
         local.run(&["config", "--", "remote.origin.url", &source])?;
-        remote
-            .run(&["lfs", "version"])
-            .map_err(|_| LfsError::NotInstalled)?;
-        Ok(Transfer {
-            store: store.to_owned(),
-            remote,
-        })
+        remote.run(&["lfs", "version"]).map_err(|_| LfsError::NotInstalled)?;
+        Ok(Transfer { store: store.to_owned(), remote })
     }
 
     /// Runs `git-lfs`. Returns its reason if it fails, except in an outage.
     fn run(&self, arguments: &[&str]) -> Result<Option<String>, LfsError> {
         let settings = SETTINGS.map(|it| ["-c", it]).concat();
-        let Err(error) = self
-            .remote
-            .run(&[&settings, &["lfs"][..], arguments].concat())
-        else {
+        let Err(error) = self.remote.run(&[&settings, &["lfs"][..], arguments].concat()) else {
             return Ok(None);
         };
         let reason = error.to_string();
-        match error.code() == ExitCode::Unavailable
-            || OUTAGE_SIGNS.iter().any(|it| reason.contains(it))
-        {
+        match error.code() == ExitCode::Unavailable || OUTAGE_SIGNS.iter().any(|it| reason.contains(it)) {
             true => Err(LfsError::Outage(reason)),
             false => Ok(Some(reason)),
         }
@@ -353,19 +290,13 @@ impl Transfer {
 /// A folder beside the clone, with an absolute path. No sandbox shows it.
 fn scratch(clone: &Git) -> Result<TempDir, FileError> {
     let parent = clone.folder().join("..");
-    parent
-        .canonicalize()
-        .and_then(tempfile::tempdir_in)
-        .map_err(FileError::io("write", &parent))
+    parent.canonicalize().and_then(tempfile::tempdir_in).map_err(FileError::io("write", &parent))
 }
 
 /// Creates the folder for a pointer's content.
 fn new_place(pointer: &Pointer, directory: &Path) -> Result<PathBuf, FileError> {
     let place = pointer.place_in(directory);
-    place
-        .parent()
-        .map_or(Ok(()), fs::create_dir_all)
-        .map_err(FileError::io("write", &place))?;
+    place.parent().map_or(Ok(()), fs::create_dir_all).map_err(FileError::io("write", &place))?;
     Ok(place)
 }
 
@@ -373,20 +304,14 @@ fn new_place(pointer: &Pointer, directory: &Path) -> Result<PathBuf, FileError> 
 fn small_file(entry: &[u8]) -> Option<(&str, &[u8])> {
     let (head, path) = entry.split_at(entry.iter().position(|it| *it == b'\t')?);
     let mut fields = str::from_utf8(head).ok()?.split_whitespace();
-    let (mode, id, bytes) = (
-        fields.next()?,
-        fields.nth(1)?,
-        fields.next()?.parse::<u64>().ok()?,
-    );
+    let (mode, id, bytes) = (fields.next()?, fields.nth(1)?, fields.next()?.parse::<u64>().ok()?);
     (mode.starts_with("100") && bytes < POINTER_BYTES_LIMIT).then_some((id, path.get(1..)?))
 }
 
 /// Takes the next blob from the output of `cat-file --batch=%(objectsize)`.
 pub(crate) fn next_blob<'a>(blobs: &mut &'a [u8]) -> Option<&'a [u8]> {
     let (size, rest) = blobs.split_at(blobs.iter().position(|it| *it == b'\n')?);
-    let (blob, rest) = rest
-        .get(1..)?
-        .split_at_checked(str::from_utf8(size).ok()?.parse().ok()?)?;
+    let (blob, rest) = rest.get(1..)?.split_at_checked(str::from_utf8(size).ok()?.parse().ok()?)?;
     *blobs = rest.get(1..)?;
     Some(blob)
 }

@@ -23,21 +23,15 @@ pub(crate) fn add(
     let (remote, source) = super::connected(&clone.folder().join(".git"), source);
     let listed = remote.run(&["ls-remote", "--tags", "--end-of-options", &source])?;
     let listed = String::from_utf8_lossy(&listed);
-    let listed: BTreeMap<&str, &str> = listed
-        .lines()
-        .filter_map(|line| line.split_once('\t'))
-        .map(|(id, name)| (name, id))
-        .collect();
+    let listed: BTreeMap<&str, &str> =
+        listed.lines().filter_map(|line| line.split_once('\t')).map(|(id, name)| (name, id)).collect();
     if listed.is_empty() {
         return Ok(None);
     }
     let history = clone.line(&["rev-list", &commit.to_string(), "--"])?;
     let history: BTreeSet<&str> = history.lines().collect();
     let (mut created, mut annotated, mut free) = (Vec::new(), Vec::new(), 0_usize);
-    for (name, id) in listed
-        .iter()
-        .filter(|(name, _)| name.starts_with(TAGS) && !name.ends_with("^{}"))
-    {
+    for (name, id) in listed.iter().filter(|(name, _)| name.starts_with(TAGS) && !name.ends_with("^{}")) {
         let target = listed.get(format!("{name}^{{}}").as_str()).unwrap_or(id);
         if !history.contains(target) {
             continue;

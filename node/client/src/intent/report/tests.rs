@@ -9,10 +9,7 @@ use redlatch_types::*;
 
 use super::*;
 
-const FLOORS: Floors = Floors {
-    threshold: 3,
-    domains: 3,
-};
+const FLOORS: Floors = Floors { threshold: 3, domains: 3 };
 
 /// The branch does not exist before the landing.
 const NO_HEAD: u8 = 0;
@@ -23,45 +20,24 @@ const NEW_HEAD: u8 = 7;
 fn facts(world: &World, digest: IntentDigest, progress: v1::ProgressResponse) -> IntentFacts {
     let transaction = outcome::transaction(&world.events);
     let is_about_intent = |event: &&Event| {
-        let of_intent = [
-            IndexKey::Frozen(digest),
-            IndexKey::Authorized(digest),
-            IndexKey::Ended(digest),
-        ];
-        let of_transaction = transaction.map(|id| {
-            [
-                IndexKey::Prepared(id),
-                IndexKey::Committed(id),
-                IndexKey::Effect(id),
-            ]
-        });
-        let mut keys = of_intent
-            .into_iter()
-            .chain(of_transaction.into_iter().flatten());
+        let of_intent = [IndexKey::Frozen(digest), IndexKey::Authorized(digest), IndexKey::Ended(digest)];
+        let of_transaction =
+            transaction.map(|id| [IndexKey::Prepared(id), IndexKey::Committed(id), IndexKey::Effect(id)]);
+        let mut keys = of_intent.into_iter().chain(of_transaction.into_iter().flatten());
         let event_keys = IndexKey::of(event);
         keys.any(|key| event_keys.contains(&key))
     };
-    let steps = (0..)
-        .zip(&world.events)
-        .filter(|(_, event)| is_about_intent(event));
-    let steps = steps.map(|(position, event)| Step {
-        position,
-        event: event.clone(),
-        proven: true,
-    });
+    let steps = (0..).zip(&world.events).filter(|(_, event)| is_about_intent(event));
+    let steps = steps.map(|(position, event)| Step { position, event: event.clone(), proven: true });
     let frozen = world.events.iter().find_map(|event| match event {
         Event::Frozen(of, _, intent, _) if *of == digest => Some((**intent).clone()),
         _ => None,
     });
-    let query = StatusQuery {
-        nonce: Digest::ZERO,
-        intent: Some(digest),
-    };
+    let query = StatusQuery { nonce: Digest::ZERO, intent: Some(digest) };
     let status = view::status(&world.state.authority, 0, NodeId(1), query, &[]).expect("a status");
     let intent = frozen.expect("the intent must be frozen");
     IntentFacts {
-        claim_refusal: stopped::claim_refusal(&status, intent.autonomy_epoch)
-            .filter(|_| intent.action.is_external()),
+        claim_refusal: stopped::claim_refusal(&status, intent.autonomy_epoch).filter(|_| intent.action.is_external()),
         kind: OrganismKind::Development,
         digest,
         intent,
@@ -111,23 +87,12 @@ fn shows_every_state_of_a_landing() {
     let outcome = world.outcome(id, marker, OutcomeKind::Done, NEW_HEAD);
     world.ok(outcome);
     next(&world);
-    let expected = [
-        "undecided",
-        "authorized",
-        "prepared",
-        "committed",
-        "claimed",
-        "done",
-    ];
+    let expected = ["undecided", "authorized", "prepared", "committed", "claimed", "done"];
     assert_eq!(states, expected);
 
     let answer = report(&facts(&world, digest, no_progress()));
     let head = hex::encode([NEW_HEAD; 20]);
-    assert!(
-        answer.summary.ends_with(&format!("is at {head}")),
-        "{}",
-        answer.summary
-    );
+    assert!(answer.summary.ends_with(&format!("is at {head}")), "{}", answer.summary);
     assert!(answer.decision.proven && answer.next.is_none() && answer.missing.is_empty());
     assert_eq!(answer.decision.sentinel.verdict.as_deref(), Some("GREEN"));
     assert_eq!(answer.decision.signers, ["va", "vb", "vc"]);
@@ -165,19 +130,12 @@ fn shows_expired_and_lapsed_intents() {
     };
     assert_eq!(at(&world, u64::MAX), "expired");
     world.authorize(digest);
-    assert_eq!(
-        at(&world, u64::MAX),
-        "expired",
-        "the decision must have expired"
-    );
+    assert_eq!(at(&world, u64::MAX), "expired", "the decision must have expired");
     let mut world = World::new();
     let digest = world.freeze_landing(MAIN, NO_HEAD, NEW_HEAD);
     world.commit(digest);
     let facts = facts(&world, digest, no_progress());
-    let answer = report(&IntentFacts {
-        now: u64::MAX,
-        ..facts
-    });
+    let answer = report(&IntentFacts { now: u64::MAX, ..facts });
     assert_eq!(answer.state, "lapsed");
     assert_eq!(answer.next.as_deref(), Some(Refusal::EffectLapsed.hint()));
 }
@@ -191,18 +149,10 @@ fn shows_only_findings_that_match_the_vote() {
         verdict: VoteVerdict::Reject,
         sentences: vec![Text::lossy(sentence)],
     };
-    let record = FindingsV1 {
-        intent_digest: digest,
-        verifier_id: id(VERIFIERS[3].0),
-        findings: vec![finding("too large")],
-    };
-    let mut votes: Vec<VoteV1> = [0, 1, 2]
-        .map(|it| world.vote(digest, it, VoteVerdict::Approve))
-        .into();
-    votes.push(VoteV1 {
-        findings_digest: record.digest(),
-        ..world.vote(digest, 3, VoteVerdict::Reject)
-    });
+    let record =
+        FindingsV1 { intent_digest: digest, verifier_id: id(VERIFIERS[3].0), findings: vec![finding("too large")] };
+    let mut votes: Vec<VoteV1> = [0, 1, 2].map(|it| world.vote(digest, it, VoteVerdict::Approve)).into();
+    votes.push(VoteV1 { findings_digest: record.digest(), ..world.vote(digest, 3, VoteVerdict::Reject) });
     let green = world.green_record(digest);
     let authorization = world.authorization_with_votes(digest, green, votes);
     world.ok(RawCommand::Authorize(Box::new(authorization)));
@@ -213,10 +163,7 @@ fn shows_only_findings_that_match_the_vote() {
             verdict: "REJECT".into(),
             sentences: vec![sentence.into()],
         }];
-        let progress = v1::ProgressResponse {
-            votes: vec![vote],
-            ..no_progress()
-        };
+        let progress = v1::ProgressResponse { votes: vec![vote], ..no_progress() };
         let votes = report(&facts(&world, digest, progress)).decision.votes;
         assert_eq!(votes.len(), 4, "the rejection must be shown too");
         assert_eq!(votes[3].verdict.as_deref(), Some("REJECT"));
@@ -234,10 +181,7 @@ fn shows_the_reported_state_of_a_vote_outside_the_decision() {
     world.ok(RawCommand::Authorize(Box::new(authorization)));
     let fourth = |progress| report(&facts(&world, digest, progress)).decision.votes[3].clone();
     assert_eq!(fourth(no_progress()).state, "absent");
-    let late = v1::ProgressResponse {
-        votes: vec![reported_vote(3, "late", "")],
-        ..no_progress()
-    };
+    let late = v1::ProgressResponse { votes: vec![reported_vote(3, "late", "")], ..no_progress() };
     assert_eq!(fourth(late).state, "late");
 }
 
@@ -260,32 +204,16 @@ fn shows_what_a_decision_needs_and_the_next_step() {
     };
     let answer = report(&facts(&world, digest, progress.clone()));
     assert_eq!(answer.state, "refused");
-    let missing = [
-        "2 of 3 approvals, from 2 of 3 failure domains",
-        "vc did not answer",
-        "vd rejects",
-    ];
+    let missing = ["2 of 3 approvals, from 2 of 3 failure domains", "vc did not answer", "vd rejects"];
     assert_eq!(answer.missing, missing);
-    let next = answer
-        .next
-        .as_deref()
-        .expect("a refused intent must have a next step");
+    let next = answer.next.as_deref().expect("a refused intent must have a next step");
     assert!(next.starts_with("Bring vc back"), "{next}");
-    assert!(
-        answer
-            .summary
-            .starts_with("insufficient_quorum: fewer than three"),
-        "{}",
-        answer.summary
-    );
+    assert!(answer.summary.starts_with("insufficient_quorum: fewer than three"), "{}", answer.summary);
     assert!(!answer.decision.proven);
 
     // The intent was withdrawn. The journal has the proposer's reason.
     let reason = "refused: insufficient_quorum: Fewer than three of the four verifiers approve.";
-    let withdrawal = WithdrawalV1 {
-        intent_digest: digest,
-        reason: Text::lossy(reason),
-    };
+    let withdrawal = WithdrawalV1 { intent_digest: digest, reason: Text::lossy(reason) };
     let payload = withdrawal.to_canonical();
     let envelope = world.envelope_record("agent", &payload);
     let sealed = Envelope::seal(world.scope(), &key(AGENT), &envelope);
@@ -293,15 +221,9 @@ fn shows_what_a_decision_needs_and_the_next_step() {
     let answer = report(&facts(&world, digest, no_progress()));
     assert_eq!(answer.state, "withdrawn");
     assert_eq!(answer.summary, reason);
-    assert_eq!(
-        answer.next.as_deref(),
-        Some(Refusal::InsufficientQuorum.hint())
-    );
+    assert_eq!(answer.next.as_deref(), Some(Refusal::InsufficientQuorum.hint()));
     let answer = report(&facts(&world, digest, progress));
-    assert_eq!(
-        answer.missing, missing,
-        "the leader still knows what was missing"
-    );
+    assert_eq!(answer.missing, missing, "the leader still knows what was missing");
 }
 
 /// The report on an open intent, with the rules and the resource that a node would show.
@@ -309,18 +231,12 @@ fn report_now(world: &World, digest: IntentDigest, progress: v1::ProgressRespons
     let authority = &world.state.authority;
     let rules = view::in_force(authority).expect("after genesis");
     let stage = view::live_stage(authority, &digest).expect("live");
-    let progress = v1::ProgressResponse {
-        stage: stage.into(),
-        ..progress
-    };
+    let progress = v1::ProgressResponse { stage: stage.into(), ..progress };
     let surroundings = Surroundings {
         rules: crate::in_force::InForce::read(&rules).expect("readable"),
         resource: v1::ResourceResponse::default(),
     };
-    report(&IntentFacts {
-        surroundings: Some(surroundings),
-        ..facts(world, digest, progress)
-    })
+    report(&IntentFacts { surroundings: Some(surroundings), ..facts(world, digest, progress) })
 }
 
 #[test]
@@ -331,24 +247,16 @@ fn each_cause_of_a_missing_green_has_its_own_words_and_hint() {
         let answer = report_now(world, digest, progress);
         let [state, cause, hint] = expected;
         assert_eq!(answer.state, state, "{cause}");
-        assert_eq!(
-            answer.decision.refusal.as_deref(),
-            Some("sentinel_required")
-        );
+        assert_eq!(answer.decision.refusal.as_deref(), Some("sentinel_required"));
         assert!(answer.summary.contains(cause), "{}", answer.summary);
         let next = answer.next.expect("a next step");
         assert!(next.contains(hint), "{cause}: {next}");
     };
-    let silent = v1::ProgressResponse {
-        refusal: "sentinel_required".into(),
-        ..no_progress()
-    };
+    let silent = v1::ProgressResponse { refusal: "sentinel_required".into(), ..no_progress() };
     let outage = ["undecided", "does not answer", "the sentinel runs"];
     check(&world, silent.clone(), outage);
-    let untested = v1::ProgressResponse {
-        notes: vec!["the journal refused a step: sentinel_required".into()],
-        ..silent.clone()
-    };
+    let untested =
+        v1::ProgressResponse { notes: vec!["the journal refused a step: sentinel_required".into()], ..silent.clone() };
     check(&world, untested, ["undecided", "stop path", "actuator"]);
     let forbidden = v1::ProgressResponse {
         verdict: "WITHHELD".into(),
@@ -356,11 +264,7 @@ fn each_cause_of_a_missing_green_has_its_own_words_and_hint() {
         over: true,
         ..silent.clone()
     };
-    check(
-        &world,
-        forbidden,
-        ["refused", "forbidden", "choose another"],
-    );
+    check(&world, forbidden, ["refused", "forbidden", "choose another"]);
     world.governance_mut().epoch.autonomy_epoch.0 += 1;
     let ended = ["refused", "ended the epoch", "propose the action again"];
     check(&world, no_progress(), ended);
@@ -375,10 +279,7 @@ fn names_the_persons_who_approved_a_change() {
     let digest = world.freeze_revocation("other");
     let answer = report(&facts(&world, digest, no_progress()));
     assert_eq!(answer.next, Some(format!("redlatch approve {digest}")));
-    let answer = report(&IntentFacts {
-        kind: OrganismKind::Production,
-        ..facts(&world, digest, no_progress())
-    });
+    let answer = report(&IntentFacts { kind: OrganismKind::Production, ..facts(&world, digest, no_progress()) });
     assert_eq!(answer.next.as_deref(), Some("redlatch console"));
     world.decide(digest);
     let answer = report(&facts(&world, digest, no_progress()));
@@ -410,17 +311,11 @@ fn shows_the_advice_on_an_intent_that_persons_decide() {
         verdict: "REJECT".into(),
         findings: Vec::new(),
     };
-    let progress = v1::ProgressResponse {
-        advice: vec![advice],
-        ..no_progress()
-    };
+    let progress = v1::ProgressResponse { advice: vec![advice], ..no_progress() };
     let answer = report(&facts(&world, digest, progress));
     assert_eq!(answer.advice.len(), 1);
     assert!(answer.decision.votes.is_empty(), "advice is no vote");
-    assert_eq!(
-        (&*answer.advice[0].verifier, &*answer.advice[0].verdict),
-        ("vd", "REJECT")
-    );
+    assert_eq!((&*answer.advice[0].verifier, &*answer.advice[0].verdict), ("vd", "REJECT"));
 }
 
 /// Returns the variant after `outcome`. A new variant does not compile until it is added here.
@@ -444,9 +339,7 @@ fn next_variant(outcome: &IntentOutcome) -> Option<IntentOutcome> {
         IntentOutcome::Ended(OutcomeKind::Failed, _) => ended(OutcomeKind::OutcomeUnknown),
         IntentOutcome::Ended(OutcomeKind::OutcomeUnknown, _) => IntentOutcome::Undoing(None),
         IntentOutcome::Undoing(None) => IntentOutcome::Undoing(Some(OutcomeKind::Done)),
-        IntentOutcome::Undoing(Some(OutcomeKind::Done)) => {
-            IntentOutcome::Undoing(Some(OutcomeKind::Failed))
-        }
+        IntentOutcome::Undoing(Some(OutcomeKind::Done)) => IntentOutcome::Undoing(Some(OutcomeKind::Failed)),
         IntentOutcome::Undoing(Some(_)) => IntentOutcome::InForce,
         IntentOutcome::InForce => return None,
     })
@@ -459,9 +352,6 @@ fn the_page_about_output_lists_every_state() {
     for outcome in std::iter::successors(Some(IntentOutcome::Undecided), next_variant) {
         let word = format!("`{}`", outcome.word());
         let is_listed = first_cells.iter().any(|cell| cell.contains(&word));
-        assert!(
-            is_listed,
-            "docs/reference/output.md must list the state {word}"
-        );
+        assert!(is_listed, "docs/reference/output.md must list the state {word}");
     }
 }

@@ -47,12 +47,7 @@ impl RecordFolder {
     ///
     /// # Errors
     /// [`Failure`] if the folder cannot be used, or if it has the records of another journal.
-    pub(super) fn open(
-        path: &Path,
-        journal: &str,
-        ended: u64,
-        reporter: &Reporter,
-    ) -> Result<RecordFolder, Failure> {
+    pub(super) fn open(path: &Path, journal: &str, ended: u64, reporter: &Reporter) -> Result<RecordFolder, Failure> {
         let created = file::create_private_folder(path);
         created.map_err(|error| Failure::from(error).hint("name a writable folder with --out"))?;
         let lock = lock(path, Lock::Write, reporter)?;
@@ -61,21 +56,13 @@ impl RecordFolder {
                 let text = format!("{CURSOR} in {} is not valid: {error}", path.display());
                 usage(&text).hint("export to a new folder")
             })?,
-            None => Cursor {
-                journal: journal.to_owned(),
-                records: Decimal(0),
-                bytes: Decimal(0),
-            },
+            None => Cursor { journal: journal.to_owned(), records: Decimal(0), bytes: Decimal(0) },
         };
         if cursor.journal != journal || cursor.records.0 > ended {
             let text = format!("{} has the records of another journal", path.display());
             return Err(usage(&text).hint("export to a new folder"));
         }
-        Ok(RecordFolder {
-            path: path.to_owned(),
-            cursor,
-            _lock: lock,
-        })
+        Ok(RecordFolder { path: path.to_owned(), cursor, _lock: lock })
     }
 
     /// Number of records in the folder.
@@ -106,10 +93,7 @@ impl RecordFolder {
         let mut options = OpenOptions::new();
         let lines = options.create(true).read(true).append(true).open(&path);
         let mut lines = lines.map_err(FileError::io("open", &path))?;
-        let length = lines
-            .metadata()
-            .map_err(FileError::io("read", &path))?
-            .len();
+        let length = lines.metadata().map_err(FileError::io("read", &path))?.len();
         if length == 0 {
             file::sync_folder(&path)?;
             // The user may have moved the old file away.
@@ -121,8 +105,7 @@ impl RecordFolder {
         let rest = rest(&mut lines, length, self.cursor.bytes.0, line);
         let rest = rest.map_err(FileError::io("read", &path))?.ok_or_else(|| {
             let text = format!("{} has other text than the exports wrote", path.display());
-            Failure::new(ExitCode::Error, text)
-                .hint("move the file away: the next export then begins a new one")
+            Failure::new(ExitCode::Error, text).hint("move the file away: the next export then begins a new one")
         })?;
         let written = lines.write_all(rest).and_then(|()| lines.sync_all());
         written.map_err(FileError::io("write", &path))?;
@@ -132,21 +115,12 @@ impl RecordFolder {
 
     fn store_cursor(&self) -> Result<(), Failure> {
         let text = serde_json::to_vec(&self.cursor).expect("text and numbers are JSON");
-        Ok(file::replace_file(
-            &self.path.join(CURSOR),
-            &text,
-            Access::Public,
-        )?)
+        Ok(file::replace_file(&self.path.join(CURSOR), &text, Access::Public)?)
     }
 }
 
 /// The part of `line` that is missing in the file after its first `counted` bytes. `None` if something else is there.
-fn rest<'a>(
-    lines: &mut File,
-    length: u64,
-    counted: u64,
-    line: &'a str,
-) -> io::Result<Option<&'a [u8]>> {
+fn rest<'a>(lines: &mut File, length: u64, counted: u64, line: &'a str) -> io::Result<Option<&'a [u8]>> {
     if length < counted {
         return Ok(None);
     }
@@ -197,9 +171,7 @@ mod tests {
         for written in 0..=LINE.len() + 1 {
             let folder = tempfile::tempdir().expect("a folder");
             let path = folder.path();
-            open(path)
-                .add("m1", "a record", "{\"mission\":\"m1\"}")
-                .expect("written");
+            open(path).add("m1", "a record", "{\"mission\":\"m1\"}").expect("written");
             fs::write(path.join("m2.md"), "a record").expect("written");
             let lines = fs::read_to_string(path.join(LINES)).expect("text") + LINE + "\n";
             let cut = lines.len() - LINE.len() - 1 + written;

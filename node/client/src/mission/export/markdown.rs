@@ -26,10 +26,7 @@ pub(super) fn text(record: &MissionReport) -> String {
     let mut terms = String::new();
     for (position, rows) in term_rows(record) {
         let rows = Vec::from_iter(rows.into_iter().map(row));
-        terms += &format!(
-            "## Terms of {position}\n\n{}\n",
-            table(&["TERM", "VALUE"], &rows)
-        );
+        terms += &format!("## Terms of {position}\n\n{}\n", table(&["TERM", "VALUE"], &rows));
     }
     let contracts = contract_rows(record, usize::MAX);
     let events = event_rows(record, usize::MAX);
@@ -47,9 +44,7 @@ fn table(headings: &[&str], rows: &[Vec<String>]) -> String {
     let headings: Vec<String> = headings.iter().map(|it| it.to_lowercase()).collect();
     let rule = vec!["---".to_owned(); headings.len()];
     let cell = |(heading, text): (&String, &String)| plain(&escape::field(heading, text));
-    let rows = rows
-        .iter()
-        .map(|row| headings.iter().zip(row).map(cell).collect());
+    let rows = rows.iter().map(|row| headings.iter().zip(row).map(cell).collect());
     let rows = [headings.clone(), rule].into_iter().chain(rows);
     let line = |row: Vec<String>| format!("| {} |\n", row.join(" | "));
     rows.map(line).collect()
@@ -74,19 +69,13 @@ fn plain(mut text: &str) -> String {
 
 /// The URL with which the text begins, without the punctuation after it. Empty if there is no URL.
 fn leading_url(text: &str) -> &str {
-    let begins = |start: &&str| {
-        text.get(..start.len())
-            .is_some_and(|it| it.eq_ignore_ascii_case(start))
-    };
+    let begins = |start: &&str| text.get(..start.len()).is_some_and(|it| it.eq_ignore_ascii_case(start));
     if !URL_STARTS.iter().any(begins) {
         return "";
     }
     // These characters could end the code, or the cell of a table.
-    let url = text
-        .split(|it: char| it.is_whitespace() || "`|<>[]".contains(it))
-        .next();
-    url.unwrap_or(text)
-        .trim_end_matches(['.', ',', ';', ':', ')'])
+    let url = text.split(|it: char| it.is_whitespace() || "`|<>[]".contains(it)).next();
+    url.unwrap_or(text).trim_end_matches(['.', ',', ';', ':', ')'])
 }
 
 #[cfg(test)]
@@ -97,10 +86,7 @@ mod tests {
     #[test]
     fn prose_keeps_its_spelling_and_a_url_its_address() {
         let turkish = "Kullan\u{131}c\u{131}";
-        let row = [
-            format!("{turkish} https://example.org/a_b#c."),
-            turkish.to_owned(),
-        ];
+        let row = [format!("{turkish} https://example.org/a_b#c."), turkish.to_owned()];
         let shown = table(&["CLAIM", "PROOF"], &[row.to_vec()]);
         let expected = format!("| {turkish} `https://example.org/a_b#c`. | Kullan\\\\u{{131}}c");
         assert!(shown.contains(&expected), "{shown}");
@@ -134,10 +120,7 @@ mod tests {
             }],
         };
         let text = text(&record);
-        assert!(
-            text.starts_with("# m7: a parser\\\\u{a}\\# forged\n"),
-            "{text}"
-        );
+        assert!(text.starts_with("# m7: a parser\\\\u{a}\\# forged\n"), "{text}");
         assert!(text.contains("| spent | 3 of 10 |\n"), "{text}");
         assert!(text.contains(r"| received notes | m6: \<b\> |"), "{text}");
         let note = "| \\[here\\](`https://example.org`) \\| \\<b\\>more\\</b\\> |\n";

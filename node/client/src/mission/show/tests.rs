@@ -52,11 +52,9 @@ fn names_the_options_that_a_runner_needs() {
     };
     let command = options(ProofMethod::Command, "make test");
     assert_eq!(command, "");
-    for (target, expected) in [
-        ("https://example.org/version", "--host example.org"),
-        ("refs/heads/main", ""),
-        ("docs/a.md", ""),
-    ] {
+    for (target, expected) in
+        [("https://example.org/version", "--host example.org"), ("refs/heads/main", ""), ("docs/a.md", "")]
+    {
         assert_eq!(options(ProofMethod::Readback, target), expected, "{target}");
     }
 }
@@ -83,9 +81,6 @@ fn names_the_option_that_a_claim_needs() {
     assert_eq!(option(read, "token", "absent"), "--absent");
     assert_eq!(option(read, "refs/heads/main", "1a"), "");
     assert_eq!(option(read, "docs/a.md", "2.0"), "");
-    assert_eq!(
-        option(ProofMethod::Command, "make test", ""),
-        "--commit HEAD"
-    );
+    assert_eq!(option(ProofMethod::Command, "make test", ""), "--commit HEAD");
     assert_eq!(option(ProofMethod::Judgement, "a", "yes"), "--note TEXT");
 }

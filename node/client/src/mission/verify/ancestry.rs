@@ -23,19 +23,12 @@ const BRANCHES_MAX: usize = 64;
 ///
 /// # Errors
 /// [`Failure`] also if the runner cannot tell.
-pub(super) async fn check(
-    client: &Client,
-    place: &Name,
-    repo: &str,
-    commit: &str,
-) -> Result<(), Failure> {
+pub(super) async fn check(client: &Client, place: &Name, repo: &str, commit: &str) -> Result<(), Failure> {
     let rules = client.in_force().await?;
     let protection = rules.constitution.protection_of(place);
     if let Some(git) = source::folder(repo).as_deref().map(Git::in_folder) {
         if git.format().is_err() {
-            return Err(
-                usage(&format!("{repo} is no git repository")).hint("name a clone with --repo")
-            );
+            return Err(usage(&format!("{repo} is no git repository")).hint("name a clone with --repo"));
         }
         if meets_journal_head(client, &git, commit, &protection).await? {
             return Ok(());
@@ -70,13 +63,8 @@ pub(super) fn objection(
         return Ok(None);
     }
     let listed = source::refs(address, &["HEAD".to_owned(), "refs/heads/*".to_owned()])?;
-    let default = listed
-        .iter()
-        .find(|(name, _)| name == "HEAD")
-        .map(|(_, id)| id);
-    let protected = listed
-        .iter()
-        .filter(|(name, _)| name.starts_with("refs/heads/") && protection.covers(name));
+    let default = listed.iter().find(|(name, _)| name == "HEAD").map(|(_, id)| id);
+    let protected = listed.iter().filter(|(name, _)| name.starts_with("refs/heads/") && protection.covers(name));
     let mut heads = Vec::from_iter(protected.map(|(_, id)| id));
     heads.sort_by_key(|id| Some(*id) != default);
     for head in &heads {
@@ -97,10 +85,7 @@ pub(super) fn objection(
 
 /// Whether two commits have a common ancestor. `false` if the clone lacks one of them.
 fn shares_history(git: &Git, one: &str, other: &str) -> Result<bool, GitError> {
-    Ok(git
-        .output(&["merge-base", "--end-of-options", one, other])?
-        .status
-        .success())
+    Ok(git.output(&["merge-base", "--end-of-options", one, other])?.status.success())
 }
 
 /// Whether the commit shares history with the journal's head of a branch whose name the clone knows.
@@ -110,27 +95,14 @@ async fn meets_journal_head(
     commit: &str,
     protection: &ProtectionV1,
 ) -> Result<bool, Failure> {
-    let listed = git.line(&[
-        "for-each-ref",
-        "--sort=-committerdate",
-        "--format=%(refname)",
-        "refs/heads/",
-        "refs/remotes/",
-    ])?;
-    let names = listed.lines().filter_map(|it| {
-        it.strip_prefix("refs/heads/")
-            .or_else(|| it.splitn(4, '/').nth(3))
-    });
+    let listed =
+        git.line(&["for-each-ref", "--sort=-committerdate", "--format=%(refname)", "refs/heads/", "refs/remotes/"])?;
+    let names = listed.lines().filter_map(|it| it.strip_prefix("refs/heads/").or_else(|| it.splitn(4, '/').nth(3)));
     let names = BTreeSet::from_iter(names.take(BRANCHES_MAX).chain(["main", "master"]));
     let references = names.iter().map(|it| format!("refs/heads/{it}"));
     for reference in references.filter(|it| protection.covers(it)) {
-        let branch = GitRef {
-            repository: protection.repository.clone(),
-            reference: Text::lossy(&reference),
-        };
-        let state = client
-            .ask(async |left| client.nodes.resource(branch.id(), left).await)
-            .await?;
+        let branch = GitRef { repository: protection.repository.clone(), reference: Text::lossy(&reference) };
+        let state = client.ask(async |left| client.nodes.resource(branch.id(), left).await).await?;
         if let Some(head) = state.head.filter(|it| !it.is_empty())
             && shares_history(git, commit, &hex::encode(head))?
         {
@@ -144,29 +116,10 @@ async fn meets_journal_head(
 /// added it.
 fn known_address(client: &Client, rules: &InForce, place: &Name) -> Option<String> {
     let config = client.config();
-    let beside_genesis = config
-        .genesis
-        .with_file_name(format!("repositories/{place}.git"));
-    let developed = || {
-        beside_genesis
-            .is_dir()
-            .then(|| beside_genesis.display().to_string())
-    };
-    let added = || {
-        Some(
-            rules
-                .repositories
-                .iter()
-                .find(|it| it.name == *place)?
-                .url
-                .to_string(),
-        )
-    };
-    config
-        .address_of(place.as_str())
-        .map(str::to_owned)
-        .or_else(developed)
-        .or_else(added)
+    let beside_genesis = config.genesis.with_file_name(format!("repositories/{place}.git"));
+    let developed = || beside_genesis.is_dir().then(|| beside_genesis.display().to_string());
+    let added = || Some(rules.repositories.iter().find(|it| it.name == *place)?.url.to_string());
+    config.address_of(place.as_str()).map(str::to_owned).or_else(developed).or_else(added)
 }
 
 #[cfg(test)]
@@ -180,16 +133,8 @@ mod tests {
         let git = Git::init(folder.path(), ObjectFormat::Sha1).expect("git runs");
         let commit = |reference: &str, parent: Option<&str>| {
             let tree = git.line(&["mktree"]).expect("git runs");
-            let mut arguments = vec![
-                "-c",
-                "user.name=a",
-                "-c",
-                "user.email=a@example.org",
-                "commit-tree",
-                "-m",
-                reference,
-                &tree,
-            ];
+            let mut arguments =
+                vec!["-c", "user.name=a", "-c", "user.email=a@example.org", "commit-tree", "-m", reference, &tree];
             arguments.extend(parent.into_iter().flat_map(|it| ["-p", it]));
             let id = git.line(&arguments).expect("git runs");
             git.run(&["update-ref", reference, &id]).expect("git runs");
@@ -204,11 +149,8 @@ mod tests {
         let refusal = |commit: &str| {
             let (work, reporter) = (tempfile::tempdir().expect("a folder"), Reporter::default());
             let (id, format) = source::commit(commit, &address, &reporter).expect("an id");
-            checkout::fetched(work.path(), &address, &id, format, None, &reporter)
-                .expect("fetched");
-            objection(work.path(), commit, &address, &protection)
-                .expect("git runs")
-                .and_then(|it| it.refusal)
+            checkout::fetched(work.path(), &address, &id, format, None, &reporter).expect("fetched");
+            objection(work.path(), commit, &address, &protection).expect("git runs").and_then(|it| it.refusal)
         };
         let foreign = commit("refs/heads/free", None);
         assert_eq!(refusal(&foreign), None, "the repository has no history yet");

@@ -9,21 +9,12 @@ use redlatch_types::records::{CallInputV1, CallPayload};
 use super::Content;
 use crate::html::{listing, plain, problem, row, short_id};
 
-pub(super) async fn content(
-    client: &Client,
-    payload: &CallPayload,
-    proposer: &SubjectId,
-) -> Content {
+pub(super) async fn content(client: &Client, payload: &CallPayload, proposer: &SubjectId) -> Content {
     let (call, resource) = (&payload.call, &payload.swap.resource);
     let preview = client.call_preview(payload, proposer).await;
     let concern = match &preview {
         Err(_) => Some("This page cannot show what the call does."),
-        Ok(it)
-            if it
-                .inputs
-                .iter()
-                .any(|it| matches!(it, InputPreview::Unreadable(_))) =>
-        {
+        Ok(it) if it.inputs.iter().any(|it| matches!(it, InputPreview::Unreadable(_))) => {
             Some("This page shows only the digest of an input.")
         }
         Ok(_) => None,

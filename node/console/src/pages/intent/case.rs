@@ -58,9 +58,7 @@ mod tests {
         let digest = world.freeze_landing(MAIN, 0, 1);
         let shown = |verdict: Option<ReviewVerdict>, is_undecided| {
             let mut action = Action::new(digest, 0, &world.intent(digest), 0);
-            action
-                .verdicts
-                .insert(id("rita"), verdict.map(|it| (it, "<b>".to_owned())));
+            action.verdicts.insert(id("rita"), verdict.map(|it| (it, "<b>".to_owned())));
             verdicts(&action, &[], is_undecided).0
         };
         for &verdict in ReviewVerdict::ALL {

@@ -24,10 +24,7 @@ struct Run {
 
 impl Run {
     fn read(bytes: &[u8], land: &LandPayload, rules: &InForce) -> Option<Run> {
-        let signed = Envelope::from_canonical(bytes)
-            .ok()?
-            .open::<GateReceiptV1>()
-            .ok()?;
+        let signed = Envelope::from_canonical(bytes).ok()?.open::<GateReceiptV1>().ok()?;
         let mut runners = rules.subjects.iter().filter(|it| {
             it.actor_kind == ActorKind::Runner
                 && it.revoked_at_optional.is_none()
@@ -36,38 +33,22 @@ impl Run {
         (signed.record().release_candidate_digest == land.candidate_digest()).then(|| Run {
             digest: Digest::of(bytes),
             receipt: signed.record().clone(),
-            runner: runners
-                .find(|it| it.public_key == *signed.key())
-                .map(|it| it.subject_id.clone()),
+            runner: runners.find(|it| it.public_key == *signed.key()).map(|it| it.subject_id.clone()),
         })
     }
 
     fn has_passed(&self) -> bool {
-        self.receipt
-            .check(&self.receipt.release_candidate_digest)
-            .is_ok()
+        self.receipt.check(&self.receipt.release_candidate_digest).is_ok()
     }
 
     /// The second run of the check, if there was one.
     fn old_tests_line(&self, land: &LandPayload) -> Option<Markup> {
-        let checked = self
-            .receipt
-            .check_optional
-            .as_ref()
-            .filter(|_| self.runner.is_some())?;
+        let checked = self.receipt.check_optional.as_ref().filter(|_| self.runner.is_some())?;
         let tests = checked.old_tests_optional.as_ref()?;
-        let word = if tests.failure_optional.is_some() {
-            "failed"
-        } else {
-            "passed"
-        };
-        let summary = html! { (state(word)) " " strong { (plain(&self.receipt.gate_id)) } " with the base's test files" };
-        Some(change::log(
-            &land.resource.repository,
-            &hex::encode(&land.new.0),
-            &tests.log_digest_optional?,
-            summary,
-        ))
+        let word = if tests.failure_optional.is_some() { "failed" } else { "passed" };
+        let summary =
+            html! { (state(word)) " " strong { (plain(&self.receipt.gate_id)) } " with the base's test files" };
+        Some(change::log(&land.resource.repository, &hex::encode(&land.new.0), &tests.log_digest_optional?, summary))
     }
 
     fn line(&self, land: &LandPayload) -> Markup {
@@ -82,12 +63,7 @@ impl Run {
             @if !self.has_passed() { @for it in &found.findings { " " (quoted(it.as_str())) } }
         };
         match receipt.check_optional {
-            Some(_) => change::log(
-                &land.resource.repository,
-                &hex::encode(&land.new.0),
-                &found.log_digest,
-                summary,
-            ),
+            Some(_) => change::log(&land.resource.repository, &hex::encode(&land.new.0), &found.log_digest, summary),
             None => {
                 html! { div { (summary) span.quiet { " · no named check; the runner has the log" } } }
             }
@@ -105,62 +81,34 @@ pub(super) async fn content(
     let Some(land) = intent.payload.land() else {
         return Content::default();
     };
-    let listed = client
-        .nodes
-        .checks(land.candidate_digest(), client.deadline())
-        .await;
-    let is_complete = listed
-        .as_ref()
-        .map_or(rules.constitution.checks.is_empty(), |it| !it.is_cut);
-    let mut files = Vec::from_iter(
-        listed
-            .unwrap_or_default()
-            .results
-            .into_iter()
-            .map(|it| it.receipt),
-    );
-    let others = intent
-        .evidence
-        .iter()
-        .filter(|digest| files.iter().all(|it| Digest::of(it) != **digest));
-    let others =
-        join_all(others.filter_map(|it| Some(comparison?.repository.stored(EVIDENCE, it)))).await;
+    let listed = client.nodes.checks(land.candidate_digest(), client.deadline()).await;
+    let is_complete = listed.as_ref().map_or(rules.constitution.checks.is_empty(), |it| !it.is_cut);
+    let mut files = Vec::from_iter(listed.unwrap_or_default().results.into_iter().map(|it| it.receipt));
+    let others = intent.evidence.iter().filter(|digest| files.iter().all(|it| Digest::of(it) != **digest));
+    let others = join_all(others.filter_map(|it| Some(comparison?.repository.stored(EVIDENCE, it)))).await;
     files.extend(others.into_iter().flatten());
     let mut content = of_files(intent, land, rules, &files);
     if !is_complete {
-        content
-            .concerns
-            .push(html! { "No node has listed all tries of the checks." });
+        content.concerns.push(html! { "No node has listed all tries of the checks." });
     }
     content
 }
 
-fn of_files(
-    intent: &SovereignActionIntentV1,
-    land: &LandPayload,
-    rules: &InForce,
-    files: &[Vec<u8>],
-) -> Content {
+fn of_files(intent: &SovereignActionIntentV1, land: &LandPayload, rules: &InForce, files: &[Vec<u8>]) -> Content {
     let runs = files.iter().filter_map(|it| Run::read(it, land, rules));
-    let (bound, others): (Vec<_>, Vec<_>) =
-        runs.partition(|it| intent.evidence.contains(&it.digest));
-    let failed = bound
-        .iter()
-        .chain(&others)
-        .filter(|it| !it.has_passed())
-        .count();
-    let waived = intent
-        .waived_checks
-        .iter()
-        .map(|it| html! { "The check " strong { (plain(it)) } " is waived." });
+    let (bound, others): (Vec<_>, Vec<_>) = runs.partition(|it| intent.evidence.contains(&it.digest));
+    let failed = bound.iter().chain(&others).filter(|it| !it.has_passed()).count();
+    let waived = intent.waived_checks.iter().map(|it| html! { "The check " strong { (plain(it)) } " is waived." });
     let redefined = intent
         .redefined_checks
         .iter()
         .map(|it| html! { "The check " strong { (plain(it)) } " ran as this change defines it." });
-    let weakened = intent.weakened_checks.iter().map(|(name, tests)| html! {
-        "This change weakens the tests of the check " strong { (plain(name)) } "."
-        @if let Some(it) = &tests.change_optional { " " (quoted(it.as_str())) }
-        @if let Some(it) = &tests.failure_optional { " It fails the base's tests: " (quoted(it.as_str())) }
+    let weakened = intent.weakened_checks.iter().map(|(name, tests)| {
+        html! {
+            "This change weakens the tests of the check " strong { (plain(name)) } "."
+            @if let Some(it) = &tests.change_optional { " " (quoted(it.as_str())) }
+            @if let Some(it) = &tests.failure_optional { " It fails the base's tests: " (quoted(it.as_str())) }
+        }
     });
     let mut concerns = Vec::from_iter(waived.chain(redefined).chain(weakened));
     if let Some(earlier) = &intent.declined_optional {
@@ -169,12 +117,8 @@ fn of_files(
     if failed > 0 {
         concerns.push(html! { "Checks have failed " (counted(failed, "time")) " on this commit." });
     }
-    if !bound
-        .iter()
-        .any(|it| it.has_passed() && it.runner.is_some())
-    {
-        concerns
-            .push(html! { "The console cannot confirm that a check of this commit has passed." });
+    if !bound.iter().any(|it| it.has_passed() && it.runner.is_some()) {
+        concerns.push(html! { "The console cannot confirm that a check of this commit has passed." });
     }
     let checks = html! {
         div #checks {
@@ -186,11 +130,7 @@ fn of_files(
             @if intent.evidence.is_empty() && intent.waived_checks.is_empty() { span.quiet { "The intent names no evidence." } }
         }
     };
-    Content {
-        concerns,
-        checks: Some(checks),
-        ..Content::default()
-    }
+    Content { concerns, checks: Some(checks), ..Content::default() }
 }
 
 #[cfg(test)]
@@ -203,31 +143,20 @@ mod tests {
     #[test]
     fn only_a_runners_receipt_for_this_commit_shows_as_passed() {
         let mut world = World::with_missions();
-        let rules = InForce::read(&redlatch_model::view::in_force(&world.state.authority).unwrap())
-            .unwrap();
+        let rules = InForce::read(&redlatch_model::view::in_force(&world.state.authority).unwrap()).unwrap();
         let digest = world.freeze_landing(MAIN, 0, 1);
         for (commit, signer, counts) in [(1, RUNNER, true), (2, RUNNER, false), (1, AGENT, false)] {
             let file = gate_receipt(&world, commit, |_| {}, signer).to_canonical();
-            let intent = SovereignActionIntentV1 {
-                evidence: vec![Digest::of(&file)],
-                ..world.intent(digest)
-            };
+            let intent = SovereignActionIntentV1 { evidence: vec![Digest::of(&file)], ..world.intent(digest) };
             let shown = of_files(&intent, intent.payload.land().unwrap(), &rules, &[file]);
-            assert_eq!(
-                (
-                    shown.checks.unwrap().0.contains(">passed<"),
-                    shown.concerns.is_empty()
-                ),
-                (counts, counts)
-            );
+            assert_eq!((shown.checks.unwrap().0.contains(">passed<"), shown.concerns.is_empty()), (counts, counts));
         }
     }
 
     #[test]
     fn names_the_weakened_test_and_offers_the_log_of_the_old_tests() {
         let mut world = World::with_missions();
-        let rules = InForce::read(&redlatch_model::view::in_force(&world.state.authority).unwrap())
-            .unwrap();
+        let rules = InForce::read(&redlatch_model::view::in_force(&world.state.authority).unwrap()).unwrap();
         let (digest, log) = (world.freeze_landing(MAIN, 0, 1), Digest::of(b"log"));
         let tests = OldTestsV1 {
             paths_digest: Digest::ZERO,
@@ -243,19 +172,14 @@ mod tests {
             blocks: Vec::new(),
             old_tests_optional: Some(Box::new(tests.clone())),
         };
-        let file =
-            gate_receipt(&world, 1, |it| it.check_optional = Some(checked), RUNNER).to_canonical();
+        let file = gate_receipt(&world, 1, |it| it.check_optional = Some(checked), RUNNER).to_canonical();
         let intent = SovereignActionIntentV1 {
             evidence: vec![Digest::of(&file)],
             weakened_checks: vec![("unit".parse().unwrap(), tests)],
             ..world.intent(digest)
         };
         let shown = of_files(&intent, intent.payload.land().unwrap(), &rules, &[file]);
-        assert!(
-            ["test_adds", "test_sums"]
-                .iter()
-                .all(|it| shown.concerns[0].0.contains(it))
-        );
+        assert!(["test_adds", "test_sums"].iter().all(|it| shown.concerns[0].0.contains(it)));
         assert!(shown.checks.unwrap().0.contains(&log.to_string()));
     }
 }

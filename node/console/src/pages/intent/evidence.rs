@@ -64,56 +64,33 @@ pub(super) fn concerns(old: Option<&EvidenceRuleV1>, new: Option<&EvidenceRuleV1
     };
     let weaker = old.into_iter().flat_map(|old| weakenings(old, new));
     let weaker = weaker.map(|it| html! { strong { "Weaker: " } (sentence(&it)) "." });
-    let restarted = CaseRole::ALL
-        .iter()
-        .filter(|it| old.is_some_and(|old| old.spec(**it) != new.spec(**it)));
-    let restarted =
-        restarted.map(|it| html! { "The cases of every " (it) " begin again at zero." });
-    let unmeasurable = (new.runners.len() < 2)
-        .then(|| html! { "It lists fewer than two runners, so no measurement can count." });
+    let restarted = CaseRole::ALL.iter().filter(|it| old.is_some_and(|old| old.spec(**it) != new.spec(**it)));
+    let restarted = restarted.map(|it| html! { "The cases of every " (it) " begin again at zero." });
+    let unmeasurable =
+        (new.runners.len() < 2).then(|| html! { "It lists fewer than two runners, so no measurement can count." });
     weaker.chain(restarted).chain(unmeasurable).collect()
 }
 
 fn weakenings(old: &EvidenceRuleV1, new: &EvidenceRuleV1) -> Vec<String> {
     let mode_release = &old.mode_release_optional;
     let general = those([
-        (
-            new.canary_actions > old.canary_actions,
-            "a canary allows more actions",
-        ),
-        (
-            new.canary_seconds < old.canary_seconds,
-            "a canary ends sooner",
-        ),
-        (
-            new.mode_delay_seconds < old.mode_delay_seconds,
-            "a higher mode begins sooner",
-        ),
+        (new.canary_actions > old.canary_actions, "a canary allows more actions"),
+        (new.canary_seconds < old.canary_seconds, "a canary ends sooner"),
+        (new.mode_delay_seconds < old.mode_delay_seconds, "a higher mode begins sooner"),
         (
             mode_release.is_some() && *mode_release != new.mode_release_optional,
             "a higher mode no longer needs its release",
         ),
-        (
-            has_more(&old.runners, &new.runners),
-            "other runners may measure",
-        ),
-        (
-            new.runners.is_empty() && !old.runners.is_empty(),
-            "no runner reports errors to the sentinel",
-        ),
+        (has_more(&old.runners, &new.runners), "other runners may measure"),
+        (new.runners.is_empty() && !old.runners.is_empty(), "no runner reports errors to the sentinel"),
     ]);
     let mut found = Vec::from_iter(general.map(str::to_owned));
     for &role in CaseRole::ALL {
-        found.extend(
-            of_spec(old.spec(role), new.spec(role)).map(|it| format!("for each {role}, {it}")),
-        );
+        found.extend(of_spec(old.spec(role), new.spec(role)).map(|it| format!("for each {role}, {it}")));
     }
     for new in &new.releases {
         let old = old.releases.iter().filter(|it| it.name == new.name);
-        found.extend(
-            old.flat_map(|old| of_release(old, new))
-                .map(|it| format!("in the release {}, {it}", new.name)),
-        );
+        found.extend(old.flat_map(|old| of_release(old, new)).map(|it| format!("in the release {}, {it}", new.name)));
     }
     found
 }
@@ -121,41 +98,21 @@ fn weakenings(old: &EvidenceRuleV1, new: &EvidenceRuleV1) -> Vec<String> {
 fn of_spec(old: &MetricSpecV1, new: &MetricSpecV1) -> impl Iterator<Item = &'static str> {
     those([
         (new.cases_min < old.cases_min, "fewer cases are enough"),
-        (
-            new.approvals_min < old.approvals_min,
-            "fewer approvals are enough",
-        ),
-        (
-            new.high_risk_min < old.high_risk_min,
-            "fewer cases of high risk are enough",
-        ),
-        (
-            new.error_ppm_max > old.error_ppm_max,
-            "more errors are allowed",
-        ),
-        (
-            new.reversal_seconds < old.reversal_seconds,
-            "a case counts sooner",
-        ),
-        (
-            new.valid_seconds > old.valid_seconds,
-            "a measurement counts longer",
-        ),
+        (new.approvals_min < old.approvals_min, "fewer approvals are enough"),
+        (new.high_risk_min < old.high_risk_min, "fewer cases of high risk are enough"),
+        (new.error_ppm_max > old.error_ppm_max, "more errors are allowed"),
+        (new.reversal_seconds < old.reversal_seconds, "a case counts sooner"),
+        (new.valid_seconds > old.valid_seconds, "a measurement counts longer"),
     ])
 }
 
 fn of_release(old: &ReleaseTermsV1, new: &ReleaseTermsV1) -> impl Iterator<Item = &'static str> {
-    let keeps_gates = old
-        .required()
-        .all(|gate| new.required().any(|it| it == gate));
+    let keeps_gates = old.required().all(|gate| new.required().any(|it| it == gate));
     those([
         (!keeps_gates, "a required gate is dropped or changed"),
         (old.branch != new.branch, "another branch counts"),
         (has_more(&old.runners, &new.runners), "other runners count"),
-        (
-            has_more(&old.reviewers, &new.reviewers),
-            "other reviewers count",
-        ),
+        (has_more(&old.reviewers, &new.reviewers), "other reviewers count"),
     ])
 }
 
@@ -165,8 +122,7 @@ fn has_more(old: &[SubjectId], new: &[SubjectId]) -> bool {
 
 /// The texts whose conditions hold.
 fn those<const N: usize>(all: [(bool, &'static str); N]) -> impl Iterator<Item = &'static str> {
-    all.into_iter()
-        .filter_map(|(holds, it)| holds.then_some(it))
+    all.into_iter().filter_map(|(holds, it)| holds.then_some(it))
 }
 
 #[cfg(test)]
@@ -184,12 +140,7 @@ mod tests {
         weak.mode_delay_seconds -= 1;
         weak.canary_actions += 1;
         weak.runners.push(id("c"));
-        let count = |old, new, part| {
-            concerns(old, new)
-                .iter()
-                .filter(|it| it.0.contains(part))
-                .count()
-        };
+        let count = |old, new, part| concerns(old, new).iter().filter(|it| it.0.contains(part)).count();
         assert_eq!(count(Some(&strict), Some(&weak), "Weaker"), 5);
         assert_eq!(count(Some(&weak), Some(&strict), "Weaker"), 0);
         assert_eq!(count(Some(&weak), Some(&strict), "begin again"), 2);
@@ -200,13 +151,7 @@ mod tests {
     #[test]
     fn an_intent_without_a_measurement_never_looks_measured() {
         for has_rule in [false, true] {
-            let (measured, mut content) = (
-                MeasuredV1 {
-                    has_rule,
-                    ..MeasuredV1::default()
-                },
-                Content::default(),
-            );
+            let (measured, mut content) = (MeasuredV1 { has_rule, ..MeasuredV1::default() }, Content::default());
             add_to(&mut content, &measured);
             assert!(verdict(&measured).0.contains("not measured"));
             assert_eq!(content.concerns.is_empty(), has_rule);

@@ -11,27 +11,14 @@ use crate::html::{Tone, badge, counted, listing, plain, problem, short_id};
 use crate::pages::release;
 
 /// The journal freezes a manifest only after its required gates and its review have passed.
-pub(super) async fn content(
-    client: &Client,
-    intent: &SovereignActionIntentV1,
-    manifest: &ManifestV1,
-) -> Content {
+pub(super) async fn content(client: &Client, intent: &SovereignActionIntentV1, manifest: &ManifestV1) -> Content {
     let (terms, digest) = (&manifest.terms, manifest.digest().to_string());
-    let mission = intent
-        .mission_id_optional
-        .as_ref()
-        .and_then(|it| it.number());
-    let report = client
-        .release(mission)
-        .await
-        .and_then(|it| match it.manifest.digest == digest {
-            true => Ok(it),
-            false => Err(Failure::new(
-                ExitCode::Error,
-                "a node has sent the results of another candidate",
-            )
+    let mission = intent.mission_id_optional.as_ref().and_then(|it| it.number());
+    let report = client.release(mission).await.and_then(|it| match it.manifest.digest == digest {
+        true => Ok(it),
+        false => Err(Failure::new(ExitCode::Error, "a node has sent the results of another candidate")
             .hint("tell the operators")),
-        });
+    });
     let channel = match intent.payload.resource() {
         ResourceRef::External(it) => terms.channel_of(&it),
         _ => None,
@@ -45,7 +32,9 @@ pub(super) async fn content(
         title: channel.map(|it| html! { "Promote " (plain(&terms.name)) " " (plain(&manifest.version)) " to " (it) }),
         about: html! { "the manifest " (short_id(digest)) " in " strong { (plain(&terms.realm)) } },
         concerns,
-        checks: Some(html! { (badge(Tone::Good, "passed")) " " (counted(terms.required().count(), "required gate")) " and the review" }),
+        checks: Some(
+            html! { (badge(Tone::Good, "passed")) " " (counted(terms.required().count(), "required gate")) " and the review" },
+        ),
         impact: None,
         body: html! {
             (release::results(Some(&report)))
@@ -60,8 +49,7 @@ async fn publication(
     manifest: &ManifestV1,
 ) -> Result<Markup, Failure> {
     let proposer = &intent.proposer_subject_id;
-    let payload = call_of(intent)
-        .ok_or_else(|| Failure::new(ExitCode::Error, "the promotion names no channel"))?;
+    let payload = call_of(intent).ok_or_else(|| Failure::new(ExitCode::Error, "the promotion names no channel"))?;
     let preview = client.call_preview(&payload, proposer).await?;
     let mut inputs = payload.call.inputs.iter().zip(&preview.inputs);
     let plan = inputs.rfind(|(it, _)| it.digest == manifest.rollback_plan.digest);

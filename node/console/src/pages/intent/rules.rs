@@ -4,8 +4,8 @@ use maud::{Markup, html};
 use redlatch_client::in_force::InForce;
 use redlatch_journal::summary::{head, terms_of};
 use redlatch_types::records::{
-    ActionPayload, AmendPayload, AutonomyGrantV1, BlockPayload, ClientIdentityV1, GrantPayload,
-    KeyPayload, ResetPayload, RosterPayload, SovereignActionIntentV1, SubjectPayload,
+    ActionPayload, AmendPayload, AutonomyGrantV1, BlockPayload, ClientIdentityV1, GrantPayload, KeyPayload,
+    ResetPayload, RosterPayload, SovereignActionIntentV1, SubjectPayload,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Digest, GrantId, IntentDigest, SubjectId};
@@ -22,14 +22,9 @@ const CHAINING: [&str; 2] = ["follows", "approved before"];
 
 type Terms = Vec<(String, String)>;
 
-pub(super) fn content(
-    context: &ConsoleContext,
-    intent: &SovereignActionIntentV1,
-    rules: &InForce,
-) -> Content {
+pub(super) fn content(context: &ConsoleContext, intent: &SovereignActionIntentV1, rules: &InForce) -> Content {
     // Each change to the organism begins a new epoch.
-    let knows_before =
-        intent.action.is_external() || intent.autonomy_epoch == rules.epoch.autonomy_epoch;
+    let knows_before = intent.action.is_external() || intent.autonomy_epoch == rules.epoch.autonomy_epoch;
     let (before, after) = sides(&intent.payload, rules);
     let rows = changed(&before, &after);
     let body = html! {
@@ -39,13 +34,10 @@ pub(super) fn content(
         (evidence(context, &intent.payload))
     };
     let concerns = match &intent.payload {
-        ActionPayload::EvidenceChange(new) if knows_before => super::evidence::concerns(
-            rules.constitution.evidence_optional.as_deref(),
-            new.as_deref(),
-        ),
-        ActionPayload::ResetFrozen(_) if knows_before => {
-            stops::open_rollbacks(&context.live()).collect()
+        ActionPayload::EvidenceChange(new) if knows_before => {
+            super::evidence::concerns(rules.constitution.evidence_optional.as_deref(), new.as_deref())
         }
+        ActionPayload::ResetFrozen(_) if knows_before => stops::open_rollbacks(&context.live()).collect(),
         _ => Vec::new(),
     };
     Content {
@@ -56,12 +48,7 @@ pub(super) fn content(
     }
 }
 
-fn reset(
-    context: &ConsoleContext,
-    intent: &SovereignActionIntentV1,
-    reset: &ResetPayload,
-    rules: &InForce,
-) -> Markup {
+fn reset(context: &ConsoleContext, intent: &SovereignActionIntentV1, reset: &ResetPayload, rules: &InForce) -> Markup {
     let lowered = rules.subjects_to_restore(reset);
     let (view, history) = (context.live(), context.history.read());
     html! {
@@ -102,36 +89,19 @@ fn cells((name, before, after): (&str, Option<&str>, Option<&str>)) -> [Markup; 
         Some(_) => html! { code.(class) { (text) } },
         None => html! { span.quiet { "none" } },
     };
-    [
-        html! { (plain(name)) },
-        cell(before, "removed", old),
-        cell(after, "added", new),
-    ]
+    [html! { (plain(name)) }, cell(before, "removed", old), cell(after, "added", new)]
 }
 
 /// The terms that differ, each with its name and both values.
-fn changed<'a>(
-    before: &'a Terms,
-    after: &'a Terms,
-) -> Vec<(&'a str, Option<&'a str>, Option<&'a str>)> {
+fn changed<'a>(before: &'a Terms, after: &'a Terms) -> Vec<(&'a str, Option<&'a str>, Option<&'a str>)> {
     let mut rows = Vec::new();
-    for step in capture_diff_slices(Algorithm::Myers, before, after)
-        .iter()
-        .filter(|it| it.tag() != DiffTag::Equal)
-    {
+    for step in capture_diff_slices(Algorithm::Myers, before, after).iter().filter(|it| it.tag() != DiffTag::Equal) {
         let mut added = Vec::from_iter(&after[step.new_range()]);
         for (name, old) in &before[step.old_range()] {
-            let new = added
-                .iter()
-                .position(|it| it.0 == *name)
-                .map(|at| &*added.remove(at).1);
+            let new = added.iter().position(|it| it.0 == *name).map(|at| &*added.remove(at).1);
             rows.push((&**name, Some(&**old), new));
         }
-        rows.extend(
-            added
-                .into_iter()
-                .map(|(name, new)| (&**name, None, Some(&**new))),
-        );
+        rows.extend(added.into_iter().map(|(name, new)| (&**name, None, Some(&**new))));
     }
     rows
 }
@@ -139,19 +109,16 @@ fn changed<'a>(
 /// The terms of a payload. An indented term gets the name of the term that it belongs to.
 fn terms(payload: &ActionPayload) -> Terms {
     let mut parent = String::new();
-    let named = terms_of(payload)
-        .into_iter()
-        .filter(|(name, _)| !CHAINING.contains(name))
-        .map(|(name, value)| match name.strip_prefix("  ") {
+    let named = terms_of(payload).into_iter().filter(|(name, _)| !CHAINING.contains(name)).map(|(name, value)| {
+        match name.strip_prefix("  ") {
             Some(name) => (format!("{parent}: {name}"), value),
-            None if parent.starts_with("verifier ") && name != "verifier" => {
-                (format!("{parent}: {name}"), value)
-            }
+            None if parent.starts_with("verifier ") && name != "verifier" => (format!("{parent}: {name}"), value),
             None => {
                 parent = format!("{name} {value}");
                 (name.to_owned(), value)
             }
-        });
+        }
+    });
     named.collect()
 }
 
@@ -161,27 +128,21 @@ fn block_in_force(change: &BlockPayload, rules: &InForce) -> Terms {
         BlockPayload::Archive(repository, name) => rules.constitution.block(repository, name),
     };
     let ratified = block.cloned().map(BlockPayload::Ratify);
-    ratified.map_or_else(Vec::new, |it| {
-        terms(&ActionPayload::BlockChange(Box::new(it)))
-    })
+    ratified.map_or_else(Vec::new, |it| terms(&ActionPayload::BlockChange(Box::new(it))))
 }
 
 /// The terms in force that the payload concerns, and those that replace them.
 fn sides(payload: &ActionPayload, rules: &InForce) -> (Terms, Terms) {
     let one = |name: &str, value: &dyn ToString| vec![(name.to_owned(), value.to_string())];
     let before = match payload {
-        ActionPayload::ConstitutionAmend(_) => {
-            terms(&ActionPayload::ConstitutionAmend(Box::new(AmendPayload {
-                constitution: rules.constitution.clone(),
-            })))
-        }
+        ActionPayload::ConstitutionAmend(_) => terms(&ActionPayload::ConstitutionAmend(Box::new(AmendPayload {
+            constitution: rules.constitution.clone(),
+        }))),
         ActionPayload::BlockChange(change) => block_in_force(change, rules),
-        ActionPayload::EvidenceChange(_) => terms(&ActionPayload::EvidenceChange(
-            rules.constitution.evidence_optional.clone(),
-        )),
-        ActionPayload::VerifierSetChange(_) => terms(&ActionPayload::VerifierSetChange(
-            rules.roster.verifiers.clone(),
-        )),
+        ActionPayload::EvidenceChange(_) => {
+            terms(&ActionPayload::EvidenceChange(rules.constitution.evidence_optional.clone()))
+        }
+        ActionPayload::VerifierSetChange(_) => terms(&ActionPayload::VerifierSetChange(rules.roster.verifiers.clone())),
         ActionPayload::ModeActivate(it) => {
             return (one("mode", &rules.epoch.active_mode), one("mode", &it.mode));
         }
@@ -193,12 +154,7 @@ fn sides(payload: &ActionPayload, rules: &InForce) -> (Terms, Terms) {
             KeyPayload::Enrol(_) => Vec::new(),
             KeyPayload::Rotate(id, _) | KeyPayload::Revoke(id) => {
                 let keys = rules.human_keys.iter().filter(|it| it.id() == *id);
-                keys.flat_map(|it| {
-                    terms(&ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(
-                        it.clone(),
-                    ))))
-                })
-                .collect()
+                keys.flat_map(|it| terms(&ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(it.clone()))))).collect()
             }
         },
         ActionPayload::RosterChange(it) if matches!(**it, RosterPayload::Builds(_)) => {
@@ -210,8 +166,7 @@ fn sides(payload: &ActionPayload, rules: &InForce) -> (Terms, Terms) {
                 && let Some(node) = rules.roster.nodes.iter().find(|it| it.node_id == *id)
             {
                 let name = format!("node {}", node.name);
-                let after =
-                    matches!(**change, RosterPayload::Promote(_)).then(|| one(&name, &"voter"));
+                let after = matches!(**change, RosterPayload::Promote(_)).then(|| one(&name, &"voter"));
                 return (one(&name, &node.seat), after.unwrap_or_default());
             }
             Vec::new()
@@ -228,93 +183,42 @@ fn sides(payload: &ActionPayload, rules: &InForce) -> (Terms, Terms) {
 
 /// `None` for a new subject.
 fn subject_sides(change: &SubjectPayload, rules: &InForce) -> Option<(Terms, Terms)> {
-    let find = |name: &SubjectId| {
-        rules
-            .subjects
-            .iter()
-            .find(|it| it.subject_id == *name)
-            .cloned()
-    };
+    let find = |name: &SubjectId| rules.subjects.iter().find(|it| it.subject_id == *name).cloned();
     let (name, after) = match change {
         SubjectPayload::Rotate(it) => {
-            let admission_optional = it
-                .admission_optional
-                .clone()
-                .or(find(&it.subject_id)?.admission_optional);
-            (
-                &it.subject_id,
-                Some(ClientIdentityV1 {
-                    admission_optional,
-                    ..it.clone()
-                }),
-            )
+            let admission_optional = it.admission_optional.clone().or(find(&it.subject_id)?.admission_optional);
+            (&it.subject_id, Some(ClientIdentityV1 { admission_optional, ..it.clone() }))
         }
         SubjectPayload::Revoke(name) => (name, None),
-        SubjectPayload::Rescope(name, scopes) => (
-            name,
-            Some(ClientIdentityV1 {
-                scopes: scopes.clone(),
-                ..find(name)?
-            }),
-        ),
-        SubjectPayload::Readmit(name, it) => (
-            name,
-            Some(ClientIdentityV1 {
-                admission_optional: Some(it.clone()),
-                ..find(name)?
-            }),
-        ),
+        SubjectPayload::Rescope(name, scopes) => {
+            (name, Some(ClientIdentityV1 { scopes: scopes.clone(), ..find(name)? }))
+        }
+        SubjectPayload::Readmit(name, it) => {
+            (name, Some(ClientIdentityV1 { admission_optional: Some(it.clone()), ..find(name)? }))
+        }
         SubjectPayload::Enrol(_) | SubjectPayload::Admit(_) | SubjectPayload::AddRepository(_) => {
             return None;
         }
     };
-    let of = |it| {
-        terms(&ActionPayload::SubjectChange(Box::new(
-            SubjectPayload::Enrol(it),
-        )))
-    };
+    let of = |it| terms(&ActionPayload::SubjectChange(Box::new(SubjectPayload::Enrol(it))));
     Some((of(find(name)?), after.map(of).unwrap_or_default()))
 }
 
 fn grant_sides(change: &GrantPayload, rules: &InForce) -> (Terms, Terms) {
     let find = |id: &GrantId| {
         let (grant, used) = rules.grants.iter().find(|(it, _)| it.id() == *id)?;
-        Some(AutonomyGrantV1 {
-            budget: grant.budget.saturating_sub(*used),
-            ..grant.clone()
-        })
+        Some(AutonomyGrantV1 { budget: grant.budget.saturating_sub(*used), ..grant.clone() })
     };
-    let with_tier = |id, max_tier| {
-        (
-            find(id),
-            find(id).map(|it| AutonomyGrantV1 { max_tier, ..it }),
-        )
-    };
+    let with_tier = |id, max_tier| (find(id), find(id).map(|it| AutonomyGrantV1 { max_tier, ..it }));
     let pairs = match change {
         GrantPayload::Promote(it) => {
             // The new grant inherits what the old one has used.
-            let replaced = rules
-                .grants
-                .iter()
-                .find(|(old, _)| Some(old.id()) == it.replaces_optional);
-            let budget = it
-                .grant
-                .budget
-                .saturating_sub(replaced.map_or(0, |(_, used)| *used));
-            vec![(
-                it.replaces_optional.as_ref().and_then(find),
-                Some(AutonomyGrantV1 {
-                    budget,
-                    ..it.grant.clone()
-                }),
-            )]
+            let replaced = rules.grants.iter().find(|(old, _)| Some(old.id()) == it.replaces_optional);
+            let budget = it.grant.budget.saturating_sub(replaced.map_or(0, |(_, used)| *used));
+            vec![(it.replaces_optional.as_ref().and_then(find), Some(AutonomyGrantV1 { budget, ..it.grant.clone() }))]
         }
         GrantPayload::Demote(id, tier) => vec![with_tier(id, *tier)],
-        GrantPayload::Restore(it) => it
-            .grants
-            .iter()
-            .map(|it| with_tier(&it.grant_id, it.tier))
-            .collect(),
+        GrantPayload::Restore(it) => it.grants.iter().map(|it| with_tier(&it.grant_id, it.tier)).collect(),
         GrantPayload::Revoke(id) => vec![(find(id), None)],
         GrantPayload::Renew(it) => {
             let renewed = |old| AutonomyGrantV1 {
@@ -327,9 +231,7 @@ fn grant_sides(change: &GrantPayload, rules: &InForce) -> (Terms, Terms) {
         }
     };
     let (before, after): (Vec<_>, Vec<_>) = pairs.into_iter().unzip();
-    [before, after]
-        .map(|it| it.iter().flatten().flat_map(grant_terms).collect())
-        .into()
+    [before, after].map(|it| it.iter().flatten().flat_map(grant_terms).collect()).into()
 }
 
 fn grant_terms(it: &AutonomyGrantV1) -> Terms {
@@ -340,11 +242,7 @@ fn grant_terms(it: &AutonomyGrantV1) -> Terms {
         ("risks", list(&it.risk_domains)),
         (
             "resources",
-            list(
-                it.resource_environment_scope
-                    .iter()
-                    .map(|it| format!("{}:{}", it.repository, it.ref_prefix)),
-            ),
+            list(it.resource_environment_scope.iter().map(|it| format!("{}:{}", it.repository, it.ref_prefix))),
         ),
         ("actions left", it.budget.to_string()),
         ("actions a day", list(it.daily_budget_optional)),
@@ -352,9 +250,7 @@ fn grant_terms(it: &AutonomyGrantV1) -> Terms {
         ("delegates", list(&it.delegate_subject_ids)),
     ];
     let terms = terms.into_iter().filter(|(_, value)| !value.is_empty());
-    terms
-        .map(|(name, value)| (format!("grant of {}: {name}", it.subject_id), value))
-        .collect()
+    terms.map(|(name, value)| (format!("grant of {}: {name}", it.subject_id), value)).collect()
 }
 
 #[cfg(test)]
@@ -367,10 +263,7 @@ mod tests {
     fn rows(payload: ActionPayload, rules: &InForce) -> Vec<String> {
         let (before, after) = sides(&payload, rules);
         let rows = changed(&before, &after).into_iter();
-        rows.map(|(name, old, new)| {
-            format!("{name}: {} > {}", old.unwrap_or("-"), new.unwrap_or("-"))
-        })
-        .collect()
+        rows.map(|(name, old, new)| format!("{name}: {} > {}", old.unwrap_or("-"), new.unwrap_or("-"))).collect()
     }
 
     #[test]
@@ -380,13 +273,7 @@ mod tests {
         let mut constitution = rules.constitution.clone();
         constitution.checks[0].command = Text::lossy("true");
         let amendment = ActionPayload::ConstitutionAmend(Box::new(AmendPayload { constitution }));
-        assert_eq!(
-            rows(amendment, &rules),
-            [format!(
-                "check unit in repo: command: {} > true",
-                unit_check().command
-            )]
-        );
+        assert_eq!(rows(amendment, &rules), [format!("check unit in repo: command: {} > true", unit_check().command)]);
         rules.roster.builds.nodes = vec![Digest::ZERO];
         let no_lists = Box::new(RosterPayload::Builds(Default::default()));
         assert_eq!(
@@ -394,18 +281,9 @@ mod tests {
             [format!("build of a node: {} > -", Digest::ZERO)]
         );
         let demotion = GrantPayload::Demote(rules.grants[0].0.id(), Tier::A1);
-        assert_eq!(
-            rows(ActionPayload::GrantChange(Box::new(demotion)), &rules),
-            ["grant of agent: tier: A3 > A1"]
-        );
+        assert_eq!(rows(ActionPayload::GrantChange(Box::new(demotion)), &rules), ["grant of agent: tier: A3 > A1"]);
         let subject = |it| rows(ActionPayload::SubjectChange(Box::new(it)), &rules);
-        assert_eq!(
-            subject(SubjectPayload::Rescope(id("agent"), vec![id("web")])),
-            ["acts in: repo > web"]
-        );
-        assert_eq!(
-            subject(SubjectPayload::Revoke(id("agent")))[0],
-            "subject: agent > -"
-        );
+        assert_eq!(subject(SubjectPayload::Rescope(id("agent"), vec![id("web")])), ["acts in: repo > web"]);
+        assert_eq!(subject(SubjectPayload::Revoke(id("agent")))[0], "subject: agent > -");
     }
 }

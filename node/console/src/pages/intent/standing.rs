@@ -17,14 +17,7 @@ use crate::page::STRIP;
 use crate::pages::actions;
 
 /// The states that change soon.
-const MOVING: [&str; 6] = [
-    UNDECIDED,
-    "authorized",
-    "prepared",
-    "committed",
-    "claimed",
-    "being_undone",
-];
+const MOVING: [&str; 6] = [UNDECIDED, "authorized", "prepared", "committed", "claimed", "being_undone"];
 const APPROVE: &str = "APPROVE";
 
 /// A proven intent, and how far it is.
@@ -53,15 +46,8 @@ impl<'a> Standing<'a> {
         client: &Client,
         digest: IntentDigest,
     ) -> Result<Standing<'a>, Failure> {
-        let (intent, report) = (
-            fetch_intent(client, digest).await?,
-            client.intent(digest).await?,
-        );
-        let (listed, _) = client
-            .nodes
-            .all_intents(client.deadline())
-            .await
-            .unwrap_or_default();
+        let (intent, report) = (fetch_intent(client, digest).await?, client.intent(digest).await?);
+        let (listed, _) = client.nodes.all_intents(client.deadline()).await.unwrap_or_default();
         let seats = client.rosters().roster().verifiers.iter();
         Ok(Standing {
             context,
@@ -89,13 +75,9 @@ impl<'a> Standing<'a> {
         let history = self.context.history.read();
         let action = history.index.action(&self.intent.digest());
         // The history may lag, and a reviewer shows its verdict after the decision.
-        let is_incomplete = !history.is_caught_up
-            || action.is_none_or(|it| it.verdicts.values().any(Option::is_none));
+        let is_incomplete = !history.is_caught_up || action.is_none_or(|it| it.verdicts.values().any(Option::is_none));
         match is_incomplete || MOVING.contains(&&*self.report.state) {
-            true => format!(
-                "/live/intents/{}?concerns={has_concerns}",
-                self.report.intent
-            ),
+            true => format!("/live/intents/{}?concerns={has_concerns}", self.report.intent),
             false => STRIP.to_owned(),
         }
     }
@@ -112,19 +94,12 @@ impl<'a> Standing<'a> {
             findings: &it.findings,
         });
         let advice = self.report.advice.iter();
-        let advice = advice.map(|it| Opinion {
-            verifier: &it.verifier,
-            verdict: Ok(&it.verdict),
-            findings: &it.findings,
-        });
+        let advice =
+            advice.map(|it| Opinion { verifier: &it.verifier, verdict: Ok(&it.verdict), findings: &it.findings });
         let mut opinions = Vec::from_iter(votes.chain(advice));
         for verifier in &self.seats {
             if self.expects_advice() && opinions.iter().all(|it| it.verifier != verifier) {
-                opinions.push(Opinion {
-                    verifier,
-                    verdict: Err("no advice yet"),
-                    findings: &[],
-                });
+                opinions.push(Opinion { verifier, verdict: Err("no advice yet"), findings: &[] });
             }
         }
         opinions.sort_by_key(|it| it.verifier);
@@ -138,16 +113,8 @@ impl<'a> Standing<'a> {
     /// The heading of all that speaks against the intent, and what other parties say against it.
     pub(super) fn objections(&self, has_concerns: bool) -> Markup {
         let (opinions, sentinel) = (self.opinions(), &self.report.decision.sentinel);
-        let rejecting = Vec::from_iter(
-            opinions
-                .iter()
-                .filter(|it| it.verdict.is_ok_and(|it| it != APPROVE)),
-        );
-        let silent = Vec::from_iter(
-            opinions
-                .iter()
-                .filter(|it| it.verdict.is_err() && self.expects_advice()),
-        );
+        let rejecting = Vec::from_iter(opinions.iter().filter(|it| it.verdict.is_ok_and(|it| it != APPROVE)));
+        let silent = Vec::from_iter(opinions.iter().filter(|it| it.verdict.is_err() && self.expects_advice()));
         let history = self.context.history.read();
         let action = history.index.action(&self.intent.digest());
         let items = html! {
@@ -180,10 +147,7 @@ impl<'a> Standing<'a> {
         let (opinions, decision) = (self.opinions(), &self.report.decision);
         let proof = match (decision.votes.is_empty(), decision.proven) {
             (true, _) => "unsigned advice".to_owned(),
-            (false, true) => format!(
-                "votes; the decision is signed by {}",
-                list(&decision.signers)
-            ),
+            (false, true) => format!("votes; the decision is signed by {}", list(&decision.signers)),
             (false, false) => "votes, as a node reports them".to_owned(),
         };
         html! {
@@ -209,31 +173,15 @@ impl<'a> Standing<'a> {
 
     /// The sealed verdicts, and the form for a mark.
     pub(super) fn case(&self) -> Markup {
-        let (view, history, intent) = (
-            self.context.live(),
-            self.context.history.read(),
-            &self.intent,
-        );
-        let rule = view
-            .rules
-            .as_ref()
-            .and_then(|it| it.constitution.evidence_optional.as_ref());
-        let is_unanswered = self
-            .live
-            .as_ref()
-            .is_some_and(|it| it.approvers.is_empty() && it.decliners.is_empty());
-        let can_seal =
-            self.expects_advice() && is_unanswered && intent.mission_id_optional.is_none();
+        let (view, history, intent) = (self.context.live(), self.context.history.read(), &self.intent);
+        let rule = view.rules.as_ref().and_then(|it| it.constitution.evidence_optional.as_ref());
+        let is_unanswered = self.live.as_ref().is_some_and(|it| it.approvers.is_empty() && it.decliners.is_empty());
+        let can_seal = self.expects_advice() && is_unanswered && intent.mission_id_optional.is_none();
         let subjects = view.rules.iter().flat_map(|it| &it.subjects);
         let expected = subjects.filter(|it| {
             can_seal
-                && rule.is_some_and(|rule| {
-                    rule.hides_verdicts && rule.reviewers.contains(&it.subject_id)
-                })
-                && intent
-                    .payload
-                    .land()
-                    .is_some_and(|land| it.scopes.contains(&land.resource.repository))
+                && rule.is_some_and(|rule| rule.hides_verdicts && rule.reviewers.contains(&it.subject_id))
+                && intent.payload.land().is_some_and(|land| it.scopes.contains(&land.resource.repository))
         });
         let expected = Vec::from_iter(expected.map(|it| &it.subject_id));
         let can_mark = rule.is_some() && intent.action.is_external() && self.report.state == "done";
@@ -250,14 +198,11 @@ impl<'a> Standing<'a> {
     /// What a yes does, or else what has happened.
     pub(super) fn prospect(&self) -> Markup {
         let (intent, report) = (&self.intent, &self.report);
-        let consequence = screen::consequence(
-            &intent.payload,
-            report.executor.as_deref().unwrap_or("the executor"),
-        );
+        let consequence = screen::consequence(&intent.payload, report.executor.as_deref().unwrap_or("the executor"));
         let is_reset = intent.action == ActionClass::ResetFrozen;
         // These summaries repeat what a proposer, a person or a verifier has written.
-        let is_quoted = report.decision.refusal.is_some()
-            || matches!(&*report.state, "withdrawn" | "declined" | "refused");
+        let is_quoted =
+            report.decision.refusal.is_some() || matches!(&*report.state, "withdrawn" | "declined" | "refused");
         html! {
             div #prospect data-over[!self.is_open()] {
                 @if self.waits_for_persons() {
@@ -284,11 +229,7 @@ impl<'a> Standing<'a> {
     /// The leaves about the intent, each with its receipt.
     pub(super) fn steps(&self) -> Markup {
         let decision = &self.report.decision;
-        let deciders = list(
-            [&decision.approvers, &decision.signers, &decision.clauses]
-                .into_iter()
-                .flatten(),
-        );
+        let deciders = list([&decision.approvers, &decision.signers, &decision.clauses].into_iter().flatten());
         html! {
             section #steps {
                 h2 { "In the journal" }
@@ -367,15 +308,8 @@ mod tests {
             seats: ["v1", "v2", "v3"].map(str::to_owned).into(),
         };
         let shown = standing.objections(false).0;
-        for part in [
-            "Rejected by v2",
-            r"&lt;b&gt;a key&lt;/b&gt;\u{202e}</q>",
-            "No advice yet from v3.",
-        ] {
-            assert!(
-                shown.contains(part) && !shown.contains("<details"),
-                "no {part:?} in {shown}"
-            );
+        for part in ["Rejected by v2", r"&lt;b&gt;a key&lt;/b&gt;\u{202e}</q>", "No advice yet from v3."] {
+            assert!(shown.contains(part) && !shown.contains("<details"), "no {part:?} in {shown}");
         }
         assert!(standing.verifiers().0.contains("unsigned advice"));
         standing.report.advice.truncate(1);

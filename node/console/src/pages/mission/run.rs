@@ -30,12 +30,8 @@ pub(super) fn summary(run: Option<&MissionRun>) -> Markup {
 
 /// The end of each program's output, while the mission waits for a run.
 pub(super) async fn live_logs(context: &ConsoleContext, number: MissionNumber) -> Markup {
-    let is_running = context
-        .live()
-        .missions
-        .iter()
-        .flatten()
-        .any(|it| it.summary.mission == number.0 && it.summary.next == "run");
+    let is_running =
+        context.live().missions.iter().flatten().any(|it| it.summary.mission == number.0 && it.summary.next == "run");
     match is_running.then(|| context.common.client("approver")) {
         Some(Ok(client)) => logs(&client.run_logs(LOG_LINES_MAX).await),
         _ => logs(&[]),
@@ -54,11 +50,7 @@ mod tests {
     fn a_page_without_a_run_has_the_elements_that_updates_fill_with_text() {
         assert!(summary(None).0.contains(r#"id="run""#));
         assert_eq!(logs(&[]).0, r#"<div id="run-log"></div>"#);
-        let log = RunLog {
-            by: "zed".to_owned(),
-            execution_id: String::new(),
-            text: "<script>".to_owned(),
-        };
+        let log = RunLog { by: "zed".to_owned(), execution_id: String::new(), text: "<script>".to_owned() };
         assert!(logs(&[log]).0.contains("&lt;script&gt;"));
     }
 }

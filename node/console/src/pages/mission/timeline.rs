@@ -30,22 +30,10 @@ pub(super) fn steps(timeline: &Timeline) -> Markup {
     }
 }
 
-pub(super) fn events(
-    context: &ConsoleContext,
-    number: MissionNumber,
-    timeline: &Timeline,
-) -> Markup {
+pub(super) fn events(context: &ConsoleContext, number: MissionNumber, timeline: &Timeline) -> Markup {
     let history = context.history.read();
-    let times = history
-        .index
-        .missions
-        .get(&number.0)
-        .map_or(&[][..], |it| &it.times);
-    let events = timeline
-        .entries
-        .iter()
-        .zip(&timeline.report.events)
-        .enumerate();
+    let times = history.index.missions.get(&number.0).map_or(&[][..], |it| &it.times);
+    let events = timeline.entries.iter().zip(&timeline.report.events).enumerate();
     html! {
         section #timeline {
             h2 { "Timeline" }
@@ -83,24 +71,15 @@ fn evidence(evidence: &Evidence) -> Markup {
                 a href={ "/intents/" (digest) } { "promotion" } " to " code { (plain(intent.payload.resource())) }
             }
         },
-        Evidence::Log {
-            repository,
-            base,
-            digest,
-        } => change::log(repository, base, digest, html! { "Stored" }),
+        Evidence::Log { repository, base, digest } => change::log(repository, base, digest, html! { "Stored" }),
         Evidence::Readback(it) => {
             html! { "read " (quoted(it.result.as_str())) " from " code { (plain(&it.resolved_target)) } }
         }
-        Evidence::Command {
-            repository,
-            commit,
-            receipt,
-        } => {
+        Evidence::Command { repository, commit, receipt } => {
             let found = &receipt.verdict_and_findings;
             // One finding only says how to get the log.
             let failures = found.findings.iter().filter(|it| {
-                found.verdict != GateVerdict::Passed
-                    && !it.as_str().ends_with(&found.log_digest.to_string())
+                found.verdict != GateVerdict::Passed && !it.as_str().ends_with(&found.log_digest.to_string())
             });
             change::log(
                 repository,
@@ -122,10 +101,7 @@ pub(super) fn landings(timeline: &Timeline) -> impl Iterator<Item = (Range, bool
         let Some(Evidence::Landing(digest, intent)) = &entry.evidence else {
             return None;
         };
-        let is_voided = timeline
-            .entries
-            .iter()
-            .any(|it| it.change == MissionChange::ProofVoided(*digest));
+        let is_voided = timeline.entries.iter().any(|it| it.change == MissionChange::ProofVoided(*digest));
         Some((Range::of_intent(intent)?, is_voided))
     })
 }
@@ -134,9 +110,10 @@ pub(super) fn landings(timeline: &Timeline) -> impl Iterator<Item = (Range, bool
 pub(super) fn ranges(landings: impl Iterator<Item = (Range, bool)>) -> Vec<(Range, bool)> {
     let mut ranges: Vec<(Range, bool)> = Vec::new();
     for (next, is_voided) in landings {
-        match ranges.iter_mut().rfind(|(it, was_voided)| {
-            (&it.branch, &it.new, *was_voided) == (&next.branch, &next.old, is_voided)
-        }) {
+        match ranges
+            .iter_mut()
+            .rfind(|(it, was_voided)| (&it.branch, &it.new, *was_voided) == (&next.branch, &next.old, is_voided))
+        {
             Some((earlier, _)) => earlier.new = next.new,
             None => ranges.push((next, is_voided)),
         }
@@ -154,26 +131,11 @@ mod tests {
     #[test]
     fn the_whole_diff_leaves_out_the_work_of_others_and_keeps_undone_work_apart() {
         let range = |(repository, old, new, is_voided): (&str, u8, u8, bool)| {
-            let branch = GitRef {
-                repository: redlatch_kit::id(repository),
-                reference: Text::default(),
-            };
-            (
-                Range {
-                    branch,
-                    old: Bytes(vec![old]),
-                    new: Bytes(vec![new]),
-                },
-                is_voided,
-            )
+            let branch = GitRef { repository: redlatch_kit::id(repository), reference: Text::default() };
+            (Range { branch, old: Bytes(vec![old]), new: Bytes(vec![new]) }, is_voided)
         };
-        let landed = [
-            ("a", 1, 2, false),
-            ("b", 2, 9, false),
-            ("a", 2, 8, true),
-            ("a", 2, 3, false),
-            ("a", 4, 5, false),
-        ];
+        let landed =
+            [("a", 1, 2, false), ("b", 2, 9, false), ("a", 2, 8, true), ("a", 2, 3, false), ("a", 4, 5, false)];
         let joined = [("a", 1, 3, false), landed[1], landed[2], landed[4]];
         assert_eq!(ranges(landed.into_iter().map(range)), joined.map(range));
     }

@@ -76,14 +76,7 @@ pub(super) fn beside_etcd(runs: &[ComparedRun]) -> Vec<ComparedRow> {
             1 => Target::AtMost(1.2),
             _ => Target::Open,
         };
-        rows.push(compared(
-            runs,
-            clients,
-            measure,
-            " ms",
-            |it| it.p50_ms,
-            target,
-        ));
+        rows.push(compared(runs, clients, measure, " ms", |it| it.p50_ms, target));
     }
     for clients in CLIENTS {
         let measure = format!("appends per CPU second, {}", number_of_clients(clients));
@@ -127,19 +120,9 @@ fn compared(
 }
 
 /// The mean over all runs of one kind.
-fn mean(
-    runs: &[ComparedRun],
-    system: &str,
-    all_awake: bool,
-    clients: u16,
-    value: fn(&ComparedRun) -> f64,
-) -> f64 {
-    let of_kind = runs
-        .iter()
-        .filter(|it| it.system == system && it.all_awake == all_awake && it.clients == clients);
-    let (count, sum) = of_kind.fold((0.0, 0.0), |(count, sum), it| {
-        (count + 1.0, sum + value(it))
-    });
+fn mean(runs: &[ComparedRun], system: &str, all_awake: bool, clients: u16, value: fn(&ComparedRun) -> f64) -> f64 {
+    let of_kind = runs.iter().filter(|it| it.system == system && it.all_awake == all_awake && it.clients == clients);
+    let (count, sum) = of_kind.fold((0.0, 0.0), |(count, sum), it| (count + 1.0, sum + value(it)));
     sum / f64::max(count, 1.0)
 }
 
@@ -159,31 +142,16 @@ pub(super) fn of_other_commands() -> [ComparedRow; 5] {
     let (growth, repository) = ("redlatch bench growth", "redlatch bench repository");
     [
         row("landing with 50,000 files, over few", "≤ 1.3", repository),
-        row(
-            "landing after 10,000 landings, over the first",
-            "≤ 1.3",
-            repository,
-        ),
+        row("landing after 10,000 landings, over the first", "≤ 1.3", repository),
         row("memory at 1 M terminal actions over 10 k", "≤ 1.2", growth),
         row("restart at 1 M terminal actions over 10 k", "≤ 3", growth),
-        row(
-            "make demo from nothing, two cores",
-            "≤ 20 minutes",
-            "time make demo",
-        ),
+        row("make demo from nothing, two cores", "≤ 20 minutes", "time make demo"),
     ]
 }
 
 /// Rows for people.
 pub(in crate::bench) fn table(rows: &[ComparedRow]) -> String {
-    let headings = [
-        "MEASURE",
-        "MEASURED",
-        "COMPARED WITH",
-        "RATIO",
-        "TARGET",
-        "MET",
-    ];
+    let headings = ["MEASURE", "MEASURED", "COMPARED WITH", "RATIO", "TARGET", "MET"];
     output::table(&headings, &rows.iter().map(cells).collect::<Vec<_>>())
 }
 
@@ -194,14 +162,8 @@ pub(super) fn text(comparison: &Comparison) -> String {
     text.push('\n');
     text.push_str(&output::lines(&[
         ("beside", comparison.beside.clone()),
-        (
-            "build",
-            format!("{}, {}", comparison.build, comparison.profile),
-        ),
-        (
-            "machine",
-            format!("{}, {}", machine.processor, machine.memory),
-        ),
+        ("build", format!("{}, {}", comparison.build, comparison.profile)),
+        ("machine", format!("{}, {}", machine.processor, machine.memory)),
         ("system", machine.system.clone()),
         ("disk", machine.disk.clone()),
         ("load before", machine.load_before.to_string()),
@@ -260,10 +222,7 @@ mod tests {
         let rows = beside_etcd(&runs);
         assert_eq!(rows.len(), 12);
         assert_eq!(rows[0].ratio, Some(1.0));
-        assert_eq!(
-            (rows[0].target.as_str(), rows[0].met),
-            ("≥ 0.9", Some(true))
-        );
+        assert_eq!((rows[0].target.as_str(), rows[0].met), ("≥ 0.9", Some(true)));
         // Without a run, there is no ratio, and no target counts as met.
         assert_eq!((rows[1].ratio, rows[1].met), (None, None));
         runs.push(run(REDLATCH, true, 1, 500.0));

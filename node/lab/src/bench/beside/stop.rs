@@ -53,97 +53,41 @@ struct Stops {
 
 pub(super) async fn rows(organism: &Organism, own: &Common) -> Result<Vec<ComparedRow>, Failure> {
     organism.lower_priority(&YIELDING, YIELDING_NICENESS)?;
-    let load = Load {
-        rate: Some(REDS_PER_SECOND),
-        ..closed_loop(8)
-    };
+    let load = Load { rate: Some(REDS_PER_SECOND), ..closed_loop(8) };
     let raise = async || load::run(&load, red::clients(own, load.clients).await?, "red").await;
     let idle = Stops::last(organism, raise().await?);
 
-    let appending = Load {
-        seconds: load.seconds + LOAD_START_S,
-        ..closed_loop(CLIENTS[2])
-    };
+    let appending = Load { seconds: load.seconds + LOAD_START_S, ..closed_loop(CLIENTS[2]) };
     let (connected, start) = tokio::sync::oneshot::channel();
-    let (appended, raised) = tokio::join!(
-        append_at_low_priority(appending, own.clone(), connected),
-        async {
-            // Without a load, its own failure says why.
-            let _ = start.await;
-            raise().await
-        }
-    );
+    let (appended, raised) = tokio::join!(append_at_low_priority(appending, own.clone(), connected), async {
+        // Without a load, its own failure says why.
+        let _ = start.await;
+        raise().await
+    });
     let (appended, saturated) = (appended?, Stops::last(organism, raised?));
 
-    let load = row(
-        "appends per second beside the REDs",
-        "/s",
-        appended.per_second(),
-        (0.0, ""),
-        Target::Open,
-    );
-    let mut rows = vec![ComparedRow {
-        reference: None,
-        ..load
-    }];
+    let load = row("appends per second beside the REDs", "/s", appended.per_second(), (0.0, ""), Target::Open);
+    let mut rows = vec![ComparedRow { reference: None, ..load }];
     rows.extend(compare(&saturated, &idle));
     Ok(rows)
 }
 
 fn compare(saturated: &Stops, idle: &Stops) -> Vec<ComparedRow> {
     // A RED that was not latched has no latency, but it misses every target.
-    let errors: Vec<&str> = idle
-        .read
-        .errors
-        .keys()
-        .chain(saturated.read.errors.keys())
-        .map(String::as_str)
-        .collect();
+    let errors: Vec<&str> = idle.read.errors.keys().chain(saturated.read.errors.keys()).map(String::as_str).collect();
     if !errors.is_empty() {
-        output::note(&format!(
-            "some REDs were not latched: {}",
-            errors.join(", ")
-        ));
+        output::note(&format!("some REDs were not latched: {}", errors.join(", ")));
     }
     let compared = |measure: &str, time: fn(&Stops) -> f64, target| {
-        let row = row(
-            measure,
-            " ms",
-            time(saturated),
-            (time(idle), "idle"),
-            target,
-        );
-        ComparedRow {
-            met: row.met.map(|met| met && errors.is_empty()),
-            ..row
-        }
+        let row = row(measure, " ms", time(saturated), (time(idle), "idle"), target);
+        ComparedRow { met: row.met.map(|met| met && errors.is_empty()), ..row }
     };
     vec![
-        compared(
-            "RED signed to latched at a node, saturated, longest",
-            |it| longest(&it.latched),
-            Target::AtMost(2.0),
-        ),
-        compared(
-            "RED signed to latched at a node, saturated, p50",
-            |it| ms(median(it.latched.clone())),
-            Target::Open,
-        ),
-        compared(
-            "RED signed to latched, journal saturated, longest",
-            |it| it.read.ms(1.0),
-            Target::Open,
-        ),
-        compared(
-            "RED signed to HOLD, saturated, longest",
-            |it| longest(&it.held),
-            Target::AtMost(1.5),
-        ),
-        compared(
-            "RED signed to HOLD, saturated, p50",
-            |it| ms(median(it.held.clone())),
-            Target::AtMost(1.5),
-        ),
+        compared("RED signed to latched at a node, saturated, longest", |it| longest(&it.latched), Target::AtMost(2.0)),
+        compared("RED signed to latched at a node, saturated, p50", |it| ms(median(it.latched.clone())), Target::Open),
+        compared("RED signed to latched, journal saturated, longest", |it| it.read.ms(1.0), Target::Open),
+        compared("RED signed to HOLD, saturated, longest", |it| longest(&it.held), Target::AtMost(1.5)),
+        compared("RED signed to HOLD, saturated, p50", |it| ms(median(it.held.clone())), Target::AtMost(1.5)),
     ]
 }
 
@@ -159,24 +103,12 @@ impl Stops {
         let since_signed = |log: &str, step| {
             let reached = first_times(log, step);
             // One record of the actuator may cover earlier REDs too.
-            let time = |(red, at): (&u64, &Duration)| {
-                Some(reached.range(red..).next()?.1.saturating_sub(*at))
-            };
+            let time = |(red, at): (&u64, &Duration)| Some(reached.range(red..).next()?.1.saturating_sub(*at));
             // A missing record leaves no times, which meet no target.
-            signed
-                .iter()
-                .rev()
-                .take(count)
-                .map(time)
-                .collect::<Option<_>>()
-                .unwrap_or_default()
+            signed.iter().rev().take(count).map(time).collect::<Option<_>>().unwrap_or_default()
         };
         let nodes = ["n1", "n2", "n3"].map(|it| organism.log(it)).concat();
-        Stops {
-            latched: since_signed(&nodes, LATCHED),
-            held: since_signed(&organism.log("actuator"), HELD),
-            read,
-        }
+        Stops { latched: since_signed(&nodes, LATCHED), held: since_signed(&organism.log("actuator"), HELD), read }
     }
 }
 
@@ -196,25 +128,16 @@ async fn append_at_low_priority(
     own: Common,
     connected: tokio::sync::oneshot::Sender<()>,
 ) -> Result<Measured, Failure> {
-    let failed = |why: String| {
-        Failure::new(
-            ExitCode::Error,
-            format!("cannot saturate the journal: {why}"),
-        )
-    };
+    let failed = |why: String| Failure::new(ExitCode::Error, format!("cannot saturate the journal: {why}"));
     let (sender, measured) = tokio::sync::oneshot::channel();
     let append = move || {
         rustix::process::nice(LOAD_NICENESS).map_err(|error| failed(error.to_string()))?;
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build();
-        runtime
-            .map_err(|error| failed(error.to_string()))?
-            .block_on(async {
-                let clients = append::clients(&own, load.clients).await?;
-                let _ = connected.send(());
-                load::run(&load, clients, "append").await
-            })
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        runtime.map_err(|error| failed(error.to_string()))?.block_on(async {
+            let clients = append::clients(&own, load.clients).await?;
+            let _ = connected.send(());
+            load::run(&load, clients, "append").await
+        })
     };
     // A thread of a pool would keep the low priority.
     std::thread::spawn(move || drop(sender.send(append())));
@@ -228,9 +151,6 @@ mod tests {
     #[test]
     fn the_earliest_record_of_a_red_counts() {
         let log = "1970-01-01T00:00:03Z RED latched outbox_epoch=1\n1970-01-01T00:00:02Z RED latched outbox_epoch=1\n";
-        assert_eq!(
-            first_times(log, LATCHED),
-            BTreeMap::from([(1, Duration::from_secs(2))])
-        );
+        assert_eq!(first_times(log, LATCHED), BTreeMap::from([(1, Duration::from_secs(2))]));
     }
 }

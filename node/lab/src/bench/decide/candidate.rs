@@ -22,12 +22,8 @@ use tempfile::TempDir;
 use tokio::process::Command;
 
 /// The exit codes of `redlatch`, except for success and for errors without a code of their own.
-const PRECISE_CODES: [ExitCode; 4] = [
-    ExitCode::Usage,
-    ExitCode::Refused,
-    ExitCode::Unavailable,
-    ExitCode::Indeterminate,
-];
+const PRECISE_CODES: [ExitCode; 4] =
+    [ExitCode::Usage, ExitCode::Refused, ExitCode::Unavailable, ExitCode::Indeterminate];
 
 /// A commit that can be landed on any new branch.
 pub(in crate::bench) struct Candidate {
@@ -60,13 +56,7 @@ impl Candidate {
         let source = folder.path().join("source");
         file::create_private_folder(&source)?;
         let (parent, commit) = commits(&source)?;
-        let candidate = Candidate {
-            parent,
-            commit,
-            organism,
-            repository,
-            folder,
-        };
+        let candidate = Candidate { parent, commit, organism, repository, folder };
         candidate.create_gated_repository().await?;
         let mut attest = redlatch(&candidate.organism, &["gate", "attest", "--repo"])?;
         attest.arg(candidate.source());
@@ -122,10 +112,7 @@ impl Candidate {
     /// The landing on a branch that is at the parent of the commit, as an intent names it.
     pub(in crate::bench) fn landing(&self, branch: &str) -> LandPayload {
         LandPayload {
-            resource: GitRef {
-                repository: self.repository.clone(),
-                reference: Text::lossy(branch),
-            },
+            resource: GitRef { repository: self.repository.clone(), reference: Text::lossy(branch) },
             old: Bytes(self.parent.bytes().to_vec()),
             new: Bytes(self.commit.bytes().to_vec()),
         }
@@ -150,14 +137,10 @@ pub(in crate::bench) fn new_branch() -> String {
 ///
 /// # Errors
 /// [`Failure`] if there is no such folder, or if the organism is not for development.
-pub(in crate::bench) fn development_folder(
-    common: &Common,
-    client: &Client,
-) -> Result<PathBuf, Failure> {
+pub(in crate::bench) fn development_folder(common: &Common, client: &Client) -> Result<PathBuf, Failure> {
     if client.genesis.kind != OrganismKind::Development {
         let text = "refused: this benchmark leaves branches and stops behind, and this is a production organism";
-        return Err(Failure::new(ExitCode::Refused, text)
-            .hint("run it on a development organism: redlatch dev DIR"));
+        return Err(Failure::new(ExitCode::Refused, text).hint("run it on a development organism: redlatch dev DIR"));
     }
     let folder = common.dir.as_ref().ok_or_else(|| {
         let text = "this benchmark needs the folder of a development organism";
@@ -231,18 +214,11 @@ pub(in crate::bench) async fn run(name: &str, mut command: Command) -> Result<()
 /// The failure of a command, with its own exit code and message.
 pub(in crate::bench) fn failure(name: &str, output: &Output) -> Failure {
     let code = output.status.code();
-    let precise = PRECISE_CODES
-        .into_iter()
-        .find(|it| code == Some(*it as i32));
+    let precise = PRECISE_CODES.into_iter().find(|it| code == Some(*it as i32));
     let messages = String::from_utf8_lossy(&output.stderr);
-    let message = messages
-        .lines()
-        .find_map(|line| line.strip_prefix("error: "));
+    let message = messages.lines().find_map(|line| line.strip_prefix("error: "));
     let message = message.unwrap_or("it ended without a message");
-    Failure::new(
-        precise.unwrap_or(ExitCode::Error),
-        format!("{name}: {message}"),
-    )
+    Failure::new(precise.unwrap_or(ExitCode::Error), format!("{name}: {message}"))
 }
 
 #[cfg(test)]
@@ -259,10 +235,7 @@ mod tests {
             stdout: Vec::new(),
             stderr: stderr.as_bytes().to_vec(),
         };
-        let refused = failure(
-            "a",
-            &ended(3 << 8, "note\nerror: refused: frozen\n hint: b\n"),
-        );
+        let refused = failure("a", &ended(3 << 8, "note\nerror: refused: frozen\n hint: b\n"));
         assert_eq!(refused.code, ExitCode::Refused);
         assert_eq!(refused.text, "a: refused: frozen");
         let killed = failure("a", &ended(9, ""));

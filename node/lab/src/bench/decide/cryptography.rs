@@ -19,8 +19,8 @@ use redlatch_ballot::messages::{CeremonyId, PublicKeyPackageV1};
 use redlatch_ballot::records::BootRecordV1;
 use redlatch_ballot::verifier::{CommitmentRequest, Evaluation, Stored};
 use redlatch_ballot::{
-    Answer, Ceremony, CeremonyEffect, Coordinator, FreezeProof, FrozenIntent, InactiveShare, Next,
-    OwnSeat, QuorumKey, Row, Step, Terms, Verifier, VerifierEffect,
+    Answer, Ceremony, CeremonyEffect, Coordinator, FreezeProof, FrozenIntent, InactiveShare, Next, OwnSeat, QuorumKey,
+    Row, Step, Terms, Verifier, VerifierEffect,
 };
 use redlatch_client::Failure;
 use redlatch_client::client::random;
@@ -33,12 +33,7 @@ use redlatch_types::records::{KeyConfirmationV1, SentinelVerdictV1, Verdict, Vot
 use redlatch_types::{Canonical, Digest, Envelope, KeyEpoch, SigningKey, VerifierId};
 
 /// The clock of these ballots stands still, so no deadline passes.
-const DEADLINES: Deadlines = Deadlines {
-    seal_by: 1_000,
-    decide_by: 10_000,
-    share_ms: 500,
-    last_answer_wait_ms: 100,
-};
+const DEADLINES: Deadlines = Deadlines { seal_by: 1_000, decide_by: 10_000, share_ms: 500, last_answer_wait_ms: 100 };
 
 /// A verifier between two ballots.
 struct Seat {
@@ -103,8 +98,7 @@ impl TrialBallot {
         let mut verifiers = self.start_verifiers()?;
         let begun = Monotonic::now();
         let (terms, frozen) = (self.terms.clone(), self.frozen.clone());
-        let (mut coordinator, steps) =
-            Coordinator::begin(terms, frozen, &self.public, 1, DEADLINES).map_err(broken)?;
+        let (mut coordinator, steps) = Coordinator::begin(terms, frozen, &self.public, 1, DEADLINES).map_err(broken)?;
         let mut steps = VecDeque::from(steps);
         while let Some(step) = steps.pop_front() {
             if matches!(step, Step::Authorize(_)) {
@@ -118,14 +112,9 @@ impl TrialBallot {
     fn start_verifiers(&self) -> Result<Vec<(VerifierId, Verifier)>, Failure> {
         let start = |seat: &Seat| -> Result<(VerifierId, Verifier), Failure> {
             let share = seat.share.activate(&self.key).map_err(broken)?;
-            let stored = Stored {
-                boot: Some(seat.boot.clone()),
-                share_epoch: seat.share.epoch(),
-                ..Stored::default()
-            };
+            let stored = Stored { boot: Some(seat.boot.clone()), share_epoch: seat.share.epoch(), ..Stored::default() };
             let (terms, own) = (self.terms.clone(), seat.own.clone());
-            let (verifier, _) =
-                Verifier::start(terms, own, Some(share), &stored).map_err(broken)?;
+            let (verifier, _) = Verifier::start(terms, own, Some(share), &stored).map_err(broken)?;
             Ok((seat.own.verifier_id.clone(), verifier))
         };
         self.seats.iter().map(start).collect()
@@ -170,19 +159,14 @@ impl TrialBallot {
 
     /// Lets a verifier approve the intent.
     fn vote(&mut self, verifier: &mut Verifier, term: u64) -> Result<Option<Answer>, Failure> {
-        let asked = CommitmentRequest {
-            term,
-            fresh: random(),
-        };
+        let asked = CommitmentRequest { term, fresh: random() };
         let (frozen, rng) = (&self.frozen, &mut self.rng);
         let next = verifier.handle_packet(frozen, asked, None, rng);
         let effects = match next.map_err(broken)? {
             Next::Effects(effects) => effects,
             Next::Evaluate => {
-                let approval = Evaluation {
-                    verdict: VoteVerdict::Approve,
-                    findings_digest: Digest::of(b"no findings"),
-                };
+                let approval =
+                    Evaluation { verdict: VoteVerdict::Approve, findings_digest: Digest::of(b"no findings") };
                 let cast = verifier.cast(frozen, approval, asked, None, rng);
                 cast.map_err(broken)?
             }
@@ -191,10 +175,7 @@ impl TrialBallot {
     }
 }
 
-fn find<'a>(
-    verifiers: &'a mut [(VerifierId, Verifier)],
-    name: &VerifierId,
-) -> Result<&'a mut Verifier, Failure> {
+fn find<'a>(verifiers: &'a mut [(VerifierId, Verifier)], name: &VerifierId) -> Result<&'a mut Verifier, Failure> {
     let found = verifiers.iter_mut().find(|(it, _)| it == name);
     let found = found.map(|(_, verifier)| verifier);
     found.ok_or_else(|| broken("the coordinator asks an unknown verifier"))
@@ -212,9 +193,7 @@ fn answer(effects: Vec<VerifierEffect>) -> Option<Answer> {
 fn frozen_intent(leaf: &[u8]) -> Result<FrozenIntent, Failure> {
     let proof = FreezeProof::of_verified_leaf(leaf).map_err(broken)?;
     match Event::from_canonical(leaf) {
-        Ok(Event::Frozen(_, _, intent, _)) => {
-            FrozenIntent::check(&proof, &intent.to_canonical()).map_err(broken)
-        }
+        Ok(Event::Frozen(_, _, intent, _)) => FrozenIntent::check(&proof, &intent.to_canonical()).map_err(broken),
         _ => Err(broken("the leaf is not a freeze")),
     }
 }
@@ -281,22 +260,15 @@ fn create_quorum_key(
     };
     let (mut participants, mut round1) = (Vec::new(), Vec::new());
     for own in seats {
-        let (verifier, _) = Verifier::start(terms.clone(), own.clone(), None, &Stored::default())
-            .map_err(broken)?;
+        let (verifier, _) = Verifier::start(terms.clone(), own.clone(), None, &Stored::default()).map_err(broken)?;
         let boot = verifier.boot_record(KeyEpoch(0));
         let (terms, seat) = (terms.clone(), own.clone());
-        let (ceremony, effects) =
-            Ceremony::begin(terms, seat, id, None, boot, 1_000, rng).map_err(broken)?;
+        let (ceremony, effects) = Ceremony::begin(terms, seat, id, None, boot, 1_000, rng).map_err(broken)?;
         round1.extend(effects.into_iter().filter_map(|effect| match effect {
             CeremonyEffect::Broadcast(message) => Some(message),
             _ => None,
         }));
-        participants.push(Participant {
-            own,
-            ceremony,
-            boot: None,
-            share: None,
-        });
+        participants.push(Participant { own, ceremony, boot: None, share: None });
     }
     let confirmation = exchange(terms, &mut participants, &round1)?;
     let confirmed = confirmation.open::<KeyConfirmationV1>().map_err(broken)?;
@@ -311,11 +283,7 @@ fn create_quorum_key(
 }
 
 /// Delivers the messages of both rounds. Returns the last confirmation of the new key.
-fn exchange(
-    terms: &Terms,
-    participants: &mut [Participant],
-    round1: &[Envelope],
-) -> Result<Envelope, Failure> {
+fn exchange(terms: &Terms, participants: &mut [Participant], round1: &[Envelope]) -> Result<Envelope, Failure> {
     let mut round2 = Vec::new();
     for participant in participants.iter_mut() {
         for message in round1 {
@@ -358,8 +326,8 @@ mod tests {
     use redlatch_link::keys::load_key;
     use redlatch_types::command::RawCommand;
     use redlatch_types::records::{
-        ActionPayload, ActorKind, CausalEnvelopeV1, GenesisV1, GitRef, Ingress, LandPayload,
-        ProposalV1, RollbackPlan, Text,
+        ActionPayload, ActorKind, CausalEnvelopeV1, GenesisV1, GitRef, Ingress, LandPayload, ProposalV1, RollbackPlan,
+        Text,
     };
     use redlatch_types::{Bytes, EventId, SubjectId};
 
@@ -367,17 +335,11 @@ mod tests {
     use redlatch_admin::found::init;
 
     fn proposal(genesis: &GenesisV1, now: u64) -> ProposalV1 {
-        let resource = GitRef {
-            repository: "demo".parse().expect("a name"),
-            reference: Text::lossy("refs/heads/main"),
-        };
+        let resource =
+            GitRef { repository: "demo".parse().expect("a name"), reference: Text::lossy("refs/heads/main") };
         ProposalV1 {
             audience: resource.repository.clone(),
-            payload: ActionPayload::Land(LandPayload {
-                resource,
-                old: Bytes::default(),
-                new: Bytes(vec![1; 20]),
-            }),
+            payload: ActionPayload::Land(LandPayload { resource, old: Bytes::default(), new: Bytes(vec![1; 20]) }),
             applicable_grant_id: genesis.grants.first().map(|grant| grant.id()),
             executor_subject_id_optional: Some("gate".parse().expect("a name")),
             delegation_grant_digest_optional: None,
@@ -410,15 +372,11 @@ mod tests {
         let payload = proposal(&genesis, now).to_canonical();
         let agent: SubjectId = "agent".parse().expect("a name");
         let (event, expires_at) = (EventId(random()), now + MINUTE_MS);
-        let record =
-            CausalEnvelopeV1::new(event, agent, ActorKind::Agent, &payload, now, expires_at);
+        let record = CausalEnvelopeV1::new(event, agent, ActorKind::Agent, &payload, now, expires_at);
         let key = load_key(&folder.join("clients/agent/signing.key")).expect("a key");
         let envelope = Envelope::seal(genesis.scope(), &key, &record);
         let freeze = RawCommand::FreezeIntent(envelope, Bytes(payload));
-        let entry = EntryId {
-            index: 1,
-            ..EntryId::default()
-        };
+        let entry = EntryId { index: 1, ..EntryId::default() };
         let applied = state.apply(entry, &[freeze.to_canonical()]);
         let outcome = applied.outcomes.first().expect("an outcome");
         assert!(outcome.reply.is_ok(), "{:?}", outcome.reply);
@@ -440,8 +398,7 @@ mod tests {
     #[test]
     fn refuses_a_leaf_that_is_no_freeze() {
         let folder = tempfile::tempdir().expect("a folder");
-        let genesis =
-            init::make(&folder.path().join("organism"), &init::Shape::default()).expect("made");
+        let genesis = init::make(&folder.path().join("organism"), &init::Shape::default()).expect("made");
         let known = InForceV1::of_genesis(&genesis);
         assert!(TrialBallot::new(known, b"no leaf").is_err());
     }

@@ -58,17 +58,10 @@ pub(in crate::bench) struct Follower<K> {
 
 impl<K: Ord + Send + Sync + 'static> Follower<K> {
     /// Reads from position `from` on. `select` returns the key and the outcome of an event that clients wait for.
-    pub(in crate::bench) fn start(
-        nodes: &Nodes,
-        from: u64,
-        select: fn(&Event) -> Option<(K, Outcome)>,
-    ) -> Follower<K> {
+    pub(in crate::bench) fn start(nodes: &Nodes, from: u64, select: fn(&Event) -> Option<(K, Outcome)>) -> Follower<K> {
         let outcomes = Arc::new(Outcomes::new());
         let task = follow(Tail::new(nodes, from), select, Arc::clone(&outcomes));
-        Follower {
-            outcomes,
-            _task: Task(world::spawn(task)),
-        }
+        Follower { outcomes, _task: Task(world::spawn(task)) }
     }
 
     /// Waits for the outcome of a key. Returns `None` if there is none `within` this time.
@@ -77,11 +70,7 @@ impl<K: Ord + Send + Sync + 'static> Follower<K> {
     }
 }
 
-async fn follow<K: Ord>(
-    mut leaves: Tail,
-    select: fn(&Event) -> Option<(K, Outcome)>,
-    outcomes: Arc<Outcomes<K>>,
-) {
+async fn follow<K: Ord>(mut leaves: Tail, select: fn(&Event) -> Option<(K, Outcome)>, outcomes: Arc<Outcomes<K>>) {
     loop {
         let until = Monotonic::now().plus(READ_TIMEOUT);
         match leaves.next(until).await {

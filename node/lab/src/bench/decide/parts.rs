@@ -61,8 +61,7 @@ impl Parts {
         let journal_entry = journal_entry(common).await?;
         client.restart_deadline();
         Ok(Parts {
-            cryptography: ballot(client, intent).await?
-                + receipt_check(client, intent).await? * RECEIPT_CHECKS,
+            cryptography: ballot(client, intent).await? + receipt_check(client, intent).await? * RECEIPT_CHECKS,
             verifier_sync: verifier_sync(folder)?,
             journal_entry,
             round_trip,
@@ -71,9 +70,7 @@ impl Parts {
 
     /// The least time for a decision whose steps wait for nothing else. Round trips are not part of it.
     pub(in crate::bench) fn sum(&self) -> Duration {
-        self.cryptography
-            + self.verifier_sync * VERIFIER_SYNCS
-            + self.journal_entry * JOURNAL_ENTRIES
+        self.cryptography + self.verifier_sync * VERIFIER_SYNCS + self.journal_entry * JOURNAL_ENTRIES
     }
 }
 
@@ -101,8 +98,7 @@ async fn receipt_check(client: &Client, intent: IntentDigest) -> Result<Duration
     let text = text.await?;
     let policy = read_policy(client.policy_file())?;
     let policy = client.rosters().policy(&policy).map_err(|error| {
-        Failure::new(ExitCode::Usage, error.to_string())
-            .hint("update the trust policy: redlatch trust-policy update")
+        Failure::new(ExitCode::Usage, error.to_string()).hint("update the trust policy: redlatch trust-policy update")
     })?;
     let invalid = |why: String| {
         let text = format!("invalid receipt from a node: {why}");
@@ -120,13 +116,10 @@ async fn receipt_check(client: &Client, intent: IntentDigest) -> Result<Duration
 
 /// One durable write to a store like a verifier's, on the disk of the organism.
 fn verifier_sync(organism: &Path) -> Result<Duration, Failure> {
-    let folder = tempfile::Builder::new()
-        .prefix("bench-")
-        .tempdir_in(organism)
-        .map_err(|error| {
-            let text = format!("cannot create a folder in {}: {error}", organism.display());
-            Failure::new(ExitCode::Error, text)
-        })?;
+    let folder = tempfile::Builder::new().prefix("bench-").tempdir_in(organism).map_err(|error| {
+        let text = format!("cannot create a folder in {}: {error}", organism.display());
+        Failure::new(ExitCode::Error, text)
+    })?;
     let store = RedbStore::open(DataFolder::open(&folder.path().join("store"))?)?;
     let mut times = Vec::new();
     for key in 0..ROUNDS {

@@ -59,8 +59,7 @@ pub(super) struct Project {
 
 impl Project {
     pub(super) async fn start(content: Content<'_>, common: &Common) -> Result<Project, Failure> {
-        let organism =
-            Organism::start_as(&Shape::default().with_checks(vec![empty_check()?])).await?;
+        let organism = Organism::start_as(&Shape::default().with_checks(vec![empty_check()?])).await?;
         let folder = organism.folder();
         let clone = folder.join("clone");
         create_repositories(folder, content)?;
@@ -68,16 +67,10 @@ impl Project {
         install.arg(gated(folder));
         run("redlatch gate install", install).await?;
 
-        let mut attest = redlatch(
-            folder,
-            &["gate", "attest", "--repo", ".", "--commit", "HEAD"],
-        )?;
-        attest
-            .args(["--command", "ls", "--out", "../receipt"])
-            .current_dir(&clone);
+        let mut attest = redlatch(folder, &["gate", "attest", "--repo", ".", "--commit", "HEAD"])?;
+        attest.args(["--command", "ls", "--out", "../receipt"]).current_dir(&clone);
         run("redlatch gate attest", attest).await?;
-        let envelope =
-            Envelope::from_canonical(&file::read_file(&folder.join("receipt"))?).map_err(failed)?;
+        let envelope = Envelope::from_canonical(&file::read_file(&folder.join("receipt"))?).map_err(failed)?;
         Ok(Project {
             receipt: GateReceiptV1::from_canonical(&envelope.body.0).map_err(failed)?,
             runner: organism.common(common).current_client("runner").await?,
@@ -91,26 +84,14 @@ impl Project {
     pub(super) async fn land(&mut self) -> Result<Duration, Failure> {
         let commit = Bytes(commit_file(&self.clone)?.bytes().to_vec());
         self.receipt.release_candidate_digest = candidate_digest(&name(REPOSITORY)?, &commit);
-        let receipt = Envelope::seal(
-            self.runner.rosters().scope(),
-            &self.runner.key()?,
-            &self.receipt,
-        );
-        file::replace_file(
-            &self.organism.folder().join("receipt"),
-            &receipt.to_canonical(),
-            Access::Public,
-        )?;
+        let receipt = Envelope::seal(self.runner.rosters().scope(), &self.runner.key()?, &self.receipt);
+        file::replace_file(&self.organism.folder().join("receipt"), &receipt.to_canonical(), Access::Public)?;
         self.time_landing(&["--evidence", "../receipt"]).await
     }
 
     /// The times of a landing, and of a push of the same commit.
     pub(super) async fn land_and_push(&mut self) -> Result<(Duration, Duration), Failure> {
-        Ok((
-            self.land().await?,
-            self.time_git(&["push", "-q", "../plain.git", "main"])
-                .await?,
-        ))
+        Ok((self.land().await?, self.time_git(&["push", "-q", "../plain.git", "main"]).await?))
     }
 
     /// The times of the runner for a new commit, and of a work tree for the same commit.
@@ -126,11 +107,8 @@ impl Project {
         // The runner may still be removing its checkout.
         for _ in 0..POLLS_MAX {
             if let Some(check) = times().get(earlier) {
-                let work_tree = self
-                    .time_git(&["worktree", "add", "-q", "--detach", "../tree"])
-                    .await?;
-                self.time_git(&["worktree", "remove", "--force", "../tree"])
-                    .await?;
+                let work_tree = self.time_git(&["worktree", "add", "-q", "--detach", "../tree"]).await?;
+                self.time_git(&["worktree", "remove", "--force", "../tree"]).await?;
                 return Ok((*check, work_tree));
             }
             world::sleep(POLL_INTERVAL).await;
@@ -159,15 +137,7 @@ impl Project {
         // `gate watch` packs the refs every minute, and a day is shorter than that here.
         git.run(&["pack-refs", "--all"])?;
         // Git's own commands would pack the clone from time to time.
-        Git::in_folder(&self.clone).run(&[
-            "-c",
-            "gc.auto=6700",
-            "-c",
-            "gc.autoDetach=false",
-            "gc",
-            "--auto",
-            "-q",
-        ])?;
+        Git::in_folder(&self.clone).run(&["-c", "gc.auto=6700", "-c", "gc.autoDetach=false", "gc", "--auto", "-q"])?;
         Ok(())
     }
 
@@ -184,18 +154,12 @@ impl Project {
     }
 
     async fn time_landing(&self, options: &[&str]) -> Result<Duration, Failure> {
-        self.time(
-            "redlatch land",
-            redlatch(self.organism.folder(), &[&["land"], options].concat())?,
-        )
-        .await
+        self.time("redlatch land", redlatch(self.organism.folder(), &[&["land"], options].concat())?).await
     }
 
     async fn time_git(&self, arguments: &[&str]) -> Result<Duration, Failure> {
         let mut git = Command::new("git");
-        git.args(arguments)
-            .env("GIT_CONFIG_GLOBAL", "/dev/null")
-            .kill_on_drop(true);
+        git.args(arguments).env("GIT_CONFIG_GLOBAL", "/dev/null").kill_on_drop(true);
         self.time("git", git).await
     }
 
@@ -220,17 +184,9 @@ fn create_repositories(folder: &Path, content: Content<'_>) -> Result<(), Failur
     match content {
         Content::Copy(source) => {
             let source = std::path::absolute(source).map_err(failed)?;
-            git.run(&[
-                "fetch",
-                "-q",
-                "--no-tags",
-                &source.to_string_lossy(),
-                "HEAD:main",
-            ])?
+            git.run(&["fetch", "-q", "--no-tags", &source.to_string_lossy(), "HEAD:main"])?
         }
-        Content::Generated(files) => {
-            git.run_with_input(&["fast-import", "--quiet"], generated(files).as_bytes())?
-        }
+        Content::Generated(files) => git.run_with_input(&["fast-import", "--quiet"], generated(files).as_bytes())?,
     };
     let (git, gated) = (Git::in_folder(folder), gated.to_string_lossy());
     git.run(&["clone", "-q", "--template=", "--no-local", &gated, "clone"])?;
@@ -251,17 +207,10 @@ fn create_repositories(folder: &Path, content: Content<'_>) -> Result<(), Failur
 /// The input of `git fast-import` for one commit with this many files of some 8 kB.
 fn generated(files: u32) -> String {
     let file = |number: u32| {
-        let (folder, text) = (
-            number / FILES_PER_FOLDER,
-            format!("a line of file {number:016}\n").repeat(256),
-        );
-        format!(
-            "M 644 inline source/{folder}/{number}\ndata {}\n{text}",
-            text.len()
-        )
+        let (folder, text) = (number / FILES_PER_FOLDER, format!("a line of file {number:016}\n").repeat(256));
+        format!("M 644 inline source/{folder}/{number}\ndata {}\n{text}", text.len())
     };
-    let head =
-        "commit refs/heads/main\ncommitter bench <bench@localhost> 0 +0000\ndata 0\n".to_owned();
+    let head = "commit refs/heads/main\ncommitter bench <bench@localhost> 0 +0000\ndata 0\n".to_owned();
     std::iter::once(head).chain((0..files).map(file)).collect()
 }
 
@@ -283,8 +232,5 @@ fn name(text: &str) -> Result<Name, Failure> {
 }
 
 pub(super) fn failed(why: impl std::fmt::Display) -> Failure {
-    Failure::new(
-        ExitCode::Error,
-        format!("cannot measure the repository: {why}"),
-    )
+    Failure::new(ExitCode::Error, format!("cannot measure the repository: {why}"))
 }

@@ -52,12 +52,7 @@ impl<'a> Journal<'a> {
 
     /// The leaves that were shown so far.
     pub(in crate::chaos) fn so_far(record: &'a Record) -> Journal<'a> {
-        Journal::of(
-            record
-                .leaves
-                .iter()
-                .map(|(position, (_, event))| (position, event)),
-        )
+        Journal::of(record.leaves.iter().map(|(position, (_, event))| (position, event)))
     }
 
     fn of(events: impl Iterator<Item = (&'a u64, &'a Event)>) -> Journal<'a> {
@@ -105,22 +100,12 @@ impl<'a> Journal<'a> {
                 self.landings.insert(*digest, landing);
             }
             (Event::RollbackOrdered(order), _) => {
-                self.transactions
-                    .insert(order.transaction_id, order.intent_digest);
+                self.transactions.insert(order.transaction_id, order.intent_digest);
                 let undone = self.landings.get(&order.intent_digest);
-                self.allowed
-                    .extend(undone.map(|it| ((it.branch.clone(), it.old.clone()), position)));
+                self.allowed.extend(undone.map(|it| ((it.branch.clone(), it.old.clone()), position)));
             }
-            (
-                _,
-                Fact::Positive {
-                    step,
-                    intent,
-                    transaction,
-                },
-            ) => {
-                self.transactions
-                    .extend(transaction.map(|it| (it, *intent)));
+            (_, Fact::Positive { step, intent, transaction }) => {
+                self.transactions.extend(transaction.map(|it| (it, *intent)));
                 if let Some(landing) = self.landings.get_mut(intent) {
                     match step {
                         Step::Authorized => landing.authorized = Some(position),
@@ -138,13 +123,9 @@ impl<'a> Journal<'a> {
                 }
             }
             (_, Fact::Withdrawn { intent, .. }) => {
-                self.landings
-                    .entry(*intent)
-                    .and_modify(|it| it.withdrawn = Some(position));
+                self.landings.entry(*intent).and_modify(|it| it.withdrawn = Some(position));
             }
-            (_, Fact::Latched { scopes, .. }) => {
-                drop(self.latches.insert(position, scopes.clone()))
-            }
+            (_, Fact::Latched { scopes, .. }) => drop(self.latches.insert(position, scopes.clone())),
             _ => {}
         }
     }
@@ -158,9 +139,8 @@ impl<'a> Journal<'a> {
     /// The move that a claimed landing has made. If it was proposed twice, the move belongs to the later claim.
     pub(super) fn move_of<'r>(&self, record: &'r Record, landing: &Landing) -> Option<&'r Move> {
         let committed = landing.committed?;
-        let is_of_later_claim = |it: &Landing| {
-            it.new == landing.new && it.claimed.is_some() && it.committed > Some(committed)
-        };
+        let is_of_later_claim =
+            |it: &Landing| it.new == landing.new && it.claimed.is_some() && it.committed > Some(committed);
         let mut moves = record.moves.iter();
         let moved = moves.find(|it| it.branch == landing.branch && it.to == landing.new)?;
         (!self.landings.values().any(is_of_later_claim)).then_some(moved)
@@ -178,12 +158,7 @@ impl<'a> Journal<'a> {
         if is_before(landing.withdrawn) {
             return None;
         }
-        let steps = [
-            landing.authorized,
-            landing.prepared,
-            landing.committed,
-            landing.claimed,
-        ];
+        let steps = [landing.authorized, landing.prepared, landing.committed, landing.claimed];
         let gap = Gap::ALL[steps.into_iter().take_while(|it| is_before(*it)).count()];
         let moved = landing.claimed.and_then(|_| self.move_of(record, landing));
         let (latched, _) = record.leaves.get(&latch)?;

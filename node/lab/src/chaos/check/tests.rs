@@ -17,10 +17,7 @@ fn commit(number: u8) -> String {
 }
 
 fn position(events: &[Event], is_wanted: impl Fn(&Event) -> bool) -> usize {
-    events
-        .iter()
-        .position(is_wanted)
-        .expect("the history has it")
+    events.iter().position(is_wanted).expect("the history has it")
 }
 
 fn is_commit(event: &Event) -> bool {
@@ -72,19 +69,11 @@ fn record_of(events: &[Event]) -> Record {
     let mut record = Record {
         duration: end,
         freshness: 2_000,
-        leaves: numbered()
-            .map(|(at, it)| (at, (STEP_MS * at, it)))
-            .collect(),
-        journals: ["n1", "n2"]
-            .map(|it| (it.to_owned(), numbered().collect()))
-            .into(),
+        leaves: numbered().map(|(at, it)| (at, (STEP_MS * at, it))).collect(),
+        journals: ["n1", "n2"].map(|it| (it.to_owned(), numbered().collect())).into(),
         awaited: size,
         attempts: vec![attempt],
-        statuses: vec![Status {
-            node: "n1".to_owned(),
-            asked: end,
-            leaves: size,
-        }],
+        statuses: vec![Status { node: "n1".to_owned(), asked: end, leaves: size }],
         reds: vec![red],
         ..Record::default()
     };
@@ -95,10 +84,7 @@ fn record_of(events: &[Event]) -> Record {
 
 fn broken(record: &Record) -> Vec<String> {
     let promises = summary::report(record).promises.into_iter();
-    promises
-        .filter(|it| it.state == "broken")
-        .map(|it| it.name)
-        .collect()
+    promises.filter(|it| it.state == "broken").map(|it| it.name).collect()
 }
 
 fn broken_by(doctor: impl FnOnce(&mut Record)) -> Vec<String> {
@@ -116,14 +102,7 @@ fn latched_before(is_next: fn(&Event) -> bool) -> Vec<Event> {
 }
 
 fn fault(fault: Fault, ended: u64) -> Injected {
-    Injected {
-        fault,
-        description: String::new(),
-        begun: 0,
-        effective: 0,
-        ended,
-        left: ended + 60_000,
-    }
+    Injected { fault, description: String::new(), begun: 0, effective: 0, ended, left: ended + 60_000 }
 }
 
 #[test]
@@ -139,11 +118,8 @@ fn an_honest_run_holds_and_says_what_it_has_not_tested() {
 
 #[test]
 fn a_run_without_a_landing_or_a_journal_is_incomplete() {
-    let doctors: [fn(&mut Record); 3] = [
-        |it| it.attempts.clear(),
-        |it| it.journals.clear(),
-        |it| it.is_interrupted = true,
-    ];
+    let doctors: [fn(&mut Record); 3] =
+        [|it| it.attempts.clear(), |it| it.journals.clear(), |it| it.is_interrupted = true];
     for doctor in doctors {
         let mut record = record_of(&history());
         doctor(&mut record);
@@ -157,24 +133,11 @@ fn finds_every_kind_of_loss() {
         |it| it.journals.values_mut().for_each(|it| drop(it.pop_last())),
         |it| {
             let other = it.journals["n1"][&1].clone();
-            it.journals
-                .entry("n1".to_owned())
-                .or_default()
-                .insert(2, other);
+            it.journals.entry("n1".to_owned()).or_default().insert(2, other);
         },
-        |it| {
-            it.attempts[0].told = it.attempts[0]
-                .told
-                .clone()
-                .map(|(intent, at)| (intent, at - 1))
-        },
+        |it| it.attempts[0].told = it.attempts[0].told.clone().map(|(intent, at)| (intent, at - 1)),
         |it| drop(it.heads.insert(MAIN.to_owned(), (0, String::new()))),
-        |it| {
-            it.approvals.push(Acknowledged {
-                at: u64::MAX,
-                position: it.awaited,
-            })
-        },
+        |it| it.approvals.push(Acknowledged { at: u64::MAX, position: it.awaited }),
         |it| it.reds[0].number = OutboxEpoch(2),
     ];
     for (number, doctor) in doctors.into_iter().enumerate() {
@@ -184,17 +147,10 @@ fn finds_every_kind_of_loss() {
 
 #[test]
 fn finds_each_step_after_a_latch() {
-    let steps: [fn(&Event) -> bool; 4] = [
-        |it| matches!(it, Event::Authorized(_)),
-        |it| matches!(it, Event::Prepared(..)),
-        is_commit,
-        is_claim,
-    ];
+    let steps: [fn(&Event) -> bool; 4] =
+        [|it| matches!(it, Event::Authorized(_)), |it| matches!(it, Event::Prepared(..)), is_commit, is_claim];
     for step in steps {
-        assert_eq!(
-            broken(&record_of(&latched_before(step))),
-            ["nothing_after_latch"]
-        );
+        assert_eq!(broken(&record_of(&latched_before(step))), ["nothing_after_latch"]);
     }
 }
 
@@ -208,10 +164,7 @@ fn allows_a_move_after_a_latch_only_within_the_freshness_limit() {
         record
     };
     let report = summary::report(&moved_after(2_000));
-    assert_eq!(
-        (report.verdict.as_str(), report.gaps[4].hits.0),
-        ("held", 1)
-    );
+    assert_eq!((report.verdict.as_str(), report.gaps[4].hits.0), ("held", 1));
     assert_eq!(broken(&moved_after(2_001)), ["late_moves"]);
 }
 
@@ -226,12 +179,7 @@ fn finds_a_permission_that_is_used_twice() {
 
 #[test]
 fn finds_a_move_without_a_marker() {
-    let stray = Move {
-        branch: MAIN.to_owned(),
-        to: commit(9),
-        after: 0,
-        before: 1,
-    };
+    let stray = Move { branch: MAIN.to_owned(), to: commit(9), after: 0, before: 1 };
     assert_eq!(broken_by(|it| it.moves.push(stray)), ["moves_have_markers"]);
 }
 
@@ -247,21 +195,14 @@ fn finds_a_program_that_has_started_without_a_claim() {
 
 #[test]
 fn finds_a_stale_status_only_if_it_was_asked_for_later() {
-    assert_eq!(
-        broken_by(|it| it.statuses[0].leaves -= 1),
-        ["statuses_fresh"]
-    );
-    let asked_early =
-        |it: &mut Record| (it.statuses[0].asked, it.statuses[0].leaves) = (STEP_MS, 1);
+    assert_eq!(broken_by(|it| it.statuses[0].leaves -= 1), ["statuses_fresh"]);
+    let asked_early = |it: &mut Record| (it.statuses[0].asked, it.statuses[0].leaves) = (STEP_MS, 1);
     assert!(broken_by(asked_early).is_empty());
 }
 
 #[test]
 fn finds_service_that_stops_or_stays_away_or_must_not_return() {
-    let kill = |target| Fault {
-        kind: Kind::Kill,
-        target,
-    };
+    let kill = |target| Fault { kind: Kind::Kill, target };
     let with = |kind, ended| broken_by(|it| it.faults.push(fault(kind, ended)));
     assert!(with(kill(Target::Sentinel), 5).is_empty());
     assert_eq!(with(kill(Target::Follower), 5), ["service_goes_on"]);

@@ -21,17 +21,8 @@ const LABEL_WIDTH: f64 = 13.0;
 pub(super) fn draw(report: &ChaosReport) -> Markup {
     let duration = report.duration_ms.0.max(1);
     let x = |ms: Decimal| round(LEFT + (RIGHT - LEFT) * ms.0 as f64 / duration as f64);
-    let step_ms = if duration <= 180_000 {
-        15_000
-    } else {
-        60_000 * duration.div_ceil(720_000)
-    };
-    let leaders_end = report
-        .leaders
-        .iter()
-        .skip(1)
-        .map(|it| it.at_ms)
-        .chain([report.duration_ms]);
+    let step_ms = if duration <= 180_000 { 15_000 } else { 60_000 * duration.div_ceil(720_000) };
+    let leaders_end = report.leaders.iter().skip(1).map(|it| it.at_ms).chain([report.duration_ms]);
     html! {
         svg viewBox="0 0 960 256" role="img" aria-label="Faults, leaders, REDs and landings over time" {
             @for (name, top) in [("fault", FAULTS_TOP), ("leader", LEADERS_TOP), ("RED", REDS_TOP)] {

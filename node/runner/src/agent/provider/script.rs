@@ -46,17 +46,11 @@ pub(super) fn split(output: &[u8]) -> Option<Parts<'_>> {
     let mut lfs_contents = Vec::new();
     while rest.first().is_some_and(u8::is_ascii_digit) {
         let (size, after) = rest.split_at(rest.iter().position(|it| *it == b'\n')?);
-        let (content, after) = after
-            .get(1..)?
-            .split_at_checked(str::from_utf8(size).ok()?.parse().ok()?)?;
+        let (content, after) = after.get(1..)?.split_at_checked(str::from_utf8(size).ok()?.parse().ok()?)?;
         lfs_contents.push(content.to_vec());
         rest = after;
     }
-    Some(Parts {
-        reply,
-        lfs_contents,
-        patch: rest,
-    })
+    Some(Parts { reply, lfs_contents, patch: rest })
 }
 
 #[cfg(test)]
@@ -82,43 +76,25 @@ mod tests {
             .args(["-c", &format!("{PROJECT}\n{prepare}\n{SCRIPT}")])
             .current_dir(&tree)
             .envs([("HOME", home.path()), ("REDLATCH_OUTPUT", &output)])
-            .envs([
-                ("GIT_CONFIG_NOSYSTEM", "1"),
-                ("REDLATCH_ROLE", "worker"),
-                ("REDLATCH_COMMAND", command),
-            ])
+            .envs([("GIT_CONFIG_NOSYSTEM", "1"), ("REDLATCH_ROLE", "worker"), ("REDLATCH_COMMAND", command)])
             .output()
             .expect("a shell");
         assert!(ended.status.success(), "{ended:?}");
         let output = fs::read(output).expect("an output");
         let parts = split(&output).expect("its parts");
-        (
-            String::from_utf8_lossy(parts.patch).into_owned(),
-            parts.lfs_contents,
-        )
+        (String::from_utf8_lossy(parts.patch).into_owned(), parts.lfs_contents)
     }
 
     fn paths(patch: &str) -> Vec<&str> {
-        patch
-            .lines()
-            .filter_map(|it| it.strip_prefix("diff --git a/")?.split(' ').next())
-            .collect()
+        patch.lines().filter_map(|it| it.strip_prefix("diff --git a/")?.split(' ').next()).collect()
     }
 
     #[test]
     fn normalises_the_files_of_a_worker_and_leaves_the_others() {
-        let (patch, contents) = work(
-            "",
-            r"printf 'new\r\n' >new.txt; printf 'a\0b' >new.bin; mv known.bin moved.bin; git add -A",
-        );
-        assert_eq!(
-            paths(&patch),
-            ["known.bin", "moved.bin", "new.bin", "new.txt"]
-        );
-        assert!(
-            patch.ends_with("+new\n") && patch.contains("+size 3\n"),
-            "{patch}"
-        );
+        let (patch, contents) =
+            work("", r"printf 'new\r\n' >new.txt; printf 'a\0b' >new.bin; mv known.bin moved.bin; git add -A");
+        assert_eq!(paths(&patch), ["known.bin", "moved.bin", "new.bin", "new.txt"]);
+        assert!(patch.ends_with("+new\n") && patch.contains("+size 3\n"), "{patch}");
         assert_eq!(contents, [b"a\0b"]);
         assert_eq!(work("", "true"), (String::new(), Vec::new()));
     }
@@ -131,10 +107,7 @@ mod tests {
 
     #[test]
     fn keeps_the_previous_attempt_and_replaces_a_file_by_a_folder() {
-        let (patch, _) = work(
-            "echo b >earlier; git add earlier",
-            "rm file; mkdir file; echo c >file/inner",
-        );
+        let (patch, _) = work("echo b >earlier; git add earlier", "rm file; mkdir file; echo c >file/inner");
         assert_eq!(paths(&patch), ["earlier", "file", "file/inner"]);
     }
 

@@ -19,12 +19,7 @@ impl Commit<'_> {
         let folder = tempfile::tempdir_in(sandbox.folder()).expect("a folder");
         let tree = folder.path().join("tree");
         fs::create_dir_all(tree.join(".git/objects")).expect("made");
-        for (name, text) in [
-            ("lock", "v1"),
-            ("code", code),
-            (".git/HEAD", "head"),
-            (".git/objects/a", code),
-        ] {
+        for (name, text) in [("lock", "v1"), ("code", code), (".git/HEAD", "head"), (".git/objects/a", code)] {
             fs::write(tree.join(name), format!("{text}\n")).expect("written");
         }
         let key = Digest::of(setup.as_bytes());
@@ -34,34 +29,20 @@ impl Commit<'_> {
             key,
             cached_commit: sandbox.cached_commit(&key),
         };
-        Commit {
-            sandbox,
-            _folder: folder,
-            tree,
-            setup,
-        }
+        Commit { sandbox, _folder: folder, tree, setup }
     }
 
     fn task<'a>(&'a self, command: &'a str) -> Task<'a> {
-        Task {
-            tree: &self.tree,
-            command,
-            time_limit: Duration::from_secs(600),
-            cache: Cache::None,
-            artifacts: None,
-        }
+        Task { tree: &self.tree, command, time_limit: Duration::from_secs(600), cache: Cache::None, artifacts: None }
     }
 
     fn fill(&self) {
-        block_on(
-            self.sandbox
-                .fill(self.task(""), &self.setup, &Bytes(vec![1])),
-        );
+        block_on(self.sandbox.fill(self.task(""), &self.setup, &Bytes(vec![1])));
     }
 
     fn run(&self, command: &str) -> (SetupEnd, String) {
-        let (how, end) = block_on(self.sandbox.run_after(self.task(command), &self.setup))
-            .expect("the sandbox must work");
+        let (how, end) =
+            block_on(self.sandbox.run_after(self.task(command), &self.setup)).expect("the sandbox must work");
         (how, String::from_utf8_lossy(&end.log).into_owned())
     }
 }
@@ -69,31 +50,18 @@ impl Commit<'_> {
 #[test]
 fn only_the_setup_has_the_network_and_only_if_the_operator_allows_it() {
     let host = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
-    let connect = format!(
-        "bash -c ': </dev/tcp/127.0.0.1/{}'",
-        host.local_addr().expect("an address").port()
-    );
-    let (how, log) =
-        Commit::new(&sandbox(|it| it.setup_network = true).0, &connect, "").run(&connect);
-    assert!(
-        how == SetupEnd::Ran && log.contains("refused"),
-        "{how:?} {log}"
-    );
+    let connect = format!("bash -c ': </dev/tcp/127.0.0.1/{}'", host.local_addr().expect("an address").port());
+    let (how, log) = Commit::new(&sandbox(|it| it.setup_network = true).0, &connect, "").run(&connect);
+    assert!(how == SetupEnd::Ran && log.contains("refused"), "{how:?} {log}");
     let (how, log) = Commit::new(&sandbox(|_| {}).0, &connect, "").run("echo check");
-    assert!(
-        how == SetupEnd::Failed && log.contains("the setup has no network"),
-        "{how:?} {log}"
-    );
+    assert!(how == SetupEnd::Failed && log.contains("the setup has no network"), "{how:?} {log}");
 }
 
 #[test]
 fn each_run_gets_a_copy_of_the_cached_result_also_after_a_restart() {
     let (sandbox, data) = sandbox(|_| {});
     let setup = "mkdir modules && cp lock modules/a && cp lock ~/b";
-    assert_eq!(
-        Commit::new(&sandbox, setup, "candidate").run("cat modules/a"),
-        (SetupEnd::Ran, "v1\n".to_owned())
-    );
+    assert_eq!(Commit::new(&sandbox, setup, "candidate").run("cat modules/a"), (SetupEnd::Ran, "v1\n".to_owned()));
     assert_eq!(sandbox.cached_commit(&Digest::of(setup.as_bytes())), None);
     Commit::new(&sandbox, setup, "head").fill();
     Commit::new(&sandbox, setup, "candidate").run("echo spoilt | tee modules/a ~/b /installed");
@@ -102,10 +70,7 @@ fn each_run_gets_a_copy_of_the_cached_result_also_after_a_restart() {
     drop(sandbox);
     let sandbox = Bubblewrap::new(config, Isolation::Namespaces, data.path()).expect("ready");
     let mut commit = Commit::new(&sandbox, setup, "later");
-    assert_eq!(
-        commit.run("cat modules/a ~/b code"),
-        (SetupEnd::Cached, "v1\nv1\nlater\n".to_owned())
-    );
+    assert_eq!(commit.run("cat modules/a ~/b code"), (SetupEnd::Cached, "v1\nv1\nlater\n".to_owned()));
     commit.setup.cached_commit = None;
     assert_eq!(commit.run("true").0, SetupEnd::Ran);
 }
@@ -125,54 +90,24 @@ fn a_setup_that_takes_a_copy_of_the_project_leaves_only_its_downloads_in_the_cac
         );
         Commit::new(&sandbox, &setup, "old").fill();
         let end = Commit::new(&sandbox, &setup, "new").run("cat copy ~/.cache/pip/log");
-        assert_eq!(
-            end,
-            (
-                SetupEnd::Read(path.to_owned()),
-                "new\nfetched\nfetched\n".to_owned()
-            )
-        );
+        assert_eq!(end, (SetupEnd::Read(path.to_owned()), "new\nfetched\nfetched\n".to_owned()));
     }
 }
 
 #[test]
 fn the_cache_stays_within_its_limit() {
     let (sandbox, data) = sandbox(|it| it.setup_cache_bytes_max = 250_000);
-    for (name, bytes) in [
-        ("a", 100_000),
-        ("b", 100_000),
-        ("c", 100_000),
-        ("d", 300_000),
-    ] {
+    for (name, bytes) in [("a", 100_000), ("b", 100_000), ("c", 100_000), ("d", 300_000)] {
         Commit::new(&sandbox, &format!("head -c {bytes} /dev/zero >{name}"), "").fill();
     }
-    assert_eq!(
-        fs::read_dir(data.path().join("setups"))
-            .expect("a cache")
-            .count(),
-        2
-    );
+    assert_eq!(fs::read_dir(data.path().join("setups")).expect("a cache").count(), 2);
 }
 
 #[test]
 fn without_isolation_the_setup_runs_before_each_check() {
     let data = tempfile::tempdir().expect("a folder");
-    let sandbox = Bubblewrap::new(
-        SandboxConfig::default(),
-        Isolation::None("a test".into()),
-        data.path(),
-    )
-    .expect("ready");
-    assert_eq!(
-        Commit::new(&sandbox, "cp code copy; echo noise", "new")
-            .run("cat copy")
-            .1,
-        "new\n"
-    );
-    assert_eq!(
-        Commit::new(&sandbox, "echo cause; false", "")
-            .run("echo check")
-            .1,
-        "cause\n"
-    );
+    let sandbox =
+        Bubblewrap::new(SandboxConfig::default(), Isolation::None("a test".into()), data.path()).expect("ready");
+    assert_eq!(Commit::new(&sandbox, "cp code copy; echo noise", "new").run("cat copy").1, "new\n");
+    assert_eq!(Commit::new(&sandbox, "echo cause; false", "").run("echo check").1, "cause\n");
 }

@@ -18,10 +18,7 @@ pub(super) struct VerifierThreads {
 impl VerifierThreads {
     pub(super) fn this_process() -> io::Result<VerifierThreads> {
         let threads = fs::read_dir("/proc/self/task")?.count();
-        Ok(VerifierThreads {
-            pid: std::process::id(),
-            threads: threads.try_into().unwrap_or(u64::MAX),
-        })
+        Ok(VerifierThreads { pid: std::process::id(), threads: threads.try_into().unwrap_or(u64::MAX) })
     }
 
     /// Formats it as an argument for the sandbox's processes.
@@ -31,10 +28,7 @@ impl VerifierThreads {
 
     pub(super) fn parse(word: &str) -> Option<VerifierThreads> {
         let (pid, threads) = word.split_once('/')?;
-        Some(VerifierThreads {
-            pid: pid.parse().ok()?,
-            threads: threads.parse().ok()?,
-        })
+        Some(VerifierThreads { pid: pid.parse().ok()?, threads: threads.parse().ok()? })
     }
 
     /// Counts the processes and threads of `account`, including the verifier's.
@@ -81,14 +75,8 @@ mod tests {
     #[test]
     fn counts_the_verifiers_own_threads_once() {
         let verifier_threads = VerifierThreads::this_process().expect("/proc is mounted");
-        assert_eq!(
-            VerifierThreads::parse(&verifier_threads.word()),
-            Some(verifier_threads)
-        );
+        assert_eq!(VerifierThreads::parse(&verifier_threads.word()), Some(verifier_threads));
         let nobody = Uid::from_raw(u32::MAX - 1);
-        assert_eq!(
-            verifier_threads.running(nobody).ok(),
-            Some(verifier_threads.threads)
-        );
+        assert_eq!(verifier_threads.running(nobody).ok(), Some(verifier_threads.threads));
     }
 }

@@ -10,8 +10,8 @@ use std::path::Path;
 use std::process::Command;
 
 use landlock::{
-    ABI, Access, AccessFs, CompatLevel, Compatible, Ruleset, RulesetAttr, RulesetCreatedAttr,
-    RulesetError, Scope, path_beneath_rules,
+    ABI, Access, AccessFs, CompatLevel, Compatible, Ruleset, RulesetAttr, RulesetCreatedAttr, RulesetError, Scope,
+    path_beneath_rules,
 };
 use rustix::process::{Resource, Rlimit, geteuid, getuid, setrlimit};
 use rustix::thread::clear_ambient_capability_set;
@@ -20,13 +20,7 @@ use super::account::VerifierThreads;
 use super::{Fault, Limits, Plan, Protection, SYSTEM, system_calls};
 
 /// Devices without data of the machine.
-const DEVICES: [&str; 5] = [
-    "/dev/null",
-    "/dev/zero",
-    "/dev/full",
-    "/dev/random",
-    "/dev/urandom",
-];
+const DEVICES: [&str; 5] = ["/dev/null", "/dev/zero", "/dev/full", "/dev/random", "/dev/urandom"];
 /// `PATH` of the program.
 const SEARCH_PATH: &str = "/usr/local/bin:/usr/bin:/bin";
 
@@ -46,10 +40,7 @@ pub(super) fn become_program(plan: &Plan, verifier_threads: VerifierThreads) -> 
         .env("GIT_CONFIG_NOSYSTEM", "1")
         .current_dir(&plan.scratch)
         .exec();
-    Fault::Step {
-        what: "run the program",
-        source,
-    }
+    Fault::Step { what: "run the program", source }
 }
 
 /// Restricts this process, and all that it executes or starts, to the plan.
@@ -73,16 +64,12 @@ pub(super) fn confine(plan: &Plan, verifier_threads: VerifierThreads) -> Result<
 
 /// If the machine runs out of memory, the kernel kills the program before the verifier.
 fn prefer_for_oom_kill() -> io::Result<()> {
-    let mut score = OpenOptions::new()
-        .write(true)
-        .open("/proc/self/oom_score_adj")?;
+    let mut score = OpenOptions::new().write(true).open("/proc/self/oom_score_adj")?;
     score.write_all(b"1000")
 }
 
 fn limit(limits: &Limits, verifier_threads: VerifierThreads) -> Result<(), Fault> {
-    let running = verifier_threads
-        .running(getuid())
-        .map_err(Fault::step("count this user's processes"))?;
+    let running = verifier_threads.running(getuid()).map_err(Fault::step("count this user's processes"))?;
     let processes = running.saturating_add(limits.processes);
     // The soft limit sends a signal with its own name. The hard limit kills.
     lower_limit(Resource::Cpu, limits.cpu_seconds, limits.cpu_seconds + 1)?;
@@ -92,10 +79,7 @@ fn limit(limits: &Limits, verifier_threads: VerifierThreads) -> Result<(), Fault
 }
 
 fn lower_limit(resource: Resource, current: u64, maximum: u64) -> Result<(), Fault> {
-    let limit = Rlimit {
-        current: Some(current),
-        maximum: Some(maximum),
-    };
+    let limit = Rlimit { current: Some(current), maximum: Some(maximum) };
     setrlimit(resource, limit).map_err(Fault::step("set a limit"))
 }
 
@@ -106,10 +90,8 @@ fn restrict(plan: &Plan) -> Result<(), Fault> {
         false => CompatLevel::HardRequirement,
     };
     let lacks = |protection| move |_: RulesetError| Fault::Lacks(protection);
-    let failed = |error: RulesetError| Fault::Step {
-        what: "restrict files and signals",
-        source: io::Error::other(error),
-    };
+    let failed =
+        |error: RulesetError| Fault::Step { what: "restrict files and signals", source: io::Error::other(error) };
     let read = AccessFs::from_read(ABI::V3);
     let roots = SYSTEM.iter().map(Path::new);
     let roots = roots.chain(plan.read.iter().map(AsRef::as_ref));
@@ -128,10 +110,7 @@ fn restrict(plan: &Plan) -> Result<(), Fault> {
         .map_err(failed)?
         .add_rules(path_beneath_rules(DEVICES, devices))
         .map_err(failed)?
-        .add_rules(path_beneath_rules(
-            plan.write.iter().chain([&plan.scratch]),
-            AccessFs::from_all(ABI::V3),
-        ))
+        .add_rules(path_beneath_rules(plan.write.iter().chain([&plan.scratch]), AccessFs::from_all(ABI::V3)))
         .map_err(failed)?
         .restrict_self()
         .map_err(failed)?;

@@ -76,26 +76,15 @@ pub enum Protection {
 }
 
 /// Paths that every program may read and execute: the system's programs and libraries.
-pub(super) const SYSTEM: [&str; 8] = [
-    "/usr",
-    "/bin",
-    "/sbin",
-    "/lib",
-    "/lib32",
-    "/lib64",
-    "/etc/alternatives",
-    "/etc/ld.so.cache",
-];
+pub(super) const SYSTEM: [&str; 8] =
+    ["/usr", "/bin", "/sbin", "/lib", "/lib32", "/lib64", "/etc/alternatives", "/etc/ld.so.cache"];
 
 /// Why a program was not run.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Fault {
     /// A system call failed.
     #[error("cannot {what}: {source}")]
-    Step {
-        what: &'static str,
-        source: io::Error,
-    },
+    Step { what: &'static str, source: io::Error },
     /// The kernel lacks a protection.
     #[error("this kernel cannot stop a program from {}", .0.against())]
     Lacks(Protection),
@@ -124,10 +113,7 @@ impl Protection {
 
 impl Fault {
     fn step<E: Into<io::Error>>(what: &'static str) -> impl Fn(E) -> Fault {
-        move |source| Fault::Step {
-            what,
-            source: source.into(),
-        }
+        move |source| Fault::Step { what, source: source.into() }
     }
 }
 
@@ -180,8 +166,8 @@ pub(super) fn command(binary: &Path, plan: &Plan) -> io::Result<Command> {
 /// # Errors
 /// A sentence that says what is missing.
 pub(super) fn probe(binary: &Path, plan: &Plan) -> Result<(), String> {
-    let verifier_threads = VerifierThreads::this_process()
-        .map_err(|error| format!("this process cannot count its threads: {error}"))?;
+    let verifier_threads =
+        VerifierThreads::this_process().map_err(|error| format!("this process cannot count its threads: {error}"))?;
     let output = Stage::Try
         .command(binary, plan, verifier_threads)
         .stdin(Stdio::null())

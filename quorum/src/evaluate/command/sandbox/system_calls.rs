@@ -7,8 +7,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use seccompiler::{
-    BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter,
-    SeccompRule,
+    BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter, SeccompRule,
 };
 
 use super::Fault;
@@ -72,10 +71,8 @@ const X32_BIT: Option<i64> = None;
 
 /// Installs the filter for this process. If `network` is set, Internet sockets are allowed.
 pub(super) fn refuse(network: bool) -> Result<(), Fault> {
-    let failed = |error: seccompiler::Error| Fault::Step {
-        what: "restrict system calls",
-        source: io::Error::other(error),
-    };
+    let failed =
+        |error: seccompiler::Error| Fault::Step { what: "restrict system calls", source: io::Error::other(error) };
     let filter = filter(network).map_err(|error| failed(error.into()))?;
     seccompiler::apply_filter(&filter).map_err(failed)
 }
@@ -94,40 +91,20 @@ fn filter(network: bool) -> Result<BpfProgram, seccompiler::BackendError> {
     rules.insert(libc::SYS_socket, socket);
     // A socket of a datagram pair can send to any local service that has a name.
     let pairs = [libc::SOCK_DGRAM, libc::SOCK_RAW].map(of_type);
-    rules.insert(
-        libc::SYS_socketpair,
-        pairs.into_iter().collect::<Result<_, _>>()?,
-    );
+    rules.insert(libc::SYS_socketpair, pairs.into_iter().collect::<Result<_, _>>()?);
     if let Some(bit) = X32_BIT {
-        let twins: Vec<_> = rules
-            .iter()
-            .map(|(call, rule)| (call | bit, rule.clone()))
-            .collect();
+        let twins: Vec<_> = rules.iter().map(|(call, rule)| (call | bit, rule.clone())).collect();
         rules.extend(twins);
     }
     let refused = SeccompAction::Errno(libc::EPERM as u32);
-    SeccompFilter::new(
-        rules,
-        SeccompAction::Allow,
-        refused,
-        std::env::consts::ARCH.try_into()?,
-    )?
-    .try_into()
+    SeccompFilter::new(rules, SeccompAction::Allow, refused, std::env::consts::ARCH.try_into()?)?.try_into()
 }
 
 /// Matches sockets of this type, with any flags in the second argument.
 fn of_type(socket: i32) -> Result<SeccompRule, seccompiler::BackendError> {
     const TYPE: u64 = 0xf;
-    let (kind, masked) = (
-        u64::from(socket.unsigned_abs()),
-        SeccompCmpOp::MaskedEq(TYPE),
-    );
-    SeccompRule::new(vec![SeccompCondition::new(
-        1,
-        SeccompCmpArgLen::Dword,
-        masked,
-        kind,
-    )?])
+    let (kind, masked) = (u64::from(socket.unsigned_abs()), SeccompCmpOp::MaskedEq(TYPE));
+    SeccompRule::new(vec![SeccompCondition::new(1, SeccompCmpArgLen::Dword, masked, kind)?])
 }
 
 /// Matches unless the first argument is one of `allowed`.

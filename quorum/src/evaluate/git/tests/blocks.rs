@@ -12,24 +12,12 @@ async fn rejects_a_hidden_block_and_a_wrong_resolution_hash() {
     let new = world.commit(&[("a", b"1")], &[&old]);
     world.offer(&new);
     let [from, to] = [&old, &new].map(|it| hex::decode(it).expect("hex"));
-    let checks = [
-        unit_check(),
-        CheckV1 {
-            name: "audit".parse().expect("a name"),
-            ..unit_check()
-        },
-    ];
+    let checks = [unit_check(), CheckV1 { name: "audit".parse().expect("a name"), ..unit_check() }];
     let landing = land_case(&from, &to, Vec::new());
     let judge = async |path: &str, receipts: usize, lie: fn(&mut BlockScopeV1)| {
         let block = BlockV1 {
             name: "pay".parse().expect("a name"),
-            branch: landing
-                .intent()
-                .payload
-                .land()
-                .expect("a landing")
-                .resource
-                .clone(),
+            branch: landing.intent().payload.land().expect("a landing").resource.clone(),
             paths: vec![Text::lossy(path)],
             checks: checks[1..].to_vec(),
             boundary_version: 1,
@@ -53,38 +41,19 @@ async fn rejects_a_hidden_block_and_a_wrong_resolution_hash() {
         });
         let mut case = changed_case(&from, &to, evidence.collect(), |intent, _| {
             if scope.is_touched {
-                intent.blocks = vec![BlockReceiptV1 {
-                    scope,
-                    checks: Vec::new(),
-                }];
+                intent.blocks = vec![BlockReceiptV1 { scope, checks: Vec::new() }];
             }
         });
-        case.checks = checks
-            .clone()
-            .map(|it| (it, BTreeSet::from([key(7).public_key()])))
-            .into();
+        case.checks = checks.clone().map(|it| (it, BTreeSet::from([key(7).public_key()]))).into();
         case.blocks = vec![block];
-        let config = EvidenceConfig {
-            constitution_runners: true,
-            ..EvidenceConfig::default()
-        };
-        let evaluator = config
-            .evaluator(&world.quarantine(), super::scope().organism_id)
-            .expect("valid");
-        evaluator
-            .evaluate(&case)
-            .await
-            .expect("looked")
-            .against
-            .join("; ")
+        let config = EvidenceConfig { constitution_runners: true, ..EvidenceConfig::default() };
+        let evaluator = config.evaluator(&world.quarantine(), super::scope().organism_id).expect("valid");
+        evaluator.evaluate(&case).await.expect("looked").against.join("; ")
     };
     assert_eq!(judge("pay", 2, |_| {}).await, "");
     assert_eq!(judge("elsewhere", 1, |_| {}).await, "");
     let hidden = judge("pay", 1, |it| it.is_touched = false).await;
-    assert!(
-        hidden.contains("files of block pay") && hidden.contains("audit has no passed"),
-        "{hidden}"
-    );
+    assert!(hidden.contains("files of block pay") && hidden.contains("audit has no passed"), "{hidden}");
     // The runner has signed the hash of no files, but the block has the file `a`.
     assert!(judge("a", 1, |_| {}).await.contains("resolution hashes"));
 }

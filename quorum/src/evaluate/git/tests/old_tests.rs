@@ -9,20 +9,14 @@ use super::*;
 async fn rejects_what_a_runner_hides_about_the_old_tests() {
     let (world, path) = (World::new(), "test_a.py");
     let old = world.commit(&[(path, b"def test_a(): f()\n")], &[]);
-    let (grown, changed) = (
-        b"def test_a(): f()\ndef test_b(): g()\n",
-        b"def test_a(): pass\n",
-    );
+    let (grown, changed) = (b"def test_a(): f()\ndef test_b(): g()\n", b"def test_a(): pass\n");
     let judge = async |text: &[u8], may_change: bool, lie: fn(&mut Option<Box<OldTestsV1>>)| {
         let (new, mut check) = (world.commit(&[(path, text)], &[&old]), unit_check());
         world.offer(&new);
-        (check.terms.test_paths, check.terms.old_tests_may_change) =
-            (vec![Text::lossy("test_*")], may_change);
+        (check.terms.test_paths, check.terms.old_tests_may_change) = (vec![Text::lossy("test_*")], may_change);
         let [from, to] = [&old, &new].map(|it| hex::decode(it).expect("hex"));
         let mut signed = Some(Box::new(OldTestsV1 {
-            paths_digest: check
-                .changed_tests(&[path.to_owned()])
-                .expect("a test path"),
+            paths_digest: check.changed_tests(&[path.to_owned()]).expect("a test path"),
             log_digest_optional: Some(Digest::ZERO),
             failure_optional: None,
             change_optional: None,
@@ -40,43 +34,20 @@ async fn rejects_what_a_runner_hides_about_the_old_tests() {
         attach(&world, &file);
         let mut case = changed_case(&from, &to, vec![Digest::of(&file)], |intent, _| {
             let weakened = signed.filter(|it| it.are_weakened());
-            intent
-                .weakened_checks
-                .extend(weakened.map(|it| (check.name.clone(), *it)));
+            intent.weakened_checks.extend(weakened.map(|it| (check.name.clone(), *it)));
         });
         case.checks = vec![(check, BTreeSet::from([key(7).public_key()]))];
-        let config = EvidenceConfig {
-            constitution_runners: true,
-            ..EvidenceConfig::default()
-        };
-        let evaluator = config
-            .evaluator(&world.quarantine(), scope().organism_id)
-            .expect("valid");
-        evaluator
-            .evaluate(&case)
-            .await
-            .expect("looked")
-            .against
-            .join("; ")
+        let config = EvidenceConfig { constitution_runners: true, ..EvidenceConfig::default() };
+        let evaluator = config.evaluator(&world.quarantine(), scope().organism_id).expect("valid");
+        evaluator.evaluate(&case).await.expect("looked").against.join("; ")
     };
     assert_eq!(judge(grown, false, |_| {}).await, "");
     assert_eq!(judge(changed, true, |_| {}).await, "");
-    let declared = judge(changed, false, |it| {
-        it.as_mut().expect("signed").change_optional = Some(TestFinding::lossy("a"))
-    });
+    let declared =
+        judge(changed, false, |it| it.as_mut().expect("signed").change_optional = Some(TestFinding::lossy("a")));
     assert_eq!(declared.await, "");
-    assert!(
-        judge(changed, false, |_| {})
-            .await
-            .ends_with("test_a.py changes test_a of line 1")
-    );
-    assert!(
-        judge(grown, false, |it| *it = None)
-            .await
-            .contains("other changed test paths")
-    );
-    let unrun = judge(changed, true, |it| {
-        it.as_mut().expect("signed").log_digest_optional = None
-    });
+    assert!(judge(changed, false, |_| {}).await.ends_with("test_a.py changes test_a of line 1"));
+    assert!(judge(grown, false, |it| *it = None).await.contains("other changed test paths"));
+    let unrun = judge(changed, true, |it| it.as_mut().expect("signed").log_digest_optional = None);
     assert!(unrun.await.ends_with("the base's tests have not run"));
 }

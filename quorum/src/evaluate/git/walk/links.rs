@@ -34,17 +34,9 @@ pub(in crate::evaluate::git) async fn targets(
     paths: &BTreeMap<String, PathState>,
 ) -> Result<BTreeMap<String, Target>, GitFault> {
     let (root, _) = commit(objects, new).await?;
-    let mut tree = Tree {
-        objects,
-        root,
-        folders: BTreeMap::new(),
-        bytes: 0,
-    };
+    let mut tree = Tree { objects, root, folders: BTreeMap::new(), bytes: 0 };
     let mut targets = BTreeMap::new();
-    for (path, _) in paths
-        .iter()
-        .filter(|(_, state)| **state == PathState::Symlink)
-    {
+    for (path, _) in paths.iter().filter(|(_, state)| **state == PathState::Symlink) {
         targets.insert(path.clone(), tree.follow(path).await?);
     }
     Ok(targets)
@@ -143,11 +135,7 @@ impl Tree<'_> {
 }
 
 fn join(folder: &str, name: &str) -> String {
-    let slash = if folder.is_empty() || name.is_empty() {
-        ""
-    } else {
-        "/"
-    };
+    let slash = if folder.is_empty() || name.is_empty() { "" } else { "/" };
     format!("{folder}{slash}{name}")
 }
 

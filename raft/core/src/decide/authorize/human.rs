@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use redlatch_types::event::{Accepted, Basis, Event};
 use redlatch_types::limits::{CHALLENGE_TTL_MS, CHALLENGES_PER_INTENT_MAX};
 use redlatch_types::records::{
-    ActionPayload, ChallengeRequestV1, CommonBindingSet, HumanApprovalV1, HumanDecisionV1,
-    HumanKeyV1, OwnerChallengeV1, RedScope, SovereignActionIntentV1, Text,
+    ActionPayload, ChallengeRequestV1, CommonBindingSet, HumanApprovalV1, HumanDecisionV1, HumanKeyV1,
+    OwnerChallengeV1, RedScope, SovereignActionIntentV1, Text,
 };
 use redlatch_types::{Bytes, ChallengeId, Digest, IntentDigest, Refusal, SubjectId};
 
@@ -32,20 +32,14 @@ use crate::webauthn;
 /// person. From [`APPROVAL_LEVEL`] on, the answer to a person with an open challenge is that one.
 ///
 /// [`APPROVAL_LEVEL`]: crate::registry::APPROVAL_LEVEL
-pub(in crate::decide) fn open_challenge(
-    state: &Authority,
-    command: &ClientCommand<ChallengeRequestV1>,
-) -> Decision {
+pub(in crate::decide) fn open_challenge(state: &Authority, command: &ClientCommand<ChallengeRequestV1>) -> Decision {
     let subject = match check_client(state, command)? {
         ClientCheck::Repeat(accepted) => return Ok((Vec::new(), accepted)),
         ClientCheck::New(subject) => subject,
     };
     let governance = governance(state)?;
     let request = &command.payload;
-    let live = state
-        .intents
-        .get(&request.intent_digest)
-        .ok_or(Refusal::UnknownIntent)?;
+    let live = state.intents.get(&request.intent_digest).ok_or(Refusal::UnknownIntent)?;
     if live.stage != IntentStage::Frozen {
         return Err(Refusal::AlreadySpent);
     }
@@ -54,14 +48,13 @@ pub(in crate::decide) fn open_challenge(
     }
     let approver = &request.approver_subject_id;
     check_approver(governance, &live.intent, approver)?;
-    usable_keys(governance, &live.intent, approver)
-        .next()
-        .ok_or(Refusal::ApproverExcluded)?;
+    usable_keys(governance, &live.intent, approver).next().ok_or(Refusal::ApproverExcluded)?;
     let asks_for_itself = subject.person() == approver;
     require(asks_for_itself, Refusal::Unauthorized, Bug::AnybodyAsks)?;
-    let open = state.challenges.values().filter(|it| {
-        it.binding.intent_digest == request.intent_digest && it.approver_subject_id == *approver
-    });
+    let open = state
+        .challenges
+        .values()
+        .filter(|it| it.binding.intent_digest == request.intent_digest && it.approver_subject_id == *approver);
     let has_room = open.clone().count() < CHALLENGES_PER_INTENT_MAX;
     let latest = open.max_by_key(|it| it.expires_at);
     let challenge = match latest.filter(|it| state.records_approvals() && is_fresh(state, it)) {
@@ -76,11 +69,7 @@ pub(in crate::decide) fn open_challenge(
         None => return Err(Refusal::LimitExceeded),
     };
     let id = challenge.id();
-    let event = Event::ChallengeIssued(
-        id,
-        Box::new(challenge),
-        origination(command, &subject.subject_id),
-    );
+    let event = Event::ChallengeIssued(id, Box::new(challenge), origination(command, &subject.subject_id));
     Ok((vec![event], Accepted::ChallengeIssued(id)))
 }
 
@@ -101,11 +90,7 @@ fn recent_requests(state: &Authority, client: &SubjectId, challenge: ChallengeId
     outcomes.filter(|(_, it)| it.accepted == issued).count()
 }
 
-fn compose(
-    state: &Authority,
-    intent: &SovereignActionIntentV1,
-    request: &ChallengeRequestV1,
-) -> OwnerChallengeV1 {
+fn compose(state: &Authority, intent: &SovereignActionIntentV1, request: &ChallengeRequestV1) -> OwnerChallengeV1 {
     let now = state.clock.state_time;
     OwnerChallengeV1 {
         binding: CommonBindingSet::of(intent, request.intent_digest),
@@ -137,10 +122,7 @@ pub(super) fn check_approver(
         .enrolled(approver)
         .filter(|subject| can_hold_keys(subject, governance.feature_level))
         .ok_or(Refusal::ApproverExcluded)?;
-    let concerned = governance
-        .subjects
-        .values()
-        .any(|s| s.person() == approver && intent.involves(&s.subject_id));
+    let concerned = governance.subjects.values().any(|s| s.person() == approver && intent.involves(&s.subject_id));
     let excluded = concerned || intent.involves(approver);
     require(!excluded, Refusal::ApproverExcluded, Bug::ProposerApproves)
 }
@@ -159,10 +141,7 @@ fn usable_keys<'a>(
 }
 
 /// The persons who could approve the intent, if no stop named them.
-fn able_persons<'a>(
-    governance: &'a Governance,
-    intent: &SovereignActionIntentV1,
-) -> BTreeSet<&'a SubjectId> {
+fn able_persons<'a>(governance: &'a Governance, intent: &SovereignActionIntentV1) -> BTreeSet<&'a SubjectId> {
     let keys = governance.human_keys.values().map(|enrolled| &enrolled.key);
     keys.filter(|key| may_approve(governance, intent, key))
         .map(|key| &key.subject_id)
@@ -178,9 +157,7 @@ pub(super) fn can_be_approved(
     decliners: &BTreeSet<&SubjectId>,
 ) -> bool {
     let able = able_persons(governance, intent);
-    let left = able
-        .difference(decliners)
-        .filter(|it| fence(state, Act::Consent(it, Some(intent))).is_ok());
+    let left = able.difference(decliners).filter(|it| fence(state, Act::Consent(it, Some(intent))).is_ok());
     left.count() as u64 >= approvals_required(governance, intent)
 }
 
@@ -188,17 +165,12 @@ pub(super) fn can_be_approved(
 /// stop all others for good. The reset must free all of them, or that person could return alone. A person who declines
 /// still counts as able, so a decline never hands the decision to the stopped persons.
 pub(crate) fn needs_stopped_persons(state: &Authority, intent: &SovereignActionIntentV1) -> bool {
-    let (ActionPayload::ResetFrozen(reset), Some(governance)) =
-        (&intent.payload, &state.governance)
-    else {
+    let (ActionPayload::ResetFrozen(reset), Some(governance)) = (&intent.payload, &state.governance) else {
         return false;
     };
     let stops_of = |person: &SubjectId| {
         let scope = RedScope::Subject(person.clone());
-        state
-            .grounds
-            .values()
-            .filter(move |it| it.scopes.contains(&scope))
+        state.grounds.values().filter(move |it| it.scopes.contains(&scope))
     };
     let able = able_persons(governance, intent);
     let unstopped = able.iter().filter(|it| stops_of(it).next().is_none());
@@ -208,11 +180,7 @@ pub(crate) fn needs_stopped_persons(state: &Authority, intent: &SovereignActionI
 }
 
 /// Whether the key is live, may decide this action, and is of a kind that is allowed.
-pub(super) fn may_approve(
-    governance: &Governance,
-    intent: &SovereignActionIntentV1,
-    key: &HumanKeyV1,
-) -> bool {
+pub(super) fn may_approve(governance: &Governance, intent: &SovereignActionIntentV1, key: &HumanKeyV1) -> bool {
     intent.classes().all(|it| key.scopes.contains(&it)) && is_usable_key(governance, key)
 }
 
@@ -220,10 +188,7 @@ pub(super) fn may_approve(
 pub(crate) fn is_usable_key(governance: &Governance, key: &HumanKeyV1) -> bool {
     key.revoked_at_optional.is_none()
         && governance.constitution.relying_party_of(key).is_some()
-        && governance
-            .kernel
-            .human_attestation_classes
-            .contains(&key.attestation_class)
+        && governance.kernel.human_attestation_classes.contains(&key.attestation_class)
 }
 
 /// Decides the intent if enough persons approved. Each person counts once.
@@ -272,10 +237,7 @@ fn check_submitted<'a>(
     live: &Intent,
     submitted: &'a HumanAuthorization,
 ) -> Result<Vec<Approval<'a>>, Refusal> {
-    let ascend = submitted
-        .approvals
-        .windows(2)
-        .all(|w| w[0].record().challenge_id < w[1].record().challenge_id);
+    let ascend = submitted.approvals.windows(2).all(|w| w[0].record().challenge_id < w[1].record().challenge_id);
     if !ascend {
         return Err(Refusal::NotCanonical);
     }
@@ -304,10 +266,7 @@ fn approvals_required(governance: &Governance, intent: &SovereignActionIntentV1)
 ///
 /// # Errors
 /// The [`Refusal`] that a decision with this approval would get.
-pub fn check_approval(
-    state: &Authority,
-    approval: &SignedApproval,
-) -> Result<(IntentDigest, SubjectId), Refusal> {
+pub fn check_approval(state: &Authority, approval: &SignedApproval) -> Result<(IntentDigest, SubjectId), Refusal> {
     check_answer(state, approval, None)
 }
 
@@ -319,10 +278,7 @@ pub(super) fn check_answer(
     decline_reason: Option<&Text>,
 ) -> Result<(IntentDigest, SubjectId), Refusal> {
     let governance = governance(state)?;
-    let challenge = state
-        .challenges
-        .get(&assertion.record().challenge_id)
-        .ok_or(Refusal::UnknownChallenge)?;
+    let challenge = state.challenges.get(&assertion.record().challenge_id).ok_or(Refusal::UnknownChallenge)?;
     let digest = challenge.binding.intent_digest;
     let live = state.intents.get(&digest).ok_or(Refusal::UnknownIntent)?;
     if live.stage != IntentStage::Frozen {
@@ -343,26 +299,15 @@ fn check(
     decline_reason: Option<&Text>,
 ) -> Result<SubjectId, Refusal> {
     let record = assertion.record();
-    let challenge = state
-        .challenges
-        .get(&record.challenge_id)
-        .ok_or(Refusal::UnknownChallenge)?;
+    let challenge = state.challenges.get(&record.challenge_id).ok_or(Refusal::UnknownChallenge)?;
     if state.clock.state_time >= challenge.expires_at {
         return Err(Refusal::Expired);
     }
     let is_for_this_intent = challenge.binding == CommonBindingSet::of(&live.intent, digest);
-    require(
-        is_for_this_intent,
-        Refusal::CandidateMismatch,
-        Bug::ApprovalServesAnyIntent,
-    )?;
-    let enrolled = governance
-        .human_keys
-        .get(&record.key_id)
-        .ok_or(Refusal::BadAssertion)?;
+    require(is_for_this_intent, Refusal::CandidateMismatch, Bug::ApprovalServesAnyIntent)?;
+    let enrolled = governance.human_keys.get(&record.key_id).ok_or(Refusal::BadAssertion)?;
     let person = &challenge.approver_subject_id;
-    let is_own_key =
-        enrolled.key.subject_id == *person && enrolled.key.public_key == record.public_key;
+    let is_own_key = enrolled.key.subject_id == *person && enrolled.key.public_key == record.public_key;
     require(is_own_key, Refusal::BadAssertion, Bug::KeyOfAnybody)?;
     check_approver(governance, &live.intent, person)?;
     if !may_approve(governance, &live.intent, &enrolled.key) {
@@ -376,11 +321,7 @@ fn check(
 }
 
 /// What the authenticator must sign to approve, or to decline for this reason.
-pub(super) fn to_sign(
-    governance: &Governance,
-    challenge: &OwnerChallengeV1,
-    decline_reason: Option<&Text>,
-) -> Digest {
+pub(super) fn to_sign(governance: &Governance, challenge: &OwnerChallengeV1, decline_reason: Option<&Text>) -> Digest {
     let approval = webauthn::challenge(
         &governance.scope(),
         &challenge.nonce,
@@ -389,9 +330,7 @@ pub(super) fn to_sign(
         &challenge.approver_subject_id,
     );
     match decline_reason {
-        Some(reason) if !Bug::ApprovalDeclines.planted() => {
-            webauthn::decline_challenge(&approval, reason)
-        }
+        Some(reason) if !Bug::ApprovalDeclines.planted() => webauthn::decline_challenge(&approval, reason),
         _ => approval,
     }
 }

@@ -27,8 +27,8 @@ pub(super) use recorded::{record_approval, record_decline};
 use redlatch_types::event::{Accepted, Authorized, Basis, Event};
 use redlatch_types::limits::{CAPABILITY_TTL_MS, VERDICT_TTL_MS_MAX};
 use redlatch_types::records::{
-    AuthorityDecisionV1, AuthorityVariant, AutonomyCapabilityV1, CommonBindingSet,
-    RatificationLabel, SentinelVerdictV1, SovereignActionIntentV1, Verdict,
+    AuthorityDecisionV1, AuthorityVariant, AutonomyCapabilityV1, CommonBindingSet, RatificationLabel,
+    SentinelVerdictV1, SovereignActionIntentV1, Verdict,
 };
 use redlatch_types::{Canonical, Digest, IntentDigest, Refusal, Signed};
 
@@ -56,22 +56,9 @@ pub(super) fn by_quorum(state: &Authority, submitted: &Authorization) -> Decisio
     if let Some(repeat) = first_outcome(live, |permit| permit == submitted.decision.digest()) {
         return repeat;
     }
-    check_common(
-        state,
-        governance,
-        live,
-        AuthorityVariant::AgentQuorum,
-        digest,
-        green,
-    )?;
+    check_common(state, governance, live, AuthorityVariant::AgentQuorum, digest, green)?;
     let variant_decision = quorum::decide(governance, live, submitted)?;
-    Ok(issue_capability(
-        state,
-        &live.intent,
-        digest,
-        green,
-        variant_decision,
-    ))
+    Ok(issue_capability(state, &live.intent, digest, green, variant_decision))
 }
 
 /// Decides an intent by persons and issues its capability.
@@ -83,22 +70,9 @@ pub(super) fn by_humans(state: &Authority, submitted: &HumanAuthorization) -> De
     if let Some(repeat) = first_outcome_by_verdict(live, green) {
         return repeat;
     }
-    check_common(
-        state,
-        governance,
-        live,
-        AuthorityVariant::Human,
-        digest,
-        green,
-    )?;
+    check_common(state, governance, live, AuthorityVariant::Human, digest, green)?;
     let variant_decision = human::decide(state, governance, live, submitted)?;
-    Ok(issue_capability(
-        state,
-        &live.intent,
-        digest,
-        green,
-        variant_decision,
-    ))
+    Ok(issue_capability(state, &live.intent, digest, green, variant_decision))
 }
 
 /// Decides an intent by the constitution's clauses and issues its capability.
@@ -109,22 +83,9 @@ pub(super) fn by_policy(state: &Authority, submitted: &PolicyAuthorization) -> D
     if let Some(repeat) = first_outcome_by_verdict(live, green) {
         return repeat;
     }
-    check_common(
-        state,
-        governance,
-        live,
-        AuthorityVariant::Policy,
-        digest,
-        green,
-    )?;
+    check_common(state, governance, live, AuthorityVariant::Policy, digest, green)?;
     let variant_decision = policy::decide(state, governance, live, submitted)?;
-    Ok(issue_capability(
-        state,
-        &live.intent,
-        digest,
-        green,
-        variant_decision,
-    ))
+    Ok(issue_capability(state, &live.intent, digest, green, variant_decision))
 }
 
 fn live<'a>(state: &'a Authority, digest: &IntentDigest) -> Result<&'a Intent, Refusal> {
@@ -136,16 +97,11 @@ fn first_outcome(live: &Intent, is_same_decision: impl Fn(Digest) -> bool) -> Op
     match &live.stage {
         IntentStage::Frozen => None,
         IntentStage::Authorized(permit) if is_same_decision(permit.decision.decision_digest) => {
-            Some(Ok((
-                Vec::new(),
-                Accepted::Authorized(permit.capability.id()),
-            )))
+            Some(Ok((Vec::new(), Accepted::Authorized(permit.capability.id()))))
         }
         // M1-I33: one intent has at most one positive decision.
         IntentStage::Authorized(_) if Bug::DecidedTwice.planted() => None,
-        IntentStage::Authorized(_) | IntentStage::InTransaction(_) => {
-            Some(Err(Refusal::AlreadySpent))
-        }
+        IntentStage::Authorized(_) | IntentStage::InTransaction(_) => Some(Err(Refusal::AlreadySpent)),
     }
 }
 
@@ -200,8 +156,7 @@ fn check_green(
         && verdict.intent_core_ref == digest
         && verdict.intent_canonicalization_version == intent.intent_canonicalization_version
         && verdict.sentinel_identity_key_binary_policy_digest == sentinel.pin_digest()
-        && verdict.metric_evidence_rollback_digest
-            == intent.metric_evidence_rollout_rollback_digest
+        && verdict.metric_evidence_rollback_digest == intent.metric_evidence_rollout_rollback_digest
         && verdict.risk_scope_digest == intent.risk_scope_digest
         && verdict.candidate_digest_optional == intent.candidate_digest_optional
         && verdict.constitution_epoch == governance.constitution.constitution_epoch
@@ -210,12 +165,7 @@ fn check_green(
     if !is_valid_green {
         return Err(Refusal::SentinelRequired);
     }
-    check_lifetime(
-        state,
-        verdict.issued_at,
-        verdict.expires_at,
-        VERDICT_TTL_MS_MAX,
-    )
+    check_lifetime(state, verdict.issued_at, verdict.expires_at, VERDICT_TTL_MS_MAX)
 }
 
 fn issue_capability(
@@ -231,9 +181,7 @@ fn issue_capability(
     let verdict_expires_at = green.record().expires_at;
     let expires_at = (now + CAPABILITY_TTL_MS).min(intent.expires_at);
     let grant = state.governance.as_ref().zip(intent.applicable_grant_id);
-    let budget = grant
-        .and_then(|(governance, id)| governance.grants.get(&id))
-        .map(|stored| stored.grant.budget);
+    let budget = grant.and_then(|(governance, id)| governance.grants.get(&id)).map(|stored| stored.grant.budget);
     let decision = AuthorityDecisionV1 {
         binding: binding.clone(),
         authority_kind: variant,
@@ -273,9 +221,7 @@ fn capability_of(
     AutonomyCapabilityV1 {
         binding: decision.binding.clone(),
         authority_decision_digest: decision_digest,
-        decision_policy_digest: Digest::of(
-            &(decision_digest, intent.quorum_policy_digest).to_canonical(),
-        ),
+        decision_policy_digest: Digest::of(&(decision_digest, intent.quorum_policy_digest).to_canonical()),
         effective_tier: intent.tier,
         promotion_target_subject_id_optional: intent.promotion_target_subject_id_optional.clone(),
         audience: intent.audience.clone(),

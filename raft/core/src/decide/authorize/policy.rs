@@ -36,10 +36,7 @@ pub(super) fn decide(
         // The journal has not seen the receipt before, so only the runner's clock tells its age.
         let runner = governance.subject_by_key(receipt.key());
         let since = runner.and_then(|it| state.trusted_since.get(&it.subject_id));
-        ensure(
-            since.is_none_or(|it| receipt.record().generated_at_clock > *it),
-            Refusal::Expired,
-        )?;
+        ensure(since.is_none_or(|it| receipt.record().generated_at_clock > *it), Refusal::Expired)?;
     }
     for clause in &matched {
         check_clause(clause, &submitted.receipts)?;
@@ -57,11 +54,7 @@ pub(super) fn decide(
         metric_evidence_rollout_rollback_digest: intent.metric_evidence_rollout_rollback_digest,
         expires_at: submitted.green.record().expires_at,
     };
-    let receipt_envelopes = submitted
-        .receipts
-        .iter()
-        .map(|r| r.envelope().clone())
-        .collect();
+    let receipt_envelopes = submitted.receipts.iter().map(|r| r.envelope().clone()).collect();
     Ok(VariantDecision {
         decision_digest: decision.digest(),
         basis: Basis::Policy(Box::new(decision), receipt_envelopes),
@@ -75,9 +68,7 @@ fn check_receipts(
     intent: &SovereignActionIntentV1,
     receipts: &[Signed<GateReceiptV1>],
 ) -> Result<(), Refusal> {
-    let candidate = intent
-        .candidate_digest_optional
-        .ok_or(Refusal::CandidateMismatch)?;
+    let candidate = intent.candidate_digest_optional.ok_or(Refusal::CandidateMismatch)?;
     let digests: BTreeSet<Digest> = receipts.iter().map(evidence_digest).collect();
     let frozen: BTreeSet<Digest> = intent.evidence.iter().copied().collect();
     if digests.len() != receipts.len() || !digests.is_subset(&frozen) {
@@ -85,10 +76,7 @@ fn check_receipts(
     }
     for receipt in receipts {
         check_scope(governance, receipt.scope())?;
-        receipt
-            .record()
-            .check(&candidate)
-            .map_err(|_| Refusal::CandidateMismatch)?;
+        receipt.record().check(&candidate).map_err(|_| Refusal::CandidateMismatch)?;
     }
     Ok(())
 }
@@ -98,23 +86,11 @@ fn evidence_digest(receipt: &Signed<GateReceiptV1>) -> Digest {
 }
 
 /// Checks that each gate that the clause requires has passed, on one of the clause's runners.
-fn check_clause(
-    clause: &PolicyClauseV1,
-    receipts: &[Signed<GateReceiptV1>],
-) -> Result<(), Refusal> {
+fn check_clause(clause: &PolicyClauseV1, receipts: &[Signed<GateReceiptV1>]) -> Result<(), Refusal> {
     // An empty list allows nothing (M1-I8).
     if clause.required_gates.is_empty() || clause.runners.is_empty() {
         return Err(Refusal::InsufficientQuorum);
     }
-    let passed = |gate: &Name| {
-        receipts
-            .iter()
-            .any(|r| r.record().gate_id == *gate && clause.runners.contains(r.key()))
-    };
-    clause
-        .required_gates
-        .iter()
-        .all(passed)
-        .then_some(())
-        .ok_or(Refusal::InsufficientQuorum)
+    let passed = |gate: &Name| receipts.iter().any(|r| r.record().gate_id == *gate && clause.runners.contains(r.key()));
+    clause.required_gates.iter().all(passed).then_some(()).ok_or(Refusal::InsufficientQuorum)
 }

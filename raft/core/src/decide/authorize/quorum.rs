@@ -11,12 +11,10 @@ use std::collections::BTreeSet;
 use redlatch_types::event::{Basis, QuorumBasis};
 use redlatch_types::limits::GROUP_SIGNERS;
 use redlatch_types::records::{
-    AgentQuorumDecisionV1, CommonBindingSet, CountedVote, SealLine, SealSheetV1,
-    SovereignActionIntentV1, VoteV1, VoteVerdict,
+    AgentQuorumDecisionV1, CommonBindingSet, CountedVote, SealLine, SealSheetV1, SovereignActionIntentV1, VoteV1,
+    VoteVerdict,
 };
-use redlatch_types::{
-    Canonical, Digest, Envelope, IntentDigest, Refusal, Signed, SubjectId, VerifierId,
-};
+use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, Refusal, Signed, SubjectId, VerifierId};
 
 use super::VariantDecision;
 use crate::admit::Authorization;
@@ -48,9 +46,7 @@ pub(super) fn decide(
 
 /// All votes, dissents included, so that no dissent is missing from the record (M1-L11).
 fn recorded_votes(votes: &[Signed<VoteV1>]) -> Vec<Envelope> {
-    let is_recorded = |v: &&Signed<VoteV1>| {
-        v.record().verdict == VoteVerdict::Approve || !Bug::DissentHidden.planted()
-    };
+    let is_recorded = |v: &&Signed<VoteV1>| v.record().verdict == VoteVerdict::Approve || !Bug::DissentHidden.planted();
     let votes = votes.iter().filter(is_recorded);
     votes.map(|v| v.envelope().clone()).collect()
 }
@@ -78,11 +74,7 @@ fn count_votes(
     if !is_valid_sheet(governance, digest, sheet) {
         return Err(Refusal::InsufficientQuorum);
     }
-    let key_epoch = governance
-        .quorum_key
-        .as_ref()
-        .map(|k| k.epoch)
-        .ok_or(Refusal::StaleRoster)?;
+    let key_epoch = governance.quorum_key.as_ref().map(|k| k.epoch).ok_or(Refusal::StaleRoster)?;
     let mut voters = BTreeSet::new();
     let mut counted = Vec::new();
     for vote in &submitted.votes {
@@ -91,19 +83,13 @@ fn count_votes(
         if record.intent_digest != digest {
             return Err(Refusal::InsufficientQuorum);
         }
-        if record.roster_epoch != governance.roster.roster_epoch
-            || record.quorum_key_epoch != key_epoch
-        {
+        if record.roster_epoch != governance.roster.roster_epoch || record.quorum_key_epoch != key_epoch {
             return Err(Refusal::StaleRoster);
         }
         // Only votes of this one sheet count, each exactly as it was sealed. So no verifier
         // can vote after seeing another vote.
         let sealed = sheet.seal_of(&record.verifier_id) == Some(&vote.digest());
-        require(
-            sealed,
-            Refusal::InsufficientQuorum,
-            Bug::VotesOutsideTheSheet,
-        )?;
+        require(sealed, Refusal::InsufficientQuorum, Bug::VotesOutsideTheSheet)?;
         // M1-I12: proposer, executor and promotion target do not vote.
         let voter: SubjectId = SubjectId(record.verifier_id.0.clone());
         if intent.involves(&voter) {
@@ -141,22 +127,13 @@ fn check_floors(governance: &Governance, counted: &[CountedVote]) -> Result<(), 
     let spec = &governance.constitution.independence_spec;
     let kernel = &governance.kernel;
     let threshold = spec.quorum_threshold.max(kernel.minimum_quorum_threshold);
-    let domains = spec
-        .minimum_failure_domains
-        .max(kernel.minimum_failure_domains);
-    let approvals: Vec<_> = counted
-        .iter()
-        .filter(|v| v.verdict == VoteVerdict::Approve)
-        .collect();
+    let domains = spec.minimum_failure_domains.max(kernel.minimum_failure_domains);
+    let approvals: Vec<_> = counted.iter().filter(|v| v.verdict == VoteVerdict::Approve).collect();
     let enough = approvals.len() as u64 >= threshold;
     require(enough, Refusal::InsufficientQuorum, Bug::ThresholdUnchecked)?;
     let distinct: BTreeSet<_> = approvals.iter().map(|v| &v.failure_domain).collect();
     let independent = distinct.len() as u64 >= domains;
-    require(
-        independent,
-        Refusal::InsufficientIndependence,
-        Bug::DomainsUnchecked,
-    )
+    require(independent, Refusal::InsufficientIndependence, Bug::DomainsUnchecked)
 }
 
 /// Refuses a decision unless its three signers approved. An Ed25519 signature does not show who
@@ -168,11 +145,7 @@ fn check_signers(signers: &[VerifierId], counted: &[CountedVote]) -> Result<(), 
     };
     let three = signers.len() == GROUP_SIGNERS && signers.windows(2).all(|it| it[0] < it[1]);
     let all_approved = three && signers.iter().all(approved);
-    require(
-        all_approved,
-        Refusal::InsufficientQuorum,
-        Bug::ThresholdUnchecked,
-    )
+    require(all_approved, Refusal::InsufficientQuorum, Bug::ThresholdUnchecked)
 }
 
 /// Builds the decision record that follows from these votes and this state.
@@ -185,18 +158,11 @@ fn rebuild(
 ) -> Result<AgentQuorumDecisionV1, Refusal> {
     let spec = &governance.constitution.independence_spec;
     let key = governance.quorum_key.as_ref().ok_or(Refusal::StaleRoster)?;
-    let executor = intent
-        .executor_subject_id_optional
-        .clone()
-        .ok_or(Refusal::Unauthorized)?;
+    let executor = intent.executor_subject_id_optional.clone().ok_or(Refusal::Unauthorized)?;
     Ok(AgentQuorumDecisionV1 {
         binding: CommonBindingSet::of(intent, digest),
         executor_subject_id: executor,
-        four_verifier_principals: spec
-            .four_voting_verifier_principals
-            .iter()
-            .map(|s| s.verifier_id.clone())
-            .collect(),
+        four_verifier_principals: spec.four_voting_verifier_principals.iter().map(|s| s.verifier_id.clone()).collect(),
         unopened_seals: submitted.sheet.unopened(&counted),
         signed_votes_dissents: counted,
         sentinel_verdict_digest: submitted.green.digest(),
@@ -206,9 +172,7 @@ fn rebuild(
         quorum_policy_digest: governance.quorum_policy_digest(),
         independence_spec_digest: spec.digest(),
         applicable_grant_id: intent.applicable_grant_id.ok_or(Refusal::Unauthorized)?,
-        applicable_grant_digest: intent
-            .applicable_grant_digest
-            .ok_or(Refusal::Unauthorized)?,
+        applicable_grant_digest: intent.applicable_grant_digest.ok_or(Refusal::Unauthorized)?,
         seal_sheet_digest: submitted.sheet.digest(),
         roster_epoch: governance.roster.roster_epoch,
         quorum_key_epoch: key.epoch,
@@ -227,7 +191,5 @@ fn check_signature(
     let same = submitted.digest() == Digest::of(&expected.to_canonical());
     require(same, Refusal::CandidateMismatch, Bug::DecisionBelieved)?;
     let key = governance.quorum_key.as_ref().ok_or(Refusal::StaleRoster)?;
-    (submitted.key() == &key.group_key)
-        .then_some(())
-        .ok_or(Refusal::InsufficientQuorum)
+    (submitted.key() == &key.group_key).then_some(()).ok_or(Refusal::InsufficientQuorum)
 }

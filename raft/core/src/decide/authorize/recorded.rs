@@ -43,15 +43,8 @@ pub(in crate::decide) fn record_decline(state: &Authority, decline: &SignedDecli
         return Ok((Vec::new(), accepted));
     };
     let goes_on = enough_remain(state, intent, &person)?;
-    let record = HumanDeclineV1 {
-        assertion: assertion.record().clone(),
-        reason: reason.clone(),
-    };
-    let mut events = vec![Event::DeclineRecorded(
-        intent,
-        person.clone(),
-        Box::new(record),
-    )];
+    let record = HumanDeclineV1 { assertion: assertion.record().clone(), reason: reason.clone() };
+    let mut events = vec![Event::DeclineRecorded(intent, person.clone(), Box::new(record))];
     if !goes_on && !Bug::DeclinedIntentGoesOn.planted() {
         events.push(Event::Declined(intent, person, reason.clone()));
     }
@@ -59,20 +52,11 @@ pub(in crate::decide) fn record_decline(state: &Authority, decline: &SignedDecli
 }
 
 /// Whether enough persons could still approve the intent after this person has declined it.
-fn enough_remain(
-    state: &Authority,
-    intent: IntentDigest,
-    person: &SubjectId,
-) -> Result<bool, Refusal> {
+fn enough_remain(state: &Authority, intent: IntentDigest, person: &SubjectId) -> Result<bool, Refusal> {
     let live = state.intents.get(&intent).ok_or(Refusal::UnknownIntent)?;
     let earlier = state.declines_of(intent).map(|(person, _)| person);
     let decliners = earlier.chain([person]).collect();
-    Ok(can_be_approved(
-        state,
-        governance(state)?,
-        &live.intent,
-        &decliners,
-    ))
+    Ok(can_be_approved(state, governance(state)?, &live.intent, &decliners))
 }
 
 /// Checks an answer. Returns its intent and the person, or no person if the journal has recorded
@@ -88,12 +72,9 @@ fn check_new(
     }
     let record = assertion.record();
     if let Some((intent, recorded)) = recorded_answer(state, governance, record) {
-        let is_repeat =
-            recorded.assertion == *record && recorded.decline_reason.as_ref() == decline_reason;
+        let is_repeat = recorded.assertion == *record && recorded.decline_reason.as_ref() == decline_reason;
         // A challenge counts once.
-        return is_repeat
-            .then_some((intent, None))
-            .ok_or(Refusal::AlreadySpent);
+        return is_repeat.then_some((intent, None)).ok_or(Refusal::AlreadySpent);
     }
     let (intent, person) = check_answer(state, assertion, decline_reason)?;
     if !has_room(state, intent, &person, decline_reason.is_some()) {
@@ -105,9 +86,8 @@ fn check_new(
 /// Whether the journal can record one more approval, or one more decline. Each has a limit of its
 /// own, so declines never keep out an approval. A person can always take back an approval.
 fn has_room(state: &Authority, intent: IntentDigest, person: &SubjectId, declines: bool) -> bool {
-    let same_answers = state
-        .answers_of(intent)
-        .filter(|(it, answer)| **it != *person && answer.decline_reason.is_some() == declines);
+    let same_answers =
+        state.answers_of(intent).filter(|(it, answer)| **it != *person && answer.decline_reason.is_some() == declines);
     let takes_back = declines && state.approvals_of(intent).any(|(it, _)| it == person);
     takes_back || same_answers.count() < APPROVALS_PER_INTENT_MAX
 }
@@ -146,12 +126,7 @@ pub(super) fn approvals<'a>(
 }
 
 /// Whether the person and the key may still approve the intent.
-fn still_counts(
-    governance: &Governance,
-    live: &Intent,
-    person: &SubjectId,
-    approval: &HumanApprovalV1,
-) -> bool {
+fn still_counts(governance: &Governance, live: &Intent, person: &SubjectId, approval: &HumanApprovalV1) -> bool {
     let enrolled = governance.human_keys.get(&approval.key_id);
     check_approver(governance, &live.intent, person).is_ok()
         && enrolled.is_some_and(|it| may_approve(governance, &live.intent, &it.key))

@@ -4,8 +4,8 @@
 //! They confirm scope and acceptance, and decide nothing else.
 
 use redlatch_types::records::{
-    ActionClass, BranchKind, MissionAnswerV1, MissionBasis, MissionChange, MissionDecision,
-    MissionDisposition, ProofMethod, StepPhase, Text,
+    ActionClass, BranchKind, MissionAnswerV1, MissionBasis, MissionChange, MissionDecision, MissionDisposition,
+    ProofMethod, StepPhase, Text,
 };
 use redlatch_types::{Refusal, SubjectId};
 
@@ -24,21 +24,13 @@ pub(crate) fn answer(state: &Authority, answer: &SignedMissionAnswer) -> Decisio
     let question = live.mission.question(&record.decision);
     let question = question.ok_or(Refusal::WrongState)?;
     let is_same = question == record.question;
-    require(
-        is_same,
-        Refusal::CandidateMismatch,
-        Bug::AnyQuestionAnswered,
-    )?;
+    require(is_same, Refusal::CandidateMismatch, Bug::AnyQuestionAnswered)?;
     let change = decide(&live, person, record)?;
     let basis = MissionBasis::Answer(Box::new(record.clone()));
     Ok(recorded(record.mission, record.head, change, basis))
 }
 
-fn decide(
-    live: &LiveMission<'_>,
-    person: &SubjectId,
-    answer: &MissionAnswerV1,
-) -> Result<MissionChange, Refusal> {
+fn decide(live: &LiveMission<'_>, person: &SubjectId, answer: &MissionAnswerV1) -> Result<MissionChange, Refusal> {
     match &answer.decision {
         MissionDecision::Confirm => confirm(live, person),
         MissionDecision::Approve => {
@@ -68,27 +60,18 @@ pub(super) fn is_founder(live: &LiveMission<'_>, person: &SubjectId) -> bool {
     let mut keys = live.governance.human_keys.values().map(|it| &it.key);
     is_enrolled
         && keys.any(|key| {
-            key.subject_id == *person
-                && key.scopes.contains(&ActionClass::Land)
-                && is_usable_key(live.governance, key)
+            key.subject_id == *person && key.scopes.contains(&ActionClass::Land) && is_usable_key(live.governance, key)
         })
 }
 
 fn check_founder(live: &LiveMission<'_>, person: &SubjectId) -> Result<(), Refusal> {
-    require(
-        is_founder(live, person),
-        Refusal::ApproverExcluded,
-        Bug::ContactDecides,
-    )
+    require(is_founder(live, person), Refusal::ApproverExcluded, Bug::ContactDecides)
 }
 
 /// Refuses persons who are neither founders nor contacts of the mission.
 fn check_confirmer(live: &LiveMission<'_>, person: &SubjectId) -> Result<(), Refusal> {
     let is_contact = live.mission.scope.contacts.contains(person);
-    ensure(
-        is_contact || is_founder(live, person),
-        Refusal::ApproverExcluded,
-    )
+    ensure(is_contact || is_founder(live, person), Refusal::ApproverExcluded)
 }
 
 fn check_reason(reason: &Text) -> Result<(), Refusal> {
@@ -110,8 +93,7 @@ fn confirm(live: &LiveMission<'_>, person: &SubjectId) -> Result<MissionChange, 
     let is_ready = readiness.is_some_and(|it| now < it.expires_at);
     ensure(is_ready, Refusal::Expired)?;
     let confirms = |it: &SubjectId| it == person || mission.confirmed_by.contains(it);
-    let has_founder =
-        is_founder(live, person) || mission.confirmed_by.iter().any(|it| is_founder(live, it));
+    let has_founder = is_founder(live, person) || mission.confirmed_by.iter().any(|it| is_founder(live, it));
     let is_complete = has_founder && contacts.iter().all(confirms);
     Ok(MissionChange::Confirmed(person.clone(), is_complete))
 }
@@ -149,18 +131,13 @@ fn unblock(live: &LiveMission<'_>, branch: u64) -> Result<MissionChange, Refusal
 }
 
 /// Closes a mission as failed, cancelled or superseded, also over an open branch (KSP-G6).
-fn close_without_success(
-    live: &LiveMission<'_>,
-    disposition: MissionDisposition,
-) -> Result<MissionChange, Refusal> {
+fn close_without_success(live: &LiveMission<'_>, disposition: MissionDisposition) -> Result<MissionChange, Refusal> {
     let missions = live.state.missions.iter();
     let mut others = missions.flat_map(|it| it.live.values());
     let is_possible = match disposition {
         MissionDisposition::Complete => false,
         MissionDisposition::Failed | MissionDisposition::Cancelled => true,
-        MissionDisposition::Superseded => {
-            others.any(|it| it.scope.supersedes_optional == Some(live.number))
-        }
+        MissionDisposition::Superseded => others.any(|it| it.scope.supersedes_optional == Some(live.number)),
     };
     ensure(is_possible, Refusal::WrongState)?;
     close::closed(live, disposition, &[])

@@ -2,9 +2,7 @@
 //! active.
 
 use redlatch_types::limits::{MISSION_BRANCHES_MAX, MISSION_NESTED_BRANCHES_MAX};
-use redlatch_types::records::{
-    BranchKind, BranchV1, MissionChange, OpenBranchV1, ProofMethod, StepPhase,
-};
+use redlatch_types::records::{BranchKind, BranchV1, MissionChange, OpenBranchV1, ProofMethod, StepPhase};
 use redlatch_types::{Digest, Refusal};
 
 use super::{LiveMission, ensure, runs};
@@ -49,10 +47,7 @@ fn check(live: &LiveMission<'_>, branch: &BranchV1) -> Result<(), Refusal> {
     let is_complete = contract.check(&live.mission.scope.places).is_ok();
     ensure(is_complete, Refusal::Incomplete)?;
     let asks_a_person = match branch.kind {
-        BranchKind::Consent
-        | BranchKind::Spending
-        | BranchKind::Judgement
-        | BranchKind::CarryForward => true,
+        BranchKind::Consent | BranchKind::Spending | BranchKind::Judgement | BranchKind::CarryForward => true,
         BranchKind::Issue | BranchKind::ToolGap | BranchKind::Delegation => false,
         BranchKind::Undone | BranchKind::Stalled => return Err(Refusal::Unauthorized),
     };

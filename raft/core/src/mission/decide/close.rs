@@ -14,21 +14,14 @@ use crate::mission::Missions;
 use crate::planted::Bug;
 
 /// Completes a mission if all its steps are proven, the reset included, and no branch is open.
-pub(super) fn complete(
-    live: &LiveMission<'_>,
-    carry_forward: &[LongText],
-) -> Result<MissionChange, Refusal> {
+pub(super) fn complete(live: &LiveMission<'_>, carry_forward: &[LongText]) -> Result<MissionChange, Refusal> {
     let mission = live.mission;
     ensure(live.has_slot(), Refusal::WrongState)?;
     let is_free = mission.branches.is_empty();
     require(is_free, Refusal::MissionBlocked, Bug::ClosesOverBranches)?;
     let is_proven = mission.current_step().is_none() && mission.stale_step().is_none();
     require(is_proven, Refusal::NotProven, Bug::ClosesUnproven)?;
-    require(
-        mission.work.uncleaned.is_empty(),
-        Refusal::NotProven,
-        Bug::ClosesUncleaned,
-    )?;
+    require(mission.work.uncleaned.is_empty(), Refusal::NotProven, Bug::ClosesUncleaned)?;
     check_may_step(live.state, live.number, &mission.agent)?;
     closed(live, MissionDisposition::Complete, carry_forward)
 }
@@ -72,10 +65,7 @@ pub(super) fn closed(
 
 /// The mission's intents that can still end without an effect. Refuses to close while the outcome
 /// of an effect or of a rollback is open, and to succeed over a failed rollback.
-fn intents_to_end(
-    live: &LiveMission<'_>,
-    disposition: MissionDisposition,
-) -> Result<Vec<IntentDigest>, Refusal> {
+fn intents_to_end(live: &LiveMission<'_>, disposition: MissionDisposition) -> Result<Vec<IntentDigest>, Refusal> {
     // An intent from before the feature level of missions can have the same name.
     if !live.has_slot() {
         return Ok(Vec::new());
@@ -87,9 +77,9 @@ fn intents_to_end(
     let prevents_end = rollbacks.any(|it| {
         let has_ended = match disposition {
             MissionDisposition::Complete => it.is_done(),
-            MissionDisposition::Failed
-            | MissionDisposition::Cancelled
-            | MissionDisposition::Superseded => it.has_outcome(),
+            MissionDisposition::Failed | MissionDisposition::Cancelled | MissionDisposition::Superseded => {
+                it.has_outcome()
+            }
         };
         let intent = state.intents.get(&it.order.intent_digest);
         !has_ended && intent.is_some_and(|it| is_own(&it.intent))

@@ -2,8 +2,7 @@
 
 use redlatch_types::limits::{MISSION_DRAFTS_PER_SUBJECT_MAX, MISSIONS_LIVE_MAX};
 use redlatch_types::records::{
-    BriefV1, ClientIdentityV1, ContractV1, MissionChange, MissionCommandV1, MissionScopeV1,
-    ReadinessV1,
+    BriefV1, ClientIdentityV1, ContractV1, MissionChange, MissionCommandV1, MissionScopeV1, ReadinessV1,
 };
 use redlatch_types::{Canonical, Digest, MissionNumber, Refusal, SubjectId};
 
@@ -31,17 +30,10 @@ pub(super) fn draft(
     ensure(has_room, Refusal::LimitExceeded)?;
     check_worker(governance, &brief.agent)?;
     if let Some(manifest) = brief.manifest() {
-        check_release_terms(
-            governance,
-            &manifest.terms,
-            [&proposer.subject_id, &brief.agent],
-        )?;
+        check_release_terms(governance, &manifest.terms, [&proposer.subject_id, &brief.agent])?;
         state.check_landed(manifest).map_err(|it| it.refusal())?;
     }
-    brief
-        .steps
-        .iter()
-        .try_for_each(|it| runs::check_terms(governance, &it.terms))?;
+    brief.steps.iter().try_for_each(|it| runs::check_terms(governance, &it.terms))?;
     // The mission could otherwise never start.
     let mut contacts = brief.contacts.iter();
     let can_confirm = contacts.all(|it| governance.enrolled(it).is_some());
@@ -63,19 +55,14 @@ pub(super) fn draft(
 /// How many missions of this proposer persons have not confirmed. So one agent alone cannot take
 /// all places.
 fn drafts_of(missions: &Missions, proposer: &SubjectId) -> usize {
-    let is_draft =
-        |number: &MissionNumber| missions.slot != Some(*number) && !missions.queue.contains(number);
+    let is_draft = |number: &MissionNumber| missions.slot != Some(*number) && !missions.queue.contains(number);
     let own = missions.live.iter();
-    own.filter(|(number, it)| it.proposer == *proposer && is_draft(number))
-        .count()
+    own.filter(|(number, it)| it.proposer == *proposer && is_draft(number)).count()
 }
 
 /// Stores a readiness record. Persons must confirm the mission after it, so a new record takes the
 /// mission out of the queue.
-pub(super) fn ready(
-    live: &LiveMission<'_>,
-    readiness: &ReadinessV1,
-) -> Result<MissionChange, Refusal> {
+pub(super) fn ready(live: &LiveMission<'_>, readiness: &ReadinessV1) -> Result<MissionChange, Refusal> {
     ensure(!live.has_slot(), Refusal::WrongState)?;
     let now = live.state.clock.state_time;
     readiness.check().map_err(|_| Refusal::Incomplete)?;

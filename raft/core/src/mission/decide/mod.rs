@@ -19,9 +19,8 @@ pub(crate) use proof::verify;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::{CHECK_LEVEL, MISSION_BYTES_MAX, MISSION_EVENTS_MAX, MISSION_LEVEL};
 use redlatch_types::records::{
-    ActionPayload, ActorKind, BranchKind, ClientIdentityV1, FrozenContractV1, MissionActV1,
-    MissionBasis, MissionChange, MissionCommandV1, MissionEventV1, ProposalV1,
-    SovereignActionIntentV1,
+    ActionPayload, ActorKind, BranchKind, ClientIdentityV1, FrozenContractV1, MissionActV1, MissionBasis,
+    MissionChange, MissionCommandV1, MissionEventV1, ProposalV1, SovereignActionIntentV1,
 };
 use redlatch_types::{Canonical, Digest, MissionNumber, Name, Refusal, SubjectId};
 
@@ -52,17 +51,8 @@ impl<'a> LiveMission<'a> {
     fn at(state: &'a Authority, number: MissionNumber, head: u64) -> Result<Self, Refusal> {
         let governance = state.governance.as_ref().ok_or(Refusal::NoGenesis)?;
         let mission = state.mission(number).ok_or(Refusal::UnknownMission)?;
-        require(
-            mission.head == head,
-            Refusal::StaleHead,
-            Bug::MissionHeadIgnored,
-        )?;
-        Ok(LiveMission {
-            state,
-            governance,
-            number,
-            mission,
-        })
+        require(mission.head == head, Refusal::StaleHead, Bug::MissionHeadIgnored)?;
+        Ok(LiveMission { state, governance, number, mission })
     }
 
     fn has_slot(&self) -> bool {
@@ -77,16 +67,10 @@ impl<'a> LiveMission<'a> {
     /// The current position and its contract. Refuses a mission that has nothing to prove, and a
     /// position that is proven, stalled or waits for its panel. Before the mission opens, it proves only its readiness.
     fn current(&self) -> Result<(&'a Position, &'a FrozenContractV1), Refusal> {
-        let is_stalled = self
-            .mission
-            .current_progress()
-            .is_some_and(|it| it.stall.is_some());
+        let is_stalled = self.mission.current_progress().is_some_and(|it| it.stall.is_some());
         let position = self.mission.path.last().filter(|_| !is_stalled);
-        let position =
-            position.filter(|it| it.proof.is_none() && self.mission.awaited_panel().is_none());
-        position
-            .zip(self.mission.current_contract())
-            .ok_or(Refusal::WrongState)
+        let position = position.filter(|it| it.proof.is_none() && self.mission.awaited_panel().is_none());
+        position.zip(self.mission.current_contract()).ok_or(Refusal::WrongState)
     }
 
     /// Refuses a repository, host or exporter that the scope does not list (KSP-G12).
@@ -100,10 +84,7 @@ impl<'a> LiveMission<'a> {
     /// of one person count as one.
     fn check_not_claimant(&self, position: &Position, verifier: &SubjectId) -> Result<(), Refusal> {
         let claimant = position.claim.as_ref().map(|it| &it.by);
-        let agents = claimant
-            .into_iter()
-            .chain([&self.mission.agent])
-            .chain(&self.mission.work.principal);
+        let agents = claimant.into_iter().chain([&self.mission.agent]).chain(&self.mission.work.principal);
         let mut workers = agents.chain(self.mission.workers());
         let works = workers.any(|it| self.person_of(it) == verifier);
         require(!works, Refusal::SelfAuthorization, Bug::ClaimantVerifies)
@@ -172,17 +153,12 @@ fn live_for<'a>(
         || match &request.act {
             MissionActV1::Assign(_) => {
                 subject.actor_kind == ActorKind::Operator
-                    || (subject.actor_kind == ActorKind::Human
-                        && answers::is_founder(&live, subject.person()))
+                    || (subject.actor_kind == ActorKind::Human && answers::is_founder(&live, subject.person()))
             }
             MissionActV1::Cancel => live.mission.proposer == subject.subject_id,
             MissionActV1::Note(_) | MissionActV1::GiveUp(_) => is_principal,
             MissionActV1::Branch(branch) => {
-                is_principal
-                    && matches!(
-                        branch.kind,
-                        BranchKind::Delegation | BranchKind::CarryForward
-                    )
+                is_principal && matches!(branch.kind, BranchKind::Delegation | BranchKind::CarryForward)
             }
             MissionActV1::New(..)
             | MissionActV1::Ready(..)
@@ -195,29 +171,16 @@ fn live_for<'a>(
             | MissionActV1::Record(..) => false,
         };
     require(may_act, Refusal::Unauthorized, Bug::MissionOfAnybody)?;
-    let ends = matches!(
-        request.act,
-        MissionActV1::Complete(_) | MissionActV1::Cancel | MissionActV1::GiveUp(_)
-    );
+    let ends = matches!(request.act, MissionActV1::Complete(_) | MissionActV1::Cancel | MissionActV1::GiveUp(_));
     let has_room = ends || live.mission.head < MISSION_EVENTS_MAX;
     ensure(has_room, Refusal::LimitExceeded)?;
     Ok(live)
 }
 
 /// The event that records a command, and its reply.
-fn recorded(
-    mission: MissionNumber,
-    head: u64,
-    change: MissionChange,
-    basis: MissionBasis,
-) -> (Vec<Event>, Accepted) {
+fn recorded(mission: MissionNumber, head: u64, change: MissionChange, basis: MissionBasis) -> (Vec<Event>, Accepted) {
     let head = head + 1;
-    let event = MissionEventV1 {
-        mission,
-        head,
-        change,
-        basis,
-    };
+    let event = MissionEventV1 { mission, head, change, basis };
     let events = vec![Event::Mission(Box::new(event))];
     (events, Accepted::Mission(mission, head))
 }
@@ -236,21 +199,14 @@ fn spend(live: &LiveMission<'_>, amount: u64) -> Result<MissionChange, Refusal> 
 
 /// Gives the work to another agent. The position stays. An agent that a RED stops cannot pass the
 /// work on, because the RED would then no longer stop the mission.
-fn assign(
-    live: &LiveMission<'_>,
-    agent: &SubjectId,
-    caller: &ClientIdentityV1,
-) -> Result<MissionChange, Refusal> {
+fn assign(live: &LiveMission<'_>, agent: &SubjectId, caller: &ClientIdentityV1) -> Result<MissionChange, Refusal> {
     if live.mission.agent == caller.subject_id {
         check_no_red(live)?;
     }
     check_worker(live.governance, agent)?;
     // A worker must not release the mission from its principal, and only confirmed workers make a landing.
     let is_by_worker = live.mission.is_unattended() && live.mission.agent == caller.subject_id;
-    let is_confirmed = live
-        .mission
-        .current_work()
-        .is_none_or(|it| it.workers.contains(agent));
+    let is_confirmed = live.mission.current_work().is_none_or(|it| it.workers.contains(agent));
     ensure(is_confirmed && !is_by_worker, Refusal::Unauthorized)?;
     ensure(live.mission.agent != *agent, Refusal::WrongState)?;
     Ok(MissionChange::Assigned(agent.clone()))
@@ -262,24 +218,14 @@ fn check_no_red(live: &LiveMission<'_>) -> Result<(), Refusal> {
 }
 
 /// Refuses if a RED or a freeze stops the mission, this subject, or the agent for which the mission's workers act.
-pub(super) fn check_no_red_on(
-    state: &Authority,
-    number: MissionNumber,
-    subject: &SubjectId,
-) -> Result<(), Refusal> {
-    let principal = state
-        .mission(number)
-        .and_then(|it| it.work.principal.as_ref());
+pub(super) fn check_no_red_on(state: &Authority, number: MissionNumber, subject: &SubjectId) -> Result<(), Refusal> {
+    let principal = state.mission(number).and_then(|it| it.work.principal.as_ref());
     let mut subjects = [subject].into_iter().chain(principal);
     subjects.try_for_each(|it| fence(state, Act::Mission(number, it)))
 }
 
 /// Refuses a landing if a RED stops a mission of its proposer that lands on this ref.
-fn check_missions_of(
-    state: &Authority,
-    proposer: &SubjectId,
-    payload: &ActionPayload,
-) -> Result<(), Refusal> {
+fn check_missions_of(state: &Authority, proposer: &SubjectId, payload: &ActionPayload) -> Result<(), Refusal> {
     let (Some(land), Some(missions)) = (payload.land(), &state.missions) else {
         return Ok(());
     };
@@ -301,20 +247,13 @@ fn check_missions_of(
 /// Refuses a subject that cannot do a mission's work. Gates and runners report about it.
 fn check_worker(governance: &Governance, subject: &SubjectId) -> Result<(), Refusal> {
     let identity = governance.enrolled(subject).ok_or(Refusal::Unauthorized)?;
-    ensure(
-        identity.actor_kind != ActorKind::Brain,
-        Refusal::Unauthorized,
-    )?;
+    ensure(identity.actor_kind != ActorKind::Brain, Refusal::Unauthorized)?;
     let reports = matches!(identity.actor_kind, ActorKind::Gate | ActorKind::Runner);
     ensure(!reports, Refusal::SelfAuthorization)
 }
 
 /// Refuses a step of a mission that a RED, a freeze or an unproven stop path stops.
-pub(super) fn check_not_stopped(
-    state: &Authority,
-    number: MissionNumber,
-    agent: &SubjectId,
-) -> Result<(), Refusal> {
+pub(super) fn check_not_stopped(state: &Authority, number: MissionNumber, agent: &SubjectId) -> Result<(), Refusal> {
     if !Bug::MissionIgnoresRed.planted() {
         check_no_red_on(state, number, agent)?;
     }
@@ -323,11 +262,7 @@ pub(super) fn check_not_stopped(
 
 /// Refuses a step that must not happen now. A mission makes one step per entry, so that a RED can
 /// come before the next one.
-pub(super) fn check_may_step(
-    state: &Authority,
-    number: MissionNumber,
-    agent: &SubjectId,
-) -> Result<(), Refusal> {
+pub(super) fn check_may_step(state: &Authority, number: MissionNumber, agent: &SubjectId) -> Result<(), Refusal> {
     check_not_stopped(state, number, agent)?;
     one_step_per_entry(state, &step_key(number))
 }
@@ -335,8 +270,8 @@ pub(super) fn check_may_step(
 /// Refuses every effect on money. Neither a grant nor a person's decision lifts this (KSP-G14).
 pub(crate) fn check_money(governance: &Governance, payload: &ActionPayload) -> Result<(), Refusal> {
     let resource = payload.resource();
-    let moves_money = governance.feature_level >= MISSION_LEVEL
-        && resource.realm().split('/').next() == Some(MONEY_REALM);
+    let moves_money =
+        governance.feature_level >= MISSION_LEVEL && resource.realm().split('/').next() == Some(MONEY_REALM);
     require(!moves_money, Refusal::NotSupported, Bug::MoneyMoves)
 }
 
@@ -358,8 +293,7 @@ pub(crate) fn check_proposal(
             runs::check_no_worker(state, &caller.subject_id, land)?;
         }
         let mut reserved = governance.constitution.mission_refs.iter();
-        let needs_mission =
-            proposal.payload.land().is_some() && reserved.any(|it| resource.covered_by(it));
+        let needs_mission = proposal.payload.land().is_some() && reserved.any(|it| resource.covered_by(it));
         return ensure(!needs_mission, Refusal::UnknownMission);
     };
     let number = id.number().ok_or(Refusal::UnknownMission)?;
@@ -385,10 +319,7 @@ pub(crate) fn check_proposal(
 
 /// Refuses a landing whose step or branch is no longer the mission's current position. The agent
 /// can propose it again once the work is back there.
-pub(crate) fn check_intent_step(
-    state: &Authority,
-    intent: &SovereignActionIntentV1,
-) -> Result<(), Refusal> {
+pub(crate) fn check_intent_step(state: &Authority, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
     check_missions_of(state, &intent.caller_subject_id, &intent.payload)?;
     // A mission that is not open has no intents. One from before the feature level of missions can
     // have the same name.
@@ -398,12 +329,7 @@ pub(crate) fn check_intent_step(
     let Some((_, mission)) = open.filter(|_| land.is_some() || is_promotion) else {
         return Ok(());
     };
-    let is_current = mission
-        .path
-        .last()
-        .is_none_or(|it| it.landing == Some(intent.digest()));
+    let is_current = mission.path.last().is_none_or(|it| it.landing == Some(intent.digest()));
     ensure(is_current, Refusal::StaleScope)?;
-    land.map_or(Ok(()), |land| {
-        runs::check_landing(mission, land, &intent.waived_checks)
-    })
+    land.map_or(Ok(()), |land| runs::check_landing(mission, land, &intent.waived_checks))
 }

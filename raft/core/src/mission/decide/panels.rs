@@ -9,19 +9,10 @@ use crate::decide::require;
 use crate::mission::{Panel, PanelStage};
 use crate::planted::Bug;
 
-fn open_panel<'a>(
-    live: &LiveMission<'a>,
-    id: &Digest,
-) -> Result<(&'a PanelTermsV1, &'a Panel), Refusal> {
-    let panel = live
-        .mission
-        .current_progress()
-        .and_then(|it| it.panel.as_ref());
+fn open_panel<'a>(live: &LiveMission<'a>, id: &Digest) -> Result<(&'a PanelTermsV1, &'a Panel), Refusal> {
+    let panel = live.mission.current_progress().and_then(|it| it.panel.as_ref());
     let panel = panel.filter(|it| it.id == *id && it.epoch == live.governance.organism_epoch);
-    live.mission
-        .awaited_panel()
-        .zip(panel)
-        .ok_or(Refusal::StaleScope)
+    live.mission.awaited_panel().zip(panel).ok_or(Refusal::StaleScope)
 }
 
 pub(super) fn seal(
@@ -46,16 +37,9 @@ pub(super) fn reveal(
 ) -> Result<RunChange, Refusal> {
     let (_, panel) = open_panel(live, id)?;
     let seal = panel.seals.get(member).ok_or(Refusal::Unauthorized)?;
-    require(
-        panel.stage == PanelStage::Revealing,
-        Refusal::WrongState,
-        Bug::PanelRevealsEarly,
-    )?;
+    require(panel.stage == PanelStage::Revealing, Refusal::WrongState, Bug::PanelRevealsEarly)?;
     ensure(!panel.answers.contains_key(member), Refusal::WrongState)?;
-    ensure(
-        answer.seal(id, member, salt) == *seal,
-        Refusal::CandidateMismatch,
-    )?;
+    ensure(answer.seal(id, member, salt) == *seal, Refusal::CandidateMismatch)?;
     Ok(RunChange::Revealed(member.clone()))
 }
 
@@ -70,10 +54,7 @@ pub(super) fn choose(
     ensure(panel.stage == PanelStage::Choosing, Refusal::WrongState)?;
     check_no_red_on(live.state, live.number, chair)?;
     check_summary(answer)?;
-    let has_reason = answer
-        .findings
-        .iter()
-        .any(|it| !it.as_str().trim().is_empty());
+    let has_reason = answer.findings.iter().any(|it| !it.as_str().trim().is_empty());
     ensure(has_reason, Refusal::Incomplete)?;
     Ok(RunChange::Chosen(answer.verdict))
 }

@@ -3,8 +3,8 @@
 use redlatch_types::limits::CHECK_RECEIPT_BYTES_MAX;
 use redlatch_types::limits::MISSION_EVENTS_MAX;
 use redlatch_types::records::{
-    ActorKind, ClaimV1, ContractV1, GateReceiptV1, MissionBasis, MissionChange, NoEvidence,
-    ProofMethod, ReadbackV1, RunnerEvidence,
+    ActorKind, ClaimV1, ContractV1, GateReceiptV1, MissionBasis, MissionChange, NoEvidence, ProofMethod, ReadbackV1,
+    RunnerEvidence,
 };
 use redlatch_types::{Digest, Refusal, Signed};
 
@@ -39,19 +39,13 @@ pub(crate) fn verify(state: &Authority, reading: &MissionReading) -> Decision {
     let runner = runner.ok_or(Refusal::Unauthorized)?;
     let claim = position.claim.as_ref().ok_or(Refusal::NotProven)?;
     live.check_not_claimant(position, runner.person())?;
-    let is_permitted =
-        runner.actor_kind == ActorKind::Runner && contract.verifiers.contains(&runner.subject_id);
+    let is_permitted = runner.actor_kind == ActorKind::Runner && contract.verifiers.contains(&runner.subject_id);
     require(is_permitted, Refusal::Unauthorized, Bug::AnybodyVerifies)?;
     let is_new = !live.mission.proofs.contains(&Some(statement.digest()));
     require(is_new, Refusal::AlreadySpent, Bug::EvidenceCountsTwice)?;
     let change = match statement {
-        RunnerStatement::Receipt(receipt)
-            if matches!(record.evidence, RunnerEvidence::Failure(_)) =>
-        {
-            ensure(
-                position.failure != Some(statement.digest()),
-                Refusal::AlreadySpent,
-            )?;
+        RunnerStatement::Receipt(receipt) if matches!(record.evidence, RunnerEvidence::Failure(_)) => {
+            ensure(position.failure != Some(statement.digest()), Refusal::AlreadySpent)?;
             check_failure(&live, &claim.value, receipt)?;
             MissionChange::Failed(statement.digest())
         }
@@ -76,21 +70,14 @@ fn check_receipt(
     claimed: &Digest,
     receipt: &GateReceiptV1,
 ) -> Result<(), Refusal> {
-    let is_same_command =
-        contract.method == ProofMethod::Command && receipt.command == contract.target;
+    let is_same_command = contract.method == ProofMethod::Command && receipt.command == contract.target;
     ensure(is_same_command, Refusal::StaleScope)?;
     let reference = live.mission.receipt_reference(live.number);
     let is_for_this_attempt = reference.is_some_and(|it| receipt.evidence_refs.contains(&it));
-    require(
-        is_for_this_attempt,
-        Refusal::StaleScope,
-        Bug::AnyReceiptProves,
-    )?;
+    require(is_for_this_attempt, Refusal::StaleScope, Bug::AnyReceiptProves)?;
     receipt.check(claimed).map_err(|reason| match reason {
         NoEvidence::OtherCandidate => Refusal::CandidateMismatch,
-        NoEvidence::Failed | NoEvidence::NothingChecked | NoEvidence::Contradiction => {
-            Refusal::NotProven
-        }
+        NoEvidence::Failed | NoEvidence::NothingChecked | NoEvidence::Contradiction => Refusal::NotProven,
     })
 }
 
@@ -110,33 +97,18 @@ fn check_readback(
     let stayed = readback.resolved_place == contract.place;
     ensure(stayed, Refusal::Unauthorized)?;
     let is_as_claimed = readback.content_digest == *claimed;
-    require(
-        is_as_claimed,
-        Refusal::CandidateMismatch,
-        Bug::ClaimContradicted,
-    )?;
+    require(is_as_claimed, Refusal::CandidateMismatch, Bug::ClaimContradicted)?;
     let is_expected = readback.result == contract.expected;
     require(is_expected, Refusal::NotProven, Bug::AnyResultProves)
 }
 
 /// Checks that a receipt says that the claim of this attempt does not hold.
-fn check_failure(
-    live: &LiveMission<'_>,
-    claimed: &Digest,
-    signed: &Signed<GateReceiptV1>,
-) -> Result<(), Refusal> {
+fn check_failure(live: &LiveMission<'_>, claimed: &Digest, signed: &Signed<GateReceiptV1>) -> Result<(), Refusal> {
     let receipt = signed.record();
-    let has_room = live.mission.head < MISSION_EVENTS_MAX
-        && signed.envelope().body.0.len() <= CHECK_RECEIPT_BYTES_MAX;
+    let has_room = live.mission.head < MISSION_EVENTS_MAX && signed.envelope().body.0.len() <= CHECK_RECEIPT_BYTES_MAX;
     ensure(has_room, Refusal::LimitExceeded)?;
     let reference = live.mission.receipt_reference(live.number);
-    ensure(
-        reference.is_some_and(|it| receipt.evidence_refs.contains(&it)),
-        Refusal::StaleScope,
-    )?;
-    ensure(
-        receipt.release_candidate_digest == *claimed,
-        Refusal::CandidateMismatch,
-    )?;
+    ensure(reference.is_some_and(|it| receipt.evidence_refs.contains(&it)), Refusal::StaleScope)?;
+    ensure(receipt.release_candidate_digest == *claimed, Refusal::CandidateMismatch)?;
     ensure(receipt.check(claimed).is_err(), Refusal::WrongState)
 }

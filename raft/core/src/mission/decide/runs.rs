@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use redlatch_types::limits::MISSION_EVENTS_MAX;
 use redlatch_types::records::{
-    ActorKind, BranchKind, BranchV1, ClientIdentityV1, LandPayload, MissionChange, PacketV1,
-    ProofMethod, ReviewV1, ReviewVerdict, RunActV1, RunChange, RunEnd, RunPhase, StepTermsV1,
+    ActorKind, BranchKind, BranchV1, ClientIdentityV1, LandPayload, MissionChange, PacketV1, ProofMethod, ReviewV1,
+    ReviewVerdict, RunActV1, RunChange, RunEnd, RunPhase, StepTermsV1,
 };
 use redlatch_types::{Bytes, Digest, Name, Refusal, SubjectId};
 
@@ -35,22 +35,12 @@ pub(super) fn act(
         RunActV1::Start(base) => start(live, own_run()?, base)?,
         RunActV1::Deliver(commit, _) => deliver(own_run()?, commit)?,
         RunActV1::Fail(end, _) => fail(live, own_run()?, *end)?,
-        RunActV1::Review(commit, packet, answer) => {
-            review(live, run()?, caller, (commit, packet), answer)?
-        }
+        RunActV1::Review(commit, packet, answer) => review(live, run()?, caller, (commit, packet), answer)?,
         RunActV1::TakeOver(silent) => return take_over(live, run()?, caller, silent),
         RunActV1::Clean => {
-            let worker = live
-                .mission
-                .work
-                .uncleaned
-                .get(id)
-                .ok_or(Refusal::WrongState)?;
+            let worker = live.mission.work.uncleaned.get(id).ok_or(Refusal::WrongState)?;
             ensure(worker == caller, Refusal::Unauthorized)?;
-            ensure(
-                !run().is_ok_and(|it| it.phase == RunPhase::Executing),
-                Refusal::WrongState,
-            )?;
+            ensure(!run().is_ok_and(|it| it.phase == RunPhase::Executing), Refusal::WrongState)?;
             RunChange::Cleaned
         }
         RunActV1::Seal(seal) => panels::seal(live, id, caller, seal)?,
@@ -62,40 +52,20 @@ pub(super) fn act(
 
 /// Lets the worker start once. A RED has ended the run before this command can see it.
 fn start(live: &LiveMission<'_>, run: &Run, base: &Bytes) -> Result<RunChange, Refusal> {
-    require(
-        run.phase == RunPhase::Dispatching,
-        Refusal::WrongState,
-        Bug::RunStartsTwice,
-    )?;
+    require(run.phase == RunPhase::Dispatching, Refusal::WrongState, Bug::RunStartsTwice)?;
     check_may_step(live.state, live.number, &run.worker)?;
-    ensure(
-        matches!(base.0.len(), 20 | 32),
-        Refusal::UnlandableCandidate,
-    )?;
+    ensure(matches!(base.0.len(), 20 | 32), Refusal::UnlandableCandidate)?;
     let head = live.state.head_of(&run.terms.branch);
     ensure(head.is_none_or(|it| it == base), Refusal::StaleHead)?;
     let packet = live.mission.packet(live.number, base.clone());
-    let versions = live
-        .governance
-        .constitution
-        .block_versions(&run.terms.branch.repository);
-    Ok(RunChange::Started(PacketV1 {
-        block_versions_optional: Some(versions),
-        ..packet.ok_or(Refusal::WrongState)?
-    }))
+    let versions = live.governance.constitution.block_versions(&run.terms.branch.repository);
+    Ok(RunChange::Started(PacketV1 { block_versions_optional: Some(versions), ..packet.ok_or(Refusal::WrongState)? }))
 }
 
 fn deliver(run: &Run, commit: &Bytes) -> Result<RunChange, Refusal> {
-    require(
-        run.phase == RunPhase::Executing,
-        Refusal::WrongState,
-        Bug::RunDeliversTwice,
-    )?;
+    require(run.phase == RunPhase::Executing, Refusal::WrongState, Bug::RunDeliversTwice)?;
     let base = &run.packet.as_ref().ok_or(Refusal::WrongState)?.base;
-    ensure(
-        commit != base && commit.0.len() == base.0.len(),
-        Refusal::UnlandableCandidate,
-    )?;
+    ensure(commit != base && commit.0.len() == base.0.len(), Refusal::UnlandableCandidate)?;
     Ok(RunChange::Delivered(commit.clone()))
 }
 
@@ -103,11 +73,9 @@ fn deliver(run: &Run, commit: &Bytes) -> Result<RunChange, Refusal> {
 fn fail(live: &LiveMission<'_>, run: &Run, end: RunEnd) -> Result<RunChange, Refusal> {
     let is_possible = match end {
         RunEnd::Unready => matches!(run.phase, RunPhase::Dispatching | RunPhase::Executing),
-        RunEnd::RateLimited
-        | RunEnd::NoProgress
-        | RunEnd::ProgramFailed
-        | RunEnd::ForbiddenPath
-        | RunEnd::Lost => run.phase == RunPhase::Executing,
+        RunEnd::RateLimited | RunEnd::NoProgress | RunEnd::ProgramFailed | RunEnd::ForbiddenPath | RunEnd::Lost => {
+            run.phase == RunPhase::Executing
+        }
         RunEnd::Refused => matches!(run.phase, RunPhase::Gate | RunPhase::MergeWait),
         RunEnd::Silent
         | RunEnd::TimedOut
@@ -120,13 +88,8 @@ fn fail(live: &LiveMission<'_>, run: &Run, end: RunEnd) -> Result<RunChange, Ref
         | RunEnd::Interrupted => return Err(Refusal::Unauthorized),
     };
     ensure(is_possible, Refusal::WrongState)?;
-    let position = live
-        .mission
-        .depth_of(run)
-        .and_then(|it| live.mission.path.get(it));
-    let lands = position
-        .and_then(|it| it.landing)
-        .is_some_and(|it| is_in_flight(live.state, &it));
+    let position = live.mission.depth_of(run).and_then(|it| live.mission.path.get(it));
+    let lands = position.and_then(|it| it.landing).is_some_and(|it| is_in_flight(live.state, &it));
     require(!lands, Refusal::ResourceReserved, Bug::RunEndsInFlight)?;
     Ok(RunChange::Ended(end, None))
 }
@@ -138,20 +101,11 @@ fn review(
     (commit, packet): (&Bytes, &Digest),
     answer: &ReviewV1,
 ) -> Result<RunChange, Refusal> {
-    let works = run
-        .terms
-        .workers
-        .iter()
-        .any(|it| live.person_of(it) == live.person_of(reviewer));
+    let works = run.terms.workers.iter().any(|it| live.person_of(it) == live.person_of(reviewer));
     require(!works, Refusal::SelfAuthorization, Bug::AnybodyReviews)?;
-    require(
-        run.terms.reviewers.contains(reviewer),
-        Refusal::Unauthorized,
-        Bug::AnybodyReviews,
-    )?;
+    require(run.terms.reviewers.contains(reviewer), Refusal::Unauthorized, Bug::AnybodyReviews)?;
     ensure(run.phase == RunPhase::Review, Refusal::WrongState)?;
-    let is_same = run.commit.as_ref() == Some(commit)
-        && run.packet.as_ref().is_some_and(|it| it.digest() == *packet);
+    let is_same = run.commit.as_ref() == Some(commit) && run.packet.as_ref().is_some_and(|it| it.digest() == *packet);
     ensure(is_same, Refusal::CandidateMismatch)?;
     check_summary(answer)?;
     Ok(match answer.verdict {
@@ -165,10 +119,7 @@ fn review(
 }
 
 pub(super) fn check_summary(answer: &ReviewV1) -> Result<(), Refusal> {
-    ensure(
-        !answer.summary.as_str().trim().is_empty(),
-        Refusal::Incomplete,
-    )
+    ensure(!answer.summary.as_str().trim().is_empty(), Refusal::Incomplete)
 }
 
 /// Lets a confirmed fallback replace the agent. A delivered commit keeps its checks and its review.
@@ -180,22 +131,12 @@ fn take_over(
     fallback: &SubjectId,
     silent: &SubjectId,
 ) -> Result<MissionChange, Refusal> {
-    ensure(
-        run.terms.fallbacks_of(silent).any(|it| it == fallback),
-        Refusal::Unauthorized,
-    )?;
+    ensure(run.terms.fallbacks_of(silent).any(|it| it == fallback), Refusal::Unauthorized)?;
     check_no_red(live)?;
     check_no_red_on(live.state, live.number, fallback)?;
-    let is_awaited = live
-        .state
-        .duties(silent)
-        .iter()
-        .any(|it| it.kind.is_transferable());
+    let is_awaited = live.state.duties(silent).iter().any(|it| it.kind.is_transferable());
     ensure(is_awaited, Refusal::WrongState)?;
-    ensure(
-        live.mission.head < MISSION_EVENTS_MAX,
-        Refusal::LimitExceeded,
-    )?;
+    ensure(live.mission.head < MISSION_EVENTS_MAX, Refusal::LimitExceeded)?;
     Ok(match run.phase.is_open() && run.commit.is_none() {
         true => MissionChange::Run(run.id, RunChange::Ended(RunEnd::Silent, None)),
         false => MissionChange::Assigned(fallback.clone()),
@@ -204,29 +145,20 @@ fn take_over(
 
 /// Refuses terms whose parties are no agents of the repository, or would judge their own work.
 pub(super) fn check_terms(governance: &Governance, terms: &StepTermsV1) -> Result<(), Refusal> {
-    let persons =
-        |agents: &[SubjectId], repository: &Name| -> Result<BTreeSet<SubjectId>, Refusal> {
-            let is_agent = |it: &&ClientIdentityV1| {
-                it.actor_kind == ActorKind::Agent && it.scopes.contains(repository)
-            };
-            let persons = agents
-                .iter()
-                .map(|it| Some(governance.enrolled(it).filter(is_agent)?.person().clone()));
-            persons.collect::<Option<_>>().ok_or(Refusal::Unauthorized)
-        };
+    let persons = |agents: &[SubjectId], repository: &Name| -> Result<BTreeSet<SubjectId>, Refusal> {
+        let is_agent = |it: &&ClientIdentityV1| it.actor_kind == ActorKind::Agent && it.scopes.contains(repository);
+        let persons = agents.iter().map(|it| Some(governance.enrolled(it).filter(is_agent)?.person().clone()));
+        persons.collect::<Option<_>>().ok_or(Refusal::Unauthorized)
+    };
     if let Some(work) = &terms.work_optional {
         let repository = &work.branch.repository;
-        let are_apart =
-            persons(&work.workers, repository)?.is_disjoint(&persons(&work.reviewers, repository)?);
+        let are_apart = persons(&work.workers, repository)?.is_disjoint(&persons(&work.reviewers, repository)?);
         ensure(are_apart, Refusal::SelfAuthorization)?;
         ensure(has_checks(governance, work), Refusal::CheckMissing)?;
     }
     if let Some(panel) = &terms.panel_optional {
         let chair = persons(std::slice::from_ref(&panel.chair), &panel.repository)?;
-        ensure(
-            persons(&panel.members, &panel.repository)?.is_disjoint(&chair),
-            Refusal::SelfAuthorization,
-        )?;
+        ensure(persons(&panel.members, &panel.repository)?.is_disjoint(&chair), Refusal::SelfAuthorization)?;
     }
     Ok(())
 }
@@ -235,60 +167,35 @@ pub(super) fn check_terms(governance: &Governance, terms: &StepTermsV1) -> Resul
 /// where the mission needs a review.
 pub(super) fn check_branch(live: &LiveMission<'_>, branch: &BranchV1) -> Result<(), Refusal> {
     let (mission, contract) = (live.mission, &branch.contract);
-    ensure(
-        branch.is_blocking || !branch.kind.is_of_runs(),
-        Refusal::Incomplete,
-    )?;
+    ensure(branch.is_blocking || !branch.kind.is_of_runs(), Refusal::Incomplete)?;
     if branch.kind == BranchKind::Delegation {
         check_no_red(live)?;
         live.current()?;
         let whole = mission.current_work().ok_or(Refusal::WrongState)?;
-        let part = contract
-            .terms
-            .work_optional
-            .as_ref()
-            .ok_or(Refusal::Incomplete)?;
+        let part = contract.terms.work_optional.as_ref().ok_or(Refusal::Incomplete)?;
         // Each delegation ends a run of the whole, so the attempts of the whole bound their number.
         ensure(mission.open_run().is_some(), Refusal::WrongState)?;
-        let is_part = whole.includes(part)
-            && !part.workers.contains(&mission.agent)
-            && contract.terms.panel_optional.is_none();
+        let is_part =
+            whole.includes(part) && !part.workers.contains(&mission.agent) && contract.terms.panel_optional.is_none();
         return require(is_part, Refusal::Unauthorized, Bug::DelegationWidens);
     }
     if branch.kind == BranchKind::CarryForward {
         ensure(contract.task_optional.is_some(), Refusal::Incomplete)?;
-        ensure(
-            mission.branches.values().all(|it| it.kind != branch.kind),
-            Refusal::WrongState,
-        )?;
+        ensure(mission.branches.values().all(|it| it.kind != branch.kind), Refusal::WrongState)?;
     }
     ensure(contract.terms.is_empty(), Refusal::Unauthorized)?;
-    let is_reviewed = mission
-        .confirmed_work()
-        .any(|it| Some(it.branch.id()) == contract.landing());
-    let avoids_review =
-        contract.method == ProofMethod::Landing && (is_reviewed || mission.is_unattended());
+    let is_reviewed = mission.confirmed_work().any(|it| Some(it.branch.id()) == contract.landing());
+    let avoids_review = contract.method == ProofMethod::Landing && (is_reviewed || mission.is_unattended());
     require(!avoids_review, Refusal::Unauthorized, Bug::LandsUnreviewed)
 }
 
 /// At a position with work, refuses every landing except that of the checked and approved commit.
-pub(super) fn check_landing(
-    mission: &Mission,
-    land: &LandPayload,
-    waived: &[Name],
-) -> Result<(), Refusal> {
+pub(super) fn check_landing(mission: &Mission, land: &LandPayload, waived: &[Name]) -> Result<(), Refusal> {
     if mission.current_work().is_none() {
         return Ok(());
     }
-    let is_current = |it: &&Run| {
-        mission
-            .depth_of(it)
-            .is_some_and(|it| it + 1 == mission.path.len())
-    };
-    let run = mission
-        .open_run()
-        .filter(|it| it.phase == RunPhase::MergeWait)
-        .filter(is_current);
+    let is_current = |it: &&Run| mission.depth_of(it).is_some_and(|it| it + 1 == mission.path.len());
+    let run = mission.open_run().filter(|it| it.phase == RunPhase::MergeWait).filter(is_current);
     require(run.is_some(), Refusal::NotProven, Bug::LandsUnreviewed)?;
     let is_same = run.and_then(Run::landing).as_ref() == Some(land);
     require(is_same, Refusal::CandidateMismatch, Bug::LandsUnreviewed)?;
@@ -296,17 +203,9 @@ pub(super) fn check_landing(
 }
 
 /// Refuses a landing outside the open mission by one of its workers, on a ref where their work needs a review.
-pub(super) fn check_no_worker(
-    state: &Authority,
-    proposer: &SubjectId,
-    land: &LandPayload,
-) -> Result<(), Refusal> {
+pub(super) fn check_no_worker(state: &Authority, proposer: &SubjectId, land: &LandPayload) -> Result<(), Refusal> {
     let mission = state.mission_in_slot().and_then(|it| state.mission(it));
     let mut work = mission.into_iter().flat_map(Mission::confirmed_work);
     let avoids_review = work.any(|it| it.branch == land.resource && it.workers.contains(proposer));
-    require(
-        !avoids_review,
-        Refusal::UnknownMission,
-        Bug::LandsUnreviewed,
-    )
+    require(!avoids_review, Refusal::UnknownMission, Bug::LandsUnreviewed)
 }

@@ -2,8 +2,8 @@
 
 use redlatch_types::limits::{RUN_GRACE_SECONDS, RUN_MERGE_WAIT_SECONDS};
 use redlatch_types::records::{
-    BranchKind, DispatchV1, FrozenContractV1, MissionChange, OpenBranchV1, PanelTermsV1,
-    ProofMethod, RunChange, RunEnd, RunPhase, Stall, StepPhase, StepTermsV1, WorkTermsV1,
+    BranchKind, DispatchV1, FrozenContractV1, MissionChange, OpenBranchV1, PanelTermsV1, ProofMethod, RunChange,
+    RunEnd, RunPhase, Stall, StepPhase, StepTermsV1, WorkTermsV1,
 };
 use redlatch_types::{Bytes, Canonical, Digest, MissionNumber, Name, SubjectId};
 
@@ -22,19 +22,13 @@ struct Context<'a> {
 }
 
 /// The next event that only records or ends something. No RED prevents it.
-pub(in crate::mission) fn settlement(
-    state: &Authority,
-    number: MissionNumber,
-) -> Option<MissionChange> {
+pub(in crate::mission) fn settlement(state: &Authority, number: MissionNumber) -> Option<MissionChange> {
     let context = Context::of(state, number)?;
     context.run_outcome().or_else(|| context.answered_branch())
 }
 
 /// The next event that begins something at an unproven position: a panel, a run, or a question to a founder.
-pub(in crate::mission) fn next_start(
-    state: &Authority,
-    number: MissionNumber,
-) -> Option<MissionChange> {
+pub(in crate::mission) fn next_start(state: &Authority, number: MissionNumber) -> Option<MissionChange> {
     let context = Context::of(state, number)?;
     let mission = context.mission;
     if mission.waits_for_founder() {
@@ -85,15 +79,10 @@ impl<'a> Context<'a> {
 
     fn run_outcome(&self) -> Option<MissionChange> {
         let run = self.mission.open_run()?;
-        let position = self
-            .mission
-            .depth_of(run)
-            .and_then(|it| self.mission.path.get(it));
+        let position = self.mission.depth_of(run).and_then(|it| self.mission.path.get(it));
         let landing = position.and_then(|it| it.landing);
         // Only the gate's report ends a committed landing. Another run could land the same work again.
-        if landing.is_some_and(|it| is_in_flight(self.state, &it))
-            && !Bug::RunEndsInFlight.planted()
-        {
+        if landing.is_some_and(|it| is_in_flight(self.state, &it)) && !Bug::RunEndsInFlight.planted() {
             return None;
         }
         let change = match self.end_of(run) {
@@ -107,33 +96,20 @@ impl<'a> Context<'a> {
     /// Why a run cannot go on.
     fn end_of(&self, run: &Run) -> Option<RunEnd> {
         let mission = self.mission;
-        let mut parties = [&run.worker, &mission.agent]
-            .into_iter()
-            .chain(&run.approver);
-        let is_current = mission
-            .depth_of(run)
-            .is_some_and(|it| it + 1 == mission.path.len())
+        let mut parties = [&run.worker, &mission.agent].into_iter().chain(&run.approver);
+        let is_current = mission.depth_of(run).is_some_and(|it| it + 1 == mission.path.len())
             && run.epoch == self.governance.organism_epoch
             && (run.worker == mission.agent || run.commit.is_some());
-        if parties
-            .clone()
-            .any(|it| self.is_stopped(&run.terms.branch.repository, it))
-        {
+        if parties.clone().any(|it| self.is_stopped(&run.terms.branch.repository, it)) {
             Some(RunEnd::Stopped)
         } else if !is_current {
             Some(RunEnd::Interrupted)
-        } else if !parties.all(|it| self.is_enrolled(it))
-            || gate::is_scope_stale(self.governance, run)
-        {
+        } else if !parties.all(|it| self.is_enrolled(it)) || gate::is_scope_stale(self.governance, run) {
             Some(RunEnd::StaleScope)
-        } else if run
-            .landing()
-            .is_some_and(|it| !self.state.knows_base(&it, None))
-        {
+        } else if run.landing().is_some_and(|it| !self.state.knows_base(&it, None)) {
             Some(RunEnd::BaseMoved)
         } else {
-            self.has_passed(run.since, self.phase_seconds(run) + RUN_GRACE_SECONDS)
-                .then_some(RunEnd::TimedOut)
+            self.has_passed(run.since, self.phase_seconds(run) + RUN_GRACE_SECONDS).then_some(RunEnd::TimedOut)
         }
     }
 
@@ -159,10 +135,7 @@ impl<'a> Context<'a> {
         if is_declined && mission.kind_at(position) == Some(BranchKind::CarryForward) {
             return position.branch.map(MissionChange::BranchUnblocked);
         }
-        let left = mission
-            .branches
-            .values()
-            .find(|it| it.kind.is_of_runs() && !mission.is_on_path(it.number));
+        let left = mission.branches.values().find(|it| it.kind.is_of_runs() && !mission.is_on_path(it.number));
         left.map(|it| MissionChange::BranchParked(it.number))
     }
 
@@ -179,8 +152,7 @@ impl<'a> Context<'a> {
         } else if mission.is_unattended() && mission.path.last()?.failure.is_some() {
             Some(Stall::FailedStep)
         } else if self.state.mission_next_act(self.number) == Some(NextAct::Clean) {
-            self.has_passed(work.run.as_ref()?.since, RUN_GRACE_SECONDS)
-                .then_some(Stall::Cleanup)
+            self.has_passed(work.run.as_ref()?.since, RUN_GRACE_SECONDS).then_some(Stall::Cleanup)
         } else {
             mission.current_progress()?.stall
         }
@@ -188,10 +160,7 @@ impl<'a> Context<'a> {
 
     /// Opens a blocking branch. If the budget has ended, the founder's approval also pays for another round.
     fn call_founder(&self, stall: Stall) -> Option<MissionChange> {
-        let terms = self
-            .mission
-            .current_work()
-            .filter(|_| stall == Stall::Budget);
+        let terms = self.mission.current_work().filter(|_| stall == Stall::Budget);
         let branch = OpenBranchV1 {
             number: self.mission.last_branch + 1,
             kind: BranchKind::Stalled,
@@ -206,10 +175,7 @@ impl<'a> Context<'a> {
             },
             amount: terms.map_or(0, |it| it.cost.saturating_mul(it.attempts)),
         };
-        Some(MissionChange::BranchOpened(
-            Box::new(branch),
-            heads(self.state, self.mission),
-        ))
+        Some(MissionChange::BranchOpened(Box::new(branch), heads(self.state, self.mission)))
     }
 
     /// Opens the panel, or ends its stage. After the time limit two answers are enough.
@@ -217,23 +183,14 @@ impl<'a> Context<'a> {
         if self.is_stopped(&terms.repository, &terms.chair) {
             return None;
         }
-        let Some(panel) = progress
-            .panel
-            .as_ref()
-            .filter(|it| it.epoch == self.governance.organism_epoch)
-        else {
+        let Some(panel) = progress.panel.as_ref().filter(|it| it.epoch == self.governance.organism_epoch) else {
             let packet = self.mission.packet(self.number, Bytes::default())?;
-            return Some(MissionChange::Run(
-                self.next_id(),
-                RunChange::PanelOpened(packet),
-            ));
+            return Some(MissionChange::Run(self.next_id(), RunChange::PanelOpened(packet)));
         };
         let is_late = self.has_passed(panel.since, terms.time_limit_seconds + RUN_GRACE_SECONDS);
         let are_enough = |count: usize, all: usize| count == all || is_late && count > 1;
         let change = match panel.stage {
-            PanelStage::Sealing if are_enough(panel.seals.len(), terms.members.len()) => {
-                RunChange::SealsClosed
-            }
+            PanelStage::Sealing if are_enough(panel.seals.len(), terms.members.len()) => RunChange::SealsClosed,
             PanelStage::Revealing if are_enough(panel.answers.len(), panel.seals.len()) => {
                 RunChange::AnswersClosed(panel.answers.values().copied().collect())
             }
@@ -248,26 +205,11 @@ impl<'a> Context<'a> {
     fn dispatch(&self, terms: &WorkTermsV1, progress: &Progress) -> Option<MissionChange> {
         let mission = self.mission;
         let preferred = progress.worker.as_ref().unwrap_or(&mission.agent);
-        let workers = [preferred]
-            .into_iter()
-            .filter(|it| terms.workers.contains(it));
-        let mut workers = workers
-            .chain(terms.fallbacks_of(preferred))
-            .filter(|it| self.is_enrolled(it))
-            .peekable();
-        let mut reviewers = terms
-            .reviewers
-            .iter()
-            .filter(|it| self.is_enrolled(it))
-            .peekable();
-        let is_covered = mission
-            .spent
-            .checked_add(terms.cost)
-            .is_some_and(|it| it <= mission.budget);
-        if workers.peek().is_none()
-            || reviewers.peek().is_none()
-            || !gate::has_checks(self.governance, terms)
-        {
+        let workers = [preferred].into_iter().filter(|it| terms.workers.contains(it));
+        let mut workers = workers.chain(terms.fallbacks_of(preferred)).filter(|it| self.is_enrolled(it)).peekable();
+        let mut reviewers = terms.reviewers.iter().filter(|it| self.is_enrolled(it)).peekable();
+        let is_covered = mission.spent.checked_add(terms.cost).is_some_and(|it| it <= mission.budget);
+        if workers.peek().is_none() || reviewers.peek().is_none() || !gate::has_checks(self.governance, terms) {
             return self.call_founder(Stall::Terms);
         } else if progress.runs >= terms.attempts {
             let position = mission.path.last()?;
@@ -289,33 +231,16 @@ impl<'a> Context<'a> {
         if worker != mission.agent {
             return Some(MissionChange::Assigned(worker));
         }
-        let dispatch = DispatchV1 {
-            worker,
-            attempt: mission.path.last()?.attempt,
-            cost: terms.cost,
-        };
-        Some(MissionChange::Run(
-            self.next_id(),
-            RunChange::Dispatched(dispatch),
-        ))
+        let dispatch = DispatchV1 { worker, attempt: mission.path.last()?.attempt, cost: terms.cost };
+        Some(MissionChange::Run(self.next_id(), RunChange::Dispatched(dispatch)))
     }
 
     /// Returns the mission to its principal for an act that no worker service does.
     fn hand_back(&self) -> Option<MissionChange> {
-        let principal = self
-            .mission
-            .work
-            .principal
-            .as_ref()
-            .filter(|it| self.is_enrolled(it))?;
+        let principal = self.mission.work.principal.as_ref().filter(|it| self.is_enrolled(it))?;
         let next = self.state.mission_next_act(self.number)?;
-        let needs_runner = self
-            .mission
-            .current_contract()
-            .is_some_and(|it| it.method.needs_runner());
-        let is_manual = matches!(next, NextAct::Land | NextAct::Resolve)
-            || next == NextAct::Claim && !needs_runner;
-        (is_manual || !self.is_enrolled(&self.mission.agent))
-            .then(|| MissionChange::Assigned(principal.clone()))
+        let needs_runner = self.mission.current_contract().is_some_and(|it| it.method.needs_runner());
+        let is_manual = matches!(next, NextAct::Land | NextAct::Resolve) || next == NextAct::Claim && !needs_runner;
+        (is_manual || !self.is_enrolled(&self.mission.agent)).then(|| MissionChange::Assigned(principal.clone()))
     }
 }

@@ -21,16 +21,10 @@ pub struct Duty {
 impl Authority {
     /// The duties of a subject. A stop leaves only the cleaning.
     pub fn duties(&self, subject: &SubjectId) -> Vec<Duty> {
-        let Some((number, mission)) = self
-            .mission_in_slot()
-            .and_then(|it| Some((it, self.mission(it)?)))
-        else {
+        let Some((number, mission)) = self.mission_in_slot().and_then(|it| Some((it, self.mission(it)?))) else {
             return Vec::new();
         };
-        let executing = mission
-            .open_run()
-            .filter(|it| it.phase == RunPhase::Executing)
-            .map(|it| it.id);
+        let executing = mission.open_run().filter(|it| it.phase == RunPhase::Executing).map(|it| it.id);
         let uncleaned = mission.work.uncleaned.iter();
         let own = uncleaned.filter(|(id, worker)| *worker == subject && Some(**id) != executing);
         let current = match mission.awaited_panel() {
@@ -38,50 +32,24 @@ impl Authority {
             None => self.run_duty(number, mission, subject),
         };
         let all = own.map(|(id, _)| (DutyKind::Clean, *id)).chain(current);
-        all.map(|(kind, id)| Duty {
-            mission: number,
-            kind,
-            id,
-        })
-        .collect()
+        all.map(|(kind, id)| Duty { mission: number, kind, id }).collect()
     }
 
-    fn panel_duty(
-        &self,
-        number: MissionNumber,
-        mission: &Mission,
-        subject: &SubjectId,
-    ) -> Option<(DutyKind, Digest)> {
-        let (terms, panel) = (
-            mission.awaited_panel()?,
-            mission.current_progress()?.panel.as_ref()?,
-        );
+    fn panel_duty(&self, number: MissionNumber, mission: &Mission, subject: &SubjectId) -> Option<(DutyKind, Digest)> {
+        let (terms, panel) = (mission.awaited_panel()?, mission.current_progress()?.panel.as_ref()?);
         let has_sealed = panel.seals.contains_key(subject);
         let (kind, is_own) = match panel.stage {
-            PanelStage::Sealing => (
-                DutyKind::Seal,
-                terms.members.contains(subject) && !has_sealed,
-            ),
-            PanelStage::Revealing => (
-                DutyKind::Reveal,
-                has_sealed && !panel.answers.contains_key(subject),
-            ),
+            PanelStage::Sealing => (DutyKind::Seal, terms.members.contains(subject) && !has_sealed),
+            PanelStage::Revealing => (DutyKind::Reveal, has_sealed && !panel.answers.contains_key(subject)),
             PanelStage::Choosing => (DutyKind::Choose, terms.chair == *subject),
         };
         let is_free = |it| !is_stopped(self, number, &terms.repository, it);
         (is_own && is_free(subject) && is_free(&mission.agent)).then_some((kind, panel.id))
     }
 
-    fn run_duty(
-        &self,
-        number: MissionNumber,
-        mission: &Mission,
-        subject: &SubjectId,
-    ) -> Option<(DutyKind, Digest)> {
+    fn run_duty(&self, number: MissionNumber, mission: &Mission, subject: &SubjectId) -> Option<(DutyKind, Digest)> {
         let run = mission.work.run.as_ref()?;
-        let needs_runner = mission
-            .current_contract()
-            .is_some_and(|it| it.method.needs_runner());
+        let needs_runner = mission.current_contract().is_some_and(|it| it.method.needs_runner());
         let kind = match (run.phase, self.mission_next_act(number)?) {
             (RunPhase::Dispatching | RunPhase::Executing, _) => DutyKind::Execute,
             (RunPhase::Gate, _) => DutyKind::Check,
@@ -95,7 +63,6 @@ impl Authority {
             true => run.terms.reviewers.contains(subject),
             false => mission.agent == *subject && mission.is_unattended(),
         };
-        (is_own && !is_stopped(self, number, &run.terms.branch.repository, subject))
-            .then_some((kind, run.id))
+        (is_own && !is_stopped(self, number, &run.terms.branch.repository, subject)).then_some((kind, run.id))
     }
 }

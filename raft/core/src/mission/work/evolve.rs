@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use redlatch_types::limits::{RUN_FAILURES_MAX, RUN_FINDINGS_MAX};
 use redlatch_types::records::{
-    BranchKind, DispatchV1, MissionBasis, MissionChange, MissionEventV1, OpenBranchV1,
-    ReviewVerdict, RunChange, RunEnd, RunPhase, Stall,
+    BranchKind, DispatchV1, MissionBasis, MissionChange, MissionEventV1, OpenBranchV1, ReviewVerdict, RunChange,
+    RunEnd, RunPhase, Stall,
 };
 use redlatch_types::{Digest, MissionNumber, SubjectId};
 
@@ -68,31 +68,11 @@ pub(in crate::mission) fn follow(state: &mut Authority, event: &MissionEventV1) 
 
 /// Starts the deadline of each position with terms that the work has reached.
 pub(in crate::mission) fn start_clocks(state: &mut Authority, number: MissionNumber) -> Option<()> {
-    let mission = state
-        .missions
-        .as_mut()?
-        .live
-        .get_mut(&number)
-        .filter(|it| !it.waits_for_founder())?;
-    let has_terms = |it: &&Position| {
-        mission
-            .contract_at(it)
-            .is_some_and(|it| !it.terms.is_empty())
-    };
-    let reached: Vec<_> = mission
-        .path
-        .iter()
-        .filter(has_terms)
-        .filter_map(|it| mission.id_of(it))
-        .collect();
+    let mission = state.missions.as_mut()?.live.get_mut(&number).filter(|it| !it.waits_for_founder())?;
+    let has_terms = |it: &&Position| mission.contract_at(it).is_some_and(|it| !it.terms.is_empty());
+    let reached: Vec<_> = mission.path.iter().filter(has_terms).filter_map(|it| mission.id_of(it)).collect();
     for id in reached {
-        mission
-            .work
-            .progress
-            .entry(id)
-            .or_default()
-            .since
-            .get_or_insert(state.clock.state_time);
+        mission.work.progress.entry(id).or_default().since.get_or_insert(state.clock.state_time);
     }
     Some(())
 }
@@ -100,17 +80,14 @@ pub(in crate::mission) fn start_clocks(state: &mut Authority, number: MissionNum
 impl Progress {
     fn remember(&mut self, head: u64) {
         self.findings.push(head);
-        self.findings
-            .drain(..self.findings.len().saturating_sub(RUN_FINDINGS_MAX));
+        self.findings.drain(..self.findings.len().saturating_sub(RUN_FINDINGS_MAX));
     }
 }
 
 impl Update<'_> {
     /// The progress at the current position, or at one that this many branches interrupt.
     fn progress(&mut self, below: usize) -> Option<&mut Progress> {
-        let id = self
-            .mission
-            .id_of(self.mission.path.iter().nth_back(below)?)?;
+        let id = self.mission.id_of(self.mission.path.iter().nth_back(below)?)?;
         self.mission.work.progress.get_mut(&id)
     }
 
@@ -138,9 +115,7 @@ impl Update<'_> {
                 run.packet = Some(packet.clone());
                 let (worker, terms) = (run.worker.clone(), run.terms.clone());
                 self.mission.work.uncleaned.insert(*id, worker);
-                self.mission
-                    .used
-                    .extend(terms.hosts.into_iter().chain([terms.branch.repository]));
+                self.mission.used.extend(terms.hosts.into_iter().chain([terms.branch.repository]));
             }
             RunChange::Delivered(commit) => {
                 self.enter(RunPhase::Gate)?.commit = Some(commit.clone());
@@ -150,9 +125,7 @@ impl Update<'_> {
                 self.enter(RunPhase::Review);
                 self.progress(0)?.failures = 0;
             }
-            RunChange::Approved(reviewer) => {
-                self.enter(RunPhase::MergeWait)?.approver = Some(reviewer.clone())
-            }
+            RunChange::Approved(reviewer) => self.enter(RunPhase::MergeWait)?.approver = Some(reviewer.clone()),
             RunChange::Ended(end, _) => self.ended(*end)?,
             RunChange::Cleaned => {
                 self.mission.work.uncleaned.remove(id);
@@ -177,9 +150,7 @@ impl Update<'_> {
 
     fn panel_opened(&mut self, id: &Digest) -> Option<()> {
         let terms = self.mission.awaited_panel()?.clone();
-        self.mission
-            .used
-            .extend(terms.hosts.into_iter().chain([terms.repository]));
+        self.mission.used.extend(terms.hosts.into_iter().chain([terms.repository]));
         let panel = Panel {
             id: *id,
             stage: PanelStage::Sealing,
@@ -215,13 +186,7 @@ impl Update<'_> {
     /// Begins the next attempt, and chooses its worker.
     fn ended(&mut self, end: RunEnd) -> Option<()> {
         let is_revised = end == RunEnd::ChangeRequested;
-        let run = self
-            .enter(if is_revised {
-                RunPhase::Revising
-            } else {
-                RunPhase::Failed
-            })?
-            .clone();
+        let run = self.enter(if is_revised { RunPhase::Revising } else { RunPhase::Failed })?.clone();
         if let Some(depth) = self.mission.depth_of(&run) {
             self.mission.path.get_mut(depth)?.restart();
         }
@@ -231,11 +196,7 @@ impl Update<'_> {
             RunEnd::Rejected => progress.stall = Some(Stall::Rejected),
             // Another commit would wait for the same parties.
             RunEnd::TimedOut if run.commit.is_some() => progress.stall = Some(Stall::Unanswered),
-            RunEnd::TimedOut
-            | RunEnd::Unready
-            | RunEnd::RateLimited
-            | RunEnd::NoProgress
-            | RunEnd::Silent => {
+            RunEnd::TimedOut | RunEnd::Unready | RunEnd::RateLimited | RunEnd::NoProgress | RunEnd::Silent => {
                 progress.failures = RUN_FAILURES_MAX;
             }
             RunEnd::ProgramFailed | RunEnd::ForbiddenPath | RunEnd::Lost | RunEnd::CheckFailed => {
@@ -251,9 +212,7 @@ impl Update<'_> {
         if progress.failures >= RUN_FAILURES_MAX {
             progress.failures = 0;
             progress.worker = match (&self.event.basis, end) {
-                (MissionBasis::Command(fallback), RunEnd::Silent) => {
-                    Some(fallback.subject_id.clone())
-                }
+                (MissionBasis::Command(fallback), RunEnd::Silent) => Some(fallback.subject_id.clone()),
                 _ => run.terms.fallbacks_of(&run.worker).next().cloned(),
             };
         }
@@ -275,17 +234,8 @@ impl Update<'_> {
         if branch.kind == BranchKind::CarryForward {
             self.mission.work.carry_forward = Some((self.event.head, false));
         } else if branch.kind == BranchKind::Stalled {
-            self.mission
-                .work
-                .progress
-                .values_mut()
-                .for_each(|it| it.since = None);
-            if let Some(failed) = self
-                .mission
-                .path
-                .last_mut()
-                .filter(|it| it.failure.is_some())
-            {
+            self.mission.work.progress.values_mut().for_each(|it| it.since = None);
+            if let Some(failed) = self.mission.path.last_mut().filter(|it| it.failure.is_some()) {
                 failed.restart();
             }
             let progress = self.progress(0)?;
@@ -296,10 +246,7 @@ impl Update<'_> {
 
     /// Takes a founder's answer about the current branch.
     fn answered(&mut self, is_approved: bool) -> Option<()> {
-        let branch = self
-            .mission
-            .branches
-            .get(&self.mission.path.last()?.branch?)?;
+        let branch = self.mission.branches.get(&self.mission.path.last()?.branch?)?;
         let (work, head) = (&mut self.mission.work, self.event.head);
         if branch.kind == BranchKind::CarryForward {
             work.carry_forward.as_mut()?.1 = is_approved;
@@ -307,11 +254,7 @@ impl Update<'_> {
             if is_approved && branch.cause.as_str() == Stall::Cleanup.word() {
                 work.uncleaned.clear();
             }
-            if work
-                .run
-                .as_ref()
-                .is_some_and(|it| matches!(it.phase, RunPhase::Revising | RunPhase::Failed))
-            {
+            if work.run.as_ref().is_some_and(|it| matches!(it.phase, RunPhase::Revising | RunPhase::Failed)) {
                 self.enter(RunPhase::Archived);
             }
             self.progress(1)?.remember(head);

@@ -9,22 +9,13 @@ use crate::checks::CheckJob;
 /// Whether the constitution still requires each confirmed check.
 pub(in crate::mission) fn has_checks(governance: &Governance, terms: &WorkTermsV1) -> bool {
     let required = || governance.constitution.checks_of(&terms.branch);
-    terms
-        .checks
-        .iter()
-        .all(|name| required().any(|it| it.name == *name))
+    terms.checks.iter().all(|name| required().any(|it| it.name == *name))
 }
 
 /// Whether persons have changed what the run was started under.
 pub(super) fn is_scope_stale(governance: &Governance, run: &Run) -> bool {
-    let versions = governance
-        .constitution
-        .block_versions(&run.terms.branch.repository);
-    !has_checks(governance, &run.terms)
-        || run
-            .packet
-            .iter()
-            .any(|it| it.block_versions_optional != Some(versions))
+    let versions = governance.constitution.block_versions(&run.terms.branch.repository);
+    !has_checks(governance, &run.terms) || run.packet.iter().any(|it| it.block_versions_optional != Some(versions))
 }
 
 /// How long the checks may take if they run one after the other, in seconds. A check with terms can run twice, each
@@ -45,17 +36,9 @@ pub(super) fn outcome(state: &Authority, run: &Run) -> Option<RunChange> {
     let (constitution, branch) = (&governance.constitution, &land.resource);
     let job = |check: &CheckV1| state.check_job(&land, None, check);
     // The commit can contain changes of every worker.
-    let is_independent = |job: &&CheckJob| {
-        run.terms
-            .workers
-            .iter()
-            .all(|it| state.passed_check(job, it).is_some())
-    };
+    let is_independent = |job: &&CheckJob| run.terms.workers.iter().all(|it| state.passed_check(job, it).is_some());
     let passed = |checks: &[&CheckV1]| -> Option<Vec<_>> {
-        checks
-            .iter()
-            .map(|it| state.passed_check(job(it).filter(is_independent)?, &run.worker))
-            .collect()
+        checks.iter().map(|it| state.passed_check(job(it).filter(is_independent)?, &run.worker)).collect()
     };
     let mut checks = Vec::from_iter(constitution.checks_of(branch));
     // The results of the ref's own checks say which blocks add theirs.
@@ -66,13 +49,8 @@ pub(super) fn outcome(state: &Authority, run: &Run) -> Option<RunChange> {
     }
     let mut results = checks.iter().filter_map(|it| job(it)?.result.as_ref());
     if let Some(failed) = results.find(|it| !it.has_passed) {
-        return Some(RunChange::Ended(
-            RunEnd::CheckFailed,
-            Some(Box::new(failed.receipt.clone())),
-        ));
+        return Some(RunChange::Ended(RunEnd::CheckFailed, Some(Box::new(failed.receipt.clone()))));
     }
-    let receipts = passed(&checks)?
-        .into_iter()
-        .map(|it| it.receipt.evidence_digest());
+    let receipts = passed(&checks)?.into_iter().map(|it| it.receipt.evidence_digest());
     Some(RunChange::Checked(receipts.collect()))
 }

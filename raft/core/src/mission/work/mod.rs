@@ -223,9 +223,7 @@ impl Mission {
     /// The repository of the awaited panel, or else of the last run.
     pub fn repository_of_work(&self) -> Option<&Name> {
         let of_run = || Some(&self.work.run.as_ref()?.terms.branch.repository);
-        self.awaited_panel()
-            .map(|it| &it.repository)
-            .or_else(of_run)
+        self.awaited_panel().map(|it| &it.repository).or_else(of_run)
     }
 
     /// All confirmed workers.
@@ -239,20 +237,13 @@ impl Mission {
     }
 
     pub(super) fn confirmed_work(&self) -> impl Iterator<Item = &WorkTermsV1> {
-        self.scope
-            .steps
-            .iter()
-            .filter_map(|it| it.terms.work_optional.as_deref())
+        self.scope.steps.iter().filter_map(|it| it.terms.work_optional.as_deref())
     }
 
     /// The packet for the current position.
     pub(super) fn packet(&self, number: MissionNumber, base: Bytes) -> Option<PacketV1> {
         let progress = self.current_progress()?;
-        let own = progress
-            .plan
-            .iter()
-            .chain(&progress.findings)
-            .map(|head| (number, *head));
+        let own = progress.plan.iter().chain(&progress.findings).map(|head| (number, *head));
         Some(PacketV1 {
             scope_digest: self.scope.scope_digest,
             contract_digest: self.current_contract()?.digest,
@@ -284,24 +275,15 @@ impl Mission {
 
     /// Where the attempt of a run is on the path. `None` if another attempt has replaced it.
     pub(super) fn depth_of(&self, run: &Run) -> Option<usize> {
-        self.path
-            .iter()
-            .position(|it| self.id_of(it) == Some(run.position) && it.attempt == run.attempt)
+        self.path.iter().position(|it| self.id_of(it) == Some(run.position) && it.attempt == run.attempt)
     }
 
     fn waits_for_founder(&self) -> bool {
-        self.path
-            .iter()
-            .any(|it| self.kind_at(it).is_some_and(BranchKind::is_by_journal))
+        self.path.iter().any(|it| self.kind_at(it).is_some_and(BranchKind::is_by_journal))
     }
 }
 
 /// Whether a RED or a freeze keeps this subject from working for the mission in a repository.
-fn is_stopped(
-    state: &Authority,
-    number: MissionNumber,
-    repository: &Name,
-    subject: &SubjectId,
-) -> bool {
+fn is_stopped(state: &Authority, number: MissionNumber, repository: &Name, subject: &SubjectId) -> bool {
     fence(state, Act::Run(number, repository, subject)).is_err()
 }

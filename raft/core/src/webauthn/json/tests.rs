@@ -14,10 +14,7 @@ fn values_are_read() {
     assert_eq!(member_a(r#"{"a":"b"}"#), text("b"));
     assert_eq!(member_a(" {\t\"a\" :\r\n \"\" } "), text(""));
     assert_eq!(member_a(r#"{"\u0061":"\u0065\u00E9é"}"#), text("eéé"));
-    assert_eq!(
-        member_a(r#"{"a":"\"\\\/\b\f\n\r\t"}"#),
-        text("\"\\/\u{8}\u{c}\n\r\t")
-    );
+    assert_eq!(member_a(r#"{"a":"\"\\\/\b\f\n\r\t"}"#), text("\"\\/\u{8}\u{c}\n\r\t"));
     assert_eq!(member_a(r#"{"a":"\ud83D\uDe00"}"#), text("😀"));
     assert_eq!(member_a(r#"{"a":true}"#), Ok(Value::Bool(true)));
     assert_eq!(member_a(r#"{"a":false,"b":1}"#), Ok(Value::Bool(false)));
@@ -39,23 +36,16 @@ fn values_are_read() {
         "9007199254740993",
         "1e999",
     ] {
-        assert_eq!(
-            member_a(&format!(r#"{{"a":{other}}}"#)),
-            Ok(Value::Other),
-            "{other}"
-        );
+        assert_eq!(member_a(&format!(r#"{{"a":{other}}}"#)), Ok(Value::Other), "{other}");
     }
     assert_eq!(object(b"{}"), Ok(BTreeMap::new()));
 }
 
 #[test]
 fn a_name_twice_is_refused() {
-    for text in [
-        r#"{"a":1,"a":1}"#,
-        r#"{"a":1,"b":2,"\u0061":3}"#,
-        r#"{"a":{"b":1,"b":2}}"#,
-        r#"{"a":[{"b":1,"b":2}]}"#,
-    ] {
+    for text in
+        [r#"{"a":1,"a":1}"#, r#"{"a":1,"b":2,"\u0061":3}"#, r#"{"a":{"b":1,"b":2}}"#, r#"{"a":[{"b":1,"b":2}]}"#]
+    {
         assert_eq!(object(text.as_bytes()), Err(Fault::DuplicateName), "{text}");
     }
 }
@@ -138,11 +128,7 @@ fn expected_value(value: &serde_json::Value) -> Value {
 
 fn members(value: &serde_json::Value) -> Option<BTreeMap<String, Value>> {
     let pairs = value.as_object()?.iter();
-    Some(
-        pairs
-            .map(|(name, value)| (name.clone(), expected_value(value)))
-            .collect(),
-    )
+    Some(pairs.map(|(name, value)| (name.clone(), expected_value(value))).collect())
 }
 
 fn json() -> impl Strategy<Value = serde_json::Value> {

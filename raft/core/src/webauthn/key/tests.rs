@@ -129,11 +129,7 @@ fn bad_points_of_p256_are_refused() {
         ("tag missing", format!("{GX}{GY}")),
         ("nothing", String::new()),
     ] {
-        assert_eq!(
-            CredentialKey::es256(&hex(&bytes)),
-            Err(BadCredentialKey),
-            "{case}"
-        );
+        assert_eq!(CredentialKey::es256(&hex(&bytes)), Err(BadCredentialKey), "{case}");
     }
 }
 
@@ -150,11 +146,7 @@ fn bad_points_of_ed25519_are_refused() {
         format!("02{}", "00".repeat(31)),
     ] {
         let cose = [hex("a4 01 01 03 27 20 06 21 5820"), hex(&bytes)].concat();
-        assert_eq!(
-            CredentialKey::from_cose(&cose),
-            Err(BadCredentialKey),
-            "{bytes}"
-        );
+        assert_eq!(CredentialKey::from_cose(&cose), Err(BadCredentialKey), "{bytes}");
     }
 }
 
@@ -164,74 +156,28 @@ fn every_other_cose_key_is_refused() {
     for (case, text) in [
         ("nothing", String::new()),
         ("empty map", "a0".to_owned()),
-        (
-            "y as a sign",
-            format!("a5 01 02 03 26 20 01 21 5820 {GX} 22 f5"),
-        ),
+        ("y as a sign", format!("a5 01 02 03 26 20 01 21 5820 {GX} 22 f5")),
         ("no y", format!("a4 01 02 03 26 20 01 21 5820 {GX}")),
-        (
-            "no algorithm",
-            format!("a4 01 02 20 01 21 5820 {GX} 22 5820 {GY}"),
-        ),
-        (
-            "ES384",
-            format!("a5 01 02 03 38 22 20 01 21 5820 {GX} 22 5820 {GY}"),
-        ),
-        (
-            "P-384",
-            format!("a5 01 02 03 26 20 02 21 5820 {GX} 22 5820 {GY}"),
-        ),
-        (
-            "secp256k1",
-            format!("a5 01 02 03 26 20 08 21 5820 {GX} 22 5820 {GY}"),
-        ),
-        (
-            "EdDSA on P-256",
-            format!("a5 01 02 03 27 20 01 21 5820 {GX} 22 5820 {GY}"),
-        ),
-        (
-            "order",
-            format!("a5 03 26 01 02 20 01 21 5820 {GX} 22 5820 {GY}"),
-        ),
-        (
-            "longer head",
-            format!("a5 01 02 03 26 20 01 21 590020 {GX} 22 5820 {GY}"),
-        ),
-        (
-            "indefinite",
-            format!("bf 01 02 03 26 20 01 21 5820 {GX} 22 5820 {GY} ff"),
-        ),
-        (
-            "trailing",
-            format!("a5 01 02 03 26 20 01 21 5820 {GX} 22 5820 {GY} 00"),
-        ),
-        (
-            "private part",
-            format!("a6 01 02 03 26 20 01 21 5820 {GX} 22 5820 {GY} 23 41 01"),
-        ),
-        (
-            "not on the curve",
-            format!("a5 01 02 03 26 20 01 21 5820 {GX} 22 5820 {GX}"),
-        ),
-        (
-            "short y",
-            format!("a5 01 02 03 26 20 01 21 5820 {GX} 22 581f {}", &GY[2..]),
-        ),
+        ("no algorithm", format!("a4 01 02 20 01 21 5820 {GX} 22 5820 {GY}")),
+        ("ES384", format!("a5 01 02 03 38 22 20 01 21 5820 {GX} 22 5820 {GY}")),
+        ("P-384", format!("a5 01 02 03 26 20 02 21 5820 {GX} 22 5820 {GY}")),
+        ("secp256k1", format!("a5 01 02 03 26 20 08 21 5820 {GX} 22 5820 {GY}")),
+        ("EdDSA on P-256", format!("a5 01 02 03 27 20 01 21 5820 {GX} 22 5820 {GY}")),
+        ("order", format!("a5 03 26 01 02 20 01 21 5820 {GX} 22 5820 {GY}")),
+        ("longer head", format!("a5 01 02 03 26 20 01 21 590020 {GX} 22 5820 {GY}")),
+        ("indefinite", format!("bf 01 02 03 26 20 01 21 5820 {GX} 22 5820 {GY} ff")),
+        ("trailing", format!("a5 01 02 03 26 20 01 21 5820 {GX} 22 5820 {GY} 00")),
+        ("private part", format!("a6 01 02 03 26 20 01 21 5820 {GX} 22 5820 {GY} 23 41 01")),
+        ("not on the curve", format!("a5 01 02 03 26 20 01 21 5820 {GX} 22 5820 {GX}")),
+        ("short y", format!("a5 01 02 03 26 20 01 21 5820 {GX} 22 581f {}", &GY[2..])),
         ("X25519", format!("a4 01 01 03 27 20 04 21 5820 {ed}")),
         ("Ed448", format!("a4 01 01 03 27 20 07 21 5820 {ed}")),
         ("ES256 on OKP", format!("a4 01 01 03 26 20 06 21 5820 {ed}")),
         ("trailing", format!("a4 01 01 03 27 20 06 21 5820 {ed} 00")),
-        (
-            "short x",
-            format!("a4 01 01 03 27 20 06 21 581f {}", &ed[2..]),
-        ),
+        ("short x", format!("a4 01 01 03 27 20 06 21 581f {}", &ed[2..])),
         ("RSA", "a4 01 03 03 390100 20 41 01 21 43 010001".to_owned()),
     ] {
-        assert_eq!(
-            CredentialKey::from_cose(&hex(&text)),
-            Err(BadCredentialKey),
-            "{case}"
-        );
+        assert_eq!(CredentialKey::from_cose(&hex(&text)), Err(BadCredentialKey), "{case}");
     }
 }
 
@@ -246,9 +192,7 @@ fn der(r: &[u8], s: &[u8]) -> Vec<u8> {
 fn positive(scalar: &[u8]) -> Vec<u8> {
     let start = scalar.iter().position(|byte| *byte != 0).unwrap();
     let sign = (scalar[start] > 0x7f).then_some(0);
-    sign.into_iter()
-        .chain(scalar[start..].iter().copied())
-        .collect()
+    sign.into_iter().chain(scalar[start..].iter().copied()).collect()
 }
 
 /// The signer's key, a message, and the numbers `r`, `s` and `n - s` of its signature.
@@ -267,10 +211,7 @@ fn signed_message() -> (CredentialKey, Vec<u8>, [Vec<u8>; 3]) {
 fn high_and_low_s_are_accepted() {
     let (key, message, [r, s, opposite]) = signed_message();
     for s in [s, opposite] {
-        assert_eq!(
-            key.verify(&message, &der(&positive(&r), &positive(&s))),
-            Ok(())
-        );
+        assert_eq!(key.verify(&message, &der(&positive(&r), &positive(&s))), Ok(()));
     }
 }
 
@@ -288,23 +229,13 @@ fn every_other_spelling_of_a_signature_is_refused() {
         ("zero before r", der(&zeros(&r_bytes), &s_bytes)),
         ("zero before s", der(&r_bytes, &zeros(&s_bytes))),
         ("trailing byte", [good.clone(), vec![0]].concat()),
-        (
-            "trailing byte inside",
-            [&[0x30, good[1] + 1], body, &[0]].concat(),
-        ),
+        ("trailing byte inside", [&[0x30, good[1] + 1], body, &[0]].concat()),
         ("long length", [&[0x30, 0x81, good[1]], body].concat()),
         ("longer length", [&[0x30, 0x82, 0, good[1]], body].concat()),
         ("indefinite length", [&[0x30, 0x80], body, &[0, 0]].concat()),
         ("set", [&[0x31, good[1]], body].concat()),
         ("context tag", [&[0xa0, good[1]], body].concat()),
-        (
-            "r alone",
-            [
-                vec![0x30, good[3] + 2],
-                good[2..good[3] as usize + 4].to_vec(),
-            ]
-            .concat(),
-        ),
+        ("r alone", [vec![0x30, good[3] + 2], good[2..good[3] as usize + 4].to_vec()].concat()),
         ("empty", vec![0x30, 0]),
         ("r = 0", der(&[0], &s_bytes)),
         ("s = 0", der(&r_bytes, &[0])),
@@ -326,8 +257,5 @@ fn a_small_order_r_is_refused() {
     let key = CredentialKey::ed_dsa(ed25519([1; 32])).unwrap();
     let mut signature = [0; 64];
     signature[0] = 1;
-    assert_eq!(
-        key.verify(b"m", &signature),
-        Err(AssertionRefused::BadSignature)
-    );
+    assert_eq!(key.verify(b"m", &signature), Err(AssertionRefused::BadSignature));
 }

@@ -18,36 +18,15 @@ fn signed(algorithm: Algorithm, counter: u32) -> Signed {
     let answer = authenticator.assert(RP_ID, ORIGIN, &challenge());
     Signed {
         key: authenticator.public_key().unwrap(),
-        parts: [
-            answer.credential_id,
-            answer.authenticator_data,
-            answer.client_data_json,
-            answer.signature,
-        ],
+        parts: [answer.credential_id, answer.authenticator_data, answer.client_data_json, answer.signature],
     }
 }
 
 fn judge(key: &CredentialKey, parts: &[Vec<u8>; 4]) -> Result<Verified, AssertionRefused> {
-    let credential = Credential {
-        id: &[7; 16],
-        key,
-        rp_id: RP_ID,
-        origins: &[ORIGIN],
-        counter: 0,
-        backup_eligible: false,
-    };
-    let [
-        credential_id,
-        authenticator_data,
-        client_data_json,
-        signature,
-    ] = parts;
-    let assertion = Assertion {
-        credential_id,
-        authenticator_data,
-        client_data_json,
-        signature,
-    };
+    let credential =
+        Credential { id: &[7; 16], key, rp_id: RP_ID, origins: &[ORIGIN], counter: 0, backup_eligible: false };
+    let [credential_id, authenticator_data, client_data_json, signature] = parts;
+    let assertion = Assertion { credential_id, authenticator_data, client_data_json, signature };
     verify(&credential, &challenge(), &assertion)
 }
 
@@ -60,10 +39,7 @@ fn every_flipped_bit_is_refused() {
             for bit in 0..8 * parts[part].len() {
                 let mut changed = parts.clone();
                 changed[part][bit / 8] ^= 1 << (bit % 8);
-                assert!(
-                    judge(&key, &changed).is_err(),
-                    "{algorithm:?}: bit {bit} of part {part}"
-                );
+                assert!(judge(&key, &changed).is_err(), "{algorithm:?}: bit {bit} of part {part}");
             }
         }
     }
@@ -130,11 +106,7 @@ proptest! {
 fn cose_like() -> impl Strategy<Value = Vec<u8>> {
     let change = proptest::option::of((any::<prop::sample::Index>(), any::<u8>()));
     (any::<bool>(), change).prop_map(|(es256, change)| {
-        let algorithm = if es256 {
-            Algorithm::Es256
-        } else {
-            Algorithm::EdDsa
-        };
+        let algorithm = if es256 { Algorithm::Es256 } else { Algorithm::EdDsa };
         let mut bytes = signed(algorithm, 1).key.to_cose();
         if let Some((at, byte)) = change {
             let at = at.index(bytes.len());

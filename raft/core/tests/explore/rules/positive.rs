@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 use redlatch_types::IntentDigest;
 use redlatch_types::event::{Authorized, Basis};
 use redlatch_types::records::{
-    AbortReason, AuthorityVariant, SentinelVerdictV1, TransactionVariant, Verdict, VoteV1,
-    VoteVerdict,
+    AbortReason, AuthorityVariant, SentinelVerdictV1, TransactionVariant, Verdict, VoteV1, VoteVerdict,
 };
 
 use super::*;
@@ -23,18 +22,13 @@ impl AcceptedStep<'_> {
                     return broken.unless(false, Rule::I2);
                 };
                 let now = self.before.clock.state_time;
-                let is_valid =
-                    now < permit.capability.expires_at && now < permit.verdict_expires_at;
+                let is_valid = now < permit.capability.expires_at && now < permit.verdict_expires_at;
                 broken.unless(is_valid, Rule::I14);
-                broken.unless(
-                    permit.capability.id() == transaction.capability_id,
-                    Rule::I2,
-                );
+                broken.unless(permit.capability.id() == transaction.capability_id, Rule::I2);
                 self.check_head(&digest, broken);
                 let first = self.past.goals.iter().all(|w| w.transaction != Some(*id));
                 broken.unless(first, Rule::Spent);
-                let positive = transaction.transaction_variant
-                    == TransactionVariant::PositiveAuthority
+                let positive = transaction.transaction_variant == TransactionVariant::PositiveAuthority
                     && transaction.capability_kind == permit.decision.authority_kind;
                 broken.unless(positive, Rule::I29);
             }
@@ -42,26 +36,22 @@ impl AcceptedStep<'_> {
                 self.check_not_stopped(&marker.intent_digest, Rule::I34, broken);
                 self.check_head(&marker.intent_digest, broken);
                 let now = self.before.clock.state_time;
-                let Some((intent, transaction)) =
-                    transaction_with_intent(self.before, &marker.transaction_id)
-                else {
+                let Some((intent, transaction)) = transaction_with_intent(self.before, &marker.transaction_id) else {
                     return broken.unless(false, Rule::I2);
                 };
                 broken.unless(transaction.stage == TransactionStage::Prepared, Rule::I2);
-                let is_valid = now < transaction.transaction.expires_at
-                    && now < transaction.verdict_expires_at;
+                let is_valid = now < transaction.transaction.expires_at && now < transaction.verdict_expires_at;
                 broken.unless(is_valid && now < intent.intent.expires_at, Rule::I14);
             }
             Event::EffectClaimed(id, ..) | Event::Activated(id, ..) => {
                 self.check_effect(event, id, broken);
             }
             Event::EffectWithheld(id, _) => {
-                let stopped =
-                    transaction_with_intent(self.before, id).is_some_and(|(intent, _)| {
-                        let stopped = Stopped::is(self.before, &intent.intent);
-                        let old = intent.intent.autonomy_epoch.0 != epoch(self.before);
-                        stopped.latched || stopped.frozen || old
-                    });
+                let stopped = transaction_with_intent(self.before, id).is_some_and(|(intent, _)| {
+                    let stopped = Stopped::is(self.before, &intent.intent);
+                    let old = intent.intent.autonomy_epoch.0 != epoch(self.before);
+                    stopped.latched || stopped.frozen || old
+                });
                 broken.unless(stopped, Rule::Ended);
             }
             Event::Aborted(id, _, reason) => {
@@ -70,10 +60,8 @@ impl AcceptedStep<'_> {
             Event::Withdrawn(digest, _) => {
                 let stage = self.before.intents.get(digest).map(|i| &i.stage);
                 let can_be_withdrawn = match stage {
-                    Some(IntentStage::InTransaction(id)) => {
-                        transaction_with_intent(self.before, id)
-                            .is_some_and(|(_, t)| t.stage == TransactionStage::Prepared)
-                    }
+                    Some(IntentStage::InTransaction(id)) => transaction_with_intent(self.before, id)
+                        .is_some_and(|(_, t)| t.stage == TransactionStage::Prepared),
                     Some(_) => true,
                     None => false,
                 };
@@ -99,10 +87,7 @@ impl AcceptedStep<'_> {
     /// The resource has not changed since the freeze.
     fn check_head(&self, digest: &IntentDigest, broken: &mut Broken) {
         let intent = self.before.intents.get(digest);
-        broken.unless(
-            intent.is_some_and(|i| resource_is_unchanged(self.before, i)),
-            Rule::I27,
-        );
+        broken.unless(intent.is_some_and(|i| resource_is_unchanged(self.before, i)), Rule::I27);
     }
 
     /// Three different verifiers approved the quorum's decision.
@@ -136,18 +121,10 @@ impl AcceptedStep<'_> {
             Basis::Policy(..) => AuthorityVariant::Policy,
         };
         let frozen = live.intent.required_authority_variant;
-        let variants = [
-            kind,
-            body.decision.authority_kind,
-            body.capability.capability_kind,
-        ];
+        let variants = [kind, body.decision.authority_kind, body.capability.capability_kind];
         broken.unless(variants.iter().all(|k| *k == frozen), Rule::I25);
 
-        let sentinel = self
-            .before
-            .governance
-            .as_ref()
-            .map(|g| g.roster.sentinel.key);
+        let sentinel = self.before.governance.as_ref().map(|g| g.roster.sentinel.key);
         let green = SentinelVerdictV1::from_canonical(&body.green.body.0);
         let valid = green.is_ok_and(|green| {
             green.verdict == Verdict::Green
@@ -195,10 +172,7 @@ impl AcceptedStep<'_> {
                 AbortReason::Frozen => stopped.frozen,
                 AbortReason::EpochFenced => intent.intent.autonomy_epoch.0 != epoch(self.before),
                 AbortReason::Expired => {
-                    let ends = transaction
-                        .transaction
-                        .expires_at
-                        .min(transaction.verdict_expires_at);
+                    let ends = transaction.transaction.expires_at.min(transaction.verdict_expires_at);
                     now >= ends.min(intent.intent.expires_at)
                 }
                 AbortReason::StaleHead => !resource_is_unchanged(self.before, intent),
@@ -208,16 +182,10 @@ impl AcceptedStep<'_> {
 
     /// After a reset the grants in its scope are at tier A0, and no ground of this scope remains.
     fn check_reset(&self, grounds: &[redlatch_types::GroundNumber], broken: &mut Broken) {
-        let reset = ResetPayload {
-            grounds: grounds.to_vec(),
-            cause: redlatch_types::records::Text::default(),
-        };
+        let reset = ResetPayload { grounds: grounds.to_vec(), cause: redlatch_types::records::Text::default() };
         broken.unless(names_all_grounds(self.before, &reset), Rule::Whole);
-        let scopes: Vec<&RedScope> = grounds
-            .iter()
-            .filter_map(|n| self.before.grounds.get(n))
-            .flat_map(|g| &g.scopes)
-            .collect();
+        let scopes: Vec<&RedScope> =
+            grounds.iter().filter_map(|n| self.before.grounds.get(n)).flat_map(|g| &g.scopes).collect();
         let governance = self.after.governance.as_ref();
         let lowered = governance.is_some_and(|g| {
             g.grants.values().all(|stored| {
@@ -251,10 +219,7 @@ impl AcceptedStep<'_> {
                     let is_valid = now < ends.min(transaction.verdict_expires_at)
                         && now < intent.intent.expires_at
                         && intent.intent.autonomy_epoch.0 == epoch(state);
-                    is_valid
-                        && !stopped.latched
-                        && !stopped.frozen
-                        && resource_is_unchanged(state, intent)
+                    is_valid && !stopped.latched && !stopped.frozen && resource_is_unchanged(state, intent)
                 }
                 TransactionStage::Committed(marker, effect) => match effect {
                     EffectStage::Unclaimed => {
@@ -266,9 +231,7 @@ impl AcceptedStep<'_> {
                 },
             };
             if holds {
-                *holders
-                    .entry(intent.intent.payload.resource().id())
-                    .or_default() += 1;
+                *holders.entry(intent.intent.payload.resource().id()).or_default() += 1;
             }
         }
         broken.unless(holders.values().all(|n| *n <= 1), Rule::Reserved);

@@ -20,9 +20,11 @@ impl AcceptedStep<'_> {
                 // An early RED stops everything.
                 let stops_everything = receipt.mandate.scopes == [RedScope::Everything];
                 broken.unless(*place != ChainPlace::Early || stops_everything, Rule::I32);
-                let frozen = receipt.mandate.scopes.iter().all(|scope| {
-                    ground.scopes.contains(scope) || ground.scopes.contains(&RedScope::Everything)
-                });
+                let frozen = receipt
+                    .mandate
+                    .scopes
+                    .iter()
+                    .all(|scope| ground.scopes.contains(scope) || ground.scopes.contains(&RedScope::Everything));
                 broken.unless(frozen, Rule::I34);
                 broken.unless(self.after.grounds.contains_key(&ground.number), Rule::I34);
             }
@@ -31,9 +33,8 @@ impl AcceptedStep<'_> {
                 self.check_actuator(envelope, broken);
                 let latch = self.before.latches.get(&capability.latch_epoch);
                 let attempt = latch.and_then(|l| l.attempt.as_ref());
-                let is_valid = attempt.is_some_and(|a| {
-                    a.intent.digest() == capability.safety_intent_digest && self.is_valid(a)
-                });
+                let is_valid =
+                    attempt.is_some_and(|a| a.intent.digest() == capability.safety_intent_digest && self.is_valid(a));
                 broken.unless(is_valid, Rule::I35);
             }
             Event::LatchCommitting(latch, id) => self.check_claim(*latch, id, broken),
@@ -53,11 +54,7 @@ impl AcceptedStep<'_> {
     }
 
     fn check_actuator(&self, envelope: &Envelope, broken: &mut Broken) {
-        let actuator = self
-            .before
-            .governance
-            .as_ref()
-            .map(|g| g.roster.actuator.key);
+        let actuator = self.before.governance.as_ref().map(|g| g.roster.actuator.key);
         broken.unless(actuator == Some(envelope.key), Rule::L2);
     }
 
@@ -74,11 +71,7 @@ impl AcceptedStep<'_> {
         broken.unless(latch.state == LatchState::Pending, Rule::I36);
         let previous = latch.attempt.as_ref();
         broken.unless(!previous.is_some_and(|a| self.is_valid(a)), Rule::I35);
-        let pin = self
-            .before
-            .governance
-            .as_ref()
-            .map(|g| g.roster.actuator.pin_digest());
+        let pin = self.before.governance.as_ref().map(|g| g.roster.actuator.pin_digest());
         let derived = pin.map(|pin| {
             let rebase = Rebase {
                 attempt_sequence: previous.map_or(1, |a| a.intent.attempt_sequence + 1),
@@ -90,9 +83,8 @@ impl AcceptedStep<'_> {
             SafetyActionIntentV1::derive(&latch.receipt, pin, rebase)
         });
         let mut earlier = self.past.reds.iter().flat_map(|r| &r.attempts);
-        let fresh = earlier.all(|e| {
-            e.nonce != attempt.nonce && e.attempt_idempotency_key != attempt.attempt_idempotency_key
-        });
+        let fresh =
+            earlier.all(|e| e.nonce != attempt.nonce && e.attempt_idempotency_key != attempt.attempt_idempotency_key);
         let is_derived = derived.as_ref() == Some(attempt);
         broken.unless(equals_proposed && is_derived && fresh, Rule::I31);
     }
@@ -103,20 +95,12 @@ impl AcceptedStep<'_> {
         let red = self.past.red(latch).map(|r| &self.past.reds[r]);
         broken.unless(red.is_some_and(|r| !r.claimed), Rule::I36);
         let latch_before = self.before.latches.get(&latch);
-        broken.unless(
-            latch_before.is_some_and(|l| l.state == LatchState::Pending),
-            Rule::I36,
-        );
+        broken.unless(latch_before.is_some_and(|l| l.state == LatchState::Pending), Rule::I36);
         let attempt = latch_before.and_then(|l| l.attempt.as_ref());
         let is_valid = attempt.is_some_and(|a| a.prepared == Some(*id) && self.is_valid(a));
         broken.unless(is_valid, Rule::I35);
         let ordered = match self.events {
-            [
-                Event::LatchCommitting(..),
-                Event::SafetyCommitted(marker),
-                Event::EpochPublished(_),
-                effects @ ..,
-            ] => {
+            [Event::LatchCommitting(..), Event::SafetyCommitted(marker), Event::EpochPublished(_), effects @ ..] => {
                 let negative = |e: &Event| {
                     matches!(
                         e,
@@ -126,9 +110,7 @@ impl AcceptedStep<'_> {
                             | Event::RollbackOrdered(_)
                     )
                 };
-                marker.transaction_id == *id
-                    && marker.latch_epoch == latch
-                    && effects.iter().all(negative)
+                marker.transaction_id == *id && marker.latch_epoch == latch && effects.iter().all(negative)
             }
             _ => false,
         };
@@ -138,10 +120,7 @@ impl AcceptedStep<'_> {
     fn check_marker(&self, marker: &SafetyMarkerV1, broken: &mut Broken) {
         let alone = marker.transaction_variant == TransactionVariant::SafetyKernel
             && marker.positive_authority_decision_forbidden
-            && !self
-                .events
-                .iter()
-                .any(|e| matches!(e, Event::Committed(_) | Event::Prepared(..)));
+            && !self.events.iter().any(|e| matches!(e, Event::Committed(_) | Event::Prepared(..)));
         broken.unless(alone, Rule::I29);
         let latch = self.before.latches.get(&marker.latch_epoch);
         let same_mandate = latch.is_some_and(|l| l.receipt.mandate == marker.mandate);
@@ -154,24 +133,17 @@ impl AcceptedStep<'_> {
         for (number, latch) in &self.before.latches {
             let holds = match (latch.state, self.after.latches.get(number).map(|l| l.state)) {
                 (LatchState::Terminal(_), None) => {
-                    let closed =
-                        |e: &Event| matches!(e, Event::OutboxAcknowledged(n, _) if n == number);
+                    let closed = |e: &Event| matches!(e, Event::OutboxAcknowledged(n, _) if n == number);
                     self.events.iter().any(closed)
                 }
                 (old, Some(new)) if old == new => true,
                 (LatchState::Pending, Some(LatchState::Committing(_))) => true,
-                (LatchState::Committing(claimed_by), Some(LatchState::Terminal(ended_by))) => {
-                    claimed_by == ended_by
-                }
+                (LatchState::Committing(claimed_by), Some(LatchState::Terminal(ended_by))) => claimed_by == ended_by,
                 _ => false,
             };
             broken.unless(holds, Rule::I35);
         }
-        let removed_grounds = self
-            .before
-            .grounds
-            .keys()
-            .filter(|n| !self.after.grounds.contains_key(n));
+        let removed_grounds = self.before.grounds.keys().filter(|n| !self.after.grounds.contains_key(n));
         let mut reset_grounds = self.events.iter().filter_map(|e| match e {
             Event::GroundsReset(grounds) => Some(grounds),
             _ => None,

@@ -34,10 +34,7 @@ impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
             snapshot_id: String::from("one"),
         };
         self.keep(&meta, Vec::new());
-        Ok(Snapshot {
-            meta,
-            snapshot: Box::default(),
-        })
+        Ok(Snapshot { meta, snapshot: Box::default() })
     }
 }
 
@@ -72,11 +69,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         Ok(Box::default())
     }
 
-    async fn install_snapshot(
-        &mut self,
-        meta: &SnapshotMeta,
-        snapshot: Box<Vec<u8>>,
-    ) -> Result<(), StorageError> {
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Box<Vec<u8>>) -> Result<(), StorageError> {
         self.applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
         self.keep(meta, *snapshot);
@@ -85,10 +78,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, StorageError> {
         let snapshot = self.snapshot.lock().expect("no panic").clone();
-        Ok(snapshot.map(|(meta, bytes)| Snapshot {
-            meta,
-            snapshot: Box::new(bytes),
-        }))
+        Ok(snapshot.map(|(meta, bytes)| Snapshot { meta, snapshot: Box::new(bytes) }))
     }
 }
 
@@ -160,9 +150,7 @@ type Built<G, E> = (G, LogStore<E>, StateMachine);
 
 struct Builder<G, E>(fn() -> Built<G, E>);
 
-impl<G: Send + Sync, E: Engine> StoreBuilder<TypeConfig, LogStore<E>, StateMachine, G>
-    for Builder<G, E>
-{
+impl<G: Send + Sync, E: Engine> StoreBuilder<TypeConfig, LogStore<E>, StateMachine, G> for Builder<G, E> {
     async fn build(&self) -> Result<Built<G, E>, StorageError> {
         Ok((self.0)())
     }
@@ -174,12 +162,7 @@ fn on_simulated_disk() -> Built<(), SimEngine> {
 
 fn on_rocks() -> Built<tempfile::TempDir, RocksEngine> {
     let dir = tempfile::tempdir().expect("temporary directory");
-    let engine = RocksEngine::open(
-        dir.path(),
-        RocksOptions {
-            ballast_bytes: 1 << 16,
-        },
-    );
+    let engine = RocksEngine::open(dir.path(), RocksOptions { ballast_bytes: 1 << 16 });
     let store = LogStore::open(engine.expect("open")).expect("a new log");
     store.cover(Some(id(u64::MAX, u64::MAX)));
     (dir, store, StateMachine::default())

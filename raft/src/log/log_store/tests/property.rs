@@ -66,9 +66,7 @@ impl Model {
             Step::Append { count, terms } => {
                 next.term += terms;
                 let first = self.last().map_or(1, |last| last.index + 1);
-                let new: Vec<_> = (first..first + count)
-                    .map(|at| entry(next.term, at))
-                    .collect();
+                let new: Vec<_> = (first..first + count).map(|at| entry(next.term, at)).collect();
                 next.log.extend(new.iter().map(|entry| entry.log_id));
                 Call::Append(new)
             }
@@ -79,10 +77,7 @@ impl Model {
                 Call::Truncate(first)
             }
             Step::Purge { front } => {
-                let at = usize::try_from(*front)
-                    .ok()?
-                    .min(self.log.len())
-                    .checked_sub(1)?;
+                let at = usize::try_from(*front).ok()?.min(self.log.len()).checked_sub(1)?;
                 next.purged = Some(self.log[at]);
                 next.log.drain(..=at);
                 Call::Purge(self.log[at])
@@ -100,20 +95,9 @@ impl Model {
     fn read(store: &mut Store, term: u64) -> Model {
         let state = block_on(store.get_log_state()).expect("readable");
         let vote = block_on(store.read_vote()).expect("readable");
-        let model = Model {
-            term,
-            vote,
-            purged: state.last_purged_log_id,
-            log: log_ids(store),
-        };
+        let model = Model { term, vote, purged: state.last_purged_log_id, log: log_ids(store) };
         assert_eq!(state.last_log_id, model.last());
-        assert_eq!(
-            store.durable(),
-            Durable {
-                vote,
-                last: model.last()
-            }
-        );
+        assert_eq!(store.durable(), Durable { vote, last: model.last() });
         model
     }
 }
@@ -128,9 +112,9 @@ enum Call {
 impl Call {
     async fn make(self, store: &mut Store) -> Result<(), StorageError> {
         match self {
-            Call::Append(entries) => append(store, entries)
-                .await
-                .map_err(|fault| storage_error(ErrorSubject::Logs, WRITE, &fault)),
+            Call::Append(entries) => {
+                append(store, entries).await.map_err(|fault| storage_error(ErrorSubject::Logs, WRITE, &fault))
+            }
             Call::Truncate(first) => store.truncate(first).await,
             Call::Purge(upto) => store.purge(upto).await,
             Call::Vote(vote) => store.save_vote(&vote).await,
@@ -141,10 +125,7 @@ impl Call {
 fn run_steps(steps: &[Step]) {
     let disk = SimDisk::new();
     let mut store = start(&disk);
-    let mut model = Model {
-        term: 1,
-        ..Model::default()
-    };
+    let mut model = Model { term: 1, ..Model::default() };
     for step in steps {
         match step {
             Step::Kill => disk.kill(),
@@ -162,14 +143,7 @@ fn run_steps(steps: &[Step]) {
                 disk.release_syncs();
                 // Either model is correct, but not a mixture.
                 let found = Model::read(&mut start(&disk), next.term);
-                assert!(
-                    found == next
-                        || found
-                            == Model {
-                                term: next.term,
-                                ..model.clone()
-                            }
-                );
+                assert!(found == next || found == Model { term: next.term, ..model.clone() });
                 model = found;
                 disk.kill();
             }

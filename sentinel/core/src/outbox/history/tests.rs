@@ -18,10 +18,7 @@ fn sentinel() -> SigningKey {
 
 fn outbox() -> Outbox {
     let writer = Writer {
-        scope: Scope {
-            organism_id: OrganismId(Digest::ZERO),
-            organism_epoch: 1,
-        },
+        scope: Scope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 },
         key: sentinel(),
         nodes: vec![NodeId(1)],
         others: OtherMemories::default(),
@@ -62,10 +59,7 @@ fn close_all(outbox: &mut Outbox) {
 
 /// Enters history 1. `known` is the last RED that its act names.
 fn enter(outbox: &mut Outbox, known: Head) {
-    let kept = JournalHeadV1 {
-        size: ACT,
-        root: Digest::ZERO,
-    };
+    let kept = JournalHeadV1 { size: ACT, root: Digest::ZERO };
     let start = HistoryStartV1 {
         recovery: RecoveryV1 {
             history: 1,
@@ -139,10 +133,7 @@ fn reds_after_the_known_head_are_delivered_again() {
 fn an_outbox_that_lacks_reds_stops_everything() {
     let mut rolled_back = outbox();
     raise(&mut rolled_back, "a");
-    let known = Head {
-        number: OutboxEpoch(5),
-        root: Digest::of(b"later"),
-    };
+    let known = Head { number: OutboxEpoch(5), root: Digest::of(b"later") };
     enter(&mut rolled_back, known);
     assert_eq!(rolled_back.health(), Health::Damaged);
     let expected = [(6, subject("a")), (7, RedScope::Everything)];

@@ -31,11 +31,7 @@ impl Version {
                 .unwrap_or_default()
                 .to_vec()
         };
-        self.extraction
-            .symbols
-            .iter()
-            .map(|it| (it.name.as_str(), part(it.lines)))
-            .collect()
+        self.extraction.symbols.iter().map(|it| (it.name.as_str(), part(it.lines))).collect()
     }
 
     /// The lines outside all symbols, without empty lines and line comments.
@@ -48,25 +44,13 @@ impl Version {
             *number > covered
         };
         // `//go:build` and its like are orders to the compiler.
-        let is_comment = |line: &str| {
-            line.is_empty() || (line.starts_with(comment) && !line.starts_with("//go:"))
-        };
-        (1..)
-            .zip(self.text.lines())
-            .filter(is_outside)
-            .map(|it| it.1)
-            .filter(|it| !is_comment(it.trim()))
-            .collect()
+        let is_comment = |line: &str| line.is_empty() || (line.starts_with(comment) && !line.starts_with("//go:"));
+        (1..).zip(self.text.lines()).filter(is_outside).map(|it| it.1).filter(|it| !is_comment(it.trim())).collect()
     }
 }
 
 /// The targets of `old..new`. Adds a hit for each changed file to `answer`.
-pub(super) fn targets(
-    view: &View<'_>,
-    old: &str,
-    new: &str,
-    answer: &mut Answer,
-) -> Result<Vec<Target>, Error> {
+pub(super) fn targets(view: &View<'_>, old: &str, new: &str, answer: &mut Answer) -> Result<Vec<Target>, Error> {
     let (commit, is_from_fork) = (view.snapshot.commit(), new.starts_with('.'));
     let new = new.trim_start_matches('.');
     if !new.is_empty() && view.repository.resolve(new)? != commit {
@@ -76,35 +60,22 @@ pub(super) fn targets(
     }
     if old.is_empty() {
         let files = view.snapshot.files().iter();
-        let added = files.map(|it| Difference {
-            path: it.path.clone(),
-            old: None,
-            new: Some(it.blob),
-        });
+        let added = files.map(|it| Difference { path: it.path.clone(), old: None, new: Some(it.blob) });
         return compare(view, commit, added.collect(), answer);
     }
     let mut old = view.repository.resolve(old)?;
     if is_from_fork {
-        let base = view
-            .repository
-            .run(&["merge-base", &old.to_string(), &commit.to_string()], &[])?;
+        let base = view.repository.run(&["merge-base", &old.to_string(), &commit.to_string()], &[])?;
         old = ObjectId::parse(base.trim_ascii()).unwrap_or(old);
     }
-    let mut differences: Vec<Difference> = view
-        .repository
-        .differences(&[(old, commit)])?
-        .into_iter()
-        .flatten()
-        .collect();
+    let mut differences: Vec<Difference> =
+        view.repository.differences(&[(old, commit)])?.into_iter().flatten().collect();
     // A snapshot cannot say whether a deleted path was permitted, unless all are.
     let permits_all = view.snapshot.patterns().iter().any(|it| it == "**");
     differences.retain(|it| view.snapshot.find(&it.path).is_some() || permits_all);
     if !permits_all {
         let text = "only some paths are served, so deleted files are not followed".to_owned();
-        answer.limits.push(Limit {
-            kind: LimitKind::UnreadFiles,
-            text,
-        });
+        answer.limits.push(Limit { kind: LimitKind::UnreadFiles, text });
     }
     compare(view, old, differences, answer)
 }
@@ -116,26 +87,17 @@ fn compare(
     answer: &mut Answer,
 ) -> Result<Vec<Target>, Error> {
     if differences.len() > FILES_MAX as usize {
-        answer.reason = format!(
-            "the change has {} files, and the brain follows at most {FILES_MAX}",
-            differences.len()
-        );
+        answer.reason =
+            format!("the change has {} files, and the brain follows at most {FILES_MAX}", differences.len());
         return Ok(Vec::new());
     }
     if differences.is_empty() {
-        (answer.verdict, answer.reason) = (
-            Verdict::Verify,
-            "no file differs between the two commits".to_owned(),
-        );
+        (answer.verdict, answer.reason) = (Verdict::Verify, "no file differs between the two commits".to_owned());
     }
     let (mut targets, mut removed) = (Vec::new(), BTreeSet::new());
     for difference in &differences {
         let old = old_version(view, difference)?;
-        let symbols = old
-            .extraction
-            .symbols
-            .iter()
-            .filter(|it| it.kind != SymbolKind::Section);
+        let symbols = old.extraction.symbols.iter().filter(|it| it.kind != SymbolKind::Section);
         let mut gone: BTreeSet<String> = symbols.map(|it| it.name.clone()).collect();
         let Some(file) = view.snapshot.find(&difference.path) else {
             let hit = deleted(old_commit, &difference.path, &old.text);
@@ -143,27 +105,15 @@ fn compare(
             removed.append(&mut gone);
             continue;
         };
-        let new = Version {
-            text: view.text(file)?,
-            extraction: view.snapshot.extraction(file)?,
-        };
+        let new = Version { text: view.text(file)?, extraction: view.snapshot.extraction(file)? };
         for symbol in &new.extraction.symbols {
             gone.remove(&symbol.name);
         }
         removed.append(&mut gone);
-        let names: BTreeSet<String> = old
-            .symbols()
-            .symmetric_difference(&new.symbols())
-            .map(|it| it.0.to_owned())
-            .collect();
-        let comment = if Language::of(&difference.path) == Some(Language::Python) {
-            "#"
-        } else {
-            "//"
-        };
-        let is_parsed = [&old, &new]
-            .iter()
-            .all(|it| it.extraction.outcome == Outcome::Ingested)
+        let names: BTreeSet<String> =
+            old.symbols().symmetric_difference(&new.symbols()).map(|it| it.0.to_owned()).collect();
+        let comment = if Language::of(&difference.path) == Some(Language::Python) { "#" } else { "//" };
+        let is_parsed = [&old, &new].iter().all(|it| it.extraction.outcome == Outcome::Ingested)
             && view.snapshot.files()[file].role != Role::Document;
         let is_whole = !is_parsed || old.rest(comment) != new.rest(comment);
         let reason = match (difference.old, names.is_empty()) {
@@ -171,9 +121,7 @@ fn compare(
             (_, true) => "changed".to_owned(),
             (_, false) => format!("changed in {}", some_of(names.iter().map(String::as_str))),
         };
-        answer
-            .hits
-            .push(view.hit(HitKind::Target, &Place::whole(file), &new.text, reason));
+        answer.hits.push(view.hit(HitKind::Target, &Place::whole(file), &new.text, reason));
         targets.push(Target::new(file, &new.extraction, names, is_whole));
     }
     targets.push(removed_symbols(view, removed)?);
@@ -184,12 +132,7 @@ fn deleted(commit: ObjectId, path: &str, text: &str) -> Hit {
     let lines = all_lines(text);
     Hit {
         kind: HitKind::Target,
-        anchor: Anchor {
-            commit: commit.to_string(),
-            path: path.to_owned(),
-            lines,
-            digest: digest_of(text, lines),
-        },
+        anchor: Anchor { commit: commit.to_string(), path: path.to_owned(), lines, digest: digest_of(text, lines) },
         name: None,
         score: 0,
         reason: "deleted".to_owned(),
@@ -206,34 +149,17 @@ fn removed_symbols(view: &View<'_>, removed: BTreeSet<String>) -> Result<Target,
             names.insert(name);
         }
     }
-    Ok(Target {
-        file: None,
-        names,
-        is_whole: false,
-    })
+    Ok(Target { file: None, names, is_whole: false })
 }
 
 fn old_version(view: &View<'_>, difference: &Difference) -> Result<Version, Error> {
     let is_source = Language::of(&difference.path).is_some();
-    let Some(Blob::Bytes(bytes)) = difference
-        .old
-        .map(|it| view.repository.read(it))
-        .transpose()?
-    else {
-        return Ok(Version {
-            text: String::new(),
-            extraction: Extraction::empty(Outcome::Unsupported, ""),
-        });
+    let Some(Blob::Bytes(bytes)) = difference.old.map(|it| view.repository.read(it)).transpose()? else {
+        return Ok(Version { text: String::new(), extraction: Extraction::empty(Outcome::Unsupported, "") });
     };
     let mut extraction = match is_source {
-        true => view
-            .extractor
-            .extract(&difference.path, &bytes)
-            .map_err(Error::io("run the parser"))?,
+        true => view.extractor.extract(&difference.path, &bytes).map_err(Error::io("run the parser"))?,
         false => Extraction::empty(Outcome::Degraded, ""),
     };
-    Ok(Version {
-        text: extraction.text.take().unwrap_or_else(|| text_of(&bytes)),
-        extraction,
-    })
+    Ok(Version { text: extraction.text.take().unwrap_or_else(|| text_of(&bytes)), extraction })
 }

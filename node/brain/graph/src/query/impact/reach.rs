@@ -39,109 +39,52 @@ impl Target {
         let is_inside = |it: &&Symbol| match (place.lines, &place.name) {
             (None, _) => true,
             (Some(lines), None) => lines.overlaps(it.lines),
-            (Some(lines), Some(_)) => {
-                lines.contains(it.lines.first) && lines.contains(it.lines.last)
-            }
+            (Some(lines), Some(_)) => lines.contains(it.lines.first) && lines.contains(it.lines.last),
         };
-        let names: BTreeSet<String> = extraction
-            .symbols
-            .iter()
-            .filter(is_inside)
-            .map(|it| it.name.clone())
-            .collect();
-        let is_whole = place.lines.is_none()
-            || names.is_empty()
-            || snapshot.files()[place.file].role == Role::Document;
+        let names: BTreeSet<String> = extraction.symbols.iter().filter(is_inside).map(|it| it.name.clone()).collect();
+        let is_whole = place.lines.is_none() || names.is_empty() || snapshot.files()[place.file].role == Role::Document;
         Ok(Target::new(place.file, &extraction, names, is_whole))
     }
 
     /// Adds the file's own symbols that use one of the names: a private function reaches others through its callers.
-    pub(super) fn new(
-        file: FileId,
-        extraction: &Extraction,
-        mut names: BTreeSet<String>,
-        is_whole: bool,
-    ) -> Target {
+    pub(super) fn new(file: FileId, extraction: &Extraction, mut names: BTreeSet<String>, is_whole: bool) -> Target {
         if is_whole {
             names.extend(extraction.symbols.iter().map(|it| it.name.clone()));
         }
-        let mut pending: Vec<String> = if is_whole {
-            Vec::new()
-        } else {
-            names.iter().cloned().collect()
-        };
+        let mut pending: Vec<String> = if is_whole { Vec::new() } else { names.iter().cloned().collect() };
         while let Some(name) = pending.pop() {
-            let Ok(at) = extraction
-                .references
-                .binary_search_by(|it| it.name.cmp(&name))
-            else {
+            let Ok(at) = extraction.references.binary_search_by(|it| it.name.cmp(&name)) else {
                 continue;
             };
-            let users = extraction.references[at]
-                .lines
-                .iter()
-                .filter_map(|line| innermost(&extraction.symbols, *line));
-            pending.extend(
-                users
-                    .filter(|it| names.insert(it.name.clone()))
-                    .map(|it| it.name.clone()),
-            );
+            let users = extraction.references[at].lines.iter().filter_map(|line| innermost(&extraction.symbols, *line));
+            pending.extend(users.filter(|it| names.insert(it.name.clone())).map(|it| it.name.clone()));
         }
-        Target {
-            file: Some(file),
-            names,
-            is_whole,
-        }
+        Target { file: Some(file), names, is_whole }
     }
 }
 
 /// The smallest symbol around a line. Symbols are sorted by their first line.
 fn innermost(symbols: &[Symbol], line: u32) -> Option<&Symbol> {
-    symbols[..symbols.partition_point(|it| it.lines.first <= line)]
-        .iter()
-        .rev()
-        .find(|it| it.lines.contains(line))
+    symbols[..symbols.partition_point(|it| it.lines.first <= line)].iter().rev().find(|it| it.lines.contains(line))
 }
 
 /// The lines of a file that use or cite one of the names, each with the name.
 fn uses<'a>(extraction: &'a Extraction, names: &BTreeSet<String>) -> Vec<(u32, &'a str)> {
-    let references = extraction
-        .references
-        .iter()
-        .filter(|it| names.contains(&it.name));
-    let cited = extraction
-        .citations
-        .iter()
-        .filter(|it| it.kind == CitationKind::Symbol);
-    let cited = cited
-        .filter_map(|it| Some((it.line, words::identifiers(&it.text).last()?)))
-        .filter(|it| names.contains(it.1));
-    references
-        .flat_map(|it| it.lines.iter().map(|line| (*line, it.name.as_str())))
-        .chain(cited)
-        .collect()
+    let references = extraction.references.iter().filter(|it| names.contains(&it.name));
+    let cited = extraction.citations.iter().filter(|it| it.kind == CitationKind::Symbol);
+    let cited =
+        cited.filter_map(|it| Some((it.line, words::identifiers(&it.text).last()?))).filter(|it| names.contains(it.1));
+    references.flat_map(|it| it.lines.iter().map(|line| (*line, it.name.as_str()))).chain(cited).collect()
 }
 
 /// The files that may use a target, each with the weight of its link.
 fn candidates(snapshot: &Snapshot, target: &Target) -> Result<Vec<(FileId, u32)>, Error> {
     match target.file {
-        Some(file) => Ok(snapshot
-            .dependants(file)?
-            .iter()
-            .map(|it| (it.file, it.weight))
-            .collect()),
+        Some(file) => Ok(snapshot.dependants(file)?.iter().map(|it| (it.file, it.weight)).collect()),
         None => {
-            let users: Vec<Vec<FileId>> = target
-                .names
-                .iter()
-                .map(|it| snapshot.users(it))
-                .collect::<Result<_, _>>()?;
+            let users: Vec<Vec<FileId>> = target.names.iter().map(|it| snapshot.users(it)).collect::<Result<_, _>>()?;
             // A use of a removed name is the strongest link.
-            Ok(users
-                .into_iter()
-                .flatten()
-                .map(|it| (it, u32::from(u16::MAX)))
-                .collect())
+            Ok(users.into_iter().flatten().map(|it| (it, u32::from(u16::MAX))).collect())
         }
     }
 }
@@ -168,9 +111,8 @@ pub(super) fn dependants(
             }
         }
         // Nothing uses a test or a document in a way that breaks.
-        let passes_on = |file: FileId| {
-            hops < hops_max && matches!(snapshot.files()[file].role, Role::Code | Role::Generated)
-        };
+        let passes_on =
+            |file: FileId| hops < hops_max && matches!(snapshot.files()[file].role, Role::Code | Role::Generated);
         users.retain(|file, _| passes_on(*file) || !reached.contains_key(file));
         for (file, used) in users {
             let extraction = snapshot.extraction(file)?;
@@ -183,20 +125,12 @@ pub(super) fn dependants(
             next.extend((passes_on(file) && !target.names.is_empty()).then_some(target));
         }
     }
-    targets
-        .iter()
-        .filter_map(|it| it.file)
-        .for_each(|it| drop(reached.remove(&it)));
+    targets.iter().filter_map(|it| it.file).for_each(|it| drop(reached.remove(&it)));
     Ok(reached)
 }
 
 /// How a file uses the targets, and which of its own symbols that changes.
-fn visit(
-    file: FileId,
-    extraction: &Extraction,
-    used: &[(&Target, u32)],
-    hops: u32,
-) -> Option<(Reached, Target)> {
+fn visit(file: FileId, extraction: &Extraction, used: &[(&Target, u32)], hops: u32) -> Option<(Reached, Target)> {
     let (mut best, mut names) = (None::<Reached>, BTreeSet::new());
     for (target, weight) in used {
         let uses = uses(extraction, &target.names);
@@ -213,29 +147,14 @@ fn visit(
             continue;
         }
         // A long name is less often a coincidence, and a use in a function says more than its import.
-        let shown = uses.iter().rev().max_by_key(|(line, name)| {
-            (name.len(), innermost(&extraction.symbols, *line).is_some())
+        let shown =
+            uses.iter().rev().max_by_key(|(line, name)| (name.len(), innermost(&extraction.symbols, *line).is_some()));
+        let place = shown.map_or(Place::whole(file), |(line, _)| match innermost(&extraction.symbols, *line) {
+            Some(symbol) => Place::of(file, symbol),
+            None => Place { file, lines: Some(Lines { first: *line, last: *line }), name: None },
         });
-        let place = shown.map_or(Place::whole(file), |(line, _)| {
-            match innermost(&extraction.symbols, *line) {
-                Some(symbol) => Place::of(file, symbol),
-                None => Place {
-                    file,
-                    lines: Some(Lines {
-                        first: *line,
-                        last: *line,
-                    }),
-                    name: None,
-                },
-            }
-        });
-        best = Some(Reached {
-            place,
-            hops,
-            through: target.file,
-            name: shown.map(|it| it.1.to_owned()),
-            weight: *weight,
-        });
+        best =
+            Some(Reached { place, hops, through: target.file, name: shown.map(|it| it.1.to_owned()), weight: *weight });
     }
     Some((best?, Target::new(file, extraction, names, false)))
 }
