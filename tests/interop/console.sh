@@ -25,7 +25,7 @@ free_port() {
     node -e 'const it = net.createServer().listen(0, "127.0.0.1", () => { console.log(`${it.address().port}`); it.close() })'
 }
 
-prettier --check --log-level warn --print-width 120 "$here/console" "$here"/../../node/console/src/assets/*.js
+prettier --check --log-level warn --print-width 120 "$here/console" "$here"/../../node/clients/console/src/assets/*.js
 cp "$here"/console/*.mts .
 ln -s "$AGENT_CLIENTS/node_modules" .
 tsc --strict --noUnusedLocals --skipLibCheck --module nodenext --target es2022 --types node tour.mts

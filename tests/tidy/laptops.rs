@@ -9,14 +9,14 @@ const PORTABLE: [&str; 12] = [
     "proto/service/src/",
     "proto/link/src/",
     "raft/tiles/src/",
-    "node/gate/src/",
-    "node/model/src/",
-    "node/client/src/",
-    "node/terminal/src/",
-    "node/console/src/",
-    "node/door/src/",
-    "node/admin/src/",
-    "node/cli/src/",
+    "node/executors/gate/src/",
+    "raft/model/src/",
+    "node/clients/client/src/",
+    "node/clients/terminal/src/",
+    "node/clients/console/src/",
+    "node/clients/door/src/",
+    "deploy/admin/src/",
+    "node/clients/cli/src/",
 ];
 
 /// The only module of these crates that may depend on the system.

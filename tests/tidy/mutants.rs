@@ -75,7 +75,7 @@ fn no_mutant_and_no_symbolic_constructor_is_shipped() {
     let manifests = source::files();
     let opened = manifests
         .iter()
-        .filter(|path| path.ends_with("Cargo.toml") && !path.starts_with("sim/"))
+        .filter(|path| path.ends_with("Cargo.toml") && *path != "sim/Cargo.toml")
         .flat_map(|path| opened_gates(path, &source::read(&root, path)))
         .collect();
     assert_no_findings(opened, "Only a dev-dependency may name this feature.");

@@ -32,8 +32,8 @@ const BANNED_IN_CORES: [&str; 20] = [
 ];
 
 /// Source folders of the typed calls, and the one part of them that is a command.
-const LIBRARIES: [&str; 2] = ["node/client/src/", "node/admin/src/"];
-const DEV_COMMAND: &str = "node/admin/src/dev";
+const LIBRARIES: [&str; 2] = ["node/clients/client/src/", "deploy/admin/src/"];
+const DEV_COMMAND: &str = "deploy/admin/src/dev";
 
 /// Calls that print, or that ask a person.
 const TERMINAL_CALLS: [&str; 9] = [
@@ -233,7 +233,7 @@ mod bad_examples {
 
     #[test]
     fn a_typed_call_that_prints_is_found() {
-        let paths = ["node/admin/src/root.rs", "node/admin/src/dev.rs", "node/cli/src/key.rs"];
+        let paths = ["deploy/admin/src/root.rs", "deploy/admin/src/dev.rs", "node/clients/cli/src/key.rs"];
         let sources = paths.map(|it| Source::parse(it, "output::note(text);\n"));
         assert_eq!(places(&terminal_in_libraries(&sources)), [(paths[0], 1)]);
     }

@@ -46,7 +46,11 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
         with: "",
         // The engine writes its stop record after the disk has failed, so a plain write must do. The files of a
         // cgroup cannot be replaced.
-        allowed_files: &["proto/base/src/file.rs", "raft/store/src/rocks.rs", "node/runner/src/sandbox/cgroup.rs"],
+        allowed_files: &[
+            "proto/base/src/file.rs",
+            "raft/store/src/rocks.rs",
+            "node/executors/runner/src/sandbox/cgroup.rs",
+        ],
         instead: "redlatch_link::file::replace_file: whole or not at all, synced",
     },
     RestrictedCall {
@@ -62,10 +66,10 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
         // blocking system call. Bubblewrap dies with its thread, so each sandbox has one. A benchmark
         // lowers the priority of one thread for good.
         allowed_files: &[
-            "node/terminal/src/output.rs",
-            "node/door/src/input.rs",
-            "node/runner/src/sandbox/mod.rs",
-            "node/lab/src/bench/beside/stop.rs",
+            "node/clients/terminal/src/output.rs",
+            "node/clients/door/src/input.rs",
+            "node/executors/runner/src/sandbox/mod.rs",
+            "sim/lab/src/bench/beside/stop.rs",
         ],
         instead: "redlatch_link::world::spawn: system threads do not exist in the simulated world",
     },
@@ -93,7 +97,7 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
         call: "env::var_os(",
         with: "",
         // Git passes data to its hooks in environment variables.
-        allowed_files: &[CONFIG, "proto/base/src/file/credentials.rs", "node/client/src/environment.rs"],
+        allowed_files: &[CONFIG, "proto/base/src/file/credentials.rs", "node/clients/client/src/environment.rs"],
         instead: "the configuration (flag over environment over file over default)",
     },
     RestrictedCall {

@@ -12,7 +12,7 @@ use crate::source::{self, Source};
 /// The roots of the crates that count as one topic each, because their modules import each other.
 /// Every other crate is checked. Never add an entry.
 const ONE_TOPIC: &[&str] = &[
-    "node/gate/src/lib.rs",
+    "node/executors/gate/src/lib.rs",
     "node/src/lib.rs",
     "proto/types/src/lib.rs",
     "quorum/core/src/lib.rs",

@@ -241,7 +241,7 @@ fn the_backup_has_a_state_folder_of_its_own() {
 #[test]
 fn units_pass_the_keys_that_redlatch_enrol_draws() {
     let root = redlatch_tests::repository();
-    let roles = source::read(&root, "node/admin/src/found/enrolment.rs");
+    let roles = source::read(&root, "deploy/admin/src/found/enrolment.rs");
     for process in ["node", "verifier", "sentinel", "actuator"] {
         let unit = source::read(&root, &format!("{UNITS}redlatch-{process}.service"));
         let keys = credentials(&unit).into_iter().filter_map(|(_, file)| {

@@ -1,0 +1,325 @@
+//! Finds the configuration files in the folder of a host, and reads what all kinds of them have in common.
+//!
+//! The processes themselves check the rest of their files. This module does not depend on them.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use futures::future::join_all;
+use redlatch_client::Failure;
+use redlatch_link::config::{self, Sources};
+use redlatch_link::exit::ExitCode;
+use redlatch_link::nodes::rosters;
+use redlatch_link::transport::{Credentials, Dialer, Service, Tls};
+use redlatch_link::{PeerIdentity, Role, setup, world};
+use redlatch_proto::v1::ChainRequest;
+use redlatch_proto::v1::peer_client::PeerClient;
+use redlatch_types::receipt::Receipt;
+use redlatch_types::roster_chain::RosterChain;
+use serde_json::Value;
+
+/// Timeout for following the changes of the roster.
+const ROSTER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A kind of configuration file.
+pub(crate) struct Kind {
+    /// Name of the file.
+    pub file: &'static str,
+    /// The binary that `config check` can ask, which is also the name of its unit and its account.
+    pub(crate) service: Option<&'static str>,
+    /// Command that makes the running process read its certificates again.
+    pub(crate) reload: Option<&'static str>,
+    /// Key of the folder with the state.
+    pub(super) data: &'static str,
+    /// Roles that the certificate may have.
+    pub(super) roles: &'static [Role],
+    /// Keys that name the processes to call, and their role.
+    calls: &'static [(&'static str, Role)],
+}
+
+/// All kinds.
+static KINDS: [Kind; 8] = [
+    Kind {
+        file: "node.toml",
+        service: Some("redlatch-node"),
+        reload: Some("systemctl reload redlatch-node"),
+        data: "data",
+        roles: &[Role::Node],
+        calls: &[("peers", Role::Node), ("verifiers", Role::Verifier), ("sentinel", Role::Sentinel)],
+    },
+    Kind {
+        file: "verifier.toml",
+        service: Some("redlatch-verifier"),
+        reload: Some("systemctl reload redlatch-verifier"),
+        data: "data",
+        roles: &[Role::Verifier],
+        calls: &[
+            ("nodes", Role::Node),
+            ("peers", Role::Verifier),
+            ("fellows", Role::Verifier),
+            ("sentinel", Role::Sentinel),
+        ],
+    },
+    Kind {
+        file: "sentinel.toml",
+        service: Some("redlatch-sentinel"),
+        reload: Some("systemctl reload redlatch-sentinel"),
+        data: "data",
+        roles: &[Role::Sentinel],
+        calls: &[("nodes", Role::Node), ("actuator", Role::Actuator)],
+    },
+    Kind {
+        file: "actuator.toml",
+        service: Some("redlatch-actuator"),
+        reload: Some("systemctl reload redlatch-actuator"),
+        data: "data",
+        roles: &[Role::Actuator],
+        calls: &[("nodes", Role::Node)],
+    },
+    Kind {
+        file: "client.toml",
+        service: None,
+        reload: None,
+        data: "state",
+        roles: &[Role::Client, Role::Operator, Role::Runner, Role::Gate],
+        calls: &[("nodes", Role::Node), ("sentinel", Role::Sentinel), ("actuator", Role::Actuator)],
+    },
+    Kind {
+        file: "runner.toml",
+        service: Some("redlatch-runner"),
+        reload: Some("systemctl try-reload-or-restart redlatch-runner"),
+        data: "data",
+        roles: &[Role::Runner, Role::Client],
+        calls: &[("nodes", Role::Node)],
+    },
+    Kind {
+        file: "brain.toml",
+        service: Some("redlatch-brain"),
+        reload: Some("systemctl reload redlatch-brain"),
+        data: "data",
+        roles: &[Role::Brain],
+        calls: &[("nodes", Role::Node)],
+    },
+    Kind {
+        file: "gate.toml",
+        service: None,
+        reload: Some("systemctl reload 'redlatch-gate@*' 'redlatch-relay*' 'redlatch-effector*'"),
+        data: "state",
+        roles: &[Role::Gate],
+        calls: &[("nodes", Role::Node), ("hold_line", Role::Actuator), ("sentinel", Role::Sentinel)],
+    },
+];
+
+/// A configuration file that was found.
+pub(crate) struct Configuration {
+    pub kind: &'static Kind,
+    /// Its path.
+    pub path: PathBuf,
+    /// The `[tls]` section, with absolute paths.
+    pub tls: Tls,
+    content: Value,
+}
+
+/// A process that a configuration names.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Called {
+    pub(super) role: Role,
+    pub(super) name: String,
+    pub(super) address: String,
+}
+
+/// Reads all configuration files in a folder. A file that cannot be read is returned as its failure.
+pub(crate) fn find(folder: &Path) -> Vec<(&'static str, Result<Configuration, Failure>)> {
+    let present = KINDS.iter().filter(|kind| folder.join(kind.file).symlink_metadata().is_ok());
+    present.map(|kind| (kind.file, Configuration::read(kind, folder))).collect()
+}
+
+impl Configuration {
+    fn read(kind: &'static Kind, folder: &Path) -> Result<Configuration, Failure> {
+        let path = std::path::absolute(folder.join(kind.file)).map_err(|error| {
+            let text = format!("cannot find {}: {error}", folder.display());
+            Failure::new(ExitCode::Error, text)
+        })?;
+        let content: Value = config::load(&Sources::none().file(&path))?;
+        Configuration::of(kind, path, content)
+    }
+
+    fn of(kind: &'static Kind, path: PathBuf, content: Value) -> Result<Configuration, Failure> {
+        let section = content.get("tls").cloned();
+        let section = section.unwrap_or_else(|| Value::Object(serde_json::Map::new()));
+        let mut tls: Tls = serde_json::from_value(section).map_err(|error| {
+            let text = format!("{}: [tls] cannot be read: {error}", path.display());
+            Failure::new(ExitCode::Usage, text)
+        })?;
+        for file in [&mut tls.certificate, &mut tls.key, &mut tls.authority, &mut tls.roster] {
+            if !file.as_os_str().is_empty() {
+                *file = beside(&path, file);
+            }
+        }
+        Ok(Configuration { kind, path, tls, content })
+    }
+
+    /// The path under a key. Relative paths count from the folder of the configuration file.
+    pub(super) fn file(&self, key: &str) -> Option<PathBuf> {
+        let text = self.content.get(key)?.as_str()?;
+        (!text.is_empty()).then(|| beside(&self.path, Path::new(text)))
+    }
+
+    /// Name and path of each signing key and passphrase.
+    pub(super) fn secrets(&self) -> Vec<(String, PathBuf)> {
+        let section = self.content.get("keys").and_then(Value::as_object);
+        let named = section.into_iter().flatten().filter_map(|(key, path)| {
+            let path = path.as_str().filter(|it| !it.is_empty())?;
+            Some((key.clone(), beside(&self.path, Path::new(path))))
+        });
+        let of_subject = self.file("signing_key");
+        named.chain(of_subject.map(|path| ("signing_key".to_owned(), path))).collect()
+    }
+
+    /// Addresses on which the process listens, by purpose.
+    pub(super) fn listeners(&self) -> Vec<(String, String)> {
+        let section = self.content.get("listen").and_then(Value::as_object);
+        let top = self.content.get("diagnostics");
+        let named = section.into_iter().flatten();
+        let all = named.map(|(key, address)| (key.clone(), address));
+        all.chain(top.map(|address| ("diagnostics".to_owned(), address)))
+            .filter_map(|(key, address)| Some((key, address.as_str()?.to_owned())))
+            .filter(|(_, address)| !address.is_empty())
+            .collect()
+    }
+
+    /// The processes that this one calls. The pins name the only sentinel and the only actuator.
+    pub(super) fn calls(&self) -> Vec<Called> {
+        let mut called = Vec::new();
+        for (key, role) in self.kind.calls {
+            match self.content.get(*key) {
+                Some(Value::Object(named)) => {
+                    let addresses = named.iter().filter_map(|(name, it)| Some((name, it.as_str()?)));
+                    called.extend(addresses.map(|(name, address)| Called {
+                        role: *role,
+                        name: name.clone(),
+                        address: address.to_owned(),
+                    }));
+                }
+                Some(Value::String(address)) if !address.is_empty() => {
+                    called.push(Called { role: *role, name: self.pinned(*role), address: address.clone() })
+                }
+                _ => {}
+            }
+        }
+        called
+    }
+
+    /// Like [`Configuration::calls`], with the parties that were admitted since, and without those that were removed.
+    pub(super) async fn current_calls(&self, credentials: &Credentials) -> Vec<Called> {
+        let mut called = self.calls();
+        let Some(rosters) = self.rosters(credentials).await else {
+            return called;
+        };
+        called.retain(|it| !rosters.has_removed(&it.name));
+        for (key, role) in self.kind.calls {
+            let service = match (role, *key) {
+                (Role::Node, "peers") => Service::Peer,
+                (Role::Node, _) => Service::Node,
+                (Role::Verifier, "verifiers" | "peers") => Service::Verifier,
+                _ => continue,
+            };
+            for (name, address) in credentials.directory().addresses(service, &BTreeMap::new()) {
+                if name != credentials.identity().name.as_str() && called.iter().all(|it| it.name != name) {
+                    called.push(Called { role: *role, name, address });
+                }
+            }
+        }
+        called
+    }
+
+    /// The rosters, as far as the nodes prove them.
+    async fn rosters(&self, credentials: &Credentials) -> Option<RosterChain> {
+        let genesis = setup::read_genesis(&self.file("genesis")?).ok()?;
+        let stored = self.file("state").and_then(|it| redlatch_client::rosters::read(&it, genesis.record()).ok());
+        let mut chain = stored.or_else(|| RosterChain::of_genesis(genesis.record()).ok())?;
+        let dialer = Dialer::new(credentials.clone());
+        let addresses = |key: &str| serde_json::from_value(self.content[key].clone()).unwrap_or_default();
+        if credentials.identity().role != Role::Node {
+            rosters::follow(&dialer, &addresses("nodes"), &mut chain, ROSTER_TIMEOUT).await.ok()?;
+            return Some(chain);
+        }
+        let peers = credentials.directory().addresses(Service::Peer, &addresses("peers"));
+        let answers = join_all(peers.iter().map(|(name, address)| links_of_peer(&dialer, name, address))).await;
+        for link in answers.into_iter().flatten().flatten() {
+            // An unproven link changes nothing.
+            let _ = Receipt::parse(&link).map(|it| chain.add_link(&it));
+        }
+        credentials.directory().learn_roster(chain.roster());
+        Some(chain)
+    }
+
+    /// The name of the only holder of a role. It has the name of its role if no pin says otherwise.
+    fn pinned(&self, role: Role) -> String {
+        let mut holders = self.tls.pins.keys().filter_map(|it| it.split_once('/'));
+        let holder = holders.find(|(of, _)| *of == role.as_str());
+        holder.map_or(role.as_str(), |(_, name)| name).to_owned()
+    }
+}
+
+/// The proofs of the roster changes, as one node shows them to another.
+async fn links_of_peer(dialer: &Dialer, name: &str, address: &str) -> Option<Vec<Vec<u8>>> {
+    let peer = PeerIdentity::new(dialer.identity().organism, Role::Node, name).ok()?;
+    let link = dialer.channel(address, &peer).ok()?;
+    let mut client = PeerClient::with_interceptor(link.channel(), link.interceptor());
+    let answer = world::timeout(ROSTER_TIMEOUT, client.chain(ChainRequest::default())).await;
+    Some(answer.ok()?.ok()?.into_inner().links)
+}
+
+/// Resolves a path in a configuration file.
+fn beside(configuration: &Path, path: &Path) -> PathBuf {
+    let folder = configuration.parent().unwrap_or(Path::new("/"));
+    folder.join(path)
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_link::file::{self, Access};
+
+    use super::*;
+
+    #[test]
+    fn reads_the_sample_of_every_kind() {
+        let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../config");
+        let found = find(&samples);
+        assert_eq!(found.len(), KINDS.len());
+        for (name, configuration) in found {
+            let configuration = configuration.expect("a sample must be readable");
+            let calls = configuration.calls();
+            assert!(calls.iter().any(|it| it.role == Role::Node), "{name}: {calls:?}");
+            assert!(configuration.file("genesis").is_some(), "{name}");
+            // The brain signs nothing.
+            let signs = !configuration.secrets().is_empty();
+            assert_eq!(signs, name != "brain.toml", "{name}");
+            let data = configuration.file(configuration.kind.data);
+            assert!(data.is_some(), "{name}");
+            let listens = !configuration.listeners().is_empty();
+            assert_eq!(listens, name != "client.toml", "{name}");
+        }
+    }
+
+    #[test]
+    fn resolves_paths_beside_the_file_and_names_the_pinned_party() {
+        let folder = tempfile::tempdir().expect("a temporary folder");
+        let text = "actuator = \"h:1\"\nsigning_key = \"keys/signing.key\"\n[tls]\ncertificate = \"tls/tls.pem\"\n\
+                    [tls.pins]\n\"actuator/stop\" = []\n";
+        let path = folder.path().join("client.toml");
+        file::replace_file(&path, text.as_bytes(), Access::Public).expect("written");
+        let mut found = find(folder.path());
+        let (_, configuration) = found.pop().expect("one file");
+        let configuration = configuration.expect("readable");
+        let within = |name: &str| folder.path().join(name);
+        assert_eq!(configuration.tls.certificate, within("tls/tls.pem"));
+        let key = ("signing_key".to_owned(), within("keys/signing.key"));
+        assert_eq!(configuration.secrets(), [key]);
+        let calls = configuration.calls();
+        assert_eq!(calls.len(), 1);
+        assert_eq!(calls[0].name, "stop");
+    }
+}

@@ -1,0 +1,330 @@
+//! Builds a gate from its configuration file.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use redlatch_gate::config::GateConfig;
+use redlatch_gate::rules::binding::GateIdentity;
+use redlatch_gate::rules::subjects::Subjects;
+use redlatch_gate::state::GateState;
+use redlatch_gate::{Bounds, Gate, GateError, GateParts, Host, gate_config_error};
+use redlatch_link::config::{self, Sources};
+use redlatch_link::exit::Failure;
+use redlatch_link::nodes::{self, Nodes};
+use redlatch_link::transport::{Credentials, Dialer};
+use redlatch_link::{keys, setup};
+use redlatch_service::store::{DataFolder, RedbStore, StoreError};
+use redlatch_terminal::output::note;
+use redlatch_types::checkpoint::{Origin, Stage};
+use redlatch_types::records::{ActorKind, ClientIdentityV1, GenesisV1, OrganismKind};
+use redlatch_types::roster_chain::RosterChain;
+use redlatch_types::{Name, OrganismId, SigningKey, SubjectId};
+
+use super::sentinel::Sentinel;
+use super::subjects;
+
+/// Timeout for following roster changes, for a gate that does not know its own subject yet.
+const ROSTER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A gate, with everything else that was read from its configuration.
+pub struct LoadedGate {
+    /// Asks the nodes and the actuator, and judges their answers.
+    pub gate: Gate,
+    /// The gate's TLS certificate.
+    pub credentials: Credentials,
+    /// The configured genesis.
+    genesis: GenesisV1,
+    /// The subjects stored in the state folder.
+    subjects: Subjects,
+    /// Folder for the gate's state.
+    pub state: PathBuf,
+    /// Address for health checks and metrics of the service, if configured.
+    pub diagnostics: Option<String>,
+    /// How long a ref of a candidate or of evidence stays after nothing needs it.
+    pub(crate) unused_refs: Duration,
+    /// The sentinel that gets the service's reports, if configured.
+    pub(crate) sentinel: Option<Sentinel>,
+}
+
+/// Stores rosters in the gate's state folder. Prints messages to standard error.
+struct GateHost {
+    state: PathBuf,
+    genesis: GenesisV1,
+}
+
+impl Host for GateHost {
+    fn keep(&self, rosters: &RosterChain) -> Result<(), Failure> {
+        redlatch_client::rosters::keep(&self.state, &self.genesis, rosters)
+    }
+
+    fn notify(&self, what: &str) {
+        note(&format!("redlatch: {what}"));
+    }
+}
+
+impl LoadedGate {
+    /// Loads a gate that handles pushes. It must not be revoked.
+    ///
+    /// # Errors
+    /// [`Failure`] for the first missing or inconsistent setting.
+    pub(crate) async fn load(path: &Path) -> Result<LoadedGate, Failure> {
+        let loaded = LoadedGate::read(path).await?;
+        loaded.check_own_subject()?;
+        Ok(loaded)
+    }
+
+    /// Loads a gate and follows the roster, to settle earlier pushes and rollbacks. A revoked gate may still roll back.
+    ///
+    /// # Errors
+    /// [`Failure`] as from [`LoadedGate::load`] and [`Gate::catch_up`].
+    pub async fn open(path: &Path) -> Result<LoadedGate, Failure> {
+        let mut loaded = LoadedGate::read(path).await?;
+        loaded.gate.catch_up().await?;
+        Ok(loaded)
+    }
+
+    /// The subjects that the gate has stored. Asks no node.
+    pub(crate) fn stored_subjects(&self) -> &Subjects {
+        &self.subjects
+    }
+
+    /// Asks the nodes for the current subjects. A majority must agree. Stores the answer.
+    ///
+    /// # Errors
+    /// [`GateError::Unavailable`] if no majority answers. [`GateError::Failed`] if the answer cannot be stored, or if
+    /// this gate is revoked.
+    pub async fn subjects(&mut self) -> Result<Vec<ClientIdentityV1>, GateError> {
+        let agreed = self.gate.subjects().await?.subjects;
+        self.subjects = subjects::keep(&self.state, &self.genesis, agreed.values())?;
+        self.check_own_subject()?;
+        let is_live = |it: &ClientIdentityV1| !self.subjects.is_revoked(&it.subject_id);
+        Ok(agreed.into_values().filter(is_live).collect())
+    }
+
+    fn check_own_subject(&self) -> Result<(), Failure> {
+        let own = &self.gate.identity().subject;
+        if !self.subjects.is_revoked(own) {
+            return Ok(());
+        }
+        Err(gate_config_error(&format!("signing_key belongs to gate {own}, which is revoked"))
+            .hint("enrol a new gate for this repository and configure its key"))
+    }
+
+    /// Opens and locks the gate's state. Waits at most `wait` for another hook.
+    ///
+    /// # Errors
+    /// [`StoreError::Locked`] if another hook keeps the lock; other [`StoreError`]s for a damaged or unreadable store.
+    pub async fn state(&self, wait: Duration) -> Result<GateState<RedbStore>, StoreError> {
+        open_state(&self.state, wait).await
+    }
+
+    /// Reads the configuration and all its files. Asks the nodes only if the gate does not know its own subject.
+    async fn read(path: &Path) -> Result<LoadedGate, Failure> {
+        let config = read(path)?;
+        let genesis = setup::read_genesis(&config.genesis)?.record().clone();
+        let credentials = Credentials::load(&config.tls)?;
+        let organism = genesis.organism_id();
+        if credentials.organism() != organism {
+            return Err(gate_config_error("the certificate and the genesis belong to different organisms"));
+        }
+        let policy = setup::read_policy(&config.policy)?;
+        check_policy(policy.origin(), organism, stage_of(&genesis))?;
+        let key = keys::load_key(&config.signing_key)?;
+        let repository =
+            Name::new(&config.repository).map_err(|error| gate_config_error(&format!("repository: {error}")))?;
+        let dialer = Dialer::new(credentials.clone());
+        let mut rosters = redlatch_client::rosters::read(&config.state, &genesis)?;
+        if rosters.policy(&policy).is_err() {
+            // The policy may be for a later roster, or a later history, than the stored rosters.
+            let followed = follow_rosters(&config, &genesis, &dialer, &mut rosters).await;
+            followed.map_err(no_known_roster)?;
+        }
+        let mut subjects = subjects::read(&config.state, &genesis)?;
+        if own_subject(&subjects, &key, &repository).is_none() {
+            subjects = learn_subjects(&config, &genesis, &dialer, &mut rosters).await?;
+        }
+        let subject = own_subject(&subjects, &key, &repository)
+            .ok_or_else(|| gate_config_error("signing_key belongs to no gate enrolled for this repository"))?;
+        let identity = GateIdentity { organism, repository, subject };
+        let roster = rosters.roster();
+        let sentinel = Sentinel::new(&dialer, &config.sentinel, roster, &identity.repository)?;
+        let mut gate = Gate::new(GateParts {
+            identity,
+            key,
+            dialer,
+            policy,
+            rosters,
+            nodes: config.nodes,
+            actuator: Some(config.hold_line).filter(|it| !it.is_empty()),
+            bounds: Bounds {
+                freshness: Duration::from_millis(config.freshness_ms),
+                hold_line_freshness: Duration::from_millis(config.hold_line_freshness_ms),
+                deadline: Duration::from_millis(config.deadline_ms),
+            },
+            host: Box::new(GateHost { state: config.state.clone(), genesis: genesis.clone() }),
+        })?;
+        if gate.check_addresses().is_err() {
+            gate.catch_up().await?;
+        }
+        Ok(LoadedGate {
+            gate,
+            credentials,
+            genesis,
+            subjects,
+            state: config.state,
+            unused_refs: Duration::from_millis(config.unused_refs_ms),
+            diagnostics: Some(config.diagnostics).filter(|it| !it.is_empty()),
+            sentinel,
+        })
+    }
+}
+
+/// Checks that the trust policy is for the journal of this organism.
+fn check_policy(policy: &Origin, organism: OrganismId, stage: Stage) -> Result<(), Failure> {
+    if policy.organism != organism {
+        return Err(gate_config_error("the trust policy belongs to another organism than the genesis"));
+    }
+    if policy.stage != stage {
+        let word = |stage| match stage {
+            Stage::Production => "production",
+            Stage::Development => "development",
+        };
+        return Err(gate_config_error(&format!(
+            "the trust policy is for a {} organism, but the genesis is for a {} organism",
+            word(policy.stage),
+            word(stage)
+        )));
+    }
+    Ok(())
+}
+
+/// The gate enrolled for this repository with this key, even if it is revoked.
+fn own_subject(subjects: &Subjects, key: &SigningKey, repository: &Name) -> Option<SubjectId> {
+    let own = subjects.holder(&key.public_key())?;
+    let is_gate = own.actor_kind == ActorKind::Gate && own.scopes.contains(repository);
+    is_gate.then(|| own.subject_id.clone())
+}
+
+/// Opens the state in this folder. Waits at most `wait` for another process.
+///
+/// # Errors
+/// As from [`LoadedGate::state`].
+pub(super) async fn open_state(folder: &Path, wait: Duration) -> Result<GateState<RedbStore>, StoreError> {
+    GateState::hold(|| RedbStore::open(DataFolder::open(folder)?), wait).await
+}
+
+/// Follows the roster before the gate starts, and stores it.
+async fn follow_rosters(
+    config: &GateConfig,
+    genesis: &GenesisV1,
+    dialer: &Dialer,
+    rosters: &mut RosterChain,
+) -> Result<(), Failure> {
+    nodes::rosters::follow(dialer, &config.nodes, rosters, ROSTER_TIMEOUT).await?;
+    redlatch_client::rosters::keep(&config.state, genesis, rosters)
+}
+
+/// The failure of a gate whose trust policy may be for a later roster, if no node shows later ones.
+fn no_known_roster(failure: Failure) -> Failure {
+    Failure {
+        text: format!(
+            "the trust policy fits no roster that this gate knows, and the nodes did not show later ones: {}",
+            failure.text
+        ),
+        ..failure
+    }
+}
+
+/// Asks the nodes for the current subjects. Needed if this gate was enrolled or got a new key after the genesis.
+async fn learn_subjects(
+    config: &GateConfig,
+    genesis: &GenesisV1,
+    dialer: &Dialer,
+    rosters: &mut RosterChain,
+) -> Result<Subjects, Failure> {
+    let unknown = |failure: Failure| Failure {
+        text: format!(
+            "the genesis enrols no gate for this repository with this signing_key, \
+             and the nodes did not show later gates: {}",
+            failure.text
+        ),
+        ..failure
+    };
+    let followed = follow_rosters(config, genesis, dialer, rosters).await;
+    followed.map_err(unknown)?;
+    let roster = rosters.roster();
+    let nodes = Nodes::of_roster(dialer, roster, &config.nodes)?;
+    let voters: Vec<&str> = roster.voters().map(|it| it.name.as_str()).collect();
+    let (names, within) = (voters.iter().copied(), Duration::from_millis(config.deadline_ms));
+    let agreed = redlatch_gate::subjects::fetch_subjects(&nodes, names, roster.majority(), within).await;
+    let agreed = agreed.map_err(|few| unknown(few.to_gate_error(voters.len(), "who is enrolled").into()))?;
+    subjects::keep(&config.state, genesis, agreed.subjects.values())
+}
+
+/// Reads the file and makes every path relative to its folder.
+pub(super) fn read(path: &Path) -> Result<GateConfig, Failure> {
+    let mut config: GateConfig = config::load(&Sources::none().file(path))?;
+    let folder = path.parent().unwrap_or(Path::new(""));
+    let required = [
+        ("state", &mut config.state),
+        ("genesis", &mut config.genesis),
+        ("policy", &mut config.policy),
+        ("signing_key", &mut config.signing_key),
+        ("tls.certificate", &mut config.tls.certificate),
+        ("tls.key", &mut config.tls.key),
+        ("tls.authority", &mut config.tls.authority),
+    ];
+    for (key, file) in required {
+        if file.as_os_str().is_empty() {
+            return Err(gate_config_error(&format!("`{key}` is not set")));
+        }
+        *file = folder.join(&*file);
+    }
+    let freshness_limits = [config.freshness_ms, config.hold_line_freshness_ms];
+    if freshness_limits.iter().any(|ms| !(1..=60_000).contains(ms)) || config.deadline_ms == 0 {
+        return Err(gate_config_error(
+            "freshness_ms and hold_line_freshness_ms must be 1 to 60000, and deadline_ms at least 1",
+        ));
+    }
+    Ok(config)
+}
+
+fn stage_of(genesis: &GenesisV1) -> Stage {
+    match genesis.kind {
+        OrganismKind::Production => Stage::Production,
+        OrganismKind::Development => Stage::Development,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::Digest;
+
+    use super::*;
+
+    #[test]
+    fn names_what_differs_between_policy_and_genesis() {
+        let (organism, other) = (OrganismId(Digest::ZERO), OrganismId(Digest([1; 32])));
+        let policy = Origin { stage: Stage::Development, organism, history: 0 };
+        assert_eq!(check_policy(&policy, organism, Stage::Development), Ok(()));
+        let fault = |organism, stage| {
+            let failure = check_policy(&policy, organism, stage).expect_err("must differ");
+            failure.to_string()
+        };
+        let stage = fault(organism, Stage::Production);
+        assert!(stage.contains("for a development organism"), "{stage}");
+        let organism = fault(other, Stage::Development);
+        assert!(organism.contains("another organism"), "{organism}");
+    }
+
+    #[test]
+    fn the_sample_file_is_valid() {
+        let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../deploy/config/gate.toml");
+        let config: GateConfig = config::load(&Sources::none().file(sample)).expect("valid");
+        assert_eq!(config.nodes.len(), 3);
+        let default = GateConfig::default();
+        assert_eq!(config.freshness_ms, default.freshness_ms);
+        assert_eq!(config.hold_line_freshness_ms, default.hold_line_freshness_ms);
+        assert_eq!(default.hold_line_freshness_ms, 1_000);
+    }
+}

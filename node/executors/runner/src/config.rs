@@ -1,0 +1,232 @@
+//! The configuration of a runner.
+
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
+
+use redlatch_client::ClientConfig;
+use redlatch_client::config::{MissionSources, RepositoryAddress};
+use redlatch_client::propose::CHECK_SECONDS;
+use redlatch_link::transport::Tls;
+use redlatch_service::logs::Logs;
+use serde::{Deserialize, Serialize};
+
+use crate::model::ModelConfig;
+
+/// A runner's configuration file.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default)]
+pub struct RunnerConfig {
+    /// Folder for roster changes, checkouts and caches.
+    pub data: PathBuf,
+    /// The root-signed genesis.
+    pub genesis: PathBuf,
+    /// The trust policy for verifying receipts.
+    pub policy: PathBuf,
+    /// The runner's signing key.
+    pub signing_key: PathBuf,
+    /// `host:port` of the sentinel. A runner that measures reports agents with too many errors there.
+    pub sentinel: String,
+    /// How many jobs run at the same time.
+    pub slots: usize,
+    /// Commands of missions that may run although no person has confirmed them.
+    pub allowed_commands: Vec<String>,
+    /// How long the command of a mission may run, in seconds.
+    pub mission_time_limit: u64,
+    /// `host:port` of each node's client listener, by node name.
+    pub nodes: BTreeMap<String, String>,
+    /// Path or URL of each gated repository, by name. A repository that persons have added needs no entry for checks.
+    pub repositories: BTreeMap<String, RepositoryAddress>,
+    /// What the runner may read for missions.
+    pub missions: MissionSources,
+    /// What a command sees, and its limits.
+    pub sandbox: SandboxConfig,
+    /// Makes this process a worker. It then needs the key of an agent, and runs no checks.
+    pub worker: Option<ProviderConfig>,
+    /// Makes this process a reviewer, in the same way.
+    pub reviewer: Option<ProviderConfig>,
+    /// The address for operators.
+    pub listen: Listen,
+    /// Format and filter of the log.
+    pub logs: Logs,
+    /// Certificate, key, authority and pinned peers.
+    pub tls: Tls,
+}
+
+impl Default for RunnerConfig {
+    fn default() -> RunnerConfig {
+        RunnerConfig {
+            data: PathBuf::new(),
+            genesis: PathBuf::new(),
+            policy: PathBuf::new(),
+            signing_key: PathBuf::new(),
+            sentinel: String::new(),
+            slots: 1,
+            allowed_commands: Vec::new(),
+            mission_time_limit: CHECK_SECONDS,
+            nodes: BTreeMap::new(),
+            repositories: BTreeMap::new(),
+            missions: MissionSources::default(),
+            sandbox: SandboxConfig::default(),
+            worker: None,
+            reviewer: None,
+            listen: Listen::default(),
+            logs: Logs::default(),
+            tls: Tls::default(),
+        }
+    }
+}
+
+impl RunnerConfig {
+    /// The part that a client needs.
+    pub fn client(&self) -> ClientConfig {
+        let own = self.clone();
+        ClientConfig {
+            genesis: own.genesis,
+            policy: own.policy,
+            signing_key: own.signing_key,
+            sentinel: own.sentinel,
+            nodes: own.nodes,
+            state: own.data,
+            repositories: own.repositories,
+            missions: own.missions,
+            tls: own.tls,
+            ..ClientConfig::default()
+        }
+    }
+}
+
+/// The section `[worker]` or `[reviewer]`: the program or model behind the service.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default)]
+pub struct ProviderConfig {
+    /// The provider's name, for people.
+    pub provider: String,
+    /// One line for `/bin/sh`. It runs in the checkout, with the prompt as its input.
+    pub command: String,
+    /// A line that must succeed in the sandbox before the service takes work. Empty: none.
+    pub ready_command: String,
+    /// What the provider can do, in the words that briefs use.
+    pub capabilities: Vec<String>,
+    /// The hosts to which the program sends code. With any, it has the host's network.
+    pub hosts: Vec<String>,
+    /// The service with the lowest one comes first in a brief that names none.
+    pub priority: u32,
+    /// How long the program may print nothing, in seconds.
+    pub idle_seconds: u64,
+    /// How long a worker waits for the brain before it starts the program, in seconds. 0: it does not ask.
+    pub brain_seconds: u64,
+    /// A program that fails has met a rate limit if the end of its output has one of these texts, in any letter case.
+    pub rate_limit_texts: Vec<String>,
+    /// Whether the worker takes delegated tasks. No person has confirmed their text.
+    pub accepts_delegation: bool,
+    /// The provider's keys: for each variable of the program, a file that only its owner can read.
+    pub key_files: BTreeMap<String, PathBuf>,
+    /// A model that reviews, in place of `command`.
+    pub model: Option<ModelConfig>,
+}
+
+impl Default for ProviderConfig {
+    fn default() -> ProviderConfig {
+        ProviderConfig {
+            provider: String::new(),
+            command: String::new(),
+            ready_command: String::new(),
+            capabilities: Vec::new(),
+            hosts: Vec::new(),
+            priority: 0,
+            idle_seconds: 600,
+            brain_seconds: 10,
+            rate_limit_texts: ["rate limit", "rate_limit", "usage limit", "too many requests"]
+                .map(str::to_owned)
+                .into(),
+            accepts_delegation: false,
+            key_files: BTreeMap::new(),
+            model: None,
+        }
+    }
+}
+
+/// The section `[listen]`.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default)]
+pub struct Listen {
+    /// The loopback address for health and metrics.
+    pub diagnostics: SocketAddr,
+}
+
+impl Default for Listen {
+    fn default() -> Listen {
+        Listen { diagnostics: (Ipv4Addr::LOCALHOST, 7902).into() }
+    }
+}
+
+/// The section `[sandbox]`.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default)]
+pub struct SandboxConfig {
+    /// Folders and files that a command can read, besides the system's programs.
+    pub toolchains: Vec<PathBuf>,
+    /// Folders and files in the toolchains that a command cannot read, such as an installed copy of the project.
+    pub hidden: Vec<PathBuf>,
+    /// Whether a command has the host's network. Otherwise it has only a loopback interface of its own.
+    pub network: bool,
+    /// Whether the setup of a check has the host's network, also if the check has not.
+    pub setup_network: bool,
+    /// Size of all cached results of setups on the disk, in bytes.
+    pub setup_cache_bytes_max: u64,
+    /// Whether a check begins with the home folder that it has left on a landed commit.
+    pub cache: bool,
+    /// Memory of all processes of a command, in bytes.
+    pub memory_bytes_max: u64,
+    /// Size of each folder in which a command can write, in bytes. These folders are in memory.
+    pub disk_bytes_max: u64,
+    /// Processes and threads of a command.
+    pub processes_max: u64,
+    /// Output of a command, in bytes.
+    pub output_bytes_max: u64,
+    /// Variables of a command, in addition to `HOME`, `LANG`, `PATH`, `TMPDIR` and `CI`, or in their place.
+    pub environment: BTreeMap<String, String>,
+}
+
+impl Default for SandboxConfig {
+    fn default() -> SandboxConfig {
+        SandboxConfig {
+            toolchains: Vec::new(),
+            hidden: Vec::new(),
+            network: false,
+            setup_network: false,
+            setup_cache_bytes_max: 16 << 30,
+            cache: false,
+            memory_bytes_max: 8 << 30,
+            disk_bytes_max: 4 << 30,
+            processes_max: 1_024,
+            output_bytes_max: 256 << 20,
+            environment: BTreeMap::new(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use redlatch_link::config::{Sources, load};
+
+    use super::*;
+
+    #[test]
+    fn the_sample_file_shows_the_default_limits() {
+        let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../deploy/config/runner.toml");
+        let config: RunnerConfig = load(&Sources::none().file(sample)).expect("valid");
+        let limits = SandboxConfig {
+            toolchains: Vec::new(),
+            setup_network: false,
+            cache: false,
+            environment: BTreeMap::new(),
+            ..config.sandbox
+        };
+        assert_eq!(limits, SandboxConfig::default());
+        assert_eq!((config.listen, config.mission_time_limit), (Listen::default(), CHECK_SECONDS));
+    }
+}
