@@ -28,7 +28,6 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use fs4::fs_std::FileExt;
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB,
     DBCompressionType, DBRecoveryMode, Direction, ErrorKind, IteratorMode, LogLevel, Options, ReadOptions,
@@ -292,7 +291,7 @@ impl Engine for RocksEngine {
         let checked = |bytes: io::Result<u64>| bytes.map_err(|error| io_fault("asking for free space", &error));
         Ok(Some(Usage {
             used: checked(bytes_in(dir))? + checked(bytes_in(&dir.join(DB_FOLDER)))?,
-            free: checked(fs4::available_space(dir))?,
+            free: checked(free_bytes(dir))?,
         }))
     }
 
@@ -613,6 +612,12 @@ fn family_options(name: &str, cache: &Cache) -> Options {
     options
 }
 
+/// The space that a process without privileges can still use.
+fn free_bytes(dir: &Path) -> io::Result<u64> {
+    let space = rustix::fs::statvfs(dir)?;
+    Ok(space.f_bavail.saturating_mul(space.f_frsize))
+}
+
 /// Reserves the ballast. Without it, the next full disk would leave no space to stop cleanly.
 fn ensure_ballast(dir: &Path, bytes: u64) -> Result<(), StorageFault> {
     let path = dir.join("ballast");
@@ -620,7 +625,7 @@ fn ensure_ballast(dir: &Path, bytes: u64) -> Result<(), StorageFault> {
         let file = File::options().create(true).truncate(false).write(true).open(&path)?;
         if file.metadata()?.len() != bytes {
             file.set_len(0)?;
-            FileExt::allocate(&file, bytes)?;
+            rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), 0, bytes)?;
             file.sync_all()?;
         }
         Ok(())
