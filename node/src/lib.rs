@@ -45,6 +45,8 @@ pub mod restore;
 #[cfg(not(madsim))]
 pub mod salvage;
 mod service;
+#[cfg(not(madsim))]
+pub mod shell;
 mod start;
 
 mod witnesses;

@@ -1,9 +1,4 @@
-//! The process `redlatch-node`: configuration, RocksDB, diagnostics, signals and exit code. The
-//! library holds everything else. The simulated world starts nodes from the library and does not
-//! need this process.
-
-#[cfg(not(madsim))]
-mod shell;
+//! The program `redlatch-node`. The simulated world starts the node from the library.
 
 /// Threads of a node often free what another thread has allocated, and the allocator of the C
 /// library is slow at that. It also keeps much of what RocksDB has freed, so mimalloc
@@ -14,7 +9,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 #[cfg(not(madsim))]
 fn main() -> std::process::ExitCode {
-    redlatch_service::shell::main::<shell::Node>()
+    redlatch_node::shell::main()
 }
 
 #[cfg(madsim)]

@@ -5,13 +5,13 @@ use std::future::Future;
 use std::path::Path;
 use std::time::Duration;
 
+use crate::{NodeConfig, NodeFiles, NodeParts, NodeProcess, StartFailure, data_folder, restore};
 use redlatch_journal::registry::SERVED_LEVEL;
 use redlatch_link::exit::Failure;
 use redlatch_link::flaw::{Addresses, Flaw};
 use redlatch_link::founding;
 use redlatch_link::transport::{Credentials, Dialer};
 use redlatch_link::{build_id, world};
-use redlatch_node::{NodeConfig, NodeFiles, NodeParts, NodeProcess, StartFailure, data_folder, restore};
 use redlatch_raft::engine::{RocksEngine, RocksOptions};
 use redlatch_raft::node::{StartError, cut_log_mark};
 use redlatch_raft::proposal_queues::ProposerLimits;
@@ -21,7 +21,13 @@ use redlatch_service::shell::{HostResources, Service, Settings};
 use redlatch_service::store::is_new;
 use redlatch_types::OrganismId;
 
-pub(super) struct Node;
+/// Runs the program `redlatch-node` with the arguments of this process.
+pub fn main() -> std::process::ExitCode {
+    redlatch_service::shell::main::<Node>()
+}
+
+/// The node as a service of the operating system.
+pub struct Node;
 
 impl Service for Node {
     const NAME: &'static str = "redlatch-node";

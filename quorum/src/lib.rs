@@ -37,6 +37,8 @@ mod outbox;
 mod peers;
 pub mod process;
 mod service;
+#[cfg(not(madsim))]
+pub mod shell;
 mod signer;
 mod start;
 pub mod store;

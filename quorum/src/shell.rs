@@ -2,6 +2,9 @@
 
 use std::future::Future;
 
+use crate::config::VerifierFiles;
+use crate::store::knows_no_journal;
+use crate::{StretchCost, VerifierConfig, VerifierParts, VerifierProcess};
 use redlatch_link::exit::Failure;
 use redlatch_link::flaw::{Addresses, Flaw};
 use redlatch_link::transport::{Credentials, Dialer};
@@ -9,11 +12,15 @@ use redlatch_link::{build_id, founding, world};
 use redlatch_service::diagnostics::{Condition, Diagnostics};
 use redlatch_service::shell::{HostResources, LATER_ROSTER, Service, Settings};
 use redlatch_service::store::{DataFolder, RedbStore};
-use redlatch_verifier::config::VerifierFiles;
-use redlatch_verifier::store::knows_no_journal;
-use redlatch_verifier::{StretchCost, VerifierConfig, VerifierParts, VerifierProcess};
 
-pub(super) struct Verifier;
+/// Runs the program `redlatch-verifier` with the arguments of this process.
+pub fn main() -> std::process::ExitCode {
+    crate::evaluate::command::sandbox::main(std::env::args_os())
+        .unwrap_or_else(redlatch_service::shell::main::<Verifier>)
+}
+
+/// The verifier as a service of the operating system.
+pub struct Verifier;
 
 impl Service for Verifier {
     const NAME: &'static str = "redlatch-verifier";

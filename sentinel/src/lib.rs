@@ -30,6 +30,8 @@ pub mod policies;
 pub mod process;
 pub mod rules;
 mod service;
+#[cfg(not(madsim))]
+pub mod shell;
 pub mod signals;
 mod start;
 pub mod store;

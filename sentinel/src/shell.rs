@@ -2,19 +2,25 @@
 
 use std::future::Future;
 
+use crate::config::{SentinelFiles, policy_text};
+use crate::store::knows_no_journal;
+use crate::{SentinelConfig, SentinelParts, SentinelProcess};
 use redlatch_link::exit::Failure;
 use redlatch_link::flaw::{Addresses, Flaw};
 use redlatch_link::transport::{Credentials, Dialer};
 use redlatch_link::{build_id, founding, setup, world};
-use redlatch_sentinel::config::{SentinelFiles, policy_text};
-use redlatch_sentinel::store::knows_no_journal;
-use redlatch_sentinel::{SentinelConfig, SentinelParts, SentinelProcess};
 use redlatch_service::diagnostics::{Condition, Diagnostics};
 use redlatch_service::shell::{HostResources, LATER_ROSTER, Service, Settings};
 use redlatch_service::store::{DataFolder, RedbStore, is_new};
 use redlatch_types::pins::ReportedPins;
 
-pub(super) struct Sentinel;
+/// Runs the program `redlatch-sentinel` with the arguments of this process.
+pub fn main() -> std::process::ExitCode {
+    redlatch_service::shell::main::<Sentinel>()
+}
+
+/// The sentinel as a service of the operating system.
+pub struct Sentinel;
 
 impl Service for Sentinel {
     const NAME: &'static str = "redlatch-sentinel";

@@ -8,18 +8,10 @@
 //!   test: kills or suspends the process ─▶ removes FOLDER/verifier.open ─▶ a process that still runs continues
 //! ```
 //!
-//! This binary uses the product's own source files. A `voter` is a verifier that approves
+//! This binary uses the product's own services. A `voter` is a verifier that approves
 //! everything at once, so that a ballot needs no repository. Only the thread that reaches the step
 //! waits.
 
-#[path = "../../sentinel/actuator/src/shell.rs"]
-mod actuator;
-#[path = "../../node/src/shell.rs"]
-mod node;
-#[path = "../../sentinel/src/shell.rs"]
-mod sentinel;
-#[path = "../../quorum/src/shell.rs"]
-mod verifier;
 mod voter;
 
 use std::ffi::OsString;
@@ -40,11 +32,11 @@ fn main() -> ExitCode {
     failpoint::observe(move |step| wait_while_armed(Path::new(&folder), step));
     let mut arguments = std::iter::once(OsString::from("redlatch-failpoints")).chain(arguments);
     let result = match kind.to_str() {
-        Some("node") => shell::run::<node::Node>(arguments),
-        Some("verifier") => shell::run::<verifier::Verifier>(arguments),
+        Some("node") => shell::run::<redlatch_node::shell::Node>(arguments),
+        Some("verifier") => shell::run::<redlatch_verifier::shell::Verifier>(arguments),
         Some("voter") => shell::run::<voter::Voter>(arguments),
-        Some("sentinel") => shell::run::<sentinel::Sentinel>(arguments),
-        Some("actuator") => shell::run::<actuator::Actuator>(arguments),
+        Some("sentinel") => shell::run::<redlatch_sentinel::shell::Sentinel>(arguments),
+        Some("actuator") => shell::run::<redlatch_actuator::shell::Actuator>(arguments),
         Some("effector") => {
             let (config, runtime) =
                 (arguments.nth(1).unwrap_or_default(), tokio::runtime::Runtime::new().expect("a runtime"));

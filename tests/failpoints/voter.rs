@@ -11,8 +11,7 @@ use redlatch_service::diagnostics::{Condition, Diagnostics};
 use redlatch_service::shell::{Service, Settings};
 use redlatch_types::Name;
 use redlatch_verifier::evaluate::{Case, Evaluator, Panel, Report};
-
-use super::verifier::Verifier;
+use redlatch_verifier::shell::Verifier;
 
 pub(super) struct Voter;
 

@@ -36,6 +36,8 @@ mod metrics;
 pub mod planted;
 pub mod process;
 mod service;
+#[cfg(not(madsim))]
+pub mod shell;
 mod start;
 pub mod store;
 pub mod verify_red;

@@ -1,13 +1,8 @@
-//! The process `redlatch-actuator`: configuration, redb, diagnostics, signals and exit code. The
-//! library holds everything else. The simulated world starts the actuator from the library and does
-//! not need this process.
-
-#[cfg(not(madsim))]
-mod shell;
+//! The program `redlatch-actuator`. The simulated world starts the actuator from the library.
 
 #[cfg(not(madsim))]
 fn main() -> std::process::ExitCode {
-    redlatch_service::shell::main::<shell::Actuator>()
+    redlatch_actuator::shell::main()
 }
 
 #[cfg(madsim)]

@@ -2,9 +2,9 @@
 
 use std::future::Future;
 
-use redlatch_actuator::config::ActuatorFiles;
-use redlatch_actuator::store::knows_no_journal;
-use redlatch_actuator::{ActuatorConfig, ActuatorParts, ActuatorProcess};
+use crate::config::ActuatorFiles;
+use crate::store::knows_no_journal;
+use crate::{ActuatorConfig, ActuatorParts, ActuatorProcess};
 use redlatch_link::exit::Failure;
 use redlatch_link::flaw::{Addresses, Flaw};
 use redlatch_link::transport::{Credentials, Dialer};
@@ -14,7 +14,13 @@ use redlatch_service::shell::{HostResources, LATER_ROSTER, Service, Settings};
 use redlatch_service::store::{DataFolder, RedbStore};
 use redlatch_types::pins::ReportedPins;
 
-pub(super) struct Actuator;
+/// Runs the program `redlatch-actuator` with the arguments of this process.
+pub fn main() -> std::process::ExitCode {
+    redlatch_service::shell::main::<Actuator>()
+}
+
+/// The actuator as a service of the operating system.
+pub struct Actuator;
 
 impl Service for Actuator {
     const NAME: &'static str = "redlatch-actuator";

@@ -24,4 +24,8 @@ pub mod pull;
 #[cfg(not(madsim))]
 pub mod sandbox;
 #[cfg(not(madsim))]
+pub mod shell;
+#[cfg(not(madsim))]
+mod trial;
+#[cfg(not(madsim))]
 pub mod worker;

@@ -2,6 +2,12 @@
 
 use std::sync::Arc;
 
+use crate::agent::{Agent, Provider, ProviderSetup};
+use crate::config::RunnerConfig;
+use crate::measure::Measuring;
+use crate::pull::{Pull, Worker};
+use crate::sandbox::{Bubblewrap, Isolation};
+use crate::worker::ClientWorker;
 use futures::future::BoxFuture;
 use redlatch_client::Client;
 use redlatch_client::client::random;
@@ -9,12 +15,6 @@ use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::flaw::{Addresses, Flaw};
 use redlatch_link::transport::Credentials;
 use redlatch_link::{Role, keys, setup};
-use redlatch_runner::agent::{Agent, Provider, ProviderSetup};
-use redlatch_runner::config::RunnerConfig;
-use redlatch_runner::measure::Measuring;
-use redlatch_runner::pull::{Pull, Worker};
-use redlatch_runner::sandbox::{Bubblewrap, Isolation};
-use redlatch_runner::worker::ClientWorker;
 use redlatch_service::diagnostics::{Condition, Diagnostics};
 use redlatch_service::shell::{HostResources, Service, Settings};
 use redlatch_service::store::DataFolder;
@@ -23,16 +23,29 @@ use redlatch_types::records::{GenesisV1, OrganismKind};
 /// Most jobs at a time.
 const SLOTS_MAX: usize = 256;
 
-pub(super) struct Runner;
+/// Runs the program `redlatch-runner` with the arguments of this process.
+pub fn main() -> std::process::ExitCode {
+    match &Vec::from_iter(std::env::args_os())[..] {
+        [_, command, request] if command == redlatch_client::trial::COMMAND => {
+            match crate::trial::run(request.as_ref()) {
+                Ok(()) => std::process::ExitCode::SUCCESS,
+                Err(failure) => failure.report(),
+            }
+        }
+        _ => redlatch_service::shell::main::<Runner>(),
+    }
+}
 
-pub(super) struct Files {
+struct Runner;
+
+struct Files {
     genesis: GenesisV1,
     credentials: Credentials,
     isolation: Isolation,
     provider: Option<ProviderSetup>,
 }
 
-pub(super) struct Process {
+struct Process {
     pull: Pull,
     /// What the process does between its jobs.
     upkeep: BoxFuture<'static, ()>,

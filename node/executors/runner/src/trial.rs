@@ -3,11 +3,11 @@
 use std::io::Write;
 use std::path::Path;
 
+use crate::config::SandboxConfig;
+use crate::sandbox::{Bubblewrap, Isolation};
 use redlatch_client::trial::{self, Request};
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::file;
-use redlatch_runner::config::SandboxConfig;
-use redlatch_runner::sandbox::{Bubblewrap, Isolation};
 use redlatch_types::Canonical;
 use redlatch_types::records::{CheckV1, ProtectionV1};
 
