@@ -2,13 +2,17 @@
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help build release test interop macos demo chaos check fix sim explore fuzz bench package ship
+.PHONY: help install build release test test-long interop macos demo chaos check fix sim explore fuzz bench package ship
 
 ARGS ?=
 SEEDS ?=
 
 help: ## shows this list
-	@sed -n 's/^\([a-z]*\):.*## /\1\t/p' Makefile | awk -F '\t' '{ printf "make %-7s %s\n", $$1, $$2 }'
+	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | awk -F '\t' '{ printf "make %-9s %s\n", $$1, $$2 }'
+
+install: ## builds and installs the seven programs, with completion and manual pages (PREFIX=DIR)
+	@deploy/prerequisites.sh
+	@deploy/install.sh
 
 build: ## builds every binary in the dev profile
 	@deploy/prerequisites.sh
@@ -31,12 +35,12 @@ macos: ## type-checks the tool without RocksDB for macOS
 
 demo: ## shows the product's main job on real processes (ARGS="...": options of the demo)
 	@deploy/prerequisites.sh
-	@deploy/build.sh product
+	@deploy/build.sh
 	@deploy/demo.sh $(ARGS)
 
 chaos: ## races REDs against landings under faults, and writes a report (ARGS="...": options of the run)
 	@deploy/prerequisites.sh --chaos
-	@deploy/build.sh product
+	@deploy/build.sh
 	@. deploy/env.sh; "$$CARGO_TARGET_DIR/debug/redlatch" chaos $(ARGS)
 
 check: ## checks formatting and lints; a warning is an error, and no file changes
