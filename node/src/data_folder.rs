@@ -29,9 +29,6 @@ pub fn claim(data: &Path, organism: OrganismId) -> Result<(), StartFailure> {
 }
 
 /// Refuses a data folder that belongs to another organism. A new folder belongs to none.
-///
-/// # Errors
-/// As [`claim`].
 pub fn check(data: &Path, organism: OrganismId) -> Result<(), StartFailure> {
     let found = file::read_if_exists(&data.join(ORGANISM_FILE));
     let Some(found) = found.map_err(unusable)? else {

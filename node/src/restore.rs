@@ -128,9 +128,6 @@ impl ProcessError for RestoreFailure {
 
 /// Checks the inputs of [`restore`] without a change, and without deciding a leaf: the act is for
 /// this node, and the backup has exactly the leaves that the act keeps.
-///
-/// # Errors
-/// [`RestoreFailure`].
 pub fn check_inputs(config: &NodeConfig, backup: &Path, act: &Signed<RootActV1>) -> Result<(), RestoreFailure> {
     let folder = TileFolder::new(backup);
     let (genesis, _) = check_parties(config, &folder, act)?;
@@ -165,9 +162,6 @@ fn check_parties(
 
 /// Rebuilds a node's store from a backup and the signed act of the root. The old store is moved
 /// aside. `progress` gets the number of leaves so far.
-///
-/// # Errors
-/// [`RestoreFailure`].
 pub fn restore(
     config: &NodeConfig,
     backup: &Path,
@@ -222,9 +216,6 @@ fn check_not_begun(data: &Path, act: &Envelope) -> Result<(), RestoreFailure> {
 
 /// Refuses to start a node between the two moves of a restore. It would find no store, and take the
 /// journal for one that has not begun.
-///
-/// # Errors
-/// [`StartError::HalfRestored`].
 pub fn check_finished(data: &Path) -> Result<(), StartFailure> {
     if data.join(RESTORING).exists() && !data.join(DB_FOLDER).exists() {
         return Err(StartError::HalfRestored.into());

@@ -80,26 +80,17 @@ impl StoppedNode {
     }
 
     /// Number of leaves that the node had applied, up to the first one that it lacked.
-    ///
-    /// # Errors
-    /// [`SalvageFailure`].
     pub fn size(&self) -> Result<u64, SalvageFailure> {
         self.store.size().map_err(failure_of(&self.data))
     }
 
     /// Whether the log of the node has an entry. That of a restored node has none until its history
     /// begins.
-    ///
-    /// # Errors
-    /// [`SalvageFailure`].
     pub fn has_log(&self) -> Result<bool, SalvageFailure> {
         self.store.has_log().map_err(failure_of(&self.data))
     }
 
     /// All applied leaves from a position on.
-    ///
-    /// # Errors
-    /// [`SalvageFailure`].
     pub fn leaves(&self, from: u64) -> Result<Vec<Vec<u8>>, SalvageFailure> {
         let leaves = self.store.leaves(from, self.size()?);
         leaves.map_err(failure_of(&self.data))
@@ -108,9 +99,6 @@ impl StoppedNode {
     /// The leaves to which the end of the node's log leads, as if this node became the leader.
     /// `state` is the state after its applied leaves. `None` if the node has no log, or lacked
     /// leaves.
-    ///
-    /// # Errors
-    /// [`SalvageFailure`].
     pub async fn log_end(&self, state: State) -> Result<Option<LogEnd>, SalvageFailure> {
         let end = self.store.log_end(state).await;
         end.map_err(failure_of(&self.data))

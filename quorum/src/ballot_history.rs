@@ -69,9 +69,6 @@ enum KnownBallots {
 }
 
 /// Collects what evaluators need to vote on the intent.
-///
-/// # Errors
-/// [`StorageError`].
 pub(crate) fn case<S: Store>(
     store: &S,
     active_evaluations: &ActiveEvaluations,
@@ -84,9 +81,6 @@ pub(crate) fn case<S: Store>(
 
 /// Collects what evaluators need to advise persons on the intent. Leaves out sealed votes: advice is shown at once, and
 /// could reveal them.
-///
-/// # Errors
-/// [`StorageError`].
 pub(crate) fn advice_case<S: Store>(store: &S, frozen: Arc<FrozenIntent>, nonce: Digest) -> Result<Case, StorageError> {
     read_case(store, &KnownBallots::Opened, frozen, nonce)
 }
@@ -121,9 +115,6 @@ fn read_case<S: Store>(
 }
 
 /// Adds to a case what the constitution says about its landing.
-///
-/// # Errors
-/// [`StorageError`].
 pub(crate) fn with_rules<S: Store>(
     store: &S,
     mut case: Case,
@@ -336,9 +327,6 @@ pub(crate) fn save_subjects<S: Store>(store: &S, subjects: &[ClientIdentityV1]) 
 }
 
 /// The revoked subjects, each with the time of its revocation.
-///
-/// # Errors
-/// [`StorageError`].
 pub(crate) fn revoked_subjects<S: Store>(store: &S) -> Result<Vec<(SubjectId, u64)>, StorageError> {
     let mut revoked = Vec::new();
     for (_, bytes) in store.range(SUBJECTS, &[], None, ENDED_MAX)? {

@@ -31,9 +31,6 @@ impl FreezeError {
 }
 
 /// Returns the intent if the receipt proves that it is frozen.
-///
-/// # Errors
-/// [`FreezeError`].
 pub(crate) fn frozen(policy: &Policy, text: &str, intent: &[u8]) -> Result<FrozenIntent, FreezeError> {
     let receipt = Receipt::parse(text.as_bytes()).map_err(ReceiptError::from)?;
     receipt::verify_for(&receipt, policy, RequiredSigners::Nodes)?;

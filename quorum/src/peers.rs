@@ -79,9 +79,6 @@ impl Peer {
 }
 
 /// Creates a connection to each peer that has an address.
-///
-/// # Errors
-/// [`TransportError::NotAnAddress`].
 pub(crate) fn peers(
     dialer: &Dialer,
     terms: &Terms,

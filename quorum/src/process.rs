@@ -123,9 +123,6 @@ struct LoadedState {
 
 impl VerifierProcess {
     /// Starts a verifier.
-    ///
-    /// # Errors
-    /// [`StartFailure`].
     pub async fn start<S: Store>(parts: VerifierParts<S>) -> Result<VerifierProcess, StartFailure> {
         let conditions = Conditions {
             peers: parts
@@ -243,9 +240,6 @@ async fn open_vault<S: Store>(
 }
 
 /// Decodes the genesis. Checks that the certificate names a verifier of its organism, and that the policy fits.
-///
-/// # Errors
-/// [`StartFailure`] with the first contradiction.
 pub(crate) fn own_genesis(
     genesis: &Envelope,
     credentials: &Credentials,

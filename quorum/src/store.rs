@@ -175,9 +175,6 @@ pub(crate) fn shares<S: Store>(
 }
 
 /// Reads what [`redlatch_ballot::Verifier::start`] needs.
-///
-/// # Errors
-/// [`StorageError`].
 pub(crate) fn stored<S: Store>(
     store: &S,
     vault: &Vault,

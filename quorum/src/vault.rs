@@ -108,9 +108,6 @@ impl Vault {
     }
 
     /// Opens a stored vault.
-    ///
-    /// # Errors
-    /// [`VaultError::WrongPassphrase`] or [`VaultError::Unreadable`].
     pub(crate) fn open(
         stored: &VaultV1,
         passphrase: &Passphrase,
@@ -139,9 +136,6 @@ impl Vault {
     }
 
     /// Decrypts the share in a row.
-    ///
-    /// # Errors
-    /// [`VaultError::Altered`].
     pub(crate) fn unseal(&self, row: &[u8], bytes: &[u8]) -> Result<Zeroizing<Vec<u8>>, VaultError> {
         open(&self.data_key, &self.associated_data(row), bytes).ok_or(VaultError::Altered)
     }

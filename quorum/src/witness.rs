@@ -127,9 +127,6 @@ impl<S: Store> StoredWitness<S> {
     }
 
     /// The last cosigned head, if there is one.
-    ///
-    /// # Errors
-    /// [`Stopping`].
     pub(crate) async fn last(&self) -> Result<Option<Note>, Stopping> {
         let witness = self.witness.lock().await?;
         Ok(witness.last().cloned())

@@ -325,9 +325,6 @@ impl<E: Engine> RaftNode<E> {
 
     /// The receipt of a leaf: its proof under the highest head with the required signers. `None` if
     /// that head does not cover the leaf yet.
-    ///
-    /// # Errors
-    /// Any fault of the store.
     pub fn receipt(&self, position: u64, required_signers: RequiredSigners) -> Result<Option<Receipt>, StorageFault> {
         self.shared.cosigner.receipt(position, required_signers)
     }
@@ -394,9 +391,6 @@ impl<E: Engine> RaftNode<E> {
     }
 
     /// Sets whether the cosigner withholds heads with new positive markers.
-    ///
-    /// # Errors
-    /// Any fault of the store.
     pub async fn hold_cosigning(&self, hold: CosignHold) -> Result<(), StorageFault> {
         self.shared.machine.hold(hold).await
     }
@@ -466,17 +460,11 @@ impl<E: Engine> RaftNode<E> {
     }
 
     /// Receipts of all roster changes, in order, each under the previous roster.
-    ///
-    /// # Errors
-    /// Any fault of the store.
     pub fn chain(&self) -> Result<Vec<Receipt>, StorageFault> {
         crate::heads::chain::links(self.shared.log_store.engine())
     }
 
     /// Like [`RaftNode::chain`], without the changes up to roster `after`.
-    ///
-    /// # Errors
-    /// Any fault of the store.
     pub fn chain_after(&self, after: RosterEpoch) -> Result<Vec<Receipt>, StorageFault> {
         crate::heads::chain::links_from(self.shared.log_store.engine(), after.next())
     }

@@ -57,9 +57,6 @@ pub(crate) enum DeliveryError {
 
 impl DeliveryClients {
     /// Creates clients for the actuator and for every node with an address. Does not connect yet.
-    ///
-    /// # Errors
-    /// [`TransportError::NotAnAddress`].
     pub(crate) fn new(
         dialer: &Dialer,
         roster: &RosterV1,
@@ -136,9 +133,6 @@ impl DeliveryClients {
 
 /// The connection for REDs to a party of the organism. It stays open when a certificate expires.
 /// Does not connect yet.
-///
-/// # Errors
-/// [`TransportError::NotAnAddress`].
 pub(crate) fn link(dialer: &Dialer, role: Role, name: &str, address: &str) -> Result<Link, TransportError> {
     let refuse = |_| TransportError::NotAnAddress(address.to_owned());
     let peer = PeerIdentity::new(dialer.identity().organism, role, name).map_err(refuse)?;

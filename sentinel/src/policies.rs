@@ -14,9 +14,6 @@ use redlatch_watch::rules::{Finding, Outcome};
 const SCHEMA: &str = include_str!("redlatch.cedarschema");
 
 /// Reads the policy file. `None` if the path is empty.
-///
-/// # Errors
-/// [`SetupFailure::File`] if the file cannot be read.
 pub fn read(path: &Path) -> Result<Option<Vec<u8>>, SetupFailure> {
     if path.as_os_str().is_empty() {
         return Ok(None);

@@ -125,9 +125,6 @@ pub struct TripwireConfig {
 }
 
 /// Converts the configured rules.
-///
-/// # Errors
-/// [`SetupFailure::Setting`] names the invalid key.
 pub fn rules(config: &RulesConfig) -> Result<Rules, SetupFailure> {
     let mut limits = vec![
         allowed(&config.allowed)?,

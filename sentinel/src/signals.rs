@@ -52,9 +52,6 @@ pub struct SignalConfig {
 }
 
 /// Converts the configured signals, and adds the one that is always watched.
-///
-/// # Errors
-/// [`SetupFailure::Setting`] names the invalid signal.
 pub fn signals(configs: &[SignalConfig]) -> Result<Vec<Signal>, SetupFailure> {
     if configs.len() > SIGNALS_MAX {
         let what = format!("{} signals are configured, at most {SIGNALS_MAX} are allowed", configs.len());

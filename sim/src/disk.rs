@@ -148,9 +148,6 @@ struct BatchSummary {
 
 impl RecordedEngine {
     /// Opens a disk and records what it contains.
-    ///
-    /// # Errors
-    /// Those of the engine itself.
     pub fn open(
         disk: &SimDisk,
         node: u64,

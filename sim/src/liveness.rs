@@ -24,9 +24,6 @@ use crate::world::{Failure, World};
 pub const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Ends every fault and waits until the cluster serves and all nodes agree. The nodes in `without` stay down.
-///
-/// # Errors
-/// [`Failure`].
 pub async fn settle(world: &mut World, load: &Workload, without: &[u64]) -> Result<(), Failure> {
     world.stage.note(Who::World, "the faults end");
     world.repair_without(without);

@@ -192,9 +192,6 @@ impl World {
     }
 
     /// Lets time pass and checks the invariants at every step.
-    ///
-    /// # Errors
-    /// The first violation.
     pub async fn run(&mut self, span: Duration) -> Result<(), Failure> {
         let begun = Monotonic::now();
         while begun.elapsed() < span {
@@ -235,9 +232,6 @@ impl World {
     }
 
     /// Checks every invariant.
-    ///
-    /// # Errors
-    /// The first violation.
     pub fn check_invariants(&mut self) -> Result<(), Failure> {
         self.steps += 1;
         self.reap_exited();

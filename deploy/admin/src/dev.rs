@@ -152,9 +152,6 @@ impl Process {
     }
 
     /// Starts the process again after it has ended.
-    ///
-    /// # Errors
-    /// [`Failure`] if the process cannot be started.
     pub fn restart(&mut self, folder: &Path) -> Result<(), Failure> {
         self.child = start_child(&self.name, &self.binary, &self.file, folder)?;
         Ok(())
@@ -398,17 +395,11 @@ pub(crate) fn lock(folder: &Path) -> Result<File, Failure> {
 }
 
 /// Starts all processes of the organism in `folder`.
-///
-/// # Errors
-/// [`Failure`] if a process cannot be started.
 pub fn start(folder: &Path) -> Result<Vec<Process>, Failure> {
     start_kinds(folder, &PROCESS_KINDS)
 }
 
 /// Like [`start`], but starts no node.
-///
-/// # Errors
-/// As from [`start`].
 pub(crate) fn start_parties(folder: &Path) -> Result<Vec<Process>, Failure> {
     start_kinds(folder, &PROCESS_KINDS[1..])
 }

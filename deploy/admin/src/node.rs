@@ -185,9 +185,6 @@ pub async fn await_rejoin(client: &Client, name: &str, wait: Duration) -> Result
 }
 
 /// Reads a node's configuration, with the variables of this process.
-///
-/// # Errors
-/// [`Failure`] that names the invalid key.
 pub fn configuration(file: &Path) -> Result<NodeConfig, Failure> {
     Ok(config::load(&Sources::of_process(Some(file), RESERVED)?)?)
 }

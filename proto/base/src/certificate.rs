@@ -158,9 +158,6 @@ impl Leaf {
     }
 
     /// Checks usage, admission and pin, in this order.
-    ///
-    /// # Errors
-    /// [`NotAuthorised`] with the first check that fails.
     pub fn authorise(self, end: End, admission: &Admission, pins: &Pins) -> Result<PeerIdentity, NotAuthorised> {
         self.check_caller(end, admission)?;
         pins.check(&self.identity, &self.spki)?;
@@ -168,9 +165,6 @@ impl Leaf {
     }
 
     /// Checks usage and admission, for a key that needs no configured pin.
-    ///
-    /// # Errors
-    /// [`NotAuthorised`] with the first check that fails.
     pub fn check_caller(&self, end: End, admission: &Admission) -> Result<(), NotAuthorised> {
         if !self.usable_by(end) {
             return Err(NotAuthorised::WrongUsage(end));
@@ -221,9 +215,6 @@ pub enum Admission {
 
 impl Admission {
     /// Checks whether `identity` is admitted.
-    ///
-    /// # Errors
-    /// [`NotAuthorised::WrongOrganism`], [`NotAuthorised::WrongRole`] or [`NotAuthorised::WrongPeer`].
     pub fn check(&self, identity: &PeerIdentity) -> Result<(), NotAuthorised> {
         let expected = match self {
             Admission::Roles { organism, .. } => *organism,
@@ -268,9 +259,6 @@ impl Pins {
     }
 
     /// Reads the `[tls.pins]` table of a configuration file.
-    ///
-    /// # Errors
-    /// [`NotAPin`] with the first malformed text.
     pub fn parse(table: &BTreeMap<String, Vec<String>>) -> Result<Pins, NotAPin> {
         let mut pins = Pins::none();
         for (holder, keys) in table {
@@ -288,9 +276,6 @@ impl Pins {
     }
 
     /// Checks the holder's key against its pins.
-    ///
-    /// # Errors
-    /// [`NotAuthorised::NotPinned`] or [`NotAuthorised::WrongKey`].
     pub fn check(&self, identity: &PeerIdentity, spki: &Digest) -> Result<(), NotAuthorised> {
         match self.0.get(&(identity.role, identity.name.clone())) {
             Some(keys) if keys.contains(spki) => Ok(()),

@@ -319,26 +319,17 @@ fn folder_of(path: &Path) -> &Path {
 }
 
 /// Syncs the folder of a file, so that the file's name is as durable as its bytes.
-///
-/// # Errors
-/// [`FileError::Io`].
 pub fn sync_folder(path: &Path) -> Result<(), FileError> {
     let folder = folder_of(path);
     File::open(folder).and_then(|folder| folder.sync_all()).map_err(FileError::io("sync", folder))
 }
 
 /// Reads a file of at most [`FILE_BYTES_MAX`].
-///
-/// # Errors
-/// As from [`read_at_most`].
 pub fn read_file(path: &Path) -> Result<Vec<u8>, FileError> {
     read_at_most(path, FILE_BYTES_MAX)
 }
 
 /// Reads a file. Checks its size first.
-///
-/// # Errors
-/// [`FileError::TooLarge`], [`FileError::Missing`] or [`FileError::Io`].
 pub fn read_at_most(path: &Path, bytes_max: u64) -> Result<Vec<u8>, FileError> {
     let _notice = notice_for_slow_input(path);
     let file = File::open(path).map_err(FileError::io("read", path))?;
@@ -364,9 +355,6 @@ fn read_into(bytes: &mut Vec<u8>, file: File, path: &Path, bytes_max: u64) -> Re
 }
 
 /// Returns the SHA-256 of a file of any size, without holding the file in memory.
-///
-/// # Errors
-/// [`FileError::Missing`] or [`FileError::Io`].
 pub fn digest_file(path: &Path) -> Result<Digest, FileError> {
     let _notice = notice_for_slow_input(path);
     let mut hash = Sha256::new();
@@ -375,9 +363,6 @@ pub fn digest_file(path: &Path) -> Result<Digest, FileError> {
 }
 
 /// Reads a file that redlatch has stored. `None` if it does not exist.
-///
-/// # Errors
-/// [`FileError::TooLarge`] or [`FileError::Io`].
 pub fn read_if_exists(path: &Path) -> Result<Option<Vec<u8>>, FileError> {
     match read_at_most(path, STORED_BYTES_MAX) {
         Ok(bytes) => Ok(Some(bytes)),
@@ -418,9 +403,6 @@ fn is_credential(path: &Path, folder: Option<&Path>) -> bool {
 }
 
 /// Creates a folder and its parents. Only the owner can access them.
-///
-/// # Errors
-/// [`FileError::Io`].
 pub fn create_private_folder(path: &Path) -> Result<(), FileError> {
     DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(FileError::io("create", path))
 }

@@ -25,9 +25,6 @@ impl ProcessError for Unprotected {
 }
 
 /// Protects this process's memory. Every binary calls this first, before it reads a key.
-///
-/// # Errors
-/// [`Unprotected`] if the system refuses.
 pub fn protect() -> Result<(), Unprotected> {
     platform::deny_debuggers().map_err(Unprotected)?;
     // Keep the upper limit: commands that this process starts may want core files, such as an attested test.

@@ -92,9 +92,6 @@ impl ProcessError for SetupFailure {
 }
 
 /// Refuses the first path that is empty.
-///
-/// # Errors
-/// [`SetupFailure::Setting`] with its key.
 pub fn require_paths<'a>(paths: impl IntoIterator<Item = (&'static str, &'a PathBuf)>) -> Result<(), SetupFailure> {
     let mut paths = paths.into_iter();
     match paths.find(|(_, path)| path.as_os_str().is_empty()) {
@@ -104,25 +101,16 @@ pub fn require_paths<'a>(paths: impl IntoIterator<Item = (&'static str, &'a Path
 }
 
 /// Reads the signing key that a setting names.
-///
-/// # Errors
-/// [`SetupFailure::Key`].
 pub fn read_key(key: &'static str, path: &Path) -> Result<SigningKey, SetupFailure> {
     keys::load_key(path).map_err(|source| SetupFailure::Key { key, source })
 }
 
 /// Reads a file that a setting names. `what` says what it should hold.
-///
-/// # Errors
-/// [`SetupFailure::File`].
 pub fn read_file(what: &'static str, path: &Path) -> Result<Vec<u8>, SetupFailure> {
     file::read_file(path).map_err(|source| SetupFailure::File { what, source })
 }
 
 /// Reads a genesis file and checks that the root it names has signed it.
-///
-/// # Errors
-/// [`SetupFailure::File`] or [`SetupFailure::NotAGenesis`].
 pub fn read_genesis(path: &Path) -> Result<Signed<GenesisV1>, SetupFailure> {
     let bytes = read_file("genesis", path)?;
     let envelope = Envelope::from_canonical(&bytes).ok();
@@ -131,9 +119,6 @@ pub fn read_genesis(path: &Path) -> Result<Signed<GenesisV1>, SetupFailure> {
 }
 
 /// Reads the trust policy that receipts must meet.
-///
-/// # Errors
-/// [`SetupFailure::File`] or [`SetupFailure::Setting`].
 pub fn read_policy(path: &Path) -> Result<Policy, SetupFailure> {
     let bytes = read_file("trust policy", path)?;
     text::trust_policy(&bytes).map_err(|error| SetupFailure::setting("policy", format!("no trust policy: {error}")))
@@ -154,9 +139,6 @@ pub fn own_genesis(genesis: &Envelope, credentials: &Credentials, policy: &Polic
 }
 
 /// Checks that the certificate belongs to the organism of the genesis.
-///
-/// # Errors
-/// [`SetupFailure::WrongOrganism`].
 pub fn check_organism(genesis: OrganismId, credentials: &Credentials) -> Result<(), SetupFailure> {
     let certificate = credentials.identity().organism;
     if certificate == genesis {

@@ -79,9 +79,6 @@ pub fn without_byte_order_mark(bytes: &[u8]) -> &[u8] {
 }
 
 /// Decodes the text of a file.
-///
-/// # Errors
-/// [`NotText`].
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
     if is_utf16(bytes) {
         return Err(NotText::Utf16);
@@ -128,9 +125,6 @@ pub(crate) fn explain(error: &str, text: &str, comment: &str) -> String {
 }
 
 /// Parses a trust policy.
-///
-/// # Errors
-/// As from [`parse`].
 pub fn trust_policy(bytes: &[u8]) -> Result<Policy, String> {
     parse(bytes, "#", |text| Policy::parse(text.as_bytes()))
 }

@@ -79,9 +79,6 @@ impl Policies {
     /// Parses policies and validates them against `schema`. The schema is compiled into the caller, so a misspelt name
     /// is an error at startup.
     ///
-    /// # Errors
-    /// [`BadPolicies`].
-    ///
     /// # Panics
     /// If `schema` is not a valid schema.
     pub fn parse(bytes: &[u8], schema: &str) -> Result<Policies, BadPolicies> {

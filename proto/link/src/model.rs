@@ -45,9 +45,6 @@ pub fn data_mark(nonce: &Digest) -> String {
 
 impl Provider {
     /// A model that must answer in this JSON schema. Sends nothing.
-    ///
-    /// # Errors
-    /// [`BadSetting`].
     pub fn new(config: &ModelConfig, schema: Value) -> Result<Provider, BadSetting> {
         if config.model.is_empty() {
             return Err(BadSetting::new("model", "not set: name the model"));

@@ -110,9 +110,6 @@ pub struct Submitted {
 
 impl Submitted {
     /// Returns what the command led to, or why nothing happened.
-    ///
-    /// # Errors
-    /// The journal's refusal.
     pub fn accepted(self) -> Result<Accepted, Refusal> {
         self.reply.into()
     }
@@ -220,9 +217,6 @@ impl Nodes {
 
     /// Creates a link to every node of a proven roster that has a configured or an admitted address. If none has one,
     /// they have all left, and the nodes of the latest known roster take their place.
-    ///
-    /// # Errors
-    /// As from [`Nodes::new`].
     pub fn of_roster(
         dialer: &Dialer,
         roster: &RosterV1,
@@ -246,9 +240,6 @@ impl Nodes {
     }
 
     /// Returns the outcome of the command with this idempotency key. `None` if the journal does not know one.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn outcome(
         &self,
         subject: &SubjectId,
@@ -283,18 +274,12 @@ impl Nodes {
 
     /// Returns a fresh signed status of any node. Clients date their records by its state time, which is the journal's
     /// clock, and not by their own clock.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn fetch_any_status(&self, nonce: Digest, deadline: Duration) -> Result<Signed<StatusV1>, CallError> {
         self.fetch_status_since(0, nonce, deadline).await
     }
 
     /// Like [`Nodes::fetch_any_status`], for a journal that is at least in this history. A node in an earlier one has
     /// missed a recovery, and the next node is asked.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn fetch_status_since(
         &self,
         history: u64,
@@ -305,9 +290,6 @@ impl Nodes {
     }
 
     /// Like [`Nodes::fetch_status_since`], about the scope and the effect of an intent.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn fetch_status_about(
         &self,
         intent: Option<IntentDigest>,
@@ -389,9 +371,6 @@ impl Nodes {
     }
 
     /// Returns the head of a resource, unproven.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn resource(&self, resource: ResourceId, deadline: Duration) -> Result<v1::ResourceResponse, CallError> {
         let request = v1::ResourceRequest { resource_id: resource.0.0.to_vec() };
         let ask = async |client: &mut Client, it| client.resource(it).await;
@@ -400,9 +379,6 @@ impl Nodes {
 
     /// Returns the state of the decision on an intent, with the answers so far, unproven. Before the decision only the
     /// leader knows them.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn progress(&self, intent: IntentDigest, deadline: Duration) -> Result<v1::ProgressResponse, CallError> {
         let request = v1::ProgressRequest { intent_digest: intent.0.0.to_vec() };
         let ask = async |client: &mut Client, it| client.progress(it).await;
@@ -424,9 +400,6 @@ impl Nodes {
     }
 
     /// Returns the rules and parties in force, unproven.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn governance(&self, deadline: Duration) -> Result<v1::GovernanceResponse, CallError> {
         let ask = async |client: &mut Client, it| client.governance(it).await;
         let request = v1::GovernanceRequest {};
@@ -457,9 +430,6 @@ impl Nodes {
     }
 
     /// Returns one node's signed statement about the feature level of its build.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn feature(&self, node: &str, deadline: Duration) -> Result<Envelope, CallError> {
         let peer = self.peer(node)?;
         let mut client = peer.client.clone();
@@ -470,26 +440,17 @@ impl Nodes {
     }
 
     /// Returns what one node shows about itself.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn cluster(&self, node: &str, deadline: Duration) -> Result<v1::ClusterResponse, CallError> {
         self.shown(node, v1::ClusterRequest::default(), deadline).await
     }
 
     /// Like [`Nodes::cluster`], with a digest of the node's state. The node must read its whole state for that.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn cluster_with_state(&self, node: &str, deadline: Duration) -> Result<v1::ClusterResponse, CallError> {
         let request = v1::ClusterRequest { state_digest: true, ..v1::ClusterRequest::default() };
         self.shown(node, request, deadline).await
     }
 
     /// Like [`Nodes::cluster`], with the options in `request`.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn shown(
         &self,
         node: &str,
@@ -501,9 +462,6 @@ impl Nodes {
     }
 
     /// Streams leaves from a position on, from any node. With `follow` the stream does not end by itself.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn journal(
         &self,
         from: u64,

@@ -57,9 +57,6 @@ impl<C: Clone + Display> Alarm<C> {
     }
 
     /// Refuses if there is a cause.
-    ///
-    /// # Errors
-    /// [`Stopping`].
     pub fn check(&self) -> Result<(), Stopping> {
         match self.is_raised() {
             true => Err(Stopping(())),

@@ -75,9 +75,6 @@ impl ProcessError for LogsError {
 }
 
 /// Parses the filter that selects the records.
-///
-/// # Errors
-/// [`LogsError::Filter`].
 pub fn filter(logs: &Logs) -> Result<EnvFilter, LogsError> {
     EnvFilter::try_new(with_moved_modules(&logs.filter))
         .map_err(|source| LogsError::Filter { filter: logs.filter.clone(), source })

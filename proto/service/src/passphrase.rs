@@ -66,18 +66,12 @@ impl Passphrase {
     }
 
     /// Reads a file that only its owner may read. Ignores one line end at the end.
-    ///
-    /// # Errors
-    /// [`PassphraseError::File`] or [`PassphraseError::TooShort`].
     pub fn read(path: &Path) -> Result<Passphrase, PassphraseError> {
         Passphrase::from_file_content(file::read_private(path)?, path)
     }
 
     /// Reads a credential by name. The service manager restricts access by an access list, which the file's mode does
     /// not show.
-    ///
-    /// # Errors
-    /// [`PassphraseError`].
     pub fn of_credential(name: &str) -> Result<Passphrase, PassphraseError> {
         Passphrase::of_credential_in(supervisor::credentials().as_deref(), name)
     }

@@ -104,9 +104,6 @@ pub fn policy_digest<P: Serialize>(policy: &P) -> Result<Digest, ConfigError> {
 }
 
 /// Returns the digests of this process. An empty `list` allows every build; only a development organism accepts that.
-///
-/// # Errors
-/// [`PinsError`].
 pub fn runs_as<P: Serialize>(list: &Path, policy: &P) -> Result<ReportedPins, PinsError> {
     let policy = policy_digest(policy)?;
     let build_id = build_id();

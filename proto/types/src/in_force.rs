@@ -349,9 +349,6 @@ impl InForceV1 {
     }
 
     /// Checks that the root in force has signed this act as its next one.
-    ///
-    /// # Errors
-    /// [`NotApplied`] with the reason.
     pub fn check_root_act(&self, act: &RootActV1, envelope: &Envelope) -> Result<(), NotApplied> {
         self.root_in_force().check(act, envelope)
     }
@@ -402,9 +399,6 @@ impl RootInForce {
     }
 
     /// Checks that the root has signed this act, and that the act is the next one.
-    ///
-    /// # Errors
-    /// [`NotApplied`] with the reason.
     pub fn check(&self, act: &RootActV1, envelope: &Envelope) -> Result<(), NotApplied> {
         match &act.recovery_optional {
             Some(recovery) => self.before(recovery)?.check_next(act, envelope),

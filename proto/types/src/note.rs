@@ -148,9 +148,6 @@ impl Note {
     }
 
     /// Adds a signature line at the end. A line that the note already has is not added again.
-    ///
-    /// # Errors
-    /// [`NoteError::TooManySignatures`] or [`NoteError::TooLong`].
     pub fn add(&mut self, signature: SignatureLine) -> Result<(), NoteError> {
         if self.signatures.contains(&signature) {
             return Ok(());

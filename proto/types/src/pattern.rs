@@ -35,9 +35,6 @@ type ActiveParts = Vec<bool>;
 
 impl Pattern {
     /// Parses a pattern.
-    ///
-    /// # Errors
-    /// [`BadPattern`].
     pub fn new(text: &str) -> Result<Pattern, BadPattern> {
         let is_invalid = |part: &str| matches!(part, "" | "." | "..");
         if text.split('/').any(is_invalid) {

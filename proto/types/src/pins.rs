@@ -54,9 +54,6 @@ pub fn any_policy() -> Digest {
 impl ReportedPins {
     /// Compares the process with the roster's pins. Only a development organism may allow any build
     /// or policy.
-    ///
-    /// # Errors
-    /// [`NotPinned`] with the first difference.
     pub fn check(&self, party: &PinnedParty, kind: OrganismKind) -> Result<(), NotPinned> {
         let allows_any = |pinned, any| kind == OrganismKind::Development && pinned == any;
         let is_listed = party.builds_digest == self.builds || party.added_builds.contains(&self.builds);

@@ -206,26 +206,17 @@ impl Policy {
 
     /// The policy for a whole roster. Its voters are the nodes, and its verifiers are the
     /// witnesses.
-    ///
-    /// # Errors
-    /// [`PolicyError`] as for [`Policy::of_roster`].
     pub fn of(origin: &Origin, roster: &RosterV1) -> Result<Policy, PolicyError> {
         Policy::from_roster(origin, roster, true)
     }
 
     /// The policy for the same journal under another roster. It has witnesses only if this policy
     /// has witnesses.
-    ///
-    /// # Errors
-    /// [`PolicyError`] as for [`Policy::of_roster`].
     pub fn with_roster(&self, roster: &RosterV1) -> Result<Policy, PolicyError> {
         self.for_roster(&self.origin, roster)
     }
 
     /// Like [`Policy::with_roster`], in another history of the journal.
-    ///
-    /// # Errors
-    /// [`PolicyError`] as for [`Policy::of_roster`].
     pub fn for_roster(&self, origin: &Origin, roster: &RosterV1) -> Result<Policy, PolicyError> {
         Policy::from_roster(origin, roster, self.witnesses.is_some())
     }

@@ -57,9 +57,6 @@ impl ProvenEvent {
     }
 
     /// Like [`ProvenEvent::of`]. Also returns what the receipt proves, with the time of its head.
-    ///
-    /// # Errors
-    /// [`NotProven`], as for [`ProvenEvent::of`].
     pub fn with_proof(receipt: &Receipt, policy: &Policy) -> Result<(ProvenEvent, Verified), NotProven> {
         let event = Event::from_canonical(&receipt.leaf)?;
         let required_signers = if event.needs_witnesses() { RequiredSigners::Quorum } else { RequiredSigners::Nodes };

@@ -144,9 +144,6 @@ pub struct Verified {
 }
 
 /// Verifies a receipt. The policy's quorum must have signed.
-///
-/// # Errors
-/// [`ReceiptError::Invalid`] or [`ReceiptError::NotMet`].
 pub fn verify(receipt: &Receipt, policy: &Policy) -> Result<Verified, ReceiptError> {
     verify_for(receipt, policy, RequiredSigners::Quorum)
 }

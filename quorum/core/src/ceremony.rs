@@ -88,9 +88,6 @@ impl Ceremony {
     /// - `boot` is the current boot record ([`crate::Verifier::boot_record`] with the highest share
     ///   epoch so far).
     /// - `deadline` is in milliseconds on the driver's clock.
-    ///
-    /// # Errors
-    /// [`CeremonyFault::BegunBefore`] or [`CeremonyFault::StaleRoster`].
     pub fn begin(
         terms: Terms,
         seat: OwnSeat,

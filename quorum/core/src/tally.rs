@@ -107,9 +107,6 @@ pub fn is_excluded(intent: &SovereignActionIntentV1, verifier: &VerifierId) -> b
 
 /// Checks a sheet alone: right intent, sorted set, at least three enrolled voters, and distinct
 /// seals. A repeated seal is a copy of another verifier's vote.
-///
-/// # Errors
-/// [`TallyFault::BadSheet`].
 pub fn check_sheet(terms: &Terms, intent: IntentDigest, sheet: &SealSheetV1) -> Result<(), TallyFault> {
     let seals: BTreeSet<_> = sheet.seals.iter().map(|l| &l.seal).collect();
     let is_valid = sheet.intent_digest == intent
@@ -148,9 +145,6 @@ pub fn count(
 }
 
 /// Counts one opened vote of the sheet.
-///
-/// # Errors
-/// [`TallyFault`] with the first fault.
 pub fn count_one(
     terms: &Terms,
     intent: &SovereignActionIntentV1,
@@ -185,9 +179,6 @@ pub fn count_one(
 }
 
 /// Checks that the counted votes meet the floors.
-///
-/// # Errors
-/// [`TallyFault::InsufficientQuorum`] or [`TallyFault::InsufficientIndependence`].
 pub fn check_floors(floors: Floors, counted: &[CountedVote]) -> Result<(), TallyFault> {
     let approvals = approving(counted).map(|v| (&v.verifier_id, &v.failure_domain));
     match MissingApprovals::of(floors, approvals) {

@@ -78,9 +78,6 @@ impl Terms {
     }
 
     /// The terms in force, as far as they are proven: roster, kernel, constitution and key.
-    ///
-    /// # Errors
-    /// [`BadTerms`] as for [`Terms::of_genesis`].
     pub fn in_force(known: &InForceV1) -> Result<Terms, BadTerms> {
         check_verifiers(&known.roster)?;
         let independence = known.constitution.independence_spec.clone();
@@ -118,9 +115,6 @@ impl Terms {
     }
 
     /// The same terms with a later roster of the same organism.
-    ///
-    /// # Errors
-    /// [`BadTerms`] as for [`Terms::of_genesis`].
     pub fn with_roster(mut self, roster: RosterV1) -> Result<Terms, BadTerms> {
         check_verifiers(&roster)?;
         self.roster = roster;

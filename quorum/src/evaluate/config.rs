@@ -74,9 +74,6 @@ impl Default for EvaluateConfig {
 
 impl EvaluateConfig {
     /// Creates the panel. Clones are stored below `data`. Programs cannot read `hidden`.
-    ///
-    /// # Errors
-    /// [`SetupFailure`] for the first invalid setting.
     pub(crate) fn panel(&self, data: &Path, hidden: &[PathBuf], organism: OrganismId) -> Result<Panel, SetupFailure> {
         if self.deadline_ms == 0 {
             let what = "must be above 0";

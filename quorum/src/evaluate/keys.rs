@@ -9,9 +9,6 @@ use redlatch_types::PublicKey;
 use redlatch_types::sign::check_key;
 
 /// Parses keys in hex.
-///
-/// # Errors
-/// [`SetupFailure::Setting`], which names the invalid text.
 pub(super) fn parse(key: &'static str, texts: &[String]) -> Result<BTreeSet<PublicKey>, SetupFailure> {
     let mut keys = BTreeSet::new();
     for text in texts {

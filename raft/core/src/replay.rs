@@ -91,9 +91,6 @@ enum Derived {
 
 impl CheckedLeaf {
     /// Decodes a leaf and checks every signature in it.
-    ///
-    /// # Errors
-    /// [`LeafFault::NotAnEvent`] or [`LeafFault::BadEvidence`].
     pub fn of(leaf: &[u8]) -> Result<CheckedLeaf, LeafFault> {
         let event = Event::from_canonical(leaf)?;
         let cause = match cause_of(&event) {

@@ -145,9 +145,6 @@ pub fn verify(
 /// Checks the parts of authenticator data that [`verify`] ignores. Below feature level 7 an
 /// assertion counts only if they hold: reserved flags are clear, extensions are one canonical CBOR
 /// map, and nothing else follows.
-///
-/// # Errors
-/// [`AssertionRefused`] with the first rule that fails.
 pub fn check_ignored_parts(authenticator_data: &[u8]) -> Result<(), AssertionRefused> {
     AuthenticatorData::check_ignored_parts(authenticator_data)
 }
@@ -174,9 +171,6 @@ pub fn check_signature(key: &CredentialKey, assertion: &Assertion<'_>) -> Result
 
 /// Checks everything that [`verify`] checks except the signature: credential, challenge, origin,
 /// presence and counter.
-///
-/// # Errors
-/// [`AssertionRefused`] with the first rule that fails.
 pub fn check_claims(
     credential: &Credential<'_>,
     challenge: &Digest,

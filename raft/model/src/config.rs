@@ -164,9 +164,6 @@ impl NodeConfig {
     }
 
     /// Refuses an incomplete configuration.
-    ///
-    /// # Errors
-    /// [`SetupFailure::Setting`] with the first wrong key.
     pub fn check(&self) -> Result<(), SetupFailure> {
         let paths = [
             ("data", &self.data),
@@ -188,9 +185,6 @@ impl NodeConfig {
     }
 
     /// Reads the signing keys.
-    ///
-    /// # Errors
-    /// [`SetupFailure::Key`].
     pub fn read_keys(&self) -> Result<NodeSigningKeys, SetupFailure> {
         let read = |key, path| setup::read_key(key, path).map(Arc::new);
         Ok(NodeSigningKeys {

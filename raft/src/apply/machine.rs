@@ -252,9 +252,6 @@ impl<E: Engine> StateMachine<E> {
     }
 
     /// Verifies a received snapshot, starting from the roster in force.
-    ///
-    /// # Errors
-    /// [`BadSnapshot`] with the first check that fails.
     pub(crate) fn verify_snapshot(&self, meta: &SnapshotMeta, bytes: &[u8]) -> Result<Proven, BadSnapshot> {
         let trust = self.trust().ok_or(BadSnapshot::OtherJournal)?;
         snapshot::verify(meta, bytes, &trust)
@@ -273,9 +270,6 @@ impl<E: Engine> StateMachine<E> {
     }
 
     /// Stores the pending snapshot if a majority has signed its head. Returns whether it did.
-    ///
-    /// # Errors
-    /// Any fault of the store.
     pub(crate) async fn store_pending_snapshot(&self) -> Result<bool, StorageFault> {
         if self.inner.cosigner.waits_for_steps() {
             // A new node could not verify a snapshot with an incomplete chain of rosters.
@@ -314,9 +308,6 @@ impl<E: Engine> StateMachine<E> {
 
     /// Sets why the cosigner withholds heads. When the hold ends, it signs the latest withheld
     /// head.
-    ///
-    /// # Errors
-    /// Any fault of the store.
     pub(crate) async fn hold(&self, hold: CosignHold) -> Result<(), StorageFault> {
         let Some((head, record)) = self.inner.cosigner.hold(hold) else {
             return Ok(());
@@ -341,9 +332,6 @@ impl<E: Engine> StateMachine<E> {
 
     /// Removes the record of `gap`, because its leaves are written and proven. Does nothing if a
     /// newer snapshot has changed the gap.
-    ///
-    /// # Errors
-    /// Any fault of the store.
     pub(crate) async fn close_gap(&self, gap: Gap) -> Result<(), StorageFault> {
         let written = {
             let mut bookkeeping = self.bookkeeping();

@@ -130,9 +130,6 @@ pub fn encode(state: Vec<u8>, leaf: Vec<u8>, hashes: Vec<Digest>, links: &[Recei
 
 /// Verifies a snapshot, starting from a trusted roster. This may be the roster in force or an
 /// earlier one.
-///
-/// # Errors
-/// [`BadSnapshot`] with the first check that fails.
 pub fn verify(meta: &SnapshotMeta, bytes: &[u8], trust: &TrustedRoster) -> Result<Proven, BadSnapshot> {
     let content = Content::from_canonical(bytes).map_err(|_| BadSnapshot::NotCanonical)?;
     let (trust, links) = follow_links(trust, &content.links)?;

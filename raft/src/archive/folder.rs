@@ -18,9 +18,6 @@ pub(crate) struct Offload {
 
 impl Offload {
     /// The archive of a node with these settings.
-    ///
-    /// # Errors
-    /// Any fault of the store.
     pub(crate) fn open<E: Engine>(
         engine: E,
         settings: Option<ArchiveSettings>,

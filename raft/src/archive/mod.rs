@@ -91,9 +91,6 @@ impl<E: Engine> Archive<E> {
 
     /// Consecutive leaves of `[from, to)`, up to about `bytes_max` bytes, and at least one if the
     /// first leaf is stored. Stops at a gap.
-    ///
-    /// # Errors
-    /// As [`Archive::leaf`].
     pub fn leaves(&self, from: u64, to: u64, bytes_max: usize) -> Result<Vec<Vec<u8>>, StorageFault> {
         let mut leaves = Vec::new();
         let mut next = from;
@@ -195,9 +192,6 @@ impl<E: Engine> Archive<E> {
     }
 
     /// The leaf positions of at most `limit` keys of the index from `from` up to `to`.
-    ///
-    /// # Errors
-    /// Any fault of the store.
     pub fn find_between(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<u64>, StorageFault> {
         let rows = self.engine.scan(Family::Index, from, to, limit)?;
         rows.into_iter().map(|(_, it)| self.position(it)).collect()
@@ -214,9 +208,6 @@ impl<E: Engine> Archive<E> {
     }
 
     /// Root of the first `size` leaves. `None` if a node is missing.
-    ///
-    /// # Errors
-    /// Any fault of the store.
     pub fn root_at(&self, size: u64) -> Result<Option<Digest>, StorageFault> {
         let mut fault = None;
         let root = root_at(size, &mut |node| self.node(node, &mut fault));
@@ -224,9 +215,6 @@ impl<E: Engine> Archive<E> {
     }
 
     /// The frontier of the first `size` leaves. `None` if a node is missing.
-    ///
-    /// # Errors
-    /// Any fault of the store.
     pub(crate) fn frontier(&self, size: u64) -> Result<Option<Frontier>, StorageFault> {
         let mut fault = None;
         let frontier = Frontier::restore(size, &mut |node| self.node(node, &mut fault));
@@ -234,9 +222,6 @@ impl<E: Engine> Archive<E> {
     }
 
     /// Inclusion proof of a leaf in the tree of the first `size` leaves.
-    ///
-    /// # Errors
-    /// Any fault of the store.
     pub fn inclusion(&self, size: u64, position: u64) -> Result<Option<Vec<Digest>>, StorageFault> {
         let mut fault = None;
         let mut proof = tree::inclusion_proof(size, position, &mut |node| self.node(node, &mut fault));
@@ -247,9 +232,6 @@ impl<E: Engine> Archive<E> {
     }
 
     /// Consistency proof between two sizes of this journal.
-    ///
-    /// # Errors
-    /// Any fault of the store.
     pub fn consistency(&self, old: u64, new: u64) -> Result<Option<Vec<Digest>>, StorageFault> {
         let mut fault = None;
         let proof = tree::consistency_proof(old, new, &mut |node| self.node(node, &mut fault));
@@ -257,9 +239,6 @@ impl<E: Engine> Archive<E> {
     }
 
     /// The hash of a complete subtree. `None` if this node does not have it.
-    ///
-    /// # Errors
-    /// As [`Archive::leaf`].
     pub(crate) fn node_hash(&self, node: NodeIndex) -> Result<Option<Digest>, StorageFault> {
         let stored = self.stored_node(&node)?;
         let height = BUNDLE_LEVEL.saturating_sub(node.level);

@@ -166,9 +166,6 @@ pub(crate) fn links<E: Engine>(engine: &E) -> Result<Vec<Receipt>, StorageFault>
 }
 
 /// Like [`links`], without those that lead to a roster before `first`.
-///
-/// # Errors
-/// As [`links`].
 pub(crate) fn links_from<E: Engine>(engine: &E, first: RosterEpoch) -> Result<Vec<Receipt>, StorageFault> {
     let rows = engine.scan(Family::Meta, LINK_PREFIX, LINK_END, LINKS_MAX)?;
     let mut links = Vec::with_capacity(rows.len());

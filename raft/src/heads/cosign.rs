@@ -411,9 +411,6 @@ impl<E: Engine> Cosigner<E> {
     /// The roster changes that a majority of the previous roster has signed since the last call,
     /// each with its receipt. A change is left out if its leaf or proof is missing on this disk.
     /// Then the snapshot that skipped the leaf has proven the change.
-    ///
-    /// # Errors
-    /// Any fault of the store.
     pub fn proven_steps(&self) -> Result<Vec<(RosterStep, Receipt)>, StorageFault> {
         let proven = {
             let mut inner = self.lock();
@@ -502,9 +499,6 @@ impl<E: Engine> Cosigner<E> {
 
     /// The receipt of a leaf under the highest head with the required signers. `None` if that head
     /// does not cover the leaf yet, or if a part of the tree is still being fetched.
-    ///
-    /// # Errors
-    /// Any fault of the store.
     pub fn receipt(&self, position: u64, required_signers: RequiredSigners) -> Result<Option<Receipt>, StorageFault> {
         let head = match required_signers {
             RequiredSigners::Nodes => self.cosigned(),

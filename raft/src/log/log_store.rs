@@ -287,9 +287,6 @@ impl<E: Engine> LogStore<E> {
     }
 
     /// Saves a vote together with `batch`. Called before openraft runs, or by openraft.
-    ///
-    /// # Errors
-    /// Any fault of the engine.
     pub(crate) async fn raise_vote(&self, vote: Vote, mut batch: WriteBatch) -> Result<(), StorageFault> {
         batch.put(Family::Meta, VOTE_KEY, framed(&encode_vote(&vote)));
         self.write_synced(batch).await?;
@@ -365,9 +362,6 @@ impl<E: Engine> LogStore<E> {
     }
 
     /// The last membership in a range of the log.
-    ///
-    /// # Errors
-    /// Any fault of the store.
     pub(crate) fn membership_in(&self, range: Range<u64>) -> Result<Option<Membership>, StorageFault> {
         let entries = self.read(range.start, range.end, usize::MAX)?;
         let memberships = entries.into_iter().filter_map(|entry| match entry.payload {

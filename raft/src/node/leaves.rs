@@ -19,35 +19,23 @@ impl<E: Engine> RaftNode<E> {
 
     /// Consecutive leaves of `[from, to)`. There may be fewer, because their bytes are limited or
     /// leaves are missing.
-    ///
-    /// # Errors
-    /// As [`RaftNode::leaf`].
     pub fn leaves(&self, from: u64, to: u64) -> Result<Vec<Vec<u8>>, StorageFault> {
         let to = to.min(self.applied_position().size);
         self.shared.archive.leaves(from, to, LEAVES_BYTES_MAX)
     }
 
     /// The leaf position that the index has under `key` ([`redlatch_journal::IndexKey::to_bytes`]).
-    ///
-    /// # Errors
-    /// Any fault of the store.
     pub fn find(&self, key: &[u8]) -> Result<Option<u64>, StorageFault> {
         self.shared.archive.find(key)
     }
 
     /// The leaf positions of at most `limit` keys of the index from `from` up to `to`.
-    ///
-    /// # Errors
-    /// Any fault of the store.
     pub fn find_between(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<u64>, StorageFault> {
         self.shared.archive.find_between(from, to, limit)
     }
 
     /// The root of the first `old` leaves, and the proof that they are the beginning of the first
     /// `new` leaves. `None` if the journal is shorter, or if leaves are still being fetched.
-    ///
-    /// # Errors
-    /// As [`RaftNode::leaf`].
     pub fn consistency_proof(&self, old: u64, new: u64) -> Result<Option<(Digest, Vec<Digest>)>, StorageFault> {
         let archive = &self.shared.archive;
         let (root, proof) = (archive.root_at(old)?, archive.consistency(old, new)?);

@@ -46,9 +46,6 @@ pub enum PeerAddressError {
 
 /// Checks the configured addresses of the other nodes in a roster. With `is_first_start` all of them
 /// must have one.
-///
-/// # Errors
-/// [`PeerAddressError`].
 pub fn check_peers(
     own_id: NodeId,
     roster: &RosterV1,
@@ -106,9 +103,6 @@ struct PeerLinks {
 
 impl Links {
     /// Prepares connections to all other nodes of the roster. They are opened at the first call.
-    ///
-    /// # Errors
-    /// [`PeerAddressError`] if a node cannot be called.
     pub(crate) fn new(
         own_id: u64,
         organism: OrganismId,

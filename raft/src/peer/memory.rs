@@ -80,9 +80,6 @@ impl<E: Engine> PeerMemory<E> {
 
     /// Raises vote and incarnation above everything that peers remember of this node, in one fsync
     /// together with `batch`. So this disk cannot break a promise of the lost one.
-    ///
-    /// # Errors
-    /// Any fault of the store.
     pub(crate) async fn raise(&self, floor: &PromiseFloor, mut batch: WriteBatch) -> Result<(), StorageFault> {
         let incarnation = floor.incarnation.max(self.incarnation());
         batch.put(Family::Meta, INCARNATION_KEY, framed(&incarnation.to_be_bytes()));

@@ -44,9 +44,6 @@ impl<E: Engine> StoppedStore<E> {
     }
 
     /// Number of leaves that the node had applied, up to the first one that it lacked.
-    ///
-    /// # Errors
-    /// Any fault of the store.
     pub fn size(&self) -> Result<u64, StorageFault> {
         if let Some(gap) = Gap::stored(&self.engine)? {
             return Ok(gap.from);
@@ -58,9 +55,6 @@ impl<E: Engine> StoppedStore<E> {
 
     /// Digest of the act that began the history of this store. `None` in the first history, and if
     /// the log of a restored store has not begun yet.
-    ///
-    /// # Errors
-    /// Any fault of the store.
     pub fn begun_by(&self) -> Result<Option<Digest>, StorageFault> {
         if !self.has_log()? {
             return Ok(None);
@@ -69,18 +63,12 @@ impl<E: Engine> StoppedStore<E> {
     }
 
     /// Whether the log has an entry. That of a restored store has none until its history begins.
-    ///
-    /// # Errors
-    /// Any fault of the store.
     pub fn has_log(&self) -> Result<bool, StorageFault> {
         let log = LogStore::open(self.engine.clone())?;
         Ok(log.durable().last.is_some())
     }
 
     /// Consecutive leaves of `[from, to)`, up to the first one that is not stored.
-    ///
-    /// # Errors
-    /// Any fault of the store.
     pub fn leaves(&self, from: u64, to: u64) -> Result<Vec<Vec<u8>>, StorageFault> {
         Archive::new(self.engine.clone()).leaves(from, to, usize::MAX)
     }

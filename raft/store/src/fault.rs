@@ -131,9 +131,6 @@ impl Fuse {
     }
 
     /// `Ok` as long as the store has not failed.
-    ///
-    /// # Errors
-    /// [`StorageFault::Stopped`] with the first fault.
     pub fn check(&self) -> Result<(), StorageFault> {
         match &self.lock().first {
             None => Ok(()),

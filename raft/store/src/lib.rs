@@ -120,15 +120,9 @@ pub trait Engine: Clone + Send + Sync + 'static {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Vec<u8>>, StorageFault>;
 
     /// At most `limit` rows of `[from, to)`, in ascending order.
-    ///
-    /// # Errors
-    /// As [`Engine::get`].
     fn scan(&self, family: Family, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Row>, StorageFault>;
 
     /// The row with the greatest key.
-    ///
-    /// # Errors
-    /// As [`Engine::get`].
     fn last(&self, family: Family) -> Result<Option<Row>, StorageFault>;
 
     /// Applies `batch` as a whole. The call itself writes it, and readers see it from then on. The
@@ -146,9 +140,6 @@ pub trait Engine: Clone + Send + Sync + 'static {
 
     /// Gives the space of deleted rows of `[from, to)` back to the volume. Blocks until that is
     /// done. Without this call, the engine does it at any later time.
-    ///
-    /// # Errors
-    /// As [`Engine::get`].
     fn reclaim(&self, _family: Family, _from: &[u8], _to: &[u8]) -> Result<(), StorageFault> {
         Ok(())
     }

@@ -176,9 +176,6 @@ impl TileFolder {
     }
 
     /// The signed tree head. `None` if the folder has no journal yet.
-    ///
-    /// # Errors
-    /// [`TileFolderError`] if the file cannot be read.
     pub fn checkpoint(&self) -> Result<Option<Note>, TileFolderError> {
         let path = self.path.join(CHECKPOINT);
         let Some(bytes) = file::read_if_exists(&path)? else {
@@ -191,9 +188,6 @@ impl TileFolder {
     }
 
     /// Replaces the signed tree head. Everything that it covers must be in the folder.
-    ///
-    /// # Errors
-    /// [`TileFolderError`] if the file cannot be written.
     pub fn store_checkpoint(&self, head: &Note) -> Result<(), TileFolderError> {
         self.store(CHECKPOINT, head.to_string().as_bytes())
     }
@@ -208,9 +202,6 @@ impl TileFolder {
     }
 
     /// Stores the signed genesis.
-    ///
-    /// # Errors
-    /// [`TileFolderError`] if the file cannot be written.
     pub fn store_genesis(&self, genesis: &Envelope) -> Result<(), TileFolderError> {
         self.store(GENESIS, &genesis.to_canonical())
     }
@@ -232,9 +223,6 @@ impl TileFolder {
 
     /// Replaces the receipts of all changes of the roster. Also stores the act of the root that
     /// began the present history, if a receipt has it. Nodes that join later are restored with it.
-    ///
-    /// # Errors
-    /// [`TileFolderError`] if a file cannot be written.
     pub fn store_rosters(&self, links: &[Receipt]) -> Result<(), TileFolderError> {
         if let Some(act) = links.iter().rev().find_map(recovery_act) {
             self.store(ACT, &act.to_canonical())?;
@@ -273,9 +261,6 @@ impl TileFolder {
     }
 
     /// Replaces the leaves that survivors had after the first `first` leaves of the journal.
-    ///
-    /// # Errors
-    /// [`TileFolderError`] if the file cannot be written.
     pub fn store_survivors(&self, first: u64, leaves: &[Vec<u8>]) -> Result<(), TileFolderError> {
         let leaves = leaves.iter().cloned().map(Bytes).collect();
         self.store(SURVIVORS, &SurvivorsV1 { first, leaves }.to_canonical())
@@ -317,9 +302,6 @@ impl TileFolder {
     }
 
     /// Stores the leaves of a bundle.
-    ///
-    /// # Errors
-    /// [`TileFolderError`] if the file cannot be written.
     pub fn store_leaves(&self, bundle: Tile, leaves: &[Vec<u8>]) -> Result<(), TileFolderError> {
         let (content, bytes) = tiles::leaves_to_bytes(leaves);
         self.store(&Tile { content, ..bundle }.to_string(), &bytes)?;
@@ -333,18 +315,12 @@ impl TileFolder {
     }
 
     /// Stores the hashes of a tile.
-    ///
-    /// # Errors
-    /// [`TileFolderError`] if the file cannot be written.
     pub fn store_hashes(&self, tile: Tile, hashes: &[Digest]) -> Result<(), TileFolderError> {
         self.store(&tile.to_string(), &tiles::hashes_to_bytes(hashes))
     }
 
     /// Removes the partial tiles of an earlier head of `size` leaves, except those that the head of
     /// `now` leaves has too.
-    ///
-    /// # Errors
-    /// [`TileFolderError`] if a file cannot be removed.
     pub fn remove_outdated(&self, size: u64, now: u64) -> Result<(), TileFolderError> {
         let current: Vec<Tile> = tiles::partial_tiles(now).collect();
         for tile in tiles::partial_tiles(size).filter(|tile| !current.contains(tile)) {

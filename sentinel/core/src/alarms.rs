@@ -111,9 +111,6 @@ impl Alarms {
 }
 
 /// The name of an alarm's cause. While a RED stands for this cause, no other one follows.
-///
-/// # Errors
-/// [`NoAlarm::NotHeads`] or [`NoAlarm::NoContradiction`].
 pub fn cause(alarm: &HeadsContradictV1) -> Result<Name, NoAlarm> {
     Ok(Heads::parse(alarm)?.cause())
 }

@@ -231,9 +231,6 @@ impl Workload {
     }
 
     /// An agent proposes a landing with this evidence, whatever its check has found.
-    ///
-    /// # Errors
-    /// The journal's refusal.
     pub async fn freeze_with(
         &self,
         agent: u64,
@@ -247,9 +244,6 @@ impl Workload {
     }
 
     /// An agent freezes the usual landing, after `change` has altered it.
-    ///
-    /// # Errors
-    /// The journal's refusal.
     pub async fn freeze_changed(
         &self,
         agent: u64,

@@ -38,9 +38,6 @@ pub struct Child {
 
 impl Child {
     /// Starts a process. Its output goes to `logs/NAME.log`, and its pid to `run/NAME.pid`, both in `folder`.
-    ///
-    /// # Errors
-    /// [`Failure`] if the process cannot be started.
     pub fn start(name: &str, mut command: Command, folder: &Path) -> Result<Child, Failure> {
         let failed = |error: io::Error| {
             let text = format!("cannot start {name}: {error}");

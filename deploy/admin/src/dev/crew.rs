@@ -232,9 +232,6 @@ impl Member {
 }
 
 /// Writes a brief that lacks only its texts, unless the organism has one or has no worker.
-///
-/// # Errors
-/// [`Failure`] if the file cannot be written.
 pub(super) fn write_brief(organism: &Path, branch: &str, check: &str) -> Result<(), Failure> {
     if organism.join(BRIEF_FILE).exists() || !is_service(organism, WORKER) {
         return Ok(());

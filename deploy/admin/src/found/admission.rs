@@ -59,9 +59,6 @@ pub(crate) struct AdmissionFile {
 
 impl AdmissionFile {
     /// Verifies the genesis and every change of the roster.
-    ///
-    /// # Errors
-    /// [`Failure`] with the first invalid part.
     pub(crate) fn of(record: AdmissionFileV1) -> Result<AdmissionFile, Failure> {
         let genesis = record.genesis.open::<GenesisV1>().map_err(|it| wrong(&it))?.record().clone();
         let mut chain = RosterChain::of_genesis(&genesis).map_err(|it| wrong(&it))?;

@@ -32,9 +32,6 @@ pub(crate) struct Bundle {
 
 impl Bundle {
     /// Reads a bundle, and checks it as [`Bundle::of`] does.
-    ///
-    /// # Errors
-    /// [`Failure`] that names the file.
     pub(crate) fn read(path: &Path) -> Result<Bundle, Failure> {
         let bytes = file::read_file(path)?;
         let envelope = Envelope::from_canonical(&bytes)

@@ -86,9 +86,6 @@ pub(crate) fn issue(authority: &Authority, genesis: &GenesisV1, plan: &Plan) -> 
 }
 
 /// The certificates, ascending by party.
-///
-/// # Errors
-/// The first error among them.
 pub(crate) fn sorted(
     certificates: impl Iterator<Item = Result<PartyCertificate, Failure>>,
 ) -> Result<Vec<PartyCertificate>, Failure> {
@@ -103,9 +100,6 @@ pub(crate) fn of_party(party: &Enrolment, pem: Vec<u8>) -> PartyCertificate {
 }
 
 /// Checks that `authority` has issued the certificate for this party and its key, for both ends of a connection.
-///
-/// # Errors
-/// [`Failure`] with the first difference.
 pub(super) fn check(
     authority: &[u8],
     organism: OrganismId,

@@ -157,9 +157,6 @@ impl Enrolment {
     }
 
     /// Checks every value. A file that others have edited or cut off is refused here.
-    ///
-    /// # Errors
-    /// [`Mistake`] that names the value.
     pub(crate) fn check(&self) -> Result<(), Mistake> {
         check_name(&self.name).map_err(Mistake::of("name"))?;
         if self.role.has_seat() {
@@ -221,9 +218,6 @@ impl fmt::Display for Mistake {
 }
 
 /// Checks the name of a party. It becomes part of file names and certificates.
-///
-/// # Errors
-/// What is wrong with the name.
 pub(crate) fn check_name(name: &str) -> Result<(), String> {
     Name::new(name).map_err(|error| error.to_string())?;
     if name.contains('/') {
@@ -236,9 +230,6 @@ pub(crate) fn check_name(name: &str) -> Result<(), String> {
 }
 
 /// Checks the address of a seat: a host name, or an IP address.
-///
-/// # Errors
-/// What is wrong with the address.
 pub(crate) fn check_address(address: &str) -> Result<(), String> {
     let why = if address.is_empty() {
         "is missing"
@@ -329,9 +320,6 @@ struct Versioned {
 }
 
 /// Parses TOML of one version. Another version is reported first, because its other keys may be unknown too.
-///
-/// # Errors
-/// What is wrong, with the line.
 pub(super) fn from_toml<T: DeserializeOwned>(text: &str, version: u32) -> Result<T, String> {
     if let Ok(found) = toml::from_str::<Versioned>(text)
         && found.version != version

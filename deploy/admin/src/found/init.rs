@@ -123,9 +123,6 @@ pub const WARNING: &str = "WARNING: this is a DEVELOPMENT organism. All its keys
     witnesses. Do not protect anything real with it.";
 
 /// Whether the folder is empty or does not exist.
-///
-/// # Errors
-/// [`Failure`] if the folder cannot be read.
 pub(crate) fn is_empty(folder: &Path) -> Result<bool, Failure> {
     match std::fs::read_dir(folder) {
         Ok(mut entries) => Ok(entries.next().is_none()),

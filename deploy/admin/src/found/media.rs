@@ -78,9 +78,6 @@ impl Media {
     }
 
     /// The certificate authority, as PEM. If no medium has one, it is made. Afterwards every medium has it.
-    ///
-    /// # Errors
-    /// As from [`Media::root_key`].
     pub(super) fn authority(&self) -> Result<AuthorityFiles, Failure> {
         if self.read(AUTHORITY_KEY)?.is_none() {
             let made = AuthorityFiles::draw(AUTHORITY_NAME)?;

@@ -128,9 +128,6 @@ pub(crate) fn read(path: &Path) -> Result<Plan, Failure> {
 }
 
 /// Parses the bytes of a plan.
-///
-/// # Errors
-/// What is wrong, with the line.
 pub(crate) fn parse(bytes: &[u8]) -> Result<Plan, String> {
     text::parse(bytes, "#", parse_text)
 }

@@ -47,9 +47,6 @@ pub(crate) fn write(folder: &Path, sealed: &Envelope, plan: &Plan) -> Result<(),
 }
 
 /// Writes the requests of these parties, and says in README.txt how an authority issues the certificates.
-///
-/// # Errors
-/// [`Failure`] if a file cannot be written.
 pub(crate) fn write_parties(
     folder: &Path,
     organism: OrganismId,

@@ -107,9 +107,6 @@ impl FindingsV1 {
     }
 
     /// Writes the findings. The leaves of the survivors must already be in the folder.
-    ///
-    /// # Errors
-    /// [`Failure`] if the file cannot be written.
     pub(super) fn store(&self, folder: &TileFolder) -> Result<(), Failure> {
         Ok(file::replace_file(&path(folder), &self.to_canonical(), Access::Public)?)
     }

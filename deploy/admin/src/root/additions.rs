@@ -94,9 +94,6 @@ pub(super) struct Addition {
 
 impl Addition {
     /// Writes a new list of builds beside the one in force. The file of a policy exists already.
-    ///
-    /// # Errors
-    /// [`Failure`] if the file cannot be written.
     pub(super) fn store(&self) -> Result<(), Failure> {
         if self.pin == Pin::Builds {
             file::replace_file(&self.file, &self.added.later.0, Access::Public)?;

@@ -37,9 +37,6 @@ impl Cache {
     }
 
     /// The stored snapshot for `plan`, or else a new one. `plan.previous` is not used.
-    ///
-    /// # Errors
-    /// As [`ingest`].
     pub fn get(&self, repository: &Repository, plan: &Plan<'_>) -> Result<Cached, Error> {
         if let Some(cached) = self.find(repository, plan) {
             return Ok(cached);
@@ -58,9 +55,6 @@ impl Cache {
     }
 
     /// Like [`Cache::get`], but trusts no stored snapshot. Call it after a query has met [`Error::Corrupt`].
-    ///
-    /// # Errors
-    /// As [`ingest`].
     pub fn rebuild(&self, repository: &Repository, plan: &Plan<'_>) -> Result<Cached, Error> {
         let lock = self.lock();
         self.publish(ingest(repository, &Plan { previous: None, ..*plan })?.0, &lock)

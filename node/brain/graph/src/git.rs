@@ -100,9 +100,6 @@ pub struct Repository {
 
 impl Repository {
     /// Opens the repository that has the folder `path`.
-    ///
-    /// # Errors
-    /// [`Error::NoRepository`].
     pub fn open(path: &Path) -> Result<Repository, Error> {
         let output = command()
             .arg("-C")
@@ -155,9 +152,6 @@ impl Repository {
     }
 
     /// The commit that `revision` names.
-    ///
-    /// # Errors
-    /// [`Error::NoCommit`].
     pub fn resolve(&self, revision: &str) -> Result<ObjectId, Error> {
         let name = format!("{revision}^{{commit}}");
         let id = match self.run(&["rev-parse", "--verify", "--quiet", "--end-of-options", &name], &[]) {

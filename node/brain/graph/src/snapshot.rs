@@ -183,25 +183,16 @@ impl Snapshot {
     }
 
     /// Opens a file with the [`Snapshot::bytes`] of a snapshot. Queries read only the parts that they need.
-    ///
-    /// # Errors
-    /// [`Error::Corrupt`], [`Error::Io`].
     pub fn open(path: &Path) -> Result<Snapshot, Error> {
         Snapshot::of_pages(Pages::of_file(std::fs::File::open(path).map_err(Error::io("open the snapshot"))?)?)
     }
 
     /// The whole snapshot, for a file.
-    ///
-    /// # Errors
-    /// [`Error::Io`].
     pub fn bytes(&self) -> Result<Cow<'_, [u8]>, Error> {
         self.pages.bytes()
     }
 
     /// Compares every page with its digest.
-    ///
-    /// # Errors
-    /// [`Error::Corrupt`], [`Error::Io`].
     pub fn verify(&self) -> Result<(), Error> {
         (0..self.pages.count()).try_for_each(|page| self.pages.read(page).map(drop))
     }
@@ -242,42 +233,27 @@ impl Snapshot {
     }
 
     /// The name and version of the provider that has read a file.
-    ///
-    /// # Errors
-    /// [`Error::Corrupt`].
     pub fn provider(&self, file: FileId) -> Result<String, Error> {
         Ok(minicbor::decode::<Content<'_>>(&self.pages.read(FIRST_FILE_PAGE + file)?)?.provider.to_owned())
     }
 
     /// What the provider has read from a file.
-    ///
-    /// # Errors
-    /// [`Error::Corrupt`].
     pub fn extraction(&self, file: FileId) -> Result<Extraction, Error> {
         let page = self.pages.read(FIRST_FILE_PAGE + file)?;
         Ok(minicbor::decode(minicbor::decode::<Content<'_>>(&page)?.extraction)?)
     }
 
     /// The source files that define `name`, in any letter case and with any underscores.
-    ///
-    /// # Errors
-    /// [`Error::Corrupt`].
     pub fn definitions(&self, name: &str) -> Result<Vec<FileId>, Error> {
         self.files_with(Field::Defines, &words::fold(name))
     }
 
     /// The files that use or cite exactly this name.
-    ///
-    /// # Errors
-    /// [`Error::Corrupt`].
     pub fn users(&self, name: &str) -> Result<Vec<FileId>, Error> {
         self.files_with(Field::Uses, name)
     }
 
     /// The files whose text has `word`, in any spelling with the same terms.
-    ///
-    /// # Errors
-    /// [`Error::Corrupt`].
     pub fn mentions(&self, word: &str) -> Result<Vec<FileId>, Error> {
         self.files_with(Field::Text, &words::terms(word).pop().unwrap_or_default())
     }
@@ -317,25 +293,16 @@ impl Snapshot {
     }
 
     /// The files that a file uses or cites.
-    ///
-    /// # Errors
-    /// [`Error::Corrupt`].
     pub fn dependencies(&self, file: FileId) -> Result<Vec<Link>, Error> {
         Ok(self.links(file)?.dependencies)
     }
 
     /// The files that use or cite a file.
-    ///
-    /// # Errors
-    /// [`Error::Corrupt`].
     pub fn dependants(&self, file: FileId) -> Result<Vec<Link>, Error> {
         Ok(self.links(file)?.dependants)
     }
 
     /// The latest commits that have changed a few files, newest first.
-    ///
-    /// # Errors
-    /// [`Error::Corrupt`].
     pub fn changes(&self) -> Result<&[Change], Error> {
         if let Some(changes) = self.changes.get() {
             return Ok(changes);
@@ -345,9 +312,6 @@ impl Snapshot {
     }
 
     /// The files that have changed together with a file, each with the number of commits, sorted by file.
-    ///
-    /// # Errors
-    /// [`Error::Corrupt`].
     pub fn co_changes(&self, file: FileId) -> Result<Vec<(FileId, u32)>, Error> {
         let mut counts = std::collections::BTreeMap::new();
         for change in self.changes()?.iter().filter(|it| it.files.contains(&file)) {

@@ -49,9 +49,6 @@ impl Local {
     }
 
     /// Answers a request, and signs a new record with the folder's key. The default subject is git's `user.name`.
-    ///
-    /// # Errors
-    /// As [`Brain::answer`].
     pub fn answer(
         &self,
         view: View<'_>,

@@ -143,9 +143,6 @@ impl StoreFolder {
     }
 
     /// Plans to add the records of a backup.
-    ///
-    /// # Errors
-    /// As [`StoreFolder::open`].
     pub fn plan(&self, backup: &[u8]) -> Result<Plan, MigrationError> {
         self.plan_for(&self.open()?, backup)
     }

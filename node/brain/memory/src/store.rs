@@ -180,17 +180,11 @@ impl Store {
     }
 
     /// The number of records.
-    ///
-    /// # Errors
-    /// If the folder cannot be read.
     pub fn revision(&self) -> Result<u64, Error> {
         Ok(self.entries()?.len() as u64)
     }
 
     /// The number of records and their digest.
-    ///
-    /// # Errors
-    /// If the folder cannot be read.
     pub fn summary(&self) -> Result<Summary, Error> {
         let lines: Vec<String> = self.entries()?.iter().map(|it| it.line()).collect();
         Ok(summary_of(lines.iter().map(String::as_str)))

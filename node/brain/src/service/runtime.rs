@@ -37,9 +37,6 @@ pub trait Backend: Send + Sync + 'static {
     fn fits(snapshot: &Self::Snapshot, source: &Self::Source) -> bool;
 
     /// The snapshot of the latest checkpoint, with its generation.
-    ///
-    /// # Errors
-    /// If the disk cannot be read.
     fn load(&self, name: &str) -> Result<Option<(Self::Snapshot, u64)>, String>;
 
     /// The snapshot of the branch, or `None` if `previous` is current.
@@ -55,9 +52,6 @@ pub trait Backend: Send + Sync + 'static {
     ) -> Result<Option<Self::Snapshot>, String>;
 
     /// Makes a snapshot durable.
-    ///
-    /// # Errors
-    /// If the disk cannot be written.
     fn checkpoint(&self, name: &str, snapshot: &Self::Snapshot, generation: u64) -> Result<(), String>;
 }
 

@@ -258,9 +258,6 @@ impl Schedule {
     }
 
     /// Admits a call. The brain stays in memory until [`Schedule::leave`].
-    ///
-    /// # Errors
-    /// [`Refusal::NotServed`], [`Refusal::QueueFull`].
     pub fn enter(&mut self, name: &str, access: Access) -> Result<(), Refusal> {
         let brain = self.brains.get_mut(name).filter(|it| it.is_served);
         let brain = brain.ok_or(Refusal::NotServed)?;

@@ -58,9 +58,6 @@ pub(crate) fn missing(kind: OrganismKind) -> Failure {
 }
 
 /// Creates an authenticator in a new file. Returns the public record for its enrolment.
-///
-/// # Errors
-/// [`Failure`] if the file cannot be written.
 pub fn create(file: &Path, person: SubjectId, rng: &mut impl RngCore) -> Result<HumanKeyV1, Failure> {
     let mut credential_id = vec![0; CREDENTIAL_ID_LEN];
     rng.fill_bytes(&mut credential_id);
@@ -83,9 +80,6 @@ pub fn create(file: &Path, person: SubjectId, rng: &mut impl RngCore) -> Result<
 }
 
 /// The owner of the authenticator, and its credential id.
-///
-/// # Errors
-/// [`Failure`] if the file cannot be read.
 pub(crate) fn identity(file: &Path) -> Result<(SubjectId, Vec<u8>), Failure> {
     let stored = read(file)?;
     let id = hex::decode(&stored.credential_id).map_err(|error| broken(file, &error))?;
@@ -154,9 +148,6 @@ fn broken(file: &Path, error: &dyn std::fmt::Display) -> Failure {
 }
 
 /// Creates an authenticator in a new file, and writes its public record beside it. It must be enrolled before it counts.
-///
-/// # Errors
-/// [`Failure`] if a file cannot be written.
 pub fn create_with_record(out: &Path, person: SubjectId) -> Result<CreatedAuthenticator, Failure> {
     if Destination::of(out)?.file().is_none() {
         let text = format!("{} is not a regular file", out.display());

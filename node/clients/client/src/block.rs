@@ -11,9 +11,6 @@ use crate::failure::Failure;
 
 impl Client {
     /// The ratified blocks with their fresh receipts, as one node reports them.
-    ///
-    /// # Errors
-    /// [`Failure`] if no node answers.
     pub async fn blocks(&self) -> Result<Blocks, Failure> {
         let client = &self.for_call().await?;
         list(client, &client.in_force().await?.constitution).await
@@ -21,9 +18,6 @@ impl Client {
 }
 
 /// Like [`Client::blocks`], for a caller that has the constitution. Without blocks it asks no node.
-///
-/// # Errors
-/// [`Failure`] if no node answers.
 pub async fn list(client: &Client, constitution: &ConstitutionV1) -> Result<Blocks, Failure> {
     let ratified = Vec::from_iter(constitution.blocks.iter().filter(|it| !it.is_archived()));
     let branches = BTreeSet::from_iter(ratified.iter().map(|it| it.branch.id()));

@@ -39,9 +39,6 @@ const MESSAGE_BYTES_MAX: u64 = 64 << 10;
 const MESSAGE_LINES: usize = 5;
 
 /// Finds the program: beside the running program, or else on the PATH.
-///
-/// # Errors
-/// [`Failure`] with the command that installs it.
 pub fn program() -> Result<PathBuf, Failure> {
     let own = std::env::current_exe().map(|it| it.canonicalize().unwrap_or(it));
     let beside = own.ok().map(|it| it.with_file_name(PROGRAM));
@@ -64,9 +61,6 @@ pub struct Brain {
 
 impl Brain {
     /// The brain of a clone or a bare repository, at HEAD. It has no configuration, so it asks no service.
-    ///
-    /// # Errors
-    /// As [`program`].
     pub fn of_clone(repository: &Path) -> Result<Brain, Failure> {
         Ok(Brain::with_program(program()?, repository))
     }

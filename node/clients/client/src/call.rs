@@ -73,9 +73,6 @@ impl Called {
 
 impl Client {
     /// Lists the actions of all effectors whose realms this subject may use.
-    ///
-    /// # Errors
-    /// [`Failure`] if no node answers.
     pub async fn actions(&self) -> Result<Actions, Failure> {
         let client = &self.for_call().await?;
         let (signer, rules) = client.signer().await?;
@@ -92,9 +89,6 @@ impl Client {
     }
 
     /// Proposes a call, and waits for its end.
-    ///
-    /// # Errors
-    /// As [`Client::propose_call`] and [`Client::await_call`].
     pub async fn call(&self, call: &Call, wait: Duration) -> Result<Called, Unsuccessful<Called>> {
         let (intent, event_id) = self.propose_call(call).await?;
         self.reporter().notice(format!("intent {intent}"));

@@ -207,9 +207,6 @@ impl Client {
     }
 
     /// Follows the changes of the roster now, for all later calls.
-    ///
-    /// # Errors
-    /// As from [`Client::for_call`].
     pub async fn refresh_rosters(&self) -> Result<(), Failure> {
         self.with_rosters_within(Duration::ZERO).await.map(drop)
     }
@@ -475,18 +472,12 @@ impl Client {
     }
 
     /// New connections to the same nodes.
-    ///
-    /// # Errors
-    /// [`Failure`] as from [`Client::open`].
     pub fn another_connection(&self) -> Result<Nodes, Failure> {
         let members: Vec<Member> = self.nodes.members().cloned().collect();
         Ok(Nodes::new(&self.dialer, &members)?)
     }
 
     /// The configured signing key. Asks no node, so a stop can be ordered while the whole cluster is down.
-    ///
-    /// # Errors
-    /// [`Failure`] if the key cannot be read.
     pub fn key(&self) -> Result<SigningKey, Failure> {
         Ok(keys::load_key(&self.config.signing_key)?)
     }
@@ -529,9 +520,6 @@ impl Client {
     }
 
     /// Fetches the current rules and parties from any node. They are not proven.
-    ///
-    /// # Errors
-    /// [`Failure`] if no node answers.
     pub async fn in_force(&self) -> Result<InForce, Failure> {
         let governance = self.ask(async |left| self.nodes.governance(left).await);
         InForce::read(&governance.await?)
@@ -609,18 +597,12 @@ impl Client {
     }
 
     /// Fetches a fresh signed status from any node of the current history.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn signed_status(&self) -> Result<Signed<StatusV1>, CallError> {
         let history = self.history();
         self.ask(async |left| self.nodes.fetch_status_since(history, random(), left).await).await
     }
 
     /// Fetches the state time, and returns issue and expiry times for commands that are valid for `ttl_ms`.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn stamp(&self, ttl_ms: u64) -> Result<Stamp, CallError> {
         let status = self.signed_status().await?;
         let state_time = status.record().state_time;

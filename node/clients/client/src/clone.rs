@@ -108,9 +108,6 @@ pub(crate) fn branch(
 }
 
 /// The name and the head of the repository's default branch. `None` before its first commit.
-///
-/// # Errors
-/// [`Failure`] if the repository cannot be read.
 pub(crate) fn default_branch(git: &Git, address: &str) -> Result<Option<(String, Vec<u8>)>, Failure> {
     let listed = git.for_remote().line(&["ls-remote", "--symref", "--end-of-options", address, "HEAD"])?;
     Ok(default_in(&listed).map(str::to_owned).zip(listed_refs(listed.as_bytes()).remove("HEAD")))

@@ -222,9 +222,6 @@ impl Assignment {
     }
 
     /// Acts as the mission's agent.
-    ///
-    /// # Errors
-    /// As from [`Client::act_on_mission`].
     pub async fn act(&self, act: &Act) -> Result<(), Failure> {
         self.client.act_on_mission(self.facts.number, act, None).await.map(drop)
     }

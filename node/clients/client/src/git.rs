@@ -312,9 +312,6 @@ impl Git {
     }
 
     /// Runs git. Any exit code is accepted.
-    ///
-    /// # Errors
-    /// [`GitError::Missing`] or [`GitError::Start`].
     pub fn output<S: AsRef<OsStr>>(&self, arguments: &[S]) -> Result<Output, GitError> {
         let output = blocking(|| self.command(arguments).output());
         output.map_err(|error| self.not_started(error))
@@ -329,9 +326,6 @@ impl Git {
 
     /// Runs git, which must succeed `within` this time. Returns at most `bytes_max` of its standard output, and whether
     /// the output was cut there. Git is killed when the time is over.
-    ///
-    /// # Errors
-    /// [`GitError`].
     pub async fn run_limited<S: AsRef<OsStr>>(
         &self,
         arguments: &[S],
@@ -361,17 +355,11 @@ impl Git {
     }
 
     /// Runs git, which must succeed. Returns its standard output.
-    ///
-    /// # Errors
-    /// [`GitError`].
     pub fn run<S: AsRef<OsStr>>(&self, arguments: &[S]) -> Result<Vec<u8>, GitError> {
         Ok(self.success(arguments)?.stdout)
     }
 
     /// Runs git, which must succeed. Returns its standard output and standard error.
-    ///
-    /// # Errors
-    /// [`GitError`].
     pub fn success<S: AsRef<OsStr>>(&self, arguments: &[S]) -> Result<Output, GitError> {
         let output = self.output(arguments)?;
         match output.status.success() {
@@ -381,9 +369,6 @@ impl Git {
     }
 
     /// Like [`Git::run`], with these bytes as standard input.
-    ///
-    /// # Errors
-    /// [`GitError`].
     pub fn run_with_input(&self, arguments: &[&str], input: &[u8]) -> Result<Vec<u8>, GitError> {
         // A pipe would block while git waits for its output to be read.
         let file = tempfile::tempfile().and_then(|mut file| {
@@ -413,9 +398,6 @@ impl Git {
     }
 
     /// Runs git, which must succeed. Returns its output as one line of text.
-    ///
-    /// # Errors
-    /// [`GitError`].
     pub fn line<S: AsRef<OsStr>>(&self, arguments: &[S]) -> Result<String, GitError> {
         let text = self.run(arguments)?;
         let text = String::from_utf8(text).map_err(|_| GitError::Unreadable("output"))?;
@@ -423,9 +405,6 @@ impl Git {
     }
 
     /// The hash function of this repository.
-    ///
-    /// # Errors
-    /// [`GitError`].
     pub fn format(&self) -> Result<ObjectFormat, GitError> {
         ObjectFormat::of_name(&self.line(&["rev-parse", "--show-object-format"])?)
     }
@@ -444,9 +423,6 @@ impl Git {
     }
 
     /// Reads a commit and checks its content against its id.
-    ///
-    /// # Errors
-    /// [`GitError::NoCommit`], [`GitError::NotItself`].
     pub fn commit(&self, id: &ObjectId, format: ObjectFormat) -> Result<Vec<u8>, GitError> {
         let arguments = ["cat-file", "commit", &id.to_string()];
         let output = self.output(&arguments)?;
@@ -463,9 +439,6 @@ impl Git {
     }
 
     /// Like [`Git::format`], [`Git::resolve`] and [`Git::commit`] together, in one call of git.
-    ///
-    /// # Errors
-    /// [`GitError::NoCommit`], [`GitError::NotItself`].
     pub fn named_commit(&self, name: &str) -> Result<(ObjectId, ObjectFormat), GitError> {
         let missing = || GitError::NoCommit(name.chars().take(80).collect());
         if name.contains(['\n', '\0']) {
@@ -486,9 +459,6 @@ impl Git {
     }
 
     /// Whether `new` has a submodule entry that `old` does not have. Reads only the trees that differ.
-    ///
-    /// # Errors
-    /// [`GitError`].
     pub fn changes_gitlinks(&self, old: Option<&ObjectId>, new: &ObjectId) -> Result<bool, GitError> {
         let Some(old) = old else {
             let listed = self.run(&["ls-tree", "-r", "-z", "--full-tree", &new.to_string()])?;
@@ -509,9 +479,6 @@ impl Git {
     }
 
     /// Whether `older` is an ancestor of `newer`, or the same commit.
-    ///
-    /// # Errors
-    /// [`GitError`].
     pub fn is_ancestor(&self, older: &ObjectId, newer: &ObjectId) -> Result<bool, GitError> {
         let (older, newer) = (older.to_string(), newer.to_string());
         let arguments = ["merge-base", "--is-ancestor", &older, &newer];

@@ -23,18 +23,12 @@ use crate::propose::parse;
 
 impl Client {
     /// The current mode, subjects, grants, keys of persons, and everything that is frozen.
-    ///
-    /// # Errors
-    /// [`Failure`] if no node answers.
     pub async fn governance(&self) -> Result<Governed, Failure> {
         let client = &self.for_call().await?;
         Ok(Governed::from(&client.in_force().await?))
     }
 
     /// The quorum's key, and which of its verifiers may be down.
-    ///
-    /// # Errors
-    /// [`Failure`] if no node answers.
     pub async fn key_status(&self) -> Result<(KeyStatus, Tolerance), Failure> {
         let client = &self.for_call().await?;
         let in_force = client.in_force().await?;

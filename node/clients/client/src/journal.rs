@@ -29,9 +29,6 @@ pub struct Leaves {
 
 impl Client {
     /// Reads the leaves from a position on, or else the latest ones. With `follow`, also waits for new leaves.
-    ///
-    /// # Errors
-    /// [`Failure`] if no node answers.
     pub async fn leaves(&self, from: Option<u64>, follow: bool) -> Result<Leaves, Failure> {
         let client = self.for_call().await?;
         let from = match from {

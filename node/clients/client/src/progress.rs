@@ -189,9 +189,6 @@ impl Reporter {
     }
 
     /// Opens the destination of a file that the caller names, and reports if writing will wait for a reader.
-    ///
-    /// # Errors
-    /// [`FileError`] if the destination cannot be written.
     pub fn destination(&self, path: &Path) -> Result<Destination, FileError> {
         let out = Destination::of(path)?;
         if out.is_pipe() {

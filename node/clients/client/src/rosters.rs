@@ -97,9 +97,6 @@ pub fn keep(folder: &Path, genesis: &GenesisV1, roster_chain: &RosterChain) -> R
 }
 
 /// Replaces a file in a state folder.
-///
-/// # Errors
-/// [`Failure`] if it cannot be written.
 pub fn write(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
     file::replace_file(path, bytes, Access::Private)?;
     Ok(give_to_owner(path)?)

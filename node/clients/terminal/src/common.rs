@@ -99,17 +99,11 @@ impl Common {
     }
 
     /// Prints an answer, and ends the command with success.
-    ///
-    /// # Errors
-    /// [`Failure`] if the answer cannot be written.
     pub fn print<T: Answer>(&self, answer: &T, table: impl FnOnce(&T) -> String) -> Done {
         output::print(self.output, answer, table).map(|_| 0)
     }
 
     /// Like [`Common::print`], and then names the next step on standard error.
-    ///
-    /// # Errors
-    /// As [`Common::print`].
     pub fn print_answered<T: Answer>(&self, answered: &Answered<T>, table: impl FnOnce(&T) -> String) -> Done {
         self.print(&answered.answer, table)?;
         if let Some(next) = &answered.next {

@@ -49,9 +49,6 @@ static IS_FILE: AtomicBool = AtomicBool::new(false);
 static HAS_FAILED: AtomicBool = AtomicBool::new(false);
 
 /// Prints an answer as one line of JSON, or as the text that `table` returns.
-///
-/// # Errors
-/// As from [`write_text`].
 pub fn print<T: Answer>(format: Format, value: &T, table: impl FnOnce(&T) -> String) -> Result<Reader, Failure> {
     write_answer(&match format {
         Format::Json => json(value) + "\n",
@@ -114,9 +111,6 @@ pub fn reporter() -> Reporter {
 }
 
 /// Opens the destination of a file that the user names.
-///
-/// # Errors
-/// [`FileError`] if the destination cannot be written.
 pub fn destination(path: &Path) -> Result<Destination, FileError> {
     keep_apart(path);
     reporter().destination(path)

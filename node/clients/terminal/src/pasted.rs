@@ -13,9 +13,6 @@ use redlatch_link::text::pasted_id;
 use redlatch_types::{Digest, EventId, GrantId, HumanKeyId, IntentDigest, PublicKey, TransactionId};
 
 /// Parses an id after normalizing it.
-///
-/// # Errors
-/// The error message of the type.
 pub fn id<T: FromStr<Err: Display>>(text: &str) -> Result<T, String> {
     let normalized = pasted_id(text);
     let text = normalized.as_deref().unwrap_or(text);

@@ -71,9 +71,6 @@ impl From<Subject> for subject::Subject {
 
 impl Subject {
     /// Parses the arguments of `propose subject enrol` from one text.
-    ///
-    /// # Errors
-    /// A text for people.
     pub fn from_words(text: &str) -> Result<subject::Subject, String> {
         let command = clap::Command::new("subject").no_binary_name(true).disable_help_flag(true);
         let matches = Subject::augment_args(command)

@@ -115,9 +115,6 @@ pub fn check_terminal() -> Result<(), Failure> {
 }
 
 /// Asks the person to type a word. Only the full word counts as yes.
-///
-/// # Errors
-/// [`Failure`] if the answer cannot be read.
 pub fn is_confirmed(question: &str, word: &str) -> Result<bool, Failure> {
     let _ = write!(io::stderr().lock(), "{question}: ");
     let mut line = String::new();

@@ -47,9 +47,6 @@ fn read_config(gate_config: &Path) -> Result<EffectorConfig, Failure> {
 }
 
 /// Checks the definitions and their credentials, and compares each tool with its server. Returns the names of the actions.
-///
-/// # Errors
-/// [`Failure`] with the first mistake.
 pub async fn check(gate_config: &Path) -> Result<Vec<String>, Failure> {
     let (config, mut names) = (read_config(gate_config)?, Vec::new());
     for (name, action) in config.actions().map_err(usage)? {

@@ -148,9 +148,6 @@ impl Gate {
 
     /// Asks any node of the current history for the scope of new signatures: the organism's id and
     /// current epoch.
-    ///
-    /// # Errors
-    /// [`GateError`] if no node answers.
     pub(crate) async fn scope(&self) -> Result<Scope, GateError> {
         let history = self.parts.rosters.origin().history;
         let status = self.roster_view.nodes.fetch_status_since(history, nonce(), self.parts.bounds.deadline).await?;
@@ -173,9 +170,6 @@ impl Gate {
 
     /// Reports the outcome of a claimed effect. Returns the journal's answer, which may be a
     /// refusal.
-    ///
-    /// # Errors
-    /// [`GateError`] if no node answers.
     pub(crate) async fn report(
         &self,
         open: &OpenClaim,

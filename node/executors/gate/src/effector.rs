@@ -136,9 +136,6 @@ pub struct OpenCalls {
 }
 
 /// Lists the stored and the committed calls, and answers the orders of stops to undo earlier ones.
-///
-/// # Errors
-/// [`GateError`] if the nodes do not answer.
 pub async fn open_calls(gate: &Gate, state: &GateState<impl Store>) -> Result<OpenCalls, GateError> {
     let due = state.calls()?.iter().map(|it| it.job.intent).collect();
     let mut open = OpenCalls { due, foreign: Vec::new() };
@@ -164,9 +161,6 @@ pub async fn open_calls(gate: &Gate, state: &GateState<impl Store>) -> Result<Op
 }
 
 /// The manifest of each release's latest candidate, as one node lists them. No promotion depends on this list.
-///
-/// # Errors
-/// [`GateError`] if no node answers.
 pub async fn candidates(gate: &Gate) -> Result<Vec<ManifestV1>, GateError> {
     let request = v1::EvidenceRequest { with_candidates: true, ..Default::default() };
     let answer = gate.roster_view.nodes.evidence(request, gate.bounds().deadline).await?;

@@ -147,9 +147,6 @@ impl Gate {
 
     /// Checks before the claim that the actuator of the current roster answers. Asks it, unless it
     /// has answered [`Gate::check_holds_early`].
-    ///
-    /// # Errors
-    /// As [`Gate::check_holds`].
     pub(crate) async fn check_hold_line_answers(&self, permit: &Permit) -> Result<(), GateError> {
         let line = self.hold_line();
         if line.is_some_and(|it| it.has_answered.swap(false, Ordering::Relaxed)) {

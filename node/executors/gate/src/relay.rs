@@ -70,15 +70,9 @@ pub enum PushFailure {
 /// A repository on a forge. Each call has a deadline. An error never means that a ref is absent.
 pub trait Forge {
     /// The object id of a ref. Empty if the ref does not exist.
-    ///
-    /// # Errors
-    /// [`GateError`] without an answer.
     fn head(&self, reference: &Text) -> Result<Vec<u8>, GateError>;
 
     /// The fence of a ref.
-    ///
-    /// # Errors
-    /// [`GateError`] without an answer.
     fn fence(&self, reference: &Text) -> Result<Fence, GateError>;
 
     /// Moves the fence of a ref, if it is still at `from`.
@@ -88,15 +82,9 @@ pub trait Forge {
     fn move_fence(&self, reference: &Text, from: &Fence, marker: u64, is_closed: bool) -> Result<(), GateError>;
 
     /// Whether two commits have the same tree.
-    ///
-    /// # Errors
-    /// [`GateError`] without an answer.
     fn has_same_files(&self, one: &[u8], other: &[u8]) -> Result<bool, GateError>;
 
     /// Adds a commit with the files of `order.old`, if the ref has those of `order.new`.
-    ///
-    /// # Errors
-    /// [`GateError`] without an answer.
     fn revert(&self, order: &RollbackOrderV1) -> Result<(), GateError>;
 
     /// Why the candidate must not land, such as a closed pull request. `None` if it may.
@@ -302,9 +290,6 @@ async fn give_up(
 
 impl Gate {
     /// Whether the journal has a landing or a rollback for the relay.
-    ///
-    /// # Errors
-    /// [`GateError`] if the nodes do not answer.
     pub async fn has_work(&self) -> Result<bool, GateError> {
         Ok(!self.rollbacks().await?.is_empty() || !self.work(None, Vec::new()).await?.landings.is_empty())
     }

@@ -44,9 +44,6 @@ pub trait Repository {
     }
 
     /// Whether two commits have the same tree. Only the plan `revert` asks.
-    ///
-    /// # Errors
-    /// [`GateError`] if a commit cannot be read.
     fn has_same_files(&self, one: &[u8], other: &[u8]) -> Result<bool, GateError> {
         Ok(one == other)
     }

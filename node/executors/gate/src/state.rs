@@ -181,17 +181,11 @@ impl<S: Store> GateState<S> {
     }
 
     /// Stores an accepted move durably.
-    ///
-    /// # Errors
-    /// [`StoreError::Failed`].
     pub(crate) fn accept_move(&self, resource: &ResourceId, accepted_move: &AcceptedMove) -> Result<(), StoreError> {
         self.0.put(ACCEPTED_MOVES, &resource.0.0, &accepted_move.to_canonical())
     }
 
     /// Stores an accepted move and its claim durably, in one write.
-    ///
-    /// # Errors
-    /// [`StoreError::Failed`].
     pub(crate) fn accept_claimed_move(
         &self,
         claim: &OpenClaim,
@@ -221,18 +215,12 @@ impl<S: Store> GateState<S> {
     }
 
     /// Returns every open claim.
-    ///
-    /// # Errors
-    /// [`StoreError::Failed`].
     pub(crate) fn claims(&self) -> Result<Vec<OpenClaim>, StoreError> {
         let found = self.0.range(CLAIMS, &[], None, CLAIMS_MAX)?;
         found.iter().map(|(_, bytes)| decode(bytes)).collect()
     }
 
     /// Returns the open claims, and then those that the journal has lost.
-    ///
-    /// # Errors
-    /// [`StoreError::Failed`].
     pub fn stored_claims(&self) -> Result<Vec<StoredClaim>, StoreError> {
         let open = self.claims()?;
         let open = open.iter().map(|it| Ok(StoredClaim::of(it, None)));
@@ -241,17 +229,11 @@ impl<S: Store> GateState<S> {
     }
 
     /// Stores a claim durably.
-    ///
-    /// # Errors
-    /// [`StoreError::Failed`].
     pub(crate) fn put(&self, claim: &OpenClaim) -> Result<(), StoreError> {
         self.0.put(CLAIMS, &claim.id().0.0, &claim.to_canonical())
     }
 
     /// Deletes a claim whose outcome is in the journal, or that the journal never had.
-    ///
-    /// # Errors
-    /// [`StoreError::Failed`].
     pub(crate) fn forget(&self, claim: &OpenClaim) -> Result<(), StoreError> {
         self.0.write(|view| view.delete(CLAIMS, &claim.id().0.0))
     }
@@ -260,9 +242,6 @@ impl<S: Store> GateState<S> {
     /// outcome already. A claim of an earlier history may be lost, and then only people can judge
     /// the commit `head` that the ref has now. So the gate keeps such a claim for them. The numbers
     /// of the current history begin at `first_number`.
-    ///
-    /// # Errors
-    /// [`StoreError::Failed`].
     pub(crate) fn close(&self, claim: &OpenClaim, head: Bytes, first_number: u64) -> Result<(), StoreError> {
         let is_current = claim.claim.marker.0 >= first_number;
         if is_current || Bug::LostClaimsForgotten.planted() {

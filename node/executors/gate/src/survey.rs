@@ -146,9 +146,6 @@ impl Gate {
     }
 
     /// Repeats the last report or makes the first one, with the reason why the gate cannot look again.
-    ///
-    /// # Errors
-    /// As from [`Gate::report_survey`].
     pub async fn report_unknown(&self, reason: &str) -> Result<(), GateError> {
         let work = self.work(None, Vec::new()).await?;
         // Below feature level 9 the journal has neither protections nor reports.
@@ -184,9 +181,6 @@ pub struct UnusedRefs(BTreeMap<String, Monotonic>);
 
 impl UnusedRefs {
     /// The refs that nothing has needed for `grace`.
-    ///
-    /// # Errors
-    /// [`GateError`] if no node answers.
     pub async fn due(&mut self, gate: &Gate, refs: &Refs, grace: Duration) -> Result<Vec<String>, GateError> {
         let repository = &gate.identity().repository;
         let stored = refs.keys().filter_map(|name| Some((digest_of(repository, name)?.0.to_vec(), name)));

@@ -38,9 +38,6 @@ pub(super) struct Account {
 
 impl Account {
     /// For root, the owner of the repository's folder. Otherwise the account of this process.
-    ///
-    /// # Errors
-    /// [`Failure`] if the folder cannot be read.
     pub(super) fn of(repository: &Path) -> Result<Account, Failure> {
         let folder = fs::metadata(repository).map_err(|source| FileError::Io {
             verb: "read",

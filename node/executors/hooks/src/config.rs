@@ -74,9 +74,6 @@ impl LoadedGate {
     }
 
     /// Loads a gate and follows the roster, to settle earlier pushes and rollbacks. A revoked gate may still roll back.
-    ///
-    /// # Errors
-    /// [`Failure`] as from [`LoadedGate::load`] and [`Gate::catch_up`].
     pub async fn open(path: &Path) -> Result<LoadedGate, Failure> {
         let mut loaded = LoadedGate::read(path).await?;
         loaded.gate.catch_up().await?;
@@ -206,9 +203,6 @@ fn own_subject(subjects: &Subjects, key: &SigningKey, repository: &Name) -> Opti
 }
 
 /// Opens the state in this folder. Waits at most `wait` for another process.
-///
-/// # Errors
-/// As from [`LoadedGate::state`].
 pub(super) async fn open_state(folder: &Path, wait: Duration) -> Result<GateState<RedbStore>, StoreError> {
     GateState::hold(|| RedbStore::open(DataFolder::open(folder)?), wait).await
 }

@@ -273,9 +273,6 @@ pub(crate) async fn post_receive(config: &Path) -> Result<(), GateError> {
 }
 
 /// Settles all open claims and rollbacks on the user's request.
-///
-/// # Errors
-/// [`GateError`].
 pub(crate) async fn reconcile_now(config: &Path, repository: &Path) -> Result<PendingWork, GateError> {
     let configured = LoadedGate::open(config).await?;
     let gate = &configured.gate;

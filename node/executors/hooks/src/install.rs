@@ -82,9 +82,6 @@ pub(crate) async fn install(repository: &Path, config: &Path) -> Result<(), Gate
 }
 
 /// Checks that all hooks and settings are as [`install`] leaves them, and that git asks the gate.
-///
-/// # Errors
-/// [`GateError`] that names the difference.
 pub(crate) async fn check(repository: &Path, config: &Path) -> Result<(), GateError> {
     forge::refuse(repository)?;
     let repository = Repository::open(repository)?;

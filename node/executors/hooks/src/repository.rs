@@ -106,9 +106,6 @@ impl Repository {
     }
 
     /// Opens the repository of a hook, with the objects that are being received.
-    ///
-    /// # Errors
-    /// [`GateError`].
     pub(crate) fn of_hook(environment: &HookEnvironment) -> Result<Repository, GateError> {
         if environment.shallow.is_some() {
             return Err(Refused::UnsafeRepository("a shallow push").into());
@@ -130,9 +127,6 @@ impl Repository {
     }
 
     /// Checks that a pushed commit exists and matches its id. It may change submodules of `old` only if persons allow that.
-    ///
-    /// # Errors
-    /// [`GateError`].
     pub(crate) async fn check_commit(
         &self,
         old: Option<&ObjectId>,
@@ -150,9 +144,6 @@ impl Repository {
 
     /// Like [`Repository::check_commit`]. A candidate names no branch, so it passes if it fits the default branch or a
     /// protected one. Its landing is checked again.
-    ///
-    /// # Errors
-    /// [`GateError`].
     pub(crate) async fn check_candidate(&self, id: &ObjectId, gate: &Gate) -> Result<(), GateError> {
         let default = self.git.resolve("HEAD", self.format).ok();
         let checked = self.check_commit(default.as_ref(), id, gate).await;
@@ -225,9 +216,6 @@ impl Repository {
     }
 
     /// Checks that the pushed evidence or log is small enough, and matches its id and its digest.
-    ///
-    /// # Errors
-    /// [`GateError`].
     pub(crate) async fn check_blob(&self, id: &ObjectId, digest: &Digest, bytes_max: u64) -> Result<(), GateError> {
         let read = ["cat-file", "blob", &id.to_string()];
         let (bytes, is_too_large) = self.git.run_limited(&read, bytes_max + 1, BLOB_TIMEOUT).await?;
@@ -279,9 +267,6 @@ impl Repository {
     }
 
     /// Checks that the new commit is based on the branch's current head.
-    ///
-    /// # Errors
-    /// [`GateError`].
     pub(crate) fn check_fast_forward(&self, landing: &Landing) -> Result<(), GateError> {
         match &landing.old {
             Some(old) if !self.git.is_ancestor(old, &landing.new)? => Err(Refused::NotFastForward.into()),

@@ -64,9 +64,6 @@ impl Landing {
 }
 
 /// Parses a hook's standard input: lines of `old SP new SP ref`.
-///
-/// # Errors
-/// [`Refused::MalformedPush`].
 pub(crate) fn parse(stdin: &[u8], format: ObjectFormat) -> Result<Vec<Update>, Refused> {
     let text = str::from_utf8(stdin).map_err(|_| Refused::MalformedPush)?;
     text.lines().map(|line| update(line, format)).collect()
@@ -90,9 +87,6 @@ fn update(line: &str, format: ObjectFormat) -> Result<Update, Refused> {
 
 /// Finds out what a push asks for. It may create several refs of candidates, evidence and logs, each with its own
 /// statement. Any other push changes one ref. The push is accepted or refused as a whole.
-///
-/// # Errors
-/// [`Refused`] with the first reason.
 pub(crate) fn requests(updates: Vec<Update>, options: &[String]) -> Result<Vec<Push>, Refused> {
     let statements: Vec<&String> = options.iter().filter(|it| it.starts_with(CANDIDATE_OPTION)).collect();
     let is_stored =

@@ -49,9 +49,6 @@ fn failure(text: impl Into<String>) -> Failure {
 
 impl Agent {
     /// An agent with its inbox in the folder `data`.
-    ///
-    /// # Errors
-    /// [`FileError`] if the inbox cannot be made.
     pub fn new(client: Client, provider: Arc<Provider>, data: &Path) -> Result<Agent, FileError> {
         let inbox = data.join("inbox");
         std::fs::create_dir_all(&inbox).map_err(FileError::io("create", &inbox))?;

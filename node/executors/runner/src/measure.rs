@@ -29,9 +29,6 @@ pub struct Measuring {
 
 impl Measuring {
     /// Reads nothing yet.
-    ///
-    /// # Errors
-    /// As from [`Measurer::new`].
     pub fn new(client: Client, diagnostics: &Diagnostics) -> Result<Measuring, Failure> {
         let condition = diagnostics.readiness.condition("measuring", "");
         condition.met();

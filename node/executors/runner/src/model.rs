@@ -26,9 +26,6 @@ fn invalid(key: &str, what: &str) -> Failure {
 
 impl Model {
     /// Checks the settings and the key. Sends nothing.
-    ///
-    /// # Errors
-    /// [`Failure`], which names the setting.
     pub fn new(config: &ModelConfig) -> Result<Model, Failure> {
         if !(1..=DEADLINE_MS_MAX).contains(&config.deadline_ms) {
             return Err(invalid("deadline_ms", &format!("must be 1 to {DEADLINE_MS_MAX}")));

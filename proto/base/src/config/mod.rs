@@ -158,9 +158,6 @@ impl Sources {
 
     /// The sources of this process: its environment variables, and `file`, or else the file that [`ENV_FILE`] names.
     /// `reserved` are variables with the product's prefix that are not configuration keys.
-    ///
-    /// # Errors
-    /// [`ConfigError::NotUnicode`].
     pub fn of_process(file: Option<&Path>, reserved: &[&str]) -> Result<Sources, ConfigError> {
         let mut sources = Sources { try_working_directory: true, ..Sources::none() };
         sources.file = file.map(Path::to_owned).or_else(|| std::env::var_os(ENV_FILE).map(PathBuf::from));
@@ -224,9 +221,6 @@ impl Sources {
 }
 
 /// Loads a configuration: merges all sources key by key and checks the result against `T`.
-///
-/// # Errors
-/// [`ConfigError`] with the first invalid setting.
 pub fn load<T: DeserializeOwned>(sources: &Sources) -> Result<T, ConfigError> {
     read::read(sources.merged()?, sources.try_working_directory)
 }

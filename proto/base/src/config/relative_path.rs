@@ -17,9 +17,6 @@ pub(super) const SERDE_PATH: &str = "path string";
 
 /// Deserializes a text that is a path or a URL. A text that begins with `./` or `../` counts from the folder of its
 /// file.
-///
-/// # Errors
-/// The error of the deserializer.
 pub fn path_or_url<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     struct Text;
     impl<'de> Visitor<'de> for Text {

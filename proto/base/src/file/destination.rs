@@ -69,9 +69,6 @@ impl Destination {
     }
 
     /// Writes the bytes. Replaces an existing file, as [`replace_file`] does.
-    ///
-    /// # Errors
-    /// [`FileError::Io`].
     pub fn write(&self, bytes: &[u8], access: Access) -> Result<(), FileError> {
         match self {
             Destination::File(path) => replace_file(path, bytes, access),

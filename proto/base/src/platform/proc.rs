@@ -30,9 +30,6 @@ fn read(name: &str) -> Option<Process> {
 }
 
 /// Makes this process the parent of all orphans among its descendants.
-///
-/// # Errors
-/// If the system refuses.
 pub fn adopt_orphans() -> io::Result<()> {
     Ok(process::set_child_subreaper(Some(process::getpid()))?)
 }

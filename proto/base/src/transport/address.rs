@@ -6,9 +6,6 @@ use std::net::SocketAddr;
 use super::TransportError;
 
 /// Returns the address if only this machine can reach it.
-///
-/// # Errors
-/// [`TransportError::NotLoopback`].
 pub fn loopback_only(address: SocketAddr) -> Result<SocketAddr, TransportError> {
     if address.ip().is_loopback() { Ok(address) } else { Err(TransportError::NotLoopback { address }) }
 }
@@ -23,9 +20,6 @@ pub fn not_bound(address: SocketAddr, source: std::io::Error) -> TransportError 
 }
 
 /// Converts `address` into the target of a call, if it is exactly `host:port`.
-///
-/// # Errors
-/// [`TransportError::NotAnAddress`].
 #[cfg(not(madsim))]
 pub(super) fn target(address: &str) -> Result<tonic::transport::Uri, TransportError> {
     let refuse = || TransportError::NotAnAddress(address.to_owned());
@@ -38,9 +32,6 @@ pub(super) fn target(address: &str) -> Result<tonic::transport::Uri, TransportEr
 }
 
 /// Rejects an address that is not `host:port`.
-///
-/// # Errors
-/// [`TransportError::NotAnAddress`].
 pub fn check_address(address: &str) -> Result<(), TransportError> {
     #[cfg(not(madsim))]
     target(address)?;
@@ -51,9 +42,6 @@ pub fn check_address(address: &str) -> Result<(), TransportError> {
 
 /// Rejects malformed addresses of the nodes `names`. On its first start a process knows no other nodes, so it needs the
 /// address of at least one of them.
-///
-/// # Errors
-/// [`TransportError::NotAnAddress`].
 pub fn check_addresses<'a>(
     names: impl Iterator<Item = &'a str>,
     addresses: &BTreeMap<String, String>,

@@ -61,27 +61,18 @@ impl Dialer {
     }
 
     /// Creates a link to `peer` at `address` (`host:port`). Does not connect yet.
-    ///
-    /// # Errors
-    /// [`TransportError::NotAnAddress`].
     pub fn channel(&self, address: &str, peer: &PeerIdentity) -> Result<Link, TransportError> {
         self.link(address, peer, Line::Ordinary)
     }
 
     /// Like [`Dialer::channel`], for the delivery of REDs. The pinned key of `peer` suffices if its certificate has
     /// expired, and no expiry ends the connection.
-    ///
-    /// # Errors
-    /// [`TransportError::NotAnAddress`].
     pub fn red_line(&self, address: &str, peer: &PeerIdentity) -> Result<Link, TransportError> {
         self.link(address, peer, Line::Red)
     }
 
     /// Like [`Dialer::channel`], only for answers that prove themselves, such as the changes of the roster. A pinned or
     /// admitted key of `peer` suffices, because this process may have missed the renewal of its admission.
-    ///
-    /// # Errors
-    /// [`TransportError::NotAnAddress`].
     pub fn roster_line(&self, address: &str, peer: &PeerIdentity) -> Result<Link, TransportError> {
         self.link(address, peer, Line::Rosters)
     }

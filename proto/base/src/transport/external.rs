@@ -20,9 +20,6 @@ pub struct ExternalConnector(pub(super) ClientConfig);
 impl ExternalConnector {
     /// Trusts only the authorities in the file `authority`, and speaks `protocol` (ALPN). With `own`, a certificate and
     /// its key, it also proves its own identity.
-    ///
-    /// # Errors
-    /// [`TransportError`] that names the file at fault.
     pub fn new(
         authority: &Path,
         own: Option<(&Path, &Path)>,

@@ -121,9 +121,6 @@ impl HttpService {
     }
 
     /// Posts JSON with additional headers, and reads the whole answer, whatever its status is.
-    ///
-    /// # Errors
-    /// [`HttpError`].
     pub async fn exchange(
         &self,
         headers: &[(&'static str, String)],
@@ -133,26 +130,17 @@ impl HttpService {
     }
 
     /// Posts JSON with additional headers. Returns the status of the answer, and does not read its body.
-    ///
-    /// # Errors
-    /// [`HttpError`].
     pub async fn tell(&self, headers: &[(&'static str, String)], body: Vec<u8>) -> Result<StatusCode, HttpError> {
         Ok(self.send(Method::POST, headers, body).await?.status())
     }
 
     /// Reads the whole answer to a GET request, whatever its status is.
-    ///
-    /// # Errors
-    /// [`HttpError`].
     pub async fn get(&self) -> Result<Response<Vec<u8>>, HttpError> {
         let response = self.request(Method::GET)?.send().await?;
         read_whole(response.into(), BODY_BYTES_MAX, |_| Ok(())).await
     }
 
     /// Like [`HttpService::exchange`], with another method, and another limit for the body of the answer.
-    ///
-    /// # Errors
-    /// [`HttpError`].
     pub async fn call(
         &self,
         method: Method,

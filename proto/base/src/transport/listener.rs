@@ -67,9 +67,6 @@ pub struct Listener {
 
 impl Listener {
     /// Binds `address`. Admits peers of this process's organism in one of `roles`.
-    ///
-    /// # Errors
-    /// [`TransportError::AddressInUse`] or [`TransportError::Bind`].
     pub async fn bind(
         address: SocketAddr,
         credentials: &Credentials,

@@ -388,26 +388,17 @@ impl Dialer {
     }
 
     /// Same as [`Dialer::channel`], because certificates do not expire here.
-    ///
-    /// # Errors
-    /// [`TransportError::NotAnAddress`].
     pub fn red_line(&self, address: &str, peer: &PeerIdentity) -> Result<Link, TransportError> {
         self.channel(address, peer)
     }
 
     /// Like [`Dialer::channel`], only for answers that prove themselves, such as the changes of the roster. A pinned or
     /// admitted key of `peer` suffices, because this process may have missed the renewal of its admission.
-    ///
-    /// # Errors
-    /// [`TransportError::NotAnAddress`].
     pub fn roster_line(&self, address: &str, peer: &PeerIdentity) -> Result<Link, TransportError> {
         self.channel(address, peer)
     }
 
     /// Creates a link to `peer` at `address` (`host:port`). Does not connect yet.
-    ///
-    /// # Errors
-    /// [`TransportError::NotAnAddress`].
     pub fn channel(&self, address: &str, peer: &PeerIdentity) -> Result<Link, TransportError> {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(|_| TransportError::NotAnAddress(address.to_owned()))?;

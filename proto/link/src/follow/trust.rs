@@ -142,9 +142,6 @@ impl Trust {
     }
 
     /// Returns the event of a receipt, if the receipt meets the policy.
-    ///
-    /// # Errors
-    /// [`NotProven`].
     pub fn prove(&self, receipt: &Receipt) -> Result<ProvenEvent, NotProven> {
         let not_proven = match ProvenEvent::of(receipt, &self.policy) {
             Ok(proven) => return Ok(proven),
@@ -161,9 +158,6 @@ impl Trust {
     }
 
     /// Applies a proven event. Events that do not change the governance have no effect.
-    ///
-    /// # Errors
-    /// [`TrustError`].
     pub fn take(&mut self, proven: &ProvenEvent) -> Result<Applied, TrustError> {
         let mut next = self.stored.clone();
         let applied = next.in_force.take(proven)?;

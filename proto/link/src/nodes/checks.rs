@@ -9,9 +9,6 @@ use super::{CallError, Client, Nodes};
 
 impl Nodes {
     /// Returns the leader's jobs and results for a candidate, unproven.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn checks(&self, candidate: Digest, time_left: Duration) -> Result<v1::ChecksResponse, CallError> {
         let ask = async |client: &mut Client, it| client.checks(it).await;
         let candidate = candidate.0.to_vec();
@@ -19,9 +16,6 @@ impl Nodes {
     }
 
     /// Returns the evidence for an action, or the release candidates, unproven.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn evidence(
         &self,
         request: v1::EvidenceRequest,
@@ -32,18 +26,12 @@ impl Nodes {
     }
 
     /// Tells the leader what a runner does, and returns its next job, unproven.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn work(&self, request: v1::WorkRequest, time_left: Duration) -> Result<v1::WorkResponse, CallError> {
         let ask = async |client: &mut Client, it| client.work(it).await;
         Ok(self.ask(request, time_left, ask).await?.1)
     }
 
     /// Returns the workers and reviewers that ask the leader for work, unproven.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn crew(&self, time_left: Duration) -> Result<v1::CrewResponse, CallError> {
         let ask = async |client: &mut Client, it| client.crew(it).await;
         Ok(self.ask(v1::CrewRequest {}, time_left, ask).await?.1)

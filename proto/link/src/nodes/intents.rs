@@ -9,18 +9,12 @@ use crate::world::Monotonic;
 
 impl Nodes {
     /// Returns the first page of the intents that are not over, the latest first, unproven. The node that answers may be behind.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn intents(&self, time_left: Duration) -> Result<v1::IntentsResponse, CallError> {
         self.intents_after(Vec::new(), time_left).await
     }
 
     /// Returns all pages of [`Nodes::intents`], and the length of the last page. If that page is full, a node of an
     /// earlier build has cut the list.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn all_intents(&self, time_left: Duration) -> Result<(Vec<v1::LiveIntent>, usize), CallError> {
         let (started, mut all, mut after) = (Monotonic::now(), Vec::new(), Vec::new());
         loop {

@@ -9,9 +9,6 @@ use super::{CallError, Client, Nodes};
 
 impl Nodes {
     /// Returns the live missions, or only the one with this number, unproven. The node first catches up with the leader.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn missions(
         &self,
         one: Option<MissionNumber>,

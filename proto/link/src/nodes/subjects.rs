@@ -22,18 +22,12 @@ impl Nodes {
     }
 
     /// Asks one node for the rules and parties in force.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn governance_of(&self, node: &str, deadline: Duration) -> Result<v1::GovernanceResponse, CallError> {
         let mut client = self.peer(node)?.client.clone();
         call(deadline, v1::GovernanceRequest {}, async |it| client.governance(it).await).await.read()
     }
 
     /// Asks any node what the gate of a repository has to do, unproven.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn gate_work(
         &self,
         request: v1::GateWorkRequest,

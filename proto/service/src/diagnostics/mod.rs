@@ -50,9 +50,6 @@ impl Endpoint {
 }
 
 /// Starts the endpoint on a loopback address. A simulated process has no endpoint.
-///
-/// # Errors
-/// [`TransportError::NotLoopback`], [`TransportError::AddressInUse`], [`TransportError::Bind`].
 pub fn start(address: SocketAddr, diagnostics: Diagnostics) -> Result<Endpoint, TransportError> {
     let address = redlatch_base::transport::loopback_only(address)?;
     #[cfg(not(madsim))]

@@ -80,37 +80,22 @@ impl ProcessError for StoreError {
 /// Read access within a transaction.
 pub trait Reader {
     /// The value of a key.
-    ///
-    /// # Errors
-    /// [`StoreError::Failed`].
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError>;
 
     /// Returns at most `limit` pairs, in ascending order of keys: from `from` up to, but not including, `to`.
-    ///
-    /// # Errors
-    /// [`StoreError::Failed`].
     fn range(&self, table: Table, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Pair>, StoreError>;
 }
 
 /// Write access within a transaction. Reads include its own writes.
 pub trait Writer: Reader {
     /// Sets a key.
-    ///
-    /// # Errors
-    /// [`StoreError::Failed`].
     fn put(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), StoreError>;
 
     /// Removes a key, if it exists.
-    ///
-    /// # Errors
-    /// [`StoreError::Failed`].
     fn delete(&mut self, table: Table, key: &[u8]) -> Result<(), StoreError>;
 }
 
 /// Removes all rows of a table.
-///
-/// # Errors
-/// [`StoreError::Failed`].
 pub fn clear(view: &mut dyn Writer, table: Table) -> Result<(), StoreError> {
     /// Rows that one step removes.
     const PAGE: usize = 1_024;
@@ -140,25 +125,16 @@ pub trait Store: Clone + Send + Sync + 'static {
     fn write<R, E: From<StoreError>>(&self, work: impl FnOnce(&mut dyn Writer) -> Result<R, E>) -> Result<R, E>;
 
     /// The value of a key.
-    ///
-    /// # Errors
-    /// [`StoreError::Failed`].
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         self.read(|view| view.get(table, key))
     }
 
     /// Returns at most `limit` pairs: from `from` up to, but not including, `to`.
-    ///
-    /// # Errors
-    /// [`StoreError::Failed`].
     fn range(&self, table: Table, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Pair>, StoreError> {
         self.read(|view| view.range(table, from, to, limit))
     }
 
     /// Sets one key, durably.
-    ///
-    /// # Errors
-    /// [`StoreError::Failed`].
     fn put(&self, table: Table, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
         self.write(|view| view.put(table, key, value))
     }

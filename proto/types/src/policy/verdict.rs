@@ -95,9 +95,6 @@ pub struct AcceptedHead {
 impl Policy {
     /// Checks a signed head. If the line of a known key is invalid, the whole head is invalid.
     /// Lines of unknown keys are ignored. Each key counts once, even if it has several lines.
-    ///
-    /// # Errors
-    /// [`HeadError::Invalid`] or [`HeadError::NotMet`].
     pub fn accept(&self, head: &Note, required_signers: RequiredSigners) -> Result<AcceptedHead, HeadError> {
         let checkpoint = Checkpoint::parse(head.text()).map_err(InvalidHead::from)?;
         if checkpoint.origin != self.origin {

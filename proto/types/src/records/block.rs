@@ -227,9 +227,6 @@ impl ConstitutionV1 {
     }
 
     /// The next constitution, with one block changed. The caller validates its checks.
-    ///
-    /// # Errors
-    /// [`BadBlock`] with the first reason.
     pub fn after_block_change(&self, change: &BlockPayload) -> Result<ConstitutionV1, BadBlock> {
         let block = match change {
             BlockPayload::Ratify(block) => self.check_ratification(block).map(|()| block.clone())?,

@@ -121,9 +121,6 @@ impl CheckV1 {
     }
 
     /// Checks the fields.
-    ///
-    /// # Errors
-    /// [`BadCheck`] names the first invalid field.
     pub fn validate(&self) -> Result<(), BadCheck> {
         let is_bounded = |len: usize| (1..=CHECK_LISTED_MAX).contains(&len);
         let is_branch = |it: &Text| it.as_str().starts_with("refs/heads/");

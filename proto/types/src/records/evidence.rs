@@ -298,9 +298,6 @@ impl EvidenceRuleV1 {
     }
 
     /// Checks the fields.
-    ///
-    /// # Errors
-    /// [`BadRule`] names the first invalid field.
     pub fn validate(&self) -> Result<(), BadRule> {
         for parties in [&self.runners, &self.reviewers] {
             ensure(parties.is_empty() || is_set(parties, RUN_PARTIES_MAX), BadRule::Parties)?;

@@ -117,9 +117,6 @@ pub enum NoEvidence {
 impl GateReceiptV1 {
     /// Checks that the receipt is evidence that `candidate` passed. The caller has checked who
     /// signed it.
-    ///
-    /// # Errors
-    /// [`NoEvidence`] with the first reason.
     pub fn check(&self, candidate: &Digest) -> Result<(), NoEvidence> {
         let findings = &self.verdict_and_findings;
         if self.release_candidate_digest != *candidate {

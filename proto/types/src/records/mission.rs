@@ -185,9 +185,6 @@ impl ContractV1 {
     }
 
     /// Checks that nothing is missing, and that the target is in the mission's scope.
-    ///
-    /// # Errors
-    /// [`MissingField`] names the first missing field.
     pub fn check(&self, places: &[Name]) -> Result<(), MissingField> {
         let is_empty = |text: &Text| text.as_str().trim().is_empty();
         let fixed = self.method.fixed_result();
@@ -322,9 +319,6 @@ impl BriefV1 {
     }
 
     /// Checks that nothing is missing.
-    ///
-    /// # Errors
-    /// [`MissingField`] names the first missing field.
     pub fn check(&self) -> Result<(), MissingField> {
         let has = |phase| self.steps.iter().any(|step| step.phase == phase);
         let in_order = self.steps.windows(2).all(|it| it[0].phase <= it[1].phase);
@@ -374,9 +368,6 @@ pub struct ReadinessV1 {
 
 impl ReadinessV1 {
     /// Checks that no list has an empty entry. A list without entries is complete.
-    ///
-    /// # Errors
-    /// [`MissingField`] names the first missing field.
     pub fn check(&self) -> Result<(), MissingField> {
         let is_filled = |list: &[Text]| {
             let has_text = |text: &Text| !text.as_str().trim().is_empty();

@@ -189,9 +189,6 @@ impl ReleaseTermsV1 {
     }
 
     /// Checks the fields.
-    ///
-    /// # Errors
-    /// [`BadRelease`] names the first invalid field.
     pub fn validate(&self) -> Result<(), BadRelease> {
         let names = Vec::from_iter(self.gates.iter().map(|it| &it.name).chain([&self.final_gate]));
         let has_commands = self.required().all(|(_, it)| !it.as_str().trim().is_empty());
@@ -242,9 +239,6 @@ impl ManifestV1 {
     }
 
     /// Checks the fields.
-    ///
-    /// # Errors
-    /// [`BadRelease`] names the first invalid field.
     pub fn validate(&self) -> Result<(), BadRelease> {
         self.terms.validate()?;
         ensure(matches!(self.commit.0.len(), 20 | 32), BadRelease::Commit)?;

@@ -57,9 +57,6 @@ impl ConstitutionV1 {
     }
 
     /// Checks the form and the size of the served paths.
-    ///
-    /// # Errors
-    /// [`BadServedPaths`] with the first reason.
     pub fn check_served_paths(&self) -> Result<(), BadServedPaths> {
         let all = &self.served_paths;
         if all.to_canonical().len() > SERVED_BYTES_MAX {

@@ -61,9 +61,6 @@ impl Default for AttestationConfig {
 
 impl EvidenceConfig {
     /// Creates the evaluator.
-    ///
-    /// # Errors
-    /// [`SetupFailure::Setting`].
     pub(in crate::evaluate) fn evaluator(
         &self,
         quarantine: &Arc<Quarantine>,

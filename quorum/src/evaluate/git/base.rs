@@ -42,9 +42,6 @@ impl Quarantine {
     }
 
     /// The paths in which a landing differs from the base of its checks.
-    ///
-    /// # Errors
-    /// A sentence that says what is missing.
     pub(in crate::evaluate) async fn paths_against_base(
         &self,
         intent: &SovereignActionIntentV1,
@@ -84,9 +81,6 @@ impl Quarantine {
     }
 
     /// The messages and the difference of a landing. `None` if they have more than `bytes_max` bytes.
-    ///
-    /// # Errors
-    /// A sentence that says what is missing.
     pub(in crate::evaluate) async fn patch(
         &self,
         case: &Case,

@@ -9,9 +9,6 @@ use super::{LandingRefs, ObjectId, Quarantine};
 
 impl Quarantine {
     /// Whether the base has a test file, and how the candidate weakens the old tests. Both commits must be fetched.
-    ///
-    /// # Errors
-    /// A sentence that says what is missing.
     pub(in crate::evaluate) async fn compare_tests(
         &self,
         check: &CheckV1,

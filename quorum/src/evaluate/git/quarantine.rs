@@ -122,9 +122,6 @@ impl Quarantine {
     }
 
     /// Fetches a candidate and returns the absolute path of the bare clone that contains it.
-    ///
-    /// # Errors
-    /// A sentence that says what is missing.
     pub(in crate::evaluate) async fn clone_with(&self, landing: LandingRefs<'_>) -> Result<PathBuf, String> {
         let objects = self.candidate(landing).await;
         self.keep(objects.map_err(|fault| fault.to_string())?);
@@ -134,9 +131,6 @@ impl Quarantine {
     }
 
     /// Fetches the evidence file with this digest.
-    ///
-    /// # Errors
-    /// A sentence that says what is missing.
     pub(in crate::evaluate) async fn evidence(
         &self,
         landing: LandingRefs<'_>,

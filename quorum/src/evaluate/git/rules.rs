@@ -45,9 +45,6 @@ pub struct Rules {
 
 impl Rules {
     /// Each changed path must match one of `allowed` and none of `forbidden`. An empty `allowed` allows no path.
-    ///
-    /// # Errors
-    /// [`BadPattern`].
     pub fn new(
         allowed: &[String],
         forbidden: &[String],

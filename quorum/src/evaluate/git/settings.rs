@@ -78,9 +78,6 @@ impl GitConfig {
     }
 
     /// Creates the evaluator.
-    ///
-    /// # Errors
-    /// [`SetupFailure::Setting`].
     pub(in crate::evaluate) fn evaluator(&self, quarantine: &Arc<Quarantine>) -> Result<GitEvaluator, SetupFailure> {
         self.check_source()?;
         let repository = Name::new(&self.repository)
@@ -98,9 +95,6 @@ impl GitConfig {
     }
 
     /// Refuses a source that git would interpret as an option or a remote helper.
-    ///
-    /// # Errors
-    /// [`SetupFailure::Setting`].
     pub(in crate::evaluate) fn check_source(&self) -> Result<(), SetupFailure> {
         let key = "evaluate.git.source";
         if self.source.is_empty() {

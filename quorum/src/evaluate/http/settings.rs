@@ -36,9 +36,6 @@ type ClientCertificate<'a> = (&'a Path, &'a Path);
 
 impl HttpConfig {
     /// Creates the evaluator.
-    ///
-    /// # Errors
-    /// [`SetupFailure::Setting`].
     pub(in crate::evaluate) fn evaluator(&self, organism: OrganismId) -> Result<HttpEvaluator, SetupFailure> {
         let key = "evaluate.http.url";
         let url = HttpService::parse_url(&self.url).map_err(|fault| SetupFailure::setting(key, fault))?;

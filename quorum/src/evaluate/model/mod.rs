@@ -43,9 +43,6 @@ pub struct ModelEvaluator {
 
 impl ModelEvaluator {
     /// Creates the evaluator.
-    ///
-    /// # Errors
-    /// [`SetupFailure::Setting`].
     pub(super) fn new(config: &ModelConfig, quarantine: &Arc<Quarantine>) -> Result<ModelEvaluator, SetupFailure> {
         if !(1..=EVALUATION_MS_MAX).contains(&config.deadline_ms) {
             let what = format!("must be 1 to {EVALUATION_MS_MAX}: no ballot waits longer");

@@ -84,9 +84,6 @@ impl Candidate {
     }
 
     /// Checks that an act is a first result for exactly this candidate, by a listed party (M1-I10).
-    ///
-    /// # Errors
-    /// [`Refusal`] with the first reason.
     pub fn check(&self, signer: &SubjectId, act: &EvidenceActV1) -> Result<(), Refusal> {
         let (terms, digest) = (&self.manifest.terms, self.manifest.digest());
         let check_target =

@@ -71,9 +71,6 @@ impl CredentialKey {
 
     /// Decodes the key at the beginning of `bytes`, and returns it with the bytes after it. The
     /// attested data of a new credential has a key followed by extensions (§6.5.1).
-    ///
-    /// # Errors
-    /// As [`CredentialKey::from_cose`].
     pub fn split_cose(bytes: &[u8]) -> Result<(CredentialKey, &[u8]), BadCredentialKey> {
         let bad = BadCredentialKey;
         if let Some(rest) = bytes.strip_prefix(&EDDSA_X) {

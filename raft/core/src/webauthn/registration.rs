@@ -83,9 +83,6 @@ pub enum RegistrationRefused {
 }
 
 /// Reads the credential in `authenticator_data` (WebAuthn Level 3 §7.1). Extensions are ignored.
-///
-/// # Errors
-/// [`RegistrationRefused`] with the first rule that fails.
 pub fn read_registration(
     client_data_json: &[u8],
     authenticator_data: &[u8],

@@ -29,9 +29,6 @@ impl WitnessProgress {
 impl<E: Engine> StateMachine<E> {
     /// Stores a link for each roster change that a majority of the previous roster has signed since
     /// the last call.
-    ///
-    /// # Errors
-    /// Any fault of the store.
     pub(crate) async fn store_proven_links(&self) -> Result<(), StorageFault> {
         let proven = self.inner.cosigner.proven_steps()?;
         if proven.is_empty() {
@@ -46,9 +43,6 @@ impl<E: Engine> StateMachine<E> {
 
     /// Replaces links that only nodes have signed by links that witnesses have signed too. Readers
     /// outside the cluster accept no others.
-    ///
-    /// # Errors
-    /// Any fault of the store.
     pub(crate) async fn witness_links(&self, progress: &mut WitnessProgress) -> Result<(), StorageFault> {
         let links = self.links()?;
         let mut finished = progress.finished;
@@ -101,9 +95,6 @@ impl<E: Engine> StateMachine<E> {
     }
 
     /// Stores those links of a peer that continue this node's chain.
-    ///
-    /// # Errors
-    /// Any fault of the store.
     pub(crate) async fn store_peer_links(&self, links: Vec<Receipt>) -> Result<(), StorageFault> {
         let mut trust = self.inner.first.clone();
         let own_links = self.links()?;

@@ -127,9 +127,6 @@ impl ChainReader {
 /// Checks that `entries` form the chain after `base`, and that the chain contains `anchor`, which
 /// another party remembers. So no entry was changed, left out, repeated or signed by another
 /// writer.
-///
-/// # Errors
-/// [`ChainFault`] with the first fault.
 pub fn verify_chain<'a>(
     owner: Owner,
     base: Head,

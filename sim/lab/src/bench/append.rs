@@ -77,9 +77,6 @@ pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<AppendCli
 }
 
 /// The average size of the two commands that a client sends in turn.
-///
-/// # Errors
-/// [`Failure`] if no node answers.
 pub(super) async fn command_bytes(common: &Common) -> Result<usize, Failure> {
     let client = common.current_client("agent").await?;
     let proposer = Proposer::new(&client).await?;

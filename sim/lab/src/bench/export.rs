@@ -29,9 +29,6 @@ pub(super) struct Verification {
 }
 
 /// Exports the journal beside the organism's folder, and verifies the export. A repeated export adds the new leaves.
-///
-/// # Errors
-/// [`Failure`] of the two commands.
 pub(super) async fn verify(organism: &Organism) -> Result<Verification, Failure> {
     let folder = organism.folder().with_file_name("export");
     let folder = folder.display().to_string();

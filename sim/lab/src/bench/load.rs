@@ -133,9 +133,6 @@ pub(super) async fn run<O: Operation>(
 }
 
 /// Prints a measurement. The exit code is 1 if no operation succeeded.
-///
-/// # Errors
-/// [`Failure`] if the answer cannot be written.
 pub(super) fn report(what: &'static str, load: &Load, measured: &Measured, common: &Common) -> Done {
     output::print(common.output, &answer(what, load, measured), text)?;
     Ok(u8::from(measured.latencies.is_empty()))

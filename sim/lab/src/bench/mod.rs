@@ -111,9 +111,6 @@ async fn measure(command: &BenchCommand, common: &Common) -> Done {
 
 /// Connections for `count` clients, opened before the measurement. Up to [`CONNECTIONS_MAX`] clients have their own;
 /// more clients share them. Connection by connection, the nodes in `first` take turns as the node that is asked first.
-///
-/// # Errors
-/// [`Failure`] if an address cannot be dialled.
 async fn connections(client: &Client, first: &[String], count: u16) -> Result<Vec<Nodes>, Failure> {
     let own = (0..count.min(CONNECTIONS_MAX)).map(|_| client.another_connection());
     let own: Vec<Nodes> = own.collect::<Result<_, _>>()?;

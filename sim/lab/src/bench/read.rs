@@ -28,9 +28,6 @@ pub(super) async fn run(arguments: &Read, common: &Common) -> Done {
 }
 
 /// Creates clients that read signed statuses.
-///
-/// # Errors
-/// [`Failure`] if no node answers.
 pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<ReadClient>, Failure> {
     let client = common.current_client("agent").await?;
     // This shows an error before the measurement.

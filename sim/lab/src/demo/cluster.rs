@@ -209,9 +209,6 @@ impl DemoCluster {
     }
 
     /// The current number of leaves in the journal.
-    ///
-    /// # Errors
-    /// [`Failure`] if no node answers.
     pub(super) async fn size(&self) -> Result<u64, Failure> {
         Ok(self.client()?.signed_status().await?.record().tree_size)
     }
@@ -279,9 +276,6 @@ impl DemoCluster {
     }
 
     /// Restarts a killed node with its existing data.
-    ///
-    /// # Errors
-    /// [`Failure`] if it cannot be started.
     pub(super) fn restart_node(&mut self, node: &str) -> Result<(), Failure> {
         let file = format!("organism/nodes/{node}/node.toml");
         typed(&format!("redlatch-node --config {file} &"))?;

@@ -166,9 +166,6 @@ fn receipt_file(cluster: &DemoCluster, commit: &ObjectId) -> String {
 
 impl Landing {
     /// Starts `redlatch land` with the commit's receipt, and reads the journal from position `from` on.
-    ///
-    /// # Errors
-    /// [`Failure`] if the process cannot be started.
     pub(super) async fn start(
         cluster: &DemoCluster,
         repository: &Repository,
@@ -179,9 +176,6 @@ impl Landing {
     }
 
     /// Like [`Landing::start`], with more options for `redlatch land`.
-    ///
-    /// # Errors
-    /// [`Failure`] if the process cannot be started.
     pub(super) async fn start_with(
         cluster: &DemoCluster,
         repository: &Repository,

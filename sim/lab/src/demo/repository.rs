@@ -30,9 +30,6 @@ pub(super) struct Push {
 
 impl Push {
     /// Expects that the gate refused the push. A push can also fail because of git itself.
-    ///
-    /// # Errors
-    /// [`Failure`] with the reason that was given.
     pub(super) fn expect_refused(&self) -> Result<(), Failure> {
         let by_gate = !self.accepted && self.gate_answer.starts_with("refused ");
         expect(by_gate, "the gate to refuse the push", &self.gate_answer)
@@ -57,9 +54,6 @@ impl Repository {
     }
 
     /// Creates only the work tree.
-    ///
-    /// # Errors
-    /// [`Failure`] if git fails.
     pub(super) fn without_gate(cluster: &DemoCluster) -> Result<Repository, Failure> {
         let repository =
             Repository { bare: cluster.organism().join("repositories/demo.git"), work: cluster.folder().join("work") };
@@ -69,9 +63,6 @@ impl Repository {
     }
 
     /// Updates the work tree to the head of the protected branch.
-    ///
-    /// # Errors
-    /// [`Failure`] if git fails.
     pub(super) fn pull(&self) -> Result<(), Failure> {
         typed("git pull demo.git main")?;
         self.git().run(&["pull", "-q", "--ff-only", &self.bare(), BRANCH])?;
@@ -93,9 +84,6 @@ impl Repository {
     }
 
     /// Creates a commit that adds one file.
-    ///
-    /// # Errors
-    /// [`Failure`] if git fails.
     pub(super) fn commit(&self, name: &str, content: &str) -> Result<ObjectId, Failure> {
         file::replace_file(&self.work.join(name), content.as_bytes(), Access::Public)?;
         let git = self.git();
@@ -117,9 +105,6 @@ impl Repository {
     }
 
     /// Pushes a commit to the branch with plain git. Names the intent in a push option, if there is one.
-    ///
-    /// # Errors
-    /// [`Failure`] if git cannot be run.
     pub(super) fn push(&self, commit: &ObjectId, intent: Option<IntentDigest>) -> Result<Push, Failure> {
         let spec = format!("{commit}:{BRANCH}");
         let bare = self.bare();
@@ -142,9 +127,6 @@ impl Repository {
     }
 
     /// The current head of the protected branch.
-    ///
-    /// # Errors
-    /// [`Failure`] if git fails.
     pub(super) fn head(&self) -> Result<Option<ObjectId>, Failure> {
         let bare = Git::of_directory(&self.bare);
         match bare.resolve(BRANCH, ObjectFormat::Sha1) {

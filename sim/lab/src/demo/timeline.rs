@@ -11,41 +11,26 @@ use redlatch_types::records::Text;
 const SHORT: usize = 12;
 
 /// Prints the title of a new scene.
-///
-/// # Errors
-/// [`Failure`] if standard output cannot be written.
 pub(super) fn print_scene(title: &str) -> Result<(), Failure> {
     line(&format!("\n== {title}"))
 }
 
 /// Prints a command as a user would type it.
-///
-/// # Errors
-/// As [`print_scene`].
 pub(super) fn typed(command: &str) -> Result<(), Failure> {
     line(&format!("$ {command}"))
 }
 
 /// Prints a leaf of the journal.
-///
-/// # Errors
-/// As [`print_scene`].
 pub(super) fn print_leaf(position: u64, word: &str, text: &str) -> Result<(), Failure> {
     line(&format!("{position:>6}  {word:<16} {text}"))
 }
 
 /// Prints a detail of the leaf or command above.
-///
-/// # Errors
-/// As [`print_scene`].
 pub(super) fn print_detail(word: &str, text: &str) -> Result<(), Failure> {
     line(&format!("{:>6}  {word:<16} {text}", ""))
 }
 
 /// Prints an assertion that held.
-///
-/// # Errors
-/// As [`print_scene`].
 pub(super) fn held(text: &str) -> Result<(), Failure> {
     line(&format!("    ok  {text}"))
 }

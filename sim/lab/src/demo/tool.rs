@@ -67,9 +67,6 @@ impl Tool {
     }
 
     /// Starts a command.
-    ///
-    /// # Errors
-    /// [`Failure`] if the process cannot be started.
     pub(super) fn start(&self, arguments: &[&str]) -> Result<RunningCommand, Failure> {
         let typed = self.typed(arguments);
         let child = command(&self.program, &self.folder)
@@ -83,9 +80,6 @@ impl Tool {
     }
 
     /// Runs a command and waits for its end, whatever its exit code.
-    ///
-    /// # Errors
-    /// [`Failure`] if the process cannot be started.
     pub(super) async fn run(&self, arguments: &[&str]) -> Result<CommandOutput, Failure> {
         self.start(arguments)?.end().await
     }

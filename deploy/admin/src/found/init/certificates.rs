@@ -31,9 +31,6 @@ pub struct AuthorityFiles {
 
 impl AuthorityFiles {
     /// Draws the key of an authority, and makes its certificate.
-    ///
-    /// # Errors
-    /// [`Failure`] if the certificate cannot be made.
     pub(crate) fn draw(name: &str) -> Result<AuthorityFiles, Failure> {
         let key = KeyPair::generate().map_err(|error| failed(&error))?;
         let certificate = params(name).self_signed(&key);
@@ -46,9 +43,6 @@ impl AuthorityFiles {
 
 impl Authority {
     /// Creates an authority and writes `ca.pem` and `ca.key`.
-    ///
-    /// # Errors
-    /// [`Failure`] if a file cannot be written.
     pub(super) fn create(folder: &Path) -> Result<Authority, Failure> {
         let made = AuthorityFiles::draw(DEVELOPMENT)?;
         file::create_private_folder(folder)?;
@@ -81,18 +75,12 @@ impl Authority {
 
     /// Issues a certificate, and writes it to `folder` as `tls.pem` and `tls.key`. Returns the digest of its public key
     /// info, which other processes pin.
-    ///
-    /// # Errors
-    /// [`Failure`] if a file cannot be written.
     pub(crate) fn issue(&self, organism: OrganismId, role: Role, name: &str, folder: &Path) -> Result<Digest, Failure> {
         let identity = PeerIdentity::new(organism, role, name).map_err(|error| failed(&error))?;
         self.issue_with(params_of(&identity)?, folder)
     }
 
     /// Like [`Authority::issue`], for a program on this machine that checks addresses instead of identities.
-    ///
-    /// # Errors
-    /// [`Failure`] if a file cannot be written.
     pub fn issue_for_loopback(&self, identity: &PeerIdentity, folder: &Path) -> Result<Digest, Failure> {
         let mut params = params_of(identity)?;
         let address = SanType::IpAddress(Ipv4Addr::LOCALHOST.into());
@@ -115,9 +103,6 @@ impl Authority {
 
     /// Issues a certificate for a public key. `validity` is its first and its last moment, in milliseconds since 1970.
     /// Without it, the certificate does not expire.
-    ///
-    /// # Errors
-    /// [`Failure`] if the certificate cannot be made.
     pub(crate) fn certify(
         &self,
         identity: &PeerIdentity,
@@ -134,9 +119,6 @@ impl Authority {
 }
 
 /// A certificate that its own key signs, as PEM. Only an admission makes it count.
-///
-/// # Errors
-/// [`Failure`] if the certificate cannot be made.
 pub(crate) fn self_signed(identity: &PeerIdentity, key: &KeyPair, validity: (u64, u64)) -> Result<String, Failure> {
     let mut params = named_params_of(identity)?;
     set_validity(&mut params, validity);
@@ -144,9 +126,6 @@ pub(crate) fn self_signed(identity: &PeerIdentity, key: &KeyPair, validity: (u64
 }
 
 /// A request for a certificate (PKCS #10), as PEM.
-///
-/// # Errors
-/// [`Failure`] if the request cannot be made.
 pub(crate) fn request(identity: &PeerIdentity, key: &KeyPair) -> Result<String, Failure> {
     let request = named_params_of(identity)?.serialize_request(key);
     request.and_then(|it| it.pem()).map_err(|error| failed(&error))

@@ -183,9 +183,6 @@ impl Maker<'_> {
 
 impl Keys {
     /// Creates all keys. Without `passkeys`, the persons get authenticators in files.
-    ///
-    /// # Errors
-    /// [`Failure`] if a file cannot be written.
     pub(super) fn create(
         folder: &Path,
         nodes: u8,

@@ -30,9 +30,6 @@ pub(crate) enum PublicFile {
 
 impl PublicFile {
     /// Reads either file.
-    ///
-    /// # Errors
-    /// [`Failure`] that names the file.
     pub(super) fn read(path: &Path) -> Result<PublicFile, Failure> {
         Ok(match AdmissionFileV1::from_canonical(&file::read_file(path)?) {
             Ok(record) => PublicFile::Admission(Box::new(AdmissionFile::of(record)?)),

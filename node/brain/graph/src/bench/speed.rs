@@ -99,9 +99,6 @@ fn peak_kib(process: &str) -> Option<u64> {
 
 impl Bench<'_> {
     /// Ingests one of `every` files from nothing. The peak memory means something only in a new process.
-    ///
-    /// # Errors
-    /// As [`crate::ingest`].
     pub fn cost(&self, every: usize) -> Result<Cost, Error> {
         let paths = if every > 1 {
             let chosen: BTreeSet<String> =

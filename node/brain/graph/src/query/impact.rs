@@ -82,9 +82,6 @@ impl View<'_> {
     }
 
     /// The files that a change of `file` may concern, best first. With [`Weights::MIXED`] this is the order of `impact`.
-    ///
-    /// # Errors
-    /// [`Error::Corrupt`].
     pub fn related(&self, file: FileId, weights: &Weights) -> Result<Vec<(FileId, u32)>, Error> {
         let related = self.relate(&[Target::of(self.snapshot, &Place::whole(file))?])?;
         Ok(rank::best_first(related.iter().map(|(file, it)| (*file, it.relation.score(weights))).collect()))

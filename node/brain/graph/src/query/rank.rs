@@ -393,9 +393,6 @@ pub(super) fn best_first(mut ranked: Vec<(FileId, u32)>) -> Vec<(FileId, u32)> {
 
 impl View<'_> {
     /// All files that fit the words, best first, with their scores. With [`Weights::MIXED`] this is the order of `seek`.
-    ///
-    /// # Errors
-    /// [`Error::Corrupt`].
     pub fn ranking(&self, words: &str, weights: &Weights) -> Result<Vec<(FileId, u32)>, Error> {
         Evidence::gather(self.snapshot, words)?.rank(self.snapshot, weights)
     }

@@ -48,9 +48,6 @@ impl View<'_> {
     }
 
     /// The first orientation for a task: the best places, and the query that reads them.
-    ///
-    /// # Errors
-    /// As [`View::seek`].
     pub fn north(&self, request: &North) -> Result<Answer, Error> {
         let mut answer = self.seek(&Seek { words: request.task.clone(), limit: Some(BEST_FILES) })?;
         let anchors: Vec<String> = answer.hits.iter().take(NEXT_ANCHORS).map(|it| it.anchor.to_string()).collect();

@@ -124,9 +124,6 @@ impl<'a> Person<'a> {
     }
 
     /// The question whose challenge an earlier attempt with this request has opened.
-    ///
-    /// # Errors
-    /// Those of [`Person::question`].
     pub(super) async fn earlier_question(&self, intent: IntentDigest, request: &Request) -> Result<Question, Failure> {
         let record = fetch_intent(self.client, intent).await?;
         self.opened_question(intent, record, request).await

@@ -59,9 +59,6 @@ type Files = BTreeMap<Vec<u8>, Content>;
 
 /// Fetches a commit from `source` into a new clone below `work`. Git checks the received objects, and the commit is
 /// hashed here again. With a `history`, only what that lacks is fetched.
-///
-/// # Errors
-/// [`Failure`] with git's reason.
 pub(crate) fn fetched(
     work: &Path,
     source: &str,
@@ -137,9 +134,6 @@ pub(crate) fn keep_added_lfs(git: &Git, source: &str, base: &str, commit: &str) 
 }
 
 /// Changes a checkout to a commit or tree, and applies its attributes to all files.
-///
-/// # Errors
-/// [`GitError`].
 pub(crate) fn convert(git: &Git, revision: &str) -> Result<(), GitError> {
     if has_attributes(&git.run(&["ls-tree", "-r", "-z", "--full-tree", revision])?) {
         // Git writes a file again only if the index has forgotten its times.

@@ -39,9 +39,6 @@ pub(super) struct FailedWriter {
 
 impl Script {
     /// Prepares a line. The shell creates the file `record` if a command fails inside a pipe.
-    ///
-    /// # Errors
-    /// [`Failure`] as from [`pipes`].
     pub(super) fn new(line: &str, record: &Path) -> Result<Script, Failure> {
         let (mut writers, mut insertions) = (Vec::new(), Vec::new());
         for pipe in pipes(line)? {
@@ -78,9 +75,6 @@ impl Script {
     }
 
     /// The first command that has failed inside a pipe.
-    ///
-    /// # Errors
-    /// [`Failure`] if the record cannot be read.
     pub(super) fn failed_writer(&self) -> Result<Option<FailedWriter>, Failure> {
         let Some(bytes) = file::read_if_exists(&self.record)? else {
             return Ok(None);

@@ -82,9 +82,6 @@ fn resolve(name: &str, repo: &str) -> Result<Option<String>, Failure> {
 }
 
 /// Name and object id of each ref whose name ends with one of the patterns.
-///
-/// # Errors
-/// [`Failure`] if git cannot read the repository.
 pub(crate) fn refs(repo: &str, patterns: &[String]) -> Result<Vec<(String, String)>, Failure> {
     let mut arguments = vec!["ls-remote", "--end-of-options", repo];
     arguments.extend(patterns.iter().map(String::as_str));

@@ -83,9 +83,6 @@ impl Content {
     }
 
     /// The digest that the journal stores.
-    ///
-    /// # Errors
-    /// [`Failure`] if a file cannot be read.
     pub fn digest(self) -> Result<Digest, Failure> {
         let text = |name: &str| Part::Text(name.as_bytes().to_vec());
         let mut parts: Vec<Part> = self.command.split(' ').map(text).collect();
@@ -99,9 +96,6 @@ impl Content {
 
 /// The digest of a request. A pipe can be read only once, by the call itself, so a request with a pipe never equals an
 /// earlier one.
-///
-/// # Errors
-/// [`Failure`] if a file cannot be read.
 pub fn digest_of(parts: &[Part]) -> Result<Digest, Failure> {
     let mut digests = Vec::new();
     for part in parts {

@@ -164,9 +164,6 @@ impl<'a> Checkout<'a> {
     }
 
     /// Pushes a log to the gate. Returns its digest.
-    ///
-    /// # Errors
-    /// As from [`Checkout::push_commit`].
     pub async fn push_log(&self, log: &[u8]) -> Result<Digest, Failure> {
         self.push(&[Stored::blob(&self.git, LOGS, log)?]).await?;
         Ok(Digest::of(log))

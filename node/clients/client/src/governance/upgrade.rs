@@ -23,9 +23,6 @@ type Answer = Result<(String, u64, String), String>;
 
 impl Client {
     /// Asks every node and verifier, the sentinel and the actuator what they run.
-    ///
-    /// # Errors
-    /// [`Failure`] if no node answers.
     pub async fn check_upgrade(&self) -> Result<Upgrade, Failure> {
         let client = &self.for_call().await?;
         let (in_force, parties) = futures::join!(client.in_force(), builds(client));

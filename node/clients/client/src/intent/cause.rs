@@ -346,9 +346,6 @@ impl Failure {
 }
 
 /// Checks that an approval of an undecided intent can still lead to its commit.
-///
-/// # Errors
-/// [`Failure`] with the cause if it cannot.
 pub async fn check_approvable(
     client: &Client,
     digest: IntentDigest,
@@ -382,9 +379,6 @@ pub struct Circumstances {
 
 impl Circumstances {
     /// The circumstances under these rules.
-    ///
-    /// # Errors
-    /// [`Failure`] if no node answers.
     pub async fn of(client: &Client, rules: &InForce) -> Result<Circumstances, Failure> {
         let latch = client.signed_status().await?.record().latch_epoch;
         Ok(Circumstances { epoch: rules.epoch.autonomy_epoch, stops: (latch, rules.root_acts, rules.grounds.clone()) })

@@ -14,9 +14,6 @@ use crate::follow_up::{Answered, FollowUp};
 
 impl Client {
     /// The intents that are not over, the latest first.
-    ///
-    /// # Errors
-    /// [`Failure`] if no node answers.
     pub async fn intents(&self) -> Result<Answered<LiveIntents>, Failure> {
         let client = &self.for_call().await?;
         let listed = client.ask(async |left| client.nodes.all_intents(left).await);

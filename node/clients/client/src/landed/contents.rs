@@ -11,9 +11,6 @@ fn id(text: &str) -> Result<Bytes, GitError> {
 
 impl Git {
     /// What `commit` brings that the history of `base` does not have. If this repository lacks `base`, all ancestors count.
-    ///
-    /// # Errors
-    /// [`GitError`] if git cannot read the commits.
     pub fn contents(&self, commit: &ObjectId, base: Option<&ObjectId>) -> Result<ContentsV1, GitError> {
         let name = commit.to_string();
         let limit = format!("--max-count={}", ContentsV1::ANCESTORS_MAX + 2);

@@ -233,9 +233,6 @@ impl BriefFile {
     }
 
     /// The readiness record. Its expiry counts from 0, so the caller adds the state time.
-    ///
-    /// # Errors
-    /// [`Failure`] that names the invalid field.
     pub(super) fn readiness(&self) -> Result<ReadinessV1, Failure> {
         let file = &self.readiness;
         let days = file.days.unwrap_or(READY_DAYS);

@@ -50,9 +50,6 @@ pub struct MissionFacts {
 }
 
 /// The live missions, or only this one, and how many missions have ended.
-///
-/// # Errors
-/// [`Failure`] if no node answers.
 pub(crate) async fn fetch_live(client: &Client, one: Option<MissionNumber>) -> Result<v1::MissionsResponse, Failure> {
     let listed = client.ask(async |left| client.nodes.missions(one, left).await);
     Ok(listed.await?)
@@ -71,9 +68,6 @@ pub(super) fn first_state(listed: v1::MissionsResponse) -> Result<Option<(v1::Li
 }
 
 /// The state of a live mission, without its texts. `None` if the mission does not exist or has ended.
-///
-/// # Errors
-/// [`Failure`] if no node answers.
 pub async fn fetch_state(
     client: &Client,
     number: MissionNumber,
@@ -363,9 +357,6 @@ pub(crate) fn brief_in(event: &MissionEventV1) -> Result<BriefV1, Failure> {
 }
 
 /// All events of a mission, unproven. Empty if there is no such mission.
-///
-/// # Errors
-/// [`Failure`] if no node answers.
 pub(crate) async fn fetch_events(client: &Client, number: MissionNumber) -> Result<Vec<MissionEventV1>, Failure> {
     fetch_events_after(client, number, 0).await
 }
@@ -476,9 +467,6 @@ fn other_text(what: &str) -> Failure {
 }
 
 /// The goal of a mission, unproven.
-///
-/// # Errors
-/// [`Failure`] if no node answers.
 pub async fn fetch_goal(client: &Client, number: MissionNumber) -> Result<String, Failure> {
     Ok(fetch_unproven_brief(client, number).await?.goal.to_string())
 }

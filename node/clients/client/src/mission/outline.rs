@@ -28,9 +28,6 @@ pub struct Outline {
 
 impl Client {
     /// The live missions as one node shows them, and how many missions have ended. The mission with the slot comes first.
-    ///
-    /// # Errors
-    /// [`Failure`] if no node answers.
     pub async fn live_outlines(&self) -> Result<(Vec<Outline>, u64), Failure> {
         let mut listed = fetch_live(self, None).await?;
         listed.missions.sort_by_key(|it| !it.has_slot);

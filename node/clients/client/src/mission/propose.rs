@@ -287,9 +287,6 @@ fn check_readiness(readiness: &ReadinessV1, budget: u64) -> Result<(), Failure> 
 }
 
 /// Refuses a contract that no enrolled party can prove while `agent` does the work.
-///
-/// # Errors
-/// [`Failure`] that names the missing party.
 pub(super) fn check_provers(
     contract: &ContractV1,
     agent: &SubjectId,

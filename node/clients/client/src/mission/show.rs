@@ -32,18 +32,12 @@ use crate::in_force::InForce;
 
 impl Client {
     /// The missions that have not ended.
-    ///
-    /// # Errors
-    /// [`Failure`] if no node answers.
     pub async fn missions(&self) -> Result<LiveMissions, Failure> {
         let client = &self.for_call().await?;
         list(client).await
     }
 
     /// The live missions of an agent, also the one in which workers act for it. The mission with the slot comes first.
-    ///
-    /// # Errors
-    /// [`Failure`] if no node answers.
     pub async fn missions_of(&self, agent: &SubjectId) -> Result<Vec<MissionNumber>, Failure> {
         let mut live = fetch_live(self, None).await?.missions;
         live.sort_by_key(|it| !it.has_slot);

@@ -80,9 +80,6 @@ struct RelyingParty {
 
 impl Client {
     /// The current constitution, as the file that a proposal of an amendment reads.
-    ///
-    /// # Errors
-    /// [`Failure`] if no node answers.
     pub async fn constitution(&self) -> Result<String, Failure> {
         let client = &self.for_call().await?;
         let in_force = client.in_force().await?;
@@ -91,9 +88,6 @@ impl Client {
 }
 
 /// Reads an edited file and returns the successor of the current constitution.
-///
-/// # Errors
-/// [`Failure`] that names the invalid value.
 pub(super) fn edited(
     path: &Path,
     in_force: &InForce,

@@ -46,9 +46,6 @@ impl Protection {
     }
 
     /// The record for the constitution.
-    ///
-    /// # Errors
-    /// What is invalid.
     pub fn record(&self) -> Result<ProtectionV1, String> {
         let record = ProtectionV1 {
             repository: self.repository.parse().map_err(|fault| format!("repository: {fault}"))?,

@@ -60,9 +60,6 @@ impl Client {
 }
 
 /// The gates in the brief of a release. Asks no node.
-///
-/// # Errors
-/// [`Failure`] that names the invalid key.
 pub fn gates_of(brief: &Path) -> Result<Vec<ReleaseGateV1>, Failure> {
     Brief::read(brief)?.gates.iter().map(Gate::record).collect()
 }

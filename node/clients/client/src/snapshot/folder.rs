@@ -227,9 +227,6 @@ pub(super) fn replay_counting(
 }
 
 /// The root over the first `count` leaves of a saved journal of `size` leaves.
-///
-/// # Errors
-/// [`Failure`] if a bundle cannot be read.
 pub(super) fn root_after(folder: &TileFolder, size: u64, count: u64) -> Result<Digest, Failure> {
     let mut tree = TileWriter::default();
     for bundle in tiles::bundles(0, size).take_while(|it| it.first() < count) {

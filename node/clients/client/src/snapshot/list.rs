@@ -12,9 +12,6 @@ use crate::answer::{ListedJournal, ListedJournals};
 use crate::failure::Failure;
 
 /// The saved journals in a folder.
-///
-/// # Errors
-/// [`Failure`] if the folder cannot be read.
 pub fn list(path: &Path) -> Result<ListedJournals, Failure> {
     let journals = folders(path)?.iter().filter_map(|it| describe(it)).collect();
     Ok(ListedJournals { journals })

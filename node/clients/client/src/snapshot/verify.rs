@@ -60,9 +60,6 @@ impl VerifiedJournal {
 }
 
 /// The digest of the state after the first `to` leaves, or after all.
-///
-/// # Errors
-/// [`Failure`] that names the first bad leaf.
 pub fn replay(path: &Path, to: Option<u64>, reporter: &Reporter) -> Result<ReplayedJournal, Failure> {
     let _lock = folder::lock_saved(path, Lock::Read, reporter)?;
     let state = decide_again(&TileFolder::new(path), to, reporter)?;
@@ -88,9 +85,6 @@ pub(super) fn check_all(folder: &TileFolder, reporter: &Reporter) -> Result<(Sig
 }
 
 /// Decides all leaves that a head covers again. Returns the state that they lead to.
-///
-/// # Errors
-/// [`Failure`] that names the first bad leaf.
 pub(super) fn check_leaves(
     folder: &TileFolder,
     head: &SignedHead,

@@ -62,9 +62,6 @@ impl<'a> LeafWriter<'a> {
     }
 
     /// Takes full bundles up to this size that an interrupted run has left. Returns whether there were any.
-    ///
-    /// # Errors
-    /// [`Failure`] if a file cannot be written.
     pub(super) fn resume(&mut self, size: u64) -> Result<bool, Failure> {
         let first = self.size();
         for bundle in tiles::bundles(first, size).take_while(|it| it.width == TILE_WIDTH) {
@@ -83,9 +80,6 @@ impl<'a> LeafWriter<'a> {
     }
 
     /// Adds the next leaf.
-    ///
-    /// # Errors
-    /// [`Failure`] if a file cannot be written.
     pub(super) fn add(&mut self, leaf: Vec<u8>) -> Result<(), Failure> {
         let is_stored = false;
         self.append(leaf, is_stored)
@@ -115,9 +109,6 @@ impl<'a> LeafWriter<'a> {
     }
 
     /// Writes the tiles that are not full.
-    ///
-    /// # Errors
-    /// [`Failure`] if a file cannot be written.
     pub(super) fn finish(&self) -> Result<(), Failure> {
         if let Some(bundle) = partial_bundle(self.size()) {
             self.folder.store_leaves(bundle, &self.bundle)?;

@@ -184,9 +184,6 @@ impl Repository {
     }
 
     /// The log of a check.
-    ///
-    /// # Errors
-    /// As [`Repository::stored`].
     pub(crate) async fn log(&self, digest: &Digest) -> Result<Vec<u8>, Failure> {
         let failure = match self.stored(LOGS, digest).await {
             Ok(log) => return Ok(log),

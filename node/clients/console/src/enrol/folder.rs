@@ -47,9 +47,6 @@ impl Folder {
     }
 
     /// Writes the record of a new key. Never replaces a file.
-    ///
-    /// # Errors
-    /// [`Failure`] if the file cannot be written.
     pub(super) fn add(&mut self, key: HumanKeyV1) -> Result<(), Failure> {
         let bytes = key.to_canonical();
         let mut number = 1;

@@ -20,9 +20,6 @@ const TRACES: [(&str, &str, &str); 4] = [
 const GITLAB_FOLDERS: [&str; 2] = ["@hashed", "@cluster"];
 
 /// Refuses a repository that a forge manages.
-///
-/// # Errors
-/// [`Failure`] that names the forge.
 pub(super) fn refuse(repository: &Path) -> Result<(), Failure> {
     let Some(forge) = forge_of(repository) else {
         return Ok(());

@@ -77,9 +77,6 @@ pub struct ProviderSetup {
 
 impl ProviderSetup {
     /// `None` for a runner of checks.
-    ///
-    /// # Errors
-    /// [`Failure`] that names the invalid setting.
     pub fn of(config: &RunnerConfig) -> Result<Option<ProviderSetup>, Failure> {
         let usage = |text: &str| Err(Failure::new(ExitCode::Usage, text));
         let (role, mut config) = match (&config.worker, &config.reviewer) {

@@ -162,9 +162,6 @@ pub(super) fn command(binary: &Path, plan: &Plan) -> io::Result<Command> {
 }
 
 /// Tests whether this machine can enforce `plan`.
-///
-/// # Errors
-/// A sentence that says what is missing.
 pub(super) fn probe(binary: &Path, plan: &Plan) -> Result<(), String> {
     let verifier_threads =
         VerifierThreads::this_process().map_err(|error| format!("this process cannot count its threads: {error}"))?;

@@ -119,9 +119,6 @@ impl Candidate {
     }
 
     /// Digest of the receipt, as an intent names its evidence.
-    ///
-    /// # Errors
-    /// [`Failure`] if the receipt cannot be read.
     pub(in crate::bench) fn evidence(&self) -> Result<Digest, Failure> {
         Ok(Digest::of(&file::read_file(&self.receipt())?))
     }
@@ -197,9 +194,6 @@ pub(in crate::bench) fn redlatch(folder: &Path, arguments: &[&str]) -> Result<Co
 }
 
 /// Runs a command that must succeed. `name` names it in the failure.
-///
-/// # Errors
-/// [`Failure`] of the command.
 pub(in crate::bench) async fn run(name: &str, mut command: Command) -> Result<(), Failure> {
     let output = command.output().await.map_err(|error| {
         let text = format!("cannot run {name}: {error}");

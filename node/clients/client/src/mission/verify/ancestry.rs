@@ -48,9 +48,6 @@ pub(super) async fn check(client: &Client, place: &Name, repo: &str, commit: &st
 
 /// Why a commit is not of the repository at `address`. `work` has the clone of [`checkout::fetched`]. A repository
 /// without a protected branch has no history yet, so every commit can be its first one.
-///
-/// # Errors
-/// [`Failure`] if git cannot read the repository.
 pub(super) fn objection(
     work: &Path,
     commit: &str,
