@@ -4,9 +4,9 @@ use crate::finding::{Finding, assert_no_findings};
 use crate::source::{self, Source, indent};
 
 /// Maximum lines of a function.
-const FUNCTION_LINES: usize = 70;
+const FUNCTION_LINES: usize = 60;
 /// Maximum lines of a file, with its tests.
-const FILE_LINES: usize = 800;
+const FILE_LINES: usize = 690;
 
 /// Exceptions: file, function, lines. Never add an entry or raise a number.
 const LONG_FUNCTIONS: &[(&str, &str, usize)] = &[];
@@ -126,10 +126,10 @@ mod bad_examples {
 
     #[test]
     fn a_long_function_is_found_unless_listed() {
-        let sources = [function_of(71)];
+        let sources = [function_of(FUNCTION_LINES + 1)];
         assert_eq!(long_functions(&sources, &[]).len(), 1);
-        assert_eq!(long_functions(&[function_of(70)], &[]), []);
-        assert_eq!(long_functions(&sources, &[("a/src/x.rs", "long", 71)]), []);
+        assert_eq!(long_functions(&[function_of(FUNCTION_LINES)], &[]), []);
+        assert_eq!(long_functions(&sources, &[("a/src/x.rs", "long", FUNCTION_LINES + 1)]), []);
     }
 
     #[test]
@@ -142,7 +142,7 @@ mod bad_examples {
 
     #[test]
     fn a_long_file_and_a_dead_entry_are_found() {
-        let sources = [Source::parse("a/src/x.rs", &"//\n".repeat(801))];
+        let sources = [Source::parse("a/src/x.rs", &"//\n".repeat(FILE_LINES + 1))];
         assert_eq!(long_files(&sources, &[]).len(), 1);
         assert_eq!(dead_entries(&sources, ["b.rs"].into_iter()).len(), 1);
     }
