@@ -11,7 +11,7 @@ use crate::source;
 
 /// The workspace's crates, each with those of our crates that it may depend on. The simulator and
 /// the test crate may use all of them, and no crate may use these two.
-const EDGES: [(&str, &[&str]); 37] = [
+const EDGES: [(&str, &[&str]); 39] = [
     ("redlatch-fakes", &["types", "proto", "base", "journal", "kit"]),
     ("redlatch-kit", &["types", "journal", "ballot", "watch"]),
     ("redlatch-types", &[]),
@@ -52,9 +52,11 @@ const EDGES: [(&str, &[&str]); 37] = [
     ),
     ("redlatch-terminal", &["types", "link", "journal", "client"]),
     ("redlatch-console", &["types", "proto", "link", "journal", "gate", "model", "client", "terminal"]),
-    ("redlatch-effector", &["types", "proto", "link", "service", "gate", "client", "hooks", "terminal"]),
+    ("redlatch-effector", &["types", "proto", "link", "service", "gate", "client", "executor", "terminal"]),
     ("redlatch-door", &["types", "link", "client", "terminal"]),
-    ("redlatch-hooks", &["types", "proto", "link", "service", "journal", "gate", "client", "terminal"]),
+    ("redlatch-executor", &["types", "proto", "link", "service", "gate", "client", "terminal"]),
+    ("redlatch-relay", &["types", "link", "service", "gate", "client", "terminal", "executor"]),
+    ("redlatch-hooks", &["types", "link", "service", "gate", "client", "terminal", "executor", "relay"]),
     ("redlatch-runner", &["types", "proto", "link", "service", "gate", "client"]),
     ("redlatch-brain-model", &[]),
     ("redlatch-brain-extract", &["brain-model"]),

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
+use redlatch_executor::service::{LoadedGate, RETRY_PAUSE, Shell};
 use redlatch_gate::effector::{candidates, carry_out, open_calls};
 use redlatch_gate::state::GateState;
 use redlatch_gate::{GateError, gate_config_error};
-use redlatch_hooks::service::{LoadedGate, RETRY_PAUSE, Shell};
 use redlatch_link::config::{self, Sources};
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::transport::{self, Credentials, Limits};

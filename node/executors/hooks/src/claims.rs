@@ -8,10 +8,9 @@ use std::time::Duration;
 
 use redlatch_client::Failure;
 use redlatch_client::answer::{GateClaim, GateClaims};
+use redlatch_executor::config;
 use redlatch_gate::state::StoredClaim;
 use redlatch_terminal::output::{self, Format};
-
-use super::config;
 
 /// Prints the claims.
 ///

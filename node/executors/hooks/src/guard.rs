@@ -13,22 +13,20 @@ use std::convert::Infallible;
 use std::path::Path;
 use std::time::Duration;
 
+use redlatch_executor::config::LoadedGate;
+use redlatch_executor::sentinel::{Sentinel, drift_text};
 use redlatch_gate::GateError;
 use redlatch_gate::survey::UnusedRefs;
 use redlatch_link::exit::Failure;
-use redlatch_link::text::cut_list;
 use redlatch_link::world;
 use redlatch_service::diagnostics::{Condition, Diagnostics, Gauge, GaugeName};
 use redlatch_terminal::output::note;
-use redlatch_types::limits::MOVED_REFS_MAX;
 use redlatch_types::records::LandPayload;
 use tokio::signal::unix::Signal;
 
-use super::config::LoadedGate;
+use super::logs;
 use super::probe::{Fault, probe};
 use super::repository::Repository;
-use super::sentinel::Sentinel;
-use super::{forge, logs};
 
 const IS_ASKED: GaugeName = GaugeName::new("redlatch_gate_is_asked");
 const MOVED: GaugeName = GaugeName::new("redlatch_gate_moved_refs_count");
@@ -75,7 +73,7 @@ impl Guard {
             // Read the configuration again each time. If it is unreadable, the probe has already reported that.
             if let Ok(configured) = LoadedGate::load(config).await {
                 // The rounds of the service report nodes that do not answer.
-                if !config.with_file_name(forge::FILE).exists() {
+                if !redlatch_relay::is_connected(config) {
                     let _ = self.survey(&configured, repository).await;
                 }
                 self.report_to_sentinel(configured.sentinel.as_ref(), fault.as_ref()).await;
@@ -159,13 +157,4 @@ fn signal_value(fault: Option<&Fault>) -> i64 {
         Some(fault) if fault.is_open => 2,
         Some(_) => 1,
     }
-}
-
-/// Names the refs that have moved without the gate. `None` if there are none.
-pub(crate) fn drift_text(moved: &[LandPayload]) -> Option<String> {
-    let names = moved.iter().map(|it| it.resource.reference.to_string());
-    let names = cut_list(names, MOVED_REFS_MAX);
-    (!names.is_empty()).then(|| {
-        format!("moved without the gate: {}; persons can accept that with redlatch propose adopt", names.join(", "))
-    })
 }

@@ -13,6 +13,8 @@ use std::time::Duration;
 
 use redlatch_client::environment;
 use redlatch_client::git::ObjectId;
+use redlatch_executor::config::LoadedGate;
+use redlatch_executor::sentinel::drift_text;
 use redlatch_gate::hold_line::PossibleHolds;
 use redlatch_gate::push::{BRANCHES, EVIDENCE_BYTES_MAX, LOG_BYTES_MAX, enrolled};
 use redlatch_gate::state::PusherId;
@@ -25,7 +27,6 @@ use redlatch_types::records::{ActorKind, CandidatePushV1, TAGS};
 use redlatch_types::{Envelope, IntentDigest};
 
 use super::closed::Verdict;
-use super::config::LoadedGate;
 use super::repository::{HookEnvironment, Repository};
 use super::update::{self, Landing, Push, STDIN_BYTES_MAX, Update};
 use super::{closed, installed, pass, probe, pusher};
@@ -283,7 +284,7 @@ pub(crate) async fn reconcile_now(config: &Path, repository: &Path) -> Result<Pe
     // Nodes of an earlier build or level know nothing of drift.
     if let Ok(survey) = gate.survey(|| repository.refs()).await {
         let _ = gate.report_survey(&survey, |_| {}).await;
-        super::guard::drift_text(&survey.moved).iter().for_each(|it| note(&format!("redlatch: {it}")));
+        drift_text(&survey.moved).iter().for_each(|it| note(&format!("redlatch: {it}")));
     }
     Ok(pending)
 }

@@ -12,7 +12,7 @@
 //! claim. The crate `redlatch-gate` decides whether a ref may move. This crate connects it to git, with its hooks and
 //! refs. The gate does not judge the content of a commit: the verifiers do that before COMMIT.
 //!
-//! A forge runs no hooks. There the service `gate relay` pushes each landing itself.
+//! A forge runs no hooks. `gate connect` and `gate relay` call the crate `redlatch-relay`.
 //!
 //! This crate must not judge a push itself: `redlatch-gate` does that. It runs only on Linux.
 
@@ -22,9 +22,6 @@ mod account;
 mod attest;
 mod claims;
 mod closed;
-mod config;
-mod connect;
-mod forge;
 mod guard;
 mod hooks;
 mod install;
@@ -33,12 +30,8 @@ mod logs;
 mod pass;
 mod probe;
 mod pusher;
-mod relay;
 mod repository;
 mod script;
-mod sentinel;
-pub mod service;
-mod subjects;
 mod update;
 mod watch;
 
@@ -47,10 +40,14 @@ use std::path::{Path, PathBuf};
 use clap::Subcommand;
 use redlatch_client::answer::{GateIdentity, Installed, OpenClaims, count};
 use redlatch_client::{Failure, Unsuccessful};
+use redlatch_executor::config::LoadedGate;
 use redlatch_link::exit::ExitCode;
+use redlatch_relay::{self as relay, Connect, ForgeConfig};
 use redlatch_terminal::{Common, Done, check_not_copied, output};
 
 use crate::attest::Attest;
+
+pub use redlatch_executor::service;
 
 /// Commands of a gate. `--config` names the gate's own configuration.
 #[derive(Subcommand)]
@@ -78,7 +75,7 @@ pub enum GateCommand {
         repo: PathBuf,
     },
     /// Protect a repository on GitHub, GitLab or Gitea, so that only the relay moves its protected refs.
-    Connect(Box<connect::Connect>),
+    Connect(Box<Connect>),
     /// Land what is committed on the forges, as a service.
     Relay {
         /// Serve every connected gate in this folder, such as /etc/redlatch. Default: only the gate of --config.
@@ -125,7 +122,7 @@ pub async fn run(command: &GateCommand, common: &Common) -> Done {
         GateCommand::Watch { repo } => watch::run(&hook_config(common)?, repo).await?,
         GateCommand::Install { repo } => {
             let config = hook_config(common)?;
-            config::LoadedGate::load(&config).await?;
+            LoadedGate::load(&config).await?;
             install::install(repo, &config).await?;
             let answer = Installed { installed: repo.display().to_string() };
             output::print(common.output, &answer, |it| format!("installed  {}\n", it.installed))?;
@@ -133,7 +130,7 @@ pub async fn run(command: &GateCommand, common: &Common) -> Done {
         GateCommand::Connect(arguments) => {
             let config = config(common)?;
             arguments.run(&config).await?;
-            print_identity(&config::LoadedGate::load(&config).await?, common)?;
+            print_identity(&LoadedGate::load(&config).await?, common)?;
             output::note("connected; redlatch gate relay lands there (unit redlatch-relay; redlatch dev starts it)");
         }
         GateCommand::Relay { folder: Some(folder) } => relay::run(relay::configurations(folder)).await?,
@@ -147,16 +144,16 @@ pub async fn run(command: &GateCommand, common: &Common) -> Done {
 }
 
 async fn check(config: &Path, repository: Option<&Path>, common: &Common) -> Result<(), Failure> {
-    let loaded = config::LoadedGate::load(config).await?;
-    match (repository, forge::ForgeConfig::beside(config)?) {
+    let loaded = LoadedGate::load(config).await?;
+    match (repository, ForgeConfig::beside(config)?) {
         (Some(repository), _) => install::check(repository, config).await?,
-        (None, Some(forge)) => connect::check(&config::LoadedGate::open(config).await?, &forge).await?,
+        (None, Some(forge)) => relay::check(&LoadedGate::open(config).await?, &forge).await?,
         (None, None) => {}
     }
     print_identity(&loaded, common)
 }
 
-fn print_identity(loaded: &config::LoadedGate, common: &Common) -> Result<(), Failure> {
+fn print_identity(loaded: &LoadedGate, common: &Common) -> Result<(), Failure> {
     let identity = loaded.gate.identity();
     let answer = GateIdentity { subject: identity.subject.to_string(), repository: identity.repository.to_string() };
     output::print(common.output, &answer, |it| format!("ok: {} of repository {}\n", it.subject, it.repository))?;
@@ -166,7 +163,7 @@ fn print_identity(loaded: &config::LoadedGate, common: &Common) -> Result<(), Fa
 /// Like [`config`], for a gate with hooks. Such a gate and a relay would misread each other's claims.
 fn hook_config(common: &Common) -> Result<PathBuf, Failure> {
     let file = config(common)?;
-    match file.with_file_name(forge::FILE).exists() {
+    match relay::is_connected(&file) {
         true => Err(Failure::new(ExitCode::Usage, "this gate is connected to a forge, so it has no hooks")
             .hint("redlatch gate relay does its work; to go back to hooks, stop that and delete forge.toml")),
         false => Ok(file),

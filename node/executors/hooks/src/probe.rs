@@ -14,6 +14,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use redlatch_client::git::{self, ObjectFormat};
+use redlatch_executor::config::LoadedGate;
 use redlatch_gate::{GateError, Refused};
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::world::Monotonic;
@@ -22,7 +23,6 @@ use sha1_checked::Sha1;
 use sha2::{Digest as _, Sha256};
 
 use super::account::Account;
-use super::config::LoadedGate;
 use super::installed::{self, PRE_RECEIVE};
 use super::repository::Repository;
 use super::update::Update;

@@ -13,17 +13,18 @@ use std::path::Path;
 use std::pin::pin;
 use std::time::Duration;
 
+use redlatch_executor::config::LoadedGate;
+use redlatch_executor::service::endpoint;
 use redlatch_gate::{GateError, PendingWork, is_due, reconcile, settle_unstored};
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::world;
 use redlatch_service::diagnostics::{
-    self, CertificateStatus, Condition, Counter, CounterName, Diagnostics, Endpoint, Gauge, GaugeName, Registry,
+    CertificateStatus, Condition, Counter, CounterName, Diagnostics, Gauge, GaugeName, Registry,
 };
 use redlatch_service::supervisor::{self, Notification};
 use redlatch_terminal::output::note;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use super::config::LoadedGate;
 use super::guard::Guard;
 use super::repository::Repository;
 
@@ -107,20 +108,6 @@ pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure>
     }
     let _ = supervisor::notify(Notification::Stopping);
     Ok(())
-}
-
-/// Serves health checks and metrics, if an address is configured.
-pub(crate) async fn endpoint(address: Option<&str>, diagnostics: &Diagnostics) -> Result<Option<Endpoint>, Failure> {
-    let Some(address) = address else {
-        return Ok(None);
-    };
-    let address = address.parse().map_err(|_| {
-        let text = format!("gate configuration: `diagnostics` must be IP:PORT, not {address:?}");
-        Failure::new(ExitCode::Usage, text)
-    })?;
-    let diagnostics = diagnostics.clone();
-    // The endpoint creates its own runtime, which must not be dropped inside this one.
-    Ok(Some(world::blocking(move || diagnostics::start(address, diagnostics)).await?))
 }
 
 impl Watch<'_> {

@@ -41,9 +41,9 @@ pub struct LoadedGate {
     /// Address for health checks and metrics of the service, if configured.
     pub diagnostics: Option<String>,
     /// How long a ref of a candidate or of evidence stays after nothing needs it.
-    pub(crate) unused_refs: Duration,
+    pub unused_refs: Duration,
     /// The sentinel that gets the service's reports, if configured.
-    pub(crate) sentinel: Option<Sentinel>,
+    pub sentinel: Option<Sentinel>,
 }
 
 /// Stores rosters in the gate's state folder. Prints messages to standard error.
@@ -67,7 +67,7 @@ impl LoadedGate {
     ///
     /// # Errors
     /// [`Failure`] for the first missing or inconsistent setting.
-    pub(crate) async fn load(path: &Path) -> Result<LoadedGate, Failure> {
+    pub async fn load(path: &Path) -> Result<LoadedGate, Failure> {
         let loaded = LoadedGate::read(path).await?;
         loaded.check_own_subject()?;
         Ok(loaded)
@@ -81,7 +81,7 @@ impl LoadedGate {
     }
 
     /// The subjects that the gate has stored. Asks no node.
-    pub(crate) fn stored_subjects(&self) -> &Subjects {
+    pub fn stored_subjects(&self) -> &Subjects {
         &self.subjects
     }
 
@@ -203,7 +203,7 @@ fn own_subject(subjects: &Subjects, key: &SigningKey, repository: &Name) -> Opti
 }
 
 /// Opens the state in this folder. Waits at most `wait` for another process.
-pub(super) async fn open_state(folder: &Path, wait: Duration) -> Result<GateState<RedbStore>, StoreError> {
+pub async fn open_state(folder: &Path, wait: Duration) -> Result<GateState<RedbStore>, StoreError> {
     GateState::hold(|| RedbStore::open(DataFolder::open(folder)?), wait).await
 }
 
@@ -256,7 +256,7 @@ async fn learn_subjects(
 }
 
 /// Reads the file and makes every path relative to its folder.
-pub(super) fn read(path: &Path) -> Result<GateConfig, Failure> {
+pub fn read(path: &Path) -> Result<GateConfig, Failure> {
     let mut config: GateConfig = config::load(&Sources::none().file(path))?;
     let folder = path.parent().unwrap_or(Path::new(""));
     let required = [

@@ -18,6 +18,9 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use redlatch_client::health::RELAY_UNREACHED;
+use redlatch_executor::config::LoadedGate;
+use redlatch_executor::sentinel::{BYPASSED, drift_text};
+use redlatch_executor::service::{Rounds, Shell};
 use redlatch_gate::relay::relay;
 use redlatch_gate::survey::UnusedRefs;
 use redlatch_gate::{GateError, PendingWork};
@@ -28,12 +31,8 @@ use redlatch_terminal::output::note;
 use redlatch_types::records::LandPayload;
 use tokio::runtime::Handle;
 
-use crate::config::LoadedGate;
 use crate::connect;
 use crate::forge::{self, Api, ApiError, ForgeConfig, Store, rules};
-use crate::guard::drift_text;
-use crate::sentinel::BYPASSED;
-use crate::service::{Rounds, Shell};
 use requests::Requests;
 
 /// Pause between two looks at the pull requests.
@@ -72,14 +71,14 @@ struct Observation {
 }
 
 /// The configurations of the gates in `folder` that have a forge.
-pub(crate) fn configurations(folder: &Path) -> Vec<PathBuf> {
+pub fn configurations(folder: &Path) -> Vec<PathBuf> {
     let folders = std::fs::read_dir(folder).into_iter().flatten().flatten().map(|it| it.path());
     let connected = folders.chain([folder.to_owned()]).filter(|it| it.join(forge::FILE).exists());
     Vec::from_iter(BTreeSet::from_iter(connected.map(|it| it.join("gate.toml"))))
 }
 
 /// Runs the service for these gates until the process is asked to stop.
-pub(crate) async fn run(configs: Vec<PathBuf>) -> Result<(), Failure> {
+pub async fn run(configs: Vec<PathBuf>) -> Result<(), Failure> {
     let unconnected =
         || Failure::new(ExitCode::Usage, "no gate with a forge was found").hint("run redlatch gate connect first");
     let (shell, stopped) = (Shell::new()?, world::stop_signal());

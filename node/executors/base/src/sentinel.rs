@@ -1,14 +1,16 @@
-//! The gate's reports to the sentinel.
+//! The gate's alarms: its reports to the sentinel, and the text about moved refs.
 
 use std::time::Duration;
 
 use redlatch_gate::gate_config_error;
 use redlatch_link::exit::Failure;
+use redlatch_link::text::cut_list;
 use redlatch_link::transport::{self, Dialer, Link};
 use redlatch_link::{PeerIdentity, Role, client_type, world};
 use redlatch_proto::v1;
 use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_types::Name;
+use redlatch_types::limits::MOVED_REFS_MAX;
 use redlatch_types::records::LandPayload;
 use redlatch_types::records::RosterV1;
 
@@ -16,10 +18,10 @@ use redlatch_types::records::RosterV1;
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The signal's value if refs move without the gate.
-pub(crate) const BYPASSED: i64 = 2;
+pub const BYPASSED: i64 = 2;
 
 /// The sentinel to which the gate reports its signal.
-pub(crate) struct Sentinel {
+pub struct Sentinel {
     link: Link,
     signal: Name,
 }
@@ -48,7 +50,7 @@ impl Sentinel {
 
     /// Reports [`BYPASSED`] if a ref has moved that is not among the `signalled` ones. Then reports `value`, and at least 1
     /// while a ref differs. A lasting alarm would forbid the reset, which persons need before they can adopt the head.
-    pub(crate) async fn report(
+    pub async fn report(
         &self,
         value: i64,
         moved: &[LandPayload],
@@ -76,3 +78,12 @@ impl Sentinel {
 }
 
 type Client = client_type!(SentinelClient);
+
+/// Names the refs that have moved without the gate. `None` if there are none.
+pub fn drift_text(moved: &[LandPayload]) -> Option<String> {
+    let names = moved.iter().map(|it| it.resource.reference.to_string());
+    let names = cut_list(names, MOVED_REFS_MAX);
+    (!names.is_empty()).then(|| {
+        format!("moved without the gate: {}; persons can accept that with redlatch propose adopt", names.join(", "))
+    })
+}

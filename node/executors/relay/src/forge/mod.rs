@@ -22,6 +22,11 @@ pub(crate) use store::Store;
 /// Name of the file that `gate connect` writes beside the gate's configuration.
 pub(crate) const FILE: &str = "forge.toml";
 
+/// Whether the gate with this configuration file is connected to a forge.
+pub fn is_connected(gate: &Path) -> bool {
+    gate.with_file_name(FILE).exists()
+}
+
 /// The program that hosts a repository.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, ValueEnum)]
 #[serde(rename_all = "lowercase")]
@@ -36,7 +41,7 @@ pub(crate) enum Kind {
 /// Where a repository is, and how the relay logs in. It holds no secret.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default)]
-pub(crate) struct ForgeConfig {
+pub struct ForgeConfig {
     pub(crate) kind: Kind,
     /// The URL for git.
     pub(crate) url: String,
@@ -65,7 +70,7 @@ pub(crate) struct ForgeConfig {
 
 impl ForgeConfig {
     /// The settings beside this configuration of a gate. `None` if the gate has no forge.
-    pub(crate) fn beside(gate: &Path) -> Result<Option<ForgeConfig>, Failure> {
+    pub fn beside(gate: &Path) -> Result<Option<ForgeConfig>, Failure> {
         let file = gate.with_file_name(FILE);
         Ok(file.exists().then(|| config::load(&Sources::none().file(&file))).transpose()?)
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use clap::Args;
 use http::Method;
+use redlatch_executor::config::LoadedGate;
 use redlatch_gate::GateError;
 use redlatch_gate::survey::{Refs, Survey};
 use redlatch_link::config;
@@ -15,7 +16,6 @@ use redlatch_terminal::screen;
 use redlatch_types::records::{ProtectionV1, Text};
 use serde_json::{Value, json};
 
-use crate::config::LoadedGate;
 use crate::forge::rules::{self, Changes};
 use crate::forge::{self, Api, ForgeConfig, Kind, Store, Token};
 
@@ -99,7 +99,7 @@ impl Connect {
     }
 
     /// Protects the repository, and stores its settings beside the gate's configuration.
-    pub(crate) async fn run(&self, gate: &Path) -> Result<(), redlatch_client::Failure> {
+    pub async fn run(&self, gate: &Path) -> Result<(), redlatch_client::Failure> {
         let mut config = self.config(gate)?;
         if ForgeConfig::beside(gate)?.is_some_and(|it| it.url != config.url) {
             note("the URL is new: also change it in the configurations of the verifiers, the runners and the clients");
@@ -129,7 +129,7 @@ impl Connect {
 
         admit(&mut config, &admin, key).await?;
         protect(&mut config, &admin, &protection).await?;
-        if gate.with_file_name(forge::FILE).exists() {
+        if forge::is_connected(gate) {
             // A running relay would take the new rules for weakened ones.
             save(&config, gate)?;
         }
@@ -283,7 +283,7 @@ fn broken(reason: Option<String>) -> Result<(), Failure> {
 }
 
 /// Tests each assumption about the forge, and reports the state of the repository to the journal.
-pub(crate) async fn check(loaded: &LoadedGate, config: &ForgeConfig) -> Result<(), Failure> {
+pub async fn check(loaded: &LoadedGate, config: &ForgeConfig) -> Result<(), Failure> {
     let (api, gate) = (config.open()?, &loaded.gate);
     let store = Store::open(Arc::clone(&api), &loaded.state, gate.identity().organism)?;
     let survey = gate.survey(|| store.refs(true)).await?;

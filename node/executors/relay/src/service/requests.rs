@@ -162,7 +162,7 @@ impl Requests {
 
 /// A client with the gate's identity, and the journal from `position`, or else from shortly before its end.
 async fn open(config: &Path, position: Option<u64>) -> Result<(Client, Tail), Failure> {
-    let gate = crate::config::read(config)?;
+    let gate = redlatch_executor::config::read(config)?;
     let config = ClientConfig {
         genesis: gate.genesis,
         policy: gate.policy,

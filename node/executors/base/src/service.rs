@@ -10,14 +10,13 @@ use std::time::Duration;
 use redlatch_gate::GateError;
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::world::{self, Monotonic};
-use redlatch_service::diagnostics::{Condition, Diagnostics};
+use redlatch_service::diagnostics::{self, Condition, Diagnostics, Endpoint};
 use redlatch_service::supervisor::{self, Notification};
 use redlatch_terminal::output::note;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 
 pub use crate::config::LoadedGate;
-use crate::watch::endpoint;
 
 /// Pause between two questions for work.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -87,6 +86,20 @@ impl Shell {
     }
 }
 
+/// Serves health checks and metrics, if an address is configured.
+pub async fn endpoint(address: Option<&str>, diagnostics: &Diagnostics) -> Result<Option<Endpoint>, Failure> {
+    let Some(address) = address else {
+        return Ok(None);
+    };
+    let address = address.parse().map_err(|_| {
+        let text = format!("gate configuration: `diagnostics` must be IP:PORT, not {address:?}");
+        Failure::new(ExitCode::Usage, text)
+    })?;
+    let diagnostics = diagnostics.clone();
+    // The endpoint creates its own runtime, which must not be dropped inside this one.
+    Ok(Some(world::blocking(move || diagnostics::start(address, diagnostics)).await?))
+}
+
 /// One loop of a service. It shows its health in the readiness, and logs each change.
 pub struct Rounds {
     realm: String,
@@ -123,13 +136,13 @@ impl Rounds {
     }
 
     /// Resolves when the shell ends.
-    pub(crate) fn ended(&self) -> impl Future<Output = ()> + use<> {
+    pub fn ended(&self) -> impl Future<Output = ()> + use<> {
         let mut reloads = self.reloads.clone();
         async move { while reloads.changed().await.is_ok() {} }
     }
 
     /// Reads the gate's files and the roster again, after a minute or a SIGHUP. Returns whether that was due.
-    pub(crate) async fn reload(&mut self, loaded: &mut LoadedGate) -> bool {
+    pub async fn reload(&mut self, loaded: &mut LoadedGate) -> bool {
         let is_due = self.reloaded.is_none_or(|it| it.elapsed() >= RELOAD_INTERVAL)
             || self.reloads.has_changed().unwrap_or(false);
         if is_due {
@@ -145,7 +158,8 @@ impl Rounds {
         is_due
     }
 
-    pub(crate) fn show(&mut self, fault: Option<String>) {
+    /// Shows the fault of the last round in the readiness. Logs the fault if it is new.
+    pub fn show(&mut self, fault: Option<String>) {
         match &fault {
             Some(text) => self.ready.unmet(format!("{}: {text}", self.realm)),
             None => self.ready.met(),

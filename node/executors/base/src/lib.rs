@@ -1,0 +1,15 @@
+//! `redlatch-executor`: what the git hooks, the relay and the effector share. Each of the three runs a gate.
+//!
+//! ```text
+//!   gate.toml ──config──▶ LoadedGate ──service──▶ rounds, reloads, diagnostics
+//!                              └──────sentinel──▶ the signal `gate/REPOSITORY`
+//! ```
+//!
+//! This crate must not judge an action: `redlatch-gate` does that. It moves no ref and starts no program.
+
+#![forbid(unsafe_code)]
+
+pub mod config;
+pub mod sentinel;
+pub mod service;
+mod subjects;
