@@ -22,11 +22,16 @@ release: ## builds the binaries that the packages contain, in the release profil
 	@deploy/prerequisites.sh
 	@deploy/build.sh release
 
-test: ## runs all tests: the ordinary ones, then the simulated world
+test: ## runs the small tests, one test on real processes for each promise and feature, and the simulated world
 	@deploy/prerequisites.sh --tests
 	@deploy/test.sh
 
-interop: ## runs the tests with outside programs that the distribution lacks
+test-long: ## runs all tests that `make test` leaves out
+	@deploy/prerequisites.sh --interop
+	@deploy/test.sh long
+	@deploy/interop.sh
+
+interop: ## runs only the long tests with outside programs
 	@deploy/prerequisites.sh --interop
 	@deploy/interop.sh
 

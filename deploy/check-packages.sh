@@ -1,12 +1,11 @@
 #!/usr/bin/env bash
 # Packages the binaries of the dev profile, unpacks the packages into an empty folder, and checks what an installed
-# system would have. It installs nothing and needs no network. `make test` runs this file. Without dpkg-deb it checks
-# nothing and says so.
+# system would have. It checks `make install` in another empty folder. It needs no network. `make test` runs this file.
 set -euo pipefail
 here="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd -P)"
 . "$here/env.sh"
 if ! command -v dpkg-deb >/dev/null 2>&1; then
-    echo "check-packages: skipped, because dpkg-deb is missing"
+    redlatch_not_checked "check-packages: NOT checked, because dpkg-deb is missing."
     exit 0
 fi
 
@@ -14,7 +13,9 @@ work="$(mktemp -d)"
 trap 'rm -rf "$work"' EXIT
 root="$work/root"
 units="$root/usr/lib/systemd/system"
-"$here/package.sh" --fast --binaries "${1:-$CARGO_TARGET_DIR/debug}" --out "$work" >/dev/null
+binaries="${1:-$CARGO_TARGET_DIR/debug}" prefix="$work/a prefix"
+"$here/package.sh" --fast --binaries "$binaries" --out "$work" >/dev/null
+DESTDIR="" PREFIX="$prefix" "$here/install.sh" "$binaries" >/dev/null
 
 fail() {
     echo "check-packages: $*" >&2
@@ -32,6 +33,7 @@ for package in redlatch redlatch-{node,verifier,sentinel,actuator,runner,brain};
     [ -x "$root/usr/bin/$package" ] || fail "$package lacks its binary"
     [ -s "$root/usr/share/doc/$package/copyright" ] || fail "$package lacks its licence"
     rm -r "$work/control"
+    "$prefix/bin/$package" --version >/dev/null || fail "make install lacks $package"
 done
 [ "$(stat -c %a "$root/etc/redlatch/keys")" = 700 ] || fail "others can list /etc/redlatch/keys"
 
@@ -39,6 +41,9 @@ zgrep -q 'commit' "$root/usr/share/man/man1/redlatch-land.1.gz" || fail "the man
 completed="$(bash -c '. "$0"; COMP_WORDS=(redlatch mission cl) COMP_CWORD=2; _redlatch redlatch cl mission; echo "${COMPREPLY[@]}"' \
     "$root/usr/share/bash-completion/completions/redlatch")"
 [ "$completed" = "claim close" ] || fail "bash completes 'redlatch mission cl' to '$completed'"
+for file in man/man1/redlatch-land.1 bash-completion/completions/redlatch zsh/site-functions/_redlatch; do
+    [ -s "$prefix/share/$file" ] || fail "make install lacks $file"
+done
 
 # Each program and account that a unit names is in the packages.
 for unit in "$units"/redlatch-*.service; do
@@ -68,5 +73,7 @@ if systemd-analyze verify --help 2>/dev/null | grep -q -- --root; then
     install -D -m 644 -t "$root/etc/systemd/system/redlatch-verifier.service.d" \
         "$root/usr/share/doc/redlatch-verifier/examples/beside-a-node.conf"
     if mistakes; then fail "systemd finds mistakes in beside-a-node.conf"; fi
+else
+    redlatch_not_checked "check-packages: the units are NOT checked, because systemd-analyze with --root is missing."
 fi
-echo "check-packages: 7 packages are complete"
+echo "check-packages: 7 packages and the installation are complete"

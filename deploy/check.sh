@@ -17,7 +17,9 @@ check() {
             cargo fmt --check --manifest-path raft/core/fuzz/Cargo.toml
             cargo fmt --check --manifest-path raft/core/cross/Cargo.toml
             ;;
-        clippy) cargo clippy --workspace --exclude redlatch-sim --all-targets -- -D warnings ;;
+        clippy)
+            cargo clippy --workspace --exclude redlatch-sim --all-targets --features redlatch/all-programs -- -D warnings
+            ;;
         # redlatch-sim depends on every service crate, so clippy also checks those crates for the simulated world.
         clippy-sim)
             RUSTFLAGS="${RUSTFLAGS:+$RUSTFLAGS }--cfg madsim" \

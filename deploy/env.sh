@@ -1,6 +1,6 @@
 # Sets the target directory, the toolchain and the repository root for every script and Makefile recipe, which
-# source this file. It only sets variables: CARGO_TARGET_DIR, REDLATCH_ROOT, CXX, PATH, RUSTC_WRAPPER and RUSTUP_TOOLCHAIN.
-# It does not install or build anything, and does not change the working directory.
+# source this file. It sets CARGO_TARGET_DIR, REDLATCH_ROOT, CXX, PATH, RUSTC_WRAPPER and RUSTUP_TOOLCHAIN, and defines
+# the functions that scripts share. It installs and builds nothing, and keeps the working directory.
 
 REDLATCH_ROOT="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)"
 # Do not export REDLATCH_ROOT: the product's processes read variables with this prefix as settings.
@@ -45,3 +45,38 @@ redlatch_choose_toolchain() {
     done
 }
 redlatch_choose_toolchain
+
+# Starts a build in the background, with the lowest priority. Tests on real processes often wait, and the build uses
+# that time. Sets the trap EXIT, which stops the build; a script with its own trap calls redlatch_stop_idle there.
+redlatch_start_idle() {
+    idle_log="$(mktemp)"
+    [ -n "$(trap -p EXIT)" ] || trap redlatch_stop_idle EXIT
+    # With job control, the build gets a process group of its own.
+    set -m
+    nice -n 19 "$@" >"$idle_log" 2>&1 </dev/null &
+    idle_job=$!
+    set +m
+}
+
+# Waits for that build, prints its output, and returns its exit code.
+redlatch_finish_idle() {
+    local code=0
+    wait "$idle_job" || code=$?
+    idle_job=""
+    cat "$idle_log"
+    return "$code"
+}
+
+redlatch_stop_idle() {
+    if [ -n "${idle_job:-}" ]; then kill -- "-$idle_job" 2>/dev/null || true; fi
+    rm -f "${idle_log:-}"
+}
+
+# Reports that a check cannot run, and why. With CI set this ends the script, because green must mean checked.
+redlatch_not_checked() {
+    echo "$1" >&2
+    if [ -n "${CI:-}" ]; then
+        echo "CI is set, so a check that cannot run fails." >&2
+        exit 1
+    fi
+}

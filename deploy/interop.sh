@@ -46,8 +46,7 @@ if ! command -v promtool >/dev/null 2>&1; then
     (cd "$unpacked" && { apt-get download promtool 2>/dev/null || apt-get download prometheus; } && dpkg-deb --extract ./*.deb . && rm ./*.deb)
 fi
 
-# The same selection as in deploy/test.sh, so that nothing is compiled twice.
-cargo build --workspace --exclude redlatch-sim --bins --tests
+deploy/build.sh
 export PATH="$CARGO_TARGET_DIR/debug:$programs/bin:$opentofu/bin:$PATH"
 logs="$(mktemp -d)"
 trap 'rm -rf "$logs"' EXIT

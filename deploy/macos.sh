@@ -8,7 +8,8 @@ target=aarch64-apple-darwin
 packages=(-p redlatch --no-default-features)
 
 if [ ! -d "$(rustc --print target-libdir --target "$target")" ] && ! rustup target add "$target"; then
-    echo "macos: NOT checked, because the standard library for $target cannot be installed. Checking for this system."
+    redlatch_not_checked "macos: NOT checked, because 'rustup target add $target' has failed."
+    echo "macos: checking the same build for this system"
     exec cargo check --locked "${packages[@]}"
 fi
 

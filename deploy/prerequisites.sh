@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Checks that everything for a build is installed. `make demo`, `make test` and `.ci/run` begin with this script. With
 # --chaos it also checks for the programs that inject faults. With --tests it checks for these too, and for Chromium,
-# git-lfs, curl, OpenSSH, pytest, npm and pdftotext, and jq and openssl for `make interop`. With --interop it also checks
-# for Go, Maven and Gradle.
+# git-lfs, curl, OpenSSH, pytest, npm, pdftotext and systemd-analyze,
+# and jq and openssl for `make interop`. With --interop it also checks for Go, Maven and Gradle.
 #
 # It also calls own-builds.sh. If nothing is missing, it prints nothing and exits with 0. If packages are missing, root
 # installs them with apt-get; other users get the command to run, and exit code 2. The script never installs Rust:
@@ -20,7 +20,7 @@ fi
 if [ "${1:-}" = --tests ] || [ "${1:-}" = --interop ]; then
     needs_tests=true
     packages="$packages chromium git-lfs curl jq openssl ca-certificates openssh-client openssh-server python3-pytest"
-    packages="$packages poppler-utils dnsmasq-base"
+    packages="$packages poppler-utils dnsmasq-base systemd"
     # Debian's npm conflicts with a Node.js from elsewhere, which brings its own.
     [ -x /usr/bin/npm ] || [ -x /usr/local/bin/npm ] || packages="$packages npm"
 fi
@@ -69,7 +69,7 @@ missing_packages() {
         has_chromium || echo chromium
         /usr/bin/python3 -c 'import pytest' 2>/dev/null || echo pytest
         [ -x /usr/bin/npm ] || [ -x /usr/local/bin/npm ] || echo npm
-        for tool in git-lfs curl jq openssl update-ca-certificates ssh sshd bwrap pdftotext dnsmasq; do
+        for tool in git-lfs curl jq openssl update-ca-certificates ssh sshd bwrap pdftotext dnsmasq systemd-analyze; do
             PATH="$PATH:/usr/sbin" command -v "$tool" >/dev/null 2>&1 || echo "$tool"
         done
     fi

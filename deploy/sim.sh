@@ -4,6 +4,7 @@
 # traces must be equal byte for byte.
 #
 #   deploy/sim.sh [SEED]...      default: 1 2 3
+#   deploy/sim.sh --build        only builds
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/env.sh"
 cd "$REDLATCH_ROOT"
@@ -20,6 +21,7 @@ began=$SECONDS
 simulated=(-p redlatch-sim -p redlatch-raft -p redlatch-store)
 cargo build --profile sim "${simulated[@]}" --bins --tests
 echo "simulated suite: built in $((SECONDS - began)) s"
+if [ "${1:-}" = --build ]; then exit; fi
 began=$SECONDS
 if cargo nextest --version >/dev/null 2>&1; then
     # These tests never wait, so more of them than cores would only bring each nearer to its time limit.

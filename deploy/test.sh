@@ -1,14 +1,23 @@
 #!/usr/bin/env bash
-# Runs all tests: it builds every binary, runs the ordinary tests (with cargo-nextest if it is installed) and the
-# documentation tests, checks the packages, and then runs the simulated world on fixed seeds. `make test` runs this
-# file.
+# Runs one of the two tiers of tests, with cargo-nextest if it is installed.
+#
+#   deploy/test.sh         `make test`: all small tests, the tests on real processes that tests/first-tier.txt lists, the
+#                          documentation tests, the packages, and the simulated world on fixed seeds
+#   deploy/test.sh long    the other tests on real processes, and other implementations as judges
 set -euo pipefail
-here="$(dirname "${BASH_SOURCE[0]}")"
-. "$here/env.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/env.sh"
 cd "$REDLATCH_ROOT"
+
+tier="${1:-first}"
+if [ "$tier" != first ] && [ "$tier" != long ]; then
+    echo "test: unknown tier $tier; say long, or nothing" >&2
+    exit 2
+fi
 
 # redlatch-sim exists only in the simulated world: deploy/sim.sh builds and tests it.
 real=(--workspace --exclude redlatch-sim)
+runner=(cargo test --tests --no-fail-fast)
+if cargo nextest --version >/dev/null 2>&1; then runner=(cargo nextest run); fi
 
 # Runs one phase, and prints its time.
 phase() {
@@ -17,14 +26,29 @@ phase() {
     echo "test: $1 took $((SECONDS - began)) s"
 }
 
-# One command for binaries and tests: both then use the same features, and nothing is compiled twice.
-phase "the build" cargo build "${real[@]}" --bins --tests --examples
-if cargo nextest --version >/dev/null 2>&1; then
-    phase "the ordinary tests" cargo nextest run "${real[@]}"
-    phase "the documentation tests" cargo test "${real[@]}" --doc --quiet
-else
-    phase "the ordinary tests" cargo test "${real[@]}"
+phase "the build" deploy/build.sh tests
+
+# The long tier is whatever the list lacks, so each test is in exactly one tier.
+all="$(cargo test --quiet "${real[@]}" --test processes -- --list --format terse | sed -n 's/: test$//p' | sort)"
+listed="$(grep -Ev '^(#|$)' tests/first-tier.txt | sort)"
+unknown="$(comm -13 <(echo "$all") <(echo "$listed"))"
+if [ -n "$unknown" ]; then
+    echo "test: tests/first-tier.txt lists tests that tests/processes.rs does not have:" $unknown >&2
+    exit 1
 fi
-phase "the packages" "$here/check-packages.sh"
-phase "the other implementations" "$here/cross.sh"
-phase "the simulated world" "$here/sim.sh"
+mapfile -t long < <(comm -23 <(echo "$all") <(echo "$listed"))
+
+if [ "$tier" = long ]; then
+    phase "the long tests" "${runner[@]}" "${real[@]}" -- --exact "${long[@]}"
+    phase "the other implementations" deploy/cross.sh
+    exit
+fi
+
+skipped=()
+for name in "${long[@]}"; do skipped+=(--skip "$name"); done
+redlatch_start_idle deploy/sim.sh --build
+phase "the ordinary tests" "${runner[@]}" "${real[@]}" -- --exact "${skipped[@]}"
+phase "the documentation tests" cargo test "${real[@]}" --doc --quiet
+phase "the packages" deploy/check-packages.sh
+phase "the rest of the simulated world's build" redlatch_finish_idle
+phase "the simulated world" deploy/sim.sh

@@ -7,6 +7,7 @@
 //!   topics     the top-level modules of a crate import each other in no circle
 //!   compiler   the groups of RocksDB's files contain each file once
 //!   file_times a fresh clone reuses only what the last run has built from the same files
+//!   scripts    installation and test tiers are complete; a check that cannot run fails in CI
 //!   sources    opening comments, words banned in cores, one signature check, nonces
 //!   laptops    only the platform module names a system; service modules come from their own crate
 //!   leftovers  unfinished notes and paths of one machine
@@ -61,6 +62,8 @@ mod mutants;
 mod processes;
 #[path = "tidy/readme.rs"]
 mod readme;
+#[path = "tidy/scripts.rs"]
+mod scripts;
 #[path = "tidy/sizes.rs"]
 mod sizes;
 #[path = "tidy/source.rs"]

@@ -89,7 +89,8 @@ fn needs_each_protection_unless_the_settings_waive_it() {
 #[test]
 fn a_program_never_runs_as_root() {
     if !rustix::process::getuid().is_root() {
-        // The test needs root.
+        assert!(std::env::var_os("CI").is_none_or(|it| it.is_empty()), "this test needs root, and CI is set");
+        eprintln!("NOT checked, because this test needs root");
         return;
     }
     let plan = r#"{"program":"/bin/true","arguments":[],"read":[],"scratch":"/tmp","network":false,
