@@ -26,19 +26,8 @@ const PLATFORM: &str = "proto/base/src/platform/";
 const SYSTEM_WORDS: [&str; 4] = ["/proc", "target_os", "os::linux", "os::macos"];
 
 /// The modules that redlatch-link re-exports only with its feature `service`.
-const SERVICE_MODULES: [&str; 11] = [
-    "alarm",
-    "diagnostics",
-    "failpoint",
-    "logs",
-    "passphrase",
-    "pins",
-    "running",
-    "shell",
-    "store",
-    "stored_state",
-    "supervisor",
-];
+const SERVICE_MODULES: [&str; 10] =
+    ["alarm", "diagnostics", "logs", "passphrase", "pins", "running", "shell", "store", "stored_state", "supervisor"];
 
 /// Whether `text` contains `word`, and no letter follows it.
 fn has_word(text: &str, word: &str) -> bool {

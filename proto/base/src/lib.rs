@@ -21,10 +21,15 @@ pub mod config;
 #[cfg(not(madsim))]
 pub mod descriptors;
 pub mod exit;
+pub mod failpoint;
 pub mod file;
 pub mod flaw;
 pub mod identity;
+pub mod key_value;
 pub mod keys;
+pub mod log_config;
+pub mod metric_name;
+pub mod party;
 pub mod platform;
 #[cfg(not(madsim))]
 pub mod private_memory;

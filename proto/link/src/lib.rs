@@ -35,15 +35,13 @@ pub mod spelling;
 #[cfg(not(madsim))]
 pub use redlatch_base::private_memory;
 pub use redlatch_base::{
-    PeerIdentity, Role, build_id, certificate, client_type, config, exit, file, flaw, identity, keys, platform,
-    server_type, setup, text, transport, validity, waiting, world,
+    PeerIdentity, Role, build_id, certificate, client_type, config, exit, failpoint, file, flaw, identity, key_value,
+    keys, log_config, metric_name, party, platform, server_type, setup, text, transport, validity, waiting, world,
 };
 #[cfg(all(feature = "service", not(madsim)))]
 pub use redlatch_service::shell;
 #[cfg(feature = "service")]
-pub use redlatch_service::{
-    alarm, diagnostics, failpoint, logs, passphrase, pins, running, store, stored_state, supervisor,
-};
+pub use redlatch_service::{alarm, diagnostics, logs, passphrase, pins, running, store, stored_state, supervisor};
 
 /// Compiles only while every released module, and each item that moved by itself, has its released path.
 #[cfg(all(test, feature = "service", not(madsim)))]

@@ -4,8 +4,7 @@
 //!  shell ─┬─ logs, supervisor, running, alarm: start, run and stop
 //!         ├─ diagnostics: /livez /readyz /metrics, gRPC health (loopback only)
 //!         ├─ store, stored_state: what must survive power loss
-//!         ├─ pins, passphrase: which build may run, and what unlocks its key
-//!         └─ failpoint: steps at which a test may stop it
+//!         └─ pins, passphrase: which build may run, and what unlocks its key
 //! ```
 //!
 //! With `--cfg madsim` a store in memory replaces redb.
@@ -17,7 +16,6 @@
 
 pub mod alarm;
 pub mod diagnostics;
-pub mod failpoint;
 pub mod logs;
 pub mod passphrase;
 pub mod pins;
@@ -27,3 +25,5 @@ pub mod shell;
 pub mod store;
 pub mod stored_state;
 pub mod supervisor;
+
+pub use redlatch_base::failpoint;

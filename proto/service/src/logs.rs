@@ -7,40 +7,15 @@
 mod stderr;
 
 use redlatch_base::exit::{ExitCode, ProcessError};
-use serde::{Deserialize, Serialize};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::time::SystemTime;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
+pub use redlatch_base::log_config::{Format, Logs};
+
 /// The field with the digest of the intent that a record is about.
 pub const INTENT_ID: &str = "intent_id";
-
-/// The `[logs]` section of a configuration file.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(default)]
-pub struct Logs {
-    /// How a record is written.
-    pub format: Format,
-    /// Which records are written, in `tracing` filter syntax: `info,redlatch_raft=debug`.
-    pub filter: String,
-}
-
-impl Default for Logs {
-    fn default() -> Logs {
-        Logs { format: Format::Text, filter: "info".into() }
-    }
-}
-
-/// How a record is written.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Format {
-    /// One JSON object per line, fields at the top level.
-    Json,
-    /// One readable line.
-    Text,
-}
 
 /// Why logging could not be set up.
 #[derive(Debug, thiserror::Error)]

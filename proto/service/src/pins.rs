@@ -22,7 +22,8 @@ use redlatch_types::pins::{ReportedPins, any_build};
 use redlatch_types::{Digest, builds};
 use serde::Serialize;
 
-pub use meet::{ExpectedParty, PartyInfo, PartyService, Reporting, meet, monitor_party};
+pub use meet::{ExpectedParty, PartyService, Reporting, monitor_party};
+pub use redlatch_base::party::{PartyInfo, meet};
 
 /// Why the digests cannot be computed.
 #[derive(Debug, thiserror::Error)]

@@ -5,9 +5,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use redlatch_link::log_config::Logs;
 use redlatch_link::setup::{self, SetupFailure};
 use redlatch_link::transport::Tls;
-use redlatch_service::logs::Logs;
 use serde::{Deserialize, Serialize};
 
 use crate::settings::{ArchiveSettings, DiskLimits, NodeSigningKeys, PartyAddresses, Timing};

@@ -13,8 +13,8 @@ mod parties;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use redlatch_link::metric_name::GaugeName;
 use redlatch_proto::v1;
-use redlatch_service::diagnostics::{GaugeName, Registry};
 use redlatch_types::limits::GROUP_SIGNERS;
 use redlatch_types::records::{OutcomeKind, SentinelLine};
 
@@ -139,13 +139,12 @@ impl Problem {
 
 /// The number of problems with each effect, in the text format of Prometheus.
 pub fn metrics(problems: &[Problem]) -> String {
-    let registry = Registry::new();
-    for effect in [Effect::Stopped, Effect::Unavailable, Effect::Degraded] {
-        let help = "Problems that `redlatch status` names.";
-        let gauge = registry.gauge(PROBLEMS, help, &[("effect", effect.word())]);
-        gauge.set(problems.iter().filter(|it| it.effect == effect).count());
-    }
-    registry.render()
+    let name = PROBLEMS.as_str();
+    let series = [Effect::Degraded, Effect::Stopped, Effect::Unavailable].map(|effect| {
+        let count = problems.iter().filter(|it| it.effect == effect).count();
+        format!("{name}{{effect=\"{}\"}} {count}\n", effect.word())
+    });
+    format!("# HELP {name} Problems that `redlatch status` names.\n# TYPE {name} gauge\n{}", series.concat())
 }
 
 fn stop(text: impl Into<String>) -> Problem {

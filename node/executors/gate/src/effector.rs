@@ -12,10 +12,10 @@ use std::time::Duration;
 
 use minicbor::{Decode, Encode};
 use redlatch_journal::evidence::Candidate;
+use redlatch_link::failpoint;
+use redlatch_link::key_value::Store;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
-use redlatch_service::failpoint;
-use redlatch_service::store::Store;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
 use redlatch_types::records::{

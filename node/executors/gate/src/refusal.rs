@@ -189,8 +189,8 @@ impl From<Failure> for GateError {
     }
 }
 
-impl From<redlatch_service::store::StoreError> for GateError {
-    fn from(error: redlatch_service::store::StoreError) -> GateError {
+impl From<redlatch_link::key_value::StoreError> for GateError {
+    fn from(error: redlatch_link::key_value::StoreError) -> GateError {
         GateError::Failed(error.into())
     }
 }

@@ -14,9 +14,9 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures::future::{Either, select};
+use redlatch_link::key_value::Store;
 use redlatch_link::world;
 use redlatch_proto::v1;
-use redlatch_service::store::Store;
 use redlatch_types::records::{RollbackOrderV1, RollbackPlan, SovereignActionIntentV1, Text};
 use redlatch_types::{Bytes, Refusal};
 

@@ -10,8 +10,8 @@
 
 use std::collections::BTreeSet;
 
+use redlatch_link::key_value::Store;
 use redlatch_link::nodes::OpenRollback;
-use redlatch_service::store::Store;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::records::{EffectOutcomeV1, OutcomeKind, RollbackOrderV1, RollbackPlan, Text};

@@ -1,7 +1,6 @@
 //! Metrics and their Prometheus text format.
 //!
-//! Metric names are checked at compile time: `redlatch_<subsystem>_<what>_<unit>`, in lower case. To count takes one
-//! atomic operation. Only registering and rendering take the registry's lock.
+//! To count takes one atomic operation. Only registering and rendering take the registry's lock.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -9,72 +8,11 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+pub use redlatch_base::metric_name::{CounterName, GaugeName, HistogramName};
+
 /// Histogram bounds for latencies, in seconds: 100 µs to 10 s.
 pub const LATENCY_BUCKETS: &[f64] =
     &[0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
-
-macro_rules! names {
-    ($($(#[$doc:meta])* $name:ident $total:literal;)*) => {$(
-        $(#[$doc])*
-        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub struct $name(&'static str);
-
-        impl $name {
-            /// Checks a name. A constant with an invalid name does not compile.
-            ///
-            /// # Panics
-            /// If the name is not `redlatch_<subsystem>_<what>_<unit>`.
-            pub const fn new(name: &'static str) -> $name {
-                assert!(is_metric_name(name), "redlatch_<subsystem>_<what>_<unit>");
-                assert!(ends_with(name, "_total") == $total, "counters, and only they, end in _total");
-                $name(name)
-            }
-        }
-    )*};
-}
-
-names! {
-    /// The name of a [`Counter`].
-    CounterName true;
-    /// The name of a [`Gauge`].
-    GaugeName false;
-    /// The name of a [`Histogram`].
-    HistogramName false;
-}
-
-const fn is_metric_name(name: &str) -> bool {
-    let (bytes, prefix) = (name.as_bytes(), b"redlatch_");
-    let (mut at, mut parts) = (0, 1);
-    while at < bytes.len() {
-        let byte = bytes[at];
-        if at < prefix.len() && byte != prefix[at] {
-            return false;
-        }
-        let edge = at == 0 || at + 1 == bytes.len() || bytes[at - 1] == b'_';
-        match byte {
-            b'a'..=b'z' | b'0'..=b'9' => {}
-            b'_' if !edge => parts += 1,
-            _ => return false,
-        }
-        at += 1;
-    }
-    parts >= 4
-}
-
-const fn ends_with(name: &str, end: &str) -> bool {
-    let (name, end) = (name.as_bytes(), end.as_bytes());
-    if name.len() < end.len() {
-        return false;
-    }
-    let mut at = 0;
-    while at < end.len() {
-        if name[name.len() - end.len() + at] != end[at] {
-            return false;
-        }
-        at += 1;
-    }
-    true
-}
 
 /// A number that only grows.
 #[derive(Clone, Debug, Default)]
@@ -192,7 +130,7 @@ impl Registry {
 
     /// Returns the counter with this name and these labels. Repeated calls return the same counter.
     pub fn counter(&self, name: CounterName, help: &'static str, labels: &[(&str, &str)]) -> Counter {
-        self.series(name.0, help, labels, |series| match series {
+        self.series(name.as_str(), help, labels, |series| match series {
             Some(Series::Counter(counter)) => Ok(counter.clone()),
             _ => Err(Series::Counter(Counter::default())),
         })
@@ -200,7 +138,7 @@ impl Registry {
 
     /// Returns the gauge with this name and these labels. Repeated calls return the same gauge.
     pub fn gauge(&self, name: GaugeName, help: &'static str, labels: &[(&str, &str)]) -> Gauge {
-        self.series(name.0, help, labels, |series| match series {
+        self.series(name.as_str(), help, labels, |series| match series {
             Some(Series::Gauge(gauge)) => Ok(gauge.clone()),
             _ => Err(Series::Gauge(Gauge::default())),
         })
@@ -215,7 +153,7 @@ impl Registry {
         bounds: &'static [f64],
         labels: &[(&str, &str)],
     ) -> Histogram {
-        self.series(name.0, help, labels, |series| match series {
+        self.series(name.as_str(), help, labels, |series| match series {
             Some(Series::Histogram(histogram)) => Ok(histogram.clone()),
             _ => Err(Series::Histogram(Histogram::new(bounds))),
         })
@@ -300,25 +238,6 @@ mod tests {
     const REFUSALS: CounterName = CounterName::new("redlatch_node_refusals_total");
     const PEERS: GaugeName = GaugeName::new("redlatch_raft_connected_peers");
     const COMMIT: HistogramName = HistogramName::new("redlatch_raft_commit_latency_seconds");
-
-    #[test]
-    fn names_follow_the_pattern() {
-        for good in ["redlatch_raft_append_bytes", "redlatch_node_http2_open_streams"] {
-            assert!(is_metric_name(good), "{good}");
-        }
-        for bad in [
-            "redlatch_raft_bytes",
-            "raft_append_time_bytes",
-            "redlatch__append_bytes",
-            "redlatch_Raft_append_bytes",
-            "redlatch_raft_append_",
-            "_redlatch_raft_append_bytes",
-            "",
-            "redlatch",
-        ] {
-            assert!(!is_metric_name(bad), "{bad}");
-        }
-    }
 
     #[test]
     fn renders_the_prometheus_text_format() {

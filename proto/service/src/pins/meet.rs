@@ -6,13 +6,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::party::{from_wire, meet, to_wire};
 use redlatch_base::transport::{self, Credentials, Link};
-use redlatch_base::validity::Validity;
 use redlatch_base::{server_type, world};
 use redlatch_proto::v1;
-use redlatch_proto::v1::party_client::PartyClient;
 use redlatch_proto::v1::party_server::{Party, PartyServer};
-use redlatch_types::Digest;
 use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::pins::ReportedPins;
 use redlatch_types::records::{OrganismKind, PinnedParty};
@@ -120,43 +118,6 @@ impl Party for PartyService {
     }
 }
 
-/// What a party says about itself and about its caller.
-#[derive(Clone, Debug)]
-pub struct PartyInfo {
-    /// Its build and policy.
-    pub runs_as: ReportedPins,
-    /// How the caller differs from what the roster pins. Empty if it does not.
-    pub objection: String,
-    /// Its certificate. Older builds do not send it.
-    pub certificate: Option<Validity>,
-    /// The highest feature level of its build. 0 for builds below level 9.
-    pub supported_level: u64,
-    /// What the sentinel says about its ability to work. Empty for the actuator, and for older builds.
-    pub report: v1::PartyReport,
-}
-
-/// Exchanges build and policy with another party.
-///
-/// # Errors
-/// A message if there is no valid answer.
-pub async fn meet(link: &Link, own: Option<&ReportedPins>, within: Duration) -> Result<PartyInfo, String> {
-    let mut client = PartyClient::with_interceptor(link.channel(), link.interceptor());
-    let request = v1::MeetRequest { caller: own.map(to_wire) };
-    let answer = match world::timeout(within, client.meet(request)).await {
-        Ok(Ok(answer)) => answer.into_inner(),
-        Ok(Err(status)) => return Err(transport::status_text(&status)),
-        Err(late) => return Err(late.to_string()),
-    };
-    let theirs = answer.own.as_ref().and_then(from_wire);
-    Ok(PartyInfo {
-        runs_as: theirs.ok_or("it does not say what it runs as")?,
-        objection: answer.objection,
-        certificate: answer.certificate.map(Validity::from),
-        supported_level: answer.supported_level,
-        report: answer.report.unwrap_or_default(),
-    })
-}
-
 /// Checks the other party forever. `condition` is met while both sides match the roster.
 pub async fn monitor_party(link: Link, own: ReportedPins, expected: ExpectedParty, condition: Condition) {
     let name = link.peer().name.clone();
@@ -180,19 +141,9 @@ pub async fn monitor_party(link: Link, own: ReportedPins, expected: ExpectedPart
     }
 }
 
-fn to_wire(runs: &ReportedPins) -> v1::RunsAs {
-    let bytes = |digest: Digest| digest.0.to_vec();
-    v1::RunsAs { build: bytes(runs.build), builds: bytes(runs.builds), policy: bytes(runs.policy) }
-}
-
-fn from_wire(runs: &v1::RunsAs) -> Option<ReportedPins> {
-    let digest = |bytes: &[u8]| bytes.try_into().ok().map(Digest);
-    Some(ReportedPins { build: digest(&runs.build)?, builds: digest(&runs.builds)?, policy: digest(&runs.policy)? })
-}
-
 #[cfg(all(test, not(madsim)))]
 mod tests {
-    use redlatch_types::SigningKey;
+    use redlatch_types::{Digest, SigningKey};
 
     use super::*;
 

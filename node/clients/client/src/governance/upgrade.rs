@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use redlatch_journal::registry::SERVED_LEVEL;
+use redlatch_link::party::meet;
 use redlatch_link::transport::{Link, status_text};
 use redlatch_link::world;
 use redlatch_proto::v1;
 use redlatch_proto::v1::verifier_client::VerifierClient;
-use redlatch_service::pins::meet;
 use redlatch_types::records::{BuildsV1, PinnedParty, RosterNode};
 
 use crate::answer::{PartyBuild, Upgrade};

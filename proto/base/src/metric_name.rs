@@ -1,0 +1,93 @@
+//! Names of metrics, checked at compile time: `redlatch_<subsystem>_<what>_<unit>`, in lower case.
+
+macro_rules! names {
+    ($($(#[$doc:meta])* $name:ident $total:literal;)*) => {$(
+        $(#[$doc])*
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub struct $name(&'static str);
+
+        impl $name {
+            /// Checks a name. A constant with an invalid name does not compile.
+            ///
+            /// # Panics
+            /// If the name is not `redlatch_<subsystem>_<what>_<unit>`.
+            pub const fn new(name: &'static str) -> $name {
+                assert!(is_metric_name(name), "redlatch_<subsystem>_<what>_<unit>");
+                assert!(ends_with(name, "_total") == $total, "counters, and only they, end in _total");
+                $name(name)
+            }
+
+            /// The name as text.
+            pub const fn as_str(self) -> &'static str {
+                self.0
+            }
+        }
+    )*};
+}
+
+names! {
+    /// The name of a counter.
+    CounterName true;
+    /// The name of a gauge.
+    GaugeName false;
+    /// The name of a histogram.
+    HistogramName false;
+}
+
+const fn is_metric_name(name: &str) -> bool {
+    let (bytes, prefix) = (name.as_bytes(), b"redlatch_");
+    let (mut at, mut parts) = (0, 1);
+    while at < bytes.len() {
+        let byte = bytes[at];
+        if at < prefix.len() && byte != prefix[at] {
+            return false;
+        }
+        let edge = at == 0 || at + 1 == bytes.len() || bytes[at - 1] == b'_';
+        match byte {
+            b'a'..=b'z' | b'0'..=b'9' => {}
+            b'_' if !edge => parts += 1,
+            _ => return false,
+        }
+        at += 1;
+    }
+    parts >= 4
+}
+
+const fn ends_with(name: &str, end: &str) -> bool {
+    let (name, end) = (name.as_bytes(), end.as_bytes());
+    if name.len() < end.len() {
+        return false;
+    }
+    let mut at = 0;
+    while at < end.len() {
+        if name[name.len() - end.len() + at] != end[at] {
+            return false;
+        }
+        at += 1;
+    }
+    true
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_follow_the_pattern() {
+        for good in ["redlatch_raft_append_bytes", "redlatch_node_http2_open_streams"] {
+            assert!(is_metric_name(good), "{good}");
+        }
+        for bad in [
+            "redlatch_raft_bytes",
+            "raft_append_time_bytes",
+            "redlatch__append_bytes",
+            "redlatch_Raft_append_bytes",
+            "redlatch_raft_append_",
+            "_redlatch_raft_append_bytes",
+            "",
+            "redlatch",
+        ] {
+            assert!(!is_metric_name(bad), "{bad}");
+        }
+    }
+}
