@@ -3,7 +3,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that unwraps fails with its reason in sight")]
 
-#[path = "../../../proto/types/tests/records/draw.rs"]
+#[path = "../../../proto/types/tests/records/draw/mod.rs"]
 mod draw;
 use super::world::*;
 use draw::{Draw, Gen, Ways};

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 
-use super::draw::{ENUMS, Gen, STRUCTS, Type, WORDS};
+use super::draw::encoded::{ENUMS, STRUCTS, WORDS};
+use super::draw::{Gen, Type};
 use super::source::Sources;
 
 fn types() -> impl Iterator<Item = &'static Type> {
@@ -19,7 +20,7 @@ fn every_encoded_type_can_be_generated() {
     let gone: Vec<_> = drawn.difference(&encoded).collect();
     assert!(
         forgotten.is_empty() && gone.is_empty(),
-        "tests/records/draw.rs: add {forgotten:?}, and remove {gone:?}, which no longer exist"
+        "tests/records/draw/encoded.rs: add {forgotten:?}, and remove {gone:?}, which no longer exist"
     );
     assert_eq!(drawn.len(), types().count(), "a type is listed twice");
 }
