@@ -14,8 +14,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 const SCHEME: &str = "spiffe://";
 
 /// The role of a process in the organism.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize, Serialize, strum::VariantNames)]
 #[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
 pub enum Role {
     /// Replicates the journal.
     Node,
@@ -53,17 +54,7 @@ impl Role {
 
     /// The role as it is spelled in an identity.
     pub const fn as_str(self) -> &'static str {
-        match self {
-            Role::Node => "node",
-            Role::Verifier => "verifier",
-            Role::Sentinel => "sentinel",
-            Role::Actuator => "actuator",
-            Role::Client => "client",
-            Role::Gate => "gate",
-            Role::Operator => "operator",
-            Role::Runner => "runner",
-            Role::Brain => "brain",
-        }
+        <Role as strum::VariantNames>::VARIANTS[self as usize]
     }
 
     /// The role of a subject of this kind. Persons and agents share one.

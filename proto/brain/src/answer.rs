@@ -107,8 +107,9 @@ pub struct Hit {
 }
 
 /// What a hit is to the question.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, strum::IntoStaticStr)]
 #[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
 pub enum HitKind {
     /// A whole file.
     File,
@@ -133,17 +134,7 @@ pub enum HitKind {
 impl HitKind {
     /// The word in JSON.
     pub fn word(self) -> &'static str {
-        match self {
-            HitKind::File => "file",
-            HitKind::Symbol => "symbol",
-            HitKind::Section => "section",
-            HitKind::Target => "target",
-            HitKind::Dependant => "dependant",
-            HitKind::Dependency => "dependency",
-            HitKind::Test => "test",
-            HitKind::Document => "document",
-            HitKind::CoChange => "co_change",
-        }
+        self.into()
     }
 }
 

@@ -69,8 +69,9 @@ pub struct Apply {
 /// The kind of a record.
 // The variants have no comments, so that the schema is a plain list of words.
 #[allow(missing_docs)]
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, strum::IntoStaticStr)]
 #[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
 pub enum Kind {
     #[default]
     Note,
@@ -100,17 +101,7 @@ impl Kind {
 
     /// The word in JSON.
     pub fn word(self) -> &'static str {
-        match self {
-            Kind::Note => "note",
-            Kind::Promotion => "promotion",
-            Kind::Rejection => "rejection",
-            Kind::Report => "report",
-            Kind::Reply => "reply",
-            Kind::Trail => "trail",
-            Kind::Perspective => "perspective",
-            Kind::Lock => "lock",
-            Kind::Soul => "soul",
-        }
+        self.into()
     }
 }
 
@@ -168,8 +159,9 @@ pub struct Record {
 }
 
 /// What has become of a record.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, strum::IntoStaticStr)]
 #[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
 pub enum State {
     /// It holds, and its anchors are unchanged.
     #[default]
@@ -191,15 +183,7 @@ pub enum State {
 impl State {
     /// The word in JSON.
     pub fn word(self) -> &'static str {
-        match self {
-            State::Fresh => "fresh",
-            State::Stale => "stale",
-            State::Unchecked => "unchecked",
-            State::Superseded => "superseded",
-            State::Open => "open",
-            State::Settled => "settled",
-            State::Expired => "expired",
-        }
+        self.into()
     }
 }
 

@@ -125,7 +125,8 @@ pub struct StateRootV1 {
 }
 
 /// One leaf of the journal. The names are in the past tense, because the event has happened.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 pub enum Event {
     /// The organism started.
     #[n(1)]
@@ -402,61 +403,7 @@ pub(crate) enum GovernanceChange<'a> {
 impl Event {
     /// A short, stable name for lists and logs.
     pub fn word(&self) -> &'static str {
-        match self {
-            Event::Bootstrapped(..) => "bootstrapped",
-            Event::Ticked(..) => "ticked",
-            Event::QuorumKeyActivated(..) => "quorum_key_activated",
-            Event::Frozen(..) => "frozen",
-            Event::Authorized(..) => "authorized",
-            Event::Prepared(..) => "prepared",
-            Event::Committed(..) => "committed",
-            Event::Aborted(..) => "aborted",
-            Event::Withdrawn(..) => "withdrawn",
-            Event::EffectClaimed(..) => "effect_claimed",
-            Event::EffectReported(..) => "effect_reported",
-            Event::EffectWithheld(..) => "effect_withheld",
-            Event::RedLatched(..) => "red_latched",
-            Event::RedChained(..) => "red_chained",
-            Event::GrantRevoked(..) => "grant_revoked",
-            Event::GrantDemoted(..) => "grant_demoted",
-            Event::SafetyIntentStored(..) => "safety_intent_stored",
-            Event::SafetyPrepared(..) => "safety_prepared",
-            Event::LatchCommitting(..) => "latch_committing",
-            Event::SafetyCommitted(..) => "safety_committed",
-            Event::EpochPublished(..) => "epoch_published",
-            Event::SafetyTerminal(..) => "safety_terminal",
-            Event::OutboxAcknowledged(..) => "outbox_acknowledged",
-            Event::Refused(..) => "refused",
-            Event::StateRoot(..) => "state_root",
-            Event::ChallengeIssued(..) => "challenge_issued",
-            Event::Activated(..) => "activated",
-            Event::ConstitutionAmended(..) => "constitution_amended",
-            Event::GrantGiven(..) => "grant_given",
-            Event::SubjectChanged(..) => "subject_changed",
-            Event::HumanKeyChanged(..) => "human_key_changed",
-            Event::RosterChanged(..) => "roster_changed",
-            Event::QuorumKeyVoided(..) => "quorum_key_voided",
-            Event::GroundsReset(..) => "grounds_reset",
-            Event::RootActed(..) => "root_acted",
-            Event::FeatureLevelRaised(..) => "feature_level_raised",
-            Event::EffectResolved(..) => "effect_resolved",
-            Event::NodeRejoined(..) => "node_rejoined",
-            Event::StopPathProven(..) => "stop_path_proven",
-            Event::RollbackOrdered(..) => "rollback_ordered",
-            Event::BootCounted(..) => "boot_counted",
-            Event::ApprovalRecorded(..) => "approval_recorded",
-            Event::DeclineRecorded(..) => "decline_recorded",
-            Event::Declined(..) => "declined",
-            Event::Mission(..) => "mission",
-            Event::MissionsRecorded(..) => "missions_recorded",
-            Event::Voided(..) => "voided",
-            Event::RepositoryAdded(..) => "repository_added",
-            Event::CheckRequested(..) => "check_requested",
-            Event::CheckReported(..) => "check_reported",
-            Event::GateReported(..) => "gate_reported",
-            Event::HeadAdopted(..) => "head_adopted",
-            Event::Evidence(..) => "evidence",
-        }
+        self.into()
     }
 
     /// Whether the nodes sign a head after the entry that contains this event.

@@ -12,7 +12,8 @@ pub const OUTCOME: &str = "redlatch-outcome";
 pub const LEADER: &str = "redlatch-leader";
 
 /// Why the journal has not answered.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::VariantNames, strum::VariantArray)]
+#[strum(serialize_all = "snake_case")]
 pub enum NoAnswer {
     /// This node is not the leader. Nothing happened.
     NotLeader,
@@ -34,29 +35,12 @@ pub enum NoAnswer {
 
 impl NoAnswer {
     /// Every kind.
-    pub const ALL: [NoAnswer; 8] = [
-        NoAnswer::NotLeader,
-        NoAnswer::Unavailable,
-        NoAnswer::Limit,
-        NoAnswer::Indeterminate,
-        NoAnswer::Denied,
-        NoAnswer::Invalid,
-        NoAnswer::NotYet,
-        NoAnswer::Absent,
-    ];
+    pub const ALL: [NoAnswer; 8] =
+        *<NoAnswer as strum::VariantArray>::VARIANTS.as_array().expect("one for each variant");
 
     /// The stable word in the metadata.
     pub const fn word(self) -> &'static str {
-        match self {
-            NoAnswer::NotLeader => "not_leader",
-            NoAnswer::Unavailable => "unavailable",
-            NoAnswer::Limit => "limit",
-            NoAnswer::Indeterminate => "indeterminate",
-            NoAnswer::Denied => "denied",
-            NoAnswer::Invalid => "invalid",
-            NoAnswer::NotYet => "not_yet",
-            NoAnswer::Absent => "absent",
-        }
+        <NoAnswer as strum::VariantNames>::VARIANTS[self as usize]
     }
 
     /// The gRPC code, for callers that know only gRPC.

@@ -189,7 +189,8 @@ pub struct MeasuredV1 {
 }
 
 /// A client's command about evidence. No act permits anything by itself.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 pub enum EvidenceActV1 {
     /// Ask the runners to measure, up to the leaf of this command.
     #[n(1)]
@@ -369,15 +370,7 @@ impl CaseCountsV1 {
 impl EvidenceActV1 {
     /// A short, stable name for lists and logs.
     pub fn word(&self) -> &'static str {
-        match self {
-            EvidenceActV1::Request(_) => "request",
-            EvidenceActV1::Measure(_) => "measure",
-            EvidenceActV1::MarkWrong(..) => "mark_wrong",
-            EvidenceActV1::Seal(..) => "seal",
-            EvidenceActV1::Reveal(..) => "reveal",
-            EvidenceActV1::Gate(..) => "gate",
-            EvidenceActV1::Review(..) => "review",
-        }
+        self.into()
     }
 }
 

@@ -159,7 +159,8 @@ pub enum MissionBasis {
 }
 
 /// What changed in a mission. Digests of *heads* cover the refs on which the mission lands.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 pub enum MissionChange {
     /// The mission is proposed.
     #[n(1)]
@@ -239,29 +240,8 @@ impl MissionChange {
     /// A short, stable name for lists and logs.
     pub fn word(&self) -> &'static str {
         match self {
-            MissionChange::Drafted(..) => "drafted",
-            MissionChange::Readied(..) => "readied",
-            MissionChange::Confirmed(..) => "confirmed",
-            MissionChange::Opened => "opened",
-            MissionChange::Claimed(..) => "claimed",
-            MissionChange::Proven(..) => "proven",
-            MissionChange::Landed(..) => "landed",
-            MissionChange::Advanced(..) => "advanced",
-            MissionChange::BranchOpened(..) => "branch_opened",
-            MissionChange::BranchJoined(..) => "branch_joined",
-            MissionChange::BranchEntered(..) => "branch_entered",
-            MissionChange::BranchParked(..) => "branch_parked",
-            MissionChange::BranchUnblocked(..) => "branch_unblocked",
-            MissionChange::ProofVoided(..) => "proof_voided",
-            MissionChange::Spent(..) => "spent",
-            MissionChange::Assigned(..) => "assigned",
-            MissionChange::Closed(..) => "closed",
-            MissionChange::Declined(..) => "declined",
-            MissionChange::Failed(..) => "failed",
-            MissionChange::Repeated(..) => "repeated",
             MissionChange::Run(_, change) => change.word(),
-            MissionChange::Noted => "noted",
-            MissionChange::Distrusted(..) => "distrusted",
+            other => other.into(),
         }
     }
 

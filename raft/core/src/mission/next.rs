@@ -7,7 +7,8 @@ use super::{Mission, Missions, Position};
 use crate::authority::Authority;
 
 /// The next act in a mission.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 pub enum NextAct {
     /// The agent stores a readiness record, because there is none that still holds.
     Ready,
@@ -41,21 +42,7 @@ pub enum NextAct {
 impl NextAct {
     /// The stable word for tools.
     pub fn word(self) -> &'static str {
-        match self {
-            NextAct::Ready => "ready",
-            NextAct::Confirm => "confirm",
-            NextAct::Wait => "wait",
-            NextAct::Land => "land",
-            NextAct::Claim => "claim",
-            NextAct::Verify => "verify",
-            NextAct::Judge => "judge",
-            NextAct::Advance => "advance",
-            NextAct::Resolve => "resolve",
-            NextAct::Complete => "complete",
-            NextAct::Panel => "panel",
-            NextAct::Run => "run",
-            NextAct::Clean => "clean",
-        }
+        self.into()
     }
 }
 

@@ -16,7 +16,8 @@ use crate::authenticator;
 use crate::intent::watch::{AFTER_DECLINE, declined_by, refusal_of};
 
 /// The outcome of an intent so far, derived from the last leaf about it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 pub(super) enum IntentOutcome {
     /// Frozen, and no node reports a refusal.
     Undecided,
@@ -99,24 +100,11 @@ impl IntentOutcome {
     /// The stable word for programs, as listed in docs/reference/output.md.
     pub(super) fn word(&self) -> &'static str {
         match self {
-            IntentOutcome::Undecided => "undecided",
-            IntentOutcome::Refused(_) => "refused",
-            IntentOutcome::Withdrawn(_) => "withdrawn",
-            IntentOutcome::Declined(_) => "declined",
-            IntentOutcome::Voided => "voided",
-            IntentOutcome::Expired => "expired",
-            IntentOutcome::Authorized => "authorized",
-            IntentOutcome::Prepared => "prepared",
-            IntentOutcome::Aborted(_) => "aborted",
-            IntentOutcome::Committed(_) => "committed",
-            IntentOutcome::Lapsed => "lapsed",
-            IntentOutcome::Claimed => "claimed",
-            IntentOutcome::Withheld => "withheld",
             IntentOutcome::Ended(outcome, _) => outcome.word(),
             IntentOutcome::Undoing(None) => "being_undone",
             IntentOutcome::Undoing(Some(OutcomeKind::Done)) => "undone",
             IntentOutcome::Undoing(Some(_)) => "not_undone",
-            IntentOutcome::InForce => "in_force",
+            other => other.into(),
         }
     }
 

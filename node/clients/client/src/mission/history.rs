@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use redlatch_types::records::{MissionBasis, MissionChange, MissionEventV1, OpenBranchV1};
 
 /// How far a branch is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 pub(super) enum BranchState {
     /// Open, and the work waits for it.
     Blocking,
@@ -21,12 +22,7 @@ pub(super) enum BranchState {
 impl BranchState {
     /// The stable word for tables and tools.
     pub(super) fn word(self) -> &'static str {
-        match self {
-            BranchState::Blocking => "blocking",
-            BranchState::Open => "open",
-            BranchState::Proven => "proven",
-            BranchState::Parked => "parked",
-        }
+        self.into()
     }
 }
 
