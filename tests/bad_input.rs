@@ -24,7 +24,7 @@ fn tool(arguments: &[&str]) -> Answer {
 
 /// Runs n1 with additional settings that must keep it from starting.
 fn node(cluster: &Cluster, settings: &[(&str, &Path)]) -> Answer {
-    let mut node = cluster.node_command("n1");
+    let mut node = cluster.command_of("n1");
     for (key, value) in settings {
         node.arg("--set").arg(format!("{key}={}", value.display()));
     }
@@ -45,7 +45,7 @@ fn suggests_the_nearest_key_for_an_unknown_key() {
     let cluster = Cluster::create("unknown-key");
     let nearest = ["unknown key `listen.client`", "`listen.clients`"];
     node(&cluster, &[("listen.client", Path::new("127.0.0.1:1"))]).assert_exit(USAGE, &nearest);
-    let mut environment = cluster.node_command("n1");
+    let mut environment = cluster.command_of("n1");
     environment.env("REDLATCH_LISTEN__CLIENT", "127.0.0.1:1");
     Answer::of(&mut environment).assert_exit(USAGE, &nearest);
     let file = cluster.node_folder("n1").join("node.toml");
@@ -54,7 +54,7 @@ fn suggests_the_nearest_key_for_an_unknown_key() {
     assert_ne!(wrong, text);
     std::fs::write(&file, wrong).expect("the folder of this test is writable");
     node(&cluster, &[]).assert_exit(USAGE, &nearest);
-    assert!(!cluster.node_folder("n1").join("data").exists(), "n1 must not create its data folder");
+    assert!(!cluster.disk("n1").exists(), "n1 must not create its data folder");
 }
 
 #[test]
@@ -78,7 +78,7 @@ fn a_missing_or_wrong_certificate_is_named() {
         .assert_exit(REFUSED, &["was not issued by the configured authority"]);
     let log_key = place(&other, "nodes/n1", "log.key");
     node(&cluster, &[("keys.log", &log_key)]).assert_exit(REFUSED, &["not the one in the roster"]);
-    assert!(!cluster.node_folder("n1").join("data").exists(), "n1 must not create its data folder");
+    assert!(!cluster.disk("n1").exists(), "n1 must not create its data folder");
 }
 
 /// Runs every command that calls nodes, with this configuration and additional settings, and checks
@@ -211,12 +211,12 @@ fn another_organisms_certificate_genesis_or_nodes_are_refused() {
     assert!(answer.out.is_empty(), "{answer:#?}");
     cluster.assert_nodes_work();
     // Start a node with another genesis on existing data.
-    assert_eq!(cluster.stop("n1"), Some(0));
-    let mut second = other.node_command("n1");
-    let data = cluster.node_folder("n1").join("data");
+    cluster.stop("n1");
+    let mut second = other.command_of("n1");
+    let data = cluster.disk("n1");
     second.arg("--set").arg(format!("data={}", data.display()));
     Answer::of(&mut second).assert_exit(REFUSED, &["a second genesis", "is never accepted"]);
-    cluster.start_node("n1");
+    cluster.start_again("n1");
     cluster.assert_nodes_work();
 }
 
@@ -474,7 +474,7 @@ fn config_check_reports_the_same_error_as_the_start() {
 fn config_check_refuses_two_peers_at_one_address() {
     let cluster = Cluster::create("one-address");
     let setting = format!("peers.n3={}", cluster.address("n2", "peers"));
-    let mut node = cluster.node_command("n1");
+    let mut node = cluster.command_of("n1");
     Answer::of(node.args(["--set", &setting, "config", "check"]))
         .assert_exit(USAGE, &["`peers.n2` and `peers.n3` are both"]);
 }

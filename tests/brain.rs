@@ -48,10 +48,7 @@ impl Served {
         brain.arg(format!("--set=listen.diagnostics={}", self.addresses[1]));
         brain.env("LD_PRELOAD", preload("full_disk", &self.folder)).env("FULL_DISK", self.folder.join("full"));
         let mut process = Process::start(&mut brain, &self.organism.organism_folder().join("logs/brain.log"));
-        eventually("the brain is ready", STEP_TIMEOUT, || {
-            assert_eq!(process.ended(), None, "{}", process.output());
-            page(self.addresses[1], "/readyz").filter(|it| it.0 == 200)
-        });
+        process.wait_ready("the brain", self.addresses[1]);
         process
     }
 

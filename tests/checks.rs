@@ -165,9 +165,9 @@ impl Runner {
             runner.args(["--set", &setting]);
         }
         let log = organism.organism_folder().join(format!("logs/{data}.log"));
-        let runner = Runner { process: Process::start(&mut runner, &log), port };
-        eventually("the runner is ready", STEP_TIMEOUT, || (runner.page("/readyz")?.0 == 200).then_some(()));
-        runner
+        let mut process = Process::start(&mut runner, &log);
+        process.wait_ready("the runner", ([127, 0, 0, 1], port).into());
+        Runner { process, port }
     }
 
     fn page(&self, path: &str) -> Option<(u16, String)> {

@@ -27,7 +27,7 @@ fn a_node_that_hangs_slows_no_client() {
     let leader = cluster.leader();
     let follower = Cluster::names().into_iter().find(|it| *it != leader);
     let hung = follower.expect("three nodes");
-    cluster.pause(hung);
+    cluster.suspend(hung);
     let started = Instant::now();
     for _ in 0..CALLS {
         nodes.prefer_node(hung);
@@ -104,7 +104,7 @@ fn journal_tail_ends_if_its_reader_is_gone() {
     assert!(line.contains("bootstrapped"), "{line}");
     // Pause all nodes. Without new output, the tool must notice by itself that its reader is gone.
     for node in Cluster::names() {
-        cluster.pause(node);
+        cluster.suspend(node);
     }
     drop(reader);
     let ended = eventually("the tool ends", STEP_TIMEOUT, || child.try_wait().expect("it is a child process"));

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use redlatch_tests::caller::{Caller, Signer, random};
 use redlatch_tests::cluster::{Cluster, STEP_TIMEOUT};
 use redlatch_tests::journal::{agreed_journal, load, submit};
+use redlatch_tests::launcher::files_below;
 use redlatch_tests::{eventually, process};
 use redlatch_types::EventId;
 use redlatch_types::event::Reply;
@@ -20,20 +20,6 @@ const ROUNDS: usize = 3;
 const CLIENTS: usize = 6;
 /// Acknowledged commands before each kill.
 const ACKNOWLEDGED: usize = 60;
-
-fn files_below(folder: &Path) -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(folder).expect("readable");
-    let mut all = Vec::new();
-    for entry in entries {
-        let path = entry.expect("readable").path();
-        if path.is_dir() {
-            all.extend(files_below(&path));
-        } else {
-            all.push(path);
-        }
-    }
-    all
-}
 
 #[test]
 fn keys_and_state_of_each_process_are_separate_and_private() {
@@ -54,7 +40,7 @@ fn keys_and_state_of_each_process_are_separate_and_private() {
     // other party.
     assert!(count >= 2 + 3 * 4 + 4 * 3 + 5 * 2, "{count} keys");
     for node in Cluster::names() {
-        let data = cluster.node_folder(node).join("data");
+        let data = cluster.disk(node);
         let mode = data.metadata().expect("made by the node").permissions().mode();
         assert_eq!(mode & 0o077, 0, "{} is private", data.display());
         assert!(files_below(&data).len() > 3, "{node} keeps its state there");
@@ -112,7 +98,7 @@ fn a_killed_leader_is_replaced_and_nothing_acknowledged_is_lost() {
     assert_eq!(shown["leaves"][0]["position"], position.to_string());
     let next = cluster.leader();
     assert_ne!(next, leader);
-    cluster.start_node(&leader);
+    cluster.start_again(&leader);
     let caller = Caller::of(&cluster, "clients/operator");
     assert_eq!(agreed_journal(&cluster, &caller).state.authority.intents.len(), 2);
 }
@@ -123,12 +109,11 @@ fn a_leader_that_is_asked_to_stop_hands_over_first() {
     // A leader stops without a handover if no follower answers in time.
     eventually("a leader hands over", STEP_TIMEOUT, || {
         let leader = cluster.leader();
-        let process = cluster.process(&leader);
-        process.signal(rustix::process::Signal::TERM);
-        assert_eq!(process.wait("the leader stops").code(), Some(0));
-        let has_handed_over = process.output().contains("this leader stops: handing over");
-        cluster.start_node(&leader);
-        has_handed_over.then_some(())
+        cluster.process(&leader).signal(rustix::process::Signal::TERM);
+        let (code, output) = cluster.wait_for_exit(&leader);
+        assert_eq!(code, Some(0));
+        cluster.start_again(&leader);
+        output.contains("this leader stops: handing over").then_some(())
     });
     cluster.freeze("refs/heads/next");
 }
@@ -144,7 +129,7 @@ fn a_resumed_leader_does_not_answer_from_stale_state() {
     let paused = caller.only_node(&leader);
     let first = caller.run(paused.fetch_any_status(random(), STEP_TIMEOUT)).expect("the node must answer");
     assert_eq!(first.record().scope, ScopeState::Free);
-    cluster.pause(&leader);
+    cluster.suspend(&leader);
     let event = EventId(random());
     let command = signer.freeze(first.record().state_time, event);
     let waiting: Vec<_> = (0..8)
@@ -209,7 +194,7 @@ fn a_clean_stop_drains_with_exit_code_0_and_loses_nothing() {
     for node in Cluster::names() {
         let address = cluster.address(node, "diagnostics");
         assert_eq!(process::page(address, "/livez").map(|it| it.0), Some(200));
-        assert_eq!(cluster.stop(node), Some(0), "{node}");
+        cluster.stop(node);
         assert!(process::page(address, "/livez").is_none(), "{node} must not listen any more");
     }
     cluster.start_all();

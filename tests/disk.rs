@@ -26,15 +26,6 @@ const COMMANDS_PER_CLIENT: usize = 300;
 /// The journal takes its first snapshot after this number of leaves. Only older leaves are moved.
 const SNAPSHOT_LEAVES: u64 = 4_096;
 
-/// Starts a node that does not run, with these settings.
-fn spawn_with(cluster: &mut Cluster, node: &str, settings: &[String]) {
-    let mut command = cluster.node_command(node);
-    for setting in settings {
-        command.arg("--set").arg(setting);
-    }
-    cluster.spawn(node, &mut command);
-}
-
 /// Submits a command to one node.
 fn submit_to(caller: &Caller, node: &str, command: &[u8]) -> Result<Reply, Status> {
     let mut client = caller.authority(node);
@@ -52,13 +43,13 @@ fn a_node_without_space_stops_cleanly_and_comes_back_with_everything() {
     let mut cluster = Cluster::start("no-space");
     let library = preload("full_disk", cluster.folder().path());
     let flag = cluster.folder().path().join("full");
-    let data = cluster.node_folder("n3").join("data");
+    let data = cluster.disk("n3");
     let spawn = |cluster: &mut Cluster| {
-        let mut command = cluster.node_command("n3");
+        let mut command = cluster.command_of("n3");
         command.env("LD_PRELOAD", &library).env("FULL_DISK", &flag);
         cluster.spawn("n3", &mut command);
     };
-    assert_eq!(cluster.stop("n3"), Some(0));
+    cluster.stop("n3");
     spawn(&mut cluster);
     cluster.wait_ready("n3");
     cluster.freeze("refs/heads/one");
@@ -66,18 +57,16 @@ fn a_node_without_space_stops_cleanly_and_comes_back_with_everything() {
     cluster.freeze("refs/heads/two");
     // The second start finds the disk as full as before.
     for start in ["first", "second"] {
-        let ended = cluster.process("n3").wait("a node without space stops");
-        let output = cluster.process("n3").output();
-        assert_eq!(ended.code(), Some(1), "{start}: {output}");
+        let (code, output) = cluster.wait_for_exit("n3");
+        assert_eq!(code, Some(1), "{start}: {output}");
         assert!(output.contains("is full"), "{start}: {output}");
         assert!(!data.join("ballast").exists(), "{start}");
-        cluster.kill("n3");
         if start == "first" {
             spawn(&mut cluster);
         }
     }
     std::fs::remove_file(&flag).expect("just written");
-    cluster.start_node("n3");
+    cluster.start_again("n3");
     assert!(data.join("ballast").exists(), "reserved for the next time");
     let caller = Caller::of(&cluster, "clients/operator");
     let journal = agreed_journal(&cluster, &caller);
@@ -89,11 +78,11 @@ fn near_its_limit_a_node_warns_and_at_its_limit_it_takes_only_stops() {
     let mut cluster = Cluster::start("disk-limit");
     cluster.freeze("refs/heads/before");
     for node in Cluster::names() {
-        assert_eq!(cluster.stop(node), Some(0));
+        cluster.stop(node);
     }
     for node in Cluster::names() {
         // The ballast alone takes more.
-        spawn_with(&mut cluster, node, &["disk.max_mb=1".to_owned()]);
+        cluster.spawn_with(node, &["disk.max_mb=1"]);
     }
     let agent = Caller::of(&cluster, "clients/agent");
     let status = agent.run(agent.nodes().fetch_any_status(random(), STEP_TIMEOUT));
@@ -124,12 +113,11 @@ fn near_its_limit_a_node_warns_and_at_its_limit_it_takes_only_stops() {
         replies.any(is_latched).then_some(())
     });
     for node in Cluster::names() {
-        assert_eq!(cluster.stop(node), Some(0));
+        cluster.stop(node);
     }
     for node in Cluster::names() {
         // The ballast alone takes more than 1% of this limit.
-        let limits = ["disk.max_mb=1000", "disk.alarm_percent=1"];
-        spawn_with(&mut cluster, node, &limits.map(str::to_owned));
+        cluster.spawn_with(node, &["disk.max_mb=1000", "disk.alarm_percent=1"]);
     }
     cluster.start_all();
     cluster.freeze("refs/heads/after");
@@ -169,12 +157,12 @@ fn has_receipt(cluster: &Cluster, caller: &Caller, node: &str, position: u64) ->
 fn old_leaves_move_to_files_and_stay_provable() {
     let mut cluster = Cluster::create("archive");
     let archives = cluster.folder().path().join("archives");
-    let settings = |node: &str| {
+    let spawn = |cluster: &mut Cluster, node: &str| {
         let folder = archives.join(node).display().to_string();
-        [format!("archive.folder={folder}"), "archive.keep_leaves=0".to_owned()]
+        cluster.spawn_with(node, &[&format!("archive.folder={folder}"), "archive.keep_leaves=0"]);
     };
     for node in Cluster::names() {
-        spawn_with(&mut cluster, node, &settings(node));
+        spawn(&mut cluster, node);
     }
     cluster.start_all();
     let caller = Caller::of(&cluster, "clients/agent");
@@ -202,9 +190,9 @@ fn old_leaves_move_to_files_and_stay_provable() {
 
     // A node works without its folder, and finds it again by itself.
     let (mounted, away) = (archives.join("n1"), archives.join("away"));
-    assert_eq!(cluster.stop("n1"), Some(0));
+    cluster.stop("n1");
     std::fs::rename(&mounted, &away).expect("both lie in the folder of this test");
-    spawn_with(&mut cluster, "n1", &settings("n1"));
+    spawn(&mut cluster, "n1");
     cluster.wait_ready("n1");
     eventually("n1 misses its folder", STEP_TIMEOUT, || {
         let note = disk_note(&caller, "n1")?;

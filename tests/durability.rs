@@ -51,7 +51,7 @@ fn every_acknowledgement_follows_a_sync_on_a_majority() {
     let library = preload("count_sync", cluster.folder().path());
     let syncs = Syncs(cluster.folder().path().join("syncs"));
     for node in Cluster::names() {
-        let mut command = cluster.node_command(node);
+        let mut command = cluster.command_of(node);
         command.env("LD_PRELOAD", &library).env("COUNT_SYNC_LOG", &syncs.0);
         cluster.spawn(node, &mut command);
     }
@@ -103,28 +103,25 @@ fn rename(from: &Path, to: &Path) {
 /// Starts n3 with its current disk, and checks that it refuses to run.
 #[track_caller]
 fn assert_n3_refuses_to_start(cluster: &mut Cluster) {
-    let mut command = cluster.node_command("n3");
-    cluster.spawn("n3", &mut command);
+    cluster.spawn_with("n3", &[]);
     let earlier_output = cluster.process("n3").output().len();
-    let ended = cluster.process("n3").wait("a node with a rolled-back disk stops");
-    let text = cluster.process("n3").output();
-    assert_eq!(ended.code(), Some(3), "{text}");
+    let (code, text) = cluster.wait_for_exit("n3");
+    assert_eq!(code, Some(3), "{text}");
     let new_text = &text[earlier_output.min(text.len())..];
     let new_text = if new_text.is_empty() { &text } else { new_text };
     assert!(new_text.contains("rolled_back"), "{text}");
     assert!(new_text.contains("hint: start it once with `--set rejoin=true`"), "{text}");
-    cluster.kill("n3");
 }
 
 #[test]
 fn a_node_whose_disk_went_back_in_time_refuses_and_the_others_go_on() {
     let mut cluster = Cluster::start("rolled-back");
-    let data = cluster.node_folder("n3").join("data");
+    let data = cluster.disk("n3");
     let (old, newest) = (data.with_extension("old"), data.with_extension("newest"));
     cluster.freeze("refs/heads/one");
-    assert_eq!(cluster.stop("n3"), Some(0));
+    cluster.stop("n3");
     copy_folder(&data, &old);
-    cluster.start_node("n3");
+    cluster.start_again("n3");
     cluster.freeze("refs/heads/two");
     let caller = Caller::of(&cluster, "clients/operator");
     wait_until_settled(&caller);
@@ -138,14 +135,14 @@ fn a_node_whose_disk_went_back_in_time_refuses_and_the_others_go_on() {
     // With its latest disk, the node starts.
     rename(&data, &data.with_extension("refused"));
     rename(&newest, &data);
-    cluster.start_node("n3");
+    cluster.start_again("n3");
     assert_eq!(agreed_journal(&cluster, &caller).state.authority.intents.len(), 3);
 }
 
 #[test]
 fn a_wiped_node_does_not_come_back_under_its_old_id() {
     let mut cluster = Cluster::start("wiped");
-    let data = cluster.node_folder("n3").join("data");
+    let data = cluster.disk("n3");
     cluster.freeze("refs/heads/one");
     let caller = Caller::of(&cluster, "clients/operator");
     wait_until_settled(&caller);
@@ -156,7 +153,7 @@ fn a_wiped_node_does_not_come_back_under_its_old_id() {
     cluster.freeze("refs/heads/two");
     rename(&data, &data.with_extension("refused"));
     rename(&kept, &data);
-    cluster.start_node("n3");
+    cluster.start_again("n3");
     assert_eq!(agreed_journal(&cluster, &caller).state.authority.intents.len(), 2);
 }
 

@@ -13,7 +13,8 @@
 //! - [`stores`]: replays the journals that a test leaves in its folder.
 //! - [`eventually`]: waits for a condition, never for a fixed time.
 //! - [`home`]: reads the folder that `init --dev` created.
-//! - [`process`], [`cluster`]: nodes as separate processes that a test can kill.
+//! - [`process`], [`launcher`]: start, await and stop one process, and those of an organism.
+//! - [`cluster`]: only the three nodes.
 //! - [`organism`], [`author`]: all nine processes with a gated repository, and authors who land on
 //!   it.
 //! - [`steps`]: failpoints, where a process of `redlatch-failpoints` stops.
@@ -52,6 +53,8 @@ pub mod hosts;
 pub mod identity;
 #[path = "shared/journal.rs"]
 pub mod journal;
+#[path = "shared/launcher.rs"]
+pub mod launcher;
 #[path = "shared/organism.rs"]
 pub mod organism;
 #[path = "shared/process.rs"]

@@ -131,7 +131,7 @@ fn a_leader_that_slept_through_a_red_never_says_free() {
     let asleep = sentinel.only_node(&leader);
     let first = sentinel.run(asleep.fetch_any_status(random(), STEP_TIMEOUT)).expect("the node must answer");
     assert_eq!(first.record().scope, ScopeState::Free);
-    cluster.pause(&leader);
+    cluster.suspend(&leader);
     let questions: Vec<_> = (0..8)
         .map(|_| {
             let (nodes, leader) = (asleep.clone(), leader.clone());

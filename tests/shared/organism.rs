@@ -8,64 +8,28 @@
 //! An *organism* is one deployment of redlatch. Its folder has the configuration, the keys and the
 //! data of all processes. The tests name a process as in `PROCESSES`.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::ops::{Deref, DerefMut};
 use std::path::PathBuf;
 
-use redlatch_link::exit::ExitCode;
-use redlatch_types::records::GenesisV1;
-use rustix::process::Signal;
-
 use crate::author::{Author, git};
-use crate::cluster::{STEP_TIMEOUT, files_below, move_ports};
 use crate::home::{self, Home};
-use crate::process::{Answer, Process, command, page};
-use crate::steps::Failpoints;
+use crate::launcher::Launcher;
+use crate::process::{Answer, Process, STEP_TIMEOUT, command, metrics};
 use crate::{StateFolder, binary, eventually};
+
+pub use crate::launcher::Loss;
 
 /// Timeout of a landing, in seconds. Longer than any decision takes.
 pub const LAND_TIMEOUT_S: u32 = 60;
 
-/// Name, kind and folder of every process. The binary is `redlatch-KIND`.
-const PROCESSES: [(&str, &str, &str); 9] = [
-    ("n1", "node", "nodes/n1"),
-    ("n2", "node", "nodes/n2"),
-    ("n3", "node", "nodes/n3"),
-    ("v1", "verifier", "verifiers/v1"),
-    ("v2", "verifier", "verifiers/v2"),
-    ("v3", "verifier", "verifiers/v3"),
-    ("v4", "verifier", "verifiers/v4"),
-    ("actuator", "actuator", "actuator"),
-    ("sentinel", "sentinel", "sentinel"),
-];
+const PROCESSES: [&str; 9] = ["n1", "n2", "n3", "v1", "v2", "v3", "v4", "actuator", "sentinel"];
 
-/// The node that `redlatch node new` creates. Only some tests start it.
-const JOINING: (&str, &str, &str) = ("n4", "node", "nodes/n4");
-
-/// Placeholders in an organism that an earlier release left: the folder of the test, and the tool.
-const EARLIER_FOLDER: &str = "@FOLDER@";
-const EARLIER_TOOL: &str = "@REDLATCH@";
-
-/// How a test takes a process down.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Loss {
-    /// Killed by SIGKILL.
-    Killed,
-    /// Suspended by SIGSTOP, as if it hung.
-    Hung,
-}
-
-/// An organism, with the processes that currently run.
+/// An organism with all nine processes. Its [`Launcher`] starts and stops them.
 pub struct Organism {
-    running: BTreeMap<&'static str, Process>,
-    /// Environment variables with which a process is started.
-    variables: BTreeMap<&'static str, BTreeMap<String, String>>,
+    launcher: Launcher,
     /// The author of the branch `main`.
     main: Author,
-    /// Whether the processes can wait at failpoints, and the verifiers approve everything.
-    has_failpoints: bool,
-    /// Must be dropped last.
-    folder: StateFolder,
 }
 
 /// The running process `redlatch gate watch`. Dropping this value kills it.
@@ -77,22 +41,32 @@ pub struct Watch {
 impl Watch {
     /// Returns the service's metrics page.
     pub fn metrics(&self) -> String {
-        let (code, body) = page(self.address, "/metrics").expect("the process must be running");
-        assert_eq!(code, 200, "{body}");
-        body
+        metrics(self.address)
     }
 
     /// Stops the service and waits until it has exited.
     pub fn stop(mut self) {
-        self.process.signal(Signal::TERM);
-        let status = self.process.wait("the gate's service stops");
-        assert_eq!(status.code(), Some(0), "{}", self.process.output());
+        self.process.stop("the gate's service");
+    }
+}
+
+impl Deref for Organism {
+    type Target = Launcher;
+
+    fn deref(&self) -> &Launcher {
+        &self.launcher
+    }
+}
+
+impl DerefMut for Organism {
+    fn deref_mut(&mut self) -> &mut Launcher {
+        &mut self.launcher
     }
 }
 
 impl Home for Organism {
     fn organism_folder(&self) -> PathBuf {
-        self.folder.path().join("organism")
+        self.launcher.organism_folder()
     }
 }
 
@@ -107,73 +81,27 @@ impl Organism {
     }
 
     /// Starts an organism without a repository. Its verifiers approve at once, and every process
-    /// can wait at a failpoint: see [`Organism::failpoints`].
+    /// can wait at a failpoint: see [`Launcher::failpoints`].
     pub fn start_with_failpoints(what: &str) -> Organism {
         let has_failpoints = true;
         Organism::create(what, has_failpoints)
     }
 
     fn create(what: &str, has_failpoints: bool) -> Organism {
-        let folder = StateFolder::new(what);
-        let mut organism = Organism {
-            running: BTreeMap::new(),
-            variables: BTreeMap::new(),
-            main: Author::of(folder.path(), "main"),
-            has_failpoints,
-            folder,
-        };
-        let mut init = command(&binary("redlatch"));
-        init.args(["init", "--dev"]).arg(organism.organism_folder());
-        Answer::of(&mut init).assert_exit(0, &["DEVELOPMENT"]);
-        move_ports(&organism.organism_folder());
-        organism.start_all();
-        eventually("a quorum key", STEP_TIMEOUT, || {
-            let status = organism.tool(&["-o", "json", "status"]);
-            (status.json()["quorum_key_epoch"] == "1").then_some(())
-        });
+        let organism = Organism::launch(Launcher::create(what, &PROCESSES, has_failpoints));
+        eventually("a quorum key", STEP_TIMEOUT, || (organism.status()["quorum_key_epoch"] == "1").then_some(()));
         organism
     }
 
-    /// Starts the organism that an earlier release left in `folder`. [`Organism::path`] finds the
+    /// Starts the organism that an earlier release left in `folder`. [`Launcher::path`] finds the
     /// other files there.
     pub fn start_earlier(folder: StateFolder) -> Organism {
-        let mut organism = Organism {
-            running: BTreeMap::new(),
-            variables: BTreeMap::new(),
-            main: Author::of(folder.path(), "main"),
-            has_failpoints: false,
-            folder,
-        };
-        organism.adopt_paths_and_ports();
-        std::fs::create_dir_all(organism.organism_folder().join("logs")).expect("writable");
-        organism.start_all();
-        organism
+        Organism::launch(Launcher::adopt(folder, &PROCESSES))
     }
 
-    /// Replaces the placeholders for paths in all text files, and all ports.
-    fn adopt_paths_and_ports(&self) {
-        let folder = self.folder.path().display().to_string();
-        let tool = binary("redlatch").display().to_string();
-        for path in files_below(&self.organism_folder()) {
-            let Ok(text) = std::fs::read_to_string(&path) else {
-                continue;
-            };
-            let new = text.replace(EARLIER_FOLDER, &folder).replace(EARLIER_TOOL, &tool);
-            if new != text {
-                std::fs::write(&path, new).expect("the folder of this test is writable");
-            }
-        }
-        move_ports(&self.organism_folder());
-    }
-
-    /// The path of a file next to the organism's folder.
-    pub fn path(&self, name: &str) -> String {
-        self.folder.path().join(name).display().to_string()
-    }
-
-    /// The organism's folder.
-    pub fn organism_folder(&self) -> PathBuf {
-        self.folder.path().join("organism")
+    fn launch(mut launcher: Launcher) -> Organism {
+        launcher.start_all();
+        Organism { main: Author::of(launcher.folder().path(), "main"), launcher }
     }
 
     /// Creates the gated repository, and the work tree of the branch `main`.
@@ -189,21 +117,9 @@ impl Organism {
 
     /// Creates an author with a branch and a work tree.
     pub fn author(&self, branch: &str) -> Author {
-        let author = Author::of(self.folder.path(), branch);
+        let author = Author::of(self.folder().path(), branch);
         author.begin();
         author
-    }
-
-    /// Starts every process that does not run, and waits until all are ready.
-    pub fn start_all(&mut self) {
-        for (name, ..) in PROCESSES {
-            if !self.running.contains_key(name) {
-                self.spawn(name);
-            }
-        }
-        for (name, ..) in PROCESSES {
-            self.wait_ready(name);
-        }
     }
 
     /// The path of the gated repository.
@@ -218,19 +134,10 @@ impl Organism {
         tool.arg("--dir").arg(self.organism_folder());
         tool.args(["gate", "watch", "--repo"]).arg(self.bare());
         let log = self.organism_folder().join("logs/gate.log");
-        let watch = Watch { process: Process::start(&mut tool, &log), address: home::setting(&config, "diagnostics") };
-        eventually("the gate's service is ready", STEP_TIMEOUT, || {
-            page(watch.address, "/readyz").filter(|(code, _)| *code == 200)
-        });
+        let mut watch =
+            Watch { process: Process::start(&mut tool, &log), address: home::setting(&config, "diagnostics") };
+        watch.process.wait_ready("the gate's service", watch.address);
         watch
-    }
-
-    /// Kills all running processes at once.
-    pub fn kill_all(&mut self) {
-        for process in self.running.values() {
-            process.signal(Signal::KILL);
-        }
-        self.running.clear();
     }
 
     /// Lets the gate report the outcomes of its claims. Returns how many stay open.
@@ -240,194 +147,6 @@ impl Organism {
         let answer = self.tool(&["-o", "json", "gate", "reconcile", "--repo", &bare]);
         assert_eq!(answer.code, Some(0), "{answer:#?}");
         answer.json()["open"].as_u64().expect("a number")
-    }
-
-    /// Returns kind and folder of a process.
-    fn kind_and_folder(name: &str) -> (&'static str, &'static str) {
-        let mut processes = PROCESSES.iter().chain([&JOINING]);
-        let process = processes.find(|(it, ..)| *it == name);
-        let (_, kind, folder) = process.expect("the organism must have this process");
-        (*kind, *folder)
-    }
-
-    fn config_of(&self, name: &str) -> PathBuf {
-        let (kind, folder) = Organism::kind_and_folder(name);
-        self.organism_folder().join(folder).join(format!("{kind}.toml"))
-    }
-
-    fn spawn(&mut self, name: &'static str) {
-        self.spawn_with(name, &[]);
-    }
-
-    /// Starts a process with additional settings, and does not wait for it.
-    pub fn spawn_with(&mut self, name: &'static str, settings: &[&str]) {
-        let (kind, _) = Organism::kind_and_folder(name);
-        let mut process = if self.has_failpoints {
-            let failpoints = self.failpoints(name);
-            let folder = failpoints.path();
-            std::fs::create_dir_all(folder).expect("the folder of this test is writable");
-            let mut process = command(&binary("redlatch-failpoints"));
-            let kind = if kind == "verifier" { "voter" } else { kind };
-            process.arg(folder).arg(kind);
-            process
-        } else {
-            command(&binary(&format!("redlatch-{kind}")))
-        };
-        process.envs(self.variables.get(name).into_iter().flatten());
-        process.arg("--config").arg(self.config_of(name));
-        for setting in settings {
-            process.args(["--set", setting]);
-        }
-        let log = self.organism_folder().join("logs").join(format!("{name}.log"));
-        self.running.insert(name, Process::start(&mut process, &log));
-    }
-
-    /// Sets an environment variable for the next starts of a process. `None` removes it.
-    pub fn set_variable(&mut self, process: &'static str, variable: &str, value: Option<&str>) {
-        let variables = self.variables.entry(process).or_default();
-        match value {
-            Some(value) => variables.insert(variable.to_owned(), value.to_owned()),
-            None => variables.remove(variable),
-        };
-    }
-
-    /// Returns the failpoints of a process, if [`Organism::start_with_failpoints`] started it.
-    pub fn failpoints(&self, name: &str) -> Failpoints {
-        Failpoints::of(self.folder.path().join("steps").join(name))
-    }
-
-    /// Suspends every thread of a process, as if it hung. Its connections stay open.
-    pub fn suspend(&self, name: &str) {
-        let process = &self.running[name];
-        process.signal(Signal::STOP);
-        eventually("every thread is suspended", STEP_TIMEOUT, || process.is_stopped().then_some(()));
-    }
-
-    /// Returns a running process.
-    pub fn process(&self, name: &str) -> &Process {
-        &self.running[name]
-    }
-
-    /// Resumes a suspended process.
-    pub fn resume(&self, name: &str) {
-        self.running[name].signal(Signal::CONT);
-    }
-
-    /// Makes a process fail in this way. [`Organism::bring_back`] ends the failure.
-    pub fn take_down(&mut self, name: &str, loss: Loss) {
-        match loss {
-            Loss::Killed => self.kill(name),
-            Loss::Hung => self.suspend(name),
-        }
-    }
-
-    /// Restarts or resumes a process after [`Organism::take_down`] with the same `loss`.
-    pub fn bring_back(&mut self, name: &'static str, loss: Loss) {
-        match loss {
-            Loss::Killed => self.start_again(name),
-            Loss::Hung => self.resume(name),
-        }
-    }
-
-    /// Returns the unmet conditions on `/readyz`. Empty if the process is ready.
-    pub fn unready_reason(&self, name: &str) -> String {
-        let address = home::address(&self.config_of(name), "diagnostics");
-        match page(address, "/readyz") {
-            Some((200, _)) => String::new(),
-            Some((_, waits)) => waits,
-            None => "the process does not answer".to_owned(),
-        }
-    }
-
-    /// Kills a process.
-    pub fn kill(&mut self, name: &str) {
-        self.running.remove(name).expect("the process must be running").kill();
-    }
-
-    /// Waits until a process has exited by itself. Returns its exit code and its output.
-    pub fn wait_for_exit(&mut self, name: &str) -> (Option<i32>, String) {
-        let mut process = self.running.remove(name).expect("the process must be running");
-        let status = process.wait(&format!("{name} ends"));
-        (status.code(), process.output())
-    }
-
-    /// The folder in which a process stores its state.
-    pub fn disk(&self, name: &str) -> PathBuf {
-        let (_, folder) = Organism::kind_and_folder(name);
-        self.organism_folder().join(folder).join("data")
-    }
-
-    /// Deletes the stored state of a process that does not run.
-    pub fn wipe(&self, name: &str) {
-        std::fs::remove_dir_all(self.disk(name)).expect("the folder must exist and be unused");
-    }
-
-    /// Waits until a process is ready.
-    pub fn wait_ready(&mut self, name: &str) {
-        let address = home::address(&self.config_of(name), "diagnostics");
-        let process = self.running.get_mut(name).expect("the process must be running");
-        eventually(&format!("{name} is ready"), STEP_TIMEOUT, || {
-            if let Some(status) = process.ended() {
-                panic!("{name} ended ({status}): {}", process.output());
-            }
-            page(address, "/readyz").filter(|(code, _)| *code == 200)
-        });
-    }
-
-    /// Returns the metrics page of a running process.
-    pub fn metrics(&self, name: &str) -> String {
-        let page = page(home::address(&self.config_of(name), "diagnostics"), "/metrics");
-        let (code, body) = page.expect("the process must be running");
-        assert_eq!(code, 200, "{body}");
-        body
-    }
-
-    /// Returns the path of a process's configuration.
-    pub fn config(&self, name: &str) -> String {
-        self.config_of(name).display().to_string()
-    }
-
-    /// Returns the value of one metric. `series` is its name with its labels.
-    #[track_caller]
-    pub fn metric(&self, name: &str, series: &str) -> f64 {
-        let metrics = self.metrics(name);
-        let mut lines = metrics.lines();
-        let value = lines.find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));
-        let value = value.unwrap_or_else(|| panic!("no {series} of {name} in {metrics}"));
-        value.parse().expect("a number")
-    }
-
-    /// Starts a stopped process again, with the state that it left.
-    pub fn start_again(&mut self, name: &'static str) {
-        self.spawn(name);
-        self.wait_ready(name);
-    }
-
-    /// Waits until a running process has exited by itself, with the exit code of an error.
-    #[track_caller]
-    pub fn wait_for_failure(&mut self, name: &str) {
-        let mut process = self.running.remove(name).expect("the process must be running");
-        let status = process.wait(&format!("{name} ends"));
-        let is_failure = is_failure_code(status.code());
-        assert!(is_failure, "{name} ({status}): {}", process.output());
-    }
-
-    /// Starts every process again that has ended by itself, as its supervisor would.
-    pub fn restart_ended(&mut self) {
-        let running = self.running.iter_mut();
-        let ended = running.filter_map(|(name, process)| process.ended().map(|_| *name));
-        for name in ended.collect::<Vec<_>>() {
-            self.spawn(name);
-        }
-    }
-
-    /// Waits until these processes are ready, with a supervisor for all.
-    pub fn supervise_until_ready(&mut self, names: &[&str]) {
-        eventually(&format!("{names:?} are ready"), STEP_TIMEOUT, || {
-            self.restart_ended();
-            let mut names = names.iter();
-            names.all(|name| self.unready_reason(name).is_empty()).then_some(())
-        });
     }
 
     /// Lets persons reset what an act of the root has frozen. The act changes the terms of the
@@ -445,8 +164,8 @@ impl Organism {
         for name in ended {
             self.wait_for_failure(name);
         }
-        for name in ended.iter().copied() {
-            self.spawn(name);
+        for name in ended {
+            self.spawn_with(name, &[]);
         }
         // While anything is frozen, the verifiers can make no key.
         self.supervise_until_ready(&["actuator", "sentinel"]);
@@ -462,7 +181,7 @@ impl Organism {
             (!notes.contains("unproven roster change")).then_some(())
         });
         self.propose_and_approve(&["reset", "--cause", cause]);
-        self.supervise_until_ready(&PROCESSES.map(|(name, ..)| name));
+        self.supervise_until_ready(&PROCESSES);
         self.wait_until_green();
     }
 
@@ -474,34 +193,9 @@ impl Organism {
         })
     }
 
-    /// Stops a process, unless it has ended already.
-    pub fn end(&mut self, name: &str) {
-        if let Some(mut process) = self.running.remove(name)
-            && process.ended().is_none()
-        {
-            process.signal(Signal::TERM);
-            process.wait(&format!("{name} stops"));
-        }
-    }
-
-    /// Stops a process and waits for its end.
-    pub fn stop(&mut self, name: &str) {
-        let mut process = self.running.remove(name).expect("the process must be running");
-        process.signal(Signal::TERM);
-        let status = process.wait(&format!("{name} stops"));
-        assert_eq!(status.code(), Some(0), "{name}: {}", process.output());
-    }
-
     /// Runs the command-line tool against this organism.
     pub fn tool(&self, arguments: &[&str]) -> Answer {
         self.main.tool(arguments)
-    }
-
-    /// Writes a file next to the organism. Returns its path.
-    pub fn file(&self, name: &str, content: &str) -> String {
-        let path = self.folder.path().join(name);
-        std::fs::write(&path, content).expect("the folder of this test is writable");
-        path.display().to_string()
     }
 
     /// Runs the tool with the credentials of another party and additional environment variables.
@@ -522,8 +216,7 @@ impl Organism {
 
     /// Returns the path of a key that [`Organism::new_key`] created.
     pub fn key_file(&self, name: &str) -> String {
-        let path = self.folder.path().join(format!("{name}.key"));
-        path.display().to_string()
+        self.path(&format!("{name}.key"))
     }
 
     /// Returns the setting with which the verifier `name` uses the key that
@@ -537,11 +230,6 @@ impl Organism {
     pub fn epoch_bumps(&self, node: &str, cause: &str) -> f64 {
         let series = format!("redlatch_autonomy_epoch_bumps_total{{cause=\"{cause}\"}}");
         self.metric(node, &series)
-    }
-
-    /// The organism's genesis.
-    pub fn genesis(&self) -> GenesisV1 {
-        home::genesis(&self.organism_folder())
     }
 
     /// Returns the public key of a subject in the genesis.
@@ -648,15 +336,6 @@ impl Organism {
         self.tool(&["-o", "json", "status"]).json()
     }
 
-    /// Changes a process's configuration and restarts the process.
-    pub fn reconfigure(&mut self, name: &'static str, change: impl FnOnce(&str) -> String) {
-        let file = self.config_of(name);
-        let text = std::fs::read_to_string(&file).expect("`redlatch init` creates it");
-        self.stop(name);
-        std::fs::write(&file, change(&text)).expect("writable");
-        self.start_again(name);
-    }
-
     /// Runs the tool as the operator, but with the certificate from another folder of the organism.
     pub fn tool_with_certificate_of(&self, folder: &str, arguments: &[&str]) -> Answer {
         let mut tool = command(&binary("redlatch"));
@@ -682,11 +361,6 @@ impl Organism {
         self.main.push(commit, intent)
     }
 
-    /// Returns the address of a process's listener.
-    pub fn address(&self, name: &str, listener: &str) -> SocketAddr {
-        home::address(&self.config_of(name), listener)
-    }
-
     /// Like [`Author::land`], on the main branch.
     pub fn land(&self, commit: &str, wait_s: u32) -> Answer {
         self.main.land(commit, wait_s)
@@ -695,24 +369,5 @@ impl Organism {
     /// Returns the commit of the main branch, or `None` if the branch does not exist.
     pub fn head(&self) -> Option<String> {
         self.main.head()
-    }
-}
-
-/// Whether the product defines this exit code for an error. A panic has another code, and a signal
-/// has none.
-fn is_failure_code(code: Option<i32>) -> bool {
-    let errors = ExitCode::Error as i32..=ExitCode::Indeterminate as i32;
-    code.is_some_and(|code| errors.contains(&code))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_panic_and_a_signal_are_no_failure_codes() {
-        let codes = [Some(1), Some(3), Some(5), Some(0), Some(6), Some(101), None];
-        let expected = [true, true, true, false, false, false, false];
-        assert_eq!(codes.map(is_failure_code), expected);
     }
 }

@@ -14,6 +14,9 @@ use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process, prlimit};
 
 use crate::{eventually, repository};
 
+/// Timeout for a start, an election or a restart on a busy machine.
+pub const STEP_TIMEOUT: Duration = Duration::from_secs(90);
+
 /// Prefix of the environment variables that configure the product.
 const SETTINGS: &str = "REDLATCH_";
 /// Timeout for a diagnostics page.
@@ -151,6 +154,24 @@ impl Process {
         eventually(what, Duration::from_secs(60), || self.ended())
     }
 
+    /// Waits until the diagnostics endpoint at `address` says that the process is ready. Panics if the process ends.
+    pub fn wait_ready(&mut self, name: &str, address: SocketAddr) {
+        eventually(&format!("{name} is ready"), STEP_TIMEOUT, || {
+            if let Some(status) = self.ended() {
+                panic!("{name} ended ({status}): {}", self.output());
+            }
+            page(address, "/readyz").filter(|(code, _)| *code == 200)
+        });
+    }
+
+    /// Asks the process to stop, and checks that it ends with 0.
+    #[track_caller]
+    pub fn stop(&mut self, name: &str) {
+        self.signal(Signal::TERM);
+        let status = self.wait(&format!("{name} stops"));
+        assert_eq!(status.code(), Some(0), "{name}: {}", self.output());
+    }
+
     /// Kills the process at once.
     pub fn kill(&mut self) {
         self.signal(Signal::KILL);
@@ -177,6 +198,13 @@ pub fn page(address: SocketAddr, path: &str) -> Option<(u16, String)> {
     stream.read_to_string(&mut answer).ok()?;
     let (head, body) = answer.split_once("\r\n\r\n")?;
     Some((head.split(' ').nth(1)?.parse().ok()?, body.to_owned()))
+}
+
+/// Returns the metrics page of a running process.
+pub(crate) fn metrics(address: SocketAddr) -> String {
+    let (code, body) = page(address, "/metrics").expect("the process must be running");
+    assert_eq!(code, 200, "{body}");
+    body
 }
 
 #[cfg(test)]
