@@ -120,22 +120,7 @@ pub(super) fn draft(
     }
     let persons = persons.map(|it| without_ended(it, kept, findings));
     let persons = persons.transpose()?;
-    // The leaves that removed a node or a verifier may be lost. Its keys must not return.
-    let last_roster = findings.roster.as_ref();
-    let is_later = |it: &&RosterV1| it.roster_epoch > in_force.roster.roster_epoch;
-    if let Some(last) = last_roster.filter(is_later) {
-        in_force.roster.nodes.clone_from(&last.nodes);
-        in_force.roster.verifiers.clone_from(&last.verifiers);
-        in_force.roster.builds.clone_from(&last.builds);
-    }
-    // The leaf that raised the level may be lost too.
-    if kept.feature_level < EVIDENCE_LEVEL {
-        in_force.roster.builds = Default::default();
-    }
-    for (name, node) in nodes {
-        replace_node(&mut in_force.roster, name, node)?;
-    }
-    restore_votes(&mut in_force.roster);
+    recover_roster(&mut in_force.roster, kept, findings, nodes)?;
     let sentinel = in_force.roster.sentinel.key;
     let last = last_number(findings)?;
     // The act follows from every roster and act that a party may know.
@@ -161,6 +146,32 @@ pub(super) fn draft(
     act.recovery_optional = Some(recovery);
     let scope = Scope { organism_epoch: last, ..kept.scope() };
     Ok(Draft { scope, act })
+}
+
+/// Updates `roster` with the last one that a party knows, and replaces the lost `nodes`.
+fn recover_roster(
+    roster: &mut RosterV1,
+    kept: &Governance,
+    findings: &FindingsV1,
+    nodes: &[(&str, RosterNode)],
+) -> Result<(), Failure> {
+    // The leaves that removed a node or a verifier may be lost. Its keys must not return.
+    let last_roster = findings.roster.as_ref();
+    let is_later = |it: &&RosterV1| it.roster_epoch > roster.roster_epoch;
+    if let Some(last) = last_roster.filter(is_later) {
+        roster.nodes.clone_from(&last.nodes);
+        roster.verifiers.clone_from(&last.verifiers);
+        roster.builds.clone_from(&last.builds);
+    }
+    // The leaf that raised the level may be lost too.
+    if kept.feature_level < EVIDENCE_LEVEL {
+        roster.builds = Default::default();
+    }
+    for (name, node) in nodes {
+        replace_node(roster, name, node)?;
+    }
+    restore_votes(roster);
+    Ok(())
 }
 
 /// The acts of the root that the backup lacks, in order. Readers need those that survivors have too: their proofs are
