@@ -22,6 +22,8 @@ mod digest_tests;
 mod effect;
 mod governance;
 mod help;
+#[cfg(feature = "host")]
+mod host_commands;
 mod intent;
 mod journal;
 mod key;
@@ -46,8 +48,6 @@ use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use redlatch_admin::{admit, dev, doctor, found};
 use redlatch_client::Failure;
-#[cfg(feature = "host")]
-use redlatch_lab::{bench, chaos, demo};
 use redlatch_link::{exit, private_memory};
 use redlatch_terminal::output::{asks_for_json, refuse};
 use redlatch_terminal::{CommandLine, Common, Done, output, pasted};
@@ -148,15 +148,6 @@ enum Command {
         #[command(subcommand)]
         command: admin::root::RootCommand,
     },
-    /// Prepare a recovery after the loss of a majority of the nodes.
-    #[cfg(feature = "host")]
-    Recover {
-        #[command(subcommand)]
-        command: admin::recover::RecoverCommand,
-    },
-    /// Rebuild the store of this host's node from a backup, in a new history of the journal.
-    #[cfg(feature = "host")]
-    Restore(admin::recover::Restore),
     /// Ask an effector for a guarded call, or run an effector.
     Effect {
         #[command(subcommand)]
@@ -194,33 +185,14 @@ enum Command {
         #[command(subcommand)]
         command: release::ReleaseCommand,
     },
-    /// Protect a git repository with a gate; run a check on a commit and sign the result.
-    #[cfg(feature = "host")]
-    Gate {
-        #[command(subcommand)]
-        command: redlatch_hooks::GateCommand,
-    },
     /// Stop actions: raise RED, report signals, show what is stopped.
     Red {
         #[command(subcommand)]
         command: red::RedCommand,
     },
-    /// Show the product at work on a temporary development organism, and check every step.
     #[cfg(feature = "host")]
-    Demo(demo::DemoArguments),
-    /// Race stops against landings while hosts and links break, and write a report (exit code 1 unless every promise
-    /// held).
-    #[cfg(feature = "host")]
-    Chaos(chaos::ChaosArguments),
-    /// Measure performance.
-    #[cfg(feature = "host")]
-    Bench(bench::BenchArguments),
-    /// Add, promote, remove and rejoin nodes; check their configurations.
-    #[cfg(feature = "host")]
-    Node {
-        #[command(subcommand)]
-        command: admin::node::NodeCommand,
-    },
+    #[command(flatten)]
+    Host(host_commands::HostCommand),
     /// A command that this build does not have.
     #[cfg(not(feature = "host"))]
     #[command(name = "gate", aliases = ["bench", "chaos", "demo", "node", "recover", "restore"], hide = true, disable_help_flag = true)]
@@ -346,24 +318,12 @@ async fn run(Arguments { common, command }: Arguments) -> Done {
         Command::Upgrade { command } => governance::upgrade(command, &common).await,
         Command::RaiseLevel => governance::raise_level(&common).await,
         Command::Root { command } => admin::root::run(&command, &common).await,
-        #[cfg(feature = "host")]
-        Command::Recover { command } => admin::recover::run(&command, &common).await,
-        #[cfg(feature = "host")]
-        Command::Restore(arguments) => admin::recover::restore(&arguments, &common).await,
         Command::Effect { command } => effect::run(command, &common).await,
         Command::Land(arguments) => land::run(arguments, &common).await,
         Command::Mission { command } => mission::run(command, &common).await,
-        #[cfg(feature = "host")]
-        Command::Gate { command } => redlatch_hooks::run(&command, &common).await,
         Command::Red { command } => red::run(command, &common).await,
         #[cfg(feature = "host")]
-        Command::Demo(arguments) => demo::run(&arguments, &common).await,
-        #[cfg(feature = "host")]
-        Command::Chaos(arguments) => chaos::run(&arguments, &common).await,
-        #[cfg(feature = "host")]
-        Command::Bench(arguments) => bench::run(&arguments, &common).await,
-        #[cfg(feature = "host")]
-        Command::Node { command } => admin::node::run(&command, &common).await,
+        Command::Host(command) => host_commands::run(command, &common).await,
         #[cfg(not(feature = "host"))]
         Command::OfHost { .. } => {
             let text = "this build of redlatch lacks the commands for the hosts of an organism";

@@ -1,0 +1,47 @@
+//! The commands that only a build with the feature `host` has.
+
+use clap::Subcommand;
+use redlatch_lab::{bench, chaos, demo};
+use redlatch_terminal::{Common, Done};
+
+use crate::admin;
+
+#[derive(Subcommand)]
+pub(crate) enum HostCommand {
+    /// Prepare a recovery after the loss of a majority of the nodes.
+    Recover {
+        #[command(subcommand)]
+        command: admin::recover::RecoverCommand,
+    },
+    /// Rebuild the store of this host's node from a backup, in a new history of the journal.
+    Restore(admin::recover::Restore),
+    /// Protect a git repository with a gate; run a check on a commit and sign the result.
+    Gate {
+        #[command(subcommand)]
+        command: redlatch_hooks::GateCommand,
+    },
+    /// Show the product at work on a temporary development organism, and check every step.
+    Demo(demo::DemoArguments),
+    /// Race stops against landings while hosts and links break, and write a report (exit code 1 unless every promise
+    /// held).
+    Chaos(chaos::ChaosArguments),
+    /// Measure performance.
+    Bench(bench::BenchArguments),
+    /// Add, promote, remove and rejoin nodes; check their configurations.
+    Node {
+        #[command(subcommand)]
+        command: admin::node::NodeCommand,
+    },
+}
+
+pub(crate) async fn run(command: HostCommand, common: &Common) -> Done {
+    match command {
+        HostCommand::Recover { command } => admin::recover::run(&command, common).await,
+        HostCommand::Restore(arguments) => admin::recover::restore(&arguments, common).await,
+        HostCommand::Gate { command } => redlatch_hooks::run(&command, common).await,
+        HostCommand::Demo(arguments) => demo::run(&arguments, common).await,
+        HostCommand::Chaos(arguments) => chaos::run(&arguments, common).await,
+        HostCommand::Bench(arguments) => bench::run(&arguments, common).await,
+        HostCommand::Node { command } => admin::node::run(&command, common).await,
+    }
+}
