@@ -134,7 +134,7 @@ impl Child {
     }
 
     /// Waits until the process has ended. Kills it after a timeout.
-    async fn stopped(&mut self) {
+    pub async fn wait_or_kill(&mut self) {
         if world::timeout(DRAIN_TIMEOUT, self.process.wait()).await.is_err() {
             output::note(&format!("process {} did not stop when asked; killing it", self.pid));
             self.kill().await;
@@ -150,7 +150,7 @@ pub(super) async fn stop(mut children: Vec<&mut Child>) {
         child.signal(Signal::CONT);
     }
     for child in &mut children {
-        child.stopped().await;
+        child.wait_or_kill().await;
     }
 }
 

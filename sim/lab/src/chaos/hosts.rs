@@ -29,8 +29,6 @@ const LOGIN: &str = "/run/organism/login";
 /// As `RestartSec` in the units.
 const RESTART_PAUSE: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// How long a service may take to stop when it is asked to.
-const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 const DISK_SIZE: &str = "4g";
 /// The end of the reviewer's configuration.
 const APPROVING_PROGRAM: &str = r#"
@@ -153,15 +151,10 @@ impl Hosts {
 
     /// Asks a service to stop, and waits until it has. The service stays down.
     pub(super) async fn stop(&self, name: &str) -> Result<(), Failure> {
-        let Some(mut service) = self.with(name, |host| host.service.take()).await? else {
-            return Ok(());
-        };
-        service.signal(Signal::TERM);
-        let asked = Monotonic::now();
-        while service.failure(name).is_none() && asked.elapsed() < STOP_TIMEOUT {
-            world::sleep(POLL_INTERVAL).await;
+        if let Some(mut service) = self.with(name, |host| host.service.take()).await? {
+            service.signal(Signal::TERM);
+            service.wait_or_kill().await;
         }
-        service.kill().await;
         Ok(())
     }
 
