@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::draw::encoded::{ENUMS, STRUCTS, WORDS};
 use super::draw::{Gen, Type};
-use super::source::Sources;
+use super::source::encoded_types;
 
 fn types() -> impl Iterator<Item = &'static Type> {
     STRUCTS.iter().chain(ENUMS).chain(WORDS)
@@ -15,7 +15,7 @@ fn types() -> impl Iterator<Item = &'static Type> {
 #[test]
 fn every_encoded_type_can_be_generated() {
     let drawn: BTreeSet<String> = types().map(|t| t.name.to_owned()).collect();
-    let encoded = Sources::read().encoded;
+    let encoded = encoded_types();
     let forgotten: Vec<_> = encoded.difference(&drawn).collect();
     let gone: Vec<_> = drawn.difference(&encoded).collect();
     assert!(
