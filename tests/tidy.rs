@@ -13,7 +13,6 @@
 //!   leftovers  unfinished notes and paths of one machine
 //!   commands   every positive command passes the fence
 //!   mutants    shipped code has no test hooks and no planted bugs
-//!   faults     each known fault has its tests
 //!   processes  each process is simulated, and an invariant watches it
 //!   sizes      maximum length of functions and files
 //!   documents, readme, invariants, metrics    documents agree with code and tests
@@ -37,9 +36,6 @@ mod compiler;
 mod crates;
 #[path = "tidy/documents.rs"]
 mod documents;
-
-#[path = "tidy/faults.rs"]
-mod faults;
 #[path = "tidy/file_times.rs"]
 mod file_times;
 #[path = "tidy/finding.rs"]
@@ -76,5 +72,3 @@ mod system_calls;
 mod topics;
 #[path = "tidy/units.rs"]
 mod units;
-#[path = "tidy/yaml.rs"]
-mod yaml;

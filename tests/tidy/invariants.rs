@@ -42,7 +42,7 @@ fn id_of(cell: &str) -> Option<String> {
 }
 
 /// Returns file, line and name of every test function.
-pub(crate) fn tests(sources: &[Source]) -> Vec<(String, usize, String)> {
+fn tests(sources: &[Source]) -> Vec<(String, usize, String)> {
     let mut found = Vec::new();
     for source in sources {
         let mut marked = false;

@@ -10,10 +10,11 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
 
+use serde::Deserialize;
 use serde_json::Value;
 
 use crate::finding::{Finding, assert_no_findings};
-use crate::{source, yaml};
+use crate::source;
 
 const ROLES: [&str; 4] = ["node", "verifier", "sentinel", "actuator"];
 
@@ -39,26 +40,48 @@ fn ports(role: &str) -> BTreeMap<String, String> {
     listeners.map(|(name, address)| (name, port(address))).collect()
 }
 
+/// Reads all YAML documents of a file. Each must be a mapping, and no key may appear twice.
+fn documents(text: &str) -> Result<Vec<Value>, Box<dyn std::error::Error>> {
+    let mut found = Vec::new();
+    for document in serde_yaml_ng::Deserializer::from_str(text) {
+        let mut value = serde_yaml_ng::Value::deserialize(document)?;
+        if !value.is_mapping() {
+            return Err("a document is not a mapping".into());
+        }
+        value.apply_merge()?;
+        found.push(serde_json::to_value(value)?);
+    }
+    Ok(found)
+}
+
 #[test]
-fn every_manifest_is_simple_yaml() {
+fn a_repeated_key_an_empty_document_and_wrong_syntax_are_found() {
+    assert_eq!(documents("a: 1\n---\nb: 2\n").expect("valid").len(), 2);
+    for text in ["a: 1\na: 2\n", "a: 1\n---\n", "a: [b\n", "a: 1\n  b: 2\n"] {
+        assert!(documents(text).is_err(), "{text}");
+    }
+}
+
+#[test]
+fn every_manifest_is_valid_yaml() {
     let files = source::files().into_iter();
     let manifests: Vec<String> = files.filter(|it| it.starts_with("deploy/") && it.ends_with(".yaml")).collect();
     assert!(!manifests.is_empty());
     let findings = manifests.iter().filter_map(|path| {
-        let error = yaml::documents(&text(path)).err()?;
+        let error = documents(&text(path)).err()?;
         Some(Finding::new(path, 0, error))
     });
-    assert_no_findings(findings.collect(), "Use only mappings, lists and lists of words in brackets.");
+    assert_no_findings(findings.collect(), "Correct the syntax. Each document must be a mapping.");
 }
 
 /// Returns the callers that the network policies admit, by role and port.
 fn callers(policies: &str) -> BTreeMap<(String, String), Vec<String>> {
     let word = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let mut found = BTreeMap::new();
-    for policy in yaml::documents(policies).expect("YAML") {
+    for policy in documents(policies).expect("YAML") {
         let role = word(&policy["spec"]["podSelector"]["matchLabels"]["role"]);
         for rule in policy["spec"]["ingress"].as_array().into_iter().flatten() {
-            let port = word(&rule["ports"][0]["port"]);
+            let port = rule["ports"][0]["port"].to_string();
             let roles = &rule["from"][0]["podSelector"]["matchExpressions"][0]["values"];
             let roles = roles.as_array().into_iter().flatten().map(word).collect();
             found.insert((role.clone(), port), roles);
@@ -114,7 +137,7 @@ fn the_image_passes_its_keys_to_every_role() {
 
 #[test]
 fn the_trial_has_nine_seats_with_folders_of_their_own() {
-    let trial = yaml::documents(&text("deploy/container/compose.yaml")).expect("YAML");
+    let trial = documents(&text("deploy/container/compose.yaml")).expect("YAML");
     let services = trial[0]["services"].as_object().expect("services");
     assert_eq!(services.len(), 9);
     for (name, service) in services {
@@ -128,8 +151,8 @@ fn the_trial_has_nine_seats_with_folders_of_their_own() {
 
 /// Returns the `spec` of a seat's StatefulSet.
 fn stateful_set() -> Value {
-    let documents = yaml::documents(&text("deploy/kubernetes/seat.yaml")).expect("YAML");
-    let found = documents.iter().find(|it| it["kind"] == "StatefulSet");
+    let all = documents(&text("deploy/kubernetes/seat.yaml")).expect("YAML");
+    let found = all.iter().find(|it| it["kind"] == "StatefulSet");
     found.expect("a StatefulSet")["spec"].clone()
 }
 
@@ -188,13 +211,13 @@ fn a_verifier_in_a_pod_has_ssh_an_account_and_its_key() {
     let set = stateful_set();
     let pod = &set["template"]["spec"];
     let user = &pod["securityContext"]["runAsUser"];
-    assert_eq!(user.as_str(), Some(option(account, "--uid")));
+    assert_eq!(user.to_string(), option(account, "--uid"));
     let folder = format!("{}/.ssh", option(account, "--home-dir"));
     let mount = item(&pod["containers"][0]["volumeMounts"], "mountPath", &folder);
     let name = mount["name"].as_str().expect("a name");
     let secret = &item(&pod["volumes"], "name", name)["secret"];
     assert_eq!(secret["secretName"], "SEAT-ssh");
-    assert_eq!(secret["optional"], "true");
+    assert_eq!(secret["optional"], true);
 }
 
 #[test]
