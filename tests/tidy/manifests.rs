@@ -69,7 +69,7 @@ fn every_manifest_is_valid_yaml() {
     assert!(!manifests.is_empty());
     let findings = manifests.iter().filter_map(|path| {
         let error = documents(&text(path)).err()?;
-        Some(Finding::new(path, 0, error))
+        Some(Finding::new(path, 0, error.to_string()))
     });
     assert_no_findings(findings.collect(), "Correct the syntax. Each document must be a mapping.");
 }

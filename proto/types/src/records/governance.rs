@@ -126,7 +126,7 @@ pub struct ConstitutionV1 {
     /// Digest of the kernel that it was written for.
     #[n(10)]
     pub safety_kernel_digest: Digest,
-    /// Whether a quorum decision needs the group's signature in addition to the votes.
+    /// Whether a quorum decision needs the group's signature in addition to the votes. This build always requires it.
     #[n(11)]
     pub quorum_signature_required: bool,
     /// What a policy may decide alone, and which evidence it needs. Empty means nothing (M1-I8).
