@@ -7,6 +7,7 @@ use crate::config::RunnerConfig;
 use crate::measure::Measuring;
 use crate::pull::{Pull, Worker};
 use crate::sandbox::{Bubblewrap, Isolation};
+use crate::trial::of_client;
 use crate::worker::ClientWorker;
 use futures::future::BoxFuture;
 use redlatch_client::Client;
@@ -50,10 +51,6 @@ struct Process {
     /// What the process does between its jobs.
     upkeep: BoxFuture<'static, ()>,
     _data: DataFolder,
-}
-
-pub(super) fn of_client(failure: redlatch_client::Failure) -> Failure {
-    Failure { code: failure.code, text: failure.text, hint: failure.hint }
 }
 
 impl Service for Runner {

@@ -11,7 +11,9 @@ use redlatch_link::file;
 use redlatch_types::Canonical;
 use redlatch_types::records::{CheckV1, ProtectionV1};
 
-use crate::shell::of_client;
+pub(super) fn of_client(failure: redlatch_client::Failure) -> Failure {
+    Failure { code: failure.code, text: failure.text, hint: failure.hint }
+}
 
 fn failed(error: impl ToString) -> Failure {
     Failure::new(ExitCode::Error, error.to_string())
