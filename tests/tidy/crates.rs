@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::finding::{Finding, assert_no_findings};
 use crate::mutants::BINARIES;
-use crate::source;
+use crate::source::{self, Source};
 
 /// The workspace's crates, each with those of our crates that it may depend on. The simulator and
 /// the test crate may use all of them, and no crate may use these two.
@@ -102,6 +102,19 @@ const TESTED_TOGETHER: [(&str, &str); 4] = [
     ("redlatch", "redlatch-proto"),
 ];
 
+/// The services. The tool's package may depend on them only behind its feature `all-programs`, to build their binaries.
+const SERVICES: [&str; 6] = [
+    "redlatch-node",
+    "redlatch-verifier",
+    "redlatch-sentinel",
+    "redlatch-actuator",
+    "redlatch-runner",
+    "redlatch-brain",
+];
+
+/// The folders whose crates must not depend on a crate in `node/`.
+const BELOW_NODE: [&str; 4] = ["proto/", "raft/", "quorum/", "sentinel/"];
+
 /// Fixtures. The tests of every crate may use them, and no product crate may.
 const FIXTURES: [&str; 2] = ["redlatch-kit", "redlatch-fakes"];
 
@@ -181,7 +194,13 @@ fn cargo(arguments: &[&str]) -> Result<String, String> {
 
 /// Returns the workspace's own packages, without resolved dependencies.
 fn packages() -> Vec<Value> {
-    let text = cargo(&["metadata", "--no-deps", "--format-version", "1"]).expect("cargo metadata");
+    packages_of("Cargo.toml")
+}
+
+/// Like [`packages`], for the workspace with this manifest.
+fn packages_of(manifest: &str) -> Vec<Value> {
+    let text = cargo(&["metadata", "--no-deps", "--format-version", "1", "--manifest-path", manifest])
+        .expect("cargo metadata");
     let metadata: Value = serde_json::from_str(&text).expect("cargo metadata writes JSON");
     metadata["packages"].as_array().cloned().unwrap_or_default()
 }
@@ -192,6 +211,18 @@ fn manifest(package: &Value) -> String {
     let root = redlatch_tests::repository();
     let path = std::path::Path::new(path);
     path.strip_prefix(root).unwrap_or(path).display().to_string()
+}
+
+/// Whether this is a dependency of the tool's package on a service, and only the feature `all-programs` enables it.
+fn is_for_all_programs(package: &Value, dependency: &Value) -> bool {
+    let target = dependency["name"].as_str().unwrap_or_default();
+    let enables = |item: &Value| item.as_str().is_some_and(|it| it.contains(target) || it == "all-programs");
+    let features = package["features"].as_object().into_iter().flatten();
+    let enabling = features.filter(|(_, items)| items.as_array().into_iter().flatten().any(enables));
+    package["name"] == "redlatch"
+        && SERVICES.contains(&target)
+        && dependency["optional"] == true
+        && enabling.map(|(name, _)| name.as_str()).eq(["all-programs"])
 }
 
 fn wrong_edges(packages: &[Value]) -> Vec<Finding> {
@@ -213,9 +244,43 @@ fn wrong_edges(packages: &[Value]) -> Vec<Finding> {
             let tested =
                 PURE.contains(&target) || FIXTURES.contains(&target) || TESTED_TOGETHER.contains(&(name, target));
             let tests_only = dependency["kind"] == "dev" && tested;
-            if ours && !tests_only && !allowed.contains(&short) {
+            if ours && !tests_only && !allowed.contains(&short) && !is_for_all_programs(package, dependency) {
                 let what = format!("{name} depends on {target}");
                 findings.push(Finding::new(&manifest(package), 0, what));
+            }
+        }
+    }
+    findings
+}
+
+/// Finds code of the tool that names a service. With `all-programs` such code would link the service into the tool.
+fn services_in_the_tool(sources: &[Source]) -> Vec<Finding> {
+    let services = SERVICES.map(|it| it.replace('-', "_"));
+    let mut findings = Vec::new();
+    for file in sources.iter().filter(|it| it.path.starts_with("node/clients/cli/src/")) {
+        for (line, code) in file.production() {
+            let named = services.iter().filter(|it| source::mentions(code, it));
+            findings.extend(named.map(|it| Finding::new(&file.path, line, it)));
+        }
+    }
+    findings
+}
+
+/// Finds crates in [`BELOW_NODE`] that reach a crate in `node/`, through dependencies of any kind.
+fn upward_edges(packages: &[Value]) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for owner in packages.iter().filter(|it| BELOW_NODE.iter().any(|folder| manifest(it).starts_with(folder))) {
+        let (mut open, mut seen) = (vec![owner], BTreeSet::new());
+        while let Some(package) = open.pop() {
+            let dependencies = package["dependencies"].as_array().into_iter().flatten();
+            let ours = dependencies.filter_map(|target| packages.iter().find(|it| it["name"] == target["name"]));
+            for target in ours.filter(|it| seen.insert(manifest(it))) {
+                if manifest(target).starts_with("node/") {
+                    let what = format!("reaches {} through {}", manifest(target), manifest(package));
+                    findings.push(Finding::new(&manifest(owner), 0, what));
+                } else {
+                    open.push(target);
+                }
             }
         }
     }
@@ -313,6 +378,18 @@ fn crates_have_only_the_listed_dependencies() {
         wrong_edges(&packages()),
         "Move the code to another crate, or change EDGES together with docs/ARCHITECTURE.md.",
     );
+}
+
+#[test]
+fn the_tool_names_no_service() {
+    assert_no_findings(services_in_the_tool(&source::all()), "Start the program of the service instead.");
+}
+
+#[test]
+fn proto_raft_quorum_and_sentinel_depend_on_nothing_in_node() {
+    let all = ["Cargo.toml", "raft/core/cross/Cargo.toml", "raft/core/fuzz/Cargo.toml"].map(packages_of).concat();
+    assert!(all.iter().any(|it| manifest(it) == "node/Cargo.toml"), "the paths must start at the repository's root");
+    assert_no_findings(upward_edges(&all), "Move the shared code to a crate outside node/.");
 }
 
 #[test]
@@ -421,6 +498,7 @@ fn every_crate_takes_lints_and_licence_from_the_workspace() {
 
 mod bad_examples {
     use super::*;
+    use crate::finding::places;
     use serde_json::json;
 
     fn package(name: &str, dependencies: &[&str]) -> Value {
@@ -455,6 +533,39 @@ mod bad_examples {
             "redlatch-raft depends on redlatch-kit",
         ];
         assert_eq!(found, expected);
+    }
+
+    #[test]
+    fn a_dependency_on_node_is_found_in_tests_and_through_other_crates() {
+        let placed = |folder: &str, mut package: Value| {
+            package["manifest_path"] = format!("{folder}/Cargo.toml").into();
+            package
+        };
+        let packages = [
+            placed("node/clients/client", package("client", &["types"])),
+            placed("proto/types", package("types", &["serde"])),
+            placed("raft", package("raft", &["client"])),
+            placed("sentinel", tests_of("sentinel", "fakes")),
+            placed("tests/fakes", package("fakes", &["sentinel", "client"])),
+        ];
+        assert_eq!(places(&upward_edges(&packages)), [("raft/Cargo.toml", 0), ("sentinel/Cargo.toml", 0)]);
+    }
+
+    #[test]
+    fn a_service_that_the_tool_could_link_is_found() {
+        let findings = |is_optional: bool, default: &[&str]| {
+            let mut tool = package("redlatch", &["redlatch-brain"]);
+            tool["dependencies"][0]["optional"] = is_optional.into();
+            tool["features"] = json!({ "all-programs": ["dep:redlatch-brain"], "default": default });
+            wrong_edges(&[tool]).len()
+        };
+        assert_eq!(findings(true, &["host"]), 0);
+        assert_eq!(findings(false, &["host"]), 1);
+        assert_eq!(findings(true, &["all-programs"]), 1);
+        assert_eq!(findings(true, &["dep:redlatch-brain"]), 1);
+        let main =
+            Source::parse("node/clients/cli/src/main.rs", "use redlatch_brain::cli;\nuse redlatch_brain_model;\n");
+        assert_eq!(services_in_the_tool(&[main]).len(), 1);
     }
 
     #[test]

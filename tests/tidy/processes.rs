@@ -58,6 +58,9 @@ fn every_process_is_simulated_and_watched() {
         let main = path.replace("Cargo.toml", "src/main.rs");
         processes.extend(binaries(&source::read(&root, path), files.contains(&main)));
     }
+    // The tool's package declares the services a second time.
+    processes.sort();
+    processes.dedup();
     assert!(processes.len() >= 6, "{processes:?}");
     assert_no_findings(
         left_out(&processes, &source::read(&root, TABLE), &source::read(&root, MANIFEST)),
