@@ -20,14 +20,16 @@ use super::{BallotCount, BallotHistory, Case};
 /// Version of the document. It rises when a field is removed or changes its meaning, not when a field is added.
 pub(super) const VERSION: u32 = 1;
 
-/// Creates a JSON object with all fields of a record. Each field is followed by the function that converts it.
+/// Returns a function that writes all fields of a record as a JSON object. Each field is followed by the function that
+/// converts it.
 macro_rules! fields {
-    ($record:expr, $type:ident { $($field:ident: $form:expr,)* }) => {{
-        let record = $record;
-        let $type { $($field: _,)* } = record;
-        let members = [$((name(stringify!($field)), $form(&record.$field)),)*];
-        Value::Object(members.into_iter().collect())
-    }};
+    ($type:ident { $($field:ident: $form:expr),* $(,)? }) => {
+        |record: &$type| {
+            let $type { $($field: _,)* } = record;
+            let members = [$((name(stringify!($field)), $form(&record.$field)),)*];
+            Value::Object(members.into_iter().collect())
+        }
+    };
 }
 
 // They use the macro above.
@@ -79,82 +81,76 @@ fn list<T>(form: impl Fn(&T) -> Value) -> impl Fn(&Vec<T>) -> Value {
 }
 
 fn ballot_history(it: &BallotHistory) -> Value {
-    fields!(
-        it,
-        BallotHistory {
-            proposer_hour: ballot_count,
-            proposer_day: ballot_count,
-            resource_hour: ballot_count,
-            resource_day: ballot_count,
-        }
-    )
+    fields!(BallotHistory {
+        proposer_hour: ballot_count,
+        proposer_day: ballot_count,
+        resource_hour: ballot_count,
+        resource_day: ballot_count,
+    })(it)
 }
 
 fn ballot_count(it: &BallotCount) -> Value {
-    fields!(it, BallotCount { ballots: text, approved: text })
+    fields!(BallotCount { ballots: text, approved: text })(it)
 }
 
 fn intent(it: &SovereignActionIntentV1) -> Value {
-    fields!(
-        it,
-        SovereignActionIntentV1 {
-            intent_canonicalization_version: text,
-            issuer_subject_id: text,
-            decision_subject_id: text,
-            caller_subject_id: text,
-            proposer_subject_id: text,
-            executor_subject_id_optional: optional(text),
-            delegation_grant_digest_optional: optional(text),
-            promotion_target_subject_id_optional: optional(text),
-            audience: text,
-            action: text,
-            payload: payload,
-            action_payload_digest: text,
-            required_authority_variant: text,
-            action_policy_registry_digest: text,
-            classifier_decision_digest: text,
-            active_mode: text,
-            autonomy_activation_receipt_id: text,
-            applicable_grant_id: optional(text),
-            applicable_grant_digest: optional(text),
-            tier: text,
-            risk: text,
-            risk_scope_digest: text,
-            candidate_digest_optional: optional(text),
-            constitution_digest: text,
-            constitution_epoch: text,
-            autonomy_epoch: text,
-            safety_kernel_digest: text,
-            quorum_policy_digest: text,
-            independence_spec_digest: text,
-            expected_store_epoch: text,
-            expected_store_version: text,
-            expected_boundary_version: text,
-            expected_contract_version: text,
-            organism_repo_brain_digest: text,
-            mission_head_block_candidate_promotion_digest: text,
-            mode_grant_tier_risk_scope_budget_digest: text,
-            metric_evidence_rollout_rollback_digest: text,
-            evidence: list(text),
-            rollback: rollback,
-            mission_id_optional: optional(text),
-            idempotency_key: text,
-            nonce: text,
-            expires_at: time,
-            effect_deadline_ms: text,
-            ingress: text,
-            effects: list(text),
-            base_optional: optional(base),
-            waived_checks: list(text),
-            redefined_checks: list(text),
-            weakened_checks: list(weakened_check),
-            blocks: list(block_receipt),
-            measured_optional: optional(|it: &Box<_>| evidence::measured(it)),
-            contents_optional: optional(|it: &Box<_>| declined::contents(it)),
-            declined_optional: optional(|it: &Box<_>| declined::earlier(it)),
-            pull_request_optional: optional(pull_request),
-        }
-    )
+    fields!(SovereignActionIntentV1 {
+        intent_canonicalization_version: text,
+        issuer_subject_id: text,
+        decision_subject_id: text,
+        caller_subject_id: text,
+        proposer_subject_id: text,
+        executor_subject_id_optional: optional(text),
+        delegation_grant_digest_optional: optional(text),
+        promotion_target_subject_id_optional: optional(text),
+        audience: text,
+        action: text,
+        payload: payload,
+        action_payload_digest: text,
+        required_authority_variant: text,
+        action_policy_registry_digest: text,
+        classifier_decision_digest: text,
+        active_mode: text,
+        autonomy_activation_receipt_id: text,
+        applicable_grant_id: optional(text),
+        applicable_grant_digest: optional(text),
+        tier: text,
+        risk: text,
+        risk_scope_digest: text,
+        candidate_digest_optional: optional(text),
+        constitution_digest: text,
+        constitution_epoch: text,
+        autonomy_epoch: text,
+        safety_kernel_digest: text,
+        quorum_policy_digest: text,
+        independence_spec_digest: text,
+        expected_store_epoch: text,
+        expected_store_version: text,
+        expected_boundary_version: text,
+        expected_contract_version: text,
+        organism_repo_brain_digest: text,
+        mission_head_block_candidate_promotion_digest: text,
+        mode_grant_tier_risk_scope_budget_digest: text,
+        metric_evidence_rollout_rollback_digest: text,
+        evidence: list(text),
+        rollback: rollback,
+        mission_id_optional: optional(text),
+        idempotency_key: text,
+        nonce: text,
+        expires_at: time,
+        effect_deadline_ms: text,
+        ingress: text,
+        effects: list(text),
+        base_optional: optional(base),
+        waived_checks: list(text),
+        redefined_checks: list(text),
+        weakened_checks: list(weakened_check),
+        blocks: list(block_receipt),
+        measured_optional: optional(|it: &Box<_>| evidence::measured(it)),
+        contents_optional: optional(|it: &Box<_>| declined::contents(it)),
+        declined_optional: optional(|it: &Box<_>| declined::earlier(it)),
+        pull_request_optional: optional(pull_request),
+    })(it)
 }
 
 fn weakened_check((name, it): &(redlatch_types::Name, OldTestsV1)) -> Value {
@@ -183,13 +179,13 @@ fn payload(it: &ActionPayload) -> Value {
             members["call"] = call(&it.call);
             members
         }
-        ActionPayload::ConstitutionAmend(it) => {
-            fields!(&**it, AmendPayload { constitution: constitution })
-        }
-        ActionPayload::ModeActivate(it) => fields!(
-            it,
-            ModePayload { mode: text, activates_at: time, gate_receipts_digest: text, rollback_plan_digest: text }
-        ),
+        ActionPayload::ConstitutionAmend(it) => fields!(AmendPayload { constitution: constitution })(it),
+        ActionPayload::ModeActivate(it) => fields!(ModePayload {
+            mode: text,
+            activates_at: time,
+            gate_receipts_digest: text,
+            rollback_plan_digest: text
+        })(it),
         ActionPayload::GrantChange(it) => match &**it {
             GrantPayload::Promote(it) => json!({ "promote": promotion(it) }),
             GrantPayload::Demote(grant, tier) => {
@@ -211,12 +207,12 @@ fn payload(it: &ActionPayload) -> Value {
         },
         ActionPayload::RosterChange(it) => roster_change(it),
         ActionPayload::VerifierSetChange(it) => json!({ "verifiers": list(verifier)(it) }),
-        ActionPayload::ResetFrozen(it) => fields!(it, ResetPayload { grounds: list(text), cause: text }),
+        ActionPayload::ResetFrozen(it) => fields!(ResetPayload { grounds: list(text), cause: text })(it),
         ActionPayload::AdoptHead(it) => {
             json!({ "adopt": payload(&ActionPayload::Land(it.clone())) })
         }
         ActionPayload::ResolveEffect(it) => {
-            fields!(it, ResolvePayload { transaction_id: text, outcome: text, observed_head: hex })
+            fields!(ResolvePayload { transaction_id: text, outcome: text, observed_head: hex })(it)
         }
     }
 }
@@ -238,89 +234,80 @@ fn subject_change(change: &SubjectPayload) -> Value {
 }
 
 fn land(it: &LandPayload) -> Value {
-    let resource = |it: &GitRef| fields!(it, GitRef { repository: text, reference: text });
-    fields!(it, LandPayload { resource: resource, old: hex, new: hex })
+    let resource = fields!(GitRef { repository: text, reference: text });
+    fields!(LandPayload { resource: resource, old: hex, new: hex })(it)
 }
 
 fn swap(it: &SwapPayload) -> Value {
-    let resource = |it: &ExternalResource| fields!(it, ExternalResource { realm: text, path: text });
-    fields!(it, SwapPayload { resource: resource, old: hex, new: hex })
+    let resource = fields!(ExternalResource { realm: text, path: text });
+    fields!(SwapPayload { resource: resource, old: hex, new: hex })(it)
 }
 
 /// A guarded call.
 pub(super) fn call(it: &CallV1) -> Value {
-    let argument = |it: &CallArgumentV1| fields!(it, CallArgumentV1 { name: text, value: text });
-    let input = |it: &CallInputV1| fields!(it, CallInputV1 { name: text, digest: text, bytes: text });
-    fields!(it, CallV1 { action: text, definition_digest: text, arguments: list(argument), inputs: list(input) })
+    let argument = fields!(CallArgumentV1 { name: text, value: text });
+    let input = fields!(CallInputV1 { name: text, digest: text, bytes: text });
+    fields!(CallV1 { action: text, definition_digest: text, arguments: list(argument), inputs: list(input) })(it)
 }
 
 fn constitution(it: &ConstitutionV1) -> Value {
-    fields!(
-        it,
-        ConstitutionV1 {
-            constitution_epoch: text,
-            previous_constitution_digest: text,
-            effective_at: time,
-            expires_at_optional: optional(time),
-            allowed_autonomy_modes: list(text),
-            objectives_non_goals: list(text),
-            budgets_risk_actions_digest: text,
-            independence_spec: independence,
-            amendment_rules: list(text),
-            old_runtime_approval_digest: text,
-            safety_kernel_digest: text,
-            quorum_signature_required: number_or_flag,
-            policy_clauses: list(clause),
-            human_approvals_required: text,
-            webauthn_rp_id: text,
-            webauthn_origins: list(text),
-            relying_parties: list(relying_party),
-            mission_refs: list(scope),
-            checks: list(check),
-            protections: list(paths::protection),
-            reserved_resources: list(scope),
-            blocks: list(block),
-            evidence_optional: optional(|it: &Box<_>| evidence::rule(it)),
-            served_paths: list(paths::served),
-        }
-    )
+    fields!(ConstitutionV1 {
+        constitution_epoch: text,
+        previous_constitution_digest: text,
+        effective_at: time,
+        expires_at_optional: optional(time),
+        allowed_autonomy_modes: list(text),
+        objectives_non_goals: list(text),
+        budgets_risk_actions_digest: text,
+        independence_spec: independence,
+        amendment_rules: list(text),
+        old_runtime_approval_digest: text,
+        safety_kernel_digest: text,
+        quorum_signature_required: number_or_flag,
+        policy_clauses: list(clause),
+        human_approvals_required: text,
+        webauthn_rp_id: text,
+        webauthn_origins: list(text),
+        relying_parties: list(relying_party),
+        mission_refs: list(scope),
+        checks: list(check),
+        protections: list(paths::protection),
+        reserved_resources: list(scope),
+        blocks: list(block),
+        evidence_optional: optional(|it: &Box<_>| evidence::rule(it)),
+        served_paths: list(paths::served),
+    })(it)
 }
 
 fn base(it: &BaseV1) -> Value {
-    fields!(it, BaseV1 { reference: text, head: hex })
+    fields!(BaseV1 { reference: text, head: hex })(it)
 }
 
 fn pull_request(it: &PullRequestV1) -> Value {
-    fields!(it, PullRequestV1 { number: text, head: hex })
+    fields!(PullRequestV1 { number: text, head: hex })(it)
 }
 
 fn check(it: &CheckV1) -> Value {
-    fields!(
-        it,
-        CheckV1 {
-            repository: text,
-            name: text,
-            ref_prefixes: list(text),
-            command: text,
-            time_limit_seconds: text,
-            runners: list(text),
-            defining_paths: list(text),
-            terms: check_terms,
-        }
-    )
+    fields!(CheckV1 {
+        repository: text,
+        name: text,
+        ref_prefixes: list(text),
+        command: text,
+        time_limit_seconds: text,
+        runners: list(text),
+        defining_paths: list(text),
+        terms: check_terms,
+    })(it)
 }
 
 fn check_terms(it: &CheckTermsV1) -> Value {
-    fields!(
-        it,
-        CheckTermsV1 {
-            setup_optional: optional(text),
-            dependency_paths: list(text),
-            test_paths: list(text),
-            old_tests_may_change: |it: &bool| json!(it),
-            needs_lfs: |it: &bool| json!(it),
-        }
-    )
+    fields!(CheckTermsV1 {
+        setup_optional: optional(text),
+        dependency_paths: list(text),
+        test_paths: list(text),
+        old_tests_may_change: |it: &bool| json!(it),
+        needs_lfs: |it: &bool| json!(it),
+    })(it)
 }
 
 fn block_change(it: &BlockPayload) -> Value {
@@ -337,222 +324,189 @@ fn branch(it: &GitRef) -> Value {
 }
 
 fn block(it: &BlockV1) -> Value {
-    fields!(
-        it,
-        BlockV1 {
-            name: text,
-            branch: branch,
-            paths: list(text),
-            checks: list(check),
-            boundary_version: text,
-            contract_version: text,
-            risk_optional: optional(text),
-        }
-    )
+    fields!(BlockV1 {
+        name: text,
+        branch: branch,
+        paths: list(text),
+        checks: list(check),
+        boundary_version: text,
+        contract_version: text,
+        risk_optional: optional(text),
+    })(it)
 }
 
 fn block_receipt(BlockReceiptV1 { scope, checks }: &BlockReceiptV1) -> Value {
-    let scope = fields!(
-        scope,
-        BlockScopeV1 {
-            name: text,
-            boundary_version: text,
-            contract_version: text,
-            resolution_hash: text,
-            is_touched: number_or_flag,
-        }
-    );
+    let scope = fields!(BlockScopeV1 {
+        name: text,
+        boundary_version: text,
+        contract_version: text,
+        resolution_hash: text,
+        is_touched: number_or_flag,
+    })(scope);
     let checks = checks.iter().map(|(name, it)| (name.to_string(), text(it)));
     json!({ "scope": scope, "checks": Value::Object(checks.collect()) })
 }
 
 fn relying_party(it: &RelyingPartyV1) -> Value {
-    fields!(it, RelyingPartyV1 { rp_id: text, origins: list(text) })
+    fields!(RelyingPartyV1 { rp_id: text, origins: list(text) })(it)
 }
 
 fn independence(it: &IndependenceSpecV1) -> Value {
-    let seat = |it: &VerifierSeat| fields!(it, VerifierSeat { verifier_id: text, failure_domain: text });
-    fields!(
-        it,
-        IndependenceSpecV1 {
-            four_voting_verifier_principals: list(seat),
-            quorum_threshold: text,
-            minimum_failure_domains: text,
-            blind_isolation_policy_digest: text,
-            nonvoting_sentinel_id: text,
-            proposer_executor_nonvoting: number_or_flag,
-        }
-    )
+    let seat = fields!(VerifierSeat { verifier_id: text, failure_domain: text });
+    fields!(IndependenceSpecV1 {
+        four_voting_verifier_principals: list(seat),
+        quorum_threshold: text,
+        minimum_failure_domains: text,
+        blind_isolation_policy_digest: text,
+        nonvoting_sentinel_id: text,
+        proposer_executor_nonvoting: number_or_flag,
+    })(it)
 }
 
 fn clause(it: &PolicyClauseV1) -> Value {
-    fields!(
-        it,
-        PolicyClauseV1 {
-            clause_id: text,
-            action_classes: list(text),
-            risk_domains: list(text),
-            resource_environment_scope: list(scope),
-            required_gates: list(text),
-            runners: list(text),
-        }
-    )
+    fields!(PolicyClauseV1 {
+        clause_id: text,
+        action_classes: list(text),
+        risk_domains: list(text),
+        resource_environment_scope: list(scope),
+        required_gates: list(text),
+        runners: list(text),
+    })(it)
 }
 
 fn scope(it: &ResourceScope) -> Value {
-    fields!(it, ResourceScope { repository: text, ref_prefix: text })
+    fields!(ResourceScope { repository: text, ref_prefix: text })(it)
 }
 
 fn promotion(it: &PromotionPayload) -> Value {
-    fields!(
-        it,
-        PromotionPayload {
-            grant: grant,
-            replaces_optional: optional(text),
-            dataset_digest: text,
-            rollback_digest: text,
-        }
-    )
+    fields!(PromotionPayload {
+        grant: grant,
+        replaces_optional: optional(text),
+        dataset_digest: text,
+        rollback_digest: text,
+    })(it)
 }
 
 fn grant(it: &AutonomyGrantV1) -> Value {
-    fields!(
-        it,
-        AutonomyGrantV1 {
-            subject_id: text,
-            role_id: text,
-            mode: text,
-            max_tier: text,
-            action_classes: list(text),
-            risk_domains: list(text),
-            resource_environment_scope: list(scope),
-            budget: text,
-            promotion_receipt_id: text,
-            issued_at: time,
-            expires_at: time,
-            constitution_epoch: text,
-            autonomy_epoch: text,
-            delegate_subject_ids: list(text),
-            daily_budget_optional: optional(text),
-            restorable_tier_optional: optional(text),
-        }
-    )
+    fields!(AutonomyGrantV1 {
+        subject_id: text,
+        role_id: text,
+        mode: text,
+        max_tier: text,
+        action_classes: list(text),
+        risk_domains: list(text),
+        resource_environment_scope: list(scope),
+        budget: text,
+        promotion_receipt_id: text,
+        issued_at: time,
+        expires_at: time,
+        constitution_epoch: text,
+        autonomy_epoch: text,
+        delegate_subject_ids: list(text),
+        daily_budget_optional: optional(text),
+        restorable_tier_optional: optional(text),
+    })(it)
 }
 
 fn subject(it: &ClientIdentityV1) -> Value {
-    fields!(
-        it,
-        ClientIdentityV1 {
-            subject_id: text,
-            actor_kind: text,
-            public_key: text,
-            app_host_identity: text,
-            enrollment_evidence: text,
-            scopes: list(text),
-            issuer: text,
-            created_at: time,
-            revoked_at_optional: optional(time),
-            person_optional: optional(text),
-            admission_optional: optional(|it: &Box<_>| admission(it)),
-        }
-    )
+    fields!(ClientIdentityV1 {
+        subject_id: text,
+        actor_kind: text,
+        public_key: text,
+        app_host_identity: text,
+        enrollment_evidence: text,
+        scopes: list(text),
+        issuer: text,
+        created_at: time,
+        revoked_at_optional: optional(time),
+        person_optional: optional(text),
+        admission_optional: optional(|it: &Box<_>| admission(it)),
+    })(it)
 }
 
 fn human_key(it: &HumanKeyV1) -> Value {
-    fields!(
-        it,
-        HumanKeyV1 {
-            subject_id: text,
-            credential_id: hex,
-            public_key: hex,
-            platform: text,
-            attestation_class: text,
-            app_host_identity: text,
-            enrollment_evidence: text,
-            scopes: list(text),
-            created_at: time,
-            rotated_at_optional: optional(time),
-            revoked_at_optional: optional(time),
-            counter: number_or_flag,
-            backup_eligible: number_or_flag,
-            relying_party_optional: optional(text),
-        }
-    )
+    fields!(HumanKeyV1 {
+        subject_id: text,
+        credential_id: hex,
+        public_key: hex,
+        platform: text,
+        attestation_class: text,
+        app_host_identity: text,
+        enrollment_evidence: text,
+        scopes: list(text),
+        created_at: time,
+        rotated_at_optional: optional(time),
+        revoked_at_optional: optional(time),
+        counter: number_or_flag,
+        backup_eligible: number_or_flag,
+        relying_party_optional: optional(text),
+    })(it)
 }
 
 fn node(it: &RosterNode) -> Value {
-    fields!(
-        it,
-        RosterNode {
-            node_id: text,
-            name: text,
-            seat: text,
-            log_key: text,
-            cosigner_key: text,
-            record_key: text,
-            admission_optional: optional(|it: &Box<_>| admission(it)),
-            joining_optional: optional(joining),
-        }
-    )
+    fields!(RosterNode {
+        node_id: text,
+        name: text,
+        seat: text,
+        log_key: text,
+        cosigner_key: text,
+        record_key: text,
+        admission_optional: optional(|it: &Box<_>| admission(it)),
+        joining_optional: optional(joining),
+    })(it)
 }
 
 fn verifier(it: &RosterVerifier) -> Value {
-    fields!(
-        it,
-        RosterVerifier {
-            verifier_id: text,
-            identifier: number_or_flag,
-            failure_domain: text,
-            vote_key: text,
-            witness_key: text,
-            builds_digest: text,
-            policy_digest: text,
-            admission_optional: optional(|it: &Box<_>| admission(it)),
-        }
-    )
+    fields!(RosterVerifier {
+        verifier_id: text,
+        identifier: number_or_flag,
+        failure_domain: text,
+        vote_key: text,
+        witness_key: text,
+        builds_digest: text,
+        policy_digest: text,
+        admission_optional: optional(|it: &Box<_>| admission(it)),
+    })(it)
 }
 
 fn admission(it: &AdmissionV1) -> Value {
-    fields!(it, AdmissionV1 { tls_key: hex, expires_at: time, enrolment: hex, address: text, peer_address: text })
+    fields!(AdmissionV1 { tls_key: hex, expires_at: time, enrolment: hex, address: text, peer_address: text })(it)
 }
 
 fn joining(it: &JoiningV1) -> Value {
-    fields!(it, JoiningV1 { replaces_optional: optional(text) })
+    fields!(JoiningV1 { replaces_optional: optional(text) })(it)
 }
 
 fn admit(it: &AdmitPayload) -> Value {
-    fields!(it, AdmitPayload { subject: subject, human_keys: list(human_key), grant_optional: optional(promotion) })
+    fields!(AdmitPayload { subject: subject, human_keys: list(human_key), grant_optional: optional(promotion) })(it)
 }
 
 fn repository(it: &RepositoryPayload) -> Value {
-    fields!(it, RepositoryPayload { repository: location, gate: subject, subjects: list(text) })
+    fields!(RepositoryPayload { repository: location, gate: subject, subjects: list(text) })(it)
 }
 
 fn location(it: &RepositoryV1) -> Value {
-    fields!(it, RepositoryV1 { name: text, url: text })
+    fields!(RepositoryV1 { name: text, url: text })(it)
 }
 
 fn renewal(it: &RenewalPayload) -> Value {
-    fields!(
-        it,
-        RenewalPayload {
-            grant_id: text,
-            subject_id: text,
-            budget: text,
-            daily_budget_optional: optional(text),
-            expires_at: time,
-            dataset_digest: text,
-            rollback_digest: text,
-        }
-    )
+    fields!(RenewalPayload {
+        grant_id: text,
+        subject_id: text,
+        budget: text,
+        daily_budget_optional: optional(text),
+        expires_at: time,
+        dataset_digest: text,
+        rollback_digest: text,
+    })(it)
 }
 
 fn restoration(it: &RestorationPayload) -> Value {
-    fields!(it, RestorationPayload { grants: list(restored), dataset_digest: text, rollback_digest: text })
+    fields!(RestorationPayload { grants: list(restored), dataset_digest: text, rollback_digest: text })(it)
 }
 
 fn restored(it: &RestoredGrant) -> Value {
-    fields!(it, RestoredGrant { grant_id: text, subject_id: text, tier: text })
+    fields!(RestoredGrant { grant_id: text, subject_id: text, tier: text })(it)
 }
 
 fn roster_change(it: &RosterPayload) -> Value {

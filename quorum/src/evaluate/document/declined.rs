@@ -6,13 +6,13 @@ use serde_json::Value;
 use super::{hex, list, name, optional, text};
 
 pub(super) fn contents(it: &ContentsV1) -> Value {
-    fields!(it, ContentsV1 { tree: hex, ancestors_optional: optional(list(hex)), rebased_from_optional: optional(hex) })
+    fields!(ContentsV1 { tree: hex, ancestors_optional: optional(list(hex)), rebased_from_optional: optional(hex) })(it)
 }
 
 pub(super) fn earlier(it: &EarlierDeclineV1) -> Value {
-    fields!(it, EarlierDeclineV1 { relation: text, decliner_optional: optional(decliner) })
+    fields!(EarlierDeclineV1 { relation: text, decliner_optional: optional(decliner) })(it)
 }
 
 fn decliner(it: &DeclinerV1) -> Value {
-    fields!(it, DeclinerV1 { person: text, intent_digest: text })
+    fields!(DeclinerV1 { person: text, intent_digest: text })(it)
 }

@@ -10,134 +10,114 @@ pub(super) fn change(it: Option<&EvidenceRuleV1>) -> Value {
 }
 
 pub(super) fn rule(it: &EvidenceRuleV1) -> Value {
-    fields!(
-        it,
-        EvidenceRuleV1 {
-            runners: list(text),
-            agent_spec: spec,
-            reviewer_spec: spec,
-            reviewers: list(text),
-            hides_verdicts: number_or_flag,
-            canary_actions: text,
-            canary_seconds: text,
-            mode_delay_seconds: text,
-            mode_release_optional: optional(text),
-            releases: list(terms),
-        }
-    )
+    fields!(EvidenceRuleV1 {
+        runners: list(text),
+        agent_spec: spec,
+        reviewer_spec: spec,
+        reviewers: list(text),
+        hides_verdicts: number_or_flag,
+        canary_actions: text,
+        canary_seconds: text,
+        mode_delay_seconds: text,
+        mode_release_optional: optional(text),
+        releases: list(terms),
+    })(it)
 }
 
 fn spec(it: &MetricSpecV1) -> Value {
-    fields!(
-        it,
-        MetricSpecV1 {
-            cases_min: text,
-            approvals_min: text,
-            high_risk_min: text,
-            error_ppm_max: text,
-            reversal_seconds: text,
-            valid_seconds: text,
-        }
-    )
+    fields!(MetricSpecV1 {
+        cases_min: text,
+        approvals_min: text,
+        high_risk_min: text,
+        error_ppm_max: text,
+        reversal_seconds: text,
+        valid_seconds: text,
+    })(it)
 }
 
 pub(super) fn measured(it: &MeasuredV1) -> Value {
-    fields!(
-        it,
-        MeasuredV1 { has_rule: number_or_flag, measurements: list(measurement), manifest_optional: optional(manifest) }
-    )
+    fields!(MeasuredV1 {
+        has_rule: number_or_flag,
+        measurements: list(measurement),
+        manifest_optional: optional(manifest)
+    })(it)
 }
 
 fn measurement(it: &MeasurementV1) -> Value {
-    fields!(
-        it,
-        MeasurementV1 {
-            cohort: cohort,
-            spec_digest: text,
-            request_id: text,
-            first_leaf: text,
-            end: head,
-            counts: list(counts),
-            expires_at: time,
-        }
-    )
+    fields!(MeasurementV1 {
+        cohort: cohort,
+        spec_digest: text,
+        request_id: text,
+        first_leaf: text,
+        end: head,
+        counts: list(counts),
+        expires_at: time,
+    })(it)
 }
 
 fn cohort(it: &CohortV1) -> Value {
-    fields!(
-        it,
-        CohortV1 {
-            subject_id: text,
-            role: text,
-            action_classes: list(text),
-            risk_domains: list(text),
-            resources: list(scope),
-        }
-    )
+    fields!(CohortV1 {
+        subject_id: text,
+        role: text,
+        action_classes: list(text),
+        risk_domains: list(text),
+        resources: list(scope),
+    })(it)
 }
 
 fn counts(it: &CaseCountsV1) -> Value {
-    fields!(
-        it,
-        CaseCountsV1 {
-            cases: text,
-            approvals: text,
-            errors: text,
-            high_risk: text,
-            pending: text,
-            recent: text,
-            recent_errors: text,
-        }
-    )
+    fields!(CaseCountsV1 {
+        cases: text,
+        approvals: text,
+        errors: text,
+        high_risk: text,
+        pending: text,
+        recent: text,
+        recent_errors: text,
+    })(it)
 }
 
 fn head(it: &JournalHeadV1) -> Value {
-    fields!(it, JournalHeadV1 { size: text, root: text })
+    fields!(JournalHeadV1 { size: text, root: text })(it)
 }
 
 fn manifest(it: &ManifestV1) -> Value {
-    fields!(
-        it,
-        ManifestV1 {
-            terms: terms,
-            version: text,
-            commit: hex,
-            artifacts: list(file),
-            sbom: file,
-            provenance: file,
-            rollback_plan: file,
-            definition_digest: text,
-            created_at: time,
-        }
-    )
+    fields!(ManifestV1 {
+        terms: terms,
+        version: text,
+        commit: hex,
+        artifacts: list(file),
+        sbom: file,
+        provenance: file,
+        rollback_plan: file,
+        definition_digest: text,
+        created_at: time,
+    })(it)
 }
 
 fn terms(it: &ReleaseTermsV1) -> Value {
-    fields!(
-        it,
-        ReleaseTermsV1 {
-            name: text,
-            branch: branch,
-            realm: text,
-            gates: list(gate),
-            rehearsal: text,
-            final_gate: text,
-            time_limit_seconds: text,
-            runners: list(text),
-            reviewers: list(text),
-            hosts: list(text),
-        }
-    )
+    fields!(ReleaseTermsV1 {
+        name: text,
+        branch: branch,
+        realm: text,
+        gates: list(gate),
+        rehearsal: text,
+        final_gate: text,
+        time_limit_seconds: text,
+        runners: list(text),
+        reviewers: list(text),
+        hosts: list(text),
+    })(it)
 }
 
 fn gate(it: &ReleaseGateV1) -> Value {
-    fields!(it, ReleaseGateV1 { name: text, about: text, command_optional: optional(text) })
+    fields!(ReleaseGateV1 { name: text, about: text, command_optional: optional(text) })(it)
 }
 
 fn file(it: &ReleaseFileV1) -> Value {
-    fields!(it, ReleaseFileV1 { name: text, digest: text, bytes: text })
+    fields!(ReleaseFileV1 { name: text, digest: text, bytes: text })(it)
 }
 
 pub(super) fn builds(it: &BuildsV1) -> Value {
-    fields!(it, BuildsV1 { nodes: list(text), verifiers: list(text) })
+    fields!(BuildsV1 { nodes: list(text), verifiers: list(text) })(it)
 }

@@ -6,9 +6,9 @@ use serde_json::Value;
 use super::{list, name, number_or_flag, text};
 
 pub(super) fn served(it: &ServedPathsV1) -> Value {
-    fields!(it, ServedPathsV1 { repository: text, paths: list(text) })
+    fields!(ServedPathsV1 { repository: text, paths: list(text) })(it)
 }
 
 pub(super) fn protection(it: &ProtectionV1) -> Value {
-    fields!(it, ProtectionV1 { repository: text, ref_prefixes: list(text), allows_submodules: number_or_flag })
+    fields!(ProtectionV1 { repository: text, ref_prefixes: list(text), allows_submodules: number_or_flag })(it)
 }
