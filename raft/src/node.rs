@@ -225,8 +225,7 @@ impl<E: Engine> RaftNode<E> {
         if !is_this_node(&roster, config.node_id, name, &config.keys) {
             return Err(StartError::WrongKeys);
         }
-        let (peers, dialer) = (config.peers, config.dialer);
-        let links = Links::new(own_id, organism, &roster, peers, dialer, history)?;
+        let links = Links::new(own_id, organism, &roster, config.peers, config.dialer, history)?;
         let memory = PeerMemory::open(own_id, log_store.clone()).await?;
         let shared = Arc::new(Shared {
             own_id,

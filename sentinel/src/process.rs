@@ -275,11 +275,8 @@ async fn assemble<S: Store>(
     let StartState { mut stored, trust } = start_state;
     let known = history::known_at_start(&parts.store, &mut stored, &trust).await?;
     let (scope, roster) = (trust.scope(), trust.in_force().roster.clone());
-    let mut judge = Judge::open(
-        Identity { pin: roster.sentinel.pin_digest(), verdict_ttl_ms: parts.verdict_ttl_ms },
-        parts.rules,
-        stored.judgements.iter().map(Vec::as_slice),
-    )?;
+    let identity = Identity { pin: roster.sentinel.pin_digest(), verdict_ttl_ms: parts.verdict_ttl_ms };
+    let mut judge = Judge::open(identity, parts.rules, stored.judgements.iter().map(Vec::as_slice))?;
     judge.set_repositories(trust.in_force().repositories.keys());
     let mut effects = Vec::new();
     let others = OtherMemories {

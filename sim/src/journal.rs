@@ -230,8 +230,7 @@ impl Journal {
             Event::Ticked(number, time, readings) => {
                 self.clock.insert(position, *time);
                 let read_after = readings.iter().filter_map(clock_reading).collect();
-                let number = *number;
-                self.ticks.insert(position, Tick { number, read_after });
+                self.ticks.insert(position, Tick { number: *number, read_after });
             }
             Event::RosterChanged(roster) => self.enrol(roster),
             Event::RootActed(act, ..) => self.enrol(&act.roster),

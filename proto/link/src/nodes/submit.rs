@@ -78,10 +78,7 @@ impl Nodes {
         }
         match uncertain.or(unanswered(&attempts)) {
             Some(first) => Err(CallError::Indeterminate(first)),
-            None => {
-                let failure = CallError::Unavailable(last_failure);
-                Err(timeout_error(&attempts, failure))
-            }
+            None => Err(timeout_error(&attempts, CallError::Unavailable(last_failure))),
         }
     }
 

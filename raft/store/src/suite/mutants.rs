@@ -117,19 +117,7 @@ impl Mutant {
             Flaw::DropsSync => self.inner.write(batch, Durability::Buffered).await,
             Flaw::OpensDamaged => self.inner.write(batch, durability).await,
             Flaw::AnswersBeforeSync => self.inner.write(batch, durability).now_or_never().unwrap_or(Ok(())),
-            Flaw::Reorders => {
-                let earlier = std::mem::take(&mut *self.delayed.lock().expect("no panic"));
-                if !synced && earlier.is_empty() {
-                    self.delayed.lock().expect("no panic").push(batch);
-                    return self.inner.write(WriteBatch::new(), durability).await;
-                }
-                let first = self.inner.write(batch, Durability::Buffered).await;
-                for batch in earlier {
-                    self.inner.write(batch, Durability::Buffered).await?;
-                }
-                first?;
-                self.inner.write(WriteBatch::new(), durability).await
-            }
+            Flaw::Reorders => self.write_before_earlier(batch, durability).await,
             Flaw::HalvesBatches => {
                 let (mut first, mut second) = (WriteBatch::new(), WriteBatch::new());
                 let half = batch.ops().len() / 2;
@@ -178,6 +166,21 @@ impl Mutant {
                 self.inner.write(wrong, durability).await
             }
         }
+    }
+
+    /// Delays a buffered batch, and writes the next batch before it.
+    async fn write_before_earlier(&self, batch: WriteBatch, durability: Durability) -> Result<(), StorageFault> {
+        let earlier = std::mem::take(&mut *self.delayed.lock().expect("no panic"));
+        if durability != Durability::Synced && earlier.is_empty() {
+            self.delayed.lock().expect("no panic").push(batch);
+            return self.inner.write(WriteBatch::new(), durability).await;
+        }
+        let first = self.inner.write(batch, Durability::Buffered).await;
+        for batch in earlier {
+            self.inner.write(batch, Durability::Buffered).await?;
+        }
+        first?;
+        self.inner.write(WriteBatch::new(), durability).await
     }
 }
 
