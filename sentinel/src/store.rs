@@ -27,8 +27,6 @@ const CAUSES: &[u8] = b"causes";
 const KNOWN: &[u8] = b"known";
 const TRUST: &[u8] = b"trust";
 const OWNER: &[u8] = b"owner";
-/// Rows that one call reads.
-const PAGE: usize = 1_024;
 
 /// Why the store cannot answer.
 #[derive(Debug, thiserror::Error)]
@@ -147,20 +145,7 @@ fn row<T: Canonical>(
 
 /// Reads all values of a table, by ascending key.
 fn values(view: &dyn Reader, table: Table) -> Result<Vec<Vec<u8>>, StoreError> {
-    let mut values = Vec::new();
-    let mut from = Vec::new();
-    loop {
-        let page = view.range(table, &from, None, PAGE)?;
-        let is_full = page.len() == PAGE;
-        for (key, value) in page {
-            from = key;
-            values.push(value);
-        }
-        if !is_full {
-            return Ok(values);
-        }
-        from.push(0);
-    }
+    Ok(view.range(table, &[], None, usize::MAX)?.into_iter().map(|(_, value)| value).collect())
 }
 
 fn key(number: OutboxEpoch) -> [u8; 8] {

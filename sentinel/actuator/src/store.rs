@@ -24,8 +24,6 @@ const STATE: &[u8] = b"state";
 const PULSE: &[u8] = b"pulse";
 const KNOWN: &[u8] = b"known";
 const TRUST: &[u8] = b"trust";
-/// Rows that one call reads.
-const PAGE: usize = 1_024;
 
 /// Why the store cannot answer.
 #[derive(Debug, thiserror::Error)]
@@ -112,20 +110,7 @@ pub fn knows_no_journal<S: Store>(store: &S) -> bool {
 
 /// Reads all rows of a table.
 fn read_table<S: Store>(store: &S, table: Table) -> Result<Vec<Pair>, StoreError> {
-    let mut pairs: Vec<Pair> = Vec::new();
-    let mut from = Vec::new();
-    loop {
-        let page = store.range(table, &from, None, PAGE)?;
-        let is_full = page.len() == PAGE;
-        pairs.extend(page);
-        match pairs.last() {
-            Some((key, _)) if is_full => {
-                from.clone_from(key);
-                from.push(0);
-            }
-            _ => return Ok(pairs),
-        }
-    }
+    store.range(table, &[], None, usize::MAX)
 }
 
 /// Stores a new trust and deletes HOLD and the position in the journal. The actuator that used this
