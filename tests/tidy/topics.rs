@@ -17,7 +17,6 @@ const ONE_TOPIC: &[&str] = &[
     "proto/types/src/lib.rs",
     "quorum/core/src/lib.rs",
     "quorum/src/lib.rs",
-    "raft/core/src/lib.rs",
     "sentinel/actuator/src/lib.rs",
     "sentinel/src/lib.rs",
     "sim/src/lib.rs",

@@ -3,6 +3,17 @@
 //! The authority holds numbers and not log positions. So two orders of commands that have the same
 //! effect lead to equal values. The authority is bounded: finished records leave it, and a missing
 //! record counts as spent or void. [`crate::decide`] makes the decisions.
+//!
+//! Each submodule holds the part of the state that one feature keeps. That feature exports its types.
+
+pub(crate) mod canary;
+pub(crate) mod checks;
+pub(crate) mod declined;
+pub(crate) mod delivery;
+pub(crate) mod evidence;
+pub(crate) mod intent_index;
+pub(crate) mod missions;
+pub(crate) mod work;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,12 +33,14 @@ use redlatch_types::{
     TransactionId,
 };
 
-use crate::checks::{CheckJob, KeptReceipt};
-use crate::declined::Declined;
-use crate::evidence::{Canary, Evidence};
-use crate::intent_index::{IntentIndex, is_open};
-use crate::mission::Missions;
 use crate::planted::Bug;
+
+use canary::Canary;
+use checks::{CheckJob, KeptReceipt};
+use declined::Declined;
+use evidence::Evidence;
+use intent_index::{IntentIndex, is_open};
+use missions::Missions;
 
 /// The replicated state that decisions depend on.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Encode, Decode)]
@@ -645,6 +658,28 @@ impl Authority {
         grounds.any(|ground| ground.cause == GroundCause::Latch(latch))
     }
 
+    /// Whether a transaction is committed, and its effect can still happen or has no known outcome.
+    pub(crate) fn has_pending_effect(&self, id: &TransactionId) -> bool {
+        let Some(Transaction { transaction, stage: TransactionStage::Committed(marker, effect), .. }) =
+            self.transactions.get(id)
+        else {
+            return false;
+        };
+        match effect {
+            EffectStage::Unclaimed => {
+                // A transaction of an earlier autonomy epoch is never claimed or activated. So a reset after a stop need
+                // not wait for its deadline.
+                let epoch = transaction.binding.autonomy_epoch;
+                let is_current = self.governance.as_ref().is_some_and(|it| it.epoch.autonomy_epoch == epoch);
+                self.clock.state_time < marker.effect_deadline && is_current
+            }
+            EffectStage::Claimed(..) | EffectStage::Unknown => true,
+            EffectStage::Done(_) | EffectStage::Failed(_) | EffectStage::Withheld(_) | EffectStage::RolledBack(_) => {
+                false
+            }
+        }
+    }
+
     /// Committed transactions whose effect may be visible outside.
     pub fn effects_in_world(&self) -> impl Iterator<Item = (&TransactionId, &Transaction)> {
         self.transactions.iter().filter(|(_, t)| {
@@ -695,6 +730,12 @@ impl Governance {
         let holder = subjects.find(|it| it.public_key == *key)?;
         let may_report = holder.revoked_at_optional.is_none() || self.feature_level >= ADMISSION_LEVEL;
         may_report.then_some(holder)
+    }
+
+    /// Whether an intent expects the versions of the blocks in force.
+    pub(crate) fn has_versions_of(&self, intent: &SovereignActionIntentV1) -> bool {
+        let expected = (intent.expected_boundary_version, intent.expected_contract_version);
+        expected == self.constitution.versions_for(&intent.payload) || Bug::StaleBlockLands.planted()
     }
 
     /// Digest of the constitution's terms for quorum decisions.

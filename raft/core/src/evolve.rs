@@ -19,12 +19,15 @@ use redlatch_types::{
     MarkerNumber, MissionNumber, OutboxEpoch, PublicKey, SubjectId, TickNumber, TransactionId,
 };
 
+use crate::authority::canary::Canary;
 use crate::authority::{
-    Authority, Boot, Clock, EffectStage, FirstOutcome, Governance, Grant, HumanKey, Intent, IntentStage, Latch,
-    LatchState, OutboxWatermark, Permit, QuorumKey, RecordedAnswer, Resource, Transaction, TransactionStage,
+    Authority, Boot, Clock, EffectStage, Governance, Grant, HumanKey, Intent, IntentStage, Latch, LatchState,
+    OutboxWatermark, Permit, QuorumKey, RecordedAnswer, Resource, Transaction, TransactionStage, intent_index,
 };
 use crate::planted::Bug;
-use crate::{checks, declined, evidence, gates, heads, intent_index, mission};
+use crate::updates::{end_intent, raise_counter, release, release_challenges, store_first_outcome};
+use crate::{checks, declined, evidence_rules, gates, heads, mission};
+
 use stops::{
     attempt_prepared, attempt_stored, chained, grounds_reset, latch_claimed, latched, record_chain_position,
     rollback_ordered, stop_finished,
@@ -33,7 +36,7 @@ use stops::{
 /// Applies `event` to `state`.
 pub fn evolve(state: &mut Authority, event: &Event) {
     intent_index::refresh(state);
-    evidence::follow(state, event);
+    evidence_rules::follow(state, event);
     match event {
         Event::Bootstrapped(genesis, _) => genesis_accepted(state, genesis),
         Event::Ticked(number, time, _) => ticked(state, *number, *time),
@@ -47,7 +50,7 @@ pub fn evolve(state: &mut Authority, event: &Event) {
         Event::CheckReported(runner, it, envelope) => checks::reported(state, runner, it, envelope),
         Event::GateReported(report, _) => gates::reported(state, report),
         Event::HeadAdopted(moved) => gates::adopted(state, moved),
-        Event::Evidence(act, origin) => _ = evidence::recorded(state, act, origin),
+        Event::Evidence(act, origin) => _ = evidence_rules::recorded(state, act, origin),
 
         // Answers of persons.
         Event::ChallengeIssued(id, challenge, by) => challenge_issued(state, *id, challenge, by),
@@ -271,7 +274,7 @@ fn grant_given(governance: &mut Governance, replaced: Option<GrantId>, grant: &A
     let stored = Grant {
         grant: grant.clone(),
         committed: replaced.as_ref().map_or(0, |stored| stored.committed),
-        canary_optional: evidence::Canary::of(governance, replaced.as_ref(), grant),
+        canary_optional: Canary::of(governance, replaced.as_ref(), grant),
         today_optional: replaced.and_then(|stored| stored.today_optional),
     };
     governance.grants.insert(grant.id(), stored);
@@ -429,15 +432,6 @@ fn answer_recorded(
     raise_counter(state, assertion);
 }
 
-/// Keeps the highest signature counter of a person's key.
-pub(crate) fn raise_counter(state: &mut Authority, assertion: &HumanApprovalV1) {
-    if let Some(governance) = &mut state.governance
-        && let Some(stored) = governance.human_keys.get_mut(&assertion.key_id)
-    {
-        stored.counter = stored.counter.max(assertion.counter);
-    }
-}
-
 /// Uses up the approvals: removes the intent's challenges with their nonces, and moves the keys'
 /// counters.
 fn use_up_approvals(state: &mut Authority, intent: &IntentDigest, approvals: &[HumanApprovalV1]) {
@@ -454,12 +448,6 @@ fn use_up_approvals(state: &mut Authority, intent: &IntentDigest, approvals: &[H
     }
 }
 
-/// Removes the open challenges of an intent and frees their nonces. Also removes persons' answers.
-fn release_challenges(state: &mut Authority, intent: &IntentDigest) {
-    state.answers.remove(intent);
-    state.challenges.retain(|_, challenge| challenge.binding.intent_digest != *intent);
-}
-
 /// A change inside the journal took effect, so its resource gets the next version.
 fn change_activated(state: &mut Authority, id: &TransactionId) {
     let now = state.clock.state_time;
@@ -472,13 +460,6 @@ fn change_activated(state: &mut Authority, id: &TransactionId) {
     if let Some(resource) = resource.and_then(|id| state.resources.get_mut(&id)) {
         resource.store_version += 1;
     }
-}
-
-pub(crate) fn store_first_outcome(state: &mut Authority, origin: &Origination, accepted: Accepted) {
-    state.idempotency.entry(origin.subject_id.clone()).or_default().insert(
-        origin.event_id,
-        FirstOutcome { payload_digest: origin.payload_digest, accepted, expires_at: origin.expires_at },
-    );
 }
 
 fn transaction_prepared(
@@ -570,35 +551,6 @@ fn rolled_back(state: &mut Authority, id: &TransactionId, outcome: OutcomeKind, 
     if !state.is_frozen_by(order.latch_epoch) {
         state.rollbacks.remove(id);
     }
-}
-
-/// Frees the resource, if this transaction reserves it.
-fn release(state: &mut Authority, id: &TransactionId) {
-    let Some(transaction) = state.transactions.get(id) else {
-        return;
-    };
-    let digest = transaction.transaction.binding.intent_digest;
-    let Some(intent) = state.intents.get(&digest) else {
-        return;
-    };
-    let resource = intent.intent.payload.resource().id();
-    if let Some(resource) = state.resources.get_mut(&resource)
-        && resource.reserved_by == Some(*id)
-    {
-        resource.reserved_by = None;
-    }
-}
-
-/// Ends an intent and its transaction.
-pub(crate) fn end_intent(state: &mut Authority, digest: &IntentDigest) {
-    let stage = state.intents.get(digest).map(|i| i.stage.clone());
-    if let Some(IntentStage::InTransaction(id)) = stage {
-        release(state, &id);
-        state.transactions.remove(&id);
-    }
-    state.intents.remove(digest);
-    intent_index::update(state, digest);
-    release_challenges(state, digest);
 }
 
 /// Removes records that `decide` would refuse as expired, so that the state stays bounded. `decide`

@@ -6,7 +6,7 @@ use redlatch_types::records::{ActorKind, FENCES, GateReportV1, GitRef, LandPaylo
 use redlatch_types::{Bytes, Digest, Name, Refusal, Signed};
 
 use crate::authority::{Authority, EffectStage, Governance, TransactionStage};
-use crate::decide::{Decision, check_scope, ensure, governance, require};
+use crate::guard::{Decision, check_scope, ensure, governance, require};
 use crate::planted::Bug;
 
 impl Authority {

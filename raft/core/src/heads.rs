@@ -4,11 +4,10 @@
 //! ref accepts the commit that the ref has at that time.
 
 use redlatch_types::limits::SCOPE_LEVEL;
-use redlatch_types::records::{GitRef, ManifestV1, ResourceRef, RollbackOrderV1};
+use redlatch_types::records::{GitRef, ResourceRef, RollbackOrderV1};
 use redlatch_types::{Bytes, ResourceId, TransactionId};
 
 use crate::authority::{Authority, Governance};
-use crate::evidence::Missing;
 use crate::planted::Bug;
 
 /// How many undone landings the state keeps. Runners find older ones in the history of the branch.
@@ -16,7 +15,7 @@ const UNDONE_MAX: usize = 1_024;
 
 impl Governance {
     /// Whether a head of this ref must not count.
-    fn is_free(&self, reference: &GitRef) -> bool {
+    pub(crate) fn is_free(&self, reference: &GitRef) -> bool {
         self.feature_level >= SCOPE_LEVEL && !self.constitution.protects(reference) && !Bug::FreeHeadIsBase.planted()
     }
 
@@ -40,24 +39,8 @@ impl Authority {
         }
     }
 
-    fn voids_releases(&self) -> bool {
+    pub(crate) fn voids_releases(&self) -> bool {
         self.feature_level() >= SCOPE_LEVEL && !Bug::UndoneIsReleased.planted()
-    }
-
-    /// Checks what the journal knows against the claim that a release's commit has landed. Runners compare the history.
-    pub(crate) fn check_landed(&self, manifest: &ManifestV1) -> Result<(), Missing> {
-        let branch = &manifest.terms.branch;
-        if self.governance.as_ref().is_some_and(|it| it.is_free(branch)) {
-            return Err(Missing::Protection);
-        }
-        // Until a rollback is done, the history of the branch does not show which commits it undoes.
-        let mut open = self.rollbacks.values().filter(|it| !it.is_done() && self.voids_releases());
-        let is_undone = open.any(|it| it.order.resource.git_ref() == Some(branch) && it.order.old != manifest.commit)
-            || self.undone.iter().any(|(it, commit)| it == branch && *commit == manifest.commit);
-        match is_undone {
-            true => Err(Missing::Undone),
-            false => Ok(()),
-        }
     }
 }
 

@@ -17,6 +17,20 @@
 //! Time comes from `Tick` commands only, and only `decide` judges expiry. All collections are
 //! ordered. So two replicas that apply the same entries have equal states.
 //!
+//! The modules form layers. A module uses only the layers below it, and the modules that follow it in its own layer:
+//!
+//! ```text
+//!   readers       replay, evidence                        rebuild the state from leaves
+//!   dispatchers   state, decide, evolve                   hand each command and event to its feature
+//!   features      mission, summary, evidence_rules,       the rules of one topic each
+//!                 checks, gates, declined
+//!   helpers       fence, scope, persons, client, heads,   the checks and changes that features share
+//!                 updates, rules_digests, guard
+//!   data          authority, admit, index, tiles,         the state with every feature's part, and what
+//!                 development, founding, registry,        needs no state
+//!                 webauthn, planted
+//! ```
+//!
 //! Ids such as M1-I14 and M1-L4 name invariants in docs/ARCHITECTURE.md. Ids such as KSP-G1 name
 //! the rules in docs/internals/journal.md#rules-of-missions.
 //!
@@ -30,17 +44,21 @@
 pub mod admit;
 pub mod authority;
 pub mod checks;
+mod client;
 pub mod decide;
 pub mod declined;
 pub mod development;
 pub mod evidence;
+mod evidence_rules;
 pub mod evolve;
+mod fence;
 pub mod founding;
 mod gates;
+mod guard;
 mod heads;
 pub mod index;
-mod intent_index;
 pub mod mission;
+mod persons;
 pub mod planted;
 pub mod registry;
 pub mod replay;
@@ -49,6 +67,7 @@ pub mod scope;
 pub mod state;
 pub mod summary;
 pub mod tiles;
+mod updates;
 pub mod webauthn;
 
 #[cfg(test)]

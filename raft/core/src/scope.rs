@@ -7,19 +7,18 @@
 //! The fence, the dispatch of jobs and the status for gates all ask [`Authority::reach`]. A new command does not compile
 //! until `main_act` says what it does. A command without an act only records, declines or stops something.
 
-use redlatch_types::limits::{LATEST_LEVEL, SCOPE_LEVEL};
+use redlatch_types::limits::SCOPE_LEVEL;
 use redlatch_types::reach::Reach;
 use redlatch_types::records::{
     ActorKind, EvidenceActV1, LandPayload, MissionActV1, MissionAnswerV1, MissionCommandV1, MissionDecision,
     ReviewVerdict, RunActV1, SovereignActionIntentV1,
 };
-use redlatch_types::{IntentDigest, MissionNumber, Name, PublicKey, Refusal, SubjectId, TransactionId};
+use redlatch_types::{IntentDigest, MissionNumber, Name, PublicKey, SubjectId, TransactionId};
 
 use crate::admit::Command;
+use crate::authority::missions::Mission;
 use crate::authority::{Authority, Intent};
-use crate::decide::fence::check_stops;
-use crate::decide::needs_stopped_persons;
-use crate::mission::Mission;
+use crate::persons::needs_stopped_persons;
 use crate::planted::Bug;
 
 /// Something positive, which a stop can cover.
@@ -44,12 +43,6 @@ pub enum Act<'a> {
 }
 
 impl Authority {
-    /// Why an act must not happen now. It judges by the latest rules at every feature level, so that a node can keep back
-    /// a job that its journal would still accept.
-    pub fn stop_of(&self, act: Act<'_>) -> Option<Refusal> {
-        check_stops(self, act, LATEST_LEVEL).err()
-    }
-
     /// The places and parties of an act, by the rules of a feature level.
     pub fn reach<'a>(&self, act: Act<'a>, level: u64) -> Reach<'a> {
         let is_whole = level >= SCOPE_LEVEL;

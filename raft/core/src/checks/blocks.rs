@@ -1,31 +1,11 @@
 //! What the journal keeps about blocks: the last receipt of each, and whether it is still fresh.
 
-use minicbor::{Decode, Encode};
-use redlatch_types::records::{BlockReceiptV1, ConstitutionV1, SovereignActionIntentV1};
-use redlatch_types::{Bytes, IntentDigest, ResourceId};
+use redlatch_types::records::{BlockReceiptV1, ConstitutionV1};
+use redlatch_types::{IntentDigest, ResourceId};
 
-use crate::authority::{Authority, Governance};
+use super::KeptReceipt;
+use crate::authority::Authority;
 use crate::planted::Bug;
-
-/// The last receipt of a block on its branch.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
-#[cbor(map)]
-pub struct KeptReceipt {
-    /// The receipt.
-    #[n(0)]
-    pub receipt: BlockReceiptV1,
-    /// The last head at which the block is known to have the same files.
-    #[n(1)]
-    pub head: Bytes,
-}
-
-impl Governance {
-    /// Whether an intent expects the versions of the blocks in force.
-    pub(crate) fn has_versions_of(&self, intent: &SovereignActionIntentV1) -> bool {
-        let expected = (intent.expected_boundary_version, intent.expected_contract_version);
-        expected == self.constitution.versions_for(&intent.payload) || Bug::StaleBlockLands.planted()
-    }
-}
 
 impl Authority {
     /// The receipts of a branch's blocks that hold for the present versions and files.

@@ -10,8 +10,8 @@ use redlatch_types::{Digest, Name, Refusal, Signed};
 
 use crate::admit::ClientCommand;
 use crate::authority::{Authority, Governance};
-use crate::decide::client::{ClientCheck, EnvelopeFields, check_client, origination};
-use crate::decide::{Decision, check_scope, ensure, governance, require};
+use crate::client::{ClientCheck, EnvelopeFields, check_client, origination};
+use crate::guard::{Decision, check_scope, ensure, governance, require};
 use crate::planted::Bug;
 
 impl EnvelopeFields for CheckRequestV1 {

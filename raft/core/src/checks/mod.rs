@@ -11,69 +11,22 @@
 mod blocks;
 mod decide;
 
-use minicbor::{Decode, Encode};
 use redlatch_types::event::{Accepted, Origination};
 use redlatch_types::limits::{CHECK_TTL_MS, CHECKS_KEPT_PER_SUBJECT_MAX};
 use redlatch_types::records::{
-    ActorKind, BaseV1, BlockScopeV1, CheckRequestV1, CheckV1, ClientIdentityV1, GateReceiptV1, GitRef, LandPayload,
-    OldTestsV1,
+    ActorKind, BaseV1, CheckRequestV1, CheckV1, ClientIdentityV1, GateReceiptV1, GitRef, LandPayload,
 };
-use redlatch_types::{Envelope, EventId, Refusal, SubjectId};
+use redlatch_types::{Envelope, Refusal, SubjectId};
 
-pub use blocks::KeptReceipt;
 pub(crate) use blocks::{amended, landed};
 pub(crate) use decide::{check_landing, report, request};
 
+pub use crate::authority::checks::{CheckJob, CheckResult, KeptReceipt};
+
 use crate::authority::{Authority, Governance};
-use crate::decide::fence::fence;
-use crate::evolve::store_first_outcome;
+use crate::fence::fence;
 use crate::scope::Act;
-
-/// One check of one commit on one base.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
-#[cbor(map)]
-pub struct CheckJob {
-    /// The last request.
-    #[n(0)]
-    pub request: CheckRequestV1,
-    /// Who sent it.
-    #[n(1)]
-    pub requester: SubjectId,
-    /// Its event id.
-    #[n(2)]
-    pub request_id: EventId,
-    /// Its state time.
-    #[n(3)]
-    pub requested_at: u64,
-    /// The answer to it.
-    #[n(4)]
-    pub result: Option<CheckResult>,
-}
-
-/// What the state keeps of a runner's receipt.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
-#[cbor(map)]
-pub struct CheckResult {
-    /// The runner.
-    #[n(0)]
-    pub runner: SubjectId,
-    /// The receipt.
-    #[n(1)]
-    pub receipt: Envelope,
-    /// Whether the check has passed.
-    #[n(2)]
-    pub has_passed: bool,
-    /// Whether the commit changes a defining path of the check.
-    #[n(3)]
-    pub is_redefined: bool,
-    /// What the runner has signed about the blocks. Not encoded if empty.
-    #[n(4)]
-    #[cbor(skip_if = "Vec::is_empty")]
-    pub blocks: Vec<BlockScopeV1>,
-    /// What the runner has signed about the old tests, if the commit weakens them.
-    #[n(5)]
-    pub weakened: Option<Box<OldTestsV1>>,
-}
+use crate::updates::store_first_outcome;
 
 impl Governance {
     /// The definition that a request names, if the constitution can require it for the request's ref.

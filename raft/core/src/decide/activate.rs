@@ -18,12 +18,14 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Canonical, Digest, GrantId, KeyEpoch, Refusal, TransactionId};
 
-use super::fence::{check_still_authorised, fence, one_step_per_entry};
 use super::payload::check_payload;
-use super::{Decision, bundled, effects, governance, require, roster, terms};
+use super::recheck::check_still_authorised;
+use super::{bundled, effects, roster, terms};
 use crate::authority::{Authority, EffectStage, Governance, Intent, IntentStage, Transaction, TransactionStage};
-use crate::evidence;
+use crate::evidence_rules;
 use crate::evolve::evolve;
+use crate::fence::{fence, one_step_per_entry};
+use crate::guard::{Decision, governance, require};
 use crate::planted::Bug;
 use crate::scope::Act;
 
@@ -205,7 +207,7 @@ fn changes(
         ActionPayload::ConstitutionAmend(amend) => vec![amended(amend.constitution.clone())],
         ActionPayload::BlockChange(change) => vec![amended(terms::with_block(governance, change)?)],
         ActionPayload::EvidenceChange(it) => {
-            vec![amended(evidence::with_rule(governance, it.as_deref())?)]
+            vec![amended(evidence_rules::with_rule(governance, it.as_deref())?)]
         }
         ActionPayload::ModeActivate(_) => Vec::new(),
         ActionPayload::GrantChange(change) => grant_changes(governance, change, marker, now),

@@ -8,8 +8,8 @@ use redlatch_types::event::{Accepted, Event};
 use redlatch_types::records::BootClaimV1;
 use redlatch_types::{Refusal, Signed};
 
-use super::{Decision, check_scope, governance, require};
 use crate::authority::Authority;
+use crate::guard::{Decision, check_scope, governance, require};
 use crate::planted::Bug;
 use crate::registry::BOOT_LEVEL;
 

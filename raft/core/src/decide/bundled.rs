@@ -9,8 +9,8 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Digest, GrantId, PublicKey, Refusal, SubjectId};
 
-use super::require;
 use crate::authority::{Authority, Governance, Grant};
+use crate::guard::require;
 use crate::planted::Bug;
 
 /// Refuses an admission that has ended, or whose public file names another party or other keys.

@@ -5,10 +5,10 @@ use redlatch_types::event::{Accepted, Event};
 use redlatch_types::records::{ClientIdentityV1, EffectClaimV1, EffectOutcomeV1, OutcomeKind};
 use redlatch_types::{MarkerNumber, Refusal, Signed, TransactionId};
 
-use super::fence::{fence, one_step_per_entry};
-use super::proof::check_stop_path;
-use super::{Decision, Outcome, check_scope, governance, require, rollback};
+use super::{Outcome, rollback};
 use crate::authority::{Authority, EffectStage, Intent, Transaction, TransactionStage};
+use crate::fence::{check_stop_path, fence, one_step_per_entry};
+use crate::guard::{Decision, check_scope, governance, require};
 use crate::mission::check_money;
 use crate::planted::Bug;
 use crate::scope::Act;

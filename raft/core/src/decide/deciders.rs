@@ -14,6 +14,7 @@ use redlatch_types::records::{
 };
 
 use crate::authority::Governance;
+use crate::persons::can_hold_keys;
 use crate::registry::APPROVAL_LEVEL;
 
 /// Actions that persons must be able to decide in every mode. Without them an organism can never
@@ -35,12 +36,6 @@ pub(super) struct OrganismAfter<'a> {
     pub(super) removed_key: Option<&'a HumanKeyV1>,
     /// The feature level after the change.
     pub(super) feature_level: u64,
-}
-
-/// Whether the subject can hold approval keys. From [`APPROVAL_LEVEL`] on, a client of a person
-/// cannot, because that person would count twice.
-pub(super) fn can_hold_keys(subject: &ClientIdentityV1, feature_level: u64) -> bool {
-    feature_level < APPROVAL_LEVEL || *subject.person() == subject.subject_id
 }
 
 impl<'a> OrganismAfter<'a> {

@@ -4,8 +4,8 @@
 use redlatch_types::Refusal;
 use redlatch_types::records::{ActorKind, Effect, SovereignActionIntentV1};
 
-use super::{ensure, governance, require};
 use crate::authority::{Authority, Governance};
+use crate::guard::{ensure, governance, require};
 use crate::planted::Bug;
 
 /// Refuses `intent` unless the check of each of its effects passes now.

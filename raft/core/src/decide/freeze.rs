@@ -2,24 +2,27 @@
 //! intent's bytes cannot change, and parties can decide about it.
 
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::limits::{EFFECT_DEADLINE_MS_MAX, INTENT_TTL_MS_MAX};
+use redlatch_types::limits::{
+    EFFECT_DEADLINE_MS_MAX, INTENT_TTL_MS_MAX, INTENTS_OPEN_MAX, INTENTS_OPEN_PER_SUBJECT_MAX,
+};
 use redlatch_types::records::{
     ActionPayload, ActorKind, AuthorityVariant, AutonomyGrantV1, CANONICALIZATION_VERSION, ClientIdentityV1,
     GrantPayload, ProposalV1, SovereignActionIntentV1,
 };
 use redlatch_types::{Canonical, Digest, EventId, Name, Refusal, SubjectId};
 
-use super::client::{ClientCheck, check_client, check_quota, origination};
 use super::payload::check_payload;
-use super::{Decision, bundled, effects, governance, require, terms};
+use super::{bundled, effects, terms};
 use crate::admit::ClientCommand;
 use crate::authority::{Authority, Governance};
 use crate::checks::check_landing;
+use crate::client::{ClientCheck, check_client, origination};
+use crate::guard::{Decision, governance, require};
 use crate::mission::{check_money, check_proposal};
 use crate::planted::Bug;
 use crate::registry::{Classification, classify, registry_digest};
 use crate::rules_digests::RulesDigests;
-use crate::{declined, evidence};
+use crate::{declined, evidence_rules};
 
 /// Freezes the intent. A latch does not stop this, because frozen bytes permit nothing. If it did,
 /// no subject could propose the reset that ends a freeze.
@@ -63,7 +66,7 @@ pub(super) fn freeze(state: &Authority, command: &ClientCommand<ProposalV1>) -> 
         blocks: checked.blocks,
         contents_optional: declined::contents_of_intent(state, proposal, classified.variant),
         declined_optional: earlier_decline.map(Box::new),
-        measured_optional: evidence::check_proposal(state, proposal, classified.variant)?,
+        measured_optional: evidence_rules::check_proposal(state, proposal, classified.variant)?,
         ..build_intent(state, governance, subject, command, &classified, grant)
     };
     effects::check(state, governance, &intent)?;
@@ -208,6 +211,15 @@ fn check_times(state: &Authority, proposal: &ProposalV1) -> Result<(), Refusal> 
         && proposal.effect_deadline_ms <= EFFECT_DEADLINE_MS_MAX
         && proposal.payload.activates_at().saturating_sub(now) <= INTENT_TTL_MS_MAX;
     within_limits.then_some(()).ok_or(Refusal::TimeStale)
+}
+
+/// Limits the open intents, so that one subject cannot fill the state.
+fn check_quota(state: &Authority, subject: &SubjectId) -> Result<(), Refusal> {
+    let open = state.open_intents_of(subject);
+    if open >= INTENTS_OPEN_PER_SUBJECT_MAX || state.intents.len() >= INTENTS_OPEN_MAX {
+        return Err(Refusal::LimitExceeded);
+    }
+    Ok(())
 }
 
 fn check_evidence(proposal: &ProposalV1) -> Result<(), Refusal> {

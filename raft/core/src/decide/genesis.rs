@@ -9,12 +9,14 @@ use redlatch_types::records::{ActorKind, GenesisV1, KeyConfirmationV1, Mode, Org
 use redlatch_types::sign::check_key;
 use redlatch_types::{AutonomyEpoch, Canonical, ConstitutionEpoch, Digest, PublicKey, Refusal, Signed};
 
-use super::deciders::{OrganismAfter, can_hold_keys};
-use super::fence::fence;
+use super::deciders::OrganismAfter;
 use super::payload::key_is_well_formed;
-use super::{Decision, check_scope, governance, later_records, relying_parties, require, roster, terms};
+use super::{later_records, relying_parties, roster, terms};
 use crate::authority::Authority;
 use crate::evolve::evolve;
+use crate::fence::fence;
+use crate::guard::{Decision, check_scope, governance, require};
+use crate::persons::can_hold_keys;
 use crate::planted::Bug;
 use crate::registry::{APPROVAL_LEVEL, FEATURE_LEVEL};
 use crate::scope::Act;

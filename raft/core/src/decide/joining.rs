@@ -11,9 +11,10 @@ use redlatch_types::event::{Accepted, Event};
 use redlatch_types::records::{RosterPayload, RosterV1, Seat};
 use redlatch_types::{NodeId, Refusal};
 
-use super::fence::fence;
-use super::{Decision, governance, require, roster};
+use super::roster;
 use crate::authority::{Authority, Governance};
+use crate::fence::fence;
+use crate::guard::{Decision, governance, require};
 use crate::planted::Bug;
 use crate::scope::Act;
 

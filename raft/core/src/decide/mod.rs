@@ -1,7 +1,7 @@
 //! `decide`: checks a command against the state and changes nothing.
 //!
 //! There is one file per family of commands. A check that fails returns a [`Refusal`]. `evolve`
-//! repeats none of these checks. Every positive command passes [`fence::fence`], the one place
+//! repeats none of these checks. Every positive command passes [`crate::fence`], the one place
 //! where latches, freezes and the epoch stop it.
 
 mod activate;
@@ -9,42 +9,44 @@ mod authorize;
 mod boot;
 mod bundled;
 pub(crate) mod claims;
-pub(crate) mod client;
 mod deciders;
 mod effects;
-pub(crate) mod fence;
 mod freeze;
 mod genesis;
 mod joining;
 mod later_records;
 mod payload;
-pub(crate) mod proof;
+mod proof;
+mod recheck;
 pub(crate) mod recovery;
 mod red;
 mod relying_parties;
 mod rollback;
-pub(crate) mod root;
+mod root;
 mod roster;
 mod safety;
-pub(crate) mod terms;
+mod terms;
 mod tick;
-pub(crate) mod transaction;
+mod transaction;
+mod withdraw;
 
 pub use activate::reset_lowers;
-pub use authorize::{check_approval, explain_answer};
-pub(crate) use authorize::{check_person_signed, is_usable_key, needs_stopped_persons};
-pub use fence::names_every_ground;
+pub use authorize::check_approval;
 pub use joining::roster_after_step;
 pub use relying_parties::origin_is_sound;
 
+pub use crate::fence::names_every_ground;
+pub use crate::persons::explain_answer;
+
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::AUDITS_PER_SUBJECT_AND_TICK_MAX;
-use redlatch_types::{Digest, Refusal, Scope, Signed};
+use redlatch_types::{Digest, Refusal, Signed};
 
 use crate::admit::Command;
 use crate::authority::{Authority, Governance};
-use crate::planted::Bug;
-use crate::{checks, evidence, mission};
+use crate::fence::fence_command;
+use crate::guard::{check_scope, governance};
+use crate::{checks, evidence_rules, mission};
 
 /// The result of a command: events for `evolve`, in order, and the reply.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -54,9 +56,6 @@ pub struct Outcome {
     /// The reply to the caller.
     pub reply: Result<Accepted, Refusal>,
 }
-
-/// Events and reply of an accepted command. A repeat has no events.
-pub(crate) type Decision = Result<(Vec<Event>, Accepted), Refusal>;
 
 /// Decides `command` against `state`.
 pub fn decide(state: &Authority, command: &Command) -> Outcome {
@@ -68,7 +67,7 @@ pub fn decide(state: &Authority, command: &Command) -> Outcome {
         Command::Tick(number, readings) => tick::tick(state, *number, readings),
         Command::ActivateQuorumKey(confirmations) => genesis::activate_quorum_key(state, confirmations),
         Command::FreezeIntent(freeze) => freeze::freeze(state, freeze),
-        Command::Withdraw(withdraw) => client::withdraw(state, withdraw),
+        Command::Withdraw(withdraw) => withdraw::withdraw(state, withdraw),
         Command::Authorize(submitted) => authorize::by_quorum(state, submitted),
         Command::AuthorizeHuman(submitted) => authorize::by_humans(state, submitted),
         Command::AuthorizePolicy(submitted) => authorize::by_policy(state, submitted),
@@ -97,7 +96,7 @@ pub fn decide(state: &Authority, command: &Command) -> Outcome {
         Command::VerifyMission(reading) => mission::verify(state, reading),
         Command::AnswerMission(answer) => mission::answer(state, answer),
         Command::RequestCheck(request) => checks::request(state, request),
-        Command::Evidence(act) => evidence::command(state, act),
+        Command::Evidence(act) => evidence_rules::command(state, act),
         Command::ReportCheck(receipt) => checks::report(state, receipt),
         Command::ReportGate(report) => crate::gates::report(state, report),
         Command::Checkpoint => governance(state).map(|_| (Vec::new(), Accepted::Checkpointed)),
@@ -105,7 +104,7 @@ pub fn decide(state: &Authority, command: &Command) -> Outcome {
     // A repeat has no events, and gets its first outcome also during a stop.
     let decision = decision.and_then(|(events, accepted)| {
         if !events.is_empty() {
-            fence::fence_command(state, command)?;
+            fence_command(state, command)?;
         }
         Ok((events, accepted))
     });
@@ -113,27 +112,6 @@ pub fn decide(state: &Authority, command: &Command) -> Outcome {
         Ok((events, accepted)) => Outcome { events, reply: Ok(accepted) },
         Err(refusal) => Outcome { events: audit(state, command, refusal), reply: Err(refusal) },
     }
-}
-
-/// Refuses a command unless `holds` is true. A test can plant `bug` to switch off this check.
-pub(crate) fn require(holds: bool, refusal: Refusal, bug: Bug) -> Result<(), Refusal> {
-    if holds || bug.planted() { Ok(()) } else { Err(refusal) }
-}
-
-/// Refuses a command unless `holds` is true.
-pub(crate) fn ensure(holds: bool, refusal: Refusal) -> Result<(), Refusal> {
-    holds.then_some(()).ok_or(refusal)
-}
-
-/// The governance in force.
-pub(crate) fn governance(state: &Authority) -> Result<&Governance, Refusal> {
-    state.governance.as_ref().ok_or(Refusal::NoGenesis)
-}
-
-/// Refuses a record that was signed for another organism or another organism epoch.
-pub(crate) fn check_scope(governance: &Governance, scope: &Scope) -> Result<(), Refusal> {
-    let is_current = scope.organism_id == governance.organism_id && scope.organism_epoch == governance.organism_epoch;
-    is_current.then_some(()).ok_or(Refusal::WrongOrganism)
 }
 
 /// Refuses a record unless `key` signed it for this organism and epoch.

@@ -14,11 +14,13 @@ use redlatch_types::records::{
 use redlatch_types::sign::check_key;
 use redlatch_types::{Digest, HumanKeyId, PublicKey, Refusal};
 
-use super::deciders::{OrganismAfter, can_hold_keys};
-use super::{bundled, ensure, governance, require, rollback, roster, terms};
+use super::deciders::OrganismAfter;
+use super::{bundled, rollback, roster, terms};
 use crate::authority::{Authority, EffectStage, Governance, TransactionStage};
-use crate::evidence;
+use crate::evidence_rules;
 use crate::evolve::evolve;
+use crate::guard::{ensure, governance, require};
+use crate::persons::can_hold_keys;
 use crate::planted::Bug;
 use crate::registry::{ADMISSION_LEVEL, APPROVAL_LEVEL};
 use crate::webauthn::CredentialKey;
@@ -49,7 +51,7 @@ pub(super) fn check_payload(
         }
         ActionPayload::BlockChange(it) => return terms::with_block(governance, it).map(drop),
         ActionPayload::EvidenceChange(it) => {
-            return evidence::with_rule(governance, it.as_deref()).map(drop);
+            return evidence_rules::with_rule(governance, it.as_deref()).map(drop);
         }
         ActionPayload::ModeActivate(mode) => return check_mode_change(governance, mode),
         ActionPayload::GrantChange(change) => {

@@ -1,18 +1,16 @@
-//! The proof test of the stop path, and the refusal of positive commands while the proof is too
-//! old.
+//! The proof test of the stop path. [`crate::fence`] refuses positive commands while the proof is too old.
 //!
 //! The stop path is the way of a RED from the sentinel through the actuator and its disk into the
 //! journal. The sentinel sends a test pulse along this path. The pulse changes only the time at
 //! which the stop path was last proven.
 
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::limits::PROOF_TEST_AGE_MS_MAX;
 use redlatch_types::records::{PulseHeardV1, TestPulseV1};
 use redlatch_types::{Refusal, Signed};
 
-use super::{Decision, check_signer, governance, require};
+use super::check_signer;
 use crate::authority::Authority;
-use crate::planted::Bug;
+use crate::guard::{Decision, governance};
 use crate::registry::PROOF_LEVEL;
 
 /// Records a pulse that sentinel and actuator have signed.
@@ -39,11 +37,4 @@ pub(super) fn prove(state: &Authority, pulse: &Signed<TestPulseV1>, heard: &Sign
     let (pulse, heard) = (pulse.envelope().clone(), heard.envelope().clone());
     let event = Event::StopPathProven(as_of, now, pulse, heard);
     Ok((vec![event], accepted))
-}
-
-/// Refuses positive commands while the stop path is not proven.
-pub(crate) fn check_stop_path(state: &Authority) -> Result<(), Refusal> {
-    let age = state.stop_path_age_ms(state.clock.state_time);
-    let stale = age.is_some_and(|age| age > PROOF_TEST_AGE_MS_MAX);
-    require(!stale, Refusal::SentinelRequired, Bug::StopPathUntested)
 }

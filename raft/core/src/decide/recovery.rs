@@ -19,8 +19,8 @@ use redlatch_types::{GroundNumber, Refusal, Signed};
 use super::activate::{key_changes, subject_changes};
 use super::payload::subject_can_be_rotated;
 use super::root::{apply, is_allowed, put_into_force};
-use super::{Decision, governance, require};
 use crate::authority::{Authority, Governance};
+use crate::guard::{Decision, governance, require};
 use crate::planted::Bug;
 
 /// Decides whether `act` begins a new history after the leaves of `kept`.

@@ -11,10 +11,11 @@ use redlatch_types::mandate::{Mandate, mandate};
 use redlatch_types::records::{OutboxAckV1, RedLatchReceiptV1, RedScope, SentinelRedOutboxV1, SovereignActionIntentV1};
 use redlatch_types::{Digest, GroundNumber, LatchNumber, OutboxEpoch, Refusal, Signed};
 
-use super::{Decision, check_signer, governance};
+use super::check_signer;
 use crate::admit::RedEntry;
 use crate::authority::{Authority, Governance, Latch, LatchState};
 use crate::evolve::evolve;
+use crate::guard::{Decision, governance};
 use crate::planted::Bug;
 
 /// Latches the REDs of a segment in order, in one entry.

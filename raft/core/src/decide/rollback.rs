@@ -13,8 +13,9 @@ use redlatch_types::event::Accepted;
 use redlatch_types::records::{EffectOutcomeV1, OutcomeKind, ResolvePayload, RollbackOrderV1, SafetyMarkerV1};
 use redlatch_types::{Refusal, Signed};
 
-use super::{Decision, check_scope, claims, governance, require};
+use super::claims;
 use crate::authority::{Authority, EffectStage, Rollback, TransactionStage};
+use crate::guard::{Decision, check_scope, governance, require};
 use crate::planted::Bug;
 
 /// The orders of a stop: one for every effect that the mandate undoes and that may be visible

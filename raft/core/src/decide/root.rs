@@ -14,12 +14,13 @@ use redlatch_types::{GroundNumber, Refusal, Signed, SubjectId};
 
 use super::activate::{key_changes, subject_changes};
 use super::deciders::OrganismAfter;
-use super::fence::fence;
 use super::payload::{key_can_be_enrolled, subject_can_be_enrolled, subject_can_be_rotated};
 use super::recovery::revoke_again;
-use super::{Decision, check_scope, check_signer, governance, require, roster, terms};
+use super::{check_signer, roster, terms};
 use crate::authority::{Authority, Governance};
 use crate::evolve::evolve;
+use crate::fence::fence;
+use crate::guard::{Decision, check_scope, governance, require};
 use crate::planted::Bug;
 use crate::registry::{FEATURE_LEVEL, ROSTER_LEVEL};
 use crate::scope::Act;

@@ -16,8 +16,9 @@ use redlatch_types::records::{
 use redlatch_types::{LatchNumber, Refusal, Signed, TransactionId};
 
 use super::transaction::snapshot;
-use super::{Decision, activate, check_signer, governance, require, rollback, terms};
+use super::{activate, check_signer, rollback, terms};
 use crate::authority::{Attempt, Authority, Governance, Latch, LatchState, TransactionStage};
+use crate::guard::{Decision, governance, require};
 use crate::planted::Bug;
 use crate::scope::Act;
 

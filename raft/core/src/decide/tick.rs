@@ -6,8 +6,8 @@ use redlatch_types::event::{Accepted, Event};
 use redlatch_types::records::ClockReadingV1;
 use redlatch_types::{Refusal, Signed, TickNumber};
 
-use super::{Decision, check_scope, governance};
 use crate::authority::Authority;
+use crate::guard::{Decision, check_scope, governance};
 use crate::planted::Bug;
 
 /// Sets state time to the (f+1)-th largest reading, with f = (n-1)/2, but never below the old state

@@ -11,13 +11,13 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Canonical, CapabilityId, Digest, IntentDigest, MarkerNumber, Refusal, TransactionId};
 
-use super::fence::{check_still_authorised, fence, one_step_per_entry};
+use super::effects;
 use super::payload::check_payload;
-use super::{Decision, effects, governance, require};
-use crate::authority::{
-    Authority, EffectStage, Governance, Intent, IntentStage, Permit, Transaction, TransactionStage,
-};
-use crate::evidence;
+use super::recheck::check_still_authorised;
+use crate::authority::{Authority, Governance, Intent, IntentStage, Permit, Transaction, TransactionStage};
+use crate::evidence_rules;
+use crate::fence::{fence, one_step_per_entry};
+use crate::guard::{Decision, governance, require};
 use crate::planted::Bug;
 use crate::scope::Act;
 
@@ -117,33 +117,19 @@ fn overtakes(state: &Authority, intent: &SovereignActionIntentV1, holder: &Trans
     governance.zip(held).is_some_and(|(governance, held)| {
         let is_urgent = governance.is_lowered_by(&intent.payload)
             && (held.intent.measured_optional.is_some() || held.intent.payload.activates_at() > state.clock.state_time);
-        is_urgent && !Bug::LoweringWaits.planted() || evidence::check_intent(state, &held.intent).is_err()
+        is_urgent && !Bug::LoweringWaits.planted() || evidence_rules::check_intent(state, &held.intent).is_err()
     })
 }
 
 /// Whether a transaction still holds its resource and its share of the budget.
-pub(crate) fn holds(state: &Authority, id: &TransactionId) -> bool {
+fn holds(state: &Authority, id: &TransactionId) -> bool {
     let Some(transaction) = state.transactions.get(id) else {
         return false;
     };
     match &transaction.stage {
         TransactionStage::Prepared => void_reason(state, transaction).is_none(),
-        TransactionStage::Committed(marker, effect) => match effect {
-            EffectStage::Unclaimed => state.clock.state_time < marker.effect_deadline && is_current(state, transaction),
-            EffectStage::Claimed(..) | EffectStage::Unknown => true,
-            EffectStage::Done(_) | EffectStage::Failed(_) | EffectStage::Withheld(_) | EffectStage::RolledBack(_) => {
-                false
-            }
-        },
+        TransactionStage::Committed(..) => state.has_pending_effect(id),
     }
-}
-
-/// Whether the transaction's autonomy epoch is in force. A transaction of an earlier epoch is never
-/// claimed or activated. So a reset after a stop need not wait for its deadline.
-fn is_current(state: &Authority, transaction: &Transaction) -> bool {
-    let epoch = transaction.transaction.binding.autonomy_epoch;
-    let governance = state.governance.as_ref();
-    governance.is_some_and(|it| it.epoch.autonomy_epoch == epoch)
 }
 
 /// Checks that committed and prepared actions together stay within the grant's budget.

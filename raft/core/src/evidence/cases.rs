@@ -14,9 +14,8 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Bytes, Canonical, Digest, EventId, IntentDigest, NotCanonical, SubjectId};
 
-use super::bound::{Shortfall, has_too_many_errors, shortfall, upper_bound_ppm};
-use super::evolve::demoted;
 use crate::authority::{Authority, Grant};
+use crate::evidence_rules::{Shortfall, demoted, has_too_many_errors, shortfall, upper_bound_ppm, without_side_effect};
 use crate::planted::Bug;
 use crate::state::State;
 
@@ -166,7 +165,7 @@ impl Cases {
             | Event::RootActed(..)
             | Event::EffectReported(..)
             | Event::EffectResolved(..)
-            | super::without_side_effect!() => {}
+            | without_side_effect!() => {}
         }
         Some(())
     }

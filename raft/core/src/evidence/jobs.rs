@@ -4,9 +4,8 @@ use minicbor::{Decode, Encode};
 use redlatch_types::records::{ActorKind, ClientIdentityV1};
 use redlatch_types::{Canonical, Digest, EventId, IntentDigest, MissionNumber, Name, SubjectId};
 
-use super::Missing;
-use super::decide::{check_attester, check_measurer, check_sealer, is_undecided};
 use crate::authority::Authority;
+use crate::evidence_rules::{Missing, check_attester, check_measurer, check_sealer, is_undecided};
 use crate::scope::Act;
 
 /// One job of a runner or reviewer.

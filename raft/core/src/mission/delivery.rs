@@ -1,95 +1,14 @@
-//! What a mission has landed, and on which commits the commands of its steps have passed.
+//! Records what a mission lands, and on which commits the commands of its steps pass.
 //!
 //! A runner signs for a command only if the commit contains the mission's last landing in that repository. After the
 //! last landing step, each command that has passed on another commit than the landed one is repeated.
 
-use std::collections::BTreeMap;
-
-use minicbor::{Decode, Encode};
+use redlatch_types::IntentDigest;
 use redlatch_types::limits::CHECK_LEVEL;
-use redlatch_types::records::{DeclinerV1, MissionBasis, MissionChange, MissionEventV1, ProofMethod, candidate_digest};
-use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, Name};
+use redlatch_types::records::{MissionBasis, MissionChange, MissionEventV1, ProofMethod};
 
-use super::Mission;
+use super::PassedStep;
 use crate::authority::Authority;
-use crate::planted::Bug;
-
-/// What a mission has landed, and what has passed.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
-#[cbor(map)]
-pub struct Delivery {
-    /// The commit of the last landing in each repository.
-    #[n(0)]
-    pub landed: BTreeMap<Name, Bytes>,
-    /// Where the command of a step has passed last, by the index of the step.
-    #[n(1)]
-    pub passed: BTreeMap<u64, PassedStep>,
-    /// Number of the last event that has voided a proof. 0 if there is none.
-    #[n(2)]
-    pub voided_at: u64,
-    /// The last decline of a landing at each step or in its branches, by the index of the step. `None` is the time after
-    /// the last step. Not encoded if empty.
-    #[n(3)]
-    #[cbor(skip_if = "BTreeMap::is_empty")]
-    pub declined: BTreeMap<Option<u64>, DeclinerV1>,
-}
-
-/// Where the command of a step has passed.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
-#[cbor(map)]
-pub struct PassedStep {
-    /// The repository.
-    #[n(0)]
-    pub repository: Name,
-    /// Digest of the candidate.
-    #[n(1)]
-    pub candidate: Digest,
-}
-
-impl Delivery {
-    pub(super) fn is_empty(&self) -> bool {
-        *self == Delivery::default()
-    }
-
-    /// The part of a receipt's reference that changes with each landing and each voided proof. Empty before the first.
-    pub(super) fn reference(&self) -> Vec<u8> {
-        match self.landed.is_empty() && self.voided_at == 0 {
-            true => Vec::new(),
-            false => (self.landed.clone(), self.voided_at).to_canonical(),
-        }
-    }
-}
-
-impl Mission {
-    /// The decline because of which persons decide every landing of the current step.
-    pub fn decline_at_step(&self) -> Option<&DeclinerV1> {
-        self.delivery.declined.get(&self.current_step().map(|it| it as u64))
-    }
-
-    /// Sends all later landings of the current step to persons.
-    pub(crate) fn decline_step(&mut self, decliner: DeclinerV1) {
-        let step = self.current_step().map(|it| it as u64);
-        self.delivery.declined.insert(step, decliner);
-    }
-
-    /// Whether a step is still to land something.
-    pub fn has_open_landing_step(&self) -> bool {
-        let mut steps = self.scope.steps.iter().zip(&self.proofs);
-        steps.any(|(step, proof)| step.method == ProofMethod::Landing && proof.is_none())
-    }
-
-    /// The first proven step whose command has passed on another commit than the landed one, and that landed candidate.
-    pub(super) fn stale_step(&self) -> Option<(u64, Digest)> {
-        if self.has_open_landing_step() || Bug::DeliversUnchecked.planted() {
-            return None;
-        }
-        self.delivery.passed.iter().find_map(|(step, it)| {
-            self.proofs.get(usize::try_from(*step).ok()?)?.as_ref()?;
-            let landed = candidate_digest(&it.repository, self.delivery.landed.get(&it.repository)?);
-            (landed != it.candidate).then_some((*step, landed))
-        })
-    }
-}
 
 /// Updates the delivery of a mission, before the event changes anything else.
 pub(super) fn follow(state: &mut Authority, event: &MissionEventV1) -> Option<()> {

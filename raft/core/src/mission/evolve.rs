@@ -10,8 +10,8 @@ use redlatch_types::{Digest, IntentDigest, MissionNumber, Name, SubjectId};
 
 use super::{Claim, Delivery, Mission, Position, Readiness, Work, delivery, distrust, mission_of, step_key, work};
 use crate::authority::Authority;
-use crate::evolve::{end_intent, raise_counter, store_first_outcome};
 use crate::planted::Bug;
+use crate::updates::{end_intent, raise_counter, store_first_outcome};
 
 /// Records that people can read the records of `count` ended missions.
 pub(crate) fn records_confirmed(state: &mut Authority, count: u64, origin: &Origination) {

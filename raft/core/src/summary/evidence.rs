@@ -7,7 +7,7 @@ use redlatch_types::records::{
 use redlatch_types::time::rfc3339;
 
 use super::terms::{Term, hex, list, term, yes_or_no};
-use crate::evidence::{percent, upper_bound_ppm};
+use crate::evidence_rules::{percent, upper_bound_ppm};
 
 pub(super) fn rule(it: Option<&EvidenceRuleV1>) -> Vec<Term> {
     let Some(it) = it else {

@@ -9,23 +9,21 @@ use std::collections::BTreeSet;
 use redlatch_types::event::{Accepted, Basis, Event};
 use redlatch_types::limits::{CHALLENGE_TTL_MS, CHALLENGES_PER_INTENT_MAX};
 use redlatch_types::records::{
-    ActionPayload, ChallengeRequestV1, CommonBindingSet, HumanApprovalV1, HumanDecisionV1, HumanKeyV1,
-    OwnerChallengeV1, RedScope, SovereignActionIntentV1, Text,
+    ChallengeRequestV1, CommonBindingSet, HumanApprovalV1, HumanDecisionV1, HumanKeyV1, OwnerChallengeV1,
+    SovereignActionIntentV1, Text,
 };
 use redlatch_types::{Bytes, ChallengeId, Digest, IntentDigest, Refusal, SubjectId};
 
-use super::assertion::check_assertion;
 use super::{VariantDecision, recorded};
 use crate::admit::{ClientCommand, HumanAuthorization, SignedApproval};
 use crate::authority::{Authority, Governance, Intent, IntentStage};
-use crate::decide::client::{ClientCheck, check_client, origination};
-use crate::decide::deciders::can_hold_keys;
-use crate::decide::fence::fence;
-use crate::decide::{Decision, governance, require};
+use crate::client::{ClientCheck, check_client, origination};
+use crate::fence::fence;
+use crate::guard::{Decision, governance, require};
+use crate::persons::{able_persons, approvals_required, check_approver, check_assertion, may_approve, to_sign};
 use crate::planted::Bug;
 use crate::scope::Act;
 use crate::summary::summary;
-use crate::webauthn;
 
 /// Issues a challenge to a person and reserves its nonce. Only a client of that person may ask.
 /// Otherwise other subjects could use up the few challenges that an intent may have for each
@@ -111,22 +109,6 @@ fn compose(state: &Authority, intent: &SovereignActionIntentV1, request: &Challe
     }
 }
 
-/// Refuses an approver who proposed the action, called for it, or is its subject (M1-I12, M1-I26,
-/// M1-L7). All clients of a person count as that person.
-pub(super) fn check_approver(
-    governance: &Governance,
-    intent: &SovereignActionIntentV1,
-    approver: &SubjectId,
-) -> Result<(), Refusal> {
-    governance
-        .enrolled(approver)
-        .filter(|subject| can_hold_keys(subject, governance.feature_level))
-        .ok_or(Refusal::ApproverExcluded)?;
-    let concerned = governance.subjects.values().any(|s| s.person() == approver && intent.involves(&s.subject_id));
-    let excluded = concerned || intent.involves(approver);
-    require(!excluded, Refusal::ApproverExcluded, Bug::ProposerApproves)
-}
-
 /// The person's live keys that may decide this action and are of a kind that the kernel allows.
 fn usable_keys<'a>(
     governance: &'a Governance,
@@ -140,15 +122,6 @@ fn usable_keys<'a>(
         .filter(move |key| key.subject_id == *approver && may_approve(governance, intent, key))
 }
 
-/// The persons who could approve the intent, if no stop named them.
-fn able_persons<'a>(governance: &'a Governance, intent: &SovereignActionIntentV1) -> BTreeSet<&'a SubjectId> {
-    let keys = governance.human_keys.values().map(|enrolled| &enrolled.key);
-    keys.filter(|key| may_approve(governance, intent, key))
-        .map(|key| &key.subject_id)
-        .filter(|person| check_approver(governance, intent, person).is_ok())
-        .collect()
-}
-
 /// Whether enough persons could still approve the intent if these persons decline it.
 pub(super) fn can_be_approved(
     state: &Authority,
@@ -159,36 +132,6 @@ pub(super) fn can_be_approved(
     let able = able_persons(governance, intent);
     let left = able.difference(decliners).filter(|it| fence(state, Act::Consent(it, Some(intent))).is_ok());
     left.count() as u64 >= approvals_required(governance, intent)
-}
-
-/// Whether too few persons without a stop could approve a reset, so that stopped ones count. Otherwise one person could
-/// stop all others for good. The reset must free all of them, or that person could return alone. A person who declines
-/// still counts as able, so a decline never hands the decision to the stopped persons.
-pub(crate) fn needs_stopped_persons(state: &Authority, intent: &SovereignActionIntentV1) -> bool {
-    let (ActionPayload::ResetFrozen(reset), Some(governance)) = (&intent.payload, &state.governance) else {
-        return false;
-    };
-    let stops_of = |person: &SubjectId| {
-        let scope = RedScope::Subject(person.clone());
-        state.grounds.values().filter(move |it| it.scopes.contains(&scope))
-    };
-    let able = able_persons(governance, intent);
-    let unstopped = able.iter().filter(|it| stops_of(it).next().is_none());
-    let mut persons = governance.human_keys.values().map(|it| &it.key.subject_id);
-    persons.all(|person| stops_of(person).all(|it| reset.grounds.contains(&it.number)))
-        && (unstopped.count() as u64) < approvals_required(governance, intent)
-}
-
-/// Whether the key is live, may decide this action, and is of a kind that is allowed.
-pub(super) fn may_approve(governance: &Governance, intent: &SovereignActionIntentV1, key: &HumanKeyV1) -> bool {
-    intent.classes().all(|it| key.scopes.contains(&it)) && is_usable_key(governance, key)
-}
-
-/// Whether the key is live and of a kind that is allowed.
-pub(crate) fn is_usable_key(governance: &Governance, key: &HumanKeyV1) -> bool {
-    key.revoked_at_optional.is_none()
-        && governance.constitution.relying_party_of(key).is_some()
-        && governance.kernel.human_attestation_classes.contains(&key.attestation_class)
 }
 
 /// Decides the intent if enough persons approved. Each person counts once.
@@ -249,18 +192,6 @@ fn check_submitted<'a>(
     submitted.approvals.iter().map(check).collect()
 }
 
-/// The number of approvals that the constitution in force requires. An amendment has no say in its
-/// own decision (M1-I16).
-fn approvals_required(governance: &Governance, intent: &SovereignActionIntentV1) -> u64 {
-    let mut required = governance.constitution.human_approvals_required;
-    if let ActionPayload::ConstitutionAmend(amend) = &intent.payload
-        && Bug::AmendmentApprovesItself.planted()
-    {
-        required = amend.constitution.human_approvals_required;
-    }
-    required.max(1)
-}
-
 /// Checks whether an approval would count now. Returns its intent and its person. The command that
 /// records the approval or decides with it checks it again.
 ///
@@ -318,19 +249,4 @@ fn check(
         check_assertion(state, governance, &expected, enrolled, assertion)?;
     }
     Ok(person.clone())
-}
-
-/// What the authenticator must sign to approve, or to decline for this reason.
-pub(super) fn to_sign(governance: &Governance, challenge: &OwnerChallengeV1, decline_reason: Option<&Text>) -> Digest {
-    let approval = webauthn::challenge(
-        &governance.scope(),
-        &challenge.nonce,
-        &challenge.binding.intent_digest,
-        &Digest::of(&challenge.canonical_summary.0),
-        &challenge.approver_subject_id,
-    );
-    match decline_reason {
-        Some(reason) if !Bug::ApprovalDeclines.planted() => webauthn::decline_challenge(&approval, reason),
-        _ => approval,
-    }
 }

@@ -11,17 +11,13 @@
 //! clauses. GREEN is the sentinel's consent. This file holds the checks that all variants share.
 //! Each variant has a file for its own evidence.
 
-mod assertion;
 mod human;
 mod policy;
 mod quorum;
 mod recorded;
 
-pub(crate) use assertion::check_person_signed;
-pub use assertion::explain_answer;
 pub use human::check_approval;
 pub(super) use human::open_challenge;
-pub(crate) use human::{is_usable_key, needs_stopped_persons};
 pub(super) use recorded::{record_approval, record_decline};
 
 use redlatch_types::event::{Accepted, Authorized, Basis, Event};
@@ -32,10 +28,12 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Canonical, Digest, IntentDigest, Refusal, Signed};
 
-use super::fence::{check_lifetime, check_still_authorised, fence, one_step_per_entry};
-use super::{Decision, check_signer, governance};
+use super::check_signer;
+use super::recheck::check_still_authorised;
 use crate::admit::{Authorization, HumanAuthorization, PolicyAuthorization};
 use crate::authority::{Authority, Governance, Intent, IntentStage};
+use crate::fence::{fence, one_step_per_entry};
+use crate::guard::{Decision, governance};
 use crate::planted::Bug;
 use crate::registry::mode_allows;
 use crate::scope::Act;
@@ -236,4 +234,17 @@ fn capability_of(
         budget,
         idempotency_key: intent.idempotency_key,
     }
+}
+
+/// Refuses a record that has expired, or that is valid for longer than `max`.
+fn check_lifetime(state: &Authority, issued: u64, expires: u64, max: u64) -> Result<(), Refusal> {
+    let now = state.clock.state_time;
+    if expires <= now {
+        return Err(Refusal::Expired);
+    }
+    // A signer can only know a state time that the journal has had.
+    if issued > now || expires.saturating_sub(issued) > max {
+        return Err(Refusal::TimeStale);
+    }
+    Ok(())
 }

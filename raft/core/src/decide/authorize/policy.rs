@@ -14,7 +14,7 @@ use redlatch_types::{Canonical, Digest, Name, Refusal, Signed};
 use super::VariantDecision;
 use crate::admit::PolicyAuthorization;
 use crate::authority::{Authority, Governance, Intent};
-use crate::decide::{check_scope, ensure};
+use crate::guard::{check_scope, ensure};
 use crate::registry::matching_clauses;
 
 /// Decides by all clauses that match. Each of them must be satisfied.

@@ -19,7 +19,7 @@ use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, Refusal, Signed,
 use super::VariantDecision;
 use crate::admit::Authorization;
 use crate::authority::{Governance, Intent};
-use crate::decide::{check_scope, require};
+use crate::guard::{check_scope, require};
 use crate::planted::Bug;
 
 /// Decides by the opened votes of one sheet.

@@ -16,11 +16,12 @@ use redlatch_types::limits::APPROVALS_PER_INTENT_MAX;
 use redlatch_types::records::{HumanApprovalV1, HumanDeclineV1, Text};
 use redlatch_types::{IntentDigest, Refusal, SubjectId};
 
-use super::human::{Approval, can_be_approved, check_answer, check_approver, may_approve};
+use super::human::{Approval, can_be_approved, check_answer};
 use crate::admit::{HumanAuthorization, SignedApproval, SignedDecline};
 use crate::authority::{Authority, Governance, Intent, RecordedAnswer};
-use crate::decide::fence::fence;
-use crate::decide::{Decision, governance};
+use crate::fence::fence;
+use crate::guard::{Decision, governance};
+use crate::persons::{check_approver, may_approve};
 use crate::planted::Bug;
 use crate::scope::Act;
 

@@ -9,10 +9,11 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Refusal, SubjectId};
 
-use super::{LiveMission, close, ensure, recorded};
+use super::{LiveMission, close, recorded};
 use crate::admit::SignedMissionAnswer;
 use crate::authority::Authority;
-use crate::decide::{Decision, check_person_signed, is_usable_key, require};
+use crate::guard::{Decision, ensure, require};
+use crate::persons::{check_person_signed, is_usable_key};
 use crate::planted::Bug;
 
 /// Records a person's answer, if the question is still the same.

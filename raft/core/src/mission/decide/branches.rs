@@ -5,7 +5,8 @@ use redlatch_types::limits::{MISSION_BRANCHES_MAX, MISSION_NESTED_BRANCHES_MAX};
 use redlatch_types::records::{BranchKind, BranchV1, MissionChange, OpenBranchV1, ProofMethod, StepPhase};
 use redlatch_types::{Digest, Refusal};
 
-use super::{LiveMission, ensure, runs};
+use super::{LiveMission, runs};
+use crate::guard::ensure;
 use crate::mission::heads;
 use crate::planted::Bug;
 

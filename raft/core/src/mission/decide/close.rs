@@ -5,11 +5,10 @@ use redlatch_types::records::{
 };
 use redlatch_types::{IntentDigest, Refusal};
 
-use super::{LiveMission, check_may_step, check_no_red, ensure};
+use super::{LiveMission, check_may_step, check_no_red};
 use crate::authority::IntentStage;
-use crate::decide::require;
-use crate::decide::transaction::holds;
-use crate::intent_index::is_open;
+use crate::authority::intent_index::is_open;
+use crate::guard::{ensure, require};
 use crate::mission::Missions;
 use crate::planted::Bug;
 
@@ -93,7 +92,7 @@ fn intents_to_end(live: &LiveMission<'_>, disposition: MissionDisposition) -> Re
         if is_open(state, &intent.stage) {
             ended.push(*digest);
         } else if let IntentStage::InTransaction(id) = &intent.stage {
-            let has_ended = !holds(state, id);
+            let has_ended = !state.has_pending_effect(id);
             require(has_ended, Refusal::WrongState, Bug::ClosesOverEffects)?;
         }
     }

@@ -6,9 +6,10 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Canonical, Digest, MissionNumber, Refusal, SubjectId};
 
-use super::{LiveMission, check_worker, ensure, runs};
+use super::{LiveMission, check_worker, runs};
 use crate::authority::Authority;
-use crate::evidence::check_release_terms;
+use crate::evidence_rules::check_release_terms;
+use crate::guard::ensure;
 use crate::mission::Missions;
 
 /// Accepts a complete brief under the next number.

@@ -27,10 +27,9 @@ use redlatch_types::{Canonical, Digest, MissionNumber, Name, Refusal, SubjectId}
 use super::{Mission, Position, is_in_flight, mission_of, step_key};
 use crate::admit::ClientCommand;
 use crate::authority::{Authority, Governance};
-use crate::decide::client::{ClientCheck, EnvelopeFields, check_client, origination};
-use crate::decide::fence::{fence, one_step_per_entry};
-use crate::decide::proof::check_stop_path;
-use crate::decide::{Decision, ensure, require};
+use crate::client::{ClientCheck, EnvelopeFields, check_client, origination};
+use crate::fence::{check_stop_path, fence, one_step_per_entry};
+use crate::guard::{Decision, ensure, require};
 use crate::planted::Bug;
 use crate::scope::Act;
 

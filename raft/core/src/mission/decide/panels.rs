@@ -4,8 +4,8 @@ use redlatch_types::records::{PanelTermsV1, ReviewV1, RunChange};
 use redlatch_types::{Digest, Refusal, SubjectId};
 
 use super::runs::check_summary;
-use super::{LiveMission, check_no_red_on, ensure};
-use crate::decide::require;
+use super::{LiveMission, check_no_red_on};
+use crate::guard::{ensure, require};
 use crate::mission::{Panel, PanelStage};
 use crate::planted::Bug;
 

@@ -1,17 +1,16 @@
 //! Claims of the agent, and the evidence of runners (KSP-G2). A claim alone proves nothing.
 
-use redlatch_types::limits::CHECK_RECEIPT_BYTES_MAX;
-use redlatch_types::limits::MISSION_EVENTS_MAX;
+use redlatch_types::limits::{CHECK_RECEIPT_BYTES_MAX, MISSION_EVENTS_MAX};
 use redlatch_types::records::{
     ActorKind, ClaimV1, ContractV1, GateReceiptV1, MissionBasis, MissionChange, NoEvidence, ProofMethod, ReadbackV1,
     RunnerEvidence,
 };
 use redlatch_types::{Digest, Refusal, Signed};
 
-use super::{LiveMission, ensure, recorded};
+use super::{LiveMission, recorded};
 use crate::admit::{MissionReading, RunnerStatement};
 use crate::authority::Authority;
-use crate::decide::{Decision, check_scope, require};
+use crate::guard::{Decision, check_scope, ensure, require};
 use crate::planted::Bug;
 
 /// Records what the agent claims about the current contract. The journal itself sees landings, so

@@ -8,11 +8,10 @@ use redlatch_types::event::{Accepted, Event};
 use redlatch_types::records::{ActorKind, ClientIdentityV1, MissionCommandV1};
 use redlatch_types::{MissionNumber, Refusal};
 
-use super::ensure;
 use crate::admit::ClientCommand;
 use crate::authority::Authority;
-use crate::decide::client::origination;
-use crate::decide::{Decision, require};
+use crate::client::origination;
+use crate::guard::{Decision, ensure, require};
 use crate::planted::Bug;
 
 /// Confirms that people can read the records of the first `count` missions that ended.

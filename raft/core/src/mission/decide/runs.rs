@@ -9,9 +9,9 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Bytes, Digest, Name, Refusal, SubjectId};
 
-use super::{LiveMission, check_may_step, check_no_red, check_no_red_on, ensure, panels};
+use super::{LiveMission, check_may_step, check_no_red, check_no_red_on, panels};
 use crate::authority::{Authority, Governance};
-use crate::decide::require;
+use crate::guard::{ensure, require};
 use crate::mission::work::has_checks;
 use crate::mission::{Mission, Run, is_in_flight};
 use crate::planted::Bug;

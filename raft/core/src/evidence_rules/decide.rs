@@ -8,12 +8,12 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Canonical, Digest, IntentDigest, Refusal, SubjectId};
 
-use super::{Candidate, Measuring};
 use crate::admit::ClientCommand;
+use crate::authority::evidence::{Candidate, Measuring};
 use crate::authority::{Authority, Governance, IntentStage};
-use crate::decide::client::{ClientCheck, EnvelopeFields, check_client, origination};
-use crate::decide::fence::fence;
-use crate::decide::{Decision, ensure, governance, require};
+use crate::client::{ClientCheck, EnvelopeFields, check_client, origination};
+use crate::fence::fence;
+use crate::guard::{Decision, ensure, governance, require};
 use crate::planted::Bug;
 use crate::scope::Act;
 
@@ -131,7 +131,7 @@ fn check_request(state: &Authority, caller: &ClientIdentityV1, cohort: &CohortV1
 }
 
 /// Checks that a runner may answer a request. The two runners and the measured subject belong to three persons.
-pub(super) fn check_measurer(
+pub(crate) fn check_measurer(
     state: &Authority,
     runner: &ClientIdentityV1,
     measuring: &Measuring,
@@ -170,12 +170,12 @@ fn check_mark(
     ensure(is_of_agent, Refusal::CandidateMismatch)
 }
 
-pub(super) fn is_undecided(state: &Authority, intent: &IntentDigest) -> bool {
+pub(crate) fn is_undecided(state: &Authority, intent: &IntentDigest) -> bool {
     state.intents.get(intent).is_some_and(|it| it.stage == IntentStage::Frozen)
 }
 
 /// Checks that a reviewer may seal a verdict on this intent: a landing that persons decide, and have not answered.
-pub(super) fn check_sealer(
+pub(crate) fn check_sealer(
     state: &Authority,
     reviewer: &ClientIdentityV1,
     digest: &IntentDigest,
@@ -198,7 +198,7 @@ pub(super) fn check_sealer(
 }
 
 /// Checks that a runner or reviewer is independent of the release's authors.
-pub(super) fn check_attester(
+pub(crate) fn check_attester(
     state: &Authority,
     signer: &ClientIdentityV1,
     kind: ActorKind,

@@ -83,7 +83,7 @@ fn noun(count: u64, one: &str) -> String {
 }
 
 /// Whether an agent's latest actions have more errors than the spec permits.
-pub(super) fn has_too_many_errors(spec: &MetricSpecV1, counts: &CaseCountsV1) -> bool {
+pub(crate) fn has_too_many_errors(spec: &MetricSpecV1, counts: &CaseCountsV1) -> bool {
     counts.recent_errors > 0 && !is_below(counts.recent_errors, counts.recent, spec.error_ppm_max)
 }
 

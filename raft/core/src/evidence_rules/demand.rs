@@ -8,9 +8,10 @@ use redlatch_types::records::{
 };
 use redlatch_types::{GrantId, MissionId, Name, Refusal, SubjectId};
 
-use super::{Candidate, Shortfall, shortfall};
+use super::{Shortfall, shortfall};
+use crate::authority::evidence::Candidate;
 use crate::authority::{Authority, Governance};
-use crate::decide::{ensure, governance, require};
+use crate::guard::{ensure, governance, require};
 use crate::planted::Bug;
 
 /// The evidence that an action lacks.

@@ -1,13 +1,12 @@
 //! Judges the assertion in a person's approval with the rules of the organism's feature level.
 
-use redlatch_types::records::{HumanApprovalV1, Text};
+use redlatch_types::records::{HumanApprovalV1, OwnerChallengeV1, Text};
 use redlatch_types::{Digest, Refusal, SubjectId};
 
-use super::human::{is_usable_key, to_sign};
+use super::{can_hold_keys, is_usable_key};
 use crate::admit::SignedApproval;
 use crate::authority::{Authority, Governance, HumanKey};
-use crate::decide::deciders::can_hold_keys;
-use crate::decide::require;
+use crate::guard::require;
 use crate::planted::Bug;
 use crate::webauthn::{self, Assertion, AssertionRefused, Credential, CredentialKey, Verified};
 
@@ -15,7 +14,7 @@ use crate::webauthn::{self, Assertion, AssertionRefused, Credential, CredentialK
 type Check = fn(&Credential<'_>, &Digest, &Assertion<'_>) -> Result<Verified, AssertionRefused>;
 
 /// Checks the claims inside the assertion. Admission has already checked the signature.
-pub(super) fn check_assertion(
+pub(crate) fn check_assertion(
     state: &Authority,
     governance: &Governance,
     expected: &Digest,
@@ -106,4 +105,19 @@ fn judge(
         return Some(Err(refused));
     }
     Some(check(&credential, expected, &assertion))
+}
+
+/// What the authenticator must sign to approve, or to decline for this reason.
+pub(crate) fn to_sign(governance: &Governance, challenge: &OwnerChallengeV1, decline_reason: Option<&Text>) -> Digest {
+    let approval = webauthn::challenge(
+        &governance.scope(),
+        &challenge.nonce,
+        &challenge.binding.intent_digest,
+        &Digest::of(&challenge.canonical_summary.0),
+        &challenge.approver_subject_id,
+    );
+    match decline_reason {
+        Some(reason) if !Bug::ApprovalDeclines.planted() => webauthn::decline_challenge(&approval, reason),
+        _ => approval,
+    }
 }

@@ -3,7 +3,7 @@
 use minicbor::{Decode, Encode};
 use redlatch_types::records::{AutonomyGrantV1, Tier};
 
-use crate::authority::{Governance, Grant};
+use super::{Governance, Grant};
 use crate::planted::Bug;
 
 /// The allowance of a grant, beside its budget.
@@ -57,7 +57,7 @@ impl Canary {
         self.actions_left = self.actions_left.saturating_sub(1);
     }
 
-    pub(super) fn fail(&mut self, now: u64) {
+    pub(crate) fn fail(&mut self, now: u64) {
         if !self.has_ended(now) {
             (self.actions_left, self.ends_at) = (0, None);
         }

@@ -1,14 +1,12 @@
 //! What a release candidate has passed. The journal and the offline check of a release share these rules.
 
-use std::collections::BTreeMap;
-
-use minicbor::{Decode, Encode};
-use redlatch_types::records::{EvidenceActV1, ManifestV1, ReleaseChannel, ReviewVerdict};
-use redlatch_types::{IntentDigest, MissionNumber, Name, Refusal, SubjectId};
+use redlatch_types::records::{EvidenceActV1, ManifestV1, ReviewVerdict};
+use redlatch_types::{Name, Refusal, SubjectId};
 
 use super::Missing;
 use crate::authority::Authority;
-use crate::decide::{ensure, require};
+use crate::authority::evidence::Candidate;
+use crate::guard::{ensure, require};
 use crate::planted::Bug;
 
 /// The state of a gate or of the review.
@@ -41,48 +39,7 @@ impl GateState {
     }
 }
 
-/// A candidate whose mission has opened, with its results.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
-#[cbor(map)]
-pub struct Candidate {
-    /// The mission.
-    #[n(0)]
-    pub mission: MissionNumber,
-    /// The manifest.
-    #[n(1)]
-    pub manifest: ManifestV1,
-    /// The runner of each gate that has run, and whether the gate has passed.
-    #[n(2)]
-    pub gates: BTreeMap<Name, (SubjectId, bool)>,
-    /// The verdict of each reviewer that has answered.
-    #[n(3)]
-    pub reviews: BTreeMap<SubjectId, ReviewVerdict>,
-    /// The promotions that have taken effect, and that no stop has ordered to be undone.
-    #[n(4)]
-    pub promoted: BTreeMap<ReleaseChannel, IntentDigest>,
-    /// Whether a stop has undone a landing that may have brought its commit. That is final. Not encoded if false.
-    #[n(5)]
-    #[cbor(skip_if = "is_false")]
-    pub is_undone: bool,
-}
-
-fn is_false(value: &bool) -> bool {
-    !value
-}
-
 impl Candidate {
-    /// A candidate without results.
-    pub fn new(mission: MissionNumber, manifest: ManifestV1) -> Candidate {
-        Candidate {
-            mission,
-            manifest,
-            gates: BTreeMap::new(),
-            reviews: BTreeMap::new(),
-            promoted: BTreeMap::new(),
-            is_undone: false,
-        }
-    }
-
     /// Checks that an act is a first result for exactly this candidate, by a listed party (M1-I10).
     pub fn check(&self, signer: &SubjectId, act: &EvidenceActV1) -> Result<(), Refusal> {
         let (terms, digest) = (&self.manifest.terms, self.manifest.digest());
@@ -154,21 +111,22 @@ impl Candidate {
             self.manifest.terms.gates.iter().all(|it| self.gate(&it.name) == GateState::Passed) && self.is_released();
         self.check_passed().is_ok() && (is_complete || Bug::FinalGateClaimedEarly.planted())
     }
-
-    /// Whether both channels have got the candidate.
-    pub fn is_released(&self) -> bool {
-        self.promoted.len() == ReleaseChannel::ALL.len()
-    }
 }
 
 impl Authority {
-    /// The candidate of a mission, unless a later one has replaced it.
-    pub fn candidate(&self, mission: MissionNumber) -> Option<&Candidate> {
-        self.evidence.candidates.values().find(|it| it.mission == mission)
-    }
-
-    /// The candidate of the mission that has the slot.
-    pub fn open_candidate(&self) -> Option<&Candidate> {
-        self.candidate(self.mission_in_slot()?)
+    /// Checks what the journal knows against the claim that a release's commit has landed. Runners compare the history.
+    pub(crate) fn check_landed(&self, manifest: &ManifestV1) -> Result<(), Missing> {
+        let branch = &manifest.terms.branch;
+        if self.governance.as_ref().is_some_and(|it| it.is_free(branch)) {
+            return Err(Missing::Protection);
+        }
+        // Until a rollback is done, the history of the branch does not show which commits it undoes.
+        let mut open = self.rollbacks.values().filter(|it| !it.is_done() && self.voids_releases());
+        let is_undone = open.any(|it| it.order.resource.git_ref() == Some(branch) && it.order.old != manifest.commit)
+            || self.undone.iter().any(|(it, commit)| it == branch && *commit == manifest.commit);
+        match is_undone {
+            true => Err(Missing::Undone),
+            false => Ok(()),
+        }
     }
 }

@@ -1,18 +1,15 @@
-//! The checks that are common to all client commands, and the withdrawal of an intent.
+//! The checks that are common to all client commands.
 
-use redlatch_types::event::{Accepted, Event, Origination};
-use redlatch_types::limits::{
-    COMMAND_EXPIRY_AHEAD_MS_MAX, IDEMPOTENCY_PER_SUBJECT_MAX, INTENTS_OPEN_MAX, INTENTS_OPEN_PER_SUBJECT_MAX,
-};
+use redlatch_types::event::{Accepted, Origination};
+use redlatch_types::limits::{COMMAND_EXPIRY_AHEAD_MS_MAX, IDEMPOTENCY_PER_SUBJECT_MAX};
 use redlatch_types::records::{
     ActorKind, CausalEnvelopeV1, ChallengeRequestV1, ClientIdentityV1, ProposalV1, WithdrawalV1,
 };
 use redlatch_types::{Digest, MissionId, Refusal, SubjectId};
 
-use super::{Decision, check_scope, governance, require};
 use crate::admit::ClientCommand;
 use crate::authority::{Authority, Governance};
-use crate::intent_index::is_open;
+use crate::guard::{check_scope, governance, require};
 use crate::planted::Bug;
 
 /// The result of [`check_client`]: a new command, or the first outcome of a repeat.
@@ -148,31 +145,4 @@ pub(crate) fn origination<T>(command: &ClientCommand<T>, subject: &SubjectId) ->
         envelope: command.envelope.envelope().clone(),
         payload: command.payload_bytes.clone(),
     })
-}
-
-/// Limits the open intents, so that one subject cannot fill the state.
-pub(super) fn check_quota(state: &Authority, subject: &SubjectId) -> Result<(), Refusal> {
-    let open = state.open_intents_of(subject);
-    if open >= INTENTS_OPEN_PER_SUBJECT_MAX || state.intents.len() >= INTENTS_OPEN_MAX {
-        return Err(Refusal::LimitExceeded);
-    }
-    Ok(())
-}
-
-/// Withdraws an intent. Only its proposer may do so, and only before the commit.
-pub(super) fn withdraw(state: &Authority, command: &ClientCommand<WithdrawalV1>) -> Decision {
-    let subject = match check_client(state, command)? {
-        ClientCheck::Repeat(accepted) => return Ok((Vec::new(), accepted)),
-        ClientCheck::New(subject) => subject,
-    };
-    let digest = command.payload.intent_digest;
-    let intent = state.intents.get(&digest).ok_or(Refusal::UnknownIntent)?;
-    if intent.intent.proposer_subject_id != subject.subject_id {
-        return Err(Refusal::Unauthorized);
-    }
-    if !is_open(state, &intent.stage) {
-        return Err(Refusal::WrongState);
-    }
-    let event = Event::Withdrawn(digest, origination(command, &subject.subject_id));
-    Ok((vec![event], Accepted::Withdrawn(digest)))
 }

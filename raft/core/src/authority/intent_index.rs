@@ -14,7 +14,7 @@ use std::hash::{Hash, Hasher};
 use redlatch_types::limits::COMPENSATION_WINDOW_MS;
 use redlatch_types::{IntentDigest, SubjectId};
 
-use crate::authority::{Authority, EffectStage, Intent, IntentStage, TransactionStage};
+use super::{Authority, EffectStage, Intent, IntentStage, TransactionStage};
 
 /// The index over the intents of an [`Authority`].
 #[derive(Debug, Default)]

@@ -10,20 +10,24 @@ use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
 use redlatch_types::event::Ground;
-use redlatch_types::limits::SCOPE_LEVEL;
+use redlatch_types::limits::{LATEST_LEVEL, PROOF_TEST_AGE_MS_MAX, SCOPE_LEVEL};
 use redlatch_types::reach::Reach;
-use redlatch_types::records::{ActionPayload, AuthorityVariant, RedScope, ResetPayload, SovereignActionIntentV1};
+use redlatch_types::records::{ActionPayload, RedScope, ResetPayload};
 use redlatch_types::{GroundNumber, Refusal};
 
-use super::proof::check_stop_path;
-use super::{ensure, governance, require};
 use crate::admit::Command;
 use crate::authority::{Authority, Intent};
-use crate::mission::{check_intent_step, check_money};
+use crate::guard::{ensure, governance, require};
 use crate::planted::Bug;
-use crate::rules_digests::RulesDigests;
 use crate::scope::{Act, acts_of};
-use crate::{declined, evidence};
+
+impl Authority {
+    /// Why an act must not happen now. It judges by the latest rules at every feature level, so that a node can keep back
+    /// a job that its journal would still accept.
+    pub fn stop_of(&self, act: Act<'_>) -> Option<Refusal> {
+        check_stops(self, act, LATEST_LEVEL).err()
+    }
+}
 
 /// Refuses a positive act in these cases: a latch or freeze covers it, issuance is frozen, an earlier effect on its
 /// resource must be undone, or its blocks or its autonomy epoch are not those in force.
@@ -44,7 +48,7 @@ pub(crate) fn fence(state: &Authority, act: Act<'_>) -> Result<(), Refusal> {
 }
 
 /// Refuses a command that has passed its own checks, if a stop covers one of its acts.
-pub(super) fn fence_command(state: &Authority, command: &Command) -> Result<(), Refusal> {
+pub(crate) fn fence_command(state: &Authority, command: &Command) -> Result<(), Refusal> {
     let level = state.feature_level();
     if level < SCOPE_LEVEL {
         return Ok(());
@@ -55,7 +59,7 @@ pub(super) fn fence_command(state: &Authority, command: &Command) -> Result<(), 
 
 /// Refuses an act that a latch or freeze covers, by the rules of a feature level. Only a reset passes a freeze that covers
 /// it, and only if it names every ground.
-pub(crate) fn check_stops(state: &Authority, act: Act<'_>, level: u64) -> Result<(), Refusal> {
+fn check_stops(state: &Authority, act: Act<'_>, level: u64) -> Result<(), Refusal> {
     let intent = if let Act::Intent(live) = act { Some(&live.intent) } else { None };
     let changes_organism = matches!(act, Act::Organism) || intent.is_some_and(|it| !it.action.is_operational());
     // Persons must be able to end a stop of everything.
@@ -95,75 +99,6 @@ pub fn names_every_ground<'a>(grounds: impl Iterator<Item = &'a Ground> + Clone,
     all_live && (no_ground_remains || Bug::ResetForgetsGrounds.planted())
 }
 
-/// Whether the intent is allowed after the constitution has expired. Persons may then still reset a
-/// freeze and amend the constitution. Otherwise nothing could end that state.
-fn allowed_after_expiry(intent: &SovereignActionIntentV1) -> bool {
-    intent.required_authority_variant == AuthorityVariant::Human
-        && matches!(intent.payload, ActionPayload::ConstitutionAmend(_) | ActionPayload::ResetFrozen(_))
-}
-
-/// Refuses an intent if the governance has changed since the freeze, a party is no longer enrolled,
-/// or its grant has ended (M1-I27, M1-L13). Also refuses every intent while the stop path is not
-/// proven.
-pub(super) fn check_still_authorised(state: &Authority, intent: &Intent) -> Result<(), Refusal> {
-    let governance = governance(state)?;
-    let now = state.clock.state_time;
-    let i = &intent.intent;
-    if now >= i.expires_at {
-        return Err(Refusal::Expired);
-    }
-    let rules = RulesDigests::of(governance);
-    let unchanged = i.active_mode == governance.epoch.active_mode
-        && i.autonomy_activation_receipt_id == governance.epoch.activation_receipt_id
-        && i.constitution_epoch == governance.constitution.constitution_epoch
-        && i.constitution_digest == rules.constitution
-        && i.constitution_digest == governance.epoch.constitution_digest
-        && governance.epoch.effective_at <= now
-        && i.safety_kernel_digest == rules.kernel
-        && i.quorum_policy_digest == rules.quorum_policy
-        && i.independence_spec_digest == rules.independence_spec
-        && i.action_policy_registry_digest == crate::registry::registry_digest()
-        && i.expected_store_epoch == governance.organism_epoch;
-    require(unchanged, Refusal::EpochFenced, Bug::GovernanceUnchecked)?;
-    let constitution_ended = governance.constitution.expires_at_optional.is_some_and(|end| now >= end);
-    let ended = constitution_ended && !allowed_after_expiry(i);
-    require(!ended, Refusal::Expired, Bug::EndedConstitutionServes)?;
-    let parties = [Some(&i.caller_subject_id), i.executor_subject_id_optional.as_ref()];
-    if parties.into_iter().flatten().any(|subject| governance.enrolled(subject).is_none()) {
-        return Err(Refusal::Unauthorized);
-    }
-    check_grant(state, i)?;
-    // An intent from before the feature level of missions can be about money.
-    check_money(governance, &i.payload)?;
-    check_intent_step(state, i)?;
-    declined::check_intent(state, i)?;
-    evidence::check_intent(state, i)?;
-    check_stop_path(state)
-}
-
-/// Refuses an intent whose grant is revoked, expired or used up.
-fn check_grant(state: &Authority, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
-    let governance = governance(state)?;
-    let Some(id) = &intent.applicable_grant_id else {
-        // Without a grant only persons decide.
-        let human = intent.required_authority_variant == AuthorityVariant::Human;
-        return human.then_some(()).ok_or(Refusal::Unauthorized);
-    };
-    let grant = governance.grants.get(id).ok_or(Refusal::Unauthorized)?;
-    if state.clock.state_time >= grant.grant.expires_at {
-        return Err(Refusal::Expired);
-    }
-    // A change of the organism comes here again after its COMMIT has spent the canary. PREPARE counts for it.
-    let left = match intent.action.is_external() {
-        true => grant.left(state.clock.state_time),
-        false => grant.budget_left(state.clock.state_time),
-    };
-    if left == 0 {
-        return Err(Refusal::BudgetExceeded);
-    }
-    Ok(())
-}
-
 /// Refuses a second positive step of one intent in the same entry. Each step needs an entry of its
 /// own, so that a RED can come before it.
 pub(crate) fn one_step_per_entry(state: &Authority, intent: &redlatch_types::IntentDigest) -> Result<(), Refusal> {
@@ -171,15 +106,9 @@ pub(crate) fn one_step_per_entry(state: &Authority, intent: &redlatch_types::Int
     require(first, Refusal::TooEarly, Bug::StepsShareAnEntry)
 }
 
-/// Refuses a record that has expired, or that is valid for longer than `max`.
-pub(super) fn check_lifetime(state: &Authority, issued: u64, expires: u64, max: u64) -> Result<(), Refusal> {
-    let now = state.clock.state_time;
-    if expires <= now {
-        return Err(Refusal::Expired);
-    }
-    // A signer can only know a state time that the journal has had.
-    if issued > now || expires.saturating_sub(issued) > max {
-        return Err(Refusal::TimeStale);
-    }
-    Ok(())
+/// Refuses positive commands while the stop path is not proven.
+pub(crate) fn check_stop_path(state: &Authority) -> Result<(), Refusal> {
+    let age = state.stop_path_age_ms(state.clock.state_time);
+    let stale = age.is_some_and(|age| age > PROOF_TEST_AGE_MS_MAX);
+    require(!stale, Refusal::SentinelRequired, Bug::StopPathUntested)
 }

@@ -7,10 +7,11 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Digest, IntentDigest, SubjectId};
 
-use super::{Candidate, Measuring, Missing};
+use super::Missing;
 use crate::authority::Authority;
-use crate::evolve::store_first_outcome;
+use crate::authority::evidence::{Candidate, Measuring};
 use crate::planted::Bug;
+use crate::updates::store_first_outcome;
 
 /// Applies an act of a client.
 pub(crate) fn recorded(state: &mut Authority, act: &EvidenceActV1, origin: &Origination) -> Option<()> {
@@ -55,7 +56,7 @@ fn open_candidate(state: &mut Authority) -> Option<&mut Candidate> {
 }
 
 /// The agent that loses an earned tier by this event, and its cases with it. A reset alone takes neither.
-pub(super) fn demoted<'a>(before: &'a Authority, event: &Event) -> Option<&'a SubjectId> {
+pub(crate) fn demoted<'a>(before: &'a Authority, event: &Event) -> Option<&'a SubjectId> {
     let highest = |it: &AutonomyGrantV1| it.restorable_tier_optional.unwrap_or(it.max_tier);
     let (id, tier) = if let Event::GrantDemoted(id, new) = event {
         (id, highest(new))

@@ -1,0 +1,63 @@
+//! What the state keeps about named checks and blocks. [`crate::checks`] has their rules.
+
+use minicbor::{Decode, Encode};
+use redlatch_types::records::{BlockReceiptV1, BlockScopeV1, CheckRequestV1, OldTestsV1};
+use redlatch_types::{Bytes, Envelope, EventId, SubjectId};
+
+/// One check of one commit on one base.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct CheckJob {
+    /// The last request.
+    #[n(0)]
+    pub request: CheckRequestV1,
+    /// Who sent it.
+    #[n(1)]
+    pub requester: SubjectId,
+    /// Its event id.
+    #[n(2)]
+    pub request_id: EventId,
+    /// Its state time.
+    #[n(3)]
+    pub requested_at: u64,
+    /// The answer to it.
+    #[n(4)]
+    pub result: Option<CheckResult>,
+}
+
+/// What the state keeps of a runner's receipt.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct CheckResult {
+    /// The runner.
+    #[n(0)]
+    pub runner: SubjectId,
+    /// The receipt.
+    #[n(1)]
+    pub receipt: Envelope,
+    /// Whether the check has passed.
+    #[n(2)]
+    pub has_passed: bool,
+    /// Whether the commit changes a defining path of the check.
+    #[n(3)]
+    pub is_redefined: bool,
+    /// What the runner has signed about the blocks. Not encoded if empty.
+    #[n(4)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub blocks: Vec<BlockScopeV1>,
+    /// What the runner has signed about the old tests, if the commit weakens them.
+    #[n(5)]
+    pub weakened: Option<Box<OldTestsV1>>,
+}
+
+/// The last receipt of a block on its branch.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct KeptReceipt {
+    /// The receipt.
+    #[n(0)]
+    pub receipt: BlockReceiptV1,
+    /// The last head at which the block is known to have the same files.
+    #[n(1)]
+    pub head: Bytes,
+}

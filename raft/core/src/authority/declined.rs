@@ -1,0 +1,134 @@
+//! What the state keeps about declined landings: the latest ones in full, and older ones in a Bloom filter.
+//! [`crate::declined`] has their rules.
+
+use std::collections::BTreeSet;
+
+use minicbor::{Decode, Encode};
+use redlatch_types::records::{
+    ContentsV1, DeclineRelation, DeclinerV1, EarlierDeclineV1, LandPayload, candidate_digest,
+};
+use redlatch_types::{Bytes, Digest, Name};
+
+use crate::planted::Bug;
+
+/// How many declined landings the state keeps with their person and intent.
+pub const RECENT_MAX: usize = 256;
+/// Size of the filter. With 5,000 landings in it, about one in 100,000 other ids matches.
+const FILTER_BYTES: usize = 32 * 1_024;
+
+/// The landings that persons have declined.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct Declined {
+    /// The latest ones, the oldest first.
+    #[n(0)]
+    recent: Vec<DeclinedLanding>,
+    /// A Bloom filter with the commits and trees of all others. Empty until it gets the first one.
+    #[n(1)]
+    filter: Bytes,
+    /// The repositories of all declined landings.
+    #[n(2)]
+    pub(crate) repositories: BTreeSet<Name>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub(crate) struct DeclinedLanding {
+    #[n(0)]
+    pub(crate) repository: Name,
+    /// The commit, its tree if the proposal has listed it, and the commit from which it was made.
+    #[n(1)]
+    pub(crate) objects: Vec<Bytes>,
+    #[n(2)]
+    pub(crate) decliner: DeclinerV1,
+}
+
+/// The bits of the filter that represent a commit or tree: the index of a byte, and a mask.
+fn bits(repository: &Name, object: &Bytes) -> [(usize, u8); 10] {
+    let Digest(hash) = candidate_digest(repository, object);
+    std::array::from_fn(|n| {
+        let index = u16::from_be_bytes([hash[3 * n], hash[3 * n + 1]]);
+        (usize::from(index) % FILTER_BYTES, 1 << (hash[3 * n + 2] % 8))
+    })
+}
+
+impl Declined {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.repositories.is_empty()
+    }
+
+    pub(crate) fn insert(&mut self, landing: DeclinedLanding) {
+        self.repositories.insert(landing.repository.clone());
+        self.recent.retain(|it| it.repository != landing.repository || it.objects != landing.objects);
+        self.recent.push(landing);
+        if self.recent.len() > RECENT_MAX {
+            let oldest = self.recent.remove(0);
+            self.filter.0.resize(FILTER_BYTES, 0);
+            for (index, mask) in oldest.objects.iter().flat_map(|it| bits(&oldest.repository, it)) {
+                self.filter.0[index] |= mask;
+            }
+        }
+    }
+
+    /// The latest decline of one of these objects.
+    fn find(&self, repository: &Name, objects: &[Bytes], relation: DeclineRelation) -> Option<EarlierDeclineV1> {
+        let recent = self
+            .recent
+            .iter()
+            .rfind(|it| it.repository == *repository && it.objects.iter().any(|it| objects.contains(it)));
+        let is_set = |(index, mask): (usize, u8)| self.filter.0.get(index).is_some_and(|it| it & mask != 0);
+        let is_in_filter = |object| bits(repository, object).into_iter().all(is_set);
+        (recent.is_some() || objects.iter().any(is_in_filter))
+            .then(|| EarlierDeclineV1 { relation, decliner_optional: recent.map(|it| it.decliner.clone()) })
+    }
+
+    /// The decline of a commit or tree that a landing brings, or may bring.
+    pub(crate) fn of_landing(&self, land: &LandPayload, contents: Option<&ContentsV1>) -> Option<EarlierDeclineV1> {
+        let repository = self.repositories.get(&land.resource.repository)?;
+        let find = |object, relation| self.find(repository, std::slice::from_ref(object), relation);
+        let of_ancestors = || match contents.and_then(|it| it.ancestors_optional.as_ref()) {
+            Some(ancestors) => self.find(repository, ancestors, DeclineRelation::Ancestor),
+            None => {
+                let latest = self.recent.iter().rfind(|it| it.repository == *repository);
+                Some(EarlierDeclineV1 {
+                    relation: DeclineRelation::Unknown,
+                    decliner_optional: latest.map(|it| it.decliner.clone()),
+                })
+            }
+        };
+        find(&land.new, DeclineRelation::Commit)
+            .or_else(|| find(&contents?.tree, DeclineRelation::Tree))
+            .or_else(of_ancestors)
+            .filter(|_| !Bug::DeclinedWorkLands.planted())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::{Canonical, IntentDigest};
+
+    use super::*;
+
+    #[test]
+    fn the_state_stays_bounded_and_forgets_no_decline() {
+        let repository: Name = "repo".parse().expect("a name");
+        let object = |n: usize| Bytes(Digest::of(&n.to_be_bytes()).0[..20].to_vec());
+        let mut declined = Declined::default();
+        for n in 0..2_000 {
+            declined.insert(DeclinedLanding {
+                repository: repository.clone(),
+                objects: vec![object(2 * n), object(2 * n + 1)],
+                decliner: DeclinerV1 {
+                    person: "alice".parse().expect("a name"),
+                    intent_digest: IntentDigest(Digest::ZERO),
+                },
+            });
+        }
+        assert!(declined.to_canonical().len() < 2 * FILTER_BYTES);
+        let find = |n| declined.find(&repository, &[object(n)], DeclineRelation::Commit);
+        assert!((0..4_000).all(|n| find(n).is_some()));
+        assert!((4_000..6_000).all(|n| find(n).is_none()));
+        let is_named = |n| find(n).is_some_and(|it| it.decliner_optional.is_some());
+        assert!(!is_named(0) && is_named(3_999));
+    }
+}

@@ -1,0 +1,130 @@
+//! What the state keeps as evidence: measurements, sealed verdicts and release candidates.
+
+use std::collections::BTreeMap;
+
+use minicbor::{Decode, Encode};
+use redlatch_types::records::{CohortV1, EvidenceRuleV1, ManifestV1, MeasurementV1, ReleaseChannel, ReviewVerdict};
+use redlatch_types::{Digest, EventId, IntentDigest, MissionNumber, Name, SubjectId};
+
+use super::{Authority, Governance};
+
+/// The evidence in the replicated state.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct Evidence {
+    /// Requests and measurements, by the digest of their cohort.
+    #[n(0)]
+    pub measurings: BTreeMap<Digest, Measuring>,
+    /// Seal and expiry of each verdict that is not shown yet, by reviewer and landing.
+    #[n(1)]
+    pub seals: BTreeMap<(SubjectId, IntentDigest), (Digest, u64)>,
+    /// The latest candidate of each release.
+    #[n(2)]
+    pub candidates: BTreeMap<Name, Candidate>,
+}
+
+/// The last request for a cohort, and the answers.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct Measuring {
+    /// The cohort.
+    #[n(0)]
+    pub cohort: CohortV1,
+    /// Event id of the request.
+    #[n(1)]
+    pub request_id: EventId,
+    /// When the answers expire.
+    #[n(2)]
+    pub expires_at: u64,
+    /// At most two runners, each with the digest of its measurement.
+    #[n(3)]
+    pub reports: Vec<(SubjectId, Digest)>,
+    /// The last measurement on which two runners agreed. It stays while a new request is open.
+    #[n(4)]
+    pub agreed: Option<MeasurementV1>,
+}
+
+/// A candidate whose mission has opened, with its results.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct Candidate {
+    /// The mission.
+    #[n(0)]
+    pub mission: MissionNumber,
+    /// The manifest.
+    #[n(1)]
+    pub manifest: ManifestV1,
+    /// The runner of each gate that has run, and whether the gate has passed.
+    #[n(2)]
+    pub gates: BTreeMap<Name, (SubjectId, bool)>,
+    /// The verdict of each reviewer that has answered.
+    #[n(3)]
+    pub reviews: BTreeMap<SubjectId, ReviewVerdict>,
+    /// The promotions that have taken effect, and that no stop has ordered to be undone.
+    #[n(4)]
+    pub promoted: BTreeMap<ReleaseChannel, IntentDigest>,
+    /// Whether a stop has undone a landing that may have brought its commit. That is final. Not encoded if false.
+    #[n(5)]
+    #[cbor(skip_if = "is_false")]
+    pub is_undone: bool,
+}
+
+fn is_false(value: &bool) -> bool {
+    !value
+}
+
+impl Evidence {
+    pub(crate) fn is_empty(&self) -> bool {
+        *self == Evidence::default()
+    }
+}
+
+impl Measuring {
+    /// Whether the request needs another runner.
+    pub fn is_open(&self) -> bool {
+        self.reports.len() < 2
+    }
+}
+
+impl Candidate {
+    /// A candidate without results.
+    pub fn new(mission: MissionNumber, manifest: ManifestV1) -> Candidate {
+        Candidate {
+            mission,
+            manifest,
+            gates: BTreeMap::new(),
+            reviews: BTreeMap::new(),
+            promoted: BTreeMap::new(),
+            is_undone: false,
+        }
+    }
+
+    /// Whether both channels have got the candidate.
+    pub fn is_released(&self) -> bool {
+        self.promoted.len() == ReleaseChannel::ALL.len()
+    }
+}
+
+impl Governance {
+    /// The evidence rule in force.
+    pub fn evidence_rule(&self) -> Option<&EvidenceRuleV1> {
+        self.constitution.evidence_optional.as_deref()
+    }
+}
+
+impl Authority {
+    /// The evidence rule in force.
+    pub fn evidence_rule(&self) -> Option<&EvidenceRuleV1> {
+        self.governance.as_ref()?.evidence_rule()
+    }
+
+    /// The candidate of a mission, unless a later one has replaced it.
+    pub fn candidate(&self, mission: MissionNumber) -> Option<&Candidate> {
+        self.evidence.candidates.values().find(|it| it.mission == mission)
+    }
+
+    /// The candidate of the mission that has the slot.
+    pub fn open_candidate(&self) -> Option<&Candidate> {
+        self.candidate(self.mission_in_slot()?)
+    }
+}

@@ -1,0 +1,261 @@
+//! What the state keeps about the runs, panels and deadlines of a mission.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use minicbor::{Decode, Encode};
+use redlatch_types::records::{
+    BranchKind, FrozenContractV1, LandPayload, PacketV1, PanelTermsV1, RunPhase, Stall, WorkTermsV1,
+};
+use redlatch_types::{Bytes, Digest, MissionNumber, Name, SubjectId};
+
+use super::missions::{Mission, Position};
+
+/// What a mission keeps about its runs. Empty in a mission without terms.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct Work {
+    /// The last run. It may have ended.
+    #[n(0)]
+    pub run: Option<Run>,
+    /// The progress at each position with terms that the work has reached and not left.
+    #[n(1)]
+    pub progress: BTreeMap<PositionId, Progress>,
+    /// The worker of each started run that is not cleaned yet, by execution id.
+    #[n(2)]
+    pub uncleaned: BTreeMap<Digest, SubjectId>,
+    /// The agent for which the workers act. A RED on it stops them too.
+    #[n(3)]
+    pub principal: Option<SubjectId>,
+    /// The event with the approved carry-forward of an earlier mission.
+    #[n(4)]
+    pub received: Option<(MissionNumber, u64)>,
+    /// Number of the event that has proposed the last carry-forward, and whether a founder has approved it.
+    #[n(5)]
+    pub carry_forward: Option<(u64, bool)>,
+}
+
+/// Names a step or a branch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
+pub enum PositionId {
+    /// The step with this index.
+    #[n(1)]
+    Step(#[n(0)] u64),
+    /// The branch with this number.
+    #[n(2)]
+    Branch(#[n(0)] u64),
+}
+
+/// One attempt at a landing.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct Run {
+    /// The execution id.
+    #[n(0)]
+    pub id: Digest,
+    /// Its step or branch.
+    #[n(1)]
+    pub position: PositionId,
+    /// The attempt at that position.
+    #[n(2)]
+    pub attempt: u64,
+    /// The organism epoch of the dispatch. A recovery ends the run.
+    #[n(3)]
+    pub epoch: u64,
+    /// The terms of its contract.
+    #[n(4)]
+    pub terms: WorkTermsV1,
+    /// The worker of the dispatch.
+    #[n(5)]
+    pub worker: SubjectId,
+    /// How far it is.
+    #[n(6)]
+    pub phase: RunPhase,
+    /// State time at which that phase began.
+    #[n(7)]
+    pub since: u64,
+    /// What the worker has started with.
+    #[n(8)]
+    pub packet: Option<PacketV1>,
+    /// The delivered commit.
+    #[n(9)]
+    pub commit: Option<Bytes>,
+    /// The reviewer that has approved the commit.
+    #[n(10)]
+    pub approver: Option<SubjectId>,
+}
+
+/// What all attempts at one position share.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct Progress {
+    /// State time from which the deadline counts.
+    #[n(0)]
+    pub since: Option<u64>,
+    /// Runs since a founder was last called.
+    #[n(1)]
+    pub runs: u64,
+    /// The worker of the next run.
+    #[n(2)]
+    pub worker: Option<SubjectId>,
+    /// Failures of that worker in a row.
+    #[n(3)]
+    pub failures: u64,
+    /// Numbers of the last events with findings, debriefs or a founder's answer.
+    #[n(4)]
+    pub findings: Vec<u64>,
+    /// Why a founder must be called now.
+    #[n(5)]
+    pub stall: Option<Stall>,
+    /// The open panel.
+    #[n(6)]
+    pub panel: Option<Panel>,
+    /// Number of the event in which the chair of the panel has decided.
+    #[n(7)]
+    pub plan: Option<u64>,
+}
+
+/// A panel whose chair has not decided yet.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct Panel {
+    /// Its id.
+    #[n(0)]
+    pub id: Digest,
+    /// What it waits for.
+    #[n(1)]
+    pub stage: PanelStage,
+    /// State time at which that stage began.
+    #[n(2)]
+    pub since: u64,
+    /// The seal of each member that has answered.
+    #[n(3)]
+    pub seals: BTreeMap<SubjectId, Digest>,
+    /// Number of the event in which each member has shown its answer.
+    #[n(4)]
+    pub answers: BTreeMap<SubjectId, u64>,
+    /// The organism epoch of its opening. A lost history may have shown answers, so a recovery opens another panel.
+    #[n(5)]
+    pub epoch: u64,
+}
+
+/// What a panel waits for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(index_only)]
+pub enum PanelStage {
+    /// The members seal their answers.
+    #[n(1)]
+    Sealing,
+    /// The members show them.
+    #[n(2)]
+    Revealing,
+    /// The chair decides.
+    #[n(3)]
+    Choosing,
+}
+
+impl Work {
+    /// Whether the passing of state time can change something.
+    pub fn has_deadline(&self) -> bool {
+        !self.uncleaned.is_empty() || self.progress.values().any(|it| it.since.is_some())
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        *self == Work::default()
+    }
+}
+
+impl Run {
+    /// The one landing that the run can have. `None` before its result.
+    pub fn landing(&self) -> Option<LandPayload> {
+        Some(LandPayload {
+            resource: self.terms.branch.clone(),
+            old: self.packet.as_ref()?.base.clone(),
+            new: self.commit.clone()?,
+        })
+    }
+}
+
+impl Mission {
+    /// The run that has not ended.
+    pub fn open_run(&self) -> Option<&Run> {
+        self.work.run.as_ref().filter(|it| it.phase.is_open())
+    }
+
+    /// The terms of the current position, if workers make its landing.
+    pub fn current_work(&self) -> Option<&WorkTermsV1> {
+        self.current_contract()?.terms.work_optional.as_deref()
+    }
+
+    /// The progress at the current position, if it has terms.
+    pub fn current_progress(&self) -> Option<&Progress> {
+        self.work.progress.get(&self.current_id()?)
+    }
+
+    /// The terms of the panel that must decide before anything else happens at the current position.
+    pub fn awaited_panel(&self) -> Option<&PanelTermsV1> {
+        let terms = self.current_contract()?.terms.panel_optional.as_deref();
+        terms.filter(|_| self.current_progress().is_none_or(|it| it.plan.is_none()))
+    }
+
+    /// The repository of the awaited panel, or else of the last run.
+    pub fn repository_of_work(&self) -> Option<&Name> {
+        let of_run = || Some(&self.work.run.as_ref()?.terms.branch.repository);
+        self.awaited_panel().map(|it| &it.repository).or_else(of_run)
+    }
+
+    /// All confirmed workers.
+    pub fn workers(&self) -> BTreeSet<&SubjectId> {
+        self.confirmed_work().flat_map(|it| &it.workers).collect()
+    }
+
+    /// Whether the agent is a worker service, which also claims the later steps and completes the mission.
+    pub fn is_unattended(&self) -> bool {
+        self.work.run.is_some() && self.workers().contains(&self.agent)
+    }
+
+    pub(crate) fn confirmed_work(&self) -> impl Iterator<Item = &WorkTermsV1> {
+        self.scope.steps.iter().filter_map(|it| it.terms.work_optional.as_deref())
+    }
+
+    /// The packet for the current position.
+    pub(crate) fn packet(&self, number: MissionNumber, base: Bytes) -> Option<PacketV1> {
+        let progress = self.current_progress()?;
+        let own = progress.plan.iter().chain(&progress.findings).map(|head| (number, *head));
+        Some(PacketV1 {
+            scope_digest: self.scope.scope_digest,
+            contract_digest: self.current_contract()?.digest,
+            base,
+            sources: self.work.received.into_iter().chain(own).collect(),
+            block_versions_optional: None,
+        })
+    }
+
+    pub(crate) fn current_id(&self) -> Option<PositionId> {
+        self.id_of(self.path.last()?)
+    }
+
+    pub(crate) fn id_of(&self, position: &Position) -> Option<PositionId> {
+        let step = || Some(PositionId::Step(self.current_step()? as u64));
+        position.branch.map(PositionId::Branch).or_else(step)
+    }
+
+    pub(crate) fn contract_at(&self, position: &Position) -> Option<&FrozenContractV1> {
+        match position.branch {
+            Some(number) => Some(&self.branches.get(&number)?.contract),
+            None => self.scope.steps.get(self.current_step()?),
+        }
+    }
+
+    pub(crate) fn kind_at(&self, position: &Position) -> Option<BranchKind> {
+        Some(self.branches.get(&position.branch?)?.kind)
+    }
+
+    /// Where the attempt of a run is on the path. `None` if another attempt has replaced it.
+    pub(crate) fn depth_of(&self, run: &Run) -> Option<usize> {
+        self.path.iter().position(|it| self.id_of(it) == Some(run.position) && it.attempt == run.attempt)
+    }
+
+    pub(crate) fn waits_for_founder(&self) -> bool {
+        self.path.iter().any(|it| self.kind_at(it).is_some_and(BranchKind::is_by_journal))
+    }
+}

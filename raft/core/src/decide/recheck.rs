@@ -1,0 +1,81 @@
+//! The checks that every step of an intent repeats, because the state can change after the freeze.
+
+use redlatch_types::Refusal;
+use redlatch_types::records::{ActionPayload, AuthorityVariant, SovereignActionIntentV1};
+
+use crate::authority::{Authority, Intent};
+use crate::fence::check_stop_path;
+use crate::guard::{governance, require};
+use crate::mission::{check_intent_step, check_money};
+use crate::planted::Bug;
+use crate::rules_digests::RulesDigests;
+use crate::{declined, evidence_rules};
+
+/// Refuses an intent if the governance has changed since the freeze, a party is no longer enrolled,
+/// or its grant has ended (M1-I27, M1-L13). Also refuses every intent while the stop path is not
+/// proven.
+pub(super) fn check_still_authorised(state: &Authority, intent: &Intent) -> Result<(), Refusal> {
+    let governance = governance(state)?;
+    let now = state.clock.state_time;
+    let i = &intent.intent;
+    if now >= i.expires_at {
+        return Err(Refusal::Expired);
+    }
+    let rules = RulesDigests::of(governance);
+    let unchanged = i.active_mode == governance.epoch.active_mode
+        && i.autonomy_activation_receipt_id == governance.epoch.activation_receipt_id
+        && i.constitution_epoch == governance.constitution.constitution_epoch
+        && i.constitution_digest == rules.constitution
+        && i.constitution_digest == governance.epoch.constitution_digest
+        && governance.epoch.effective_at <= now
+        && i.safety_kernel_digest == rules.kernel
+        && i.quorum_policy_digest == rules.quorum_policy
+        && i.independence_spec_digest == rules.independence_spec
+        && i.action_policy_registry_digest == crate::registry::registry_digest()
+        && i.expected_store_epoch == governance.organism_epoch;
+    require(unchanged, Refusal::EpochFenced, Bug::GovernanceUnchecked)?;
+    let constitution_ended = governance.constitution.expires_at_optional.is_some_and(|end| now >= end);
+    let ended = constitution_ended && !allowed_after_expiry(i);
+    require(!ended, Refusal::Expired, Bug::EndedConstitutionServes)?;
+    let parties = [Some(&i.caller_subject_id), i.executor_subject_id_optional.as_ref()];
+    if parties.into_iter().flatten().any(|subject| governance.enrolled(subject).is_none()) {
+        return Err(Refusal::Unauthorized);
+    }
+    check_grant(state, i)?;
+    // An intent from before the feature level of missions can be about money.
+    check_money(governance, &i.payload)?;
+    check_intent_step(state, i)?;
+    declined::check_intent(state, i)?;
+    evidence_rules::check_intent(state, i)?;
+    check_stop_path(state)
+}
+
+/// Whether the intent is allowed after the constitution has expired. Persons may then still reset a
+/// freeze and amend the constitution. Otherwise nothing could end that state.
+fn allowed_after_expiry(intent: &SovereignActionIntentV1) -> bool {
+    intent.required_authority_variant == AuthorityVariant::Human
+        && matches!(intent.payload, ActionPayload::ConstitutionAmend(_) | ActionPayload::ResetFrozen(_))
+}
+
+/// Refuses an intent whose grant is revoked, expired or used up.
+fn check_grant(state: &Authority, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
+    let governance = governance(state)?;
+    let Some(id) = &intent.applicable_grant_id else {
+        // Without a grant only persons decide.
+        let human = intent.required_authority_variant == AuthorityVariant::Human;
+        return human.then_some(()).ok_or(Refusal::Unauthorized);
+    };
+    let grant = governance.grants.get(id).ok_or(Refusal::Unauthorized)?;
+    if state.clock.state_time >= grant.grant.expires_at {
+        return Err(Refusal::Expired);
+    }
+    // A change of the organism comes here again after its COMMIT has spent the canary. PREPARE counts for it.
+    let left = match intent.action.is_external() {
+        true => grant.left(state.clock.state_time),
+        false => grant.budget_left(state.clock.state_time),
+    };
+    if left == 0 {
+        return Err(Refusal::BudgetExceeded);
+    }
+    Ok(())
+}

@@ -1,0 +1,29 @@
+//! The withdrawal of an intent.
+
+use redlatch_types::Refusal;
+use redlatch_types::event::{Accepted, Event};
+use redlatch_types::records::WithdrawalV1;
+
+use crate::admit::ClientCommand;
+use crate::authority::Authority;
+use crate::authority::intent_index::is_open;
+use crate::client::{ClientCheck, check_client, origination};
+use crate::guard::Decision;
+
+/// Withdraws an intent. Only its proposer may do so, and only before the commit.
+pub(super) fn withdraw(state: &Authority, command: &ClientCommand<WithdrawalV1>) -> Decision {
+    let subject = match check_client(state, command)? {
+        ClientCheck::Repeat(accepted) => return Ok((Vec::new(), accepted)),
+        ClientCheck::New(subject) => subject,
+    };
+    let digest = command.payload.intent_digest;
+    let intent = state.intents.get(&digest).ok_or(Refusal::UnknownIntent)?;
+    if intent.intent.proposer_subject_id != subject.subject_id {
+        return Err(Refusal::Unauthorized);
+    }
+    if !is_open(state, &intent.stage) {
+        return Err(Refusal::WrongState);
+    }
+    let event = Event::Withdrawn(digest, origination(command, &subject.subject_id));
+    Ok((vec![event], Accepted::Withdrawn(digest)))
+}

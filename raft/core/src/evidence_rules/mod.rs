@@ -1,0 +1,68 @@
+//! The journal's rules about evidence for grants, modes and releases. [`crate::evidence`] exports their public items.
+//!
+//! - `bound` compares counts with a spec.
+//! - `decide` checks the acts of clients, and `evolve` applies them. An error voids the measurements that lack it.
+//! - `demand` finds the evidence that an action needs.
+//! - `release` judges the results of a candidate.
+
+mod bound;
+mod decide;
+mod demand;
+mod evolve;
+mod release;
+
+pub(crate) use bound::has_too_many_errors;
+pub use bound::{Shortfall, percent, shortfall, upper_bound_ppm};
+pub(crate) use decide::{
+    check_attester, check_measurer, check_release_terms, check_sealer, command, is_undecided, with_rule,
+};
+pub use demand::Missing;
+pub(crate) use demand::{check_intent, check_proposal};
+pub(crate) use evolve::{demoted, follow, recorded};
+pub use release::GateState;
+
+/// The events without a side effect on cases or evidence. A new event must be listed here, or be followed.
+macro_rules! without_side_effect {
+    () => {
+        Event::Bootstrapped(..)
+            | Event::QuorumKeyActivated(..)
+            | Event::Frozen(..)
+            | Event::Prepared(..)
+            | Event::Committed(..)
+            | Event::Aborted(..)
+            | Event::Withdrawn(..)
+            | Event::EffectClaimed(..)
+            | Event::EffectWithheld(..)
+            | Event::RedChained(..)
+            | Event::SafetyIntentStored(..)
+            | Event::SafetyPrepared(..)
+            | Event::LatchCommitting(..)
+            | Event::SafetyCommitted(..)
+            | Event::EpochPublished(..)
+            | Event::SafetyTerminal(..)
+            | Event::OutboxAcknowledged(..)
+            | Event::Refused(..)
+            | Event::StateRoot(..)
+            | Event::ChallengeIssued(..)
+            | Event::GrantGiven(..)
+            | Event::HumanKeyChanged(..)
+            | Event::RosterChanged(..)
+            | Event::QuorumKeyVoided(..)
+            | Event::GroundsReset(..)
+            | Event::FeatureLevelRaised(..)
+            | Event::NodeRejoined(..)
+            | Event::StopPathProven(..)
+            | Event::BootCounted(..)
+            | Event::ApprovalRecorded(..)
+            | Event::Declined(..)
+            | Event::MissionsRecorded(..)
+            | Event::Voided(..)
+            | Event::RepositoryAdded(..)
+            | Event::CheckRequested(..)
+            | Event::CheckReported(..)
+            | Event::GateReported(..)
+            | Event::HeadAdopted(..)
+            | Event::Evidence(..)
+    };
+}
+pub(crate) use without_side_effect;

@@ -1,0 +1,31 @@
+//! The result of a decision, and the small checks from which all decisions are built.
+
+use redlatch_types::event::{Accepted, Event};
+use redlatch_types::{Refusal, Scope};
+
+use crate::authority::{Authority, Governance};
+use crate::planted::Bug;
+
+/// Events and reply of an accepted command. A repeat has no events.
+pub(crate) type Decision = Result<(Vec<Event>, Accepted), Refusal>;
+
+/// Refuses a command unless `holds` is true. A test can plant `bug` to switch off this check.
+pub(crate) fn require(holds: bool, refusal: Refusal, bug: Bug) -> Result<(), Refusal> {
+    if holds || bug.planted() { Ok(()) } else { Err(refusal) }
+}
+
+/// Refuses a command unless `holds` is true.
+pub(crate) fn ensure(holds: bool, refusal: Refusal) -> Result<(), Refusal> {
+    holds.then_some(()).ok_or(refusal)
+}
+
+/// The governance in force.
+pub(crate) fn governance(state: &Authority) -> Result<&Governance, Refusal> {
+    state.governance.as_ref().ok_or(Refusal::NoGenesis)
+}
+
+/// Refuses a record that was signed for another organism or another organism epoch.
+pub(crate) fn check_scope(governance: &Governance, scope: &Scope) -> Result<(), Refusal> {
+    let is_current = scope.organism_id == governance.organism_id && scope.organism_epoch == governance.organism_epoch;
+    is_current.then_some(()).ok_or(Refusal::WrongOrganism)
+}

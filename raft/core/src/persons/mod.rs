@@ -1,0 +1,92 @@
+//! Which persons may answer about an intent or a mission, with which keys, and how many must approve.
+
+mod assertion;
+
+use std::collections::BTreeSet;
+
+use redlatch_types::records::{ActionPayload, ClientIdentityV1, HumanKeyV1, RedScope, SovereignActionIntentV1};
+use redlatch_types::{Refusal, SubjectId};
+
+pub use assertion::explain_answer;
+pub(crate) use assertion::{check_assertion, check_person_signed, to_sign};
+
+use crate::authority::{Authority, Governance};
+use crate::guard::require;
+use crate::planted::Bug;
+use crate::registry::APPROVAL_LEVEL;
+
+/// Whether the subject can hold approval keys. From [`APPROVAL_LEVEL`] on, a client of a person
+/// cannot, because that person would count twice.
+pub(crate) fn can_hold_keys(subject: &ClientIdentityV1, feature_level: u64) -> bool {
+    feature_level < APPROVAL_LEVEL || *subject.person() == subject.subject_id
+}
+
+/// Whether the key is live and of a kind that is allowed.
+pub(crate) fn is_usable_key(governance: &Governance, key: &HumanKeyV1) -> bool {
+    key.revoked_at_optional.is_none()
+        && governance.constitution.relying_party_of(key).is_some()
+        && governance.kernel.human_attestation_classes.contains(&key.attestation_class)
+}
+
+/// Whether the key is live, may decide this action, and is of a kind that is allowed.
+pub(crate) fn may_approve(governance: &Governance, intent: &SovereignActionIntentV1, key: &HumanKeyV1) -> bool {
+    intent.classes().all(|it| key.scopes.contains(&it)) && is_usable_key(governance, key)
+}
+
+/// Refuses an approver who proposed the action, called for it, or is its subject (M1-I12, M1-I26,
+/// M1-L7). All clients of a person count as that person.
+pub(crate) fn check_approver(
+    governance: &Governance,
+    intent: &SovereignActionIntentV1,
+    approver: &SubjectId,
+) -> Result<(), Refusal> {
+    governance
+        .enrolled(approver)
+        .filter(|subject| can_hold_keys(subject, governance.feature_level))
+        .ok_or(Refusal::ApproverExcluded)?;
+    let concerned = governance.subjects.values().any(|s| s.person() == approver && intent.involves(&s.subject_id));
+    let excluded = concerned || intent.involves(approver);
+    require(!excluded, Refusal::ApproverExcluded, Bug::ProposerApproves)
+}
+
+/// The persons who could approve the intent, if no stop named them.
+pub(crate) fn able_persons<'a>(
+    governance: &'a Governance,
+    intent: &SovereignActionIntentV1,
+) -> BTreeSet<&'a SubjectId> {
+    let keys = governance.human_keys.values().map(|enrolled| &enrolled.key);
+    keys.filter(|key| may_approve(governance, intent, key))
+        .map(|key| &key.subject_id)
+        .filter(|person| check_approver(governance, intent, person).is_ok())
+        .collect()
+}
+
+/// The number of approvals that the constitution in force requires. An amendment has no say in its
+/// own decision (M1-I16).
+pub(crate) fn approvals_required(governance: &Governance, intent: &SovereignActionIntentV1) -> u64 {
+    let mut required = governance.constitution.human_approvals_required;
+    if let ActionPayload::ConstitutionAmend(amend) = &intent.payload
+        && Bug::AmendmentApprovesItself.planted()
+    {
+        required = amend.constitution.human_approvals_required;
+    }
+    required.max(1)
+}
+
+/// Whether too few persons without a stop could approve a reset, so that stopped ones count. Otherwise one person could
+/// stop all others for good. The reset must free all of them, or that person could return alone. A person who declines
+/// still counts as able, so a decline never hands the decision to the stopped persons.
+pub(crate) fn needs_stopped_persons(state: &Authority, intent: &SovereignActionIntentV1) -> bool {
+    let (ActionPayload::ResetFrozen(reset), Some(governance)) = (&intent.payload, &state.governance) else {
+        return false;
+    };
+    let stops_of = |person: &SubjectId| {
+        let scope = RedScope::Subject(person.clone());
+        state.grounds.values().filter(move |it| it.scopes.contains(&scope))
+    };
+    let able = able_persons(governance, intent);
+    let unstopped = able.iter().filter(|it| stops_of(it).next().is_none());
+    let mut persons = governance.human_keys.values().map(|it| &it.key.subject_id);
+    persons.all(|person| stops_of(person).all(|it| reset.grounds.contains(&it.number)))
+        && (unstopped.count() as u64) < approvals_required(governance, intent)
+}
