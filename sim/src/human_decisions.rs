@@ -50,26 +50,18 @@ impl Organism {
         let landing = payload.land().map(LandPayload::candidate_digest);
         let evidence = landing.map(|it| self.gate_receipt(it).evidence_digest());
         let proposal = ProposalV1 {
-            audience: Name::new(resource.realm()).expect("the name is valid"),
             expected_store_version: current.map_or(0, |it| it.store_version),
             promotion_target_subject_id_optional: promoted(&payload),
-            payload,
             applicable_grant_id: proposer.grant,
             executor_subject_id_optional: gate,
-            delegation_grant_digest_optional: None,
-            expected_boundary_version: 1,
-            expected_contract_version: 1,
             evidence: evidence.into_iter().collect(),
-            rollback: RollbackPlan::FreezeRef,
-            expires_at: now + 60 * MINUTE_MS,
-            effect_deadline_ms: 10 * MINUTE_MS,
-            mission_id_optional: None,
-            ingress: Ingress::Cli,
-            asks_persons_optional: None,
-            base_optional: None,
-            waived_checks: Vec::new(),
-            pull_request_optional: None,
-            contents_optional: None,
+            ..ProposalV1::new(
+                Name::new(resource.realm()).expect("the name is valid"),
+                payload,
+                RollbackPlan::FreezeRef,
+                now + 60 * MINUTE_MS,
+                10 * MINUTE_MS,
+            )
         };
         let proposal = proposal.to_canonical();
         let key = EventId(rng.digest());

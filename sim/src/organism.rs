@@ -90,13 +90,8 @@ impl Organism {
     /// Creates the organism of a seed with `nodes` nodes and these persons. `created_at` is in milliseconds
     /// since 1970.
     pub fn new(seed: Seed, nodes: u64, persons: &[&str], feature_level: u64, created_at: u64) -> Organism {
-        let pinned = |name: &str| PinnedParty {
-            name: parse_name(name),
-            key: seed.key(name).public_key(),
-            builds_digest: digest_of("builds"),
-            policy_digest: digest_of("policy"),
-            added_builds: Vec::new(),
-            added_policies: Vec::new(),
+        let pinned = |name: &str| {
+            PinnedParty::new(parse_name(name), seed.key(name).public_key(), digest_of("builds"), digest_of("policy"))
         };
         let mut subjects: Vec<Subject> =
             (1..=AGENTS).map(|agent| subject(seed, &agent_name(agent), ActorKind::Agent)).collect();
@@ -291,34 +286,25 @@ impl Organism {
 
     /// A proposal to land a new branch.
     pub fn proposal(&self, agent: u64, now: u64, key: EventId) -> ProposalV1 {
+        let payload = ActionPayload::Land(LandPayload {
+            resource: GitRef {
+                repository: parse_name(REPOSITORY),
+                reference: Text::lossy(&format!("refs/heads/{}", &key.to_string()[..16])),
+            },
+            old: Bytes(Vec::new()),
+            new: Bytes(key.0.0[..20].to_vec()),
+        });
         ProposalV1 {
-            audience: parse_name(REPOSITORY),
-            payload: ActionPayload::Land(LandPayload {
-                resource: GitRef {
-                    repository: parse_name(REPOSITORY),
-                    reference: Text::lossy(&format!("refs/heads/{}", &key.to_string()[..16])),
-                },
-                old: Bytes(Vec::new()),
-                new: Bytes(key.0.0[..20].to_vec()),
-            }),
             applicable_grant_id: Some(self.grant(agent)),
             executor_subject_id_optional: Some(parse_name(GATE)),
-            delegation_grant_digest_optional: None,
-            promotion_target_subject_id_optional: None,
-            expected_store_version: 0,
-            expected_boundary_version: 1,
-            expected_contract_version: 1,
             evidence: vec![digest_of("gate receipt")],
-            rollback: RollbackPlan::MoveRefBack,
-            expires_at: now + 60 * MINUTE_MS,
-            effect_deadline_ms: 10 * MINUTE_MS,
-            mission_id_optional: None,
-            ingress: Ingress::Cli,
-            asks_persons_optional: None,
-            base_optional: None,
-            waived_checks: Vec::new(),
-            pull_request_optional: None,
-            contents_optional: None,
+            ..ProposalV1::new(
+                parse_name(REPOSITORY),
+                payload,
+                RollbackPlan::MoveRefBack,
+                now + 60 * MINUTE_MS,
+                10 * MINUTE_MS,
+            )
         }
     }
 

@@ -20,8 +20,8 @@ use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_proto::v1::verifier_client::VerifierClient;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{
-    ActionPayload, CausalEnvelopeV1, GenesisV1, GitRef, Ingress, LandPayload, PermitBeatV1, ProposalV1, RedScope,
-    RedVerdictV1, RollbackPlan, SentinelRedOutboxV1, StatusV1, Text, WithdrawalV1,
+    ActionPayload, CausalEnvelopeV1, GenesisV1, GitRef, LandPayload, PermitBeatV1, ProposalV1, RedScope, RedVerdictV1,
+    RollbackPlan, SentinelRedOutboxV1, StatusV1, Text, WithdrawalV1,
 };
 use redlatch_types::{
     Bytes, Canonical, Digest, Envelope, EventId, IntentDigest, Name, OutboxEpoch, Signed, SigningKey, SubjectId,
@@ -287,27 +287,12 @@ impl Signer {
             old: Bytes::default(),
             new: Bytes(random().0.to_vec()),
         };
+        let audience = land.resource.repository.clone();
+        let payload = ActionPayload::Land(land);
         let proposal = ProposalV1 {
-            audience: land.resource.repository.clone(),
-            payload: ActionPayload::Land(land),
             applicable_grant_id: Some(self.genesis.grants[0].id()),
             executor_subject_id_optional: Some("gate".parse().expect("a name")),
-            delegation_grant_digest_optional: None,
-            promotion_target_subject_id_optional: None,
-            expected_store_version: 0,
-            expected_boundary_version: 1,
-            expected_contract_version: 1,
-            evidence: Vec::new(),
-            rollback: RollbackPlan::MoveRefBack,
-            expires_at: state_time + HOUR_MS,
-            effect_deadline_ms: HOUR_MS,
-            mission_id_optional: None,
-            ingress: Ingress::Cli,
-            asks_persons_optional: None,
-            base_optional: None,
-            waived_checks: Vec::new(),
-            pull_request_optional: None,
-            contents_optional: None,
+            ..ProposalV1::new(audience, payload, RollbackPlan::MoveRefBack, state_time + HOUR_MS, HOUR_MS)
         };
         let payload = Bytes(proposal.to_canonical());
         let envelope = self.envelope(state_time, event, &payload);

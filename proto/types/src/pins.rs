@@ -78,13 +78,13 @@ mod tests {
         use OrganismKind::{Development, Production};
         let process =
             ReportedPins { build: Digest::of(b"build"), builds: Digest::of(b"builds"), policy: Digest::of(b"policy") };
-        let pins = |builds_digest, policy_digest| PinnedParty {
-            name: "sentinel".parse().expect("a name"),
-            key: SigningKey::from_seed([1; 32]).public_key(),
-            builds_digest,
-            policy_digest,
-            added_builds: Vec::new(),
-            added_policies: Vec::new(),
+        let pins = |builds_digest, policy_digest| {
+            PinnedParty::new(
+                "sentinel".parse().expect("a name"),
+                SigningKey::from_seed([1; 32]).public_key(),
+                builds_digest,
+                policy_digest,
+            )
         };
         let (builds, policy) = (process.builds, process.policy);
         for kind in [Development, Production] {

@@ -129,27 +129,12 @@ fn land_frozen(old: &[u8], new: &[u8], mut evidence: Vec<Digest>) -> Event {
     let made = genesis(parties());
     let scope = made.scope();
     let grant = made.grants[0].id();
+    let payload = ActionPayload::Land(land(old, new));
     let proposal = ProposalV1 {
-        audience: id("repo"),
-        payload: ActionPayload::Land(land(old, new)),
         applicable_grant_id: Some(grant),
         executor_subject_id_optional: Some(id("gate")),
-        delegation_grant_digest_optional: None,
-        promotion_target_subject_id_optional: None,
-        expected_store_version: 0,
-        expected_boundary_version: 1,
-        expected_contract_version: 1,
         evidence,
-        rollback: RollbackPlan::MoveRefBack,
-        expires_at: START + 3_600_000,
-        effect_deadline_ms: 600_000,
-        mission_id_optional: None,
-        ingress: Ingress::Cli,
-        asks_persons_optional: None,
-        base_optional: None,
-        waived_checks: Vec::new(),
-        pull_request_optional: None,
-        contents_optional: None,
+        ..ProposalV1::new(id("repo"), payload, RollbackPlan::MoveRefBack, START + 3_600_000, 600_000)
     };
     let payload = proposal.to_canonical();
     let event_id = EventId(Digest::of(b"event"));

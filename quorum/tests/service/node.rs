@@ -91,31 +91,15 @@ impl Journal {
     pub(crate) fn freeze_under(&self, grant: GrantId, new: u32) -> (SovereignActionIntentV1, String) {
         let new = new.to_be_bytes();
         let genesis = self.genesis();
+        let payload = ActionPayload::Land(LandPayload {
+            resource: GitRef { repository: id("repo"), reference: Text::lossy("refs/heads/main") },
+            old: Bytes(vec![]),
+            new: Bytes(new.repeat(5)),
+        });
         let proposal = ProposalV1 {
-            audience: id("repo"),
-            payload: ActionPayload::Land(LandPayload {
-                resource: GitRef { repository: id("repo"), reference: Text::lossy("refs/heads/main") },
-                old: Bytes(vec![]),
-                new: Bytes(new.repeat(5)),
-            }),
             applicable_grant_id: Some(grant),
             executor_subject_id_optional: Some(id("gate")),
-            delegation_grant_digest_optional: None,
-            promotion_target_subject_id_optional: None,
-            expected_store_version: 0,
-            expected_boundary_version: 1,
-            expected_contract_version: 1,
-            evidence: vec![],
-            rollback: RollbackPlan::MoveRefBack,
-            expires_at: START + 3_600_000,
-            effect_deadline_ms: 600_000,
-            mission_id_optional: None,
-            ingress: Ingress::Cli,
-            asks_persons_optional: None,
-            base_optional: None,
-            waived_checks: Vec::new(),
-            pull_request_optional: None,
-            contents_optional: None,
+            ..ProposalV1::new(id("repo"), payload, RollbackPlan::MoveRefBack, START + 3_600_000, 600_000)
         };
         let payload = proposal.to_canonical();
         let event_id = EventId(Digest::of(&new));

@@ -146,14 +146,7 @@ fn pinned(plan: &Plan, role: PartyRole, policy_digest: Digest) -> Result<PinnedP
     let (Some(party), None) = (parties.next(), parties.next()) else {
         return Err(wrong("parties", &format!("there must be exactly one {role}")));
     };
-    Ok(PinnedParty {
-        name: name(party)?,
-        key: key(party, "signing")?,
-        builds_digest: builds_digest(plan, role),
-        policy_digest,
-        added_builds: Vec::new(),
-        added_policies: Vec::new(),
-    })
+    Ok(PinnedParty::new(name(party)?, key(party, "signing")?, builds_digest(plan, role), policy_digest))
 }
 
 /// All parties without a seat. Each acts on the repositories. Persons and operators also act on the organism.

@@ -232,26 +232,13 @@ pub fn proposal(
     };
     let (expected_boundary_version, expected_contract_version) = in_force.constitution.versions_for(&payload);
     Ok(ProposalV1 {
-        audience: realm,
         applicable_grant_id: grant.map(AutonomyGrantV1::id),
         executor_subject_id_optional: executor,
-        delegation_grant_digest_optional: None,
         promotion_target_subject_id_optional: promoted(&payload),
-        payload,
-        expected_store_version: 0,
         expected_boundary_version,
         expected_contract_version,
-        evidence: Vec::new(),
-        rollback,
-        expires_at: 0,
-        effect_deadline_ms: EFFECT_DEADLINE_MS,
-        mission_id_optional: None,
         ingress: signer.ingress,
-        asks_persons_optional: None,
-        base_optional: None,
-        waived_checks: Vec::new(),
-        pull_request_optional: None,
-        contents_optional: None,
+        ..ProposalV1::new(realm, payload, rollback, 0, EFFECT_DEADLINE_MS)
     })
 }
 

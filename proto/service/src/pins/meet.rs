@@ -151,14 +151,12 @@ mod tests {
     fn objects_to_a_pinned_caller_that_differs_or_says_nothing() {
         let own =
             ReportedPins { build: Digest::of(b"build"), builds: Digest::of(b"builds"), policy: Digest::of(b"policy") };
-        let party = PinnedParty {
-            name: "sentinel".parse().unwrap(),
-            key: SigningKey::from_seed([1; 32]).public_key(),
-            builds_digest: own.builds,
-            policy_digest: own.policy,
-            added_builds: Vec::new(),
-            added_policies: Vec::new(),
-        };
+        let party = PinnedParty::new(
+            "sentinel".parse().unwrap(),
+            SigningKey::from_seed([1; 32]).public_key(),
+            own.builds,
+            own.policy,
+        );
         assert_eq!(objection(None, None), "");
         let pinned = ExpectedParty::new(party.clone(), OrganismKind::Production);
         let objection = |caller: Option<&v1::RunsAs>| objection(Some(&pinned), caller);

@@ -42,14 +42,8 @@ pub(crate) fn roster(organism: &Organism, epoch: u64, voters: &[usize]) -> Roste
         policy_digest: Digest::ZERO,
         admission_optional: None,
     };
-    let party = PinnedParty {
-        name: name("party"),
-        key: SigningKey::from_seed([80; 32]).public_key(),
-        builds_digest: Digest::ZERO,
-        policy_digest: Digest::ZERO,
-        added_builds: Vec::new(),
-        added_policies: Vec::new(),
-    };
+    let party =
+        PinnedParty::new(name("party"), SigningKey::from_seed([80; 32]).public_key(), Digest::ZERO, Digest::ZERO);
     RosterV1 {
         roster_epoch: RosterEpoch(epoch),
         nodes: voters.iter().map(node).collect(),

@@ -5,6 +5,7 @@ use minicbor::{Decode, Encode};
 
 use super::action::{ActionPayload, RollbackPlan};
 use super::base::{ActorKind, Ingress, Text};
+use super::block::FIRST_VERSIONS;
 use super::check::BaseV1;
 use super::refs::PullRequestV1;
 use crate::bytes::Digest;
@@ -178,6 +179,41 @@ pub struct ProposalV1 {
     /// What a landing brings. Without it, persons decide in a repository with a declined landing.
     #[n(19)]
     pub contents_optional: Option<Box<super::ContentsV1>>,
+}
+
+impl ProposalV1 {
+    /// A proposal from the command line that expects a new resource and no blocks. It names no grant, executor or
+    /// evidence.
+    pub fn new(
+        audience: Name,
+        payload: ActionPayload,
+        rollback: RollbackPlan,
+        expires_at: u64,
+        effect_deadline_ms: u64,
+    ) -> ProposalV1 {
+        ProposalV1 {
+            audience,
+            payload,
+            applicable_grant_id: None,
+            executor_subject_id_optional: None,
+            delegation_grant_digest_optional: None,
+            promotion_target_subject_id_optional: None,
+            expected_store_version: 0,
+            expected_boundary_version: FIRST_VERSIONS.0,
+            expected_contract_version: FIRST_VERSIONS.1,
+            evidence: Vec::new(),
+            rollback,
+            expires_at,
+            effect_deadline_ms,
+            mission_id_optional: None,
+            ingress: Ingress::Cli,
+            asks_persons_optional: None,
+            base_optional: None,
+            waived_checks: Vec::new(),
+            pull_request_optional: None,
+            contents_optional: None,
+        }
+    }
 }
 
 /// The proposer withdraws an intent or transaction that is not committed yet.

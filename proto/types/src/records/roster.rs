@@ -109,6 +109,11 @@ pub struct PinnedParty {
 }
 
 impl PinnedParty {
+    /// A party with its first list of builds and its first policy.
+    pub fn new(name: Name, key: PublicKey, builds_digest: Digest, policy_digest: Digest) -> PinnedParty {
+        PinnedParty { name, key, builds_digest, policy_digest, added_builds: Vec::new(), added_policies: Vec::new() }
+    }
+
     /// One digest over name, key, first list of builds and policy. Kernel, verdicts and safety
     /// attempts name it. Added builds and policies do not change it, so everything that names it
     /// stays valid.

@@ -13,14 +13,7 @@ fn genesis() -> GenesisV1 {
     use redlatch_journal::development::{Parties, genesis};
     use redlatch_types::records::PinnedParty;
     let key = |n: u8| SigningKey::from_seed([n; 32]).public_key();
-    let pinned = |name: &str, n| PinnedParty {
-        name: name.parse().expect("a name"),
-        key: key(n),
-        builds_digest: Digest::ZERO,
-        policy_digest: Digest::ZERO,
-        added_builds: Vec::new(),
-        added_policies: Vec::new(),
-    };
+    let pinned = |name: &str, n| PinnedParty::new(name.parse().expect("a name"), key(n), Digest::ZERO, Digest::ZERO);
     let verifier = |n: u8| RosterVerifier {
         verifier_id: format!("v{n}").parse().expect("a name"),
         identifier: u16::from(n),

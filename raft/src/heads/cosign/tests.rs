@@ -41,14 +41,12 @@ fn roster(voters: u64) -> RosterV1 {
         admission_optional: None,
         joining_optional: None,
     };
-    let party = PinnedParty {
-        name: Name::new("party").expect("a name"),
-        key: key(9, 1).public_key(),
-        builds_digest: Digest::of(b"b"),
-        policy_digest: Digest::of(b"p"),
-        added_builds: Vec::new(),
-        added_policies: Vec::new(),
-    };
+    let party = PinnedParty::new(
+        Name::new("party").expect("a name"),
+        key(9, 1).public_key(),
+        Digest::of(b"b"),
+        Digest::of(b"p"),
+    );
     RosterV1 {
         roster_epoch: RosterEpoch(1),
         nodes: (1..=voters).map(node).collect(),

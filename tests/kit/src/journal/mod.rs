@@ -90,14 +90,8 @@ pub fn parties() -> Parties {
         admission_optional: None,
         joining_optional: None,
     };
-    let pinned = |name: &str, n: u8| PinnedParty {
-        name: id(name),
-        key: key(n).public_key(),
-        builds_digest: digest("builds"),
-        policy_digest: digest("policy"),
-        added_builds: Vec::new(),
-        added_policies: Vec::new(),
-    };
+    let pinned =
+        |name: &str, n: u8| PinnedParty::new(id(name), key(n).public_key(), digest("builds"), digest("policy"));
     let verifiers = VERIFIERS
         .iter()
         .zip(1u16..)
@@ -326,27 +320,13 @@ impl World {
         let resource = GitRef { repository: id("repo"), reference: Text::new(reference).unwrap() };
         let stored = self.state.authority.resources.get(&resource.id());
         let version = stored.map_or(0, |stored| stored.store_version);
+        let payload = ActionPayload::Land(LandPayload { resource, old: object(old), new: object(new) });
         ProposalV1 {
-            audience: id("repo"),
-            payload: ActionPayload::Land(LandPayload { resource, old: object(old), new: object(new) }),
             applicable_grant_id: Some(self.grant(subject)),
             executor_subject_id_optional: Some(id("gate")),
-            delegation_grant_digest_optional: None,
-            promotion_target_subject_id_optional: None,
             expected_store_version: version,
-            expected_boundary_version: 1,
-            expected_contract_version: 1,
             evidence: vec![digest("gate receipt")],
-            rollback: RollbackPlan::MoveRefBack,
-            expires_at: self.now() + 60 * MINUTE,
-            effect_deadline_ms: 10 * MINUTE,
-            mission_id_optional: None,
-            ingress: Ingress::Cli,
-            asks_persons_optional: None,
-            base_optional: None,
-            waived_checks: Vec::new(),
-            pull_request_optional: None,
-            contents_optional: None,
+            ..ProposalV1::new(id("repo"), payload, RollbackPlan::MoveRefBack, self.now() + 60 * MINUTE, 10 * MINUTE)
         }
     }
 

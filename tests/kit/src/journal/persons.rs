@@ -93,26 +93,9 @@ impl World {
             _ => None,
         };
         ProposalV1 {
-            audience: id("organism"),
             expected_store_version: version.map_or(0, |r| r.store_version),
-            payload,
-            applicable_grant_id: None,
-            executor_subject_id_optional: None,
-            delegation_grant_digest_optional: None,
             promotion_target_subject_id_optional: target,
-            expected_boundary_version: 1,
-            expected_contract_version: 1,
-            evidence: Vec::new(),
-            rollback: RollbackPlan::FreezeRef,
-            expires_at: self.now() + 60 * MINUTE,
-            effect_deadline_ms: 10 * MINUTE,
-            mission_id_optional: None,
-            ingress: Ingress::Cli,
-            asks_persons_optional: None,
-            base_optional: None,
-            waived_checks: Vec::new(),
-            pull_request_optional: None,
-            contents_optional: None,
+            ..ProposalV1::new(id("organism"), payload, RollbackPlan::FreezeRef, self.now() + 60 * MINUTE, 10 * MINUTE)
         }
     }
     /// Freezes a change of the organism, proposed by the governor.

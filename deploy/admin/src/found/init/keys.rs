@@ -132,14 +132,12 @@ impl Maker<'_> {
     }
 
     fn pinned(&mut self, party: &str) -> Result<PinnedParty, Failure> {
-        Ok(PinnedParty {
-            name: name(party)?,
-            key: self.key(Path::new(party), "signing.key")?.public_key(),
-            builds_digest: any_build(),
-            policy_digest: any_policy(),
-            added_builds: Vec::new(),
-            added_policies: Vec::new(),
-        })
+        Ok(PinnedParty::new(
+            name(party)?,
+            self.key(Path::new(party), "signing.key")?.public_key(),
+            any_build(),
+            any_policy(),
+        ))
     }
 
     fn subject(&mut self, subject_id: SubjectId, kind: ActorKind) -> Result<Subject, Failure> {

@@ -326,8 +326,7 @@ mod tests {
     use redlatch_link::keys::load_key;
     use redlatch_types::command::RawCommand;
     use redlatch_types::records::{
-        ActionPayload, ActorKind, CausalEnvelopeV1, GenesisV1, GitRef, Ingress, LandPayload, ProposalV1, RollbackPlan,
-        Text,
+        ActionPayload, ActorKind, CausalEnvelopeV1, GenesisV1, GitRef, LandPayload, ProposalV1, RollbackPlan, Text,
     };
     use redlatch_types::{Bytes, EventId, SubjectId};
 
@@ -337,27 +336,12 @@ mod tests {
     fn proposal(genesis: &GenesisV1, now: u64) -> ProposalV1 {
         let resource =
             GitRef { repository: "demo".parse().expect("a name"), reference: Text::lossy("refs/heads/main") };
+        let audience = resource.repository.clone();
+        let payload = ActionPayload::Land(LandPayload { resource, old: Bytes::default(), new: Bytes(vec![1; 20]) });
         ProposalV1 {
-            audience: resource.repository.clone(),
-            payload: ActionPayload::Land(LandPayload { resource, old: Bytes::default(), new: Bytes(vec![1; 20]) }),
             applicable_grant_id: genesis.grants.first().map(|grant| grant.id()),
             executor_subject_id_optional: Some("gate".parse().expect("a name")),
-            delegation_grant_digest_optional: None,
-            promotion_target_subject_id_optional: None,
-            expected_store_version: 0,
-            expected_boundary_version: 1,
-            expected_contract_version: 1,
-            evidence: Vec::new(),
-            rollback: RollbackPlan::MoveRefBack,
-            expires_at: now + MINUTE_MS,
-            effect_deadline_ms: MINUTE_MS,
-            mission_id_optional: None,
-            ingress: Ingress::Cli,
-            asks_persons_optional: None,
-            base_optional: None,
-            waived_checks: Vec::new(),
-            pull_request_optional: None,
-            contents_optional: None,
+            ..ProposalV1::new(audience, payload, RollbackPlan::MoveRefBack, now + MINUTE_MS, MINUTE_MS)
         }
     }
 
