@@ -245,7 +245,8 @@ fn a_failure_names_its_test_and_counts_the_tries(clone: &Checkout) {
     let landed = clone.landed("main");
     clone.commit("broken.test", "printf 'it \\033[2Kbroke\\n'; false\n");
     let failed = clone.run("land");
-    failed.assert_exit(REFUSED, &["check_missing", "  | FAILED broken.test", "redlatch check log"]);
+    failed.assert_exit(REFUSED, &["refused: check test has failed", "  | FAILED broken.test", "redlatch check log"]);
+    assert!(!failed.err.contains("check_missing"), "{failed:#?}");
     assert!(!failed.err.contains('\x1b'), "{failed:#?}");
     clone.run("land").assert_exit(REFUSED, &["try 2 of this commit"]);
     assert_eq!(clone.landed("main"), landed);

@@ -172,7 +172,7 @@ requests_are_refused() {
     local number before
     before="$(head_of main)" number="$(request broken)"
     api agent POST "./statuses/$(head_of broken)" '{"state":"success","context":"redlatch"}' >"$work/answer"
-    expect 3 check_missing redlatch land --wait 600 --pr "$number"
+    expect 3 'has failed' redlatch land --wait 600 --pr "$number"
     await 'A check has failed' api agent GET "./issues/$number/comments"
 
     kill "$(cat "$REDLATCH_DIR/run/gate.pid")"

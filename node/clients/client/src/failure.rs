@@ -1,12 +1,16 @@
 //! Why a call has failed, and what the caller can do.
 
+mod cause;
+
 use std::fmt;
 
 use redlatch_link::exit::{self, ExitCode};
 use redlatch_types::event::Accepted;
 use redlatch_types::{EventId, Refusal};
 
-/// The failure of a call.
+pub use cause::FailureCause;
+
+/// The failure of a call. Programs decide by `code`, `refusal` and `cause`. The texts are for people, and may change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
     /// The kind of failure. It is also the exit code of the tool.
@@ -17,6 +21,8 @@ pub struct Failure {
     pub hint: Option<String>,
     /// The refusal, if the journal has refused the request or would refuse it.
     pub refusal: Option<Refusal>,
+    /// The cause, if it is one that a program can act on.
+    pub cause: Option<FailureCause>,
     /// The event id under which the journal may have the request. For a RED, it is the id of the order.
     pub event_id: Option<EventId>,
     /// Whether the caller has supplied that id.
@@ -26,7 +32,7 @@ pub struct Failure {
 impl Failure {
     /// A failure without advice.
     pub fn new(code: ExitCode, text: impl Into<String>) -> Failure {
-        Failure { code, text: text.into(), hint: None, refusal: None, event_id: None, is_repeat: false }
+        Failure { code, text: text.into(), hint: None, refusal: None, cause: None, event_id: None, is_repeat: false }
     }
 
     /// A refusal, in other words than its general ones.
@@ -39,6 +45,17 @@ impl Failure {
     pub fn hint(mut self, hint: impl Into<String>) -> Failure {
         self.hint = Some(hint.into());
         self
+    }
+
+    /// Sets the cause.
+    pub(crate) fn caused_by(self, cause: FailureCause) -> Failure {
+        Failure { cause: Some(cause), ..self }
+    }
+
+    /// Whether an outage has ended the decision, so that the same proposal can succeed later.
+    pub fn is_caused_by_outage(&self) -> bool {
+        use FailureCause::{RosterChanged, SentinelSilent, StopPathUntested, VerifiersOffline};
+        matches!(self.cause, Some(VerifiersOffline | SentinelSilent | StopPathUntested | RosterChanged))
     }
 
     /// Whether the same request, unchanged, may succeed later and cannot have a second effect. If an outage has ended a

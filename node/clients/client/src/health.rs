@@ -20,6 +20,7 @@ use redlatch_types::records::{OutcomeKind, SentinelLine};
 
 use crate::answer::{Drift, Effect, Hold, Node, Outbox, Problem, State, Status, View};
 use crate::in_force::InForce;
+use crate::reported;
 pub use landings::RELAY_UNREACHED;
 pub use parties::{Condition, Party, parties, span};
 
@@ -207,7 +208,7 @@ fn of_organism(status: &Status, rules: &InForce, parties: &[Party]) -> Vec<Probl
     if problems.is_empty() {
         problems.extend(seen_by_nodes(status).map(|it| Problem::unavailable(it, EXAMINE)));
     }
-    let is_full = |it: &&Node| it.role == "leader" && it.disk.starts_with("disk full");
+    let is_full = |it: &&Node| it.role == "leader" && reported::is_disk_full(&it.disk);
     problems.extend(status.answering().filter(is_full).map(|it| {
         let text = format!("the disk of the leader {} is full, so nothing lands", it.name);
         Problem::unavailable(text, "Give it space").of(format!("node/{}", it.name))

@@ -39,7 +39,7 @@ use crate::client::request::Request;
 use crate::client::{Client, Signer, TIME_LIMIT_MAX};
 use crate::clone::{self, Remote};
 use crate::environment::together;
-use crate::failure::{Failure, Unsuccessful, refused, usage};
+use crate::failure::{Failure, FailureCause, Unsuccessful, refused, usage};
 use crate::git::{Git, GitError, ObjectFormat, ObjectId};
 use crate::in_force::InForce;
 use crate::intent::cause::Circumstances;
@@ -492,7 +492,7 @@ async fn push_branch(client: &Client, plan: &Plan<'_>, watch: &Watch<'_>, until:
 /// A leader can show a COMMIT and die before its followers apply it. The gate then finds none until the next election.
 fn is_temporary_after_commit(failure: &Failure) -> bool {
     matches!(failure.code, ExitCode::Unavailable | ExitCode::Indeterminate)
-        || failure.text.contains(": refused not_committed:")
+        || failure.cause == Some(FailureCause::CommitNotSeen)
 }
 
 /// Says how to go on after a failed push. The decision still counts, unless the gate has refused it.

@@ -4,7 +4,7 @@
 //! ```text
 //!   ClientConfig ─▶ Client ─▶ one call: typed request ═ mutual TLS ═▶ nodes, sentinel, actuator, git
 //!                               ├─▶ Progress, while it works
-//!                               └─▶ typed answer, or Failure: refusal, hint, event id
+//!                               └─▶ typed answer, or Failure: refusal, cause, hint, event id
 //! ```
 //!
 //! The calls are methods of [`Client`]. `examples/land.rs` lands a commit.
@@ -55,6 +55,7 @@ mod push;
 pub mod receipt;
 pub mod red;
 pub mod release;
+mod reported;
 pub mod rosters;
 pub mod runner;
 pub mod secret;
@@ -66,7 +67,7 @@ pub mod trust_policy;
 
 pub use client::{Client, request};
 pub use config::ClientConfig;
-pub use failure::{Failure, Unsuccessful, refused, unexpected_answer};
+pub use failure::{Failure, FailureCause, Unsuccessful, refused, unexpected_answer};
 pub use follow_up::{Answered, FollowUp};
 pub use progress::{Progress, Reporter, Step};
 pub use redlatch_link::exit::ExitCode;

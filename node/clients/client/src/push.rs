@@ -1,5 +1,6 @@
 //! Pushes to a gated repository, and reads the gate's answer from git's output.
 
+use redlatch_gate::Refused;
 use redlatch_gate::push::{CANDIDATES, INTENT_OPTION, candidate_option};
 use redlatch_link::exit::ExitCode;
 use redlatch_types::records::CandidatePushV1;
@@ -8,7 +9,7 @@ use redlatch_types::{Bytes, Digest, IntentDigest, Scope};
 use crate::client::Signer;
 use crate::clone::Remote;
 use crate::escape;
-use crate::failure::Failure;
+use crate::failure::{Failure, FailureCause};
 use crate::git::{self, Git, GitError, ObjectFormat, ObjectId, Obstacle};
 
 /// The subject that signs for a pushed object, and the scope of its signature.
@@ -141,7 +142,7 @@ fn is_cut_off(messages: &str) -> bool {
 }
 
 /// Turns the gate's lines, or else git's, into a failure.
-fn push_failure(messages: &str, reference: &str) -> Failure {
+pub(crate) fn push_failure(messages: &str, reference: &str) -> Failure {
     // Some of git's own lines also begin with `error: ` (`error: failed to push some refs`), so read only `remote:`
     // lines.
     let hook_lines = messages.lines().filter_map(|line| line.strip_prefix("remote:"));
@@ -159,9 +160,10 @@ fn push_failure(messages: &str, reference: &str) -> Failure {
     for line in after("error: ") {
         for (kind, code) in kinds {
             if let Some(rest) = line.strip_prefix(kind) {
-                let word = rest.split([':', ' ']).next();
+                let word = rest.split([':', ' ']).next().filter(|_| code == ExitCode::Refused);
                 let failure = Failure {
-                    refusal: word.and_then(|it| it.parse().ok()).filter(|_| code == ExitCode::Refused),
+                    refusal: word.and_then(|it| it.parse().ok()),
+                    cause: (word == Some(Refused::NotCommitted.code())).then_some(FailureCause::CommitNotSeen),
                     ..Failure::new(code, format!("the gate of {reference}: {line}"))
                 };
                 return match after("hint: ").next() {

@@ -8,8 +8,7 @@ use redlatch_types::records::{DebriefV1, LongText, RunActV1, RunEnd};
 
 use super::{Assignment, Checkout};
 use crate::attest::checkout::lfs::LfsError;
-use crate::failure::{Failure, refused};
-use crate::intent::watch::AFTER_DECLINE;
+use crate::failure::{Failure, FailureCause, refused};
 use crate::land::Land;
 
 /// Refusals that say nothing about the commit. Either they pass, or the journal ends the run by itself.
@@ -52,7 +51,7 @@ impl Assignment {
     pub async fn request_checks(&self, folder: &Path) -> Result<(), Failure> {
         let (request, _clone) = self.landing(folder)?;
         match self.client.pass_checks(request).await {
-            Err(failure) if failure.refusal == Some(Refusal::CheckMissing) => Ok(()),
+            Err(failure) if failure.cause == Some(FailureCause::CheckFailed) => Ok(()),
             result => result,
         }
     }
@@ -68,8 +67,7 @@ impl Assignment {
         request.intent = positions.find_map(|it| it.landing);
         let mut landed = self.client.land(&request).await.map_err(Failure::from);
         // The intent of an earlier process may have ended for any reason. But persons who have declined are not asked again.
-        if request.intent.take().is_some()
-            && landed.as_ref().is_err_and(|it| it.hint.as_deref().is_none_or(|it| !it.starts_with(AFTER_DECLINE)))
+        if request.intent.take().is_some() && landed.as_ref().is_err_and(|it| it.cause != Some(FailureCause::Declined))
         {
             landed = self.client.land(&request).await.map_err(Failure::from);
         }

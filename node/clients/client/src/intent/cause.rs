@@ -20,77 +20,15 @@ use redlatch_types::{AutonomyEpoch, Bytes, Canonical, IntentDigest, LatchNumber,
 
 use super::votes;
 use crate::client::Client;
-use crate::failure::Failure;
+use crate::failure::{Failure, FailureCause};
 use crate::in_force::InForce;
+use crate::reported;
 
 /// Timeout for a node to prove a leaf or to report progress. The command then continues without the answer.
 pub(super) const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The stage of an undecided intent, as nodes report it.
 pub(super) const UNDECIDED_STAGE: &str = "frozen";
-
-/// The cause under a stop.
-pub(crate) const STOPPED: &str = "a RED or another stop covers this intent";
-const EPOCH_ENDED: &str = "a change or a stop of the organism has ended the epoch of this intent";
-/// The cause for the loser of two landings.
-pub(crate) const BRANCH_MOVED: &str = "the branch has moved on";
-/// The cause if there is nothing to land.
-pub(crate) const ALREADY_LANDED: &str = "the commit is already the head of the branch";
-const GRANT_ENDED: &str = "the proposer's grant has expired or is used up";
-const CANARY_SPENT: &str = "the canary of the proposer's grant allows nothing more now";
-const RESERVED: &str = "an earlier intent on the same resource is not carried out yet";
-const WITHHELD: &str = "the sentinel withholds GREEN";
-const SENTINEL_SILENT: &str = "the sentinel does not answer, or cannot judge yet";
-const STOP_PATH_UNTESTED: &str = "the stop path has no recent successful test";
-const OFFLINE: &str = "too many verifiers are offline";
-const ROSTER_CHANGED: &str = "the nodes or the verifiers have changed during the ballot";
-/// The cause if a policy decides, and the evidence does not satisfy it.
-pub(crate) const RECEIPTS_MISSING: &str =
-    "a policy decides, and the evidence lacks a gate receipt that its clause requires";
-
-const AFTER_STOP: &str =
-    "redlatch status shows the stop; persons end it with redlatch propose reset; then propose the action again";
-const AFTER_EPOCH: &str =
-    "no approval can revive this intent: propose the action again, for a landing with redlatch land";
-const AFTER_RULE: &str = "the sentinel's rules do not allow this resource: choose another one, or ask the sentinel's administrator to allow it";
-
-/// Parts of a cause, and the hint for each. The first match counts. A withdrawal stores only the text, and the sentinel
-/// gives its reasons only as text.
-const HINTS: [(&str, &str); 18] = [
-    ("is in a forbidden resource", AFTER_RULE),
-    ("is not in an allowed resource", AFTER_RULE),
-    (STOPPED, AFTER_STOP),
-    ("RED covers the intent", AFTER_STOP),
-    (EPOCH_ENDED, AFTER_EPOCH),
-    ("an epoch that has ended", AFTER_EPOCH),
-    (
-        BRANCH_MOVED,
-        "redlatch land --rebase rebases and lands; if you pass --evidence, fetch the branch, rebase on it, attest the new commit, and run redlatch land again",
-    ),
-    (ALREADY_LANDED, "there is nothing to land"),
-    (CANARY_SPENT, "redlatch autonomy says until when; run redlatch land again, and persons decide"),
-    (
-        GRANT_ENDED,
-        "see redlatch governance; a daily budget returns at midnight UTC; an operator renews a grant with redlatch propose grant renew SUBJECT; until then persons can decide a landing: redlatch land --ask",
-    ),
-    (RESERVED, "redlatch intent list shows that intent as committed, and redlatch intent show says how to finish it"),
-    (
-        "pieces of evidence",
-        "the sentinel needs more evidence: run redlatch gate attest, and pass each receipt with --evidence",
-    ),
-    (" has more than ", "the sentinel limits the rate of intents: wait for that time, then propose the action again"),
-    (WITHHELD, "this is final for the intent: remove that cause, then propose the action again"),
-    (SENTINEL_SILENT, "check that the sentinel runs and reaches the nodes; a landing that gave up must then run again"),
-    (
-        STOP_PATH_UNTESTED,
-        "check with redlatch status that the sentinel and the actuator run; a landing that gave up must then run again",
-    ),
-    (OFFLINE, "bring these verifiers back, then propose the action again"),
-    (
-        RECEIPTS_MISSING,
-        "redlatch constitution lists the required gates: run redlatch gate attest --gate-id NAME for each, and pass the receipts with --evidence",
-    ),
-];
 
 /// Whether an intent can still commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -108,6 +46,8 @@ pub(crate) enum Prospect {
 pub(crate) struct Cause {
     /// The refusal code. A newer node may report one that this build does not know.
     pub(crate) code: String,
+    /// The cause for programs. It also chooses the hint.
+    pub(crate) kind: Option<FailureCause>,
     /// The cause in words. Empty if the code says all that is known.
     pub(crate) what: String,
     /// Whether waiting can help.
@@ -154,32 +94,33 @@ impl Surroundings {
             Some(refusal) if is_decided => Cause::of_refusal(refusal),
             // The sentinel is asked first, so the missing GREEN is the code.
             Some(refusal) => {
-                let what = format!("{} ({})", usual_cause(refusal), refusal.code());
-                Cause::over(Refusal::SentinelRequired, what)
+                Cause::new(Refusal::SentinelRequired, usual_cause(refusal)).and(&format!(" ({})", refusal.code()))
             }
             None => self.ended_grant(intent, now)?,
         })
     }
 
     fn stale_head(&self, intent: &SovereignActionIntentV1) -> Cause {
-        let what = match (intent.payload.land(), &self.resource.head) {
-            (Some(land), Some(head)) if land.new.0 == *head => ALREADY_LANDED.to_owned(),
-            (Some(land), Some(head)) if land.old.0 != *head => {
-                format!("{BRANCH_MOVED} to {}", summary::head(&Bytes(head.clone())))
+        match (intent.payload.land(), &self.resource.head) {
+            (Some(land), Some(head)) if land.new.0 == *head => {
+                Cause::new(Refusal::StaleHead, FailureCause::AlreadyLanded)
             }
-            _ => "another intent on the same resource came first".to_owned(),
-        };
-        Cause::over(Refusal::StaleHead, what)
+            (Some(land), Some(head)) if land.old.0 != *head => {
+                let head = summary::head(&Bytes(head.clone()));
+                Cause::new(Refusal::StaleHead, FailureCause::BranchMoved).and(&format!(" to {head}"))
+            }
+            _ => Cause::over(Refusal::StaleHead, "another intent on the same resource came first"),
+        }
     }
 
     fn ended_grant(&self, intent: &SovereignActionIntentV1, now: u64) -> Option<Cause> {
         let id = intent.applicable_grant_id?;
         let (grant, _) = self.rules.grants.iter().find(|(it, _)| it.id() == id)?;
         if now >= grant.expires_at {
-            return Some(Cause::over(Refusal::Expired, GRANT_ENDED));
+            return Some(Cause::new(Refusal::Expired, FailureCause::GrantEnded));
         }
-        let what = self.rules.canary_pause(grant, now).map_or(GRANT_ENDED, |_| CANARY_SPENT);
-        (!self.rules.allows_more(grant, now)).then(|| Cause::over(Refusal::BudgetExceeded, what))
+        let kind = self.rules.canary_pause(grant, now).map_or(FailureCause::GrantEnded, |_| FailureCause::CanarySpent);
+        (!self.rules.allows_more(grant, now)).then(|| Cause::new(Refusal::BudgetExceeded, kind))
     }
 }
 
@@ -209,19 +150,22 @@ impl Observation<'_> {
     fn reported_cause(&self) -> Option<Cause> {
         let progress = self.progress;
         let by_policy = self.intent.required_authority_variant == AuthorityVariant::Policy;
-        let (what, prospect) = match progress.refusal.parse::<Refusal>() {
-            _ if progress.refusal.is_empty() => return None,
-            Ok(Refusal::SentinelRequired) => self.missing_green(),
-            Ok(Refusal::InsufficientQuorum) if by_policy => (RECEIPTS_MISSING.to_owned(), Prospect::Over),
-            Ok(Refusal::InsufficientQuorum | Refusal::InsufficientIndependence) if progress.over => {
-                self.missing_votes()
-            }
-            Ok(Refusal::StaleRoster) => (ROSTER_CHANGED.to_owned(), self.or(Prospect::Interrupted)),
-            Ok(refusal) if is_permanent(refusal) => return Some(Cause::of_refusal(refusal)),
-            Ok(refusal) => (usual_cause(refusal).to_owned(), self.or(Prospect::Over)),
-            Err(_) => (String::new(), self.or(Prospect::Over)),
+        let Ok(refusal) = progress.refusal.parse::<Refusal>() else {
+            let (code, prospect) = (progress.refusal.clone(), self.or(Prospect::Over));
+            return (!code.is_empty()).then_some(Cause { code, kind: None, what: String::new(), prospect });
         };
-        Some(Cause { code: progress.refusal.clone(), what, prospect })
+        Some(match refusal {
+            Refusal::SentinelRequired => self.missing_green(),
+            Refusal::InsufficientQuorum if by_policy => Cause::new(refusal, FailureCause::ReceiptsMissing),
+            Refusal::InsufficientQuorum | Refusal::InsufficientIndependence if progress.over => {
+                self.missing_votes(refusal)
+            }
+            Refusal::StaleRoster => {
+                Cause { prospect: self.or(Prospect::Interrupted), ..Cause::new(refusal, FailureCause::RosterChanged) }
+            }
+            _ if is_permanent(refusal) => Cause::of_refusal(refusal),
+            _ => Cause { prospect: self.or(Prospect::Over), ..Cause::of_refusal(refusal) },
+        })
     }
 
     /// [`Prospect::Waiting`] while the leader still tries, or else `ended`.
@@ -232,42 +176,54 @@ impl Observation<'_> {
         }
     }
 
-    fn missing_green(&self) -> (String, Prospect) {
-        let progress = self.progress;
-        let code = Refusal::SentinelRequired.code();
+    fn missing_green(&self) -> Cause {
+        let (progress, refusal) = (self.progress, Refusal::SentinelRequired);
         if progress.verdict == Verdict::Withheld.word() {
-            let what = format!("{WITHHELD}: {}", progress.verdict_reason);
-            return (what, Prospect::Over);
+            let reason = &progress.verdict_reason;
+            let cause = Cause::new(refusal, FailureCause::GreenWithheld).and(&format!(": {reason}"));
+            return Cause { kind: reported::cause_in(reason).or(cause.kind), ..cause };
         }
         // The journal refuses a step in spite of a GREEN only while the stop path is not proven.
-        let what = match progress.notes.iter().any(|it| it.contains(code)) {
-            true => STOP_PATH_UNTESTED,
-            false => SENTINEL_SILENT,
+        let kind = match reported::notes_name(&progress.notes, refusal) {
+            true => FailureCause::StopPathUntested,
+            false => FailureCause::SentinelSilent,
         };
-        (what.to_owned(), self.or(Prospect::Interrupted))
+        Cause { prospect: self.or(Prospect::Interrupted), ..Cause::new(refusal, kind) }
     }
 
-    fn missing_votes(&self) -> (String, Prospect) {
+    fn missing_votes(&self, refusal: Refusal) -> Cause {
         let reported: Vec<_> = self.progress.votes.iter().map(votes::of_node).collect();
         match &votes::needed_back(self.floors, &reported)[..] {
-            [] => (String::new(), Prospect::Over),
+            [] => Cause::over(refusal, ""),
             offline => {
-                let what = format!("{OFFLINE}: {}", offline.join(", "));
-                (what, Prospect::Interrupted)
+                let cause = Cause::new(refusal, FailureCause::VerifiersOffline);
+                Cause { prospect: Prospect::Interrupted, ..cause.and(&format!(": {}", offline.join(", "))) }
             }
         }
     }
 }
 
 impl Cause {
-    /// A cause that ends the intent.
+    /// A cause that ends the intent, in its usual words.
+    pub(crate) fn new(refusal: Refusal, kind: impl Into<Option<FailureCause>>) -> Cause {
+        let kind = kind.into();
+        Cause { kind, ..Cause::over(refusal, kind.map_or("", FailureCause::words)) }
+    }
+
+    /// A cause that ends the intent, and that only these words describe.
     pub(crate) fn over(refusal: Refusal, what: impl Into<String>) -> Cause {
-        Cause { code: refusal.code().to_owned(), what: what.into(), prospect: Prospect::Over }
+        Cause { code: refusal.code().to_owned(), kind: None, what: what.into(), prospect: Prospect::Over }
     }
 
     /// A refusal of the journal that ends the intent.
     pub(crate) fn of_refusal(refusal: Refusal) -> Cause {
-        Cause::over(refusal, usual_cause(refusal))
+        Cause::new(refusal, usual_cause(refusal))
+    }
+
+    /// Appends details to the words.
+    pub(crate) fn and(mut self, details: &str) -> Cause {
+        self.what += details;
+        self
     }
 
     /// `None` if this build does not know the code.
@@ -277,12 +233,12 @@ impl Cause {
 
     /// Whether offline verifiers have ended the ballot.
     pub(super) fn is_outage_of_verifiers(&self) -> bool {
-        self.what.starts_with(OFFLINE)
+        self.kind == Some(FailureCause::VerifiersOffline)
     }
 
     /// What the reader can do.
     pub(crate) fn hint(&self) -> Option<&'static str> {
-        hint_in(&self.what).or(self.refusal().map(Refusal::hint))
+        self.kind.and_then(FailureCause::hint).or(self.refusal().map(Refusal::hint))
     }
 
     /// The failure with which a command ends: the code, its meaning, the cause and the hint.
@@ -291,12 +247,13 @@ impl Cause {
         let refusal = refusal.map_or_else(|| self.code.clone(), |it| it.to_string());
         let text = match self.what.as_str() {
             "" => format!("refused: {refusal}"),
-            ALREADY_LANDED => format!("refused: {}: {ALREADY_LANDED}", self.code),
+            what if self.kind == Some(FailureCause::AlreadyLanded) => format!("refused: {}: {what}", self.code),
             what => format!("refused: {refusal} Cause: {what}."),
         };
         Failure {
             hint: self.hint().map(str::to_owned),
             refusal: self.refusal(),
+            cause: self.kind,
             // Parts of the text come from a node.
             ..Failure::new(ExitCode::Refused, Text::lossy(&text).to_string())
         }
@@ -320,28 +277,13 @@ fn is_permanent(refusal: Refusal) -> bool {
 }
 
 /// The cause of a refusal that has only one.
-fn usual_cause(refusal: Refusal) -> &'static str {
+fn usual_cause(refusal: Refusal) -> Option<FailureCause> {
     match refusal {
-        Refusal::RedLatched | Refusal::Frozen => STOPPED,
-        Refusal::EpochFenced => EPOCH_ENDED,
-        Refusal::BudgetExceeded => GRANT_ENDED,
-        Refusal::ResourceReserved => RESERVED,
-        _ => "",
-    }
-}
-
-/// The hint for the cause that a text names.
-pub(super) fn hint_in(text: &str) -> Option<&'static str> {
-    let found = HINTS.iter().find(|(part, _)| text.contains(part));
-    found.map(|(_, hint)| *hint)
-}
-
-impl Failure {
-    /// Whether an outage has ended the decision, so that the same proposal can succeed later.
-    pub fn is_caused_by_outage(&self) -> bool {
-        let causes = [OFFLINE, SENTINEL_SILENT, STOP_PATH_UNTESTED, ROSTER_CHANGED];
-        causes.iter().any(|it| self.text.contains(&format!("Cause: {it}")))
-            && self.refusal != Some(Refusal::CheckMissing)
+        Refusal::RedLatched | Refusal::Frozen => Some(FailureCause::Stopped),
+        Refusal::EpochFenced => Some(FailureCause::EpochEnded),
+        Refusal::BudgetExceeded => Some(FailureCause::GrantEnded),
+        Refusal::ResourceReserved => Some(FailureCause::Reserved),
+        _ => None,
     }
 }
 
@@ -388,7 +330,7 @@ impl Circumstances {
     pub async fn allow_another_proposal(&self, client: &Client, failure: &Failure) -> bool {
         // A renewal or promotion gives the named grant another id.
         let may_be_void = matches!(failure.refusal, Some(Refusal::EpochFenced | Refusal::Unauthorized))
-            || hint_in(&failure.text) == Some(AFTER_EPOCH);
+            || failure.cause == Some(FailureCause::EpochEnded);
         if failure.code != ExitCode::Refused || !may_be_void {
             return false;
         }
@@ -404,5 +346,18 @@ impl Circumstances {
             client.nodes.prefer_next_node();
         }
         false
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_cause_and_not_the_text_tells_an_outage() {
+        let outage = Cause::new(Refusal::InsufficientQuorum, FailureCause::VerifiersOffline).failure();
+        assert!(Failure { text: "other words".to_owned(), ..outage.clone() }.is_caused_by_outage());
+        // A person's reason for a decline, or the log of a check, can quote such a text.
+        assert!(!Failure::new(ExitCode::Refused, outage.text).is_caused_by_outage());
     }
 }

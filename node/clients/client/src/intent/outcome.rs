@@ -10,10 +10,12 @@ use redlatch_types::records::{
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Bytes, Canonical, Refusal, TransactionId};
 
-use super::cause::{Cause, hint_in};
+use super::cause::Cause;
 use super::report::IntentFacts;
 use crate::authenticator;
+use crate::failure::FailureCause;
 use crate::intent::watch::{AFTER_DECLINE, declined_by, refusal_of};
+use crate::reported;
 
 /// The outcome of an intent so far, derived from the last leaf about it.
 #[derive(Clone, Debug, PartialEq, Eq, strum::IntoStaticStr)]
@@ -188,8 +190,8 @@ impl IntentOutcome {
                 cause_hint.map(str::to_owned)
             }
             IntentOutcome::Withdrawn(reason) => {
-                let known = hint_in(reason).or(cause_hint).map(str::to_owned);
-                known.or_else(|| refusal_in(reason).and_then(hint))
+                let known = reported::cause_in(reason).and_then(FailureCause::hint).or(cause_hint).map(str::to_owned);
+                known.or_else(|| reported::refusal_in(reason).and_then(hint))
             }
             IntentOutcome::Declined(_) => Some(AFTER_DECLINE.to_owned()),
             IntentOutcome::Voided => hint(Refusal::EpochFenced),
@@ -260,12 +262,6 @@ fn explanation(refusal: Refusal, cause: Option<&Cause>) -> String {
         Some(cause) => format!("{meaning}; cause: {}", cause.what),
         None => meaning,
     }
-}
-
-/// The refusal code in a reason, if it has one.
-fn refusal_in(reason: &str) -> Option<Refusal> {
-    let mut words = reason.split(' ').map(|it| it.trim_end_matches(':'));
-    words.find_map(|it| it.parse().ok())
 }
 
 /// Changes a sentence so that it can follow a colon: lower-case first letter, no full stop.

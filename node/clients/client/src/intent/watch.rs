@@ -19,7 +19,7 @@ use redlatch_types::{Canonical, IntentDigest, MarkerNumber, Refusal, SubjectId, 
 
 use crate::client::request::Request;
 use crate::client::{Client, Signer, Stamp};
-use crate::failure::{Failure, refused};
+use crate::failure::{Failure, FailureCause, refused};
 use crate::intent::cause::{Cause, Observation, Prospect, Surroundings};
 use crate::intent::stopped::fetch_claim_refusal;
 use crate::progress::{Progress, Step};
@@ -432,7 +432,7 @@ fn aborted(position: u64, reason: &AbortReason) -> Failure {
 fn declined(position: u64, person: &SubjectId, reason: &Text) -> Failure {
     let decline = declined_by(person, reason);
     let text = format!("refused: {decline} (position {position})");
-    Failure::new(ExitCode::Refused, text).hint(AFTER_DECLINE)
+    Failure::new(ExitCode::Refused, text).caused_by(FailureCause::Declined).hint(AFTER_DECLINE)
 }
 
 /// Who declined an intent, and why.

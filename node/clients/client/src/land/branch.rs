@@ -8,16 +8,11 @@ use redlatch_types::records::{GitRef, LandPayload, TAGS, Text};
 
 use super::{Plan, rebase};
 use crate::client::Client;
-use crate::failure::Failure;
+use crate::failure::{Failure, FailureCause};
 use crate::git::{self, Git, ObjectId, USUAL_DEFAULTS};
-use crate::intent::cause::{ALREADY_LANDED, BRANCH_MOVED, Cause};
+use crate::intent::cause::Cause;
 use crate::progress::{Progress, Reporter};
 use crate::{clone, escape};
-
-/// A part of the cause if journal and repository disagree, as they do for a moment during each landing.
-const IN_THE_JOURNAL: &str = "in the journal, but";
-/// A part of the hint if no landing explains that.
-const ADOPT: &str = "redlatch propose adopt";
 
 /// The full name of the branch or tag in `--ref`.
 ///
@@ -74,23 +69,22 @@ fn head(
     match &resource_state.head {
         Some(head) if *head != current_head => {
             let text = format!(
-                "refused: {}: the branch head is {} {IN_THE_JOURNAL} {} in the repository",
+                "refused: {}: the branch head is {} in the journal, but {} in the repository",
                 Refusal::StaleHead.code(),
                 hex_or_nothing(head),
                 hex_or_nothing(&current_head)
             );
-            let hint = match resource_state.reserved_by {
-                Some(_) => {
+            let failure = Failure::of_refusal(Refusal::StaleHead, text);
+            Err(match resource_state.reserved_by {
+                Some(_) => failure.caused_by(FailureCause::LandingUnreported).hint(
                     "another landing has just moved the branch: rebase on it, and land again; if this repeats, run \
-                    redlatch gate reconcile on the repository's host"
-                        .to_owned()
-                }
-                None => format!(
-                    "check --repo; if the branch moved without its gate, persons can accept that: an operator runs \
-                    {ADOPT} {reference} in a clone"
+                    redlatch gate reconcile on the repository's host",
                 ),
-            };
-            Err(Failure::of_refusal(Refusal::StaleHead, text).hint(hint))
+                None => failure.caused_by(FailureCause::Drift).hint(format!(
+                    "check --repo; if the branch moved without its gate, persons can accept that: an operator runs \
+                    redlatch propose adopt {reference} in a clone"
+                )),
+            })
         }
         _ => Ok(current_head),
     }
@@ -106,7 +100,7 @@ fn hex_or_nothing(id: &[u8]) -> String {
 /// [`Failure`] if the commit is the head of the branch.
 pub(super) fn check_moves(land: &LandPayload) -> Result<(), Failure> {
     match land.old == land.new {
-        true => Err(Cause::over(Refusal::UnlandableCandidate, ALREADY_LANDED).failure()),
+        true => Err(Cause::new(Refusal::UnlandableCandidate, FailureCause::AlreadyLanded).failure()),
         false => Ok(()),
     }
 }
@@ -131,6 +125,7 @@ pub(super) fn check_new_name(git: &Git, remote: &str, reference: &str) -> Result
         format!("the repository has no branch {name}, and that name looks like a slip of its default branch {default}");
     Err(Cause::over(Refusal::UnlandableCandidate, what)
         .failure()
+        .caused_by(FailureCause::BranchNameSlip)
         .hint(format!("land with --ref {default}, or add --new-branch to create {name}")))
 }
 
@@ -210,22 +205,45 @@ pub(super) fn check_moves_forward(plan: &Plan<'_>) -> Result<(), Failure> {
     if has_head && git.is_ancestor(commit, &head)? {
         let what = format!("the branch already contains the commit, and its head is {head}");
         let failure = Cause::over(Refusal::StaleHead, what).failure();
-        return Err(failure.hint("there is nothing to land"));
+        return Err(failure.caused_by(FailureCause::AlreadyLanded).hint("there is nothing to land"));
     }
     // This clone cannot tell. The verifiers and the gate can.
     if git.is_shallow() && (!has_head || git.is_cut_between(&head, commit)?) {
         return Ok(());
     }
-    let what = format!("{BRANCH_MOVED} to {head}, and the commit is not based on that");
-    Err(Cause::over(Refusal::StaleHead, what).failure())
+    let details = format!(" to {head}, and the commit is not based on that");
+    Err(Cause::new(Refusal::StaleHead, FailureCause::BranchMoved).and(&details).failure())
 }
 
 /// Whether a landing has failed only because another one came first. `was_drift` says whether the last attempt has
 /// found a branch that differed from the journal for no reason. If that repeats, it was no race.
 pub(super) fn has_lost_a_race(failure: &Failure, was_drift: &mut bool) -> bool {
-    let is_drift = failure.hint.as_ref().is_some_and(|it| it.contains(ADOPT));
+    let is_drift = failure.cause == Some(FailureCause::Drift);
     let is_lasting = std::mem::replace(was_drift, is_drift) && is_drift;
     failure.refusal == Some(Refusal::StaleHead)
         && !is_lasting
-        && [BRANCH_MOVED, IN_THE_JOURNAL].iter().any(|it| failure.text.contains(it))
+        && matches!(
+            failure.cause,
+            Some(FailureCause::BranchMoved | FailureCause::LandingUnreported | FailureCause::Drift)
+        )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_drift_counts_as_a_race_only_once() {
+        let differing = |reserved_by| {
+            let state = v1::ResourceResponse { head: Some(vec![1; 20]), reserved_by, ..Default::default() };
+            head(&state, None, &Text::lossy("refs/heads/main")).expect_err("the heads differ")
+        };
+        let (drift, unreported) = (differing(None), differing(Some(vec![2; 32])));
+        let moved = Cause::new(Refusal::StaleHead, FailureCause::BranchMoved).failure();
+        let landed = Cause::new(Refusal::StaleHead, FailureCause::AlreadyLanded).failure();
+        let mut was_drift = false;
+        let attempts = [&drift, &drift, &unreported, &unreported, &moved, &drift, &landed];
+        let races = attempts.map(|it| has_lost_a_race(it, &mut was_drift));
+        assert_eq!(races, [true, false, true, true, true, true, false]);
+    }
 }

@@ -16,9 +16,9 @@ use crate::checks::cause::{BASE_FAILS, likely_cause};
 use crate::checks::{log_end, read_log, receipt_in};
 use crate::client::request::Request;
 use crate::client::{Client, Signer};
-use crate::failure::{Failure, refused, usage};
+use crate::failure::{Failure, FailureCause, refused, usage};
 use crate::in_force::InForce;
-use crate::intent::cause::{BRANCH_MOVED, Cause, STOPPED};
+use crate::intent::cause::Cause;
 use crate::progress::Progress;
 
 /// Pause between two questions about the checks.
@@ -257,10 +257,15 @@ impl<'a> Collector<'a> {
             }
             (true, Some(cause)) => format!("the check fails without your change too; likely {cause}"),
         };
-        let (code, name) = (Refusal::CheckMissing, &check.name);
-        let text = format!("refused: {}: check {name} has failed {result}{end}", code.code());
-        Failure::of_refusal(code, text).hint(format!("{advice}; the whole log: redlatch check log {log}"))
+        check_failed(&check.name, &format!("{result}{end}"))
+            .hint(format!("{advice}; the whole log: redlatch check log {log}"))
     }
+}
+
+/// The journal has one code for a missing check and a failed one. Programs get that code, and the text leaves it out.
+fn check_failed(name: &Name, details: &str) -> Failure {
+    let text = format!("refused: check {name} has failed {details}");
+    Failure::of_refusal(Refusal::CheckMissing, text).caused_by(FailureCause::CheckFailed)
 }
 
 fn no_runner(check: &CheckV1) -> Failure {
@@ -276,12 +281,27 @@ fn no_runner(check: &CheckV1) -> Failure {
 
 fn refused_request(refusal: Refusal) -> Failure {
     match refusal {
-        Refusal::StaleHead => Cause::over(refusal, BRANCH_MOVED).failure(),
-        Refusal::RedLatched | Refusal::Frozen => Cause::over(refusal, STOPPED).failure(),
+        Refusal::StaleHead => Cause::new(refusal, FailureCause::BranchMoved).failure(),
+        Refusal::RedLatched | Refusal::Frozen => Cause::of_refusal(refusal).failure(),
         Refusal::StaleScope => Cause::over(Refusal::EpochFenced, "persons have changed the checks").failure(),
         Refusal::LimitExceeded => refused(refusal).hint(format!(
             "{CHECKS_OPEN_PER_SUBJECT_MAX} checks of this subject wait for a runner: run this command again when one has ended"
         )),
         _ => refused(refusal),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::answer::Failed;
+
+    #[test]
+    fn a_failed_check_is_check_missing_only_in_the_json_code() {
+        let failure = check_failed(&"test".parse().expect("a name"), "on runner after 2 s");
+        assert_eq!(failure.to_string(), "error: refused: check test has failed on runner after 2 s");
+        assert_eq!(failure.cause, Some(FailureCause::CheckFailed));
+        let error = Failed::from(&failure).error;
+        assert_eq!((error.code.as_str(), error.exit_code), ("check_missing", 3));
     }
 }

@@ -19,11 +19,11 @@ use super::evidence::Evidence;
 use super::{Plan, RETRY_PAUSE, Start, WAIT, rebase, resume_hint};
 use crate::client::request::Request;
 use crate::client::{Client, Signer};
-use crate::failure::{Failure, refused, unexpected_answer};
+use crate::failure::{Failure, FailureCause, refused, unexpected_answer};
 use crate::git::ObjectId;
 use crate::in_force::InForce;
 use crate::intent;
-use crate::intent::cause::{BRANCH_MOVED, Cause, Prospect, RECEIPTS_MISSING};
+use crate::intent::cause::{Cause, Prospect};
 use crate::intent::watch::{self, CommitLeaf, CommitWait, Watch};
 use crate::progress::Progress;
 use crate::push;
@@ -258,7 +258,7 @@ impl<'a> Proposer<'a> {
         let lacks_receipts = plan.evidence.iter().all(|it| it.receipt.is_none());
         let has_grant = proposal.applicable_grant_id.is_some();
         if variant == Some(AuthorityVariant::Policy) && has_grant && lacks_receipts {
-            return Err(Cause::over(Refusal::InsufficientQuorum, RECEIPTS_MISSING).failure());
+            return Err(Cause::new(Refusal::InsufficientQuorum, FailureCause::ReceiptsMissing).failure());
         }
         let lifetime_ms = lifetime_ms(variant, plan.wait, proposal.effect_deadline_ms);
         let submitted = client
@@ -300,7 +300,7 @@ fn lifetime_ms(variant: Option<AuthorityVariant>, wait: Option<Duration>, effect
 /// The failure for a refused freeze, with a hint that fits a landing.
 fn freeze_failure(refusal: Refusal, for_mission: bool, has_authority: bool) -> Failure {
     let hint = match refusal {
-        Refusal::StaleHead => return Cause::over(refusal, BRANCH_MOVED).failure(),
+        Refusal::StaleHead => return Cause::new(refusal, FailureCause::BranchMoved).failure(),
         Refusal::CheckMissing => {
             return Cause::over(Refusal::EpochFenced, "the checks or their runners have changed")
                 .failure()
@@ -310,8 +310,10 @@ fn freeze_failure(refusal: Refusal, for_mission: bool, has_authority: bool) -> F
             "a stop covers a mission of yours that lands on this branch, or you: redlatch red show names the cause"
         }
         Refusal::Unauthorized if !has_authority => {
+            return refused(refusal).caused_by(FailureCause::NoGrant).hint(
             "no grant reaches this landing: add --ask, and persons decide it. Landing alone needs tier A3, and a reset \
-             lowers grants to tier A0: see redlatch propose grant restore, or else redlatch propose grant promote"
+             lowers grants to tier A0: see redlatch propose grant restore, or else redlatch propose grant promote",
+);
         }
         Refusal::Unauthorized if for_mission => {
             "only the mission's agent lands for it (redlatch mission show), through a gate of this repository"
@@ -417,6 +419,14 @@ mod tests {
             let text = freeze_failure(refusal, for_mission, has_grant).to_string();
             assert!(text.contains(refusal.code()) && text.contains(part), "{text}");
         }
+    }
+
+    #[test]
+    fn a_refused_freeze_has_the_cause_on_which_a_caller_acts() {
+        let cause = |refusal, has_authority| freeze_failure(refusal, false, has_authority).cause;
+        assert_eq!(cause(Refusal::StaleHead, true), Some(FailureCause::BranchMoved));
+        assert_eq!(cause(Refusal::Unauthorized, false), Some(FailureCause::NoGrant));
+        assert_eq!(cause(Refusal::Unauthorized, true), None);
     }
 
     #[test]

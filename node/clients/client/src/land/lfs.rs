@@ -73,9 +73,10 @@ fn configured_remote(plan: &Plan<'_>) -> Option<String> {
 }
 
 fn failure(plan: &Plan<'_>, error: GitError) -> Failure {
+    let messages = error.to_string();
+    let is_missing = ["Unable to stat local media", "(missing)", "(corrupt)"].iter().any(|it| messages.contains(it));
     let reason = Failure::from(error);
-    let is_missing = ["Unable to stat local media", "(missing)", "(corrupt)"];
-    if is_missing.iter().any(|it| reason.text.contains(it)) {
+    if is_missing {
         let text = format!("refused: the source repository lacks content of Git LFS: {}", reason.text);
         return Failure::new(ExitCode::Refused, text)
             .hint(format!("run git lfs fetch --all REMOTE {} in it, with a remote that has the content", plan.commit));

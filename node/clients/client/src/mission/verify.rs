@@ -25,11 +25,8 @@ use crate::attest::isolated::Workspace;
 use crate::attest::{self, Attest, Cache, DedicatedProcess, Sandbox, source};
 use crate::client::{Client, Signer};
 use crate::escape;
-use crate::failure::{Failure, refused, usage};
+use crate::failure::{Failure, FailureCause, refused, usage};
 use crate::progress::{Progress, Reporter};
-
-/// Ends the text of a failure that the journal has recorded.
-const RECORDED: &str = ". The journal has recorded the failure";
 
 /// Which claim to verify, and what the runner may use for it.
 #[derive(Clone, Debug, Default)]
@@ -92,7 +89,7 @@ impl Client {
             _ => claim.read().await?,
         };
         match claim.record(found).await {
-            Err(failure) if failure.text.ends_with(RECORDED) => Ok(false),
+            Err(failure) if failure.cause == Some(FailureCause::ClaimDisproven) => Ok(false),
             recorded => recorded.map(|_| true),
         }
     }
@@ -149,7 +146,10 @@ impl Verification<'_> {
         };
         match (submitted.await, failure) {
             (head, None) => Ok(changed(mission, head?, "proven", None)),
-            (Ok(_), Some(failure)) => Err(Failure { text: failure.text + RECORDED, ..failure }),
+            (Ok(_), Some(failure)) => {
+                let text = failure.text + ". The journal has recorded the failure";
+                Err(Failure { text, cause: Some(FailureCause::ClaimDisproven), ..failure })
+            }
             (Err(_), Some(failure)) => Err(Failure { text: failure.text + ". Nothing was sent", ..failure }),
         }
     }

@@ -13,7 +13,7 @@ use std::time::Duration;
 use redlatch_client::answer::{Landed, Location};
 use redlatch_client::git::Git;
 use redlatch_client::intent::NOT_WANTED;
-use redlatch_client::{ExitCode, Failure, Progress, Refusal, Reporter, Step, land, refused};
+use redlatch_client::{ExitCode, Failure, FailureCause, Progress, Refusal, Reporter, Step, land, refused};
 use redlatch_link::world::{self, Monotonic};
 use redlatch_types::Digest;
 use schemars::JsonSchema;
@@ -330,8 +330,7 @@ impl Record {
             ..asked.clone()
         };
         let again = |text, request: Land| Next::call(text, "land", json!(request));
-        let hints = |option: &str| failure.hint.as_ref().is_some_and(|it| it.contains(option));
-        let next = match failure.refusal {
+        let next = match failure.cause {
             _ if reply.is_interrupted() && self.waits_for_persons && self.event_id.is_none() => {
                 (reply.state, reply.code) = (State::Refused, Some(Refusal::Expired.code().to_owned()));
                 Next::say("Persons have not decided in time. Tell your user.")
@@ -346,18 +345,20 @@ impl Record {
                     Land { key, ..asked.clone() },
                 )
             }
-            _ if hints("nothing to land") => Next::say("The branch has the commit already. There is nothing to land."),
-            Some(Refusal::CheckMissing) => again(
+            Some(FailureCause::AlreadyLanded) => {
+                Next::say("The branch has the commit already. There is nothing to land.")
+            }
+            Some(FailureCause::CheckFailed) => again(
                 "A check has failed, and check_log has more of its log. Repair it, commit, and land again.",
                 Land { commit: self.name.clone(), ..same },
             ),
-            Some(Refusal::StaleHead) if hints("--rebase") && asked.pull_request.is_none() => {
+            Some(FailureCause::BranchMoved) if asked.pull_request.is_none() => {
                 again("The branch has moved on. Land with a rebase.", Land { rebase: true, ..same })
             }
-            Some(Refusal::UnlandableCandidate) if hints("--new-branch") => Next::say(
+            Some(FailureCause::BranchNameSlip) => Next::say(
                 "The name looks like a slip of the default branch. Correct `ref`, or set `new_branch` to create this branch.",
             ),
-            Some(Refusal::Unauthorized) if hints("--ask") && !asked.ask => {
+            Some(FailureCause::NoGrant) if !asked.ask => {
                 again("No grant reaches this landing. Ask persons to decide it.", Land { ask: true, ..same })
             }
             _ => reply.next.clone(),
