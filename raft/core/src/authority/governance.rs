@@ -1,0 +1,189 @@
+//! The parties and the rules in force.
+
+use std::collections::BTreeMap;
+
+use minicbor::{Decode, Encode};
+use redlatch_types::in_force::RootInForce;
+use redlatch_types::limits::{ADMISSION_LEVEL, DAY_MS};
+use redlatch_types::records::{
+    AutonomyEpochV1, AutonomyGrantV1, ClientIdentityV1, ConstitutionV1, HumanKeyV1, OrganismKind, RosterV1,
+    SafetyKernelV1, SovereignActionIntentV1, Text, grants_digest,
+};
+use redlatch_types::{Digest, GrantId, HumanKeyId, KeyEpoch, Name, OrganismId, PublicKey, Scope, SubjectId};
+
+use super::canary::Canary;
+use crate::planted::Bug;
+
+/// The parties and the rules in force.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct Governance {
+    /// Id of the organism.
+    #[n(0)]
+    pub organism_id: OrganismId,
+    /// The organism epoch. A restore, a recovery and an act of the root raise it.
+    #[n(1)]
+    pub organism_epoch: u64,
+    /// The history. A restore and a recovery raise it.
+    #[n(2)]
+    pub history: u64,
+    /// Production or development.
+    #[n(3)]
+    pub kind: OrganismKind,
+    /// The kernel in force: floors and pinned parties that only the offline root key can change.
+    #[n(4)]
+    pub kernel: SafetyKernelV1,
+    /// The constitution in force: the rules that persons or the quorum can amend.
+    #[n(5)]
+    pub constitution: ConstitutionV1,
+    /// The roster in force: nodes, verifiers, sentinel and actuator with their keys.
+    #[n(6)]
+    pub roster: RosterV1,
+    /// The protected epoch record. It alone says which mode is active (M1-I20).
+    #[n(7)]
+    pub epoch: AutonomyEpochV1,
+    /// Grants and how often each was used.
+    #[n(8)]
+    pub grants: BTreeMap<GrantId, Grant>,
+    /// Enrolled subjects.
+    #[n(9)]
+    pub subjects: BTreeMap<SubjectId, ClientIdentityV1>,
+    /// The quorum's key. `None` until one is active, and after a change of the verifiers.
+    #[n(10)]
+    pub quorum_key: Option<QuorumKey>,
+    /// Keys of persons. Revoked keys stay, so that they cannot be enrolled again.
+    #[n(11)]
+    pub human_keys: BTreeMap<HumanKeyId, HumanKey>,
+    /// The feature level. Every node's build supports it, and it limits which actions can be
+    /// proposed.
+    #[n(12)]
+    pub feature_level: u64,
+    /// Number of acts of the offline root.
+    #[n(13)]
+    pub root_acts: u64,
+    /// The highest epoch of any key of the quorum so far.
+    #[n(14)]
+    pub last_key_epoch: KeyEpoch,
+    /// Path or URL of each repository that persons have added. Not encoded if empty.
+    #[n(15)]
+    #[cbor(skip_if = "BTreeMap::is_empty")]
+    pub repositories: BTreeMap<Name, Text>,
+}
+
+/// A person's key and its last signature counter.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct HumanKey {
+    /// The key as it is enrolled.
+    #[n(0)]
+    pub key: HumanKeyV1,
+    /// The last counter.
+    #[n(1)]
+    pub counter: u32,
+}
+
+/// A grant and the number of actions committed under it.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct Grant {
+    /// The grant.
+    #[n(0)]
+    pub grant: AutonomyGrantV1,
+    /// Number of actions committed under the grant.
+    #[n(1)]
+    pub committed: u64,
+    /// The day of the last action, counted from 1970, and the number of actions on it. Only for a
+    /// grant with a daily budget.
+    #[n(2)]
+    pub today_optional: Option<(u64, u64)>,
+    /// Its allowance after it has risen under an evidence rule.
+    #[n(3)]
+    pub canary_optional: Option<Canary>,
+}
+
+impl Grant {
+    /// Number of actions that count against the daily budget at state time `now`.
+    pub fn committed_today(&self, now: u64) -> u64 {
+        let today = self.today_optional.filter(|(day, _)| *day == now / DAY_MS);
+        today.map_or(0, |(_, count)| count)
+    }
+
+    /// How many more actions may be committed at state time `now`.
+    pub fn left(&self, now: u64) -> u64 {
+        let allowance = self.canary_optional.map_or(u64::MAX, |it| it.left(now));
+        self.budget_left(now).min(allowance)
+    }
+
+    /// The same without the canary.
+    pub(crate) fn budget_left(&self, now: u64) -> u64 {
+        self.grant.left(self.committed, self.committed_today(now))
+    }
+}
+
+/// The quorum's active key.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct QuorumKey {
+    /// The key's epoch.
+    #[n(0)]
+    pub epoch: KeyEpoch,
+    /// The group's Ed25519 key.
+    #[n(1)]
+    pub group_key: PublicKey,
+    /// Digest of the FROST public key package.
+    #[n(2)]
+    pub public_key_package_digest: Digest,
+}
+
+impl Governance {
+    /// What the next act of the root must follow.
+    pub fn root_in_force(&self) -> RootInForce {
+        RootInForce {
+            scope: self.scope(),
+            key: self.kernel.pinned_external_root_key,
+            kernel_digest: self.kernel.digest(),
+            acts: self.root_acts,
+            roster_epoch: self.roster.roster_epoch,
+        }
+    }
+
+    /// The scope that a signed record needs now.
+    pub fn scope(&self) -> Scope {
+        Scope { organism_id: self.organism_id, organism_epoch: self.organism_epoch }
+    }
+
+    /// The subject's record, if the subject is enrolled and not revoked.
+    pub fn enrolled(&self, subject: &SubjectId) -> Option<&ClientIdentityV1> {
+        self.subjects.get(subject).filter(|s| s.revoked_at_optional.is_none())
+    }
+
+    /// Digest over all grants.
+    pub fn grants_digest(&self) -> Digest {
+        grants_digest(self.grants.values().map(|g| &g.grant))
+    }
+
+    /// The subject that is enrolled with `key` and not revoked.
+    pub fn subject_by_key(&self, key: &PublicKey) -> Option<&ClientIdentityV1> {
+        self.subjects.values().find(|s| s.public_key == *key && s.revoked_at_optional.is_none())
+    }
+
+    /// The subject that may report an outcome with `key`. From [`ADMISSION_LEVEL`] on a revoked gate
+    /// may, because only it knows how its effects and rollbacks ended.
+    pub fn reporter_by_key(&self, key: &PublicKey) -> Option<&ClientIdentityV1> {
+        let mut subjects = self.subjects.values();
+        let holder = subjects.find(|it| it.public_key == *key)?;
+        let may_report = holder.revoked_at_optional.is_none() || self.feature_level >= ADMISSION_LEVEL;
+        may_report.then_some(holder)
+    }
+
+    /// Whether an intent expects the versions of the blocks in force.
+    pub(crate) fn has_versions_of(&self, intent: &SovereignActionIntentV1) -> bool {
+        let expected = (intent.expected_boundary_version, intent.expected_contract_version);
+        expected == self.constitution.versions_for(&intent.payload) || Bug::StaleBlockLands.planted()
+    }
+
+    /// Digest of the constitution's terms for quorum decisions.
+    pub fn quorum_policy_digest(&self) -> Digest {
+        self.constitution.quorum_policy_digest()
+    }
+}
