@@ -4,7 +4,7 @@
 //! effect lead to equal values. The authority is bounded: finished records leave it, and a missing
 //! record counts as spent or void. [`crate::decide`] makes the decisions.
 //!
-//! The submodules hold the governance, and the part of the state that each feature keeps. The feature exports its types.
+//! The submodules hold the governance, and the part of the state that each feature keeps and exports.
 
 pub(crate) mod canary;
 pub(crate) mod checks;
@@ -545,8 +545,8 @@ impl Authority {
         };
         match effect {
             EffectStage::Unclaimed => {
-                // A transaction of an earlier autonomy epoch is never claimed or activated. So a reset after a stop need
-                // not wait for its deadline.
+                // A transaction of an earlier autonomy epoch is never claimed or activated. So a reset after a stop
+                // need not wait for its deadline.
                 let epoch = transaction.binding.autonomy_epoch;
                 let is_current = self.governance.as_ref().is_some_and(|it| it.epoch.autonomy_epoch == epoch);
                 self.clock.state_time < marker.effect_deadline && is_current

@@ -12,7 +12,7 @@ use redlatch_types::limits::{COMPENSATION_WINDOW_MS, DAY_MS, MISSION_LEVEL, SCOP
 use redlatch_types::records::{
     AutonomyEpochV1, AutonomyGrantV1, BootClaimV1, ClientIdentityV1, CommitMarkerV1, ConstitutionV1, GenesisV1,
     HumanApprovalV1, HumanDeclineV1, HumanKeyV1, Mode, OutcomeKind, OwnerChallengeV1, RecoveryV1, RepositoryV1,
-    RootActV1, SafetyState, SovereignActionIntentV1, Text,
+    RootActV1, RosterV1, SafetyState, SovereignActionIntentV1, Text,
 };
 use redlatch_types::{
     AutonomyEpoch, Bytes, ChallengeId, Digest, Envelope, GrantId, HumanKeyId, IntentDigest, KeyEpoch, LatchNumber,
@@ -29,14 +29,18 @@ use crate::updates::{end_intent, raise_counter, release, release_challenges, sto
 use crate::{checks, declined, evidence_rules, gates, heads, mission};
 
 use stops::{
-    attempt_prepared, attempt_stored, chained, grounds_reset, latch_claimed, latched, record_chain_position,
-    rollback_ordered, stop_finished,
+    attempt_prepared, attempt_stored, chained, grounds_reset, latch_claimed, latched, rollback_ordered, stop_finished,
 };
 
 /// Applies `event` to `state`.
 pub fn evolve(state: &mut Authority, event: &Event) {
     intent_index::refresh(state);
     evidence_rules::follow(state, event);
+    dispatch(state, event);
+}
+
+/// Hands an event to the function that applies it.
+fn dispatch(state: &mut Authority, event: &Event) {
     match event {
         Event::Bootstrapped(genesis, _) => genesis_accepted(state, genesis),
         Event::Ticked(number, time, _) => ticked(state, *number, *time),
@@ -51,7 +55,6 @@ pub fn evolve(state: &mut Authority, event: &Event) {
         Event::GateReported(report, _) => gates::reported(state, report),
         Event::HeadAdopted(moved) => gates::adopted(state, moved),
         Event::Evidence(act, origin) => _ = evidence_rules::recorded(state, act, origin),
-
         // Answers of persons.
         Event::ChallengeIssued(id, challenge, by) => challenge_issued(state, *id, challenge, by),
         Event::ApprovalRecorded(intent, by, it) => answer_recorded(state, *intent, by, it, None),
@@ -63,16 +66,12 @@ pub fn evolve(state: &mut Authority, event: &Event) {
         Event::Committed(marker) => committed(state, marker),
         Event::Aborted(id, intent, _) => aborted(state, id, intent),
         Event::EffectClaimed(id, _, key, claim) => effect_claimed(state, id, claim, *key),
-        Event::EffectReported(id, outcome, head, _) | Event::EffectResolved(id, outcome, head) => {
-            outcome_recorded(state, id, *outcome, head);
-        }
+        Event::EffectReported(id, outcome, head, _) => outcome_recorded(state, id, *outcome, head),
+        Event::EffectResolved(id, outcome, head) => outcome_recorded(state, id, *outcome, head),
         Event::EffectWithheld(id, _) => effect_withheld(state, id),
         Event::Activated(id, ..) => change_activated(state, id),
         // The stop path.
-        Event::RedLatched(receipt, place, ground, envelope) => {
-            record_chain_position(&mut state.outbox, receipt, *place, envelope);
-            latched(state, receipt, ground);
-        }
+        Event::RedLatched(receipt, place, ground, envelope) => latched(state, receipt, *place, ground, envelope),
         Event::RedChained(number, root) => chained(&mut state.outbox, *number, *root),
         Event::SafetyIntentStored(attempt) => attempt_stored(state, attempt),
         Event::SafetyPrepared(id, it, _) => attempt_prepared(state, it.latch_epoch, *id),
@@ -88,12 +87,9 @@ pub fn evolve(state: &mut Authority, event: &Event) {
         Event::RootActed(act, None, _) => pins_added(state, act),
         Event::BootCounted(claim, envelope) => boot_counted(state, claim, envelope.key),
         Event::QuorumKeyActivated(epoch, key, it, _) => key_activated(state, *epoch, *key, *it),
-        // The epoch that is published in the same entry also says that there is no key.
-        Event::QuorumKeyVoided(_) => govern(state, |it| it.quorum_key = None),
+        Event::QuorumKeyVoided(_) => key_voided(state),
         Event::ConstitutionAmended(new) => constitution_amended(state, new),
-        Event::RosterChanged(roster) | Event::NodeRejoined(roster, _) => {
-            govern(state, |it| it.roster = (**roster).clone());
-        }
+        Event::RosterChanged(roster) | Event::NodeRejoined(roster, _) => roster_changed(state, roster),
         Event::FeatureLevelRaised(level, _) => level_raised(state, *level),
         Event::EpochPublished(epoch) => govern(state, |it| it.epoch = (**epoch).clone()),
         Event::SubjectChanged(subject) => govern(state, |it| subject_changed(it, subject)),
@@ -251,6 +247,15 @@ fn key_activated(state: &mut Authority, epoch: KeyEpoch, group_key: PublicKey, p
         governance.last_key_epoch = epoch;
         governance.quorum_key = Some(QuorumKey { epoch, group_key, public_key_package_digest: package });
     }
+}
+
+/// The epoch that is published in the same entry also says that there is no key.
+fn key_voided(state: &mut Authority) {
+    govern(state, |it| it.quorum_key = None);
+}
+
+fn roster_changed(state: &mut Authority, roster: &RosterV1) {
+    govern(state, |it| it.roster = roster.clone());
 }
 
 fn subject_changed(governance: &mut Governance, subject: &ClientIdentityV1) {

@@ -2,7 +2,7 @@
 //!
 //! Apply writes the index beside the leaves, and the API reads it. `decide` never reads it.
 
-use redlatch_types::event::{Event, Origination};
+use redlatch_types::event::{Authorized, Event, Origination};
 use redlatch_types::records::{
     EvidenceActV1, GateReceiptV1, MissionBasis, MissionChange, MissionEventV1, SovereignActionIntentV1,
 };
@@ -113,17 +113,13 @@ impl IndexKey {
             Event::Bootstrapped(..) => vec![IndexKey::Genesis],
             Event::Ticked(n, ..) => vec![IndexKey::Tick(*n)],
             Event::Frozen(d, _, intent, o) => of_freeze(*d, intent, o),
-            Event::Authorized(a) => {
-                vec![IndexKey::Authorized(a.decision.binding.intent_digest), IndexKey::Capability(a.capability_id)]
-            }
+            Event::Authorized(a) => of_decision(a),
             Event::Prepared(id, _) => vec![IndexKey::Prepared(*id)],
             Event::Committed(m) => of_marker(m.transaction_id, m.marker),
             Event::Aborted(_, intent, _) | Event::Declined(intent, ..) | Event::Voided(intent, _) => {
                 vec![IndexKey::Ended(*intent)]
             }
-            Event::DeclineRecorded(intent, person, _) => {
-                vec![IndexKey::Decline(*intent, Digest::of(person.as_str().as_bytes()))]
-            }
+            Event::DeclineRecorded(intent, person, _) => vec![of_decline(*intent, person)],
             Event::Withdrawn(intent, o) => vec![IndexKey::Ended(*intent), origin(o)],
             Event::EffectClaimed(id, ..)
             | Event::EffectReported(id, ..)
@@ -170,6 +166,14 @@ impl IndexKey {
             | Event::Refused(..) => Vec::new(),
         }
     }
+}
+
+fn of_decision(body: &Authorized) -> Vec<IndexKey> {
+    vec![IndexKey::Authorized(body.decision.binding.intent_digest), IndexKey::Capability(body.capability_id)]
+}
+
+fn of_decline(intent: IntentDigest, person: &SubjectId) -> IndexKey {
+    IndexKey::Decline(intent, Digest::of(person.as_str().as_bytes()))
 }
 
 fn of_result(receipt: &GateReceiptV1, envelope: &Envelope) -> IndexKey {

@@ -284,12 +284,8 @@ fn cause_of(event: &Event) -> Cause<RawCommand> {
         Event::Mission(event) => return cause_of_mission_event(&event.basis),
         Event::StateRoot(root) => return Cause::State(Derived::StateRoot(entry_of(root))),
         Event::Refused(subject, ..) => return Cause::State(Derived::Refused(subject.clone())),
-        Event::RedChained(number, root) => {
-            return Cause::State(Derived::RedChained(*number, *root));
-        }
-        Event::EffectWithheld(id, marker) => {
-            return Cause::State(Derived::EffectWithheld(*id, *marker));
-        }
+        Event::RedChained(number, root) => return Cause::State(Derived::RedChained(*number, *root)),
+        Event::EffectWithheld(id, marker) => return Cause::State(Derived::EffectWithheld(*id, *marker)),
         Event::GrantRevoked(..)
         | Event::GrantDemoted(..)
         | Event::SafetyCommitted(..)

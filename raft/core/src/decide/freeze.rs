@@ -9,7 +9,7 @@ use redlatch_types::records::{
     ActionPayload, ActorKind, AuthorityVariant, AutonomyGrantV1, CANONICALIZATION_VERSION, ClientIdentityV1,
     GrantPayload, ProposalV1, SovereignActionIntentV1,
 };
-use redlatch_types::{Canonical, Digest, EventId, Name, Refusal, SubjectId};
+use redlatch_types::{Canonical, Digest, EventId, GrantId, Name, Refusal, SubjectId};
 
 use super::payload::check_payload;
 use super::{bundled, effects, terms};
@@ -67,7 +67,7 @@ pub(super) fn freeze(state: &Authority, command: &ClientCommand<ProposalV1>) -> 
         contents_optional: declined::contents_of_intent(state, proposal, classified.variant),
         declined_optional: earlier_decline.map(Box::new),
         measured_optional: evidence_rules::check_proposal(state, proposal, classified.variant)?,
-        ..build_intent(state, governance, subject, command, &classified, grant)
+        ..IntentParts::of(state, governance, subject, command, &classified, grant).build()
     };
     effects::check(state, governance, &intent)?;
     let digest = intent.digest();
@@ -227,76 +227,105 @@ fn check_evidence(proposal: &ProposalV1) -> Result<(), Refusal> {
     (is_sorted && proposal.evidence.len() <= 64).then_some(()).ok_or(Refusal::NotCanonical)
 }
 
-/// Builds the intent from the client's proposal and from the state, over which the client has no
-/// control.
-fn build_intent(
-    state: &Authority,
-    governance: &Governance,
-    caller: &ClientIdentityV1,
-    command: &ClientCommand<ProposalV1>,
-    classified: &Classification,
-    grant: Option<&AutonomyGrantV1>,
-) -> SovereignActionIntentV1 {
-    let (proposal, event_id) = (&command.payload, command.envelope.record().event_id);
-    let grant_id = grant.and(proposal.applicable_grant_id); // A grant's id is its digest.
-    let digests = Digests::of(governance, proposal, classified, grant);
-    let rules = RulesDigests::of(governance);
-    SovereignActionIntentV1 {
-        intent_canonicalization_version: CANONICALIZATION_VERSION,
-        issuer_subject_id: subject(terms::ISSUER),
-        decision_subject_id: grant.map_or_else(|| subject(terms::OWNER), |g| g.subject_id.clone()),
-        caller_subject_id: caller.subject_id.clone(),
-        proposer_subject_id: caller.subject_id.clone(),
-        executor_subject_id_optional: proposal.executor_subject_id_optional.clone(),
-        delegation_grant_digest_optional: proposal.delegation_grant_digest_optional,
-        promotion_target_subject_id_optional: proposal.promotion_target_subject_id_optional.clone(),
-        audience: proposal.audience.clone(),
-        action: proposal.payload.class(),
-        payload: proposal.payload.clone(),
-        action_payload_digest: Digest::of(&proposal.payload.to_canonical()),
-        required_authority_variant: classified.variant,
-        action_policy_registry_digest: registry_digest(),
-        classifier_decision_digest: classified.digest(),
-        active_mode: governance.epoch.active_mode,
-        autonomy_activation_receipt_id: governance.epoch.activation_receipt_id,
-        applicable_grant_id: grant_id,
-        applicable_grant_digest: grant_id.map(|id| id.0),
-        tier: classified.tier,
-        risk: classified.risk,
-        risk_scope_digest: digests.risk_scope,
-        candidate_digest_optional: Some(digests.candidate),
-        constitution_digest: rules.constitution,
-        constitution_epoch: governance.constitution.constitution_epoch,
-        autonomy_epoch: governance.epoch.autonomy_epoch,
-        safety_kernel_digest: rules.kernel,
-        quorum_policy_digest: rules.quorum_policy,
-        independence_spec_digest: rules.independence_spec,
-        expected_store_epoch: governance.organism_epoch,
-        expected_store_version: proposal.expected_store_version,
-        expected_boundary_version: proposal.expected_boundary_version,
-        expected_contract_version: proposal.expected_contract_version,
-        organism_repo_brain_digest: digests.organism_repo_brain,
-        mission_head_block_candidate_promotion_digest: digests.mission_candidate_promotion,
-        mode_grant_tier_risk_scope_budget_digest: digests.mode_grant_tier_risk_budget,
-        metric_evidence_rollout_rollback_digest: digests.evidence_rollback,
-        evidence: proposal.evidence.clone(),
-        rollback: proposal.rollback.clone(),
-        mission_id_optional: proposal.mission_id_optional.clone(),
-        idempotency_key: event_id,
-        nonce: nonce(state, caller, event_id),
-        expires_at: proposal.expires_at,
-        effect_deadline_ms: proposal.effect_deadline_ms,
-        ingress: proposal.ingress,
-        effects: classified.effects.to_vec(),
-        base_optional: proposal.base_optional.clone(),
-        waived_checks: proposal.waived_checks.clone(),
-        redefined_checks: Vec::new(),
-        weakened_checks: Vec::new(),
-        blocks: Vec::new(),
-        measured_optional: None,
-        contents_optional: None,
-        declined_optional: None,
-        pull_request_optional: proposal.pull_request_optional.clone(),
+/// What an intent is built from: the client's proposal, and values from the state that the client cannot choose.
+struct IntentParts<'a> {
+    governance: &'a Governance,
+    caller: &'a ClientIdentityV1,
+    proposal: &'a ProposalV1,
+    classified: &'a Classification,
+    grant: Option<&'a AutonomyGrantV1>,
+    /// A grant's id is its digest.
+    grant_id: Option<GrantId>,
+    event_id: EventId,
+    nonce: Digest,
+    digests: Digests,
+    rules: RulesDigests,
+}
+
+impl<'a> IntentParts<'a> {
+    fn of(
+        state: &Authority,
+        governance: &'a Governance,
+        caller: &'a ClientIdentityV1,
+        command: &'a ClientCommand<ProposalV1>,
+        classified: &'a Classification,
+        grant: Option<&'a AutonomyGrantV1>,
+    ) -> IntentParts<'a> {
+        let (proposal, event_id) = (&command.payload, command.envelope.record().event_id);
+        IntentParts {
+            governance,
+            caller,
+            proposal,
+            classified,
+            grant,
+            grant_id: grant.and(proposal.applicable_grant_id),
+            event_id,
+            nonce: nonce(state, caller, event_id),
+            digests: Digests::of(governance, proposal, classified, grant),
+            rules: RulesDigests::of(governance),
+        }
+    }
+
+    /// The intent, without the results of checks, declines and measurements.
+    fn build(&self) -> SovereignActionIntentV1 {
+        let IntentParts { governance, caller, proposal, classified, digests, rules, .. } = self;
+        SovereignActionIntentV1 {
+            intent_canonicalization_version: CANONICALIZATION_VERSION,
+            issuer_subject_id: subject(terms::ISSUER),
+            decision_subject_id: self.grant.map_or_else(|| subject(terms::OWNER), |g| g.subject_id.clone()),
+            caller_subject_id: caller.subject_id.clone(),
+            proposer_subject_id: caller.subject_id.clone(),
+            executor_subject_id_optional: proposal.executor_subject_id_optional.clone(),
+            delegation_grant_digest_optional: proposal.delegation_grant_digest_optional,
+            promotion_target_subject_id_optional: proposal.promotion_target_subject_id_optional.clone(),
+            audience: proposal.audience.clone(),
+            action: proposal.payload.class(),
+            payload: proposal.payload.clone(),
+            action_payload_digest: Digest::of(&proposal.payload.to_canonical()),
+            required_authority_variant: classified.variant,
+            action_policy_registry_digest: registry_digest(),
+            classifier_decision_digest: classified.digest(),
+            active_mode: governance.epoch.active_mode,
+            autonomy_activation_receipt_id: governance.epoch.activation_receipt_id,
+            applicable_grant_id: self.grant_id,
+            applicable_grant_digest: self.grant_id.map(|id| id.0),
+            tier: classified.tier,
+            risk: classified.risk,
+            risk_scope_digest: digests.risk_scope,
+            candidate_digest_optional: Some(digests.candidate),
+            constitution_digest: rules.constitution,
+            constitution_epoch: governance.constitution.constitution_epoch,
+            autonomy_epoch: governance.epoch.autonomy_epoch,
+            safety_kernel_digest: rules.kernel,
+            quorum_policy_digest: rules.quorum_policy,
+            independence_spec_digest: rules.independence_spec,
+            expected_store_epoch: governance.organism_epoch,
+            expected_store_version: proposal.expected_store_version,
+            expected_boundary_version: proposal.expected_boundary_version,
+            expected_contract_version: proposal.expected_contract_version,
+            organism_repo_brain_digest: digests.organism_repo_brain,
+            mission_head_block_candidate_promotion_digest: digests.mission_candidate_promotion,
+            mode_grant_tier_risk_scope_budget_digest: digests.mode_grant_tier_risk_budget,
+            metric_evidence_rollout_rollback_digest: digests.evidence_rollback,
+            evidence: proposal.evidence.clone(),
+            rollback: proposal.rollback.clone(),
+            mission_id_optional: proposal.mission_id_optional.clone(),
+            idempotency_key: self.event_id,
+            nonce: self.nonce,
+            expires_at: proposal.expires_at,
+            effect_deadline_ms: proposal.effect_deadline_ms,
+            ingress: proposal.ingress,
+            effects: classified.effects.to_vec(),
+            base_optional: proposal.base_optional.clone(),
+            waived_checks: proposal.waived_checks.clone(),
+            redefined_checks: Vec::new(),
+            weakened_checks: Vec::new(),
+            blocks: Vec::new(),
+            measured_optional: None,
+            contents_optional: None,
+            declined_optional: None,
+            pull_request_optional: proposal.pull_request_optional.clone(),
+        }
     }
 }
 

@@ -51,7 +51,7 @@ pub(super) fn stop_finished(state: &mut Authority, number: LatchNumber, id: Tran
 }
 
 /// Records a RED's place in the sentinel's chain.
-pub(super) fn record_chain_position(
+fn record_chain_position(
     outbox: &mut OutboxWatermark,
     receipt: &RedLatchReceiptV1,
     place: ChainPlace,
@@ -72,7 +72,14 @@ pub(super) fn record_chain_position(
     }
 }
 
-pub(super) fn latched(state: &mut Authority, receipt: &RedLatchReceiptV1, ground: &Ground) {
+pub(super) fn latched(
+    state: &mut Authority,
+    receipt: &RedLatchReceiptV1,
+    place: ChainPlace,
+    ground: &Ground,
+    envelope: &Envelope,
+) {
+    record_chain_position(&mut state.outbox, receipt, place, envelope);
     state.issued.latch = receipt.latch_epoch;
     state.issued.ground = ground.number;
     state.grounds.insert(ground.number, ground.clone());

@@ -8,7 +8,9 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Digest, IntentDigest, MissionNumber, Name, SubjectId};
 
-use super::{Claim, Delivery, Mission, Position, Readiness, Work, delivery, distrust, mission_of, step_key, work};
+use super::{
+    Claim, Delivery, Mission, Missions, Position, Readiness, Work, delivery, distrust, mission_of, step_key, work,
+};
 use crate::authority::Authority;
 use crate::planted::Bug;
 use crate::updates::{end_intent, raise_counter, store_first_outcome};
@@ -38,6 +40,21 @@ pub(crate) fn changed(state: &mut Authority, event: &MissionEventV1) {
         return closed(state, number, packet);
     }
     let missions = state.missions.get_or_insert_default();
+    schedule(missions, event);
+    if let Some(mission) = missions.live.get_mut(&number) {
+        mission.head = event.head;
+        change(mission, &event.change);
+        if let MissionBasis::Reading(reading) = &event.basis {
+            mission.used.insert(reading.contract.place.clone());
+        }
+    }
+    distrust::follow(state, event);
+    work::start_clocks(state, number);
+}
+
+/// Adds a new mission, or moves a mission into the queue, out of it, or into the slot.
+fn schedule(missions: &mut Missions, event: &MissionEventV1) {
+    let number = event.mission;
     match &event.change {
         MissionChange::Drafted(scope) => {
             missions.last = number;
@@ -74,15 +91,6 @@ pub(crate) fn changed(state: &mut Authority, event: &MissionEventV1) {
         | MissionChange::Noted
         | MissionChange::Closed(..) => {}
     }
-    if let Some(mission) = missions.live.get_mut(&number) {
-        mission.head = event.head;
-        change(mission, &event.change);
-        if let MissionBasis::Reading(reading) = &event.basis {
-            mission.used.insert(reading.contract.place.clone());
-        }
-    }
-    distrust::follow(state, event);
-    work::start_clocks(state, number);
 }
 
 fn drafted(scope: &MissionScopeV1, proposer: &SubjectId) -> Mission {
@@ -118,17 +126,8 @@ fn change(mission: &mut Mission, change: &MissionChange) {
             mission.confirmed_by.insert(person.clone());
         }
         MissionChange::Opened => mission.path = vec![Position::new(None, 1)],
-        MissionChange::Claimed(value, used) => {
-            mission.used.extend(used.iter().cloned());
-            let by = mission.agent.clone();
-            if let Some(position) = mission.path.last_mut() {
-                position.claim = Some(Claim { by, value: *value });
-                position.failure = None;
-            }
-        }
-        MissionChange::Proven(evidence) if mission.lacks_readiness() => {
-            readiness_proven(mission, evidence);
-        }
+        MissionChange::Claimed(value, used) => claimed(mission, value, used),
+        MissionChange::Proven(evidence) if mission.lacks_readiness() => readiness_proven(mission, evidence),
         MissionChange::Proven(evidence) => {
             if let Some(position) = mission.path.last_mut() {
                 position.proof = Some(*evidence);
@@ -172,6 +171,16 @@ fn change(mission: &mut Mission, change: &MissionChange) {
         | MissionChange::Distrusted(_)
         | MissionChange::Run(..)
         | MissionChange::Noted => {}
+    }
+}
+
+/// Stores the claim at the current position, in place of an earlier claim and its failure.
+fn claimed(mission: &mut Mission, value: &Digest, used: &[Name]) {
+    mission.used.extend(used.iter().cloned());
+    let by = mission.agent.clone();
+    if let Some(position) = mission.path.last_mut() {
+        position.claim = Some(Claim { by, value: *value });
+        position.failure = None;
     }
 }
 

@@ -95,12 +95,11 @@ fn constitution(it: &ConstitutionV1) -> Vec<Term> {
         evidence_optional,
         served_paths,
     } = it;
-    let ends = expires_at_optional.map_or_else(|| "never".to_owned(), rfc3339);
     let mut terms = vec![
         term("version", constitution_epoch),
         term("follows", previous_constitution_digest),
         term("in force from", rfc3339(*effective_at)),
-        term("ends", ends),
+        term("ends", expires_at_optional.map_or_else(|| "never".to_owned(), rfc3339)),
         term("modes allowed", list(allowed_autonomy_modes)),
     ];
     terms.extend(objectives_non_goals.iter().map(|it| term("objective", it)));
@@ -119,18 +118,19 @@ fn constitution(it: &ConstitutionV1) -> Vec<Term> {
         term("asked at", list(webauthn_origins)),
     ]);
     terms.extend(relying_parties.iter().flat_map(relying_party));
-    if !mission_refs.is_empty() {
-        terms.push(term("only missions land on", scopes(mission_refs)));
-    }
-    if !reserved_resources.is_empty() {
-        terms.push(term("only persons decide on", scopes(reserved_resources)));
-    }
+    terms.extend(restriction("only missions land on", mission_refs));
+    terms.extend(restriction("only persons decide on", reserved_resources));
     terms.extend(checks.iter().flat_map(check));
     terms.extend(protections.iter().flat_map(protection));
     terms.extend(blocks.iter().flat_map(block));
     terms.extend(served_paths.iter().flat_map(served));
     terms.extend(rule(evidence_optional.as_deref()));
     terms
+}
+
+/// The term of a restriction. `None` if it covers no resource.
+fn restriction(name: &'static str, resources: &[ResourceScope]) -> Option<Term> {
+    (!resources.is_empty()).then(|| term(name, scopes(resources)))
 }
 
 fn call(it: &CallV1) -> Vec<Term> {
