@@ -46,7 +46,8 @@ use redlatch_types::event::Event;
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::{RedLatchReceiptV1, RedVerdictV1, SentinelRedOutboxV1};
 use redlatch_types::{
-    Bytes, Canonical, Digest, Envelope, GroundNumber, IntentDigest, NodeId, OutboxEpoch, Scope, SigningKey, VerifierId,
+    Bytes, Canonical, Digest, Envelope, GroundNumber, IntentDigest, LatchNumber, NodeId, OutboxEpoch, Scope,
+    SigningKey, VerifierId,
 };
 
 pub use chain::{ChainFault, Head, Owner, verify_chain};
@@ -367,13 +368,8 @@ impl Outbox {
             Event::RedLatched(receipt, _, ground, envelope) if envelope.key == self.writer.key.public_key() => {
                 self.latched(receipt, ground.number, now, out);
             }
-            Event::SafetyTerminal(latch, _) => {
-                self.advance(Progress::Latched(*latch), Progress::Terminal(*latch), now);
-            }
-            Event::OutboxAcknowledged(latch, _) => {
-                self.advance(Progress::Terminal(*latch), Progress::Closed, now);
-                self.prune();
-            }
+            Event::SafetyTerminal(latch, _) => self.advance(Progress::Latched(*latch), Progress::Terminal(*latch), now),
+            Event::OutboxAcknowledged(latch, _) => self.close(*latch, now),
             Event::GroundsReset(grounds) => self.reset(grounds),
             Event::Bootstrapped(..)
             | Event::Ticked(..)
@@ -591,6 +587,12 @@ impl Outbox {
             self.plan_write(Some(number));
             self.lanes.make_due(now);
         }
+    }
+
+    /// Closes the entry of a latch whose acknowledgement is in the journal.
+    fn close(&mut self, latch: LatchNumber, now: u64) {
+        self.advance(Progress::Terminal(latch), Progress::Closed, now);
+        self.prune();
     }
 
     /// Deletes closed entries from the front. `base` keeps their last head.
