@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
+use redlatch_base::short_id::ShortId;
 use redlatch_brain_graph::{ObjectId, words};
 use redlatch_brain_model::record::{Kind, Query, Remember};
 use redlatch_brain_model::{Answer, Request};
@@ -230,7 +231,8 @@ impl Entry {
 /// [`Error::Refused`] if the draft says something else than `asked`.
 pub fn sign(asked: &Remember, answer: &Answer, subject: &str, key: &SigningKey) -> Result<Request, Error> {
     let is_as_asked = |body: &Body| {
-        let is_of = |id: &String| body.of.as_ref().is_some_and(|it| it.starts_with(&id.trim().to_ascii_lowercase()));
+        let is_of =
+            |id: &String| id.parse::<ShortId>().is_ok_and(|id| body.of.as_ref().is_some_and(|it| id.matches(it)));
         (body.kind, body.author.as_str(), body.minutes) == (asked.kind, subject, minutes_of(asked))
             && (&body.text, &body.evidence) == (&plain_text(&asked.text), &asked.evidence)
             && asked.of.as_ref().map_or(body.of.is_none() || body.kind == Kind::Soul, is_of)

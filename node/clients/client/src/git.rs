@@ -440,6 +440,8 @@ impl Git {
 
     /// Like [`Git::format`], [`Git::resolve`] and [`Git::commit`] together, in one call of git.
     pub fn named_commit(&self, name: &str) -> Result<(ObjectId, ObjectFormat), GitError> {
+        // The tool ends a shortened id with `…`.
+        let name = name.strip_suffix('…').filter(|it| it.bytes().all(|it| it.is_ascii_hexdigit())).unwrap_or(name);
         let missing = || GitError::NoCommit(name.chars().take(80).collect());
         if name.contains(['\n', '\0']) {
             return Err(missing());

@@ -282,10 +282,12 @@ async fn payload(client: &Client, change: &Change, in_force: &InForce, now: u64)
         Change::Evidence(it) => it.payload(client, in_force).await?,
         Change::RemoveEvidence => evidence::removal(in_force)?,
         Change::DemoteGrant(id, tier) => grant(GrantPayload::Demote(*id, *tier)),
+        Change::DemoteNamedGrant(name, tier) => grant(GrantPayload::Demote(grants::only(in_force, name)?.id(), *tier)),
         Change::RenewGrant(it) => grant(GrantPayload::Renew(it.payload(in_force, now)?)),
         Change::RestoreGrants(it) => grant(GrantPayload::Restore(it.payload(in_force)?)),
         Change::ScopeSubject(name, scopes) => subject(rescoped(name, scopes, in_force, reporter)?),
         Change::RevokeGrant(id) => grant(GrantPayload::Revoke(*id)),
+        Change::RevokeNamedGrant(name) => grant(GrantPayload::Revoke(grants::only(in_force, name)?.id())),
         Change::EnrolSubject(it) => subject(SubjectPayload::Enrol(it.record(None, now))),
         Change::RotateSubject(it) => {
             subject(SubjectPayload::Rotate(it.record(Some(find_subject(in_force, &it.subject)?), now)))

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::context::Door;
 use crate::reply::Reply;
-use crate::words::{Id, Key, Mission, parse, usage};
+use crate::words::{Digits, Key, Mission, parse, usage};
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -27,7 +27,7 @@ pub(crate) struct Wait {
     /// The mission, such as m7.
     mission: Option<Mission>,
     /// The intent of a call.
-    call: Option<Id>,
+    call: Option<Digits>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -41,7 +41,9 @@ pub(crate) enum Awaited {
 pub(crate) async fn wait(door: Arc<Door>, wait: Wait) -> Result<Reply<Awaited>, Failure> {
     match (wait.landing, wait.mission, wait.call) {
         (None, None, Some(intent)) => {
-            Ok(call::wait(&door, parse("call", &intent.0)?, Monotonic::now()).await.map(Awaited::Call))
+            let begun = Monotonic::now();
+            let intent = door.client.find_intent(&parse("call", &intent.0)?).await?;
+            Ok(call::wait(&door, intent, begun).await.map(Awaited::Call))
         }
         (Some(key), None, None) => Ok(landing::wait(&door, &key).await?.map(Awaited::Landing)),
         (None, Some(name), None) => Ok(mission::wait(&door, &name).await?.map(|it| Awaited::Mission(Box::new(it)))),

@@ -54,6 +54,15 @@ word!(
     |it| it.len() == 64 && consists_of(it, 64, |it| matches!(it, '0'..='9' | 'a'..='f'))
 );
 word!(
+    /// The digest of an intent or a log, or its first digits.
+    Digits,
+    "^[0-9a-f]{4,64}…?$",
+    |it| {
+        let digits = it.strip_suffix('…').unwrap_or(it);
+        digits.len() >= 4 && consists_of(digits, 64, |it| matches!(it, '0'..='9' | 'a'..='f'))
+    }
+);
+word!(
     /// A mission, such as m7.
     Mission,
     "^m[0-9]{1,18}$",
@@ -120,6 +129,13 @@ pub(crate) fn usage(text: impl Into<String>) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn accepts_the_first_digits_of_an_id() {
+        let accepts = |text: &str| Digits::try_from(text.to_owned()).is_ok();
+        assert!(["0a1b", "0a1b2c…", &"a".repeat(64)].into_iter().all(accepts));
+        assert!(!["0a1", "0a1…", "0a1g", &"a".repeat(65)].into_iter().any(accepts));
+    }
 
     #[test]
     fn refuses_a_name_that_looks_like_an_option_or_has_several_words() {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use redlatch_base::short_id::{LookupError, ShortId};
 use redlatch_brain_graph::{Plan, View, ingest};
 use redlatch_brain_model::record::{Kind, Query, Recall, Record, State};
 use redlatch_brain_model::{Answer, Context, Impact, Limit, LimitKind, North, Seek, Verdict};
@@ -15,8 +16,6 @@ use crate::pin::{Found, Pin};
 
 /// The most records in one answer.
 const LISTED_MAX: usize = 100;
-/// The least digits that name a record.
-const PREFIX_MIN: usize = 4;
 
 /// The records of one call.
 pub(super) struct Memory<'a> {
@@ -184,17 +183,13 @@ impl Memory<'_> {
 
     /// The one record whose id starts with `id`.
     pub(super) fn find(&self, id: &str, is_visible: impl Fn(&&Arc<Entry>) -> bool) -> Result<&Arc<Entry>, Error> {
-        let prefix = id.trim().to_ascii_lowercase();
-        if !(PREFIX_MIN..=64).contains(&prefix.len()) {
-            return Err(Error::Invalid(format!(
-                "name a record by its id, or by the first {PREFIX_MIN} digits or more"
-            )));
-        }
-        let mut found = self.entries.iter().filter(is_visible).filter(|it| it.id.starts_with(&prefix));
-        let first = found.next().ok_or_else(|| Error::NoRecord(prefix.clone()))?;
-        match found.all(|it| it.id == first.id) {
-            true => Ok(first),
-            false => Err(Error::Invalid(format!("several ids start with {prefix}: name more digits"))),
+        let typed = id.parse::<ShortId>().map_err(|it| Error::Invalid(format!("invalid id of a record: {it}")))?;
+        let matches = Vec::from_iter(self.entries.iter().filter(is_visible).filter(|it| typed.matches(&it.id)));
+        let unknown = || Error::NoRecord(typed.to_string());
+        match typed.select("record", matches.iter().map(|it| (&it.id, format!("by {}", it.body.author)))) {
+            Ok(_) => matches.first().copied().ok_or_else(unknown),
+            Err(LookupError::Unknown { .. }) => Err(unknown()),
+            Err(ambiguous) => Err(Error::Invalid(ambiguous.to_string())),
         }
     }
 

@@ -16,18 +16,19 @@ use crate::approve::fetch_intent;
 use crate::client::Client;
 use crate::failure::{Failure, usage};
 use crate::git::Git;
+use crate::lookup::{LookupError, ShortId, frozen_intent};
 
 /// The states of an intent that has had its effect.
 const EFFECTIVE: [&str; 5] = ["done", "being_undone", "undone", "not_undone", "in_force"];
-/// Fewest digits that name a commit outside a clone.
+/// Fewest digits that name an intent, or a commit outside a clone. A mark is final, so a typing error must match nothing.
 const DIGITS_MIN: usize = 7;
 
 impl Client {
-    /// The intent with this digest, or every landing of this commit. Git in `folder` resolves a name such as HEAD.
+    /// The intent whose digest starts so, or every landing of this commit. Git in `folder` resolves a name such as HEAD.
     /// Also returns the leaves that the search has read.
     ///
     /// # Errors
-    /// [`Failure`] if the name means no landed commit, or several.
+    /// [`Failure`] if the name means no intent and no landed commit, or several.
     pub async fn landings_named(&self, name: &str, folder: &Path) -> Result<(Vec<IntentDigest>, Ledger), Failure> {
         let mut ledger = Ledger::default();
         let client = self.for_call().await?;
@@ -36,13 +37,20 @@ impl Client {
         {
             return Ok((vec![intent], ledger));
         }
-        let resolved = Git::in_folder(folder).named_commit(name);
-        let digits = resolved.map_or_else(|_| name.to_ascii_lowercase(), |(id, _)| id.to_string());
-        let mut found: BTreeMap<String, BTreeSet<IntentDigest>> = BTreeMap::new();
-        if digits.len() >= DIGITS_MIN {
+        let typed = name.parse::<ShortId>().ok().filter(|it| it.digits().len() >= DIGITS_MIN);
+        let resolved = Git::in_folder(folder).named_commit(name).ok().and_then(|(id, _)| id.to_string().parse().ok());
+        let commit: Option<ShortId> = resolved.or_else(|| typed.clone());
+        // The key is the id of a commit or an intent, with a few words about it.
+        let mut found: BTreeMap<(String, String), BTreeSet<IntentDigest>> = BTreeMap::new();
+        if let Some(commit) = &commit {
             let observe = |ledger: &Ledger, event: &Event| {
-                if let Some((commit, intent)) = landed(ledger, event).filter(|(it, _)| it.starts_with(&digits)) {
-                    found.entry(commit).or_default().insert(intent);
+                if let Some((id, intent)) = landed(ledger, event).filter(|(it, _)| commit.matches(it)) {
+                    found.entry((id, "a landed commit".to_owned())).or_default().insert(intent);
+                }
+                if let Some((intent, about)) = frozen_intent(event)
+                    && typed.as_ref().is_some_and(|it| it.matches(&intent))
+                {
+                    found.entry((intent.to_string(), about)).or_default().insert(intent);
                 }
             };
             client.read_leaves(&mut ledger, observe).await?;
@@ -51,7 +59,7 @@ impl Client {
             0 => Err(usage(&format!("{name} is no intent, and no landing has moved a ref to it"))
                 .hint("name the last commit of the landing, or its intent: redlatch journal tail lists both")),
             1 => Ok((found.into_values().flatten().collect(), ledger)),
-            _ => Err(usage(&format!("several landed commits begin with {name}")).hint("give the full id")),
+            _ => Err(LookupError::ambiguous("commit or intent", name, found.into_keys()).into()),
         }
     }
 

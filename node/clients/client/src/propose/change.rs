@@ -40,6 +40,10 @@ pub enum Change {
     DemoteGrant(GrantId, Tier),
     /// Revoke a grant.
     RevokeGrant(GrantId),
+    /// Like [`Change::DemoteGrant`], for the first digits of a grant's id, or for the subject that has only this grant.
+    DemoteNamedGrant(String, Tier),
+    /// Like [`Change::RevokeGrant`], for the first digits of a grant's id, or for the subject that has only this grant.
+    RevokeNamedGrant(String),
     /// Enrol a new subject.
     EnrolSubject(Subject),
     /// Replace the key and the scopes of a subject.
@@ -169,6 +173,7 @@ impl Change {
             }
             Change::PromoteGrant(it) => it.content(),
             Change::DemoteGrant(grant, tier) => of("propose grant demote").text("grant", grant).text("tier", tier),
+            Change::DemoteNamedGrant(name, tier) => of("propose grant demote").text("grant", name).text("tier", tier),
             Change::Evidence(it) => it.content(),
             Change::RemoveEvidence => of("propose evidence").text("remove", true),
             Change::Check(it) => it.content(),
@@ -187,6 +192,7 @@ impl Change {
                 of("propose subject scopes").text("subject", subject).texts("scopes", scopes)
             }
             Change::RevokeGrant(grant) => of("propose grant revoke").text("grant", grant),
+            Change::RevokeNamedGrant(name) => of("propose grant revoke").text("grant", name),
             Change::EnrolSubject(it) => it.content("propose subject enrol"),
             Change::RotateSubject(it) => it.content("propose subject rotate"),
             Change::RevokeSubject(subject) => of("propose subject revoke").text("subject", subject),

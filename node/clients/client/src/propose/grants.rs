@@ -1,11 +1,12 @@
 //! Renews a grant, and restores grants after a reset.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use redlatch_link::file;
-use redlatch_link::text::pasted_id;
-use redlatch_types::Digest;
+use redlatch_link::short_id::{LookupError, ShortId};
 use redlatch_types::records::{AutonomyGrantV1, RenewalPayload, RestorationPayload, RestoredGrant, Tier};
+use redlatch_types::{Digest, GrantId};
 
 use crate::client::request::Content;
 use crate::failure::{Failure, usage};
@@ -162,30 +163,45 @@ fn earlier_evidence(in_force: &InForce, restored: &[RestoredGrant]) -> Digest {
     Digest::of(&Vec::from_iter(restored.iter().filter_map(receipt).flatten()))
 }
 
-/// The grant with this id, or the only grant of this subject.
+/// The grant whose id starts with these digits, or the only grant of this subject.
 pub(super) fn only<'a>(in_force: &'a InForce, name: &str) -> Result<&'a AutonomyGrantV1, Failure> {
-    let [grant] = named(in_force, name)?[..] else {
-        let text = format!("{name} has several grants");
-        return Err(usage(&text).hint("name one by its id: redlatch governance lists them"));
-    };
-    Ok(grant)
+    match named(in_force, name)?[..] {
+        [grant] => Ok(grant),
+        ref several => {
+            Err(Failure::from(LookupError::ambiguous("grant", name, several.iter().copied().map(described)))
+                .hint("name one of them by its id"))
+        }
+    }
 }
 
-/// The grant with this id, or the grants of this subject. There must be one.
+/// The grant whose id starts with these digits, or the grants of this subject. There must be one.
+///
+/// A name such as `cafe` can be both a subject and the start of an id. Then both meanings must give the same grants.
 fn named<'a>(in_force: &'a InForce, name: &str) -> Result<Vec<&'a AutonomyGrantV1>, Failure> {
-    let grants = in_force.grants.iter().map(|(it, _)| it);
-    let is_named = |it: &&AutonomyGrantV1| {
-        it.subject_id.as_str() == name
-            || it.id().to_string().eq_ignore_ascii_case(pasted_id(name).as_deref().unwrap_or(name))
+    let grants = || in_force.grants.iter().map(|(it, _)| it);
+    let of_subject = Vec::from_iter(grants().filter(|it| it.subject_id.as_str() == name));
+    let typed = name.parse::<ShortId>().ok();
+    let of_digits = Vec::from_iter(grants().filter(|it| typed.as_ref().is_some_and(|typed| typed.matches(&it.id()))));
+    let Some(typed) = typed.filter(|_| !of_digits.is_empty()) else {
+        return Some(of_subject).filter(|it| !it.is_empty()).ok_or_else(|| {
+            usage(&format!("no grant has the id or the subject {name}")).hint("redlatch governance lists the grants")
+        });
     };
-    let found: Vec<_> = grants.filter(is_named).collect();
-    match found.is_empty() {
-        true => {
-            Err(usage(&format!("no grant has the id or the subject {name}"))
-                .hint("redlatch governance lists the grants"))
-        }
-        false => Ok(found),
+    let is_subject = !of_subject.is_empty() || in_force.subjects.iter().any(|it| it.subject_id.as_str() == name);
+    if is_subject && of_subject != of_digits && typed.whole::<GrantId>().is_none() {
+        let both = BTreeMap::from_iter(of_subject.into_iter().chain(of_digits).map(described));
+        let lines = String::from_iter(both.iter().map(|(id, about)| format!("\n  {id}  {about}")));
+        return Err(usage(&format!("{name} is a subject, and also the start of a grant's id:{lines}"))
+            .hint("name the grant by its whole id"));
     }
+    typed.select("grant", of_digits.iter().copied().map(described))?;
+    Ok(of_digits)
+}
+
+/// The id of a grant, and a few words that tell it from other grants.
+fn described(grant: &AutonomyGrantV1) -> (GrantId, String) {
+    let resources = Vec::from_iter(grant.resource_environment_scope.iter().map(|it| it.repository.as_str()));
+    (grant.id(), format!("of {}, {} in {}", grant.subject_id, grant.max_tier, resources.join(", ")))
 }
 
 #[cfg(test)]
@@ -224,6 +240,55 @@ mod tests {
             let payload = restoration.payload(&rules).expect("no file is needed");
             assert_eq!((payload.dataset_digest, payload.rollback_digest), (expected, earlier));
         }
+    }
+
+    /// Adds a grant for this subject, and returns its id.
+    fn add_grant(rules: &mut InForce, subject: &str) -> String {
+        let mut grant = rules.grants[0].0.clone();
+        grant.subject_id = subject.parse().expect("a name");
+        grant.promotion_receipt_id = Digest::of(&rules.grants.len().to_be_bytes());
+        rules.grants.push((grant.clone(), 0));
+        grant.id().to_string()
+    }
+
+    fn find(rules: &InForce, name: &str) -> Result<String, String> {
+        only(rules, name).map(|it| it.id().to_string()).map_err(|it| it.text)
+    }
+
+    #[test]
+    fn finds_a_grant_by_its_id_its_first_digits_or_its_only_subject() {
+        let mut rules = rules();
+        let id = add_grant(&mut rules, "sam");
+        for name in [&id, &id[..8], &format!("{}…", &id[..12]), "sam"] {
+            assert_eq!(find(&rules, name), Ok(id.clone()), "{name}");
+        }
+        assert_eq!(find(&rules, "kim"), Err("no grant has the id or the subject kim".to_owned()));
+    }
+
+    #[test]
+    fn lists_the_grants_of_a_subject_that_has_several() {
+        let mut rules = rules();
+        let ids = [add_grant(&mut rules, "sam"), add_grant(&mut rules, "sam")];
+        let text = find(&rules, "sam").expect_err("two grants");
+        assert!(text.contains("more than one grant") && ids.iter().all(|it| text.contains(it)), "{text}");
+    }
+
+    #[test]
+    fn rejects_a_subject_whose_name_starts_the_id_of_another_grant() {
+        let mut rules = rules();
+        let id = rules.grants[0].0.id().to_string();
+        let name = &id[..8];
+        rules.subjects[0].subject_id = name.parse().expect("a name");
+        let text = find(&rules, name).expect_err("a subject without a grant");
+        assert!(text.contains("is a subject") && text.contains(&id), "{text}");
+
+        let own = add_grant(&mut rules, name);
+        let text = named(&rules, name).expect_err("two meanings").text;
+        assert!(text.contains(&id) && text.contains(&own), "{text}");
+        assert_eq!(find(&rules, &format!("{name}…")), Ok(id.clone()));
+
+        add_grant(&mut rules, &id);
+        assert_eq!(find(&rules, &id), Ok(id.clone()));
     }
 
     #[test]

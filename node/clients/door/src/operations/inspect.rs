@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use crate::context::Door;
 use crate::reply::{Next, Reply, State};
-use crate::words::{GitName, Id, Number, parse, usage};
+use crate::words::{Digits, GitName, Number, parse, usage};
 
 /// How much of a log's end is shown.
 const LOG_BYTES_MAX: usize = 16 << 10;
@@ -76,7 +76,7 @@ pub(crate) struct WhichLog {
     /// The checked commit. Default: HEAD.
     commit: Option<GitName>,
     /// Digest of the log. Default: the commit's last failed try, or else its last try.
-    log: Option<Id>,
+    log: Option<Digits>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -94,7 +94,10 @@ pub(crate) async fn check_log(door: Arc<Door>, which: WhichLog) -> Result<Reply<
         repo: String::new(),
         source: PathBuf::from("."),
     };
-    let digest = which.log.map(|it| parse("log", &it.0)).transpose()?;
+    let digest = match which.log {
+        Some(typed) => Some(door.client.find_log(&of, &parse("log", &typed.0)?).await?),
+        None => None,
+    };
     let read = door.client.check_log(&of, digest).await?;
     let start = read.log.ceil_char_boundary(read.log.len().saturating_sub(LOG_BYTES_MAX));
     let next = match start {
@@ -109,7 +112,7 @@ pub(crate) async fn check_log(door: Arc<Door>, which: WhichLog) -> Result<Reply<
 #[serde(deny_unknown_fields)]
 pub(crate) struct WhichIntent {
     /// Digest of the intent.
-    intent: Id,
+    intent: Digits,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -124,7 +127,8 @@ pub(crate) struct Receipt {
 }
 
 pub(crate) async fn receipt(door: Arc<Door>, which: WhichIntent) -> Result<Reply<Receipt>, Failure> {
-    let report = door.client.intent(parse("intent", &which.intent.0)?).await?;
+    let intent = door.client.find_intent(&parse("intent", &which.intent.0)?).await?;
+    let report = door.client.intent(intent).await?;
     let last = &report.leaves.last().ok_or_else(|| usage("the journal has no step of this intent"))?.leaf;
     let proof = door.client.receipt(LeafOf::Position(last.position.0), RECEIPT_WAIT).await?;
     let event = describe::word(&last.event_view);

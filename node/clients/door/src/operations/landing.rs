@@ -23,7 +23,7 @@ use serde_json::json;
 use super::store::{Slot, Store};
 use crate::context::{Door, LANDINGS_MAX};
 use crate::reply::{Next, Reply, State};
-use crate::words::{GitName, Id, Key, Mission, parse, usage};
+use crate::words::{Digits, GitName, Id, Key, Mission, parse, usage};
 
 /// Pause between two looks at a record.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -371,7 +371,7 @@ impl Record {
 #[serde(deny_unknown_fields)]
 pub(crate) struct Withdraw {
     /// Digest of the intent.
-    intent: Id,
+    intent: Digits,
     /// Why, for people.
     reason: Option<String>,
     /// Your name for this request. A repeat with it has the first outcome.
@@ -386,6 +386,7 @@ pub(crate) struct Withdrawn {
 pub(crate) async fn withdraw(door: Arc<Door>, request: Withdraw) -> Result<Reply<Withdrawn>, Failure> {
     let Withdraw { intent, reason, key } = request;
     let (reason, event_id) = (reason.as_deref().unwrap_or(NOT_WANTED), key.as_ref().map(Key::event_id));
-    door.client.withdraw(parse("intent", &intent.0)?, reason, event_id).await?;
-    Ok(Reply::new(State::Done, Withdrawn { intent }, Next::say("The intent is withdrawn.")))
+    let intent = door.client.find_intent(&parse("intent", &intent.0)?).await?;
+    door.client.withdraw(intent, reason, event_id).await?;
+    Ok(Reply::new(State::Done, Withdrawn { intent: Id(intent.to_string()) }, Next::say("The intent is withdrawn.")))
 }

@@ -1,0 +1,124 @@
+//! Finds the id that starts with the digits that a user has typed.
+//!
+//! One node supplies the candidates, and nothing proves them. So a caller must not use a lookup where the id itself is
+//! the user's consent. A whole id asks no node.
+
+use redlatch_link::exit::ExitCode;
+use redlatch_link::world::Monotonic;
+use redlatch_types::event::Event;
+use redlatch_types::{Canonical, Digest, HumanKeyId, IntentDigest, TransactionId};
+
+use crate::checks::CheckedCommit;
+use crate::client::Client;
+use crate::escape;
+use crate::failure::Failure;
+use crate::snapshot::Meter;
+use crate::tail::Tail;
+
+pub use redlatch_link::short_id::{LookupError, ShortId};
+
+impl Client {
+    /// The intent that these digits name, among all intents of the journal.
+    pub async fn find_intent(&self, typed: &ShortId) -> Result<IntentDigest, Failure> {
+        if let Some(id) = typed.whole() {
+            return Ok(id);
+        }
+        let candidates = self.search_journal(|event| frozen_intent(event).filter(|(it, _)| typed.matches(it))).await?;
+        typed.select("intent", candidates).map_err(|it| failure(it, "redlatch journal tail shows the latest intents"))
+    }
+
+    /// The intent that these digits name, among the intents that are not over. This reads no leaves.
+    pub async fn find_live_intent(&self, typed: &ShortId) -> Result<IntentDigest, Failure> {
+        if let Some(id) = typed.whole() {
+            return Ok(id);
+        }
+        let intents = self.intents().await?.answer.intents.into_iter();
+        let candidates = intents.filter_map(|it| {
+            let about = format!("{} by {}", escape::value(&it.action), escape::value(&it.proposer));
+            Some((it.intent.parse::<IntentDigest>().ok()?, about))
+        });
+        typed.select("live intent", candidates).map_err(|it| failure(it, "redlatch intent list shows the live intents"))
+    }
+
+    /// The transaction that these digits name, among all effects and rollbacks of the journal.
+    pub async fn find_transaction(&self, typed: &ShortId) -> Result<TransactionId, Failure> {
+        if let Some(id) = typed.whole() {
+            return Ok(id);
+        }
+        let candidates = self.search_journal(|event| transaction(event).filter(|(it, _)| typed.matches(it))).await?;
+        typed.select("transaction", candidates).map_err(|it| failure(it, "redlatch journal tail shows the latest ones"))
+    }
+
+    /// The person's key that these digits name, among all enrolled and revoked keys.
+    pub async fn find_human_key(&self, typed: &ShortId) -> Result<HumanKeyId, Failure> {
+        if let Some(id) = typed.whole() {
+            return Ok(id);
+        }
+        let keys = self.for_call().await?.in_force().await?.human_keys;
+        let candidates = keys.iter().map(|it| (it.id(), format!("of {}", it.subject_id)));
+        typed.select("key", candidates).map_err(|it| failure(it, "redlatch governance lists the keys"))
+    }
+
+    /// The log that these digits name, among the logs of this commit's checks.
+    pub async fn find_log(&self, of: &CheckedCommit, typed: &ShortId) -> Result<Digest, Failure> {
+        if let Some(id) = typed.whole() {
+            return Ok(id);
+        }
+        let tries = self.checks(of).await?.tries.into_iter();
+        let candidates = tries.filter_map(|it| {
+            let about = format!("try {} of check {}", it.number, escape::value(&it.check));
+            Some((it.log_digest?.parse::<Digest>().ok()?, about))
+        });
+        let hint =
+            "redlatch check show lists them; for the log of another commit, name that commit or the whole digest";
+        typed.select("log of this commit", candidates).map_err(|it| failure(it, hint))
+    }
+
+    /// Reads every leaf that the journal has now, and collects what `pick` returns. A search that misses a leaf fails,
+    /// because that leaf could have a second match.
+    async fn search_journal<T>(&self, pick: impl Fn(&Event) -> Option<T>) -> Result<Vec<T>, Failure> {
+        let client = self.for_call().await?;
+        let size = client.signed_status().await?.record().tree_size;
+        let mut tail = Tail::new(&client.nodes, 0);
+        let mut meter = Meter::new("searched", 0, size, client.reporter());
+        let mut found = Vec::new();
+        for position in 0..size {
+            let leaf = tail.next(Monotonic::now().plus(client.deadline())).await?.ok_or_else(|| {
+                Failure::new(ExitCode::Unavailable, format!("no node has sent leaf {position} in time"))
+                    .hint("try again, or give the whole id")
+            })?;
+            let event = Event::from_canonical(&leaf.leaf).map_err(|fault| {
+                Failure::new(ExitCode::Error, format!("cannot read leaf {position}: {fault}"))
+                    .hint("give the whole id, or install the version that the nodes run")
+            })?;
+            found.extend(pick(&event));
+            meter.show(position);
+        }
+        Ok(found)
+    }
+}
+
+/// The intent that an event freezes, and a few words about it.
+pub(crate) fn frozen_intent(event: &Event) -> Option<(IntentDigest, String)> {
+    let Event::Frozen(digest, _, intent, _) = event else {
+        return None;
+    };
+    Some((*digest, format!("{} by {}", intent.action, intent.proposer_subject_id)))
+}
+
+/// The transaction that an event begins, and a few words about it.
+fn transaction(event: &Event) -> Option<(TransactionId, String)> {
+    match event {
+        Event::Prepared(id, it) => Some((*id, format!("of intent {}", it.binding.intent_digest))),
+        Event::RollbackOrdered(it) => Some((it.transaction_id, format!("rollback of intent {}", it.intent_digest))),
+        _ => None,
+    }
+}
+
+/// The failure of a lookup. `listing` tells the reader where the known ids are.
+fn failure(error: LookupError, listing: &str) -> Failure {
+    match error {
+        LookupError::Unknown { .. } => Failure::from(error).hint(listing),
+        LookupError::Ambiguous { .. } => error.into(),
+    }
+}

@@ -1,0 +1,162 @@
+//! The development organism that `redlatch dev` has recorded in a clone.
+//!
+//! The record is two keys in the clone's local git configuration. Git never copies that file, so a cloned repository
+//! cannot name an organism. Linked worktrees share it.
+
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use redlatch_link::file;
+
+use crate::escape;
+use crate::failure::{Failure, usage};
+use crate::git::Git;
+
+/// The key for the absolute path of the organism's folder.
+const FOLDER_KEY: &str = "redlatch.dir";
+/// The key for the digest of the organism's genesis file.
+const GENESIS_KEY: &str = "redlatch.genesis";
+const GENESIS_FILE: &str = "genesis.cbor";
+
+/// The local configuration of a clone.
+pub struct CloneRecord(Git);
+
+impl CloneRecord {
+    /// The clone that contains this folder. `None` outside a clone, and in the clone of another user.
+    ///
+    /// Git's own search would also accept a tracked folder that looks like a bare repository, with its configuration.
+    /// Git never checks out the name `.git`, so this search accepts only that name.
+    pub fn around(folder: &Path) -> Option<CloneRecord> {
+        let folder = folder.canonicalize().ok()?;
+        let (top, entry) = folder.ancestors().find_map(|it| Some((it, it.join(".git").symlink_metadata().ok()?)))?;
+        let is_own = entry.uid() == rustix::process::geteuid().as_raw();
+        is_own.then(|| CloneRecord(Git::in_folder(top).with("GIT_DIR", ".git")))
+    }
+
+    /// The recorded folder, whatever it contains today.
+    pub fn folder(&self) -> Option<PathBuf> {
+        let value = self.value(FOLDER_KEY)?;
+        Some(PathBuf::from(OsStr::from_bytes(&value))).filter(|it| it.is_absolute())
+    }
+
+    /// The folder of the recorded organism. `None` if the clone records no organism.
+    ///
+    /// # Errors
+    /// [`Failure`] if the folder has no organism any more, or has another organism.
+    pub fn organism(&self) -> Option<Result<PathBuf, Failure>> {
+        let folder = self.folder()?;
+        let flaw = match file::digest_file(&folder.join(GENESIS_FILE)) {
+            Ok(genesis) if self.value(GENESIS_KEY) == Some(genesis.to_string().into_bytes()) => {
+                return Some(Ok(folder));
+            }
+            Ok(_) => "that folder now has another organism",
+            Err(_) => "that organism is gone",
+        };
+        let text = format!("this clone uses the organism in {}, but {flaw}", escape::line(&folder.to_string_lossy()));
+        let hint = "run redlatch dev DIR --repo . again, or pass --dir or --config; \
+                    git config --remove-section redlatch removes the record";
+        Some(Err(usage(&text).hint(hint)))
+    }
+
+    /// Records the organism in this folder, in place of an earlier one.
+    pub fn write(&self, organism: &Path) -> Result<(), Failure> {
+        let folder = organism.canonicalize().map_err(file::FileError::io("find", organism))?;
+        let genesis = file::digest_file(&folder.join(GENESIS_FILE))?.to_string();
+        for (key, value) in [(GENESIS_KEY, OsStr::new(&genesis)), (FOLDER_KEY, folder.as_os_str())] {
+            let options = ["config", "--local", "--replace-all", key].map(OsStr::new);
+            self.0.run(&[&options[..], &[value]].concat())?;
+        }
+        Ok(())
+    }
+
+    fn value(&self, key: &str) -> Option<Vec<u8>> {
+        let mut value = self.0.run(&["config", "--local", "--no-includes", "--null", "--get", key]).ok()?;
+        value.pop();
+        Some(value)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    /// A folder with the clone `clone`, which records the organism `organism`.
+    struct Scene {
+        _temporary: tempfile::TempDir,
+        root: PathBuf,
+    }
+
+    impl Scene {
+        fn new() -> Scene {
+            let temporary = tempfile::tempdir().expect("a folder");
+            let scene = Scene { root: temporary.path().canonicalize().expect("a path"), _temporary: temporary };
+            scene.git("init -q --template= clone");
+            scene.git("-C clone -c user.name=a -c user.email=a@example.com commit -q --allow-empty -m first");
+            scene.record(&scene.found("organism", "first"));
+            scene
+        }
+
+        fn git(&self, line: &str) {
+            Git::in_folder(&self.root).run(&Vec::from_iter(line.split(' '))).expect(line);
+        }
+
+        fn found(&self, name: &str, genesis: &str) -> PathBuf {
+            let folder = self.root.join(name);
+            fs::create_dir_all(&folder).expect("writable");
+            fs::write(folder.join(GENESIS_FILE), genesis).expect("writable");
+            folder
+        }
+
+        fn record(&self, organism: &Path) {
+            CloneRecord::around(&self.root.join("clone")).expect("a clone").write(organism).expect("recorded");
+        }
+
+        fn organism_from(&self, folder: &str) -> Option<Result<PathBuf, Failure>> {
+            CloneRecord::around(&self.root.join(folder)).expect("a clone").organism()
+        }
+    }
+
+    #[test]
+    fn finds_the_organism_from_a_subfolder_and_from_a_linked_worktree() {
+        let scene = Scene::new();
+        fs::create_dir_all(scene.root.join("clone/src/deep")).expect("writable");
+        scene.git("-C clone worktree add -q ../linked");
+        for folder in ["clone", "clone/src/deep", "linked"] {
+            assert_eq!(scene.organism_from(folder), Some(Ok(scene.root.join("organism"))), "{folder}");
+        }
+    }
+
+    #[test]
+    fn a_cloned_repository_cannot_name_an_organism() {
+        let scene = Scene::new();
+        scene.git("clone -q --template= clone second");
+        assert_eq!(scene.organism_from("second"), None);
+
+        // A repository can track all files of a bare repository.
+        scene.git("init -q --bare --template= second/tracked");
+        fs::copy(scene.root.join("clone/.git/config"), scene.root.join("second/tracked/config")).expect("copied");
+        assert_eq!(scene.organism_from("second/tracked"), None);
+    }
+
+    #[test]
+    fn reports_an_organism_that_is_replaced_or_gone() {
+        let scene = Scene::new();
+        let flaw = || scene.organism_from("clone").expect("a record").expect_err("a flaw").text;
+        let folder = scene.found("organism", "second");
+        assert!(flaw().ends_with("organism, but that folder now has another organism"), "{}", flaw());
+        fs::remove_dir_all(folder).expect("removed");
+        assert!(flaw().ends_with("organism, but that organism is gone"), "{}", flaw());
+    }
+
+    #[test]
+    fn a_new_record_replaces_the_earlier_one() {
+        let scene = Scene::new();
+        let other = scene.found("it's another # one", "second");
+        scene.record(&other);
+        assert_eq!(scene.organism_from("clone"), Some(Ok(other)));
+    }
+}
