@@ -104,46 +104,14 @@ pub(crate) fn node_identity(
 #[cfg(test)]
 mod tests {
     use redlatch_link::exit::{ExitCode, ProcessError};
-    use redlatch_types::records::{PinnedParty, RosterNode, Seat};
-    use redlatch_types::{Digest, PublicKey, RosterEpoch};
+    use redlatch_types::Digest;
 
     use super::*;
-
-    /// Nodes n1 to n3, by their numbers.
-    fn roster() -> RosterV1 {
-        let key = PublicKey([0; 32]);
-        let node = |number: u64| RosterNode {
-            node_id: NodeId(number),
-            name: Name::new(&format!("n{number}")).expect("a name"),
-            seat: Seat::Voter,
-            log_key: key,
-            cosigner_key: key,
-            record_key: key,
-            admission_optional: None,
-            joining_optional: None,
-        };
-        let party = PinnedParty {
-            name: Name::new("party").expect("a name"),
-            key,
-            builds_digest: Digest::ZERO,
-            policy_digest: Digest::ZERO,
-            added_builds: Vec::new(),
-            added_policies: Vec::new(),
-        };
-        RosterV1 {
-            roster_epoch: RosterEpoch(1),
-            nodes: (1..=3).map(node).collect(),
-            verifiers: Vec::new(),
-            sentinel: party.clone(),
-            actuator: party,
-            builds: Default::default(),
-        }
-    }
 
     fn number_of(role: Role, name: &str, number: u64) -> Result<u64, ExitCode> {
         let organism = OrganismId(Digest::ZERO);
         let identity = PeerIdentity::new(organism, role, name).expect("a name");
-        let node = node_identity(&roster(), &identity, number);
+        let node = node_identity(&redlatch_kit::development_genesis().roster, &identity, number);
         node.map(|(id, _)| id.0).map_err(|error| error.code())
     }
 

@@ -1,9 +1,9 @@
 //! Frozen intents for the evaluators' tests, made by a real journal.
 
 use redlatch_ballot::{FreezeProof, FrozenIntent};
-use redlatch_journal::development::authenticator::SoftAuthenticator;
-use redlatch_journal::development::{Parties, Subject, genesis};
+use redlatch_journal::development::genesis;
 use redlatch_journal::{EntryId, State};
+use redlatch_kit::{START, id, numbered_parties};
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
 use redlatch_types::records::*;
@@ -11,86 +11,53 @@ use redlatch_types::*;
 
 use super::Case;
 
-const START: u64 = 1_800_000_000_000;
-
-pub(crate) fn key(n: u8) -> SigningKey {
-    SigningKey::from_seed([n; 32])
-}
-
-fn id<T: std::str::FromStr>(text: &str) -> T {
-    text.parse().ok().expect("an identifier")
-}
-
-fn parties() -> Parties {
-    let node = |n: u8| RosterNode {
-        node_id: NodeId(u64::from(n)),
-        name: id(&format!("n{n}")),
-        seat: Seat::Voter,
-        log_key: key(100 + n).public_key(),
-        cosigner_key: key(110 + n).public_key(),
-        record_key: key(120 + n).public_key(),
-        admission_optional: None,
-        joining_optional: None,
-    };
-    let verifier = |n: u8| RosterVerifier {
-        verifier_id: id(&format!("v{n}")),
-        identifier: u16::from(n),
-        failure_domain: id(&format!("domain-{n}")),
-        vote_key: key(20 + n).public_key(),
-        witness_key: key(30 + n).public_key(),
-        builds_digest: Digest::ZERO,
-        policy_digest: Digest::ZERO,
-        admission_optional: None,
-    };
-    let pinned = |name: &str, n: u8| PinnedParty {
-        name: id(name),
-        key: key(n).public_key(),
-        builds_digest: Digest::ZERO,
-        policy_digest: Digest::ZERO,
-        added_builds: Vec::new(),
-        added_policies: Vec::new(),
-    };
-    let subject =
-        |name: &str, actor_kind, n| Subject { subject_id: id(name), actor_kind, public_key: key(n).public_key() };
-    let authenticator = SoftAuthenticator::ed_dsa([15; 32], vec![15; 16], 0);
-    Parties {
-        organism_name: id("test"),
-        created_at: START,
-        nonce: Digest::ZERO,
-        root: key(1).public_key(),
-        nodes: (1..=3).map(node).collect(),
-        verifiers: (1..=4).map(verifier).collect(),
-        sentinel: pinned("sentinel", 2),
-        actuator: pinned("actuator", 3),
-        subjects: vec![
-            subject("agent", ActorKind::Agent, 10),
-            subject("gate", ActorKind::Gate, 12),
-            subject("operator", ActorKind::Operator, 13),
-            subject("person", ActorKind::Human, 14),
-        ],
-        repository: id("repo"),
-        human_keys: vec![authenticator.enrolled(id("person"), START).expect("a key")],
-    }
-}
+pub(crate) use redlatch_kit::key;
 
 /// The organism of the intents.
 pub(crate) fn organism() -> GenesisV1 {
-    genesis(parties())
+    genesis(numbered_parties())
 }
 
 /// The scope of the organism.
 pub(crate) fn scope() -> Scope {
-    genesis(parties()).scope()
+    genesis(numbered_parties()).scope()
 }
 
 /// The grants in the genesis. The intents rely on the first one.
 pub(crate) fn genesis_grants() -> Vec<AutonomyGrantV1> {
-    genesis(parties()).grants
+    genesis(numbered_parties()).grants
 }
 
 /// The candidate digest in gate receipts for `new`.
 pub(crate) fn candidate(new: &[u8]) -> Digest {
     land(&[], new).candidate_digest()
+}
+
+/// An unsigned receipt that a candidate has passed the gate `unit`.
+pub(crate) fn passed_receipt(candidate: Digest) -> GateReceiptV1 {
+    GateReceiptV1 {
+        gate_id: "unit".parse().expect("a name"),
+        spec_version: Text::lossy("1"),
+        harness_fixture_digest: Digest::ZERO,
+        environment_digest: Digest::ZERO,
+        command: Text::lossy("make test"),
+        verdict_and_findings: GateFindingsV1 {
+            verdict: GateVerdict::Passed,
+            exit_code_optional: Some(0),
+            started_at_clock: 1,
+            ended_at_clock: 2,
+            log_digest: Digest::ZERO,
+            log_bytes: 3,
+            findings: vec![],
+        },
+        provider_key_version: 1,
+        receipt_id: Digest::ZERO,
+        release_candidate_digest: candidate,
+        artifact_digests: vec![],
+        generated_at_clock: 3,
+        evidence_refs: vec![],
+        check_optional: None,
+    }
 }
 
 fn land(old: &[u8], new: &[u8]) -> LandPayload {
@@ -126,7 +93,7 @@ pub(crate) fn changed_case(
 /// Freezes an intent that moves `main` from `old` to `new`, and returns the event.
 fn land_frozen(old: &[u8], new: &[u8], mut evidence: Vec<Digest>) -> Event {
     evidence.sort();
-    let made = genesis(parties());
+    let made = genesis(numbered_parties());
     let scope = made.scope();
     let grant = made.grants[0].id();
     let payload = ActionPayload::Land(land(old, new));

@@ -4,9 +4,9 @@ use redlatch_fakes::cluster::Cluster;
 use redlatch_journal::authority::Governance;
 use redlatch_journal::development::genesis_at;
 use redlatch_journal::evolve;
-use redlatch_kit::World;
 use redlatch_kit::history::{self, History, Signer};
 use redlatch_kit::sentinel::policy;
+use redlatch_kit::{START, World, id, key, numbered_parties};
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event, Reply};
 use redlatch_types::in_force::{ActiveKeyV1, InForceV1};
@@ -14,8 +14,6 @@ use redlatch_types::policy::Policy;
 use redlatch_types::receipt::Receipt;
 use redlatch_types::records::*;
 use redlatch_types::*;
-
-use crate::quorum::{START, id, key, parties};
 
 /// A number that the first history never reaches.
 pub(crate) const LAST_NUMBER: u64 = 10_000;
@@ -30,7 +28,7 @@ impl Journal {
     /// From [`redlatch_journal::registry::PROOF_LEVEL`] on, decisions need a proven stop path, which these tests do not
     /// have.
     pub(crate) fn at_level(feature_level: u64) -> Journal {
-        let cluster = Cluster::new(genesis_at(parties(), feature_level));
+        let cluster = Cluster::new(genesis_at(numbered_parties(), feature_level));
         cluster.lock().before_command = |shared, _, _, _| tick(&mut shared.world);
         Journal { cluster }
     }

@@ -13,8 +13,6 @@ use redlatch_ballot::Terms;
 use redlatch_ballot::coordinator::Abstention;
 use redlatch_ballot::messages::{BallotPacketV1, PublicKeyPackageV1};
 use redlatch_fakes::certificates::Identities;
-use redlatch_journal::development::authenticator::SoftAuthenticator;
-use redlatch_journal::development::{Parties, Subject};
 use redlatch_journal::registry::PROOF_LEVEL;
 use redlatch_link::transport::Dialer;
 use redlatch_link::world::JoinHandle;
@@ -34,7 +32,8 @@ use tokio::sync::{oneshot, watch};
 use crate::coordinator::TestCoordinator;
 use crate::node::Journal;
 
-pub(crate) const START: u64 = 1_800_000_000_000;
+pub(crate) use redlatch_kit::{id, key};
+
 pub(crate) const NAMES: [&str; 4] = ["v1", "v2", "v3", "v4"];
 /// Long enough for every step, unless it hangs.
 pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(60);
@@ -42,66 +41,6 @@ pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 const LIGHT: StretchCost = StretchCost { memory_kib: 8, passes: 1 };
 
 pub(crate) type Client = client_type!(VerifierClient);
-
-pub(crate) fn key(n: u8) -> SigningKey {
-    SigningKey::from_seed([n; 32])
-}
-
-pub(crate) fn id<T: std::str::FromStr>(text: &str) -> T {
-    text.parse().ok().unwrap()
-}
-
-pub(crate) fn parties() -> Parties {
-    let node = |n: u8| RosterNode {
-        node_id: NodeId(u64::from(n)),
-        name: id(&format!("n{n}")),
-        seat: Seat::Voter,
-        log_key: key(100 + n).public_key(),
-        cosigner_key: key(110 + n).public_key(),
-        record_key: key(120 + n).public_key(),
-        admission_optional: None,
-        joining_optional: None,
-    };
-    let verifier = |n: u8| RosterVerifier {
-        verifier_id: id(&format!("v{n}")),
-        identifier: u16::from(n),
-        failure_domain: id(&format!("domain-{n}")),
-        vote_key: key(20 + n).public_key(),
-        witness_key: key(30 + n).public_key(),
-        builds_digest: Digest::ZERO,
-        policy_digest: Digest::ZERO,
-        admission_optional: None,
-    };
-    let pinned = |name: &str, n: u8| PinnedParty {
-        name: id(name),
-        key: key(n).public_key(),
-        builds_digest: Digest::ZERO,
-        policy_digest: Digest::ZERO,
-        added_builds: Vec::new(),
-        added_policies: Vec::new(),
-    };
-    let subject =
-        |name: &str, actor_kind, n| Subject { subject_id: id(name), actor_kind, public_key: key(n).public_key() };
-    let authenticator = SoftAuthenticator::ed_dsa([15; 32], vec![15; 16], 0);
-    Parties {
-        organism_name: id("test"),
-        created_at: START,
-        nonce: Digest::ZERO,
-        root: key(1).public_key(),
-        nodes: (1..=3).map(node).collect(),
-        verifiers: (1..=4).map(verifier).collect(),
-        sentinel: pinned("sentinel", 2),
-        actuator: pinned("actuator", 3),
-        subjects: vec![
-            subject("agent", ActorKind::Agent, 10),
-            subject("gate", ActorKind::Gate, 12),
-            subject("operator", ActorKind::Operator, 13),
-            subject("person", ActorKind::Human, 14),
-        ],
-        repository: id("repo"),
-        human_keys: vec![authenticator.enrolled(id("person"), START).expect("a key")],
-    }
-}
 
 /// The cases that evaluators received, in order.
 pub(crate) type EvaluatedCases = Arc<Mutex<Vec<Case>>>;

@@ -423,16 +423,6 @@ fn enforces_each_rule_for_nodes_and_verifiers() {
 #[test]
 fn keeps_a_roster_within_its_limits() {
     let change = |payload| ActionPayload::RosterChange(Box::new(payload));
-    let learner = |n: u8| RosterNode {
-        node_id: NodeId(u64::from(n)),
-        name: id(&format!("n{n}")),
-        seat: Seat::Learner,
-        log_key: key(170 + n).public_key(),
-        cosigner_key: key(180 + n).public_key(),
-        record_key: key(190 + n).public_key(),
-        admission_optional: None,
-        joining_optional: None,
-    };
     let mut world = World::new();
     for n in 4..=9 {
         world.make_change(change(RosterPayload::Join(learner(n))));

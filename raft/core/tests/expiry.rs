@@ -332,18 +332,7 @@ fn m1_i8_refuses_a_policy_decision_without_a_complete_clause() {
 #[test]
 fn a_key_is_confirmed_by_each_verifier_once_and_five_voters_are_a_roster() {
     let mut record = development_genesis();
-    for n in [4u8, 5] {
-        record.roster.nodes.push(RosterNode {
-            node_id: NodeId(u64::from(n)),
-            name: id(&format!("n{n}")),
-            seat: Seat::Voter,
-            log_key: key(170 + n).public_key(),
-            cosigner_key: key(180 + n).public_key(),
-            record_key: key(190 + n).public_key(),
-            admission_optional: None,
-            joining_optional: None,
-        });
-    }
+    record.roster.nodes.extend([4, 5].map(|n| roster_node(n, Seat::Voter)));
     let mut world = World::before_genesis();
     world.ok(seal_genesis(&record));
     let mut five = world.key_confirmations(|_, _| {});

@@ -233,25 +233,12 @@ fn m1_i8_refuses_a_clause_with_an_empty_or_too_long_list() {
     assert_eq!(world.refused_change(change), Refusal::KernelFloor);
 }
 
-fn learner(n: u8) -> RosterNode {
-    RosterNode {
-        node_id: NodeId(u64::from(n)),
-        name: id(&format!("n{n}")),
-        seat: Seat::Learner,
-        log_key: key(170 + n).public_key(),
-        cosigner_key: key(180 + n).public_key(),
-        record_key: key(190 + n).public_key(),
-        admission_optional: None,
-        joining_optional: None,
-    }
-}
-
 #[test]
 fn a_roster_has_three_or_five_voters_and_four_verifiers_each_once() {
     let breaks: &[(&str, Stage, Change)] = &[
         ("epoch", PartyStage, |g| g.roster.roster_epoch = RosterEpoch(2)),
         ("four voters", PartyStage, |g| {
-            g.roster.nodes.push(RosterNode { seat: Seat::Voter, ..learner(4) });
+            g.roster.nodes.push(roster_node(4, Seat::Voter));
         }),
         ("ten nodes", PartyStage, |g| g.roster.nodes.extend((4..=10).map(learner))),
         ("node 0", PartyStage, |g| g.roster.nodes[0].node_id = NodeId(0)),

@@ -83,23 +83,7 @@ fn m1_i21_refuses_a_root_act_below_the_floors_or_with_wrong_pins() {
         ("identifier 0", |a| a.roster.verifiers[0].identifier = 0, Refusal::KernelFloor),
         ("node 0", |a| a.roster.nodes[0].node_id = NodeId(0), Refusal::KernelFloor),
         ("a node twice", |a| a.roster.nodes[1].node_id = NodeId(1), Refusal::KernelFloor),
-        (
-            "eight voters",
-            |a| {
-                let node = |n: u8| RosterNode {
-                    node_id: NodeId(u64::from(n)),
-                    name: id(&format!("n{n}")),
-                    seat: Seat::Voter,
-                    log_key: key(170 + n).public_key(),
-                    cosigner_key: key(180 + n).public_key(),
-                    record_key: key(190 + n).public_key(),
-                    admission_optional: None,
-                    joining_optional: None,
-                };
-                a.roster.nodes.extend((4..=8).map(node));
-            },
-            Refusal::KernelFloor,
-        ),
+        ("eight voters", |a| a.roster.nodes.extend((4..=8).map(|n| roster_node(n, Seat::Voter))), Refusal::KernelFloor),
         ("a skipped number", |a| a.number = 2, Refusal::WrongState),
         ("another previous kernel", |a| a.previous_kernel_digest = digest("x"), Refusal::WrongState),
         ("a lower quorum threshold", |a| a.kernel.minimum_quorum_threshold = 2, Refusal::KernelFloor),

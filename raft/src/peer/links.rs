@@ -328,39 +328,14 @@ where
 #[cfg(all(test, madsim))]
 mod tests {
     use redlatch_link::transport::Credentials;
-    use redlatch_types::records::{PinnedParty, Seat};
-    use redlatch_types::{Digest, PublicKey, RosterEpoch};
+    use redlatch_types::Digest;
+    use redlatch_types::records::Seat;
 
     use super::*;
 
-    fn roster(nodes: &[u64]) -> RosterV1 {
-        let key = PublicKey([0; 32]);
-        let node = |id: &u64| RosterNode {
-            node_id: NodeId(*id),
-            name: Name::new(&format!("n{id}")).expect("a name"),
-            seat: Seat::Voter,
-            log_key: key,
-            cosigner_key: key,
-            record_key: key,
-            admission_optional: None,
-            joining_optional: None,
-        };
-        let party = PinnedParty {
-            name: Name::new("party").expect("a name"),
-            key,
-            builds_digest: Digest::ZERO,
-            policy_digest: Digest::ZERO,
-            added_builds: Vec::new(),
-            added_policies: Vec::new(),
-        };
-        RosterV1 {
-            roster_epoch: RosterEpoch(1),
-            nodes: nodes.iter().map(node).collect(),
-            verifiers: Vec::new(),
-            sentinel: party.clone(),
-            actuator: party,
-            builds: Default::default(),
-        }
+    fn roster(nodes: &[u8]) -> RosterV1 {
+        let nodes = nodes.iter().map(|n| redlatch_kit::roster_node(*n, Seat::Voter)).collect();
+        RosterV1 { nodes, ..redlatch_kit::development_genesis().roster }
     }
 
     #[test]

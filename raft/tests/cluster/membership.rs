@@ -25,13 +25,18 @@ async fn until_standing(cluster: &Cluster, id: u64, standing: Standing) {
     cluster.until(&what, || node.standing() == standing).await;
 }
 
-/// Adds node `id` and promotes it once it has caught up.
-async fn add_voter(cluster: &mut Cluster, persons: &mut Persons, id: u64) {
+/// Adds node `id` as a learner, and starts it.
+async fn add_learner(cluster: &mut Cluster, persons: &mut Persons, id: u64) {
     let record = roster_node(id, Seat::Learner);
     persons.change(cluster, RosterPayload::Join(record)).await;
     cluster.add(id);
     until_standing(cluster, id, Standing::Learner).await;
     cluster.wait_for_membership().await;
+}
+
+/// Adds node `id` and promotes it once it has caught up.
+async fn add_voter(cluster: &mut Cluster, persons: &mut Persons, id: u64) {
+    add_learner(cluster, persons, id).await;
     persons.change(cluster, RosterPayload::Promote(NodeId(id))).await;
     until_standing(cluster, id, Standing::Voter).await;
     cluster.wait_for_membership().await;
@@ -92,11 +97,7 @@ fn a_fourth_node_joins_is_promoted_and_carries_on_without_the_old_leader() {
 fn a_learner_neither_votes_nor_cosigns() {
     run(12, async {
         let (mut cluster, mut persons) = (Cluster::start().await, Persons::new());
-        let record = roster_node(4, Seat::Learner);
-        persons.change(&cluster, RosterPayload::Join(record)).await;
-        cluster.add(4);
-        until_standing(&cluster, 4, Standing::Learner).await;
-        cluster.wait_for_membership().await;
+        add_learner(&mut cluster, &mut persons, 4).await;
         cluster.wait_until_equal_among(&[1, 2, 3, 4]).await;
         let learner = cluster.node(4).await;
         // The learner has the journal and the receipts of the others. It signs none.
@@ -291,11 +292,7 @@ fn a_disk_that_went_back_in_time_comes_back_as_a_learner() {
 fn a_wiped_learner_receives_the_journal_again() {
     run(16, async {
         let (mut cluster, mut persons) = (Cluster::start().await, Persons::new());
-        let record = roster_node(4, Seat::Learner);
-        persons.change(&cluster, RosterPayload::Join(record)).await;
-        cluster.add(4);
-        until_standing(&cluster, 4, Standing::Learner).await;
-        cluster.wait_for_membership().await;
+        add_learner(&mut cluster, &mut persons, 4).await;
         cluster.wait_until_equal_among(&[1, 2, 3, 4]).await;
         cluster.power_loss(4).await;
         cluster.wipe(4);

@@ -88,16 +88,7 @@ fn keys(id: u64) -> NodeSigningKeys {
 
 /// The roster's entry for a node.
 pub(crate) fn roster_node(id: u64, seat: Seat) -> RosterNode {
-    RosterNode {
-        node_id: NodeId(id),
-        name: journal::id(&format!("n{id}")),
-        seat,
-        log_key: keys(id).log.public_key(),
-        cosigner_key: keys(id).cosigner.public_key(),
-        record_key: keys(id).record.public_key(),
-        admission_optional: None,
-        joining_optional: None,
-    }
+    journal::roster_node(u8::try_from(id).expect("small"), seat)
 }
 
 /// Nodes 1 to 3, and persons who may change the roster.

@@ -202,38 +202,12 @@ pub(crate) fn keep_known<S: Store>(
 
 #[cfg(test)]
 mod tests {
-    use redlatch_journal::development::{Parties, genesis};
+    use redlatch_kit::development_genesis;
     use redlatch_service::store::SimDisk;
     use redlatch_types::event::GroundCause;
     use redlatch_types::in_force::InForceV1;
-    use redlatch_types::records::{GenesisV1, PinnedParty};
-    use redlatch_types::{Digest, SigningKey};
 
     use super::*;
-
-    fn organism() -> GenesisV1 {
-        let pinned = |name: &str| PinnedParty {
-            name: name.parse().unwrap(),
-            key: SigningKey::from_seed([1; 32]).public_key(),
-            builds_digest: Digest::ZERO,
-            policy_digest: Digest::ZERO,
-            added_builds: Vec::new(),
-            added_policies: Vec::new(),
-        };
-        genesis(Parties {
-            organism_name: "test".parse().unwrap(),
-            created_at: 0,
-            nonce: Digest::ZERO,
-            root: SigningKey::from_seed([2; 32]).public_key(),
-            nodes: Vec::new(),
-            verifiers: Vec::new(),
-            sentinel: pinned("sentinel"),
-            actuator: pinned("actuator"),
-            subjects: Vec::new(),
-            repository: "repo".parse().unwrap(),
-            human_keys: Vec::new(),
-        })
-    }
 
     #[test]
     fn a_replacement_keeps_only_attempts_and_trust() {
@@ -253,7 +227,8 @@ mod tests {
         store.put(ATTEMPTS, &key(LatchNumber(3)), b"attempt").unwrap();
         assert_eq!(stored(&store).unwrap().known, Some(known));
 
-        let trust = TrustV1 { in_force: InForceV1::of_genesis(&organism()), is_ahead: false, history_start: None };
+        let trust =
+            TrustV1 { in_force: InForceV1::of_genesis(&development_genesis()), is_ahead: false, history_start: None };
         reset_for_new_actuator(&store, &trust).unwrap();
         let found = stored(&store).unwrap();
         assert_eq!((found.hold, found.known), (None, None));
@@ -271,7 +246,8 @@ mod tests {
         keep_known(&store, &known, &[(ground.number, Some(ground))], None).expect("written");
         keep_hold(&store, b"narrow").expect("written");
         store.put(ATTEMPTS, &key(LatchNumber(3)), b"attempt").expect("written");
-        let trust = TrustV1 { in_force: InForceV1::of_genesis(&organism()), is_ahead: false, history_start: None };
+        let trust =
+            TrustV1 { in_force: InForceV1::of_genesis(&development_genesis()), is_ahead: false, history_start: None };
         let enter = |history| {
             let found = stored(&store).expect("read");
             enter_history(&store, found, history, &trust).expect("written")

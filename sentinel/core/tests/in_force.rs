@@ -68,19 +68,6 @@ fn assert_same(world: &World) {
     assert_eq!(known.quorum_key.map(|it| (it.epoch, it.group_key)), key);
 }
 
-fn joined(n: u8) -> RosterNode {
-    RosterNode {
-        node_id: NodeId(n.into()),
-        name: id(&format!("n{n}")),
-        seat: Seat::Learner,
-        log_key: key(130 + n).public_key(),
-        cosigner_key: key(140 + n).public_key(),
-        record_key: key(150 + n).public_key(),
-        admission_optional: None,
-        joining_optional: None,
-    }
-}
-
 fn roster(change: RosterPayload) -> ActionPayload {
     ActionPayload::RosterChange(Box::new(change))
 }
@@ -101,7 +88,7 @@ fn rekeyed(world: &World) -> Vec<RosterVerifier> {
 fn followed_terms_match_the_journals_terms() {
     let mut world = World::new();
     assert_same(&world);
-    world.make_change(roster(RosterPayload::Join(joined(4))));
+    world.make_change(roster(RosterPayload::Join(journal::learner(4))));
     assert_same(&world);
     world.make_change(roster(RosterPayload::Promote(NodeId(4))));
     world.make_change(roster(RosterPayload::Remove(NodeId(1))));
@@ -201,7 +188,7 @@ fn last_position(world: &World, word: &str) -> usize {
 /// three events.
 fn world_with_root_act() -> (World, usize, usize, usize) {
     let mut world = World::new();
-    world.make_change(roster(RosterPayload::Join(joined(4))));
+    world.make_change(roster(RosterPayload::Join(journal::learner(4))));
     let before = last_position(&world, "epoch_published");
     let Event::RootActed(_, _, envelope) = root_act_event(&world, ROOT, |_| {}) else { unreachable!() };
     world.ok(command::RawCommand::RootAct(envelope));
@@ -296,7 +283,7 @@ fn ignores_changes_that_are_out_of_order() {
     }
     assert_eq!(taken(&shown), Err(NotApplied::NotByTheRoot));
     // A repeated leaf and an older one change nothing.
-    world.make_change(roster(RosterPayload::Join(joined(4))));
+    world.make_change(roster(RosterPayload::Join(journal::learner(4))));
     let mut after = follow_all(&world);
     let last = world.events.iter().rposition(|it| matches!(it, Event::RosterChanged(_)));
     let (position, event) = (last.unwrap(), world.events[last.unwrap()].clone());

@@ -17,8 +17,8 @@ use redlatch_types::*;
 
 use crate::cluster;
 use crate::parties::Parties;
-use crate::trust::{joined, replacement_of_nodes};
-use crate::world::journal::{Outbox, ROOT, World, reset, root_act, sealed_root_act};
+use crate::trust::replacement_of_nodes;
+use crate::world::journal::{Outbox, ROOT, World, learner, reset, root_act, sealed_root_act};
 use crate::world::policy;
 
 /// In so many reads, the follower asks every node more than once.
@@ -165,7 +165,7 @@ async fn reads_a_stop_past_a_roster_change_that_does_not_follow() {
     // The follower asks node 1 first, and node 1 hides the first change. The proof of the second
     // change is delayed.
     bench.parties.cluster.hide_first(1, "roster_changed");
-    bench.change(roster(RosterPayload::Join(joined(4))));
+    bench.change(roster(RosterPayload::Join(learner(4))));
     bench.change(roster(RosterPayload::Promote(NodeId(4))));
     let second = bench.last("roster_changed");
     bench.withhold(second);
@@ -184,7 +184,7 @@ async fn finds_a_hidden_roster_change_once_a_node_shows_it() {
     for node in 1..=5 {
         bench.parties.cluster.hide_first(node, "roster_changed");
     }
-    bench.change(roster(RosterPayload::Join(joined(4))));
+    bench.change(roster(RosterPayload::Join(learner(4))));
     bench.change(roster(RosterPayload::Promote(NodeId(4))));
     let red = bench.red("one");
     assert!(bench.reads(red).await);
@@ -202,7 +202,7 @@ async fn finds_a_hidden_root_act_through_a_stop_that_only_new_nodes_prove() {
         it.kernel = before.kernel;
         it.old_outbox_root_optional = None;
         it.roster.sentinel = before.roster.sentinel;
-        it.roster.nodes = (4..=6).map(joined).collect();
+        it.roster.nodes = (4..=6).map(learner).collect();
         let voters = it.roster.nodes.iter_mut();
         voters.for_each(|node| node.seat = Seat::Voter);
     });
@@ -254,7 +254,7 @@ async fn a_reset_without_proof_delays_no_root_act_or_other_reset() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_roster_change_waits_for_the_proof_of_the_previous_one() {
     let mut bench = Bench::new().await;
-    bench.change(roster(RosterPayload::Join(joined(4))));
+    bench.change(roster(RosterPayload::Join(learner(4))));
     let first = bench.last("roster_changed");
     bench.change(roster(RosterPayload::Promote(NodeId(4))));
     let second = bench.last("roster_changed");
@@ -301,7 +301,7 @@ async fn a_later_roster_with_the_same_keys_does_not_lower_a_configured_threshold
     let cluster = bench.parties.cluster.clone();
     let key = bench.last("quorum_key_activated");
     cluster.lock().witnesses = 4;
-    let link = cluster.change_roster(RosterPayload::Join(joined(4)), &[1, 2, 3]);
+    let link = cluster.change_roster(RosterPayload::Join(learner(4)), &[1, 2, 3]);
     cluster.lock().links = vec![link];
     let strict = with_four_witnesses(&bench.usual_policy());
     for (witnesses, is_proven) in [(3, false), (4, true)] {

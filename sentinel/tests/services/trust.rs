@@ -10,22 +10,8 @@ use redlatch_types::*;
 
 use crate::parties::{Parties, reserve_port};
 use crate::wait_until;
-use crate::world::journal::{AGENT, ROOT, World, next_root_act};
+use crate::world::journal::{AGENT, ROOT, World, learner, next_root_act};
 use crate::world::{key, policy, receipt};
-
-/// A node that joins. Its keys are numbered like those of the first three.
-pub(crate) fn joined(n: u8) -> RosterNode {
-    RosterNode {
-        node_id: NodeId(n.into()),
-        name: format!("n{n}").parse().unwrap(),
-        seat: Seat::Learner,
-        log_key: key(100 + n).public_key(),
-        cosigner_key: key(110 + n).public_key(),
-        record_key: key(120 + n).public_key(),
-        admission_optional: None,
-        joining_optional: None,
-    }
-}
 
 fn change(world: &mut World, change: RosterPayload) -> Event {
     world.make_change(ActionPayload::RosterChange(Box::new(change)));
@@ -37,10 +23,10 @@ fn change(world: &mut World, change: RosterPayload) -> Event {
 /// Replaces the nodes n1, n2, n3 by n3, n4, n5 in single steps.
 pub(crate) fn replacement_of_nodes() -> [RosterPayload; 6] {
     [
-        RosterPayload::Join(joined(4)),
+        RosterPayload::Join(learner(4)),
         RosterPayload::Promote(NodeId(4)),
         RosterPayload::Remove(NodeId(1)),
-        RosterPayload::Join(joined(5)),
+        RosterPayload::Join(learner(5)),
         RosterPayload::Promote(NodeId(5)),
         RosterPayload::Remove(NodeId(2)),
     ]
@@ -139,7 +125,7 @@ fn trusts_a_policy_of_a_later_roster_until_that_roster_is_reached() {
     assert!(!trust.kept().is_ahead);
     assert_eq!(trust.policy(), &later);
     // From now on the policy file is only a starting point, like any old policy.
-    let next = change(&mut bench.world, RosterPayload::Join(joined(6)));
+    let next = change(&mut bench.world, RosterPayload::Join(learner(6)));
     assert!(bench.follow(&mut trust, &next, &[4, 5]));
 }
 
@@ -147,7 +133,7 @@ fn trusts_a_policy_of_a_later_roster_until_that_roster_is_reached() {
 fn only_a_root_act_may_replace_all_nodes() {
     let bench = Bench::new();
     let mut act = next_root_act(&bench.world);
-    act.roster.nodes = (4..=6).map(joined).collect();
+    act.roster.nodes = (4..=6).map(learner).collect();
     let nodes = act.roster.nodes.iter_mut();
     nodes.for_each(|it| it.seat = Seat::Voter);
     let acted = |signer: u8| {

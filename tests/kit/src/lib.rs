@@ -24,5 +24,5 @@ pub mod journal;
 pub mod sentinel;
 pub mod tampers;
 
-pub use development::genesis_of_init;
+pub use development::{genesis_of_init, numbered_parties};
 pub use journal::*;

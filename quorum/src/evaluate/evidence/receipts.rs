@@ -63,41 +63,14 @@ impl Receipts {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_types::records::{GateFindingsV1, GateVerdict, Text};
 
     use super::*;
-    use crate::evaluate::testing::{candidate, key, land_case, scope};
-
-    fn receipt(candidate: Digest) -> GateReceiptV1 {
-        GateReceiptV1 {
-            gate_id: "unit".parse().expect("a name"),
-            spec_version: Text::lossy("1"),
-            harness_fixture_digest: Digest::ZERO,
-            environment_digest: Digest::ZERO,
-            command: Text::lossy("make test"),
-            verdict_and_findings: GateFindingsV1 {
-                verdict: GateVerdict::Passed,
-                exit_code_optional: Some(0),
-                started_at_clock: 1,
-                ended_at_clock: 2,
-                log_digest: Digest::ZERO,
-                log_bytes: 3,
-                findings: vec![],
-            },
-            provider_key_version: 1,
-            receipt_id: Digest::ZERO,
-            release_candidate_digest: candidate,
-            artifact_digests: vec![],
-            generated_at_clock: 3,
-            evidence_refs: vec![],
-            check_optional: None,
-        }
-    }
+    use crate::evaluate::testing::{candidate, key, land_case, passed_receipt, scope};
 
     #[test]
     fn ignores_the_receipts_of_a_revoked_runner() {
         let (runner, candidate) = (key(7), candidate(&[1; 20]));
-        let bytes = Envelope::seal(scope(), &runner, &receipt(candidate)).to_canonical();
+        let bytes = Envelope::seal(scope(), &runner, &passed_receipt(candidate)).to_canonical();
         let receipts = Receipts {
             runners: BTreeSet::from([runner.public_key()]),
             min: 1,
@@ -119,7 +92,7 @@ mod tests {
     #[test]
     fn an_admitted_runner_counts_only_if_the_operator_allows_it() {
         let (runner, candidate) = (key(7), candidate(&[1; 20]));
-        let bytes = Envelope::seal(scope(), &runner, &receipt(candidate)).to_canonical();
+        let bytes = Envelope::seal(scope(), &runner, &passed_receipt(candidate)).to_canonical();
         let case =
             Case { admitted_runners: BTreeSet::from([runner.public_key()]), ..land_case(&[], &[1; 20], Vec::new()) };
         for admitted_runners in [true, false] {

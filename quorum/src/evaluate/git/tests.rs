@@ -10,13 +10,13 @@ use std::process::Command;
 use std::sync::Arc;
 
 use futures::FutureExt;
-use redlatch_types::records::{BaseV1, CheckedV1, GateFindingsV1, GateReceiptV1, GateVerdict, Text};
+use redlatch_types::records::{BaseV1, CheckedV1, GateReceiptV1, GateVerdict, Text};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, EventId, Scope, SigningKey};
 
 use super::*;
 use crate::evaluate::evidence::EvidenceConfig;
 use crate::evaluate::evidence::EvidenceEvaluator;
-use crate::evaluate::testing::{candidate, changed_case, key, land_case, scope};
+use crate::evaluate::testing::{candidate, changed_case, key, land_case, passed_receipt, scope};
 
 /// A bare repository with candidates, and a verifier's clones beside it.
 pub(in crate::evaluate) struct World {
@@ -463,29 +463,7 @@ fn copy(from: &std::path::Path, to: &std::path::Path) {
 }
 
 fn receipt(new: &str, runner: &SigningKey, change: impl FnOnce(&mut GateReceiptV1)) -> Vec<u8> {
-    let mut receipt = GateReceiptV1 {
-        gate_id: "unit".parse().expect("a name"),
-        spec_version: Text::lossy("1"),
-        harness_fixture_digest: Digest::ZERO,
-        environment_digest: Digest::ZERO,
-        command: Text::lossy("make test"),
-        verdict_and_findings: GateFindingsV1 {
-            verdict: GateVerdict::Passed,
-            exit_code_optional: Some(0),
-            started_at_clock: 1,
-            ended_at_clock: 2,
-            log_digest: Digest::ZERO,
-            log_bytes: 3,
-            findings: vec![],
-        },
-        provider_key_version: 1,
-        receipt_id: Digest::ZERO,
-        release_candidate_digest: candidate(&hex::decode(new).expect("hex")),
-        artifact_digests: vec![],
-        generated_at_clock: 3,
-        evidence_refs: vec![],
-        check_optional: None,
-    };
+    let mut receipt = passed_receipt(candidate(&hex::decode(new).expect("hex")));
     change(&mut receipt);
     Envelope::seal(scope(), runner, &receipt).to_canonical()
 }

@@ -79,17 +79,25 @@ pub const fn node_key(node: u8) -> u8 {
     120 + node
 }
 
-pub fn parties() -> Parties {
-    let node = |n: u8| RosterNode {
+/// The roster's entry for the node with this number.
+pub fn roster_node(n: u8, seat: Seat) -> RosterNode {
+    RosterNode {
         node_id: NodeId(u64::from(n)),
         name: id(&format!("n{n}")),
-        seat: Seat::Voter,
+        seat,
         log_key: key(100 + n).public_key(),
         cosigner_key: key(110 + n).public_key(),
         record_key: key(node_key(n)).public_key(),
         admission_optional: None,
         joining_optional: None,
-    };
+    }
+}
+
+pub fn learner(n: u8) -> RosterNode {
+    roster_node(n, Seat::Learner)
+}
+
+pub fn parties() -> Parties {
     let pinned =
         |name: &str, n: u8| PinnedParty::new(id(name), key(n).public_key(), digest("builds"), digest("policy"));
     let verifiers = VERIFIERS
@@ -113,7 +121,7 @@ pub fn parties() -> Parties {
         created_at: START,
         nonce: digest("nonce"),
         root: key(ROOT).public_key(),
-        nodes: (1..=3).map(node).collect(),
+        nodes: (1..=3).map(|n| roster_node(n, Seat::Voter)).collect(),
         verifiers,
         sentinel: pinned("sentinel", SENTINEL),
         actuator: pinned("actuator", ACTUATOR),

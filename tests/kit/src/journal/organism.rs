@@ -11,16 +11,7 @@ pub const RUNNER: u8 = 90;
 
 /// A fourth node, which joins as a learner.
 pub fn fourth_node() -> RosterNode {
-    RosterNode {
-        node_id: NodeId(4),
-        name: id("n4"),
-        seat: Seat::Learner,
-        log_key: key(104).public_key(),
-        cosigner_key: key(114).public_key(),
-        record_key: key(node_key(4)).public_key(),
-        admission_optional: None,
-        joining_optional: None,
-    }
+    learner(4)
 }
 
 /// A clause that lets the policy decide landings, based on the runner's receipt.

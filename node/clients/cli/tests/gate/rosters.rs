@@ -1,32 +1,19 @@
 //! Tests that gate and tool follow only proven changes of the roster, and deny everything else.
 
 use redlatch_types::receipt::Receipt;
-use redlatch_types::records::{RosterNode, RosterPayload, Seat};
+use redlatch_types::records::{RosterNode, RosterPayload};
 use redlatch_types::{IntentDigest, NodeId};
 
 use crate::bench::{Bench, CommandResult, redlatch};
-use crate::world::{id, key};
+use crate::world::{fourth_node, key};
 
 const MAIN: &str = "refs/heads/main";
-
-fn newcomer() -> RosterNode {
-    RosterNode {
-        node_id: NodeId(4),
-        name: id("n4"),
-        seat: Seat::Learner,
-        log_key: key(104).public_key(),
-        cosigner_key: key(114).public_key(),
-        record_key: key(124).public_key(),
-        admission_optional: None,
-        joining_optional: None,
-    }
-}
 
 /// Lets n4 join, promotes n4 and removes n3. A majority of the previous voters signs each change.
 /// Then commits a landing of the second commit.
 fn change_roster_and_commit(bench: &Bench) -> ([Receipt; 3], IntentDigest) {
     let steps = [
-        (RosterPayload::Join(newcomer()), vec![1, 2]),
+        (RosterPayload::Join(fourth_node()), vec![1, 2]),
         (RosterPayload::Promote(NodeId(4)), vec![1, 3]),
         (RosterPayload::Remove(NodeId(3)), vec![1, 2, 4]),
     ];
@@ -172,7 +159,7 @@ async fn gate_and_tool_refuse_two_histories_of_the_roster() {
     let ([join, ..], intent) = change_roster_and_commit(&bench);
     set_links(&bench, &[join]);
     let other = Bench::new().await;
-    let stranger = RosterNode { record_key: key(125).public_key(), ..newcomer() };
+    let stranger = RosterNode { record_key: key(125).public_key(), ..fourth_node() };
     let second = RosterPayload::Join(stranger);
     let second = other.cluster.change_roster(second, &[1, 2]);
     set_links_of_node(&bench, 2, &[second]);
