@@ -40,6 +40,20 @@ pub fn output(git: &mut Command, input: &[u8]) -> String {
     text.trim().to_owned()
 }
 
+/// Runs a shell script in `folder`. It must succeed. Returns the words of its output, separated by single blanks.
+///
+/// In the script, `save FILE TEXT` commits a file. Git's global settings are in the file `settings` of the folder.
+#[track_caller]
+pub fn script(folder: &Path, script: &str) -> String {
+    let script = format!("save() {{ echo \"$2\" >$1; git add -A; git commit -qm $1; }}; {script}");
+    let mut shell = Command::new("sh");
+    shell.args(["-ec", &script]).current_dir(folder).env("GIT_CONFIG_GLOBAL", folder.join("settings"));
+    for name in ["AUTHOR_NAME", "AUTHOR_EMAIL", "COMMITTER_NAME", "COMMITTER_EMAIL"] {
+        shell.env(format!("GIT_{name}"), "a");
+    }
+    output(&mut shell, b"").split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
 /// Writes a first commit with flaws that old histories have: the mode `040000`, and a time zone of five digits. Its
 /// tree has one folder with this name, which holds the file `a`.
 pub fn flawed_commit(repository: &Path, folder: &str) -> String {

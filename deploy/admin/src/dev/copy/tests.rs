@@ -1,19 +1,8 @@
 //! Copies the kinds of clones that people have.
 
-use super::*;
+use redlatch_fakes::git::script as run;
 
-/// Runs a script in a folder. In the script, `save FILE TEXT` commits a file.
-fn run(folder: &Path, script: &str) -> String {
-    let script = format!("save() {{ echo \"$2\" >$1; git add -A; git commit -qm $1; }}; {script}");
-    let mut shell = Command::new("sh");
-    shell.args(["-ec", &script]).current_dir(folder).env("GIT_CONFIG_GLOBAL", folder.join("settings"));
-    for name in ["AUTHOR_NAME", "AUTHOR_EMAIL", "COMMITTER_NAME", "COMMITTER_EMAIL"] {
-        shell.env(format!("GIT_{name}"), "a");
-    }
-    let output = shell.output().expect("a shell");
-    assert!(output.status.success(), "{script}: {output:?}");
-    String::from_utf8_lossy(&output.stdout).split_whitespace().collect::<Vec<_>>().join(" ")
-}
+use super::*;
 
 /// Makes `origin`, whose default branch `stable` has three commits. Then runs the script, and copies `repo` to `gated`.
 fn copied(script: &str, repo: &str) -> (tempfile::TempDir, Result<String, Failure>) {

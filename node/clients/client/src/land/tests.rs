@@ -21,15 +21,7 @@ impl World {
 
     /// Runs a script. In it, `save FILE TEXT` commits a file.
     fn run(&self, script: &str) -> String {
-        let script = format!("save() {{ echo \"$2\" >$1; git add -A; git commit -qm $1; }}; {script}");
-        let mut shell = std::process::Command::new("sh");
-        shell.args(["-ec", &script]).current_dir(self.0.path()).env("GIT_CONFIG_GLOBAL", "/dev/null");
-        for name in ["AUTHOR_NAME", "AUTHOR_EMAIL", "COMMITTER_NAME", "COMMITTER_EMAIL"] {
-            shell.env(format!("GIT_{name}"), "a");
-        }
-        let output = shell.output().expect("a shell");
-        assert!(output.status.success(), "{script}: {output:?}");
-        String::from_utf8_lossy(&output.stdout).split_whitespace().collect::<Vec<_>>().join(" ")
+        redlatch_fakes::git::script(self.0.path(), script)
     }
 
     fn git(&self) -> Git {
