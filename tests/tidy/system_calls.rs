@@ -64,9 +64,10 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
         with: "",
         // This thread notices that the reader of standard output is gone. It must wait in a
         // blocking system call. Bubblewrap dies with its thread, so each sandbox has one. A benchmark
-        // lowers the priority of one thread for good.
+        // lowers the priority of one thread for good. A signal must show the event id while a command is blocked.
         allowed_files: &[
             "node/clients/terminal/src/output.rs",
+            "node/clients/terminal/src/output/progress.rs",
             "node/clients/door/src/input.rs",
             "node/executors/runner/src/sandbox/mod.rs",
             "sim/lab/src/bench/beside/stop.rs",

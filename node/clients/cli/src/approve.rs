@@ -159,7 +159,7 @@ fn ask_for(word: &str, challenge: &OwnerChallengeV1) -> Result<bool, Failure> {
 }
 
 fn approved_text(answer: &Approved) -> String {
-    output::lines(&[
+    output::outcome_lines(&[
         ("approved", answer.intent.clone()),
         ("by", answer.approver.clone()),
         ("stage", answer.stage.clone()),

@@ -25,13 +25,18 @@ pub(crate) fn run() -> Done {
     Err(Failure::new(ExitCode::Error, text).hint("install redlatch-brain again"))
 }
 
-/// Removes the word `brain`. The global options before it all take a value, which can be the same word.
+/// Removes the word `brain`, and a `--verbose` before it, which the brain does not have. The other global options take
+/// a value, which can be the word `brain`.
 fn without_command(mut words: Vec<OsString>) -> Vec<OsString> {
     let mut place = 0;
     while let Some(word) = words.get(place).map(|it| it.as_encoded_bytes()) {
         if word == b"brain" {
             words.remove(place);
             break;
+        }
+        if word == b"--verbose" {
+            words.remove(place);
+            continue;
         }
         let needs_value = word == b"-o" || (word.starts_with(b"--") && !word.contains(&b'='));
         place += 1 + usize::from(needs_value);
@@ -48,6 +53,7 @@ mod tests {
         for (line, passed) in [
             ("brain --help", "--help"),
             ("brain --repo . seek -- -x", "--repo . seek -- -x"),
+            ("--verbose brain seek x", "seek x"),
             ("-ojson brain seek brain", "-ojson seek brain"),
             ("--dir brain -o json --as=a brain north x --at v1", "--dir brain -o json --as=a north x --at v1"),
         ] {

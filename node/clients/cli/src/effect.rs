@@ -7,7 +7,7 @@ use redlatch_client::answer::{Actions, Called, Claimed, Reported};
 use redlatch_client::call::Call;
 use redlatch_client::client::time_limit;
 use redlatch_client::effect::Report;
-use redlatch_client::{Client, Failure, Reporter, escape};
+use redlatch_client::{Client, Failure, escape};
 use redlatch_terminal::{Common, Done, output};
 use redlatch_types::records::OutcomeKind;
 use redlatch_types::{Digest, EventId, IntentDigest, Name};
@@ -119,7 +119,7 @@ pub(crate) async fn run(command: EffectCommand, common: &Common) -> Done {
 /// An agent's client. The command that it suggests to persons runs in another shell, so it repeats `--dir`.
 fn caller(common: &Common) -> Result<Client, Failure> {
     let options = common.clone();
-    let reporter = Reporter::new(move |it| output::note(&options.repeat_dir_in(&it.to_string(), &["approve"])));
+    let reporter = output::reporter_with(move |line| options.repeat_dir_in(line, &["approve"]));
     Ok(common.client("agent")?.with_reporter(reporter))
 }
 

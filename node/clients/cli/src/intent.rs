@@ -94,7 +94,7 @@ fn text(answer: &Submitted) -> String {
     if let Some(position) = answer.position {
         pairs.push(("position", position.to_string()));
     }
-    output::lines(&pairs)
+    output::outcome_lines(&pairs)
 }
 
 /// Most characters of a change in the table. JSON has the whole text.

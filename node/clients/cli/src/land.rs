@@ -100,7 +100,7 @@ pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
         if has_landed {
             lines.extend(location(answer));
         }
-        output::lines(&lines)
+        output::outcome_lines(&lines)
     })
 }
 

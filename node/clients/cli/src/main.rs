@@ -262,6 +262,9 @@ fn main() -> ExitCode {
     let mut common = arguments.common.clone();
     // `dev` has a folder of its own, and its failures need no hint how to start it.
     common.dir.take_if(|_| matches!(arguments.command, Command::Dev(_)));
+    if !common.verbose {
+        output::progress::shorten_in_terminal(common.command_line.accepts_event_id());
+    }
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let done = match runtime {
         Ok(runtime) => {
@@ -275,6 +278,7 @@ fn main() -> ExitCode {
         }
         Err(error) => Err(Failure::new(exit::ExitCode::Error, format!("cannot start the async runtime: {error}"))),
     };
+    output::progress::finish(done.as_ref().err());
     match done {
         Ok(code) => ExitCode::from(code),
         Err(failure) => common.report(&failure),
@@ -391,7 +395,7 @@ mod tests {
             let matches = command.try_get_matches_from_mut([&withdraw[..], options].concat());
             CommandLine::of(&command, &matches.expect("valid"))
         };
-        assert_eq!(request(&[]), request(&["--deadline", "3", "-o", "json"]));
+        assert_eq!(request(&[]), request(&["--deadline", "3", "-o", "json", "--verbose"]));
         assert_ne!(request(&[]), request(&["--reason", "wrong commit"]));
     }
 

@@ -7,7 +7,7 @@ use redlatch_client::answer::{ReleaseReport, ReleaseResult, VerifiedRelease};
 use redlatch_client::client::time_limit;
 use redlatch_client::mission::parse_number;
 use redlatch_client::release::{self, NewRelease};
-use redlatch_client::{Client, ExitCode, Failure, Reporter, Unsuccessful};
+use redlatch_client::{Client, ExitCode, Failure, Unsuccessful};
 use redlatch_terminal::{Common, Done, output};
 use redlatch_types::MissionNumber;
 use redlatch_types::records::ReleaseChannel;
@@ -82,7 +82,7 @@ impl Folder {
 
 pub(crate) async fn run(command: ReleaseCommand, common: &Common) -> Done {
     let options = common.clone();
-    let reporter = Reporter::new(move |it| output::note(&options.repeat_dir_in(&it.to_string(), &SUGGESTED)));
+    let reporter = output::reporter_with(move |line| options.repeat_dir_in(line, &SUGGESTED));
     let result = match command {
         ReleaseCommand::New(new) => {
             let client = common.client("agent")?.with_reporter(reporter);

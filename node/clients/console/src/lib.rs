@@ -342,6 +342,7 @@ mod tests {
             subject: None,
             output: Format::Table,
             deadline: 1,
+            verbose: false,
             command_line: Default::default(),
         };
         Arc::new(ConsoleContext {

@@ -24,6 +24,8 @@ pub struct CommandLine {
     with_defaults: Vec<Part>,
     /// Whether it has the event id of an earlier command.
     is_repeat: bool,
+    /// Whether the command has the option `--event-id`.
+    accepts_event_id: bool,
 }
 
 impl CommandLine {
@@ -50,6 +52,7 @@ impl CommandLine {
         let mut given = BTreeMap::new();
         for argument in command.get_arguments() {
             let id = argument.get_id().as_str();
+            self.accepts_event_id |= id == "event_id";
             self.is_repeat |= id == "event_id" && matches.value_source(id).is_some();
             if argument.is_global_set() || SEND_OPTIONS.contains(&id) {
                 continue;
@@ -71,6 +74,11 @@ impl CommandLine {
     /// Whether the user has given the option with this id.
     pub fn has(&self, id: &str) -> bool {
         self.given.contains(&Part::Text(id.as_bytes().to_vec()))
+    }
+
+    /// Whether the user can repeat this command with `--event-id`.
+    pub fn accepts_event_id(&self) -> bool {
+        self.accepts_event_id
     }
 
     /// The digests that earlier versions stored for this command line. Empty if it repeats no earlier command.

@@ -8,6 +8,8 @@
 //! Some commands also write a file that the user names. If that file is standard output, the answer goes to standard
 //! error, so the two never mix.
 
+pub mod progress;
+
 use std::ffi::OsString;
 use std::io::{self, Write};
 use std::path::Path;
@@ -107,7 +109,16 @@ pub fn keep_apart(path: &Path) {
 
 /// Shows the progress of calls on standard error.
 pub fn reporter() -> Reporter {
-    Reporter::new(|progress| note(&progress.to_string()))
+    reporter_with(str::to_owned)
+}
+
+/// Like [`reporter`], and passes each line through `edit`.
+pub fn reporter_with(edit: impl Fn(&str) -> String + Send + Sync + 'static) -> Reporter {
+    Reporter::new(move |step| {
+        if let Some(line) = progress::line(&step) {
+            note(&edit(&line));
+        }
+    })
 }
 
 /// Opens the destination of a file that the user names.
@@ -190,6 +201,12 @@ pub fn table(headings: &[&str], rows: &[Vec<String>]) -> String {
 pub fn lines(pairs: &[(&str, String)]) -> String {
     let width = pairs.iter().map(|(key, _)| key.len()).max().unwrap_or(0);
     pairs.iter().map(|(key, value)| format!("{key:width$}  {}\n", escape::field(key, value))).collect()
+}
+
+/// Like [`lines`], for the outcome of a request. With [short progress](progress), leaves out position and event id.
+pub fn outcome_lines(pairs: &[(&str, String)]) -> String {
+    let is_shown = |key: &str| !progress::is_short() || !["position", "event id"].contains(&key);
+    lines(&Vec::from_iter(pairs.iter().filter(|(key, _)| is_shown(key)).cloned()))
 }
 
 /// Formats state time or wall time (milliseconds) as RFC 3339 in UTC.

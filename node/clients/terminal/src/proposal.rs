@@ -37,7 +37,7 @@ impl Proposal {
 
 /// The answer to a proposal, for people.
 pub fn text(answer: &Proposed) -> String {
-    output::lines(&[
+    output::outcome_lines(&[
         ("proposed", answer.intent.to_string()),
         ("decided by", answer.decided_by.clone()),
         ("event id", answer.event_id.to_string()),

@@ -24,6 +24,7 @@ mod recovery;
 mod repositories;
 mod rosters;
 mod subjects;
+mod terminal;
 mod undo;
 mod watched;
 

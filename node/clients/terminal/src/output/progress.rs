@@ -1,0 +1,221 @@
+//! Decides which progress a person sees.
+//!
+//! ```text
+//!   progress ─┬─ --verbose, or no terminal ─▶ every line
+//!             └─ terminal ─┬─▶ a few lines
+//!                          └─▶ deferred lines ─┬─ failure ────────────────▶ the votes and their findings
+//!                                              └─ signal, unknown outcome ─▶ all steps, and the event id
+//! ```
+
+use std::io::{self, IsTerminal};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::thread;
+
+use redlatch_client::{Failure, Progress, Step};
+use redlatch_link::exit::ExitCode;
+use redlatch_types::EventId;
+use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::iterator::Signals;
+
+use super::note;
+
+/// How many digits of an id a short line has.
+const ID_DIGITS: usize = 12;
+
+/// Set if this command shows short progress.
+static DEFERRED: OnceLock<Mutex<Deferred>> = OnceLock::new();
+/// The number of the signal that has interrupted this command, or 0.
+static SIGNAL: LazyLock<Arc<AtomicUsize>> = LazyLock::new(Arc::default);
+/// Whether signals are handled. The first read installs the handler.
+static HANDLES_SIGNALS: LazyLock<bool> = LazyLock::new(|| handle_signals().is_ok());
+
+/// The progress that a terminal has not shown.
+#[derive(Default)]
+struct Deferred {
+    /// Whether the command has the option `--event-id`. Other commands have no use for an event id, and some of them
+    /// handle signals themselves.
+    accepts_event_id: bool,
+    /// The id of the latest request.
+    event_id: Option<EventId>,
+    /// The steps and votes of the latest intent.
+    steps: Vec<Progress>,
+}
+
+impl Deferred {
+    /// Stores the details of a step. Returns the short line for it, if it has one.
+    fn shorten(&mut self, progress: &Progress) -> Option<String> {
+        match progress {
+            Progress::EventId(id) => {
+                self.event_id = Some(*id).filter(|_| self.accepts_event_id);
+                self.steps.clear();
+            }
+            Progress::Withdrawn(_) => self.event_id = None,
+            Progress::Step(_, Step::Frozen(_)) => self.steps = vec![progress.clone()],
+            Progress::Step(..) | Progress::Ballot(_) => self.steps.push(progress.clone()),
+            _ => {}
+        }
+        short_line(progress)
+    }
+
+    /// The lines that explain a failure. A refusal does not repeat the findings of the verifiers.
+    fn take_votes(&mut self) -> Vec<String> {
+        let votes = self.steps.drain(..).filter(|it| matches!(it, Progress::Ballot(_)));
+        votes.map(|it| it.to_string().trim_start().to_owned()).collect()
+    }
+
+    /// The lines for a command whose outcome is unknown.
+    fn take_all(&mut self) -> Vec<String> {
+        let repeat = self.event_id.take().map(|id| format!("to continue, run the command again with --event-id {id}"));
+        self.steps.drain(..).map(|it| it.to_string()).chain(repeat).collect()
+    }
+}
+
+fn short_line(progress: &Progress) -> Option<String> {
+    let short = |id: &dyn ToString| String::from_iter(id.to_string().chars().take(ID_DIGITS));
+    Some(match progress {
+        Progress::Landing(commit, branch) => {
+            let reference = branch.reference.as_str();
+            let name = reference.strip_prefix("refs/heads/").unwrap_or(reference);
+            format!("landing commit {} on {name} of {}", short(commit), branch.repository)
+        }
+        Progress::Step(_, Step::Frozen(intent)) => format!("waiting for the decision on intent {}", short(intent)),
+        Progress::Step(_, Step::Declined(text)) => text.clone(),
+        Progress::Step(_, Step::Authorized(basis)) => format!("decided: yes ({basis})"),
+        Progress::Withdrawn(intent) => format!("intent {} was withdrawn", short(intent)),
+        Progress::SentBefore(_) => "sent before: this is the first outcome".to_owned(),
+        Progress::EventId(_)
+        | Progress::CandidatePushed(_)
+        | Progress::Step(..)
+        | Progress::Ballot(_)
+        | Progress::Pushed => return None,
+        other => other.to_string(),
+    })
+}
+
+/// Makes this command's progress short, if standard output and standard error are terminals. The caller must call
+/// [`finish`] at the end of the command.
+pub fn shorten_in_terminal(accepts_event_id: bool) {
+    if io::stdout().is_terminal() && io::stderr().is_terminal() {
+        DEFERRED.get_or_init(|| Mutex::new(Deferred { accepts_event_id, ..Deferred::default() }));
+    }
+}
+
+/// Prints the deferred lines that the end of this command needs. After a signal, ends the process.
+pub fn finish(failure: Option<&Failure>) {
+    let Some(mut deferred) = deferred() else {
+        return;
+    };
+    // Ctrl-C also kills git, so the command can fail before the signal's thread runs.
+    if let Ok(signal @ 1..) = i32::try_from(SIGNAL.load(Ordering::SeqCst)) {
+        interrupt(&mut deferred, signal);
+    }
+    let lines = match failure.map(|it| it.code) {
+        Some(ExitCode::Indeterminate) => deferred.take_all(),
+        Some(_) => deferred.take_votes(),
+        None => Vec::new(),
+    };
+    lines.iter().for_each(|it| note(it));
+}
+
+pub(super) fn is_short() -> bool {
+    DEFERRED.get().is_some()
+}
+
+/// The line to print now for a step, if any.
+pub(super) fn line(progress: &Progress) -> Option<String> {
+    let Some(mut deferred) = deferred() else {
+        return Some(progress.to_string());
+    };
+    let short = deferred.shorten(progress);
+    let is_deferred = matches!(progress, Progress::EventId(_) | Progress::Step(..));
+    // Without a handler, a signal would lose the deferred lines.
+    if is_deferred && deferred.accepts_event_id && !*HANDLES_SIGNALS {
+        return Some(progress.to_string());
+    }
+    short
+}
+
+fn deferred() -> Option<MutexGuard<'static, Deferred>> {
+    DEFERRED.get().map(|it| it.lock().unwrap_or_else(PoisonError::into_inner))
+}
+
+fn handle_signals() -> io::Result<()> {
+    let mut signals = Signals::new([SIGINT, SIGTERM])?;
+    // Use a separate thread, because the command may be blocked in git or in a question.
+    thread::spawn(move || {
+        if let (Some(signal), Some(mut deferred)) = (signals.forever().next(), deferred()) {
+            interrupt(&mut deferred, signal);
+        }
+    });
+    for signal in [SIGINT, SIGTERM] {
+        signal_hook::flag::register_usize(signal, Arc::clone(&SIGNAL), signal.unsigned_abs() as usize)?;
+    }
+    Ok(())
+}
+
+/// Prints all deferred lines. Then the signal ends the process, so that a shell also ends its script.
+fn interrupt(deferred: &mut Deferred, signal: i32) {
+    note("\ninterrupted");
+    deferred.take_all().iter().for_each(|it| note(it));
+    // This fails only for an unknown signal.
+    let _ = signal_hook::low_level::emulate_default_handler(signal);
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::{Digest, IntentDigest, MarkerNumber};
+
+    use super::*;
+
+    const EVENT: EventId = EventId(Digest([0x11; 32]));
+    const INTENT: IntentDigest = IntentDigest(Digest([0x22; 32]));
+
+    /// A request up to its first vote.
+    fn voting(accepts_event_id: bool) -> Deferred {
+        let mut deferred = Deferred { accepts_event_id, ..Deferred::default() };
+        assert_eq!(deferred.shorten(&Progress::EventId(EVENT)), None);
+        let frozen = deferred.shorten(&Progress::Step(7, Step::Frozen(INTENT)));
+        assert_eq!(frozen.as_deref(), Some("waiting for the decision on intent 222222222222"));
+        assert_eq!(deferred.shorten(&Progress::Ballot("vote v1 REJECT".to_owned())), None);
+        deferred
+    }
+
+    #[test]
+    fn shows_warnings_and_decisions_without_positions() {
+        let step = |step| short_line(&Progress::Step(7, step));
+        assert_eq!(step(Step::Authorized("approved by bob".to_owned())).unwrap(), "decided: yes (approved by bob)");
+        assert_eq!(step(Step::Declined("declined by bob".to_owned())).unwrap(), "declined by bob");
+        assert_eq!(step(Step::Committed(MarkerNumber(1))), None);
+        assert_eq!(short_line(&Progress::SentBefore(7)).unwrap(), "sent before: this is the first outcome");
+        assert_eq!(short_line(&Progress::Notice("warning: a".to_owned())).unwrap(), "warning: a");
+    }
+
+    #[test]
+    fn a_failure_gets_only_the_votes() {
+        assert_eq!(voting(true).take_votes(), ["vote v1 REJECT"]);
+    }
+
+    #[test]
+    fn an_unknown_outcome_gets_the_positions_and_the_event_id() {
+        let lines = voting(true).take_all();
+        assert_eq!(lines[0], Progress::Step(7, Step::Frozen(INTENT)).to_string());
+        assert!(lines[2].ends_with(&format!("--event-id {EVENT}")), "{lines:?}");
+    }
+
+    #[test]
+    fn suggests_no_event_id_that_cannot_continue_the_command() {
+        let mut withdrawn = voting(true);
+        withdrawn.shorten(&Progress::Withdrawn(INTENT));
+        for mut deferred in [withdrawn, voting(false)] {
+            assert!(!deferred.take_all().concat().contains("--event-id"));
+        }
+    }
+
+    #[test]
+    fn a_new_request_replaces_the_deferred_lines() {
+        let (mut deferred, second) = (voting(true), EventId(Digest([0x33; 32])));
+        deferred.shorten(&Progress::EventId(second));
+        assert_eq!(deferred.take_all(), [format!("to continue, run the command again with --event-id {second}")]);
+    }
+}
