@@ -1,4 +1,4 @@
-//! Runs git without the configuration and the environment of this machine.
+//! Runs git without the configuration of this machine.
 
 use std::io::Write;
 use std::path::Path;
