@@ -201,17 +201,7 @@ fn report(facts: &IntentFacts) -> IntentReport {
         now: facts.now,
     };
     let cause = observation.cause();
-    let last = facts.steps.last().map(|it| &it.event);
-    let rollback = outcome::rollback(facts.steps.iter().map(|it| &it.event));
-    let intent_outcome = last.map_or(IntentOutcome::Undecided, |last| {
-        let final_cause = cause.as_ref().filter(|it| it.prospect != Prospect::Waiting);
-        let final_refusal = final_cause.and_then(Cause::refusal);
-        match facts.claim_refusal {
-            Some(Refusal::EpochFenced) => IntentOutcome::Voided,
-            Some(_) => IntentOutcome::Withheld,
-            None => IntentOutcome::of(last, rollback, intent, final_refusal, facts.now),
-        }
-    });
+    let intent_outcome = outcome_of(facts, cause.as_ref());
     // From PREPARE on, refusals of earlier attempts no longer matter.
     let is_waiting = intent_outcome == IntentOutcome::Authorized;
     let cause = cause.filter(|_| intent_outcome.is_undecided() || is_waiting);
@@ -253,6 +243,21 @@ fn report(facts: &IntentFacts) -> IntentReport {
         missing,
         leaves: leaves.collect(),
     }
+}
+
+/// What has become of the intent so far.
+fn outcome_of(facts: &IntentFacts, cause: Option<&Cause>) -> IntentOutcome {
+    let last = facts.steps.last().map(|it| &it.event);
+    let rollback = outcome::rollback(facts.steps.iter().map(|it| &it.event));
+    last.map_or(IntentOutcome::Undecided, |last| {
+        let final_cause = cause.filter(|it| it.prospect != Prospect::Waiting);
+        let final_refusal = final_cause.and_then(Cause::refusal);
+        match facts.claim_refusal {
+            Some(Refusal::EpochFenced) => IntentOutcome::Voided,
+            Some(_) => IntentOutcome::Withheld,
+            None => IntentOutcome::of(last, rollback, &facts.intent, final_refusal, facts.now),
+        }
+    })
 }
 
 /// The decision in the journal, or else its progress as a node reports it.

@@ -423,12 +423,6 @@ pub(super) fn report(
         MissionChange::Closed(packet) => Some(&**packet),
         _ => None,
     });
-    let state = match (live, closed) {
-        (_, Some(packet)) => packet.disposition.word(),
-        (Some((summary, _)), None) if summary.has_slot => "open",
-        (Some((summary, _)), None) if summary.queue > 0 => "queued",
-        _ => "draft",
-    };
     let assigned = events.iter().rev().find_map(|it| match &it.change {
         MissionChange::Assigned(agent) => Some(agent),
         _ => None,
@@ -455,7 +449,7 @@ pub(super) fn report(
     MissionReport {
         mission: number.id().to_string(),
         goal: brief.goal.to_string(),
-        state: state.to_owned(),
+        state: state_word(live.map(|it| &it.0), closed.map(|it| it.disposition.word())).to_owned(),
         ended_at: closed.map(|it| rfc3339(it.ended_at)),
         record: record.map(str::to_owned),
         agent: assigned.unwrap_or(&brief.agent).to_string(),
@@ -471,6 +465,16 @@ pub(super) fn report(
         events: events.iter().map(|it| event(it, rules)).collect(),
         run: live.map_or_else(|| runs::last(events), |(_, state)| runs::current(state)),
         received,
+    }
+}
+
+/// How a mission has ended, or else where it waits.
+fn state_word(live: Option<&v1::LiveMission>, end: Option<&'static str>) -> &'static str {
+    match (live, end) {
+        (_, Some(end)) => end,
+        (Some(summary), None) if summary.has_slot => "open",
+        (Some(summary), None) if summary.queue > 0 => "queued",
+        _ => "draft",
     }
 }
 

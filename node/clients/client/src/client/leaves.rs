@@ -1,0 +1,82 @@
+//! Fetches leaves of the journal, with or without a proof.
+
+use std::time::Duration;
+
+use redlatch_journal::IndexKey;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::nodes::CallError;
+use redlatch_link::world::{self, Monotonic};
+use redlatch_proto::v1::leaf_at::At;
+use redlatch_types::checkpoint::Origin;
+use redlatch_types::event::Event;
+use redlatch_types::receipt::{Receipt, ReceiptError, verify_for};
+use redlatch_types::{Canonical, proven};
+
+use super::Client;
+use crate::config::read_policy;
+use crate::failure::Failure;
+
+/// Pause before asking again for a leaf that the node does not have yet.
+const LEAF_RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+impl Client {
+    /// Fetches a leaf with its receipt, and verifies the receipt with the configured trust policy. Returns the event,
+    /// and the journal that it belongs to.
+    ///
+    /// # Errors
+    /// [`Failure`] if no majority signs it in time, or if the proof is invalid.
+    pub async fn proven(&self, at: At) -> Result<(Event, Origin), Failure> {
+        let receipt = self.ask(async |left| self.nodes.receipt(at, left).await);
+        self.verified(&receipt.await?)
+    }
+
+    /// Fetches position and bytes of a leaf, without a proof. If a node does not have the leaf yet, asks another one.
+    ///
+    /// # Errors
+    /// [`CallError`]; [`CallError::Absent`] if no node had it in time.
+    pub async fn leaf(&self, key: &IndexKey) -> Result<(u64, Vec<u8>), CallError> {
+        self.ask(async |left| {
+            let until = Monotonic::now().plus(left);
+            loop {
+                let left = until.since(Monotonic::now());
+                let found = self.nodes.leaf(At::IndexKey(key.to_bytes()), left);
+                match found.await {
+                    Err(CallError::Absent(_)) if left > LEAF_RETRY_PAUSE => {
+                        self.nodes.prefer_next_node();
+                        world::sleep(LEAF_RETRY_PAUSE).await;
+                    }
+                    found => return found,
+                }
+            }
+        })
+        .await
+    }
+
+    /// The event that a receipt proves under the configured trust policy, and the journal that it belongs to.
+    ///
+    /// # Errors
+    /// [`Failure`]. [`ExitCode::Error`] means that the proof is invalid; other codes mean that it could not be checked.
+    pub fn verified(&self, receipt: &str) -> Result<(Event, Origin), Failure> {
+        let bad = |what: String| {
+            Failure::new(ExitCode::Error, format!("invalid receipt from a node: {what}"))
+                .hint("stop here, and show this message to the operators of the nodes")
+        };
+        let policy = read_policy(&self.config.policy)?;
+        let policy = self.rosters.policy(&policy).map_err(|error| {
+            Failure::new(ExitCode::Usage, error.to_string())
+                .hint("update the trust policy: redlatch trust-policy update")
+        })?;
+        let proof = Receipt::parse(receipt.as_bytes()).map_err(|error| bad(error.to_string()))?;
+        let event = Event::from_canonical(&proof.leaf).map_err(|error| bad(error.to_string()))?;
+        let required_signers = proven::required_signers(Some(&event));
+        let verified = verify_for(&proof, &policy, required_signers).map_err(|error| match error {
+            ReceiptError::Invalid(why) => bad(why.to_string()),
+            // More nodes may still sign it.
+            ReceiptError::NotMet(why) => {
+                let text = format!("the receipt has too few signatures so far: {why}");
+                Failure::new(ExitCode::Unavailable, text).hint("try again in a moment")
+            }
+        })?;
+        Ok((event, verified.origin))
+    }
+}
