@@ -180,6 +180,29 @@ impl Client {
     /// # Errors
     /// A refusal, an outage, or an unknown outcome. The error also has the answer if git has accepted the push, and the
     /// gate then reports that the branch is not at the commit.
+    ///
+    /// # Examples
+    /// Rebase if another landing came first, and ask persons if no grant reaches the landing:
+    ///
+    /// ```no_run
+    /// use redlatch_client::land::Land;
+    /// use redlatch_client::{Client, Failure, FailureCause};
+    ///
+    /// async fn land_head(client: &Client) -> Result<(), Failure> {
+    ///     let mut request = Land::new("/srv/git/demo.git", "main", "HEAD");
+    ///     loop {
+    ///         let Err(failure) = client.land(&request).await.map_err(Failure::from) else {
+    ///             return Ok(());
+    ///         };
+    ///         match failure.cause {
+    ///             Some(FailureCause::AlreadyLanded) => return Ok(()),
+    ///             Some(FailureCause::BranchMoved) if !request.rebase => request.rebase = true,
+    ///             Some(FailureCause::NoGrant) if !request.ask => request.ask = true,
+    ///             _ => return Err(failure),
+    ///         }
+    ///     }
+    /// }
+    /// ```
     pub async fn land(&self, request: &Land) -> Result<Landed, Unsuccessful<Landed>> {
         let (answer, failure) = land(self.for_call().await?, request.clone()).await?;
         Unsuccessful::unless(failure, answer)

@@ -7,12 +7,30 @@
 //!                               └─▶ typed answer, or Failure: refusal, cause, hint, event id
 //! ```
 //!
-//! The calls are methods of [`Client`]. `examples/land.rs` lands a commit.
+//! The calls are methods of [`Client`]. This one asks for the organism's health:
+//!
+//! ```no_run
+//! use std::path::Path;
+//!
+//! use redlatch_client::{Client, ClientConfig, Failure};
+//!
+//! async fn print_health() -> Result<(), Failure> {
+//!     let client = Client::open(ClientConfig::read(Path::new("client.toml"))?)?;
+//!     let status = client.status().await?;
+//!     println!("{}", status.state.word());
+//!     for problem in &status.problems {
+//!         println!("{}. {}.", problem.text, problem.next);
+//!     }
+//!     Ok(())
+//! }
+//! ```
+//!
+//! [`Client::land`], [`Client::raise_red`] and [`receipt::verify`] have examples too. `examples/land.rs` is a whole program.
 //!
 //! The client has no authority of its own. It signs commands with the key of the configured subject. What it returns is
 //! verified here, or marked as unproven.
 //!
-//! This crate must not read a command line or print, and must not depend on RocksDB or openraft.
+//! This crate must not read a command line or print, and must not depend on RocksDB, openraft or `redlatch-service`.
 
 #![forbid(unsafe_code)]
 

@@ -68,6 +68,25 @@ impl Client {
 ///
 /// # Errors
 /// [`Failure`] if a file cannot be read, or if the policy is not valid. The inner error rejects the receipt.
+///
+/// # Examples
+/// ```
+/// use std::path::Path;
+///
+/// use redlatch_client::receipt::{self, Rejection};
+///
+/// # fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/frozen");
+/// let proof = folder.join("receipt-development.tlog-proof");
+/// let valid = receipt::verify(&proof, &folder.join("receipt-development.policy"))??;
+/// assert_eq!((valid.position.0, valid.tree_size.0), (4, 6));
+///
+/// // The receipt proves nothing about another organism.
+/// let verdict = receipt::verify(&proof, &folder.join("receipt-production.policy"))?;
+/// assert!(matches!(verdict, Err(Rejection::PolicyNotMet(_))));
+/// # Ok(())
+/// # }
+/// ```
 pub fn verify(receipt: &Path, policy: &Path) -> Result<Result<Valid, Rejection>, Failure> {
     let policy = read_policy(policy)?;
     let verdict = judge_bytes(&read_named(receipt)?, &policy);

@@ -65,6 +65,19 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the sentinel refuses the order or does not answer. Its event id is then the id of the order.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// use redlatch_client::red::Raise;
+    /// use redlatch_client::{Client, Failure};
+    /// use redlatch_types::records::RedScope;
+    ///
+    /// async fn stop_everything(client: &Client, reason: String) -> Result<(), Failure> {
+    ///     let order = Raise { scope: RedScope::Everything, reason, verbs: Vec::new(), order_id: None };
+    ///     client.raise_red(&order).await?;
+    ///     Ok(())
+    /// }
+    /// ```
     pub async fn raise_red(&self, request: &Raise) -> Result<Raised, Failure> {
         raise(&self.clone(), request).await
     }
