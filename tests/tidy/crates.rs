@@ -32,23 +32,11 @@ const EDGES: [(&str, &[&str]); 39] = [
     ("redlatch-sentinel", &["types", "proto", "link", "service", "cedar", "watch"]),
     ("redlatch-actuator", &["types", "proto", "link", "service"]),
     ("redlatch-node", &["types", "proto", "link", "service", "journal", "raft", "ballot", "model"]),
-    ("redlatch-gate", &["types", "proto", "link", "service", "journal"]),
-    ("redlatch-model", &["types", "proto", "link", "service", "journal"]),
+    ("redlatch-gate", &["types", "proto", "link", "journal"]),
+    ("redlatch-model", &["types", "proto", "link", "journal"]),
     (
         "redlatch-client",
-        &[
-            "types",
-            "proto",
-            "link",
-            "service",
-            "journal",
-            "ballot",
-            "tiles",
-            "model",
-            "gate",
-            "brain-model",
-            "old-tests",
-        ],
+        &["types", "proto", "link", "journal", "ballot", "tiles", "model", "gate", "brain-model", "old-tests"],
     ),
     ("redlatch-terminal", &["types", "link", "journal", "client"]),
     ("redlatch-console", &["types", "proto", "link", "journal", "gate", "model", "client", "terminal"]),
@@ -95,7 +83,8 @@ const EDGES: [(&str, &[&str]); 39] = [
 ];
 
 /// Dependencies that are allowed for tests only.
-const TESTED_TOGETHER: [(&str, &str); 4] = [
+const TESTED_TOGETHER: [(&str, &str); 5] = [
+    ("redlatch-gate", "redlatch-service"),
     ("redlatch-brain-graph", "redlatch-brain-extract"),
     ("redlatch-brain-memory", "redlatch-brain-extract"),
     ("redlatch-sentinel", "redlatch-actuator"),
@@ -475,6 +464,15 @@ fn what_laptops_build_links_no_consensus_and_no_rocksdb() {
             "Laptops and other programs build this crate: use redlatch-model instead of redlatch-node.",
         );
     }
+}
+
+#[test]
+fn the_client_library_links_nothing_that_only_services_need() {
+    let refused = ["redlatch-service", "redb", "clap", "tracing-subscriber", "tonic-health", "tonic-reflection"];
+    assert_no_findings(
+        reached("redlatch-client", &tree_of("redlatch-client"), &refused),
+        "Other programs link the client library: move what it needs to redlatch-base.",
+    );
 }
 
 #[test]
