@@ -17,6 +17,7 @@
 //!   sizes      maximum length of functions and files
 //!   documents, readme, invariants, metrics    documents agree with code and tests
 //!   system_calls    calls to the operating system stay in their listed files
+//!   error_texts     no decision searches the text of an error; listed files classify foreign texts
 //!   measured   the README's numbers are those of the recorded run
 //!   units      sample units and firewall rules fit the binaries and sample configurations
 //!   manifests  so do the container files and Kubernetes manifests
@@ -36,6 +37,8 @@ mod compiler;
 mod crates;
 #[path = "tidy/documents.rs"]
 mod documents;
+#[path = "tidy/error_texts.rs"]
+mod error_texts;
 #[path = "tidy/file_times.rs"]
 mod file_times;
 #[path = "tidy/finding.rs"]
