@@ -249,7 +249,7 @@ fn init_makes_a_whole_organism_or_touches_nothing() {
     assert_eq!(entries(&used_folder), [used_folder.join("thesis")]);
     let fresh = folder.path().join("fresh");
     let fresh_text = fresh.to_str().expect("ASCII");
-    tool(&["init"]).assert_exit(REFUSED, &["not_supported", "init --dev DIR"]);
+    tool(&["init"]).assert_exit(REFUSED, &["not_supported", "redlatch dev DIR"]);
     tool(&["init", "--dev", fresh_text, "--nodes", "4"]).assert_exit(USAGE, &["3 or 5 nodes"]);
     assert!(!fresh.exists());
 }

@@ -121,7 +121,12 @@ fn unknown_words(words: &[&str], help: &dyn Fn(&[&str]) -> String) -> Option<Str
 }
 
 fn help(binary: &std::path::Path, path: &[&str]) -> String {
-    let output = Command::new(binary).args(path).arg("--help").output();
+    // The tool's `--help` has only the daily commands.
+    let words = match binary.ends_with("redlatch") && matches!(path, [] | ["help"]) {
+        true => vec!["help", "--all"],
+        false => [path, &["--help"]].concat(),
+    };
+    let output = Command::new(binary).args(words).output();
     let output = output.unwrap_or_else(|error| panic!("{}: {error}", binary.display()));
     String::from_utf8_lossy(&output.stdout).into_owned()
 }

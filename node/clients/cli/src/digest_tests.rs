@@ -60,6 +60,17 @@ fn a_typed_request_has_the_digest_of_its_command_line() {
     }
 }
 
+#[test]
+fn a_new_spelling_makes_the_same_request_as_the_old_one() {
+    let digest = |name: &str| {
+        let words = ["redlatch", "propose", name, "--realm", "a", "--path", "b", "--new", "0b"];
+        let matches = command().try_get_matches_from(words).expect(name);
+        typed_digest(Arguments::from_arg_matches(&matches).expect(name).command)
+    };
+    assert_eq!(digest("external-ratify"), digest("block-ratify"));
+    assert_eq!(digest("external-archive"), digest("block-archive"));
+}
+
 fn typed_digest(command: Command) -> Digest {
     let content = match command {
         Command::Intent { command: IntentCommand::Freeze(it) } => Freeze::from(it).content(),

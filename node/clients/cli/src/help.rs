@@ -1,63 +1,81 @@
-//! The list of commands in `--help`, shell completion, and manual pages. All three come from the command line itself.
+//! The lists of commands in `--help` and `help --all`, shell completion, and manual pages. All come from the command
+//! line itself.
 
 use std::path::Path;
 
 use clap::Command;
+use clap::error::{ContextKind, ContextValue};
 use clap_complete::Shell;
 use redlatch_link::file::FileError;
 use redlatch_terminal::{Done, output};
 
-/// Every command under its heading, daily work first.
-const GROUPS: [(&str, &[&str]); 6] = [
-    ("Work", &["land", "check", "brain", "block", "mission", "release", "gate", "intent", "propose", "effect"]),
+/// The width of the lists of commands.
+const COLUMNS: usize = 80;
+
+/// The commands in `--help`.
+const DAILY: [&str; 12] =
+    ["dev", "attach", "land", "check", "mission", "brain", "status", "console", "approve", "decline", "red", "propose"];
+
+/// The end of `--help`.
+const DAILY_END: &str = "Options: --dir DIR, --as NAME, --config PATH, -o json, --verbose, --version
+
+`redlatch help COMMAND` explains a command and its options.
+`redlatch help --all` lists all commands.";
+
+/// Every documented command under its heading in `help --all`.
+const GROUPS: [(&str, &[&str]); 11] = [
+    ("Try redlatch", &["dev", "demo", "authenticator"]),
+    ("Work", &["land", "check", "mission", "brain", "block", "release", "effect", "intent"]),
     ("Connect an agent", &["attach", "mcp", "serve", "hook"]),
-    ("Decide and stop", &["console", "approve", "decline", "red"]),
-    (
-        "Inspect",
-        &["status", "manifest", "journal", "receipt", "governance", "autonomy", "constitution", "trust-policy"],
-    ),
-    (
-        "Operate",
-        &[
-            "enrol",
-            "found",
-            "admit",
-            "install",
-            "doctor",
-            "certificate",
-            "node",
-            "key",
-            "upgrade",
-            "raise-level",
-            "snapshot",
-            "root",
-            "recover",
-            "restore",
-            "completion",
-            "manual",
-        ],
-    ),
-    ("Try", &["demo", "chaos", "dev", "init", "authenticator", "bench"]),
+    ("Decide and stop", &["console", "approve", "decline", "red", "propose"]),
+    ("Inspect", &["status", "doctor", "governance", "constitution", "autonomy", "manifest"]),
+    ("Audit", &["receipt", "journal", "trust-policy"]),
+    ("Set up a production organism", &["enrol", "found", "admit", "install", "gate"]),
+    ("Maintain", &["node", "key", "certificate", "upgrade", "raise-level"]),
+    ("Back up and recover", &["snapshot", "recover", "restore", "root"]),
+    ("Test and measure", &["chaos", "bench"]),
+    ("Set up your shell", &["completion", "manual"]),
 ];
 
-const EXAMPLE: &str = "Example:
-  redlatch land --rebase
+/// The end of `help --all`.
+const ALL_END: &str = "Help:
+  help COMMAND  Explain a command and its options
+  help --all    Print this list
 
-`redlatch help COMMAND` explains a command.";
+Global options:
+{options}";
 
-/// Lists the commands under headings. Clap itself has only one heading for all of them.
-pub(crate) fn grouped(command: Command) -> Command {
+/// Makes `--help` list only the daily commands. The others are not hidden, so manual pages still have them.
+pub(crate) fn with_daily_list(command: Command) -> Command {
+    with_lists(command, &[("Daily commands", &DAILY)], DAILY_END)
+}
+
+/// Whether clap has refused `help --all`. Its own command `help` reads every word as the name of a command.
+pub(crate) fn asks_for_all(error: &clap::Error) -> bool {
+    matches!(error.get(ContextKind::InvalidSubcommand), Some(ContextValue::String(word)) if word == "--all")
+}
+
+/// The text of `redlatch help --all`.
+pub(crate) fn all(command: Command) -> String {
+    with_lists(command, &GROUPS, ALL_END).render_help().to_string()
+}
+
+/// Lists commands under headings. Clap itself has only one heading for all of them.
+fn with_lists(command: Command, groups: &[(&'static str, &[&'static str])], end: &str) -> Command {
     let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
-    for (heading, names) in GROUPS {
+    for (heading, names) in groups {
         let found = names.iter().filter_map(|name| {
             let found = command.find_subcommand(name).filter(|it| !it.is_hide_set())?;
             Some(Command::new(name).about(found.get_about()?.clone()))
         });
-        let group = Command::new(heading).subcommands(found);
-        let mut group = group.disable_help_subcommand(true).help_template("{subcommands}");
-        template += &format!("\n{heading}:\n{}\n", group.render_help().to_string().trim_end());
+        let group = Command::new(heading).subcommands(found).term_width(COLUMNS);
+        // A build for laptops lacks all commands of some groups.
+        if group.has_subcommands() {
+            let list = group.disable_help_subcommand(true).help_template("{subcommands}").render_help();
+            template += &format!("\n{heading}:\n{}\n", list.to_string().trim_end());
+        }
     }
-    command.help_template(format!("{template}\nGlobal options:\n{{options}}\n\n{EXAMPLE}"))
+    command.help_template(format!("{template}\n{end}"))
 }
 
 /// `redlatch completion`.
@@ -80,25 +98,78 @@ pub(crate) fn manual(command: Command, folder: &Path) -> Done {
 
 #[cfg(test)]
 mod tests {
+    use clap::error::ErrorKind;
+
     use super::*;
 
+    /// The help or the error that a command line prints.
+    fn refusal(line: &str) -> clap::Error {
+        crate::command().try_get_matches_from(["redlatch"].into_iter().chain(line.split(' '))).expect_err(line)
+    }
+
+    fn lists(help: &str, name: &str) -> usize {
+        help.matches(&format!("\n  {name} ")).count()
+    }
+
     #[test]
-    fn every_command_is_under_exactly_one_heading() {
-        let command = crate::command();
-        for name in command.get_subcommands().map(Command::get_name) {
-            let listed = GROUPS.iter().flat_map(|(_, names)| names.iter());
-            assert_eq!(listed.filter(|it| **it == name).count(), 1, "{name}");
+    fn the_help_fits_on_one_screen_and_has_the_daily_commands() {
+        for line in ["--help", "-h", "help"] {
+            let help = refusal(line).to_string();
+            assert!(help.lines().count() < 24 && help.lines().all(|it| it.len() <= 80), "{help}");
+            assert!(DAILY.iter().all(|it| lists(&help, it) == 1), "{help}");
+            assert!(help.contains("redlatch help --all"), "{help}");
         }
     }
 
     #[test]
-    fn the_help_begins_with_daily_work_and_ends_with_a_valid_example() {
-        let help = crate::command().render_help().to_string();
-        assert!(help.contains("\n\nWork:\n  land "), "{help}");
-        assert!(help.contains("\n\nGlobal options:\n") && help.contains("--deadline"), "{help}");
-        let example = help.split("Example:\n").nth(1).and_then(|it| it.lines().next());
-        let words = example.expect("an example").split_whitespace();
-        crate::command().try_get_matches_from(words).expect("valid");
+    fn the_help_names_only_options_that_exist() {
+        let all = all(crate::command());
+        let words = DAILY_END.lines().next().expect("the options").split([' ', ',']);
+        for option in words.filter(|it| it.starts_with('-')) {
+            assert!(all.contains(option), "{option}");
+        }
+    }
+
+    #[test]
+    fn help_all_lists_every_documented_command_once() {
+        assert!(asks_for_all(&refusal("help --all")) && asks_for_all(&refusal("--dir a help --all")));
+        assert!(!asks_for_all(&refusal("help all")) && !asks_for_all(&refusal("status --all")));
+        let help = all(crate::command());
+        for command in crate::command().get_subcommands() {
+            assert_eq!(lists(&help, command.get_name()), usize::from(!command.is_hide_set()), "{}", command.get_name());
+        }
+        assert!(!help.contains(":\n\n"), "an empty group in:\n{help}");
+    }
+
+    #[test]
+    fn other_commands_have_help_suggestions_and_manual_pages() {
+        assert!(refusal("help snapshot save").to_string().contains("Usage: redlatch snapshot save"));
+        assert!(refusal("snapshit").to_string().contains("'snapshot'"));
+        let folder = tempfile::tempdir().expect("a folder");
+        manual(crate::command(), folder.path()).expect("written");
+        assert!(folder.path().join("redlatch-snapshot-save.1").is_file());
+        assert!(!folder.path().join("redlatch-init.1").exists());
+    }
+
+    #[test]
+    fn an_old_spelling_is_hidden_and_its_help_names_the_documented_one() {
+        for (old, documented) in [
+            ("init", "redlatch dev"),
+            ("propose block-ratify", "propose external-ratify"),
+            ("propose block-archive", "propose external-archive"),
+            ("key refresh", "key dkg"),
+            ("key repair", "key replace"),
+        ] {
+            let help = refusal(&format!("{old} --help"));
+            assert_eq!(help.kind(), ErrorKind::DisplayHelp, "{old}");
+            let words = Vec::from_iter(help.to_string().split_whitespace().map(str::to_owned));
+            assert!(words.join(" ").contains(documented), "{help}");
+            let (list, name) = match old.split_once(' ') {
+                Some((parent, name)) => (refusal(&format!("{parent} --help")).to_string(), name),
+                None => (all(crate::command()), old),
+            };
+            assert!(!list.contains(name), "{list}");
+        }
     }
 
     #[test]

@@ -23,12 +23,14 @@ pub(crate) enum JournalCommand {
         #[arg(long)]
         follow: bool,
     },
-    /// Export the journal to a folder, up to the last signed head. Repeat it to add the new leaves.
+    /// Copy the journal to a folder, up to the last signed head. Unlike `snapshot save`, it needs no operator, and also
+    /// copies a bad leaf. Repeat it to add the new leaves.
     Export {
         /// The folder. It is created if it does not exist.
         folder: PathBuf,
     },
-    /// Check every leaf and measurement of an export or a backup from its files alone. Exit code 1 names the first bad leaf.
+    /// Audit every leaf and measurement of an export or a backup, from its files alone. Exit code 1 names the first bad
+    /// leaf or false measurement.
     Verify {
         /// The folder of the export.
         folder: PathBuf,

@@ -22,14 +22,14 @@ pub(crate) enum KeyCommand {
     /// Show the quorum's key and the four verifiers that hold it.
     Status,
     /// Propose that the four verifiers create a new key. The shares of the old key become void.
-    #[command(visible_alias = "refresh")]
+    #[command(alias = "refresh")]
     Dkg {
         #[command(flatten)]
         proposal: Proposal,
     },
-    /// Propose a new verifier for an existing seat, or new keys for a verifier that lost its key share. The four
-    /// verifiers then create a new key.
-    #[command(visible_alias = "repair")]
+    /// Propose new keys for a verifier on its present host. For a new host, use `admit`. The four verifiers then create
+    /// a new key.
+    #[command(alias = "repair")]
     Replace(Replace),
 }
 

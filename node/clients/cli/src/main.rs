@@ -64,7 +64,8 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Create a development organism on this machine.
+    /// Create a development organism without running it. Use `redlatch dev`, which creates one and runs it.
+    #[command(hide = true)]
     Init(admin::found::Init),
     /// Create the keys of one party of a production organism, on the host that uses them.
     Enrol(found::Enrol),
@@ -73,31 +74,35 @@ enum Command {
         #[command(subcommand)]
         command: admin::found::FoundCommand,
     },
-    /// Let an enrolled party join: an agent, runner, person, gate with its repository, node or verifier.
+    /// Add an agent, runner, person, gate, node or verifier, from the file that `enrol` has written.
     Admit(admit::Admit),
     /// Install the configuration of this host's party from a signed bundle, or from the file of its admission.
     Install(found::Install),
-    /// Run all processes of a development organism until Ctrl-C.
+    /// Create a development organism if needed, and run it until Ctrl-C.
     Dev(Box<dev::DevArguments>),
-    /// Say what is wrong on this host, and what to do about it (exit code 1 if anything is wrong).
+    /// Check this host's files and connections, and say what to repair.
+    ///
+    /// The exit code is 1 if anything is wrong.
     Doctor(doctor::Doctor),
     /// Issue certificates offline, and install them on their hosts.
     Certificate {
         #[command(subcommand)]
         command: admin::host::CertificateCommand,
     },
-    /// Show the nodes, and everything that is stopped (exit code 2 if anything is stopped).
+    /// Show whether the organism works, and what is stopped.
+    ///
+    /// The exit code is 2 if anything is stopped.
     Status(status::StatusArguments),
-    /// Show what is known about the organism, with source and age, and which agents are present.
+    /// Show the source and age of each fact about the organism, and which agents are present.
     Manifest,
-    /// See what waits for a decision, decide and stop, in a browser on this computer.
+    /// See what waits for a decision, decide and stop, in a browser.
     Console(redlatch_console::Console),
-    /// Save the journal, and check what was saved.
+    /// Back up the journal, and check that a backup can be restored.
     Snapshot {
         #[command(subcommand)]
         command: snapshot::SnapshotCommand,
     },
-    /// Read the journal, export it, and check an export.
+    /// Read the journal, export it, and audit an export or a backup.
     Journal {
         #[command(subcommand)]
         command: journal::JournalCommand,
@@ -117,11 +122,15 @@ enum Command {
         #[command(subcommand)]
         command: intent::IntentCommand,
     },
-    /// Propose a change to the organism, or an external effect other than landing a commit.
+    /// Propose a change of the rules, grants, checks or subjects.
+    ///
+    /// It also proposes raw effects, for an effector of your own.
     Propose(propose::Propose),
-    /// Approve a frozen intent as a person, with an authenticator.
+    /// Approve an intent as a person, with an authenticator.
     Approve(approve::Approve),
-    /// Decline a frozen intent as a person, with an authenticator. The intent ends if too few persons remain.
+    /// Decline an intent as a person, with an authenticator.
+    ///
+    /// The intent ends if too few persons remain.
     Decline(approve::Decline),
     /// Create a software authenticator for a person (development organisms only).
     Authenticator(approve::NewAuthenticator),
@@ -130,18 +139,18 @@ enum Command {
         #[command(subcommand)]
         command: key::KeyCommand,
     },
-    /// Show the current mode, subjects, grants, persons' keys and everything that is frozen.
+    /// Show who may do what: mode, subjects, grants, persons' keys, and what a stop has frozen.
     Governance,
     /// Show the cases and errors of agents and reviewers, and what each lacks; mark a landing as wrong.
     Autonomy(autonomy::AutonomyArguments),
     /// Print the current constitution, in the format that `propose constitution` reads.
     Constitution,
-    /// Check how far an upgrade is.
+    /// Show how far an upgrade is, without changing anything.
     Upgrade {
         #[command(subcommand)]
         command: governance::UpgradeCommand,
     },
-    /// Raise the feature level to the level that the builds of all nodes support.
+    /// Finish an upgrade: raise the feature level to what the builds of all nodes support.
     RaiseLevel,
     /// Draft, sign and submit an act of the offline root.
     Root {
@@ -155,7 +164,7 @@ enum Command {
     },
     /// Land a commit on a branch that a gate protects.
     Land(land::Land),
-    /// Add redlatch's tools to an agent's host, in the files of this project.
+    /// Add redlatch's tools to an agent's host, in this project's files.
     Attach(redlatch_door::Attach),
     /// Serve the tools for an agent over MCP, on standard input and output.
     Mcp(redlatch_door::Mcp),
@@ -173,7 +182,9 @@ enum Command {
         #[command(subcommand)]
         command: block::BlockCommand,
     },
-    /// Ask where things are in a repository, what a change reaches, and what others have learned.
+    /// Ask where things are in a repository, and what a change reaches.
+    ///
+    /// The brain also keeps what others have learned.
     Brain(brain::Brain),
     /// Work on missions, which advance only on proof.
     Mission {
@@ -213,11 +224,19 @@ enum Command {
     },
 }
 
-/// Reads the command line. Ends the process for `--help` and for invalid arguments.
-fn arguments() -> Arguments {
+/// Reads the command line. Ends the process for `--help` and for invalid arguments. Returns `None` for `help --all`.
+fn arguments() -> Option<Arguments> {
     let parse = |mut command: clap::Command| Ok((command.try_get_matches_from_mut(std::env::args_os())?, command));
-    let parsed = parse(quick_command()).or_else(|_: clap::Error| parse(command()));
-    let (matches, mut command) = parsed.unwrap_or_else(|error| refuse(&error));
+    let parsed = parse(quick_command()).or_else(|_: clap::Error| match std::env::args_os().len() {
+        // Clap counts a variable as an argument, and would then list every command in place of the help.
+        1 => parse(command().mut_args(|it| it.env(None))),
+        _ => parse(command()),
+    });
+    let (matches, mut command) = match parsed {
+        Ok(parsed) => parsed,
+        Err(error) if help::asks_for_all(&error) => return None,
+        Err(error) => refuse(&error),
+    };
     // A variable gives way to an option. Two options contradict each other.
     let is_option = |id: &str| matches.value_source(id) == Some(ValueSource::CommandLine);
     if is_option("config") && is_option("dir") {
@@ -231,7 +250,7 @@ fn arguments() -> Arguments {
             if matches!(arguments.command, Command::Brain(_)) && asks_for_json(std::env::args_os()) {
                 arguments.common.output = output::Format::Json;
             }
-            arguments
+            Some(arguments)
         }
         Err(error) => refuse(&error.format(&mut command)),
     }
@@ -251,14 +270,18 @@ fn quick_command() -> clap::Command {
 
 /// The whole command line of the tool.
 fn command() -> clap::Command {
-    help::grouped(pasted::accept_pasted_ids(Arguments::command()))
+    help::with_daily_list(pasted::accept_pasted_ids(Arguments::command()))
 }
 
 fn main() -> ExitCode {
     if let Err(error) = private_memory::protect() {
         return exit::Failure::from(error).report();
     }
-    let arguments = arguments();
+    let Some(arguments) = arguments() else {
+        // Like clap's own help, this ignores write errors.
+        let _ = output::write_text(&help::all(command()));
+        return ExitCode::SUCCESS;
+    };
     let mut common = arguments.common.clone();
     // `dev` has a folder of its own, and its failures need no hint how to start it.
     common.dir.take_if(|_| matches!(arguments.command, Command::Dev(_)));

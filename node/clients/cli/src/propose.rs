@@ -97,13 +97,20 @@ enum Kind {
         #[arg(long, value_name = "HEX", value_parser = hexadecimal, default_value = "")]
         head: Bytes,
     },
-    /// Promote a release to a channel.
+    /// Ask an effector of your own to move a channel's head. `release new` builds, tests and promotes a release.
     Release(Swap),
-    /// Ratify a block.
+    /// Like `propose effect`, with the action class block_ratify: another system accepts a resource. No block changes.
+    ExternalRatify(Swap),
+    /// Like `propose effect`, with the action class block_archive: another system retires a resource. No block changes.
+    ExternalArchive(Swap),
+    // The old names are no aliases, because the digests of earlier requests cover the command's name.
+    /// The old name of `propose external-ratify`. It ratifies no block: `block ratify` does that.
+    #[command(hide = true)]
     BlockRatify(Swap),
-    /// Archive a block.
+    /// The old name of `propose external-archive`. It archives no block: `block archive` does that.
+    #[command(hide = true)]
     BlockArchive(Swap),
-    /// Any other effect that an enrolled effector carries out.
+    /// Ask an effector of your own to move the head of a resource. `effect call` runs a defined action.
     Effect(Swap),
 }
 
@@ -224,7 +231,7 @@ impl From<Justification> for grants::Justification {
 
 #[derive(Subcommand)]
 enum SubjectChange {
-    /// Enrol a new subject.
+    /// Enrol a subject by its signing key alone. `admit` also gives it a configuration for its host.
     Enrol(Subject),
     /// Replace the key and the scopes of a subject.
     Rotate(Subject),
@@ -332,8 +339,8 @@ impl Propose {
                 Change::Resolve(ResolvePayload { transaction_id: transaction, outcome, observed_head: head })
             }
             Kind::Release(it) => Change::Release(it.into()),
-            Kind::BlockRatify(it) => Change::BlockRatify(it.into()),
-            Kind::BlockArchive(it) => Change::BlockArchive(it.into()),
+            Kind::ExternalRatify(it) | Kind::BlockRatify(it) => Change::BlockRatify(it.into()),
+            Kind::ExternalArchive(it) | Kind::BlockArchive(it) => Change::BlockArchive(it.into()),
             Kind::Effect(it) => Change::Effect(it.into()),
         }
     }

@@ -10,7 +10,7 @@ use redlatch_terminal::{Common, Done, output};
 
 #[derive(Subcommand)]
 pub(crate) enum SnapshotCommand {
-    /// Save the journal to a folder, and check the whole folder. Repeat it to add the new leaves.
+    /// Back up the journal to a folder, as an operator, and check every leaf. Repeat it to add the new leaves.
     Save {
         /// The folder. It is created if it does not exist.
         folder: PathBuf,
@@ -18,7 +18,8 @@ pub(crate) enum SnapshotCommand {
         #[arg(long, value_name = "NAME")]
         node: Option<String>,
     },
-    /// Check every leaf of a saved journal from its files alone. Exit code 1 names the first bad leaf.
+    /// Check that a backup can be restored, from its files alone. Unlike `journal verify`, it does not fail for a false
+    /// measurement. Exit code 1 names the first bad leaf.
     Verify {
         /// The folder of the saved journal.
         folder: PathBuf,

@@ -44,9 +44,8 @@ pub(crate) fn init(arguments: &Init, common: &Common) -> Done {
             "refused: {}: each key of a production organism must be created where it is used",
             Refusal::NotSupported.code()
         );
-        return Err(Failure::new(ExitCode::Refused, text).hint(
-            "begin with redlatch enrol on each host; to try redlatch on this machine, run redlatch init --dev DIR",
-        ));
+        return Err(Failure::new(ExitCode::Refused, text)
+            .hint("begin with redlatch enrol on each host; to try redlatch on this machine, run redlatch dev DIR"));
     };
     let made = init::make(folder, &arguments.shape)?;
     let answer = CreatedOrganism {

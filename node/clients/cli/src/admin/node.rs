@@ -27,7 +27,8 @@ pub(crate) enum NodeCommand {
     },
     /// Create the keys, certificate and configuration of a new node (development organisms only).
     New(node::New),
-    /// Propose that a node joins. It first becomes a learner, which has no vote.
+    /// Propose a node that you have configured by hand, as a learner without a vote. From feature level 9 on, `admit`
+    /// also writes its configuration.
     Join {
         /// Output of `node describe` from the node's host.
         file: PathBuf,

@@ -1,4 +1,4 @@
-//! Tests the progress that `redlatch land` shows in a pseudo-terminal.
+//! Tests what a person sees in a pseudo-terminal: the help, and the progress of `redlatch land`.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader};
@@ -54,6 +54,18 @@ fn land(bench: &Bench, commit: &str, options: &[&str]) -> Command {
     land.args(["--source", &bench.path("clone"), "--ref", "main", "--commit", commit]);
     land.args(options).env_remove("REDLATCH_DIR");
     land
+}
+
+#[test]
+fn no_arguments_show_the_daily_commands_and_help_all_shows_the_rest() {
+    let run = |words: &[&str]| {
+        let mut tool = Command::new(env!("CARGO_BIN_EXE_redlatch"));
+        tool.args(words).env("REDLATCH_DIR", "organism");
+        let (status, text) = Session::start(tool, None).finish();
+        (status.code(), text.contains("\n  land "), text.contains("snapshot"))
+    };
+    assert_eq!(run(&[]), (Some(2), true, false));
+    assert_eq!(run(&["help", "--all"]), (Some(0), true, true));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -87,9 +87,9 @@ pub enum Change {
     Resolve(ResolvePayload),
     /// Promote a release to a channel.
     Release(Swap),
-    /// Ratify a block.
+    /// An effect of the class `block_ratify` in another system. It changes no block: see [`Change::RatifyBlock`].
     BlockRatify(Swap),
-    /// Archive a block.
+    /// An effect of the class `block_archive` in another system. It changes no block: see [`Change::ArchiveBlock`].
     BlockArchive(Swap),
     /// Any other effect that an enrolled effector carries out.
     Effect(Swap),
