@@ -82,9 +82,9 @@ impl ProcessError for SetupFailure {
             F::Setting { .. } => "`config print` shows every key and its value",
             F::File { source, .. } => return source.hint(),
             F::Key { source, .. } => return source.hint(),
-            F::NotAGenesis { .. } => "`redlatch init` writes it as genesis.cbor",
+            F::NotAGenesis { .. } => "`redlatch install` and `redlatch dev` write it as genesis.cbor",
             F::WrongOrganism { .. } | F::OtherPolicy => {
-                "certificates, keys, genesis and trust policy come from one `redlatch init`"
+                "certificates, keys, genesis and trust policy must come from the same organism"
             }
         };
         Some(hint.to_owned())

@@ -62,7 +62,7 @@ refusals! {
         "Start another organism in other data directories.";
     6 BadGenesis "bad_genesis"
         "The genesis contradicts itself or the kernel's minimum requirements."
-        "Run `redlatch init` again; nothing has been started.";
+        "Found the organism again; nothing has been started.";
     7 Unauthorized "unauthorized"
         "The signer is not enrolled for this act, or its scope does not cover it."
         "Use an enrolled key whose grant covers the action and the resource.";

@@ -144,7 +144,7 @@ fn print(stored: &AuthenticatorFile) -> Result<Zeroizing<String>, Failure> {
 
 fn broken(file: &Path, error: &dyn std::fmt::Display) -> Failure {
     let text = format!("{} is not an authenticator file: {error}", file.display());
-    Failure::new(ExitCode::Usage, text).hint("redlatch init --dev creates one for each person")
+    Failure::new(ExitCode::Usage, text).hint("redlatch dev creates one for each person of a new organism")
 }
 
 /// Creates an authenticator in a new file, and writes its public record beside it. It must be enrolled before it counts.
