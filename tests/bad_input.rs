@@ -259,7 +259,9 @@ fn invalid_command_lines_are_usage_errors() {
     let cluster = Cluster::create("usage");
     tool(&["frobnicate"]).assert_exit(USAGE, &["unrecognized subcommand", "frobnicate"]);
     tool(&["status", "--frobnicate"]).assert_exit(USAGE, &["--frobnicate"]);
-    tool(&["status"]).assert_exit(USAGE, &["no configuration", "--dir DIR"]);
+    // The clone of this repository may record an organism.
+    let mut outside = command(&binary("redlatch"));
+    Answer::of(outside.current_dir("/").arg("status")).assert_exit(USAGE, &["no configuration", "--dir DIR"]);
     let nowhere = ["--dir", "/nowhere/organism", "status"];
     tool(&nowhere).assert_exit(USAGE, &["/nowhere/organism"]);
     cluster.tool(&["receipt", "get"]).assert_exit(USAGE, &["--intent"]);

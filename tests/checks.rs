@@ -4,6 +4,7 @@ mod autonomy;
 mod blocks;
 mod door;
 mod heads;
+mod names;
 mod old_tests;
 mod projects;
 mod releases;
@@ -218,7 +219,7 @@ fn two_commands_lead_from_a_clone_to_its_first_landing() {
     dev.current_dir(&clone.folder).args(["dev", "../organism", "--ready-within", "600"]);
     dev.args(["--repo", ".", "--check", "sh check.sh"]);
     let mut dev = Landing(Process::start(&mut dev, &folder.path().join("dev.log")));
-    dev.wait_for("organism land");
+    dev.wait_for("`redlatch land`");
     assert!(!dev.0.output().contains("WITHOUT isolation"), "{}", dev.0.output());
 
     clone.json("gate", "gate check --repo ../organism/repositories/demo.git");
@@ -227,6 +228,8 @@ fn two_commands_lead_from_a_clone_to_its_first_landing() {
     clone.run("land").assert_exit(0, &["check test: passed on runner"]);
     assert_eq!(clone.landed("main"), commit);
 
+    names::commands_find_the_organism_of_the_clone(&clone);
+    names::a_prefix_names_an_intent_and_a_log(&clone);
     a_failure_names_its_test_and_counts_the_tries(&clone);
     a_receipt_for_another_command_does_not_count(&clone);
     persons_decide_a_redefinition_and_a_waiver(&clone);
@@ -237,8 +240,12 @@ fn two_commands_lead_from_a_clone_to_its_first_landing() {
     clone.run("land --ref topic").assert_exit(0, &["check test: passed"]);
     assert_eq!(clone.landed("topic"), commit);
 
+    names::a_subject_names_its_only_grant(&clone);
+    names::attach_and_a_red_name_the_recorded_organism(&clone);
+
     dev.0.signal(Signal::TERM);
     dev.assert_exit(0, &["stopped"]);
+    names::a_command_reports_that_the_organism_is_gone(&clone);
 }
 
 fn a_failure_names_its_test_and_counts_the_tries(clone: &Checkout) {

@@ -56,7 +56,7 @@ fn an_agent_earns_a3_from_its_cases_and_loses_it_after_reverts() {
     dev.current_dir(&clone.folder).args(["dev", "../organism", "--runners", "2", "--repo", "."]);
     dev.args(["--check", "sh check.sh", "--ready-within", "600"]);
     let mut dev = Dev(Landing(Process::start(&mut dev, &folder.path().join("dev.log"))));
-    dev.0.wait_for("organism land");
+    dev.0.wait_for("`redlatch land`");
 
     without_a_rule_a_file_is_not_measured(&clone);
     two_cases_earn_a3_and_one_does_not(&clone);

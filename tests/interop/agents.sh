@@ -41,7 +41,7 @@ command = ["wc", "-l", "{text}"]
 inputs.text = { file = "text" }
 END
 redlatch dev ../organism --ready-within 600 --repo . --check 'sh check.sh' --actions ../actions.toml >../dev.log 2>&1 &
-await ../dev.log 'organism land'
+await ../dev.log 'ready; commit'
 redlatch --dir ../organism attach claude
 until grep -q calls/count <<<"$(redlatch --dir ../organism effect actions)"; do kill -0 $!; done
 

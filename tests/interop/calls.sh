@@ -63,7 +63,7 @@ sed -i "s|https://git.example.com/infra.git|$work/organism/repositories/demo.git
 sed -i "s|https://registry.example.com/|$registry|" actions/npm.toml
 sed -i "s|/srv/site|$work/site|" actions/mcp.toml
 redlatch dev organism --ready-within 600 --repo project --check 'echo ok' --actions actions >dev.log 2>&1 &
-await 'organism land' cat dev.log
+await 'ready; commit' cat dev.log
 credentials=organism/clients/effector/credentials
 (umask 077 && echo the-password-of-the-operator >"$credentials/TF_VAR_password" &&
     curl --silent --fail --request PUT --json '{"name":"ops","password":"the-login"}' "$registry-/user/org.couchdb.user:ops" | jq -r .token >"$credentials/NPM_TOKEN")

@@ -11,6 +11,7 @@ mod crew;
 mod ecosystem;
 mod grow;
 mod project;
+mod record;
 mod survey;
 mod toolchains;
 pub mod trial;
@@ -25,6 +26,7 @@ use std::time::Duration;
 use clap::Args;
 use redlatch_client::answer::{self, Running};
 use redlatch_client::propose::Check;
+use redlatch_client::recorded::is_configured_by_variable;
 use redlatch_client::{Failure, environment};
 use redlatch_link::build_id::build_id_of;
 use redlatch_link::config::{self, Sources};
@@ -249,7 +251,8 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
         if tried.is_none() {
             output::note("the trial goes on; its result follows here and in redlatch status");
         }
-        print_running(folder, &processes, common.output).map(|_| tried)
+        let needs_dir = !arguments.record_in_clone();
+        print_running(folder, needs_dir, &processes, common.output).map(|_| tried)
     };
     let started = tokio::select! {
         biased;
@@ -286,6 +289,15 @@ impl DevArguments {
             grow::check_shape(folder, &self.shape, operator)?;
         }
         Ok(is_new)
+    }
+
+    /// Records the organism in the clone of `--repo`. Returns whether commands in the user's clone find it by that record.
+    fn record_in_clone(&self) -> bool {
+        let repo = self.project.repo.as_deref();
+        if let Some(note) = repo.and_then(|it| record::write(it, &self.folder)) {
+            output::note(&note);
+        }
+        record::is_recorded(repo, &self.folder) && !is_configured_by_variable()
     }
 
     /// Admits the effector and the brain that the options ask for. Starts them and the relay.
@@ -547,7 +559,12 @@ async fn check_builds(common: &Common, binary: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
-fn print_running(folder: &Path, processes: &[Process], format: Format) -> Result<output::Reader, Failure> {
+fn print_running(
+    folder: &Path,
+    needs_dir: bool,
+    processes: &[Process],
+    format: Format,
+) -> Result<output::Reader, Failure> {
     let process_answer = |it: &Process| answer::Process {
         name: it.name.clone(),
         role: it.role.to_owned(),
@@ -580,11 +597,12 @@ fn print_running(folder: &Path, processes: &[Process], format: Format) -> Result
         let table = output::table(&["NAME", "ROLE", "PID", "LISTENS", "LOG"], &rows);
         let absolute = folder.canonicalize().unwrap_or(folder.to_owned());
         if processes.iter().any(|it| it.role == WORKER) {
-            let next = crew::next_commands(&absolute);
-            return format!("{table}\nready; Ctrl-C stops all processes. In another terminal:\n{next}");
+            let next = crew::next_commands(&absolute, needs_dir);
+            return format!("{table}\nready; Ctrl-C stops all processes. In another terminal, in your clone:\n{next}");
         }
         let next = match processes.iter().any(|it| it.role == "runner") {
-            true => format!("commit in your clone, and run `redlatch --dir {} land`", absolute.display()),
+            true if needs_dir => format!("commit in your clone, and run `redlatch --dir {} land`", absolute.display()),
+            true => "commit in your clone, and run `redlatch land`".to_owned(),
             false => format!("try `redlatch --dir {} status`", folder.display()),
         };
         format!("{table}\nready; {next}. Ctrl-C stops all processes.\n")

@@ -245,17 +245,16 @@ pub(super) fn write_brief(organism: &Path, branch: &str, check: &str) -> Result<
     Ok(file::create_file(&organism.join(BRIEF_FILE), brief.as_bytes(), Access::Public)?)
 }
 
-/// The commands that lead to the first mission.
-pub(super) fn next_commands(organism: &Path) -> String {
+/// The commands that lead to the first mission. With `needs_dir`, the first one names the organism.
+pub(super) fn next_commands(organism: &Path, needs_dir: bool) -> String {
     let folder = organism.display().to_string().replace('\'', r"'\''");
-    [
-        &format!("export REDLATCH_DIR='{folder}'"),
-        &format!("${{EDITOR:-vi}} \"$REDLATCH_DIR/{BRIEF_FILE}\"    # fill in goal and work"),
-        &format!("redlatch mission new \"$REDLATCH_DIR/{BRIEF_FILE}\""),
-        "redlatch mission confirm m1 && redlatch mission watch m1    # or the name that it has printed",
-    ]
-    .map(|line| format!("  {line}\n"))
-    .concat()
+    let commands = [
+        format!("${{EDITOR:-vi}} '{folder}/{BRIEF_FILE}'    # fill in goal and work"),
+        format!("redlatch mission new '{folder}/{BRIEF_FILE}'"),
+        "redlatch mission confirm m1 && redlatch mission watch m1    # or the name that it has printed".to_owned(),
+    ];
+    let export = needs_dir.then(|| format!("export REDLATCH_DIR='{folder}'"));
+    export.into_iter().chain(commands).map(|line| format!("  {line}\n")).collect()
 }
 
 #[cfg(test)]

@@ -10,7 +10,8 @@ use redlatch_client::approve::decline::{self, what_follows};
 use redlatch_client::approve::person::Question;
 use redlatch_client::call::call_of;
 use redlatch_client::call::preview::InputPreview;
-use redlatch_client::{Client, Failure, authenticator, escape};
+use redlatch_client::lookup::ShortId;
+use redlatch_client::{Client, ExitCode, Failure, authenticator, escape};
 use redlatch_terminal::output::{self, Format, note};
 use redlatch_terminal::{Common, Done, screen};
 use redlatch_types::records::{OwnerChallengeV1, SovereignActionIntentV1, Text};
@@ -20,8 +21,8 @@ use crate::advice;
 
 #[derive(Args)]
 pub(crate) struct Approve {
-    /// The intent to approve.
-    intent: IntentDigest,
+    /// The intent to approve: its digest, or without --yes its first digits.
+    intent: ShortId,
     /// Do not ask for confirmation. Use this only if the intent was already read.
     #[arg(long)]
     yes: bool,
@@ -46,8 +47,8 @@ pub(crate) struct NewAuthenticator {
 
 #[derive(Args)]
 pub(crate) struct Decline {
-    /// The intent to decline.
-    intent: IntentDigest,
+    /// The intent to decline: its digest, or without --yes its first digits.
+    intent: ShortId,
     /// Why you decline. The proposer sees it.
     #[arg(long, value_name = "TEXT", value_parser = decline::reason)]
     reason: Text,
@@ -75,22 +76,30 @@ pub(crate) fn create_authenticator(arguments: &NewAuthenticator, format: Format)
 }
 
 pub(crate) async fn approve(arguments: &Approve, common: &Common) -> Done {
-    let request = approve::Approve {
-        intent: arguments.intent,
-        wait: Duration::from_secs(arguments.wait),
-        event_id: arguments.event_id,
-    };
-    let client = client_of_person(arguments.yes, common)?;
-    show_call(&client, arguments.intent).await?;
+    let (client, intent) = client_and_intent(&arguments.intent, arguments.yes, common).await?;
+    let request = approve::Approve { intent, wait: Duration::from_secs(arguments.wait), event_id: arguments.event_id };
+    show_call(&client, intent).await?;
     let approved = client.approve(&request, confirm("approve", arguments.yes));
     common.print(&approved.await?, approved_text)
 }
 
 pub(crate) async fn decline(arguments: Decline, common: &Common) -> Done {
-    let request = decline::Decline { intent: arguments.intent, reason: arguments.reason, event_id: arguments.event_id };
-    let client = client_of_person(arguments.yes, common)?;
+    let (client, intent) = client_and_intent(&arguments.intent, arguments.yes, common).await?;
+    let request = decline::Decline { intent, reason: arguments.reason, event_id: arguments.event_id };
     let declined = client.decline(&request, confirm("decline", arguments.yes));
     common.print(&declined.await?, declined_text)
+}
+
+/// The client of a person, and the intent to decide. With `yes` the person reads no question, so only the whole digest
+/// says what they sign. An agent can make two intents that start with the same digits.
+async fn client_and_intent(typed: &ShortId, yes: bool, common: &Common) -> Result<(Client, IntentDigest), Failure> {
+    if yes && typed.whole::<IntentDigest>().is_none() {
+        return Err(Failure::new(ExitCode::Usage, "--yes needs the whole digest of the intent")
+            .hint("give all 64 digits, or leave out --yes and read the intent"));
+    }
+    let client = client_of_person(yes, common)?;
+    let intent = client.find_live_intent(typed).await?;
+    Ok((client, intent))
 }
 
 /// Shows what belongs to a guarded call or a promotion. Does nothing for another intent.

@@ -22,7 +22,7 @@ pub(crate) struct AutonomyArguments {
 enum AutonomyCommand {
     /// Mark a landing as an error of its agent, as a person or operator. This reverts nothing, and is final.
     Wrong {
-        /// The last commit of the landing, or the intent of any action.
+        /// The last commit of the landing, or the intent of any action. Seven digits of an id are enough.
         #[arg(value_name = "COMMIT_OR_INTENT")]
         landing: String,
         /// What was wrong.

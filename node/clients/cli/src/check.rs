@@ -6,8 +6,9 @@ use clap::{Args, Subcommand};
 use redlatch_client::answer::{CheckTry, CommitChecks};
 use redlatch_client::checks::CheckedCommit;
 use redlatch_client::escape;
+use redlatch_client::lookup::ShortId;
 use redlatch_terminal::{Common, Done, output};
-use redlatch_types::{Digest, Name};
+use redlatch_types::Name;
 
 /// The named checks of a commit.
 #[derive(Subcommand)]
@@ -16,8 +17,8 @@ pub(crate) enum CheckCommand {
     Show(Commit),
     /// Print the log of a check.
     Log {
-        /// Digest of the log. Default: the last failed try of the commit, or else its last try.
-        digest: Option<Digest>,
+        /// Digest of the log, or its first digits. Default: the last failed try of the commit, or else its last try.
+        digest: Option<ShortId>,
         #[command(flatten)]
         of: Commit,
     },
@@ -53,7 +54,12 @@ pub(crate) async fn run(command: CheckCommand, common: &Common) -> Done {
     match command {
         CheckCommand::Show(of) => common.print(&client.checks(&of.into()).await?, table),
         CheckCommand::Log { digest, of } => {
-            let answer = client.check_log(&of.into(), digest).await?;
+            let of = CheckedCommit::from(of);
+            let digest = match &digest {
+                Some(typed) => Some(client.find_log(&of, typed).await?),
+                None => None,
+            };
+            let answer = client.check_log(&of, digest).await?;
             common.print(&answer, |it| {
                 it.log.lines().map(|line| escape::line(&line.replace('\t', "    ")) + "\n").collect()
             })

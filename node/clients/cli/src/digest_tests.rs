@@ -12,7 +12,7 @@ use crate::mission::MissionCommand;
 use crate::{Arguments, Command, command};
 
 /// `ID` stands for 64 digits, and `FILE` for a file.
-const LINES: [&str; 27] = [
+const LINES: [&str; 29] = [
     "intent freeze --repo demo --ref main --new HEAD --ttl 5",
     "intent freeze --repo demo --ref main --old a --new b --executor gate",
     "mission new FILE --renew m7",
@@ -32,7 +32,9 @@ const LINES: [&str; 27] = [
     "propose grant promote --replaces ID --dataset FILE --rollback-plan FILE",
     "propose grant promote --subject a --role b --action land --risk low --resource demo:refs/ --mode HUMAN_GATED --tier A0 --budget 5 --life 6 --dataset FILE --rollback-plan FILE",
     "propose grant demote ID A1",
+    "propose grant demote agent A1",
     "propose grant revoke ID",
+    "propose grant revoke agent",
     "propose subject enrol a --key ID --kind runner --scope demo --person b",
     "propose subject revoke a",
     "propose key rotate ID FILE",
@@ -42,8 +44,8 @@ const LINES: [&str; 27] = [
     "propose block-ratify --realm a --path b --old 0a --new 0b --executor c",
 ];
 
-#[test]
-fn a_typed_request_has_the_digest_of_its_command_line() {
+#[tokio::test]
+async fn a_typed_request_has_the_digest_of_its_command_line() {
     let id = "1a".repeat(32);
     let mut command = command();
     for line in LINES {
@@ -55,7 +57,7 @@ fn a_typed_request_has_the_digest_of_its_command_line() {
         });
         let matches = command.try_get_matches_from_mut(words).expect(line);
         let earlier = CommandLine::of(&command, &matches).digests();
-        let typed = typed_digest(Arguments::from_arg_matches(&matches).expect(line).command);
+        let typed = typed_digest(Arguments::from_arg_matches(&matches).expect(line)).await;
         assert_eq!(typed, earlier[0], "{line}");
     }
 }
@@ -71,7 +73,7 @@ fn a_new_spelling_makes_the_same_request_as_the_old_one() {
     assert_eq!(digest("external-archive"), digest("block-archive"));
 }
 
-fn typed_digest(command: Command) -> Digest {
+async fn typed_digest(Arguments { common, command }: Arguments) -> Digest {
     let content = match command {
         Command::Intent { command: IntentCommand::Freeze(it) } => Freeze::from(it).content(),
         Command::Mission { command: MissionCommand::New(it) } => New::from(it).content(),
@@ -79,7 +81,7 @@ fn typed_digest(command: Command) -> Digest {
             let (_, act) = command.act().expect("an act of the agent");
             act.content(parse_number("m7").expect("a mission"))
         }
-        Command::Propose(it) => it.change().content(),
+        Command::Propose(it) => it.change(&common).await.expect("a whole id needs no lookup").content(),
         _ => panic!("this command has no typed request"),
     };
     content.digest().expect("the file is readable")

@@ -7,10 +7,11 @@ use redlatch_client::answer::{Actions, Called, Claimed, Reported};
 use redlatch_client::call::Call;
 use redlatch_client::client::time_limit;
 use redlatch_client::effect::Report;
+use redlatch_client::lookup::ShortId;
 use redlatch_client::{Client, Failure, escape};
 use redlatch_terminal::{Common, Done, output};
 use redlatch_types::records::OutcomeKind;
-use redlatch_types::{Digest, EventId, IntentDigest, Name};
+use redlatch_types::{Digest, EventId, Name};
 
 #[derive(Subcommand)]
 pub(crate) enum EffectCommand {
@@ -37,8 +38,8 @@ pub(crate) enum EffectCommand {
     },
     /// Wait for the end of a call, and print its output.
     Wait {
-        /// Digest of the intent.
-        intent: IntentDigest,
+        /// Digest of the intent, or its first digits.
+        intent: ShortId,
         #[command(flatten)]
         patience: Patience,
     },
@@ -51,16 +52,16 @@ pub(crate) enum EffectCommand {
     },
     /// Claim a committed effect. Carry it out only after exit code 0, and then at once.
     Claim {
-        /// Digest of the intent.
-        intent: IntentDigest,
+        /// Digest of the intent, or its first digits.
+        intent: ShortId,
         /// Succeed at most once, among all processes. Use it unless the changed system checks the token itself.
         #[arg(long)]
         once: bool,
     },
     /// Report how a claimed effect or its rollback ended.
     Report {
-        /// Digest of the intent.
-        intent: IntentDigest,
+        /// Digest of the intent, or its first digits.
+        intent: ShortId,
         /// Outcome: `done`, `failed` or `outcome_unknown`.
         outcome: OutcomeKind,
         /// Current head of the resource, hexadecimal. Default: the intended head for `done`, the old one for `failed`.
@@ -99,19 +100,26 @@ pub(crate) async fn run(command: EffectCommand, common: &Common) -> Done {
             common.print_result(caller(common)?.call(&call, time_limit(patience.wait)).await, called_text)
         }
         EffectCommand::Wait { intent, patience } => {
-            common.print_result(caller(common)?.await_call(intent, time_limit(patience.wait)).await, called_text)
+            let client = caller(common)?;
+            let intent = client.find_intent(&intent).await?;
+            common.print_result(client.await_call(intent, time_limit(patience.wait)).await, called_text)
         }
         #[cfg(feature = "host")]
         EffectCommand::Serve { check } => serve(check, common).await,
-        EffectCommand::Claim { intent, once: true } => {
-            common.print(&gate()?.claim_effect_once(intent).await?, claimed_text)
-        }
-        EffectCommand::Claim { intent, once: false } => {
-            common.print(&gate()?.claim_effect(intent).await?, claimed_text)
+        EffectCommand::Claim { intent, once } => {
+            let client = gate()?;
+            let intent = client.find_intent(&intent).await?;
+            let claimed = match once {
+                true => client.claim_effect_once(intent).await?,
+                false => client.claim_effect(intent).await?,
+            };
+            common.print(&claimed, claimed_text)
         }
         EffectCommand::Report { intent, outcome, head, detail, rollback, effect_key } => {
+            let client = gate()?;
+            let intent = client.find_intent(&intent).await?;
             let request = Report { intent, outcome, head, detail, rollback, effect_key };
-            common.print(&gate()?.report_effect(&request).await?, reported_text)
+            common.print(&client.report_effect(&request).await?, reported_text)
         }
     }
 }

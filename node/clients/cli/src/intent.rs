@@ -5,9 +5,10 @@ mod report;
 use clap::{Args, Subcommand};
 use redlatch_client::answer::{LiveIntent, LiveIntents, Submitted};
 use redlatch_client::intent::{self, NOT_WANTED};
+use redlatch_client::lookup::ShortId;
 use redlatch_model::view::shorten;
 use redlatch_terminal::{Common, Done, output};
-use redlatch_types::{EventId, IntentDigest, Name, SubjectId};
+use redlatch_types::{EventId, Name, SubjectId};
 
 #[derive(Subcommand)]
 pub(crate) enum IntentCommand {
@@ -15,9 +16,9 @@ pub(crate) enum IntentCommand {
     Freeze(Freeze),
     /// Withdraw an intent that is not committed yet.
     Withdraw {
-        /// Digest of the intent.
+        /// Digest of the intent, or its first digits.
         #[arg(long, value_name = "DIGEST")]
-        intent: IntentDigest,
+        intent: ShortId,
         /// Reason for the withdrawal, for people.
         #[arg(long, default_value = NOT_WANTED)]
         reason: String,
@@ -29,8 +30,8 @@ pub(crate) enum IntentCommand {
     List,
     /// Show what happened to an intent: who decided what and why, and what is missing.
     Show {
-        /// Digest of the intent.
-        intent: IntentDigest,
+        /// Digest of the intent, or its first digits.
+        intent: ShortId,
     },
 }
 
@@ -78,10 +79,13 @@ pub(crate) async fn run(command: IntentCommand, common: &Common) -> Done {
     match command {
         IntentCommand::Freeze(it) => common.print(&client.freeze(&it.into()).await?, text),
         IntentCommand::Withdraw { intent, reason, event_id } => {
+            let intent = client.find_intent(&intent).await?;
             common.print(&client.withdraw(intent, &reason, event_id).await?, text)
         }
         IntentCommand::List => common.print_answered(&client.intents().await?, list_text),
-        IntentCommand::Show { intent } => common.print(&client.intent(intent).await?, report::of),
+        IntentCommand::Show { intent } => {
+            common.print(&client.intent(client.find_intent(&intent).await?).await?, report::of)
+        }
     }
 }
 

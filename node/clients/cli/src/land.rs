@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use clap::Args;
 use redlatch_client::answer::{Landed, Location};
+use redlatch_client::lookup::ShortId;
 use redlatch_client::{land, mission};
 use redlatch_terminal::{Common, Done, output};
-use redlatch_types::{EventId, IntentDigest, MissionNumber, Name, SubjectId};
+use redlatch_types::{EventId, MissionNumber, Name, SubjectId};
 
 /// What to land, and where. `--config` names the configuration of the proposing subject.
 #[derive(Args)]
@@ -42,9 +43,9 @@ pub(crate) struct Land {
     /// Number of the mission's current step. Leave it out in a branch of the mission.
     #[arg(long, value_name = "NUMBER", requires = "mission")]
     step: Option<u64>,
-    /// Continue with this frozen intent instead of freezing a new one.
+    /// Continue with this frozen intent instead of freezing a new one. The first digits are enough.
     #[arg(long, value_name = "DIGEST")]
-    intent: Option<IntentDigest>,
+    intent: Option<ShortId>,
     /// How long to wait for COMMIT, and then for the gate, in seconds. Default: 120, or as long as the intent lives
     /// (one hour) if persons decide.
     #[arg(long, value_name = "SECONDS")]
@@ -67,6 +68,11 @@ pub(crate) struct Land {
 }
 
 pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
+    let client = common.client("agent")?;
+    let intent = match &arguments.intent {
+        Some(typed) => Some(client.find_intent(typed).await?),
+        None => None,
+    };
     let request = land::Land {
         repo: arguments.repo.unwrap_or_default(),
         repository: arguments.repository,
@@ -78,7 +84,7 @@ pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
         executor: arguments.executor,
         mission: arguments.mission,
         step: arguments.step,
-        intent: arguments.intent,
+        intent,
         wait: arguments.wait.map(Duration::from_secs),
         event_id: arguments.event_id,
         ask: arguments.ask,
@@ -86,7 +92,7 @@ pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
         new_branch: arguments.new_branch,
         waive: arguments.waive,
     };
-    let landed = common.client("agent")?.land(&request).await;
+    let landed = client.land(&request).await;
     let has_landed = landed.is_ok();
     common.print_result(landed, |answer| {
         let mut lines = vec![

@@ -24,6 +24,8 @@ mod governance;
 mod help;
 #[cfg(feature = "host")]
 mod host_commands;
+#[cfg(test)]
+mod id_tests;
 mod intent;
 mod journal;
 mod key;
@@ -32,6 +34,7 @@ mod manifest;
 mod mission;
 mod propose;
 mod receipt;
+mod recorded;
 mod red;
 mod release;
 mod snapshot;
@@ -246,6 +249,9 @@ fn arguments() -> Option<Arguments> {
     match Arguments::from_arg_matches(&matches) {
         Ok(mut arguments) => {
             arguments.common.command_line = CommandLine::of(&command, &matches);
+            if recorded::applies_to(&matches) {
+                arguments.common.use_recorded_organism();
+            }
             // Clap does not read the options after the brain's first word.
             if matches!(arguments.command, Command::Brain(_)) && asks_for_json(std::env::args_os()) {
                 arguments.common.output = output::Format::Json;
@@ -404,7 +410,7 @@ mod tests {
             assert!(read.is_ok(), "{line:?}: {}", read.expect_err("an error"));
         }
         let command = pasted::accept_pasted_ids(Arguments::command());
-        let read = command.try_get_matches_from(["redlatch", "approve", "0a1b"]);
+        let read = command.try_get_matches_from(["redlatch", "approve", &id, "--event-id", "0a1b"]);
         let message = read.expect_err("too short").to_string();
         assert!(message.contains("64 lower-case hexadecimal digits"), "{message}");
     }

@@ -6,14 +6,16 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use redlatch_admin::dev::trial;
+use redlatch_client::Failure;
+use redlatch_client::lookup::ShortId;
 use redlatch_client::propose::grants::{self, BUDGET, LIFE_S};
 use redlatch_client::propose::parse::scope;
 use redlatch_client::propose::{self, CHECK_SECONDS, Change, Check, Terms};
 use redlatch_link::text::pasted_id;
 use redlatch_terminal::proposal::{Proposal, Subject};
-use redlatch_terminal::{Common, Done};
+use redlatch_terminal::{Common, Done, pasted};
 use redlatch_types::records::{ActionClass, Mode, OutcomeKind, ResolvePayload, ResourceScope, RiskClass, Tier};
-use redlatch_types::{Bytes, EventId, GrantId, HumanKeyId, Name, SubjectId, TransactionId};
+use redlatch_types::{Bytes, EventId, HumanKeyId, Name, SubjectId};
 
 #[derive(Args)]
 pub(crate) struct Propose {
@@ -88,8 +90,8 @@ enum Kind {
     },
     /// Record how a claimed effect or a rollback ended, if its executor does not know.
     Resolve {
-        /// Id of the transaction.
-        transaction: TransactionId,
+        /// Id of the transaction, or its first digits.
+        transaction: ShortId,
         /// Outcome: `done` or `failed`.
         #[arg(value_parser = resolution)]
         outcome: OutcomeKind,
@@ -132,7 +134,7 @@ enum GrantChange {
     Promote(Box<Promotion>),
     /// Give a grant a new budget and a new end. Its tier stays.
     Renew {
-        /// Id of the grant, or its subject if that has only one.
+        /// Id of the grant, its first digits, or its subject if that has only one grant.
         grant: String,
         /// How many actions it may commit from now on.
         #[arg(long, default_value_t = BUDGET, value_parser = clap::value_parser!(u64).range(1..))]
@@ -148,7 +150,7 @@ enum GrantChange {
     },
     /// Give grants the tier back that a reset has taken. It needs no file, and reuses the evidence of these grants.
     Restore {
-        /// Ids of grants, or subjects. Default: all lowered grants.
+        /// Ids of grants, their first digits, or subjects. Default: all lowered grants.
         grants: Vec<String>,
         /// Restore no grant above this tier.
         #[arg(long)]
@@ -158,15 +160,15 @@ enum GrantChange {
     },
     /// Lower the tier of a grant.
     Demote {
-        /// Id of the grant.
-        grant: GrantId,
+        /// Id of the grant, its first digits, or its subject if that has only one grant.
+        grant: String,
         /// The new, lower tier.
         tier: Tier,
     },
     /// Revoke a grant.
     Revoke {
-        /// Id of the grant.
-        grant: GrantId,
+        /// Id of the grant, its first digits, or its subject if that has only one grant.
+        grant: String,
     },
 }
 
@@ -175,7 +177,8 @@ struct Promotion {
     /// Subject that gets the grant. Not needed with --replaces.
     #[arg(long, required_unless_present = "replaces")]
     subject: Option<SubjectId>,
-    /// An existing grant to raise by one tier: its id, or its subject if that has only one. Everything else in it stays.
+    /// An existing grant to raise by one tier: its id, the first digits, or its subject if that has only one grant.
+    /// Everything else in it stays.
     #[arg(
         long,
         value_name = "GRANT",
@@ -259,15 +262,15 @@ enum KeyChange {
     },
     /// Replace a key with another key of the same person.
     Rotate {
-        /// Id of the key to replace.
-        key: HumanKeyId,
+        /// Id of the key to replace, or its first digits.
+        key: ShortId,
         /// Public record of the new key, as written by `redlatch authenticator`.
         file: PathBuf,
     },
     /// Revoke a key permanently.
     Revoke {
-        /// Id of the key.
-        key: HumanKeyId,
+        /// Id of the key, or its first digits.
+        key: ShortId,
     },
 }
 
@@ -294,7 +297,7 @@ struct Swap {
 pub(crate) async fn run(arguments: Propose, common: &Common) -> Done {
     let Propose { ttl, event_id, .. } = arguments;
     let is_tried = matches!(&arguments.change, Kind::Check(it) if it.is_tried);
-    let (proposal, change) = (Proposal { ttl, event_id }, arguments.change());
+    let (proposal, change) = (Proposal { ttl, event_id }, arguments.change(common).await?);
     let (Change::Check(check), true) = (&change, is_tried) else {
         return proposal.submit(&change, common).await;
     };
@@ -309,8 +312,9 @@ pub(crate) async fn run(arguments: Propose, common: &Common) -> Done {
 }
 
 impl Propose {
-    pub(crate) fn change(self) -> Change {
-        match self.change {
+    /// The typed request. Only a shortened id needs the client.
+    pub(crate) async fn change(self, common: &Common) -> Result<Change, Failure> {
+        Ok(match self.change {
             Kind::Mode(it) => Change::Mode { mode: it.mode, evidence: it.evidence, rollback_plan: it.rollback_plan },
             Kind::Grant(it) => it.into(),
             Kind::Evidence(it) => (*it).into(),
@@ -319,8 +323,8 @@ impl Propose {
             Kind::Subject(SubjectChange::Rotate(it)) => Change::RotateSubject(it.into()),
             Kind::Subject(SubjectChange::Revoke { subject }) => Change::RevokeSubject(subject),
             Kind::Key(KeyChange::Enrol { file }) => Change::EnrolKey(file),
-            Kind::Key(KeyChange::Rotate { key, file }) => Change::RotateKey(key, file),
-            Kind::Key(KeyChange::Revoke { key }) => Change::RevokeKey(key),
+            Kind::Key(KeyChange::Rotate { key, file }) => Change::RotateKey(key_id(&key, common).await?, file),
+            Kind::Key(KeyChange::Revoke { key }) => Change::RevokeKey(key_id(&key, common).await?),
             Kind::Check(it) => Change::Check(it.into()),
             Kind::Protect { refs, repository, submodules } => Change::Protect(propose::Protection {
                 repository: repository.map(|it| it.to_string()).unwrap_or_default(),
@@ -336,13 +340,24 @@ impl Propose {
             Kind::Constitution { file } => Change::Constitution(file),
             Kind::Reset { cause, grounds } => Change::Reset { cause, grounds },
             Kind::Resolve { transaction, outcome, head } => {
-                Change::Resolve(ResolvePayload { transaction_id: transaction, outcome, observed_head: head })
+                let transaction_id = match transaction.whole() {
+                    Some(id) => id,
+                    None => common.client("operator")?.find_transaction(&transaction).await?,
+                };
+                Change::Resolve(ResolvePayload { transaction_id, outcome, observed_head: head })
             }
             Kind::Release(it) => Change::Release(it.into()),
             Kind::ExternalRatify(it) | Kind::BlockRatify(it) => Change::BlockRatify(it.into()),
             Kind::ExternalArchive(it) | Kind::BlockArchive(it) => Change::BlockArchive(it.into()),
             Kind::Effect(it) => Change::Effect(it.into()),
-        }
+        })
+    }
+}
+
+async fn key_id(typed: &ShortId, common: &Common) -> Result<HumanKeyId, Failure> {
+    match typed.whole() {
+        Some(id) => Ok(id),
+        None => common.client("operator")?.find_human_key(typed).await,
     }
 }
 
@@ -350,7 +365,10 @@ impl From<GrantChange> for Change {
     fn from(change: GrantChange) -> Change {
         match change {
             GrantChange::Promote(it) => Change::PromoteGrant(Box::new((*it).into())),
-            GrantChange::Demote { grant, tier } => Change::DemoteGrant(grant, tier),
+            GrantChange::Demote { grant, tier } => match pasted::id(&grant) {
+                Ok(id) => Change::DemoteGrant(id, tier),
+                Err(_) => Change::DemoteNamedGrant(grant, tier),
+            },
             GrantChange::Renew { grant, budget, daily_budget, life, justification } => {
                 Change::RenewGrant(grants::Renewal {
                     grant,
@@ -363,7 +381,9 @@ impl From<GrantChange> for Change {
             GrantChange::Restore { grants, tier, justification } => {
                 Change::RestoreGrants(grants::Restoration { grants, tier, justification: justification.into() })
             }
-            GrantChange::Revoke { grant } => Change::RevokeGrant(grant),
+            GrantChange::Revoke { grant } => {
+                pasted::id(&grant).map_or(Change::RevokeNamedGrant(grant), Change::RevokeGrant)
+            }
         }
     }
 }

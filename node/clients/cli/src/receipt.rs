@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use redlatch_client::answer::{Invalid, Valid};
+use redlatch_client::lookup::ShortId;
 use redlatch_client::receipt::{self, LeafOf, Rejection};
-use redlatch_client::{Failure, describe};
+use redlatch_client::{Client, Failure, describe};
 use redlatch_link::exit::ExitCode;
 use redlatch_terminal::output::{self, Format};
 use redlatch_terminal::{Common, Done};
-use redlatch_types::IntentDigest;
 
 /// Exit codes of `receipt verify`. Invalid arguments end with 2.
 const INVALID: u8 = 1;
@@ -44,9 +44,9 @@ pub(crate) enum ReceiptCommand {
 #[derive(Args)]
 #[group(required = true, multiple = false)]
 pub(crate) struct Leaf {
-    /// Digest of an intent: its freeze.
+    /// Digest of an intent, or its first digits. The leaf is its freeze.
     #[arg(long, value_name = "DIGEST")]
-    intent: Option<IntentDigest>,
+    intent: Option<ShortId>,
     /// Number of a commit marker.
     #[arg(long, value_name = "NUMBER")]
     marker: Option<u64>,
@@ -63,22 +63,24 @@ pub(crate) struct Leaf {
 
 impl Leaf {
     /// The selected leaf. Clap ensures that there is exactly one.
-    fn selected(&self) -> Option<LeafOf> {
-        self.intent
-            .map(LeafOf::Intent)
-            .or(self.marker.map(LeafOf::Marker))
+    async fn selected(&self, client: &Client) -> Result<LeafOf, Failure> {
+        if let Some(typed) = &self.intent {
+            return client.find_intent(typed).await.map(LeafOf::Intent);
+        }
+        self.marker
+            .map(LeafOf::Marker)
             .or(self.latch.map(LeafOf::Latch))
             .or(self.tick.map(LeafOf::Tick))
             .or(self.position.map(LeafOf::Position))
+            .ok_or_else(|| Failure::new(ExitCode::Usage, "no leaf selected"))
     }
 }
 
 pub(crate) async fn run(command: &ReceiptCommand, common: &Common) -> Done {
     match command {
         ReceiptCommand::Get { leaf, wait } => {
-            let leaf = leaf.selected().ok_or_else(|| Failure::new(ExitCode::Usage, "no leaf selected"))?;
             let client = common.client("operator")?;
-            let proof = client.receipt(leaf, Duration::from_secs(*wait)).await?;
+            let proof = client.receipt(leaf.selected(&client).await?, Duration::from_secs(*wait)).await?;
             common.print(&proof, |it| it.receipt.clone())
         }
         ReceiptCommand::Verify { receipt, policy } => match receipt::verify(receipt, policy)? {

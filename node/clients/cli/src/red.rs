@@ -4,6 +4,7 @@ mod show;
 
 use clap::{Args, Subcommand};
 use redlatch_client::answer::{Raised, Readings};
+use redlatch_client::escape;
 use redlatch_client::red::{self, Reading};
 use redlatch_terminal::output::{self, Format};
 use redlatch_terminal::{Common, Done};
@@ -23,7 +24,8 @@ pub(crate) enum RedCommand {
 
 #[derive(Args)]
 pub(crate) struct Raise {
-    /// What to stop: intent:DIGEST, mission:NAME, subject:NAME, action:CLASS, repository:NAME or everything.
+    /// What to stop: intent:DIGEST, mission:NAME, subject:NAME, action:CLASS, repository:NAME or everything. The
+    /// digest must be whole, because a stop waits for no lookup.
     #[arg(long)]
     scope: RedScope,
     /// Reason for the stop, for people.
@@ -67,6 +69,11 @@ async fn raise(arguments: Raise, common: &Common) -> Done {
         order_id: arguments.order_id,
     };
     let client = common.client("operator")?;
+    // An operator who has forgotten `--config` must not believe that production has stopped.
+    if let Some(Ok(folder)) = &common.recorded {
+        let folder = escape::line(&folder.to_string_lossy());
+        output::note(&format!("this RED goes to the development organism of this clone, in {folder}"));
+    }
     let mut answer = client.raise_red(&request).await?;
     // Print the RED before asking the nodes about its scope, so that the person sees it at once.
     if common.output == Format::Table {

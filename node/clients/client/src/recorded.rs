@@ -8,17 +8,23 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use redlatch_link::file;
+use redlatch_link::{config, file};
 
-use crate::escape;
 use crate::failure::{Failure, usage};
 use crate::git::Git;
+use crate::{environment, escape};
 
 /// The key for the absolute path of the organism's folder.
 const FOLDER_KEY: &str = "redlatch.dir";
 /// The key for the digest of the organism's genesis file.
 const GENESIS_KEY: &str = "redlatch.genesis";
 const GENESIS_FILE: &str = "genesis.cbor";
+
+/// Whether a variable names an organism. Such a variable wins over the record. Variables alone can configure a client,
+/// and then one of them names the genesis.
+pub fn is_configured_by_variable() -> bool {
+    ["REDLATCH_DIR", config::ENV_FILE, "REDLATCH_GENESIS"].into_iter().any(|it| environment::variable(it).is_some())
+}
 
 /// The local configuration of a clone.
 pub struct CloneRecord(Git);

@@ -344,6 +344,7 @@ mod tests {
             deadline: 1,
             verbose: false,
             command_line: Default::default(),
+            recorded: None,
         };
         Arc::new(ConsoleContext {
             common,

@@ -7,6 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use redlatch_client::answer::{Answer, Failed};
 use redlatch_client::client::DEADLINE;
+use redlatch_client::recorded::{CloneRecord, is_configured_by_variable};
 use redlatch_client::{Answered, Client, ClientConfig, Failure, Unsuccessful, environment, escape};
 use redlatch_link::config::{self, Sources};
 use redlatch_link::exit::{self, ExitCode};
@@ -28,10 +29,11 @@ pub struct Common {
     /// Client configuration file of the subject to act as (or set REDLATCH_CONFIG).
     #[arg(long, global = true, help_heading = HEADING, value_name = "PATH")]
     pub config: Option<PathBuf>,
-    /// Folder of a development organism. Its file clients/NAME/client.toml is used as the configuration.
+    /// Folder of a development organism. Its file clients/NAME/client.toml is used as the configuration. Default:
+    /// the folder that `redlatch dev` has recorded in the current clone.
     #[arg(long, global = true, help_heading = HEADING, value_name = "DIR", env = "REDLATCH_DIR")]
     pub dir: Option<PathBuf>,
-    /// Subject to act as, with --dir: agent, operator, runner, gate or the name of a person.
+    /// Subject to act as, in a development organism: agent, operator, runner, gate or the name of a person.
     #[arg(id = "acting_as", long = "as", global = true, help_heading = HEADING, value_name = "NAME")]
     pub subject: Option<String>,
     /// Output format.
@@ -46,6 +48,9 @@ pub struct Common {
     /// The command line, to recognize a command that an earlier version has sent.
     #[arg(skip)]
     pub command_line: CommandLine,
+    /// The organism that the current clone records, if no option and no variable names one.
+    #[arg(skip)]
+    pub recorded: Option<Result<PathBuf, Failure>>,
 }
 
 impl Common {
@@ -59,6 +64,16 @@ impl Common {
             deadline: DEADLINE.as_secs(),
             verbose: false,
             command_line: CommandLine::default(),
+            recorded: None,
+        }
+    }
+
+    /// Uses the organism that the current clone records, unless an option or a variable names one. A stale record fails
+    /// only the commands that need a client.
+    pub fn use_recorded_organism(&mut self) {
+        if self.config.is_none() && self.dir.is_none() && !is_configured_by_variable() {
+            self.recorded = CloneRecord::around(Path::new(".")).and_then(|it| it.organism());
+            self.dir = self.recorded.clone().and_then(Result::ok);
         }
     }
 
@@ -84,7 +99,10 @@ impl Common {
                 }
                 Some(file)
             }
-            (None, None) => None,
+            (None, None) => match &self.recorded {
+                Some(Err(stale)) => return Err(stale.clone()),
+                _ => None,
+            },
         };
         let mut sources = Sources::of_process(file.as_deref(), RESERVED)?;
         if self.config.is_none() && self.dir.is_some() {
@@ -163,7 +181,7 @@ impl Common {
     }
 
     /// Repeats `--dir` in the commands that a text suggests about missions, landings and calls, because the reader has several shells. The
-    /// variable for this option needs no repetition.
+    /// variable for this option and the record of a clone need no repetition.
     pub fn repeat_dir(&self, text: &str) -> String {
         self.repeat_dir_in(text, &["mission", "land", "release", "effect wait", "effect actions"])
     }
@@ -171,7 +189,7 @@ impl Common {
     /// Like [`Common::repeat_dir`], for these commands.
     pub fn repeat_dir_in(&self, text: &str, commands: &[&str]) -> String {
         let variable = environment::text("REDLATCH_DIR");
-        let dir = self.dir.as_ref().and_then(|it| it.to_str());
+        let dir = self.dir.as_ref().filter(|_| self.recorded.is_none()).and_then(|it| it.to_str());
         let Some(dir) = dir.filter(|it| variable.as_deref() != Some(*it)) else {
             return text.to_owned();
         };

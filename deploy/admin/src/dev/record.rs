@@ -1,0 +1,69 @@
+//! Records the organism in the user's clone, so that commands there need no `--dir`.
+
+use std::path::Path;
+
+use redlatch_client::escape;
+use redlatch_client::git::Git;
+use redlatch_client::recorded::CloneRecord;
+
+/// The clone that `--repo` names. `None` for a URL and for a bare repository.
+fn clone_of(repo: &str) -> Option<CloneRecord> {
+    let top = Git::in_folder(Path::new(repo)).line(&["rev-parse", "--show-toplevel"]).ok()?;
+    CloneRecord::around(Path::new(&top))
+}
+
+/// Records the organism in the clone that `--repo` names. Returns what the user should know about that. A clone that
+/// cannot be written is no reason to stop the organism.
+pub(super) fn write(repo: &str, organism: &Path) -> Option<String> {
+    let clone = clone_of(repo)?;
+    let earlier = clone.folder();
+    if let Err(failure) = clone.write(organism) {
+        let cause = escape::line(&failure.text);
+        return Some(format!("warning: cannot record the organism in your clone, so commands need --dir: {cause}"));
+    }
+    let shown = |folder: &Path| escape::line(&folder.to_string_lossy());
+    let folder = clone.folder()?;
+    let note = format!("commands in your clone now use the organism in {}", shown(&folder));
+    match earlier {
+        None => Some(format!("{note} (git config redlatch.dir)")),
+        Some(earlier) if earlier == folder => None,
+        Some(earlier) => Some(format!("{note}; the earlier one needs --dir {}", shown(&earlier))),
+    }
+}
+
+/// Whether the clone of `--repo`, or else the current clone, records this organism.
+pub(super) fn is_recorded(repo: Option<&str>, organism: &Path) -> bool {
+    let recorded = clone_of(repo.unwrap_or(".")).and_then(|it| it.organism()?.ok());
+    recorded.is_some() && recorded == organism.canonicalize().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_latest_organism_is_recorded_and_the_note_names_the_earlier_one() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let [first, second] = ["first", "second"].map(|name| {
+            let organism = folder.path().join(name);
+            std::fs::create_dir(&organism).expect("writable");
+            std::fs::write(organism.join("genesis.cbor"), name).expect("writable");
+            organism
+        });
+        let init = |options: &[&str]| {
+            Git::in_folder(folder.path())
+                .run(&[&["init", "-q", "--template="][..], options].concat())
+                .expect("created");
+            folder.path().join(options[0]).display().to_string()
+        };
+        let (clone, bare) = (init(&["clone"]), init(&["clone/bare.git", "--bare"]));
+        assert_eq!(write(&bare, &first), None);
+        assert!(!is_recorded(Some(&clone), &first));
+
+        assert!(write(&clone, &first).is_some_and(|it| it.ends_with("first (git config redlatch.dir)")));
+        assert_eq!(write(&clone, &first), None);
+        let note = write(&clone, &second).expect("a note");
+        assert!(note.contains("second; the earlier one needs --dir") && note.ends_with("first"), "{note}");
+        assert!(is_recorded(Some(&clone), &second) && !is_recorded(Some(&clone), &first));
+    }
+}

@@ -1,0 +1,66 @@
+//! Says which commands use the organism that `redlatch dev` has recorded in the current clone.
+
+use clap::ArgMatches;
+
+/// The commands that ignore the record, each with its subcommands.
+const IGNORING: [&str; 22] = [
+    // Hooks and services run in a folder that another party may have chosen.
+    "console watch",
+    "effect serve",
+    "gate post-receive",
+    "gate pre-receive",
+    "gate proc-receive",
+    "gate reference-transaction",
+    "gate relay",
+    "gate watch",
+    "hook",
+    "mcp",
+    "serve",
+    // These commands have a meaning without an organism, or make their own.
+    "bench",
+    "brain",
+    "certificate",
+    "chaos",
+    "demo",
+    "dev",
+    "doctor",
+    "found",
+    "init",
+    "install",
+    // This command replaces the journal of the organism.
+    "restore",
+];
+
+/// Whether this command line may use the record.
+pub(crate) fn applies_to(matches: &ArgMatches) -> bool {
+    let levels = std::iter::successors(matches.subcommand(), |(_, inner)| inner.subcommand());
+    let words = Vec::from_iter(levels.map(|(name, _)| name));
+    !IGNORING.iter().any(|it| words.starts_with(&Vec::from_iter(it.split(' '))))
+}
+
+#[cfg(all(test, feature = "host"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_ignoring_command_exists() {
+        let tool = crate::command();
+        for path in IGNORING {
+            assert!(path.split(' ').try_fold(&tool, |it, name| it.find_subcommand(name)).is_some(), "{path}");
+        }
+    }
+
+    #[test]
+    fn hooks_and_services_ignore_the_record_and_other_commands_use_it() {
+        let applies = |line: &str| {
+            let words = ["redlatch"].into_iter().chain(line.split(' '));
+            applies_to(&crate::command().try_get_matches_from(words).expect(line))
+        };
+        for line in ["gate pre-receive", "gate watch --repo a", "effect serve", "mcp", "brain seek a", "dev a"] {
+            assert!(!applies(line), "{line}");
+        }
+        for line in ["land", "-o json status", "gate claims", "effect actions", "console", "attach claude"] {
+            assert!(applies(line), "{line}");
+        }
+    }
+}

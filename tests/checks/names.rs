@@ -1,0 +1,74 @@
+//! What a user need not type: the folder of the organism, the end of an id, and the id of a subject's only grant.
+
+use std::process::Command;
+
+use super::{Answer, Checkout, STEP_TIMEOUT, Value, binary, command, eventually};
+
+const USAGE: i32 = 2;
+
+/// A command in a folder of the clone, without an option or a variable that names the organism.
+fn plain(clone: &Checkout, folder: &str, line: &str) -> Command {
+    let mut tool = command(&binary("redlatch"));
+    tool.current_dir(clone.folder.join(folder)).args(line.split(' '));
+    tool
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().expect("a text")
+}
+
+pub(super) fn commands_find_the_organism_of_the_clone(clone: &Checkout) {
+    std::fs::create_dir(clone.folder.join("empty")).expect("writable");
+    Answer::of(&mut plain(clone, "empty", "intent list")).assert_exit(0, &[]);
+    Answer::of(&mut plain(clone, ".", "--dir /nowhere intent list")).assert_exit(USAGE, &["/nowhere"]);
+    for variable in ["REDLATCH_DIR", "REDLATCH_CONFIG"] {
+        Answer::of(plain(clone, ".", "intent list").env(variable, "/nowhere")).assert_exit(USAGE, &["/nowhere"]);
+    }
+    Answer::of(&mut plain(clone, ".", "mcp")).assert_exit(USAGE, &["no configuration"]);
+}
+
+/// The clone's HEAD has landed.
+pub(super) fn a_prefix_names_an_intent_and_a_log(clone: &Checkout) {
+    let proposed = clone.json("operator", "propose check other --command ls");
+    let (intent, prefix) = (text(&proposed["intent"]), &text(&proposed["intent"])[..12]);
+    clone.run(&format!("approve {prefix} --yes")).assert_exit(USAGE, &["--yes needs the whole digest"]);
+    assert_eq!(clone.json("operator", &format!("intent withdraw --intent {prefix}"))["intent"], intent);
+    assert_eq!(clone.json("agent", &format!("intent show {prefix}…"))["intent"], intent);
+    clone.run("intent show 000000000000").assert_exit(USAGE, &["no intent has an id that starts with 000000000000"]);
+
+    let log = clone.json("agent", "check log");
+    assert_eq!(clone.json("agent", &format!("check log {}", &text(&log["log_digest"])[..12])), log);
+}
+
+/// The agent has no grant afterwards.
+pub(super) fn a_subject_names_its_only_grant(clone: &Checkout) {
+    let has_grant = || {
+        let governance = clone.json("operator", "governance");
+        governance["grants"].as_array().expect("a list").iter().any(|it| it["subject"] == "agent")
+    };
+    assert!(has_grant());
+    let proposed = clone.json("operator", "propose grant revoke agent");
+    if proposed["decided_by"] == "HUMAN" {
+        clone.json("approver", &format!("approve {} --yes", text(&proposed["intent"])));
+    }
+    eventually("the grant is revoked", STEP_TIMEOUT, || (!has_grant()).then_some(()));
+
+    let repeat = format!("propose grant revoke agent --event-id {}", text(&proposed["event_id"]));
+    assert_eq!(clone.json("operator", &repeat)["intent"], proposed["intent"]);
+}
+
+/// Everything is stopped afterwards.
+pub(super) fn attach_and_a_red_name_the_recorded_organism(clone: &Checkout) {
+    let folder = clone.organism.canonicalize().expect("a folder").display().to_string();
+    Answer::of(&mut plain(clone, ".", "attach claude")).assert_exit(0, &[]);
+    let servers = std::fs::read_to_string(clone.folder.join(".mcp.json")).expect("written");
+    assert!(servers.contains("--dir") && servers.contains(&folder), "{servers}");
+
+    Answer::of(&mut plain(clone, ".", "red raise --scope everything --reason drill")).assert_exit(0, &[&folder]);
+}
+
+pub(super) fn a_command_reports_that_the_organism_is_gone(clone: &Checkout) {
+    std::fs::rename(&clone.organism, clone.organism.with_extension("moved")).expect("moved");
+    Answer::of(&mut plain(clone, ".", "status")).assert_exit(USAGE, &["that organism is gone", "redlatch dev"]);
+    Answer::of(&mut plain(clone, ".", "completion bash")).assert_exit(0, &[]);
+}
