@@ -80,9 +80,10 @@ async fn compare(source: Option<&Path>, common: &Common) -> Result<Comparison, F
     rows.push(next_commit(&mut organism, common).await?);
     rows.extend(rows::of_other_commands());
     let now = output::time(world::now_unix_ms());
-    let profile = match cfg!(debug_assertions) {
-        true => "dev",
-        false => "release",
+    let profile = match env!("BASE_PROFILE") {
+        _ if cfg!(debug_assertions) => "dev",
+        "release" => "release",
+        _ => "quick",
     };
     Ok(Comparison {
         date: now.split('T').next().unwrap_or_default().to_owned(),
