@@ -41,7 +41,7 @@ fn a_later_note_supersedes_the_expected_revision_and_both_remain() {
     let first = world.note("ann", "doubles", "pause");
     world.commit(&[("src/retry.py", &RETRY.replace("= 2", "= 3"))]);
     let rival = world.signed("ann", json!({"text": "grows", "of": first})).unwrap();
-    let update = world.signed("bob", json!({"text": "triples", "of": first[..6].to_uppercase()})).unwrap();
+    let update = world.signed("bob", json!({"text": "triples", "of": first[..6].to_uppercase() + "…"})).unwrap();
     let stored = world.answer("bob", &update).unwrap();
     assert_eq!((stored.revision, stored.records[0].anchors.len()), (Some(2), 1));
     assert_fails(world.answer("ann", &rival), &format!("later revision, {}", stored.records[0].id));
