@@ -449,7 +449,7 @@ fn configurations(folder: &Path, kind: &ProcessKind) -> Result<BTreeMap<String, 
     }
     let unreadable = |error: std::io::Error| {
         let text = format!("{} contains no organism: {error}", folder.display());
-        Failure::new(ExitCode::Usage, text).hint("create one with redlatch init --dev DIR")
+        Failure::new(ExitCode::Usage, text).hint("to create one, run redlatch dev with an empty or new folder")
     };
     let found = std::fs::read_dir(&folder_of_kind).map_err(unreadable)?.filter_map(|entry| {
         let entry = entry.ok()?;
