@@ -239,10 +239,7 @@ pub enum MissionChange {
 impl MissionChange {
     /// A short, stable name for lists and logs.
     pub fn word(&self) -> &'static str {
-        match self {
-            MissionChange::Run(_, change) => change.word(),
-            other => other.into(),
-        }
+        if let MissionChange::Run(_, change) = self { change.word() } else { self.into() }
     }
 
     /// Whether the mission made a step that a RED stops: it opened, began work, advanced or succeeded.
