@@ -20,7 +20,7 @@ const CALL_TIME_MAX: Duration = Duration::from_secs(4);
 
 #[test]
 fn a_node_that_hangs_slows_no_client() {
-    let mut cluster = Cluster::start("hung-node");
+    let cluster = Cluster::start("hung-node");
     let caller = Caller::of(&cluster, "clients/agent");
     let signer = Signer::agent(&cluster);
     let nodes = caller.nodes();
@@ -91,7 +91,7 @@ fn a_repeat_with_the_same_event_id_gets_the_first_outcome() {
 
 #[test]
 fn journal_tail_ends_if_its_reader_is_gone() {
-    let mut cluster = Cluster::start("reader-gone");
+    let cluster = Cluster::start("reader-gone");
     let (reader, out) = pipe().expect("a pipe");
     let mut tool = command(&binary("redlatch"));
     tool.arg("--dir").arg(cluster.organism_folder());

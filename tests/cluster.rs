@@ -120,7 +120,7 @@ fn a_leader_that_is_asked_to_stop_hands_over_first() {
 
 #[test]
 fn a_resumed_leader_does_not_answer_from_stale_state() {
-    let mut cluster = Cluster::start("sleeping-leader");
+    let cluster = Cluster::start("sleeping-leader");
     let caller = Caller::of(&cluster, "clients/agent");
     let signer = Signer::agent(&cluster);
     cluster.freeze("refs/heads/before");

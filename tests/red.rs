@@ -124,7 +124,7 @@ fn latch_receipt(cluster: &Cluster, path: &std::path::Path) -> serde_json::Value
 
 #[test]
 fn a_leader_that_slept_through_a_red_never_says_free() {
-    let mut cluster = Cluster::start("slept-through");
+    let cluster = Cluster::start("slept-through");
     let sentinel = Caller::of(&cluster, "sentinel");
     cluster.freeze("refs/heads/before");
     let leader = cluster.leader();
