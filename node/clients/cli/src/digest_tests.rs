@@ -62,15 +62,15 @@ async fn a_typed_request_has_the_digest_of_its_command_line() {
     }
 }
 
-#[test]
-fn a_new_spelling_makes_the_same_request_as_the_old_one() {
+#[tokio::test]
+async fn a_new_spelling_makes_the_same_request_as_the_old_one() {
     let digest = |name: &str| {
         let words = ["redlatch", "propose", name, "--realm", "a", "--path", "b", "--new", "0b"];
         let matches = command().try_get_matches_from(words).expect(name);
-        typed_digest(Arguments::from_arg_matches(&matches).expect(name).command)
+        typed_digest(Arguments::from_arg_matches(&matches).expect(name))
     };
-    assert_eq!(digest("external-ratify"), digest("block-ratify"));
-    assert_eq!(digest("external-archive"), digest("block-archive"));
+    assert_eq!(digest("external-ratify").await, digest("block-ratify").await);
+    assert_eq!(digest("external-archive").await, digest("block-archive").await);
 }
 
 async fn typed_digest(Arguments { common, command }: Arguments) -> Digest {
