@@ -11,14 +11,14 @@ const TOOL: &str = "node/clients/cli";
 
 /// Runs bash with `script`. The only programs that it finds are `programs`.
 fn bash(script: &str, programs: &[&str], ci: Option<&str>) -> Output {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = tempfile::tempdir().expect("a folder");
     for program in ["bash", "dirname"].iter().chain(programs) {
         let found = ["/usr/bin", "/bin"].map(|it| Path::new(it).join(program)).into_iter().find(|it| it.exists());
-        symlink(found.unwrap(), folder.path().join(program)).unwrap();
+        symlink(found.expect("a standard program"), folder.path().join(program)).expect("linked");
     }
     let mut command = Command::new(folder.path().join("bash"));
     command.current_dir(redlatch_tests::repository()).args(["-euc", script]);
-    command.env_clear().env("PATH", folder.path()).envs(ci.map(|it| ("CI", it))).output().unwrap()
+    command.env_clear().env("PATH", folder.path()).envs(ci.map(|it| ("CI", it))).output().expect("bash starts")
 }
 
 #[test]
