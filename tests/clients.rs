@@ -140,7 +140,7 @@ fn shows_what_persons_decide_and_warns_before_only_one_can() {
     let mut keys = rules["human_keys"].as_array().expect("a list").iter();
     let key = keys.find(|it| it["person"] == "deputy").expect("a key");
     let key = key["key"].as_str().expect("an id");
-    let proposed = cluster.tool(&["propose", "key", "revoke", key]);
+    let proposed = cluster.tool(&["propose", "key", "revoke", &key[..12]]);
     let warning = "warning: after this change, nobody could decide without approver";
     proposed.assert_exit(0, &[warning]);
 }

@@ -308,7 +308,7 @@ fn a_release_is_approved_by_a_person_and_claimed_once() {
     let blocked = release("aa01", "dd04");
     let approve = ["approve", &blocked, "--yes", "--wait", "3"];
     assert_ne!(organism.tool_as("approver", &[], &approve).code, Some(0));
-    organism.propose_and_approve(&["resolve", &transaction, "done", "--head", "cc03"]);
+    organism.propose_and_approve(&["resolve", &transaction[..12], "done", "--head", "cc03"]);
     let last = release("cc03", "ee05");
     let approved = organism.approve("deputy", &last);
     assert_eq!(approved.code, Some(0), "{approved:#?}");

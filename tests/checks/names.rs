@@ -64,7 +64,9 @@ pub(super) fn attach_and_a_red_name_the_recorded_organism(clone: &Checkout) {
     let servers = std::fs::read_to_string(clone.folder.join(".mcp.json")).expect("written");
     assert!(servers.contains("--dir") && servers.contains(&folder), "{servers}");
 
-    Answer::of(&mut plain(clone, ".", "red raise --scope everything --reason drill")).assert_exit(0, &[&folder]);
+    for line in ["red raise --scope everything --reason drill", "red show"] {
+        Answer::of(&mut plain(clone, ".", line)).assert_exit(0, &[&folder, "for production, pass --config"]);
+    }
 }
 
 pub(super) fn a_command_reports_that_the_organism_is_gone(clone: &Checkout) {

@@ -15,7 +15,7 @@ fn clone_of(repo: &str) -> Option<CloneRecord> {
 /// Records the organism in the clone that `--repo` names. Returns what the user should know about that. A clone that
 /// cannot be written is no reason to stop the organism.
 pub(super) fn write(repo: &str, organism: &Path) -> Option<String> {
-    let clone = clone_of(repo)?;
+    let clone = clone_of(repo).filter(|it| !records(it, organism))?;
     let earlier = clone.folder();
     if let Err(failure) = clone.write(organism) {
         let cause = escape::line(&failure.text);
@@ -24,17 +24,19 @@ pub(super) fn write(repo: &str, organism: &Path) -> Option<String> {
     let shown = |folder: &Path| escape::line(&folder.to_string_lossy());
     let folder = clone.folder()?;
     let note = format!("commands in your clone now use the organism in {}", shown(&folder));
-    match earlier {
+    match earlier.filter(|it| *it != folder) {
         None => Some(format!("{note} (git config redlatch.dir)")),
-        Some(earlier) if earlier == folder => None,
         Some(earlier) => Some(format!("{note}; the earlier one needs --dir {}", shown(&earlier))),
     }
 }
 
 /// Whether the clone of `--repo`, or else the current clone, records this organism.
 pub(super) fn is_recorded(repo: Option<&str>, organism: &Path) -> bool {
-    let recorded = clone_of(repo.unwrap_or(".")).and_then(|it| it.organism()?.ok());
-    recorded.is_some() && recorded == organism.canonicalize().ok()
+    clone_of(repo.unwrap_or(".")).is_some_and(|it| records(&it, organism))
+}
+
+fn records(clone: &CloneRecord, organism: &Path) -> bool {
+    matches!((clone.organism(), organism.canonicalize()), (Some(Ok(recorded)), Ok(folder)) if recorded == folder)
 }
 
 #[cfg(test)]
@@ -61,7 +63,13 @@ mod tests {
         assert!(!is_recorded(Some(&clone), &first));
 
         assert!(write(&clone, &first).is_some_and(|it| it.ends_with("first (git config redlatch.dir)")));
+        // Git cannot write its configuration while this file exists.
+        let lock = folder.path().join("clone/.git/config.lock");
+        std::fs::write(&lock, "").expect("writable");
         assert_eq!(write(&clone, &first), None);
+        assert!(write(&clone, &second).is_some_and(|it| it.starts_with("warning: cannot record")));
+        std::fs::remove_file(lock).expect("removed");
+
         let note = write(&clone, &second).expect("a note");
         assert!(note.contains("second; the earlier one needs --dir") && note.ends_with("first"), "{note}");
         assert!(is_recorded(Some(&clone), &second) && !is_recorded(Some(&clone), &first));

@@ -3,16 +3,10 @@
 use clap::ArgMatches;
 
 /// The commands that ignore the record, each with its subcommands.
-const IGNORING: [&str; 22] = [
+const IGNORING: [&str; 17] = [
     // Hooks and services run in a folder that another party may have chosen.
     "console watch",
     "effect serve",
-    "gate post-receive",
-    "gate pre-receive",
-    "gate proc-receive",
-    "gate reference-transaction",
-    "gate relay",
-    "gate watch",
     "hook",
     "mcp",
     "serve",
@@ -27,6 +21,8 @@ const IGNORING: [&str; 22] = [
     "found",
     "init",
     "install",
+    // A forgotten `--config` must not install a development gate in a production repository.
+    "gate",
     // This command replaces the journal of the organism.
     "restore",
 ];
@@ -51,15 +47,15 @@ mod tests {
     }
 
     #[test]
-    fn hooks_and_services_ignore_the_record_and_other_commands_use_it() {
+    fn gates_and_services_ignore_the_record_and_daily_commands_use_it() {
         let applies = |line: &str| {
             let words = ["redlatch"].into_iter().chain(line.split(' '));
             applies_to(&crate::command().try_get_matches_from(words).expect(line))
         };
-        for line in ["gate pre-receive", "gate watch --repo a", "effect serve", "mcp", "brain seek a", "dev a"] {
+        for line in ["gate pre-receive", "gate install --repo a", "effect serve", "mcp", "brain seek a", "dev a"] {
             assert!(!applies(line), "{line}");
         }
-        for line in ["land", "-o json status", "gate claims", "effect actions", "console", "attach claude"] {
+        for line in ["land", "-o json status", "red show", "effect actions", "console", "attach claude"] {
             assert!(applies(line), "{line}");
         }
     }

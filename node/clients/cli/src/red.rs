@@ -51,6 +51,11 @@ fn verb(text: &str) -> Result<NegativeVerb, String> {
 }
 
 pub(crate) async fn run(command: RedCommand, common: &Common) -> Done {
+    // An operator who has forgotten `--config` must not believe that production has stopped.
+    if let Some(Ok(folder)) = &common.recorded {
+        let folder = escape::line(&folder.to_string_lossy());
+        output::note(&format!("using this clone's development organism in {folder}; for production, pass --config"));
+    }
     match command {
         RedCommand::Raise(arguments) => raise(arguments, common).await,
         RedCommand::Report(Report { readings }) => {
@@ -69,11 +74,6 @@ async fn raise(arguments: Raise, common: &Common) -> Done {
         order_id: arguments.order_id,
     };
     let client = common.client("operator")?;
-    // An operator who has forgotten `--config` must not believe that production has stopped.
-    if let Some(Ok(folder)) = &common.recorded {
-        let folder = escape::line(&folder.to_string_lossy());
-        output::note(&format!("this RED goes to the development organism of this clone, in {folder}"));
-    }
     let mut answer = client.raise_red(&request).await?;
     // Print the RED before asking the nodes about its scope, so that the person sees it at once.
     if common.output == Format::Table {

@@ -19,25 +19,15 @@ pub use redlatch_link::short_id::{LookupError, ShortId};
 
 impl Client {
     /// The intent that these digits name, among all intents of the journal.
+    ///
+    /// Ended intents count too. Otherwise an agent could withdraw the intent that a person has read, and freeze another
+    /// intent with the same first digits.
     pub async fn find_intent(&self, typed: &ShortId) -> Result<IntentDigest, Failure> {
         if let Some(id) = typed.whole() {
             return Ok(id);
         }
         let candidates = self.search_journal(|event| frozen_intent(event).filter(|(it, _)| typed.matches(it))).await?;
         typed.select("intent", candidates).map_err(|it| failure(it, "redlatch journal tail shows the latest intents"))
-    }
-
-    /// The intent that these digits name, among the intents that are not over. This reads no leaves.
-    pub async fn find_live_intent(&self, typed: &ShortId) -> Result<IntentDigest, Failure> {
-        if let Some(id) = typed.whole() {
-            return Ok(id);
-        }
-        let intents = self.intents().await?.answer.intents.into_iter();
-        let candidates = intents.filter_map(|it| {
-            let about = format!("{} by {}", escape::value(&it.action), escape::value(&it.proposer));
-            Some((it.intent.parse::<IntentDigest>().ok()?, about))
-        });
-        typed.select("live intent", candidates).map_err(|it| failure(it, "redlatch intent list shows the live intents"))
     }
 
     /// The transaction that these digits name, among all effects and rollbacks of the journal.

@@ -137,6 +137,20 @@ mod tests {
     }
 
     #[test]
+    fn a_nested_clone_does_not_use_the_record_of_the_outer_clone() {
+        let scene = Scene::new();
+        scene.git("init -q --template= clone/nested");
+        assert_eq!(scene.organism_from("clone/nested"), None);
+    }
+
+    #[test]
+    fn a_moved_clone_keeps_its_record() {
+        let scene = Scene::new();
+        fs::rename(scene.root.join("clone"), scene.root.join("moved")).expect("moved");
+        assert_eq!(scene.organism_from("moved"), Some(Ok(scene.root.join("organism"))));
+    }
+
+    #[test]
     fn a_cloned_repository_cannot_name_an_organism() {
         let scene = Scene::new();
         scene.git("clone -q --template= clone second");

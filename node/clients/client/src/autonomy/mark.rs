@@ -20,12 +20,12 @@ use crate::lookup::{LookupError, ShortId, frozen_intent};
 
 /// The states of an intent that has had its effect.
 const EFFECTIVE: [&str; 5] = ["done", "being_undone", "undone", "not_undone", "in_force"];
-/// Fewest digits that name an intent, or a commit outside a clone. A mark is final, so a typing error must match nothing.
+/// Fewest digits that name an intent, or a commit outside a clone. A mark is final, so a typo must match nothing.
 const DIGITS_MIN: usize = 7;
 
 impl Client {
-    /// The intent whose digest starts so, or every landing of this commit. Git in `folder` resolves a name such as HEAD.
-    /// Also returns the leaves that the search has read.
+    /// The intent with these first digits, or every landing of this commit. Git in `folder` resolves a name such as
+    /// HEAD. Also returns the leaves that the search has read.
     ///
     /// # Errors
     /// [`Failure`] if the name means no intent and no landed commit, or several.

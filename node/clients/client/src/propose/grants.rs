@@ -1,4 +1,4 @@
-//! Renews a grant, and restores grants after a reset.
+//! Finds a grant by its id or its subject, renews a grant, and restores grants after a reset.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -33,7 +33,7 @@ pub struct Justification {
 /// A new budget and a new end for a grant.
 #[derive(Clone, Debug)]
 pub struct Renewal {
-    /// Id of the grant, or its subject if that has only one.
+    /// Id of the grant, its first digits, or its subject if that has only one grant.
     pub grant: String,
     /// How many actions it may commit from now on.
     pub budget: u64,
@@ -48,7 +48,7 @@ pub struct Renewal {
 /// Grants that get back the tier that a reset has taken.
 #[derive(Clone, Debug)]
 pub struct Restoration {
-    /// Ids of grants, or subjects. Empty means all lowered grants.
+    /// Ids of grants, their first digits, or subjects. Empty means all lowered grants.
     pub grants: Vec<String>,
     /// No grant gets more than this tier.
     pub tier: Option<Tier>,
@@ -182,10 +182,12 @@ fn named<'a>(in_force: &'a InForce, name: &str) -> Result<Vec<&'a AutonomyGrantV
     let of_subject = Vec::from_iter(grants().filter(|it| it.subject_id.as_str() == name));
     let typed = name.parse::<ShortId>().ok();
     let of_digits = Vec::from_iter(grants().filter(|it| typed.as_ref().is_some_and(|typed| typed.matches(&it.id()))));
+    if of_subject.is_empty() && of_digits.is_empty() {
+        let text = format!("no grant has the id or the subject {name}");
+        return Err(usage(&text).hint("redlatch governance lists the grants"));
+    }
     let Some(typed) = typed.filter(|_| !of_digits.is_empty()) else {
-        return Some(of_subject).filter(|it| !it.is_empty()).ok_or_else(|| {
-            usage(&format!("no grant has the id or the subject {name}")).hint("redlatch governance lists the grants")
-        });
+        return Ok(of_subject);
     };
     let is_subject = !of_subject.is_empty() || in_force.subjects.iter().any(|it| it.subject_id.as_str() == name);
     if is_subject && of_subject != of_digits && typed.whole::<GrantId>().is_none() {
