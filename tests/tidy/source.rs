@@ -148,13 +148,16 @@ fn mark_tests(lines: &mut [Line], whole_file: bool) {
 
 /// Returns the last line of the item whose attributes begin at `from`.
 pub(crate) fn item_end(lines: &[Line], from: usize) -> usize {
-    let depth = indent(&lines[from].code);
+    let (depth, mut is_block) = (indent(&lines[from].code), false);
     for (index, line) in lines.iter().enumerate().skip(from) {
         let code = line.code.trim();
         let attribute = code.starts_with("#[") || code.is_empty();
-        if attribute || indent(&line.code) != depth {
+        // The last line of a long string loses its indentation in `code`.
+        let ends_string = is_block && code.starts_with('"');
+        if attribute || ends_string || indent(&line.code) != depth {
             continue;
         }
+        is_block |= code.ends_with('{');
         let closes = code.starts_with('}') || code.ends_with(';') || code.ends_with('}');
         if closes || code.ends_with(',') {
             return index;
@@ -320,6 +323,12 @@ mod tests {
         let source = Source::parse("x/src/a.rs", text);
         let production: Vec<usize> = source.production().map(|(number, _)| number).collect();
         assert_eq!(production, [1, 9]);
+    }
+
+    #[test]
+    fn a_string_of_several_lines_does_not_end_the_tests() {
+        let text = "#[cfg(test)]\nmod tests {\n    const A: &str = \"a\n        b\";\n    fn b() {}\n}\n";
+        assert_eq!(Source::parse("x/src/a.rs", text).production().count(), 0);
     }
 
     #[test]

@@ -79,11 +79,30 @@ fn with_lists(command: Command, groups: &[(&'static str, &[&'static str])], end:
 }
 
 /// `redlatch completion`.
-pub(crate) fn completion(mut command: Command, shell: Shell) -> Done {
+pub(crate) fn completion(command: Command, shell: Shell) -> Done {
+    output::write_text(&completion_script(command, shell))?;
+    Ok(0)
+}
+
+fn completion_script(command: Command, shell: Shell) -> String {
+    let mut command = without_hidden(command).version(env!("CARGO_PKG_VERSION"));
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut command, "redlatch", &mut script);
-    output::write_text(&String::from_utf8_lossy(&script))?;
-    Ok(0)
+    String::from_utf8_lossy(&script).into_owned()
+}
+
+/// Clap's scripts also offer hidden commands, and clap cannot remove a command. So this copies their parents.
+fn without_hidden(command: Command) -> Command {
+    let command = command.mut_subcommands(without_hidden);
+    if !command.get_subcommands().any(Command::is_hide_set) {
+        return command;
+    }
+    let name: &'static str = command.get_name().to_owned().leak();
+    Command::new(name)
+        .about(command.get_about().cloned().unwrap_or_default())
+        .args(command.get_arguments().cloned())
+        .groups(command.get_groups().cloned())
+        .subcommands(command.get_subcommands().filter(|it| !it.is_hide_set()).cloned())
 }
 
 /// `redlatch manual`.
@@ -170,6 +189,14 @@ mod tests {
             };
             assert!(!list.contains(name), "{list}");
         }
+    }
+
+    #[test]
+    fn completion_offers_no_hidden_command() {
+        let script = completion_script(crate::command(), Shell::Bash);
+        let offers = |word: &str| script.split([' ', '"']).any(|it| it == word);
+        assert_eq!(["dev", "external-ratify", "--ttl", "--verbose", "--version"].map(offers), [true; 5]);
+        assert_eq!(["init", "block-ratify"].map(offers), [false; 2]);
     }
 
     #[test]

@@ -249,9 +249,9 @@ async fn land(mut client: Client, mut arguments: Land) -> Result<(Landed, Option
         let wait = arguments.wait.map(|it| it.saturating_sub(started.elapsed()));
         // A new branch names the head of the branch that it has left. If that one moves, the commit needs no rebase.
         let may_follow = arguments.rebase || arguments.pull_request.is_some() || creates_ref;
+        // The first decline in a repository refuses its open landings.
         let has_lost = may_follow && races < RACES_MAX && branch::has_lost_a_race(&failure, &mut was_drift)
-    // The first decline in a repository refuses its open landings.
-    || races == 0 && failure.refusal == Some(Refusal::WrongVariant);
+            || races == 0 && failure.refusal == Some(Refusal::WrongVariant);
         if !is_new || wait == Some(Duration::ZERO) {
             return Err(failure);
         } else if has_lost {

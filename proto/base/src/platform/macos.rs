@@ -76,8 +76,8 @@ pub fn adopt_orphans() -> io::Result<()> {
     Err(io::Error::new(io::ErrorKind::Unsupported, text))
 }
 
-/// Always false: only a check needs the answer, and no check runs on macOS.
-pub fn ignores_hangup() -> bool {
+/// Always false: macOS has no file that lists the ignored signals.
+pub fn ignores_signal(_number: i32) -> bool {
     false
 }
 

@@ -33,9 +33,9 @@ pub(crate) use system::{DENY_DEBUGGERS_HINT, deny_debuggers};
 pub(crate) use system::{OWN_DESCRIPTORS, VIRTUAL_FILES};
 
 #[cfg(target_os = "macos")]
-pub use macos::{adopt_orphans, ignores_hangup, mounts, processes};
+pub use macos::{adopt_orphans, ignores_signal, mounts, processes};
 #[cfg(all(target_os = "linux", not(madsim)))]
-pub use proc::{adopt_orphans, ignores_hangup, mounts, processes};
+pub use proc::{adopt_orphans, ignores_signal, mounts, processes};
 
 /// A process of this machine.
 #[cfg(not(madsim))]
@@ -47,6 +47,12 @@ pub struct Process {
     pub parent: rustix::process::Pid,
     /// Whether it has ended, and its parent has not removed it yet.
     pub is_zombie: bool,
+}
+
+/// Whether the caller has asked this process to survive its terminal, as `nohup` does.
+#[cfg(not(madsim))]
+pub fn ignores_hangup() -> bool {
+    ignores_signal(rustix::process::Signal::HUP.as_raw())
 }
 
 /// Returns a path to the executable of this process.

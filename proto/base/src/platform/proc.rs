@@ -34,12 +34,13 @@ pub fn adopt_orphans() -> io::Result<()> {
     Ok(process::set_child_subreaper(Some(process::getpid()))?)
 }
 
-/// Whether the caller has asked this process to survive its terminal, as `nohup` does.
-pub fn ignores_hangup() -> bool {
+/// Whether this process ignores the signal with this number.
+pub fn ignores_signal(number: i32) -> bool {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|it| it.strip_prefix("SigIgn:"));
-    // The lowest bit is SIGHUP.
-    mask.is_some_and(|it| u64::from_str_radix(it.trim(), 16).is_ok_and(|mask| mask & 1 == 1))
+    let mask = mask.and_then(|it| u64::from_str_radix(it.trim(), 16).ok()).unwrap_or(0);
+    // The lowest bit is signal 1.
+    (1..=64).contains(&number) && (mask >> (number - 1)) & 1 == 1
 }
 
 /// The mounted file systems, in the format of fstab(5). Empty if the system does not list them.

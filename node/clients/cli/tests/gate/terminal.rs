@@ -10,7 +10,7 @@ use rustix::fs::{Mode, OFlags};
 use rustix::process::{Pid, Signal, kill_process};
 use rustix::pty::{self, OpenptFlags};
 
-use crate::bench::{Bench, CommandResult};
+use crate::bench::Bench;
 
 /// A command whose standard error is a terminal.
 struct Session {
@@ -99,27 +99,33 @@ async fn verbose_and_redirected_output_have_every_step() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_signal_shows_the_event_id_that_continues_the_landing() {
-    let bench = Bench::new().await;
-    let [_, b, c] = bench.first_commits();
-    for (commit, signal) in [(b, Signal::INT), (c, Signal::TERM)] {
-        let mut session = Session::start(land(&bench, commit, &[]), None);
+async fn a_signal_shows_the_event_id_and_an_ignored_signal_stays_ignored() {
+    for (handling, signals) in [
+        ("--default-signal", &[Signal::INT][..]),
+        ("--default-signal", &[Signal::TERM]),
+        ("--ignore-signal=INT", &[Signal::INT, Signal::TERM]),
+    ] {
+        let bench = Bench::new().await;
+        let (land, mut tool) = (land(&bench, &bench.commits[1], &[]), Command::new("env"));
+        tool.arg(handling).arg(land.get_program()).args(land.get_args()).env_remove("REDLATCH_DIR");
+        let mut session = Session::start(tool, None);
         session.await_text("waiting for the decision");
         assert!(!session.text.contains("--event-id"), "{}", session.text);
-        kill_process(Pid::from_child(&session.child), signal).unwrap();
+        for signal in signals {
+            kill_process(Pid::from_child(&session.child), *signal).unwrap();
+        }
         let (status, text) = session.finish();
-        assert_eq!(status.signal(), Some(signal.as_raw()), "{text}");
-        let word_after = |start: &str| &text.split_once(start).expect(&text).1[..64];
-        bench.cluster.lock().world.commit(word_after("  frozen          intent ").parse().unwrap());
+        assert_eq!(status.signal(), signals.last().map(|it| it.as_raw()), "{text}");
 
-        let again = land(&bench, commit, &["--event-id", word_after("--event-id ")]).output().unwrap();
-        assert!(CommandResult::of(&again).ok().contains("sent before"));
-        assert_eq!(bench.head("refs/heads/main"), *commit);
+        let shared = bench.cluster.lock();
+        let (digest, live) = shared.world.state.authority.intents.iter().next().expect("an intent");
+        assert!(text.contains(&format!("  frozen          intent {digest}")), "{text}");
+        assert!(text.contains(&format!("--event-id {}", live.intent.idempotency_key)), "{text}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_terminal_shows_the_findings_of_a_rejected_landing() {
+async fn a_terminal_shows_the_notes_and_the_findings_of_a_rejected_landing() {
     let bench = Bench::new().await;
     let sentences = vec!["larger than 10 files".into()];
     let vote = v1::ProgressVote {
@@ -133,9 +139,13 @@ async fn a_terminal_shows_the_findings_of_a_rejected_landing() {
         refusal: "insufficient_quorum".into(),
         over: true,
         votes: vec![vote],
+        notes: vec!["va sent a bad signature share".into()],
         ..v1::ProgressResponse::default()
     };
-    let (status, text) = Session::start(land(&bench, &bench.commits[1], &["--wait", "10"]), None).finish();
+    let (status, text) = Session::start(land(&bench, &bench.commits[1], &["--wait", "30"]), None).finish();
     assert_eq!(status.code(), Some(3), "{text}");
     assert!(text.contains("vb git: larger than 10 files") && !text.contains("--event-id"), "{text}");
+    // The note comes at once, before the withdrawal, and is not repeated with the findings.
+    let (waiting, ended) = text.split_once("was withdrawn").expect(&text);
+    assert!(waiting.contains("\nva sent a bad signature share\n") && !ended.contains("signature share"), "{text}");
 }

@@ -218,14 +218,10 @@ pub(super) fn check_moves_forward(plan: &Plan<'_>) -> Result<(), Failure> {
 /// Whether a landing has failed only because another one came first. `was_drift` says whether the last attempt has
 /// found a branch that differed from the journal for no reason. If that repeats, it was no race.
 pub(super) fn has_lost_a_race(failure: &Failure, was_drift: &mut bool) -> bool {
-    let is_drift = failure.cause == Some(FailureCause::Drift);
+    use FailureCause::{BranchMoved, Drift, LandingUnreported};
+    let is_drift = failure.cause == Some(Drift);
     let is_lasting = std::mem::replace(was_drift, is_drift) && is_drift;
-    failure.refusal == Some(Refusal::StaleHead)
-        && !is_lasting
-        && matches!(
-            failure.cause,
-            Some(FailureCause::BranchMoved | FailureCause::LandingUnreported | FailureCause::Drift)
-        )
+    !is_lasting && matches!(failure.cause, Some(BranchMoved | LandingUnreported | Drift))
 }
 
 #[cfg(test)]

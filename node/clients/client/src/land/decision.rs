@@ -311,9 +311,10 @@ fn freeze_failure(refusal: Refusal, for_mission: bool, has_authority: bool) -> F
         }
         Refusal::Unauthorized if !has_authority => {
             return refused(refusal).caused_by(FailureCause::NoGrant).hint(
-            "no grant reaches this landing: add --ask, and persons decide it. Landing alone needs tier A3, and a reset \
-             lowers grants to tier A0: see redlatch propose grant restore, or else redlatch propose grant promote",
-);
+                "no grant reaches this landing: add --ask, and persons decide it. Landing alone needs tier A3, and a \
+                 reset lowers grants to tier A0: see redlatch propose grant restore, or else redlatch propose grant \
+                 promote",
+            );
         }
         Refusal::Unauthorized if for_mission => {
             "only the mission's agent lands for it (redlatch mission show), through a gate of this repository"

@@ -3,8 +3,8 @@
 //! ```text
 //!   progress ─┬─ --verbose, or no terminal ─▶ every line
 //!             └─ terminal ─┬─▶ a few lines
-//!                          └─▶ deferred lines ─┬─ failure ────────────────▶ the votes and their findings
-//!                                              └─ signal, unknown outcome ─▶ all steps, and the event id
+//!                          └─▶ deferred lines ─┬─ signal, outage ─▶ all steps, and the event id
+//!                                              └─ other failure ──▶ the votes and their findings
 //! ```
 
 use std::io::{self, IsTerminal};
@@ -14,6 +14,7 @@ use std::thread;
 
 use redlatch_client::{Failure, Progress, Step};
 use redlatch_link::exit::ExitCode;
+use redlatch_link::platform;
 use redlatch_types::EventId;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
@@ -45,6 +46,7 @@ struct Deferred {
 impl Deferred {
     /// Stores the details of a step. Returns the short line for it, if it has one.
     fn shorten(&mut self, progress: &Progress) -> Option<String> {
+        let line = short_line(progress);
         match progress {
             Progress::EventId(id) => {
                 self.event_id = Some(*id).filter(|_| self.accepts_event_id);
@@ -52,19 +54,25 @@ impl Deferred {
             }
             Progress::Withdrawn(_) => self.event_id = None,
             Progress::Step(_, Step::Frozen(_)) => self.steps = vec![progress.clone()],
-            Progress::Step(..) | Progress::Ballot(_) => self.steps.push(progress.clone()),
+            Progress::Step(..) => self.steps.push(progress.clone()),
+            Progress::Ballot(_) if line.is_none() => self.steps.push(progress.clone()),
             _ => {}
         }
-        short_line(progress)
+        line
     }
 
-    /// The lines that explain a failure. A refusal does not repeat the findings of the verifiers.
-    fn take_votes(&mut self) -> Vec<String> {
+    /// The lines that go before a failure with this exit code.
+    fn take_for(&mut self, code: ExitCode) -> Vec<String> {
+        // After an outage, a retry is safe only with the event id.
+        if matches!(code, ExitCode::Unavailable | ExitCode::Indeterminate) {
+            return self.take_all();
+        }
+        // The text of a refusal lacks the findings of the verifiers.
         let votes = self.steps.drain(..).filter(|it| matches!(it, Progress::Ballot(_)));
         votes.map(|it| it.to_string().trim_start().to_owned()).collect()
     }
 
-    /// The lines for a command whose outcome is unknown.
+    /// The lines for a command that the user may have to continue.
     fn take_all(&mut self) -> Vec<String> {
         let repeat = self.event_id.take().map(|id| format!("to continue, run the command again with --event-id {id}"));
         self.steps.drain(..).map(|it| it.to_string()).chain(repeat).collect()
@@ -84,11 +92,9 @@ fn short_line(progress: &Progress) -> Option<String> {
         Progress::Step(_, Step::Authorized(basis)) => format!("decided: yes ({basis})"),
         Progress::Withdrawn(intent) => format!("intent {} was withdrawn", short(intent)),
         Progress::SentBefore(_) => "sent before: this is the first outcome".to_owned(),
-        Progress::EventId(_)
-        | Progress::CandidatePushed(_)
-        | Progress::Step(..)
-        | Progress::Ballot(_)
-        | Progress::Pushed => return None,
+        // A node's note warns of a fault, or says how many persons must approve and with which command.
+        Progress::Ballot(line) => line.strip_prefix("note ")?.trim_start().to_owned(),
+        Progress::EventId(_) | Progress::CandidatePushed(_) | Progress::Step(..) | Progress::Pushed => return None,
         other => other.to_string(),
     })
 }
@@ -110,12 +116,9 @@ pub fn finish(failure: Option<&Failure>) {
     if let Ok(signal @ 1..) = i32::try_from(SIGNAL.load(Ordering::SeqCst)) {
         interrupt(&mut deferred, signal);
     }
-    let lines = match failure.map(|it| it.code) {
-        Some(ExitCode::Indeterminate) => deferred.take_all(),
-        Some(_) => deferred.take_votes(),
-        None => Vec::new(),
-    };
-    lines.iter().for_each(|it| note(it));
+    if let Some(failure) = failure {
+        deferred.take_for(failure.code).iter().for_each(|it| note(it));
+    }
 }
 
 pub(super) fn is_short() -> bool {
@@ -141,14 +144,16 @@ fn deferred() -> Option<MutexGuard<'static, Deferred>> {
 }
 
 fn handle_signals() -> io::Result<()> {
-    let mut signals = Signals::new([SIGINT, SIGTERM])?;
+    // A script starts its background commands with SIGINT ignored, so that they survive Ctrl-C.
+    let handled = Vec::from_iter([SIGINT, SIGTERM].into_iter().filter(|it| !platform::ignores_signal(*it)));
+    let mut signals = Signals::new(&handled)?;
     // Use a separate thread, because the command may be blocked in git or in a question.
     thread::spawn(move || {
         if let (Some(signal), Some(mut deferred)) = (signals.forever().next(), deferred()) {
             interrupt(&mut deferred, signal);
         }
     });
-    for signal in [SIGINT, SIGTERM] {
+    for signal in handled {
         signal_hook::flag::register_usize(signal, Arc::clone(&SIGNAL), signal.unsigned_abs() as usize)?;
     }
     Ok(())
@@ -192,15 +197,17 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_gets_only_the_votes() {
-        assert_eq!(voting(true).take_votes(), ["vote v1 REJECT"]);
+    fn a_refusal_gets_only_the_votes() {
+        assert_eq!(voting(true).take_for(ExitCode::Refused), ["vote v1 REJECT"]);
     }
 
     #[test]
-    fn an_unknown_outcome_gets_the_positions_and_the_event_id() {
-        let lines = voting(true).take_all();
-        assert_eq!(lines[0], Progress::Step(7, Step::Frozen(INTENT)).to_string());
-        assert!(lines[2].ends_with(&format!("--event-id {EVENT}")), "{lines:?}");
+    fn an_outage_gets_the_positions_and_the_event_id() {
+        for code in [ExitCode::Unavailable, ExitCode::Indeterminate] {
+            let lines = voting(true).take_for(code);
+            assert_eq!(lines[0], Progress::Step(7, Step::Frozen(INTENT)).to_string());
+            assert!(lines[2].ends_with(&format!("--event-id {EVENT}")), "{lines:?}");
+        }
     }
 
     #[test]
