@@ -134,7 +134,7 @@ fn of_other_profiles(binary: &Path) -> Vec<PathBuf> {
     let (Some(name), Some(target)) = (binary.file_name(), binary.parent().and_then(Path::parent)) else {
         return Vec::new();
     };
-    ["debug", "release"]
+    ["debug", "quick", "release"]
         .iter()
         .map(|profile| target.join(profile).join(name))
         .filter(|path| path != binary && path.is_file())

@@ -148,18 +148,14 @@ fn mark_tests(lines: &mut [Line], whole_file: bool) {
 
 /// Returns the last line of the item whose attributes begin at `from`.
 pub(crate) fn item_end(lines: &[Line], from: usize) -> usize {
-    let (depth, mut is_block) = (indent(&lines[from].code), false);
+    let mut open_brackets = 0;
     for (index, line) in lines.iter().enumerate().skip(from) {
-        let code = line.code.trim();
-        let attribute = code.starts_with("#[") || code.is_empty();
-        // The last line of a long string loses its indentation in `code`.
-        let ends_string = is_block && code.starts_with('"');
-        if attribute || ends_string || indent(&line.code) != depth {
-            continue;
-        }
-        is_block |= code.ends_with('{');
-        let closes = code.starts_with('}') || code.ends_with(';') || code.ends_with('}');
-        if closes || code.ends_with(',') {
+        let code = line.code.trim_end();
+        open_brackets += code.matches(['(', '[', '{']).count();
+        open_brackets = open_brackets.saturating_sub(code.matches([')', ']', '}']).count());
+        // A comma ends a field or an arm. The commas of a `where` clause are indented further.
+        let ends_element = code.ends_with(',') && indent(code) == indent(&lines[from].code);
+        if open_brackets == 0 && (code.ends_with([';', '}']) || ends_element) {
             return index;
         }
     }
@@ -329,6 +325,12 @@ mod tests {
     fn a_string_of_several_lines_does_not_end_the_tests() {
         let text = "#[cfg(test)]\nmod tests {\n    const A: &str = \"a\n        b\";\n    fn b() {}\n}\n";
         assert_eq!(Source::parse("x/src/a.rs", text).production().count(), 0);
+    }
+
+    #[test]
+    fn a_wrapped_test_constant_does_not_hide_the_next_item() {
+        let source = Source::parse("x/src/a.rs", "#[cfg(test)]\nconst A: [u8; 2] =\n    [1, 2];\nfn b() {}\n");
+        assert_eq!(source.production().collect::<Vec<_>>(), [(4, "fn b() {}")]);
     }
 
     #[test]
