@@ -183,6 +183,12 @@ mod tests {
     }
 
     #[test]
+    fn the_words_in_certificates_are_stable() {
+        let words = ["node", "verifier", "sentinel", "actuator", "client", "gate", "operator", "runner", "brain"];
+        assert_eq!(Role::ALL.map(Role::as_str), words);
+    }
+
+    #[test]
     fn every_role_prints_and_parses_back() {
         for role in Role::ALL {
             let peer = PeerIdentity::new(organism(7), role, "n-1.eu_west").expect("a name");

@@ -109,6 +109,7 @@ pub struct Hit {
 /// What a hit is to the question.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, strum::IntoStaticStr)]
 #[serde(rename_all = "snake_case")]
+#[cfg_attr(test, derive(strum::VariantNames))]
 #[strum(serialize_all = "snake_case")]
 pub enum HitKind {
     /// A whole file.
@@ -165,4 +166,17 @@ pub enum LimitKind {
     Truncated,
     /// The last checkpoint has failed.
     DegradedPersistence,
+}
+
+#[cfg(test)]
+mod tests {
+    use strum::VariantNames;
+
+    use super::*;
+
+    #[test]
+    fn the_words_of_hits_are_stable() {
+        let words = ["file", "symbol", "section", "target", "dependant", "dependency", "test", "document", "co_change"];
+        assert_eq!(HitKind::VARIANTS, words);
+    }
 }

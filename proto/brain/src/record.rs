@@ -71,6 +71,7 @@ pub struct Apply {
 #[allow(missing_docs)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, strum::IntoStaticStr)]
 #[serde(rename_all = "snake_case")]
+#[cfg_attr(test, derive(strum::VariantNames))]
 #[strum(serialize_all = "snake_case")]
 pub enum Kind {
     #[default]
@@ -161,6 +162,7 @@ pub struct Record {
 /// What has become of a record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, strum::IntoStaticStr)]
 #[serde(rename_all = "snake_case")]
+#[cfg_attr(test, derive(strum::VariantNames))]
 #[strum(serialize_all = "snake_case")]
 pub enum State {
     /// It holds, and its anchors are unchanged.
@@ -242,4 +244,23 @@ pub struct Touched {
     /// Why the caller has no valid mark for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unproven: Option<String>,
+}
+
+#[cfg(test)]
+mod tests {
+    use strum::VariantNames;
+
+    use super::*;
+
+    #[test]
+    fn the_words_of_kinds_are_stable() {
+        let words = ["note", "promotion", "rejection", "report", "reply", "trail", "perspective", "lock", "soul"];
+        assert_eq!(Kind::VARIANTS, words);
+    }
+
+    #[test]
+    fn the_words_of_states_are_stable() {
+        let words = ["fresh", "stale", "unchecked", "superseded", "open", "settled", "expired"];
+        assert_eq!(State::VARIANTS, words);
+    }
 }

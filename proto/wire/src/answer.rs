@@ -95,6 +95,12 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_words_on_the_wire_are_stable() {
+        let words = ["not_leader", "unavailable", "limit", "indeterminate", "denied", "invalid", "not_yet", "absent"];
+        assert_eq!(NoAnswer::ALL.map(NoAnswer::word), words);
+    }
+
+    #[test]
     fn reads_every_kind_back_from_its_status() {
         for kind in NoAnswer::ALL {
             assert_eq!(NoAnswer::of(&kind.status("text")), Some(kind));

@@ -190,6 +190,7 @@ pub struct MeasuredV1 {
 
 /// A client's command about evidence. No act permits anything by itself.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode, strum::IntoStaticStr)]
+#[cfg_attr(test, derive(strum::VariantNames))]
 #[strum(serialize_all = "snake_case")]
 pub enum EvidenceActV1 {
     /// Ask the runners to measure, up to the leaf of this command.
@@ -387,5 +388,18 @@ impl SovereignActionIntentV1 {
             true => &self.caller_subject_id,
             false => &self.decision_subject_id,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use strum::VariantNames;
+
+    use super::*;
+
+    #[test]
+    fn the_words_of_acts_are_stable() {
+        let words = ["request", "measure", "mark_wrong", "seal", "reveal", "gate", "review"];
+        assert_eq!(EvidenceActV1::VARIANTS, words);
     }
 }

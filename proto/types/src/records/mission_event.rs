@@ -160,6 +160,7 @@ pub enum MissionBasis {
 
 /// What changed in a mission. Digests of *heads* cover the refs on which the mission lands.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode, strum::IntoStaticStr)]
+#[cfg_attr(test, derive(strum::VariantNames))]
 #[strum(serialize_all = "snake_case")]
 pub enum MissionChange {
     /// The mission is proposed.
@@ -268,5 +269,42 @@ impl MissionChange {
             | MissionChange::Distrusted(..)
             | MissionChange::Declined(..) => false,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use strum::VariantNames;
+
+    use super::*;
+
+    #[test]
+    fn the_words_of_changes_are_stable() {
+        let words = [
+            "drafted",
+            "readied",
+            "confirmed",
+            "opened",
+            "claimed",
+            "proven",
+            "landed",
+            "advanced",
+            "branch_opened",
+            "branch_joined",
+            "branch_entered",
+            "branch_parked",
+            "branch_unblocked",
+            "proof_voided",
+            "spent",
+            "assigned",
+            "closed",
+            "declined",
+            "failed",
+            "repeated",
+            "run",
+            "noted",
+            "distrusted",
+        ];
+        assert_eq!(MissionChange::VARIANTS, words);
     }
 }

@@ -8,6 +8,7 @@ use crate::authority::Authority;
 
 /// The next act in a mission.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, strum::IntoStaticStr)]
+#[cfg_attr(test, derive(strum::VariantNames))]
 #[strum(serialize_all = "snake_case")]
 pub enum NextAct {
     /// The agent stores a readiness record, because there is none that still holds.
@@ -104,5 +105,21 @@ fn outside_slot(missions: &Missions, number: MissionNumber, mission: &Mission, n
         NextAct::Wait
     } else {
         NextAct::Confirm
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use strum::VariantNames;
+
+    use super::*;
+
+    #[test]
+    fn the_words_for_tools_are_stable() {
+        let words = [
+            "ready", "confirm", "wait", "land", "claim", "verify", "judge", "advance", "resolve", "complete", "panel",
+            "run", "clean",
+        ];
+        assert_eq!(NextAct::VARIANTS, words);
     }
 }
