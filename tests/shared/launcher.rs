@@ -4,8 +4,8 @@
 //!   redlatch init --dev ─▶ folder ─▶ n1 … n3, v1 … v4, actuator, sentinel ─▶ /readyz ─▶ the test ─▶ all killed in drop
 //! ```
 //!
-//! Every port stays [reserved](free_port) until the test ends. So a restarted process finds its own port free, even while
-//! other tests run.
+//! Every port stays [reserved](free_port) until the test ends. So a restarted process finds its own port free, even
+//! while other tests run.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -125,7 +125,7 @@ pub enum NotAnIdentity {
     #[error("its organism is not 64 lower-case hex digits")]
     Organism,
     /// The role is unknown.
-    #[error("its role is not one of node, verifier, sentinel, actuator, client, gate, operator, runner")]
+    #[error("its role is not one of node, verifier, sentinel, actuator, client, gate, operator, runner, brain")]
     UnknownRole,
     /// The name is empty, too long, or has other characters.
     #[error("its name is not 1 to 64 of a-z 0-9 . _ - beginning with a letter or digit")]

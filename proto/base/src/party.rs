@@ -1,4 +1,4 @@
-//! Asks a sentinel, an actuator or a verifier which build and policy it runs. `redlatch-service` has the answering side.
+//! Asks a sentinel, an actuator or a verifier which build and policy it runs. `redlatch-service` answers.
 
 use std::time::Duration;
 

@@ -20,12 +20,12 @@ pub(crate) fn organism() -> GenesisV1 {
 
 /// The scope of the organism.
 pub(crate) fn scope() -> Scope {
-    genesis(numbered_parties()).scope()
+    organism().scope()
 }
 
 /// The grants in the genesis. The intents rely on the first one.
 pub(crate) fn genesis_grants() -> Vec<AutonomyGrantV1> {
-    genesis(numbered_parties()).grants
+    organism().grants
 }
 
 /// The candidate digest in gate receipts for `new`.
@@ -93,7 +93,7 @@ pub(crate) fn changed_case(
 /// Freezes an intent that moves `main` from `old` to `new`, and returns the event.
 fn land_frozen(old: &[u8], new: &[u8], mut evidence: Vec<Digest>) -> Event {
     evidence.sort();
-    let made = genesis(numbered_parties());
+    let made = organism();
     let scope = made.scope();
     let grant = made.grants[0].id();
     let payload = ActionPayload::Land(land(old, new));

@@ -22,8 +22,8 @@ use crate::planted::Bug;
 use crate::scope::{Act, acts_of};
 
 impl Authority {
-    /// Why an act must not happen now. It judges by the latest rules at every feature level, so that a node can keep back
-    /// a job that its journal would still accept.
+    /// Why an act must not happen now. It judges by the latest rules at every feature level, so that a node can keep
+    /// back a job that its journal would still accept.
     pub fn stop_of(&self, act: Act<'_>) -> Option<Refusal> {
         check_stops(self, act, LATEST_LEVEL).err()
     }
@@ -57,8 +57,8 @@ pub(crate) fn fence_command(state: &Authority, command: &Command) -> Result<(), 
     acts.try_for_each(|it| check_stops(state, it, level))
 }
 
-/// Refuses an act that a latch or freeze covers, by the rules of a feature level. Only a reset passes a freeze that covers
-/// it, and only if it names every ground.
+/// Refuses an act that a latch or freeze covers, by the rules of a feature level. Only a reset passes a freeze that
+/// covers it, and only if it names every ground.
 fn check_stops(state: &Authority, act: Act<'_>, level: u64) -> Result<(), Refusal> {
     let intent = if let Act::Intent(live) = act { Some(&live.intent) } else { None };
     let changes_organism = matches!(act, Act::Organism) || intent.is_some_and(|it| !it.action.is_operational());

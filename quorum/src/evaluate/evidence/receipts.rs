@@ -63,7 +63,6 @@ impl Receipts {
 
 #[cfg(test)]
 mod tests {
-
     use super::*;
     use crate::evaluate::testing::{candidate, key, land_case, passed_receipt, scope};
 
