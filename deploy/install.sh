@@ -31,13 +31,14 @@ if [ -z "$binaries" ]; then
 fi
 
 install -m 755 -t "$root/bin" "$binaries"/redlatch{,-node,-verifier,-sentinel,-actuator,-runner,-brain}
-"$binaries/redlatch" manual --out "$root/share/man/man1"
+"$binaries/redlatch" manual --out "$root/share/man/man1" 2>&1 | sed '/^next: /d' >&2
 for file in bash:bash-completion/completions/redlatch zsh:zsh/site-functions/_redlatch fish:fish/vendor_completions.d/redlatch.fish; do
     "$binaries/redlatch" completion "${file%:*}" | install -D -m 644 /dev/stdin "$root/share/${file#*:}"
 done
 
 echo "install: seven programs are in $root/bin, and their manual pages and completion in $root/share"
 if [ -z "${DESTDIR:-}" ] && ! [ "$(command -v redlatch)" -ef "$root/bin/redlatch" ]; then
-    echo "install: your shell does not find this redlatch first. Add to its profile: export PATH=${root@Q}/bin:\$PATH"
+    echo "install: your shell does not find this redlatch first. Add to its profile:"
+    printf '  export PATH=%q:"$PATH"\n' "$root/bin"
 fi
 echo "install: to see it work, run: redlatch demo"
