@@ -12,7 +12,8 @@ if [ -z "${PREFIX:-}" ]; then
     if [ "$(id -u)" -eq 0 ]; then PREFIX=/usr/local; else PREFIX="$HOME/.local"; fi
 fi
 # Not every shell expands the tilde in `make install PREFIX=~/tools`.
-PREFIX="$(realpath --canonicalize-missing --no-symlinks "${PREFIX/#\~\//$HOME/}")"
+case "$PREFIX" in "~" | "~/"*) PREFIX="$HOME${PREFIX:1}" ;; esac
+PREFIX="$(realpath --canonicalize-missing --no-symlinks "$PREFIX")"
 root="${DESTDIR:-}$PREFIX"
 
 # Find this out before the build, which takes minutes.

@@ -10,7 +10,8 @@ packages=(-p redlatch --no-default-features)
 if [ ! -d "$(rustc --print target-libdir --target "$target")" ] && ! rustup target add "$target"; then
     redlatch_not_checked "macos: NOT checked, because 'rustup target add $target' has failed."
     echo "macos: checking the same build for this system"
-    exec cargo check --locked "${packages[@]}"
+    cargo check --locked "${packages[@]}"
+    exit
 fi
 
 # ring's build script compiles C for the target, and a type check needs no objects. Cargo skips the script of a package
