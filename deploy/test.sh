@@ -28,7 +28,8 @@ phase() {
 
 phase "the build" deploy/build.sh tests
 
-# The long tier is whatever the list lacks, so each test is in exactly one tier.
+# The long tier is whatever the list lacks, so each test is in exactly one tier. The names match as parts in both tiers,
+# because nextest ignores --skip after --exact.
 all="$(cargo test --quiet "${real[@]}" --test processes -- --list --format terse | sed -n 's/: test$//p' | sort)"
 listed="$(grep -Ev '^(#|$)' tests/first-tier.txt | sort)"
 unknown="$(comm -13 <(echo "$all") <(echo "$listed"))"
@@ -39,7 +40,7 @@ fi
 mapfile -t long < <(comm -23 <(echo "$all") <(echo "$listed"))
 
 if [ "$tier" = long ]; then
-    phase "the long tests" "${runner[@]}" "${real[@]}" -- --exact "${long[@]}"
+    phase "the long tests" "${runner[@]}" "${real[@]}" -- "${long[@]}"
     phase "the other implementations" deploy/cross.sh
     exit
 fi
@@ -47,7 +48,7 @@ fi
 skipped=()
 for name in "${long[@]}"; do skipped+=(--skip "$name"); done
 redlatch_start_idle deploy/sim.sh --build
-phase "the ordinary tests" "${runner[@]}" "${real[@]}" -- --exact "${skipped[@]}"
+phase "the ordinary tests" "${runner[@]}" "${real[@]}" -- "${skipped[@]}"
 phase "the documentation tests" cargo test "${real[@]}" --doc --quiet
 phase "the packages" deploy/check-packages.sh
 phase "the rest of the simulated world's build" redlatch_finish_idle
