@@ -47,10 +47,10 @@ redlatch_choose_toolchain() {
 redlatch_choose_toolchain
 
 # Starts a build in the background, with the lowest priority. Tests on real processes often wait, and the build uses
-# that time. Sets the trap EXIT, which stops the build; a script with its own trap calls redlatch_stop_idle there.
+# that time. Sets the trap EXIT, which stops the build.
 redlatch_start_idle() {
     idle_log="$(mktemp)"
-    [ -n "$(trap -p EXIT)" ] || trap redlatch_stop_idle EXIT
+    trap redlatch_stop_idle EXIT
     # With job control, the build gets a process group of its own.
     set -m
     nice -n 19 "$@" >"$idle_log" 2>&1 </dev/null &
