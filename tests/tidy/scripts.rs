@@ -40,6 +40,27 @@ fn a_build_in_the_background_passes_on_its_output_and_its_failure() {
     assert_eq!((output.status.code(), &output.stdout[..]), (Some(7), &b"broken\n"[..]), "{output:?}");
 }
 
+/// Runs `deploy/test.sh` without its builds, in a suite that has the listed tests and `other::test`. Returns the arguments
+/// that select the tests.
+fn selection(tier: &str) -> String {
+    let script = r#"
+        cargo() { case "$*" in
+            *--list*) { grep :: tests/first-tier.txt; echo other::test; } | sed 's/$/: test/' ;;
+            "nextest run"*) echo "$*" | sed 's/.* -- //' >&2 ;;
+        esac; }
+        for it in nice deploy/{build,sim,cross,check-packages}.sh; do eval "$it() { :; }"; done
+        . deploy/test.sh"#;
+    let output = bash(&format!("{script} {tier}"), &["cat", "comm", "grep", "mktemp", "rm", "sed", "sort"], None);
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8_lossy(&output.stderr).trim().to_owned()
+}
+
+#[test]
+fn a_test_that_the_list_lacks_runs_only_in_the_long_tier() {
+    assert_eq!(selection("first"), "--skip other::test");
+    assert_eq!(selection("long"), "other::test");
+}
+
 #[test]
 fn the_first_tier_has_a_test_for_each_promise() {
     let root = redlatch_tests::repository();
