@@ -4,6 +4,7 @@ mod autonomy;
 mod blocks;
 mod door;
 mod heads;
+mod interrupted;
 mod names;
 mod old_tests;
 mod projects;

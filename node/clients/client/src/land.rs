@@ -137,6 +137,8 @@ struct Plan<'a> {
     remote: &'a str,
     land: LandPayload,
     creates_protected_ref: bool,
+    /// Whether a prepared or committed intent has reserved the branch.
+    is_reserved: bool,
     commit: ObjectId,
     /// The commit that the caller has named, if `commit` is a rebase of it.
     rebased_from: Option<ObjectId>,
@@ -170,12 +172,15 @@ enum Start {
     /// With a new intent, on this version of the branch in the journal. If the version changes before COMMIT, the
     /// landing is refused.
     Freeze(Request, u64),
-    /// With the intent that an earlier attempt has frozen.
+    /// With the intent of an earlier attempt, which the caller has named.
     Resume(IntentDigest),
+    /// With an open intent for the same landing, which the command with this event id has frozen.
+    Found(IntentDigest, EventId),
 }
 
 impl Client {
-    /// Proposes a landing, waits for its decision, and pushes the commit through the gate.
+    /// Proposes a landing, waits for its decision, and pushes the commit through the gate. If the subject has an open
+    /// intent for the same landing, the call continues that intent.
     ///
     /// # Errors
     /// A refusal, an outage, or an unknown outcome. The error also has the answer if git has accepted the push, and the
@@ -231,12 +236,19 @@ async fn land(mut client: Client, mut arguments: Land) -> Result<(Landed, Option
         resolved.rebased_from = original.clone();
         let (mut is_new, mut creates_ref) = (true, false);
         let attempted = async {
-            let plan = plan(&arguments, resolved, &client, &signer, &in_force).await?;
+            let mut plan = plan(&arguments, resolved, &client, &signer, &in_force).await?;
             is_new = matches!(plan.start, Start::Freeze(..));
             creates_ref = plan.land.old.0.is_empty();
             // Persons have confirmed the branches of a mission.
             if is_new && creates_ref && !arguments.new_branch && arguments.mission.is_none() {
                 branch::check_new_name(&plan.git, plan.remote, plan.land.resource.reference.as_str())?;
+            }
+            // A caller that chooses the event id finds its intent by that id.
+            if is_new
+                && arguments.event_id.is_none()
+                && let Some(found) = resume::open_intent(&client, &signer, &in_force, &plan).await?
+            {
+                plan.start = found;
             }
             attempt(&client, &signer, &in_force, plan).await
         };
@@ -322,14 +334,7 @@ async fn attempt(
     mut plan: Plan<'_>,
 ) -> Result<(Landed, Option<Failure>), Failure> {
     branch::check_moves(&plan.land)?;
-    let branch = plan.land.resource.clone();
-    client.report(Progress::Landing(plan.commit.to_string(), branch));
-    if plan.creates_protected_ref {
-        client.reporter().notice(format!(
-            "{} does not exist yet: this landing creates it, and it is protected",
-            plan.land.resource.reference
-        ));
-    }
+    announce(client, &plan);
     let is_new = matches!(plan.start, Start::Freeze(..));
     send_candidate(client, signer, &plan, is_new).await?;
     let mut checked = match is_new {
@@ -350,7 +355,7 @@ async fn attempt(
     let transaction = commit_leaf.transaction;
     let is_relayed = in_force.relayed.contains(plan.land.resource.repository.as_str());
     let landed_at = match plan.start {
-        Start::Resume(_) => gate_claim::landed_at(client, transaction).await,
+        Start::Resume(_) | Start::Found(..) => gate_claim::landed_at(client, transaction).await,
         Start::Freeze(..) => None,
     };
     let outcome = if let Some(position) = landed_at {
@@ -367,6 +372,24 @@ async fn attempt(
         watch.outcome(REPORT_WAIT).await?
     };
     Ok(report(plan, intent, &commit_leaf, outcome, is_relayed))
+}
+
+/// Reports what is about to land, and how the landing starts.
+fn announce(client: &Client, plan: &Plan<'_>) {
+    client.report(Progress::Landing(plan.commit.to_string(), plan.land.resource.clone()));
+    if let Start::Found(intent, event_id) = plan.start {
+        client.report(Progress::EventId(event_id));
+        client.reporter().notice(format!("continuing your open intent {intent}"));
+    } else if plan.is_reserved {
+        // Otherwise only PREPARE would show it.
+        client.report(Progress::BranchReserved);
+    }
+    if plan.creates_protected_ref {
+        client.reporter().notice(format!(
+            "{} does not exist yet: this landing creates it, and it is protected",
+            plan.land.resource.reference
+        ));
+    }
 }
 
 /// Sends the commit, its evidence and its Git LFS content to the gated repository. A new landing must move the branch
@@ -415,19 +438,19 @@ async fn plan<'a>(
         Some(first) => Some(accepted_intent(first, refused)?),
         None => arguments.intent,
     };
-    let (start, land) = if let Some(intent) = frozen {
+    let (start, land, is_reserved) = if let Some(intent) = frozen {
         // An earlier push may have moved the branch already, so its current head does not matter.
         let land = resume::frozen_landing(client, intent, &resource, &commit).await?;
-        (Start::Resume(intent), land)
+        (Start::Resume(intent), land, false)
     } else {
         if let Some(mission) = arguments.mission {
             mission::check_landing(client, mission, arguments.step, resource.id()).await?;
         }
         let listed = resolved.listed_head;
         let read_head = || push::remote_head(&git, &arguments.repo, resource.reference.as_str(), format);
-        let (old, store_version) = branch::state(client, &resource, listed, read_head).await?;
+        let (old, state) = branch::state(client, &resource, listed, read_head).await?;
         let land = LandPayload { resource, old: Bytes(old), new: Bytes(commit.bytes().to_vec()) };
-        (Start::Freeze(request, store_version), land)
+        (Start::Freeze(request, state.store_version), land, state.reserved_by.is_some())
     };
     let (organism, subjects) = (client.genesis.organism_id(), &in_force.subjects);
     let evidence = evidence::read(&arguments.evidence, &land, organism, subjects)?;
@@ -439,6 +462,7 @@ async fn plan<'a>(
         waived: Vec::from_iter(BTreeSet::from_iter(arguments.waive.clone())),
         pull_request: resolved.pull_request,
         creates_protected_ref: land.old.0.is_empty() && in_force.constitution.protects(&land.resource),
+        is_reserved,
         land,
         commit,
         rebased_from: resolved.rebased_from,

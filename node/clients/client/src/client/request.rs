@@ -180,7 +180,7 @@ impl Client {
 }
 
 /// The request digest of the command that led to this leaf.
-fn stored_digest(leaf: &[u8]) -> Result<EventId, Failure> {
+pub(crate) fn stored_digest(leaf: &[u8]) -> Result<EventId, Failure> {
     let unreadable = |what: &str| {
         let text = format!("cannot read the first outcome: {what}");
         Failure::new(ExitCode::Error, text).hint("install the same version of redlatch as on the nodes")

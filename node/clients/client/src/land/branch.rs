@@ -11,7 +11,7 @@ use crate::client::Client;
 use crate::failure::{Failure, FailureCause};
 use crate::git::{self, Git, ObjectId, USUAL_DEFAULTS};
 use crate::intent::cause::Cause;
-use crate::progress::{Progress, Reporter};
+use crate::progress::Reporter;
 use crate::{clone, escape};
 
 /// The full name of the branch or tag in `--ref`.
@@ -38,25 +38,21 @@ fn is_plain(name: &str) -> bool {
     name.split('/').all(|part| !part.is_empty() && part.chars().all(is_plain))
 }
 
-/// The current head of the branch, and its version in the journal. A head that was listed earlier saves `read_head` if
+/// The current head of the branch, and its state in the journal. A head that was listed earlier saves `read_head` if
 /// the journal has the same one.
 pub(super) async fn state(
     client: &Client,
     branch: &GitRef,
     listed_head: Option<Vec<u8>>,
     read_head: impl FnOnce() -> Result<Option<ObjectId>, Failure>,
-) -> Result<(Vec<u8>, u64), Failure> {
+) -> Result<(Vec<u8>, v1::ResourceResponse), Failure> {
     let state = client.ask(async |left| client.nodes.resource(branch.id(), left).await);
     let state = state.await?;
     let head = match listed_head.filter(|it| state.head.as_ref() == Some(it)) {
         Some(head) => head,
         None => head(&state, read_head()?.as_ref(), &branch.reference)?,
     };
-    if state.reserved_by.is_some() {
-        // Otherwise only PREPARE would show it.
-        client.report(Progress::BranchReserved);
-    }
-    Ok((head, state.store_version))
+    Ok((head, state))
 }
 
 /// The current head of the branch. The journal and the repository must agree, if the journal has a head for it.

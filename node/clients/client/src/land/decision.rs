@@ -80,7 +80,7 @@ impl<'a> Proposer<'a> {
 
     async fn propose_until_commit(&self) -> Result<(Watch<'a>, CommitLeaf), Failure> {
         let mut intent = match &self.plan.start {
-            Start::Resume(intent) => *intent,
+            Start::Resume(intent) | Start::Found(intent, _) => *intent,
             Start::Freeze(request, store_version) => self.freeze(request, *store_version).await?,
         };
         let (started, mut pause) = (Monotonic::now(), Duration::ZERO);
@@ -185,7 +185,7 @@ impl<'a> Proposer<'a> {
 
     /// A command that continues an intent cannot be repeated as it is, once that intent has ended.
     fn with_restart_hint(&self, failure: Failure) -> Failure {
-        if matches!(self.plan.start, Start::Freeze(..)) {
+        if !matches!(self.plan.start, Start::Resume(_)) {
             return failure;
         }
         let restart = "leave out --intent and --event-id, because this intent has ended";

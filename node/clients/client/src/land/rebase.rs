@@ -135,7 +135,7 @@ pub(super) fn conflict(own: &Git, error: GitError, reference: &str, hint: String
 }
 
 /// An empty repository in `folder` that has the objects to combine `head` and `commit`. It commits as the committer of
-/// `commit`.
+/// `commit`, at the later time of the two commits. So a repeated command gets the same result, and finds its intent.
 pub(super) fn workplace(
     source: &Git,
     folder: &Path,
@@ -151,10 +151,14 @@ pub(super) fn workplace(
         std::fs::copy(path("shallow")?, folder.join(".git/shallow")).map_err(GitError::Start)?;
     }
     let (name, email) = (committer("%cn")?, committer("%ce")?);
+    let date =
+        source.line(&["log", "-1", "--no-show-signature", "--format=%cI", &head.to_string(), &commit.to_string()])?;
     Ok(own
         .with("GIT_OBJECT_DIRECTORY", path("objects")?)
         .with("GIT_AUTHOR_NAME", &name)
         .with("GIT_AUTHOR_EMAIL", &email)
+        .with("GIT_AUTHOR_DATE", &date)
+        .with("GIT_COMMITTER_DATE", date)
         .with("GIT_COMMITTER_NAME", name)
         .with("GIT_COMMITTER_EMAIL", email))
 }

@@ -76,10 +76,9 @@ fn merge(git: &Git, number: u64, branch: &Text, base: &ObjectId, head: &ObjectId
 
     let folder = tempfile::tempdir().map_err(GitError::Start)?;
     let (onto, from) = (base.to_string(), head.to_string());
-    let date = git.line(&["log", "-1", "--no-show-signature", "--format=%cI", &onto, &from])?;
     let mut own = rebase::workplace(git, folder.path(), [base, head], format)?;
     for role in ["AUTHOR", "COMMITTER"] {
-        for (field, value) in [("NAME", "redlatch"), ("EMAIL", "redlatch@localhost"), ("DATE", &date)] {
+        for (field, value) in [("NAME", "redlatch"), ("EMAIL", "redlatch@localhost")] {
             own = own.with(format!("GIT_{role}_{field}"), value);
         }
     }

@@ -1,15 +1,62 @@
-//! Checks that the intent of an earlier attempt is the landing that the command line asks for.
+//! Finds the intent of an earlier attempt, and checks that it is the landing that the command line asks for.
 
 use redlatch_journal::IndexKey;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::nodes::CallError;
+use redlatch_model::view::VOID_STAGE;
 use redlatch_types::event::Event;
-use redlatch_types::records::{GitRef, LandPayload};
-use redlatch_types::{Canonical, IntentDigest, Refusal};
+use redlatch_types::records::{ActionClass, GitRef, LandPayload, SovereignActionIntentV1};
+use redlatch_types::{Canonical, Digest, IntentDigest, Refusal};
 
-use crate::client::Client;
+use super::{Plan, Start};
+use crate::client::request::stored_digest;
+use crate::client::{Client, Signer};
 use crate::failure::{Failure, refused};
 use crate::git::ObjectId;
+use crate::in_force::InForce;
+use crate::intent::cause::{Prospect, fetch_stage};
+
+/// Finds an intent that this subject has frozen for the same plan, and that can still land. A second intent would wait
+/// for the first one, and ask persons again.
+///
+/// One node lists the intents, without a proof. That is enough, because the gate checks the decision.
+pub(super) async fn open_intent(
+    client: &Client,
+    signer: &Signer,
+    in_force: &InForce,
+    plan: &Plan<'_>,
+) -> Result<Option<Start>, Failure> {
+    let (mut listed, _) = client.ask(async |left| client.nodes.all_intents(left).await).await?;
+    let subject = signer.subject.subject_id.as_str();
+    listed.retain(|it| it.proposer == subject && it.action == ActionClass::Land.word() && it.stage != VOID_STAGE);
+    // A committed intent has reserved the branch, so no other one can land before it.
+    listed.sort_by_key(|it| it.stage != "committed");
+    for digest in listed.into_iter().filter_map(|it| Some(IntentDigest(Digest(it.intent_digest.try_into().ok()?)))) {
+        let leaf = match client.leaf(&IndexKey::Frozen(digest)).await {
+            Err(CallError::Absent(_)) => continue,
+            found => found?.1,
+        };
+        if let Ok(Event::Frozen(_, _, intent, _)) = Event::from_canonical(&leaf)
+            && intent.digest() == digest
+            && intent.autonomy_epoch == in_force.epoch.autonomy_epoch
+            && stored_digest(&leaf)?.0 == plan.request_digest
+            && has_terms_of(&intent, plan)
+            && fetch_stage(client, digest, &intent).await.1.is_none_or(|it| it.prospect == Prospect::Waiting)
+        {
+            return Ok(Some(Start::Found(digest, intent.idempotency_key)));
+        }
+    }
+    Ok(None)
+}
+
+/// Whether the intent has everything that the plan asks for. Its evidence also has the receipts of named checks.
+fn has_terms_of(intent: &SovereignActionIntentV1, plan: &Plan<'_>) -> bool {
+    intent.payload.land() == Some(&plan.land)
+        && intent.waived_checks == plan.waived
+        && intent.pull_request_optional == plan.pull_request
+        && plan.executor.is_none_or(|it| intent.executor_subject_id_optional.as_ref() == Some(it))
+        && plan.evidence.iter().all(|it| intent.evidence.contains(&it.digest))
+}
 
 /// Fetches a frozen intent and returns its landing.
 ///

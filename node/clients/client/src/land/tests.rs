@@ -57,6 +57,15 @@ fn lands_a_true_merge_if_a_rebase_would_lose_the_changes_of_a_merge_commit() {
 }
 
 #[test]
+fn a_rebased_commit_has_the_time_of_the_later_commit_and_keeps_its_author_date() {
+    let world = World::new();
+    world.run("git clone -q origin work; cd work; export GIT_AUTHOR_DATE='@1500000000 +0000'; save topic 1");
+    world.run("cd origin; export GIT_COMMITTER_DATE='@4000000000 +0000'; save b 1");
+    let commit = world.rebase().expect("rebased");
+    assert_eq!(world.run(&format!("cd work; git log -1 --format='%at %ct' {commit}")), "1500000000 4000000000");
+}
+
+#[test]
 fn rebases_across_a_merge_commit_without_changes() {
     let world = merging();
     world.run("cd work; git commit -qm merge");
