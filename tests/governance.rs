@@ -74,6 +74,7 @@ fn both_persons_decline_a_landing(organism: &Organism) {
     let first = "declined by approver: wait for tests";
     let last = "refused: declined by deputy: wait for tests";
     landed.assert_exit(REFUSED, &[first, last]);
+    assert!(landed.out.contains(first) && landed.out.contains(last), "the JSON failure has both: {landed:#?}");
     assert_eq!(organism.head(), head);
 }
 

@@ -216,6 +216,7 @@ fn a_verifier_that_asks_for_an_attestation_approves_the_landing_that_brings_it()
     let without = author.land_with(&[], &commit, LAND_TIMEOUT_S, &["--evidence", &receipt]);
     let missing = format!("no valid {TEST_RESULT}; one is needed");
     without.assert_exit(REFUSED, &["insufficient_quorum", "v4 REJECT", &missing]);
+    assert!(without.out.contains(&missing), "the JSON failure has the finding: {without:#?}");
     assert_eq!(author.head(), None);
 
     let other = organism.file("other.json", &attestation(&"ab".repeat(20), &key));

@@ -4,6 +4,7 @@
 
 pub mod cause;
 mod list;
+mod objections;
 mod outcome;
 pub(crate) mod report;
 mod stopped;

@@ -21,6 +21,7 @@ use crate::client::request::Request;
 use crate::client::{Client, Signer, Stamp};
 use crate::failure::{Failure, FailureCause, refused};
 use crate::intent::cause::{Cause, Observation, Prospect, Surroundings};
+use crate::intent::objections::Objections;
 use crate::intent::stopped::fetch_claim_refusal;
 use crate::progress::{Progress, Step};
 use crate::tail::Tail;
@@ -96,6 +97,7 @@ pub(crate) struct Watch<'a> {
     /// How long a ballot may take, if the leader has said that it needs more than the usual time.
     ballot_time: Duration,
     progress_lines: ProgressLines,
+    pub(crate) objections: Objections,
 }
 
 impl<'a> Watch<'a> {
@@ -121,6 +123,7 @@ impl<'a> Watch<'a> {
             record: *record,
             leaves: Tail::new(&client.nodes, next),
             progress_lines: ProgressLines::default(),
+            objections: Objections::default(),
             ballot_time: Duration::ZERO,
         })
     }
@@ -237,6 +240,7 @@ impl<'a> Watch<'a> {
         let progress = progress.ok()?;
         self.ballot_time = Duration::from_millis(progress.ballot_ms.min(VERDICT_TTL_MS_MAX));
         self.progress_lines.report_new(client, &progress);
+        self.objections.add_findings(&progress);
         let observation = Observation {
             intent,
             surroundings: surroundings.as_ref(),
@@ -319,9 +323,12 @@ impl<'a> Watch<'a> {
             }
             Event::DeclineRecorded(intent, person, decline) if *intent == self.intent => {
                 let decline = declined_by(person, &decline.reason);
+                self.objections.declines.push(decline.clone());
                 self.report(position, Step::Declined(decline));
             }
             Event::Declined(intent, person, reason) if *intent == self.intent => {
+                // The failure itself has the last decline.
+                self.objections.declines.pop();
                 return Err(declined(position, person, reason));
             }
             _ => {}

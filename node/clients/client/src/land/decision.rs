@@ -95,7 +95,7 @@ impl<'a> Proposer<'a> {
             }
             let (failure, prospect) = match waited {
                 Ok(CommitWait::Committed(commit_leaf)) => return Ok((watch, commit_leaf)),
-                Ok(CommitWait::Ended(failure)) => return Err(self.with_restart_hint(failure)),
+                Ok(CommitWait::Ended(failure)) => return Err(self.with_restart_hint(watch.objections.explain(failure))),
                 Ok(CommitWait::Rejected(cause) | CommitWait::TimedOut(Some(cause))) => {
                     (cause.failure(), cause.prospect)
                 }
@@ -107,7 +107,7 @@ impl<'a> Proposer<'a> {
             let has_time = until.since(Monotonic::now()) > pause + BALLOT_TIME;
             let is_repeatable = prospect == Prospect::Interrupted && has_time;
             let (Start::Freeze(_, store_version), true) = (&self.plan.start, is_repeatable) else {
-                return Err(self.with_restart_hint(failure));
+                return Err(self.with_restart_hint(watch.objections.explain(failure)));
             };
             self.client.report(Progress::ProposingAgain(failure.text));
             world::sleep(pause).await;

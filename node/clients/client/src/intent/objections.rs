@@ -1,0 +1,93 @@
+//! Collects what persons and verifiers say against an intent. Agents and workers read only the final failure, so that
+//! failure lists every objection.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use redlatch_proto::v1;
+use redlatch_types::records::Text;
+
+use crate::escape;
+use crate::failure::Failure;
+
+/// Most findings that a failure lists. A rule about paths can have one finding for each file.
+const FINDINGS_MAX: usize = 20;
+
+/// The objections to one intent.
+#[derive(Default)]
+pub(crate) struct Objections {
+    /// Who has declined and why, in the order of the journal.
+    pub(super) declines: Vec<String>,
+    /// Each rejecting finding with its verifiers, as nodes report them.
+    findings: BTreeMap<String, BTreeSet<String>>,
+}
+
+impl Objections {
+    /// Adds the rejecting findings of votes and advice.
+    pub(super) fn add_findings(&mut self, progress: &v1::ProgressResponse) {
+        let votes = progress.votes.iter().map(|it| (&it.verifier, &it.findings));
+        for (verifier, findings) in votes.chain(progress.advice.iter().map(|it| (&it.verifier, &it.findings))) {
+            for finding in findings.iter().filter(|it| it.verdict != "APPROVE") {
+                for sentence in &finding.sentences {
+                    let verifiers = self.findings.entry(format!("{}: {sentence}", finding.evaluator)).or_default();
+                    verifiers.insert(verifier.clone());
+                }
+            }
+        }
+    }
+
+    /// Appends one line for each objection to the failure's text.
+    pub(crate) fn explain(&self, mut failure: Failure) -> Failure {
+        let findings = self.findings.iter().take(FINDINGS_MAX).map(|(finding, verifiers)| {
+            let verifiers = Vec::from_iter(verifiers.iter().map(String::as_str)).join(", ");
+            Text::lossy(&format!("rejected by {verifiers}: {finding}")).to_string()
+        });
+        for line in self.declines.iter().cloned().chain(findings) {
+            failure.text += &format!("\n  {}", escape::line(&line));
+        }
+        if self.findings.len() > FINDINGS_MAX {
+            failure.text += &format!("\n  and {} more", self.findings.len() - FINDINGS_MAX);
+        }
+        failure
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_link::exit::ExitCode;
+
+    use super::*;
+
+    /// The text of a failure after the vote of v1 and the advice of v2 have had these rejecting sentences.
+    fn explained(declines: Vec<String>, sentences: Vec<String>) -> String {
+        let finding = |verdict: &str, sentences| v1::ProgressFinding {
+            evaluator: "git".into(),
+            verdict: verdict.into(),
+            sentences,
+        };
+        let findings = vec![finding("APPROVE", vec!["fine".into()]), finding("REJECT", sentences)];
+        let progress = v1::ProgressResponse {
+            votes: vec![v1::ProgressVote { verifier: "v1".into(), findings: findings.clone(), ..Default::default() }],
+            advice: vec![v1::Advice { verifier: "v2".into(), findings, ..Default::default() }],
+            ..Default::default()
+        };
+        let mut objections = Objections { declines, ..Objections::default() };
+        // A new leader reports no findings.
+        for progress in [&progress, &progress, &v1::ProgressResponse::default()] {
+            objections.add_findings(progress);
+        }
+        objections.explain(Failure::new(ExitCode::Refused, "refused")).text
+    }
+
+    #[test]
+    fn lists_each_decline_and_each_rejecting_finding_once() {
+        let text = explained(vec!["declined by bob: too late".into()], vec!["too large".into()]);
+        assert_eq!(text, "refused\n  declined by bob: too late\n  rejected by v1, v2: git: too large");
+    }
+
+    #[test]
+    fn counts_the_findings_over_the_limit_and_gives_each_finding_one_line() {
+        let text = explained(Vec::new(), (0..FINDINGS_MAX + 3).map(|it| format!("{it}\nhint: \u{202e}")).collect());
+        assert_eq!(text.lines().count(), FINDINGS_MAX + 2, "{text}");
+        assert!(text.ends_with("and 3 more") && !text.contains('\u{202e}'), "{text}");
+    }
+}
