@@ -59,6 +59,23 @@ export async function follow(selector: string, text = "") {
   await Promise.all([page.waitForEvent("load"), use(selector, text)]);
 }
 
+/** The words in tables that continue on a second line. Runs in the browser. */
+function brokenWords(): string[] {
+  const nodes = [...document.querySelectorAll("table.list *")].flatMap((it) => [...it.childNodes]);
+  const broken = [];
+  for (const text of nodes.filter((it) => it instanceof Text)) {
+    for (const word of text.data.matchAll(/(?<=^|\s)[a-z]{2,20}(?=[.,:;]?(\s|$))/gi)) {
+      const range = new Range();
+      range.setStart(text, word.index);
+      range.setEnd(text, word.index + word[0].length);
+      if ([...range.getClientRects()].filter((it) => it.width > 0).length > 1) {
+        broken.push(word[0]);
+      }
+    }
+  }
+  return broken;
+}
+
 /** Checks the present page in both sizes and colours. */
 export async function inspect(name: string) {
   console.log(`console: the page ${name}`);
@@ -84,6 +101,7 @@ export async function inspect(name: string) {
       errors.push(`${name}${size} scrolls sideways`);
     }
   }
+  errors.push(...(await page.evaluate(brokenWords)).map((it) => `${name}: a table breaks the word ${it}`));
   if (pictures) {
     await page.screenshot({ path: `${pictures}/${name}-whole.png`, fullPage: true });
   }

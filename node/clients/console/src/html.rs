@@ -8,6 +8,7 @@ use redlatch_client::{Failure, escape};
 use redlatch_link::world;
 use redlatch_model::view::shorten;
 use redlatch_types::records::RedScope;
+use redlatch_types::records::RiskClass;
 use redlatch_types::time::rfc3339;
 
 /// How many digits of an id are shown.
@@ -178,6 +179,12 @@ pub(crate) fn loader(url: &str, text: &str, is_required: bool) -> Markup {
     html! { div.loader data-unread[is_required] { button type="button" data-load=(url) { (text) } } }
 }
 
+/// Names a risk class above the lowest. The lowest only says that a rollback can undo the action, and a reader would
+/// take "low risk" for a judgement of the change.
+pub(crate) fn raised_risk(class: &str) -> Markup {
+    html! { @if class != RiskClass::Low.word() { " · " (plain(class)) " risk" } }
+}
+
 /// A table whose rows become cards on a narrow screen.
 pub(crate) fn table<const N: usize>(headings: [&str; N], rows: impl IntoIterator<Item = [Markup; N]>) -> Markup {
     html! {
@@ -195,6 +202,12 @@ pub(crate) fn table<const N: usize>(headings: [&str; N], rows: impl IntoIterator
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn calls_no_change_low_risk() {
+        assert_eq!(raised_risk("low").0, "");
+        assert!(raised_risk("high").0.contains("high"));
+    }
 
     #[test]
     fn a_text_cannot_add_markup_or_hide_characters() {

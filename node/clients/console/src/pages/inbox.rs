@@ -11,7 +11,7 @@ use super::actions::{self, Subjects};
 use super::{missions, stops};
 use crate::ConsoleContext;
 use crate::history::index::Outcome;
-use crate::html::{Tone, age, badge, list, plain, quoted_title, sentence, spaced, time_left};
+use crate::html::{Tone, age, badge, list, plain, quoted_title, raised_risk, sentence, spaced, time_left};
 use crate::live::{LiveView, waits_for_people};
 use crate::page::{console_link, page, update};
 use crate::request::Context;
@@ -110,8 +110,8 @@ fn intent(
             div {
                 "by " strong { (plain(&intent.proposer)) }
                 span.about {
-                    (plain(&intent.risk)) " risk · "
                     @if waits_for_people(intent) { (intent.approvers.len()) " of " (intent.required) " approved" } @else { (plain(&intent.stage)) }
+                    (raised_risk(&intent.risk))
                 }
                 @if !intent.decliners.is_empty() { (badge(Tone::Bad, &format!("declined by {}", list(&intent.decliners)))) }
             }

@@ -28,7 +28,7 @@ use crate::brain::{Visit, impact};
 use crate::change::compare::Range;
 use crate::change::view::Change;
 use crate::history::index::headline;
-use crate::html::{fact, free_text, plain, quoted_title, row, sentence, short_id, spaced};
+use crate::html::{fact, free_text, plain, quoted_title, raised_risk, row, sentence, short_id, spaced};
 use crate::page::{json_problem, or_failure, page, update};
 use crate::request::{Context, Query, complete, parse};
 use standing::Standing;
@@ -95,7 +95,7 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
     let body = html! {
         h1 { (content.title.unwrap_or_else(|| sentence(&headline(&intent.payload)))) }
         p.byline {
-            (standing.state()) " " strong { (plain(&intent.proposer_subject_id)) } " proposes " (content.about) " · " (intent.risk) " risk"
+            (standing.state()) " " strong { (plain(&intent.proposer_subject_id)) } " proposes " (content.about) (raised_risk(intent.risk.word()))
             @if let Some(mission) = intent.mission_id_optional.as_ref().and_then(|it| it.number()) {
                 " · " a href={ "/missions/" (mission.id()) } { "mission " (mission.id()) }
             }

@@ -1,5 +1,7 @@
 //! The parts of an intent's page that change: its state, the objections, the verifiers, and its steps in the journal.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use maud::{Markup, html};
 use redlatch_client::answer::{EventView, Finding, IntentReport};
 use redlatch_client::approve::fetch_intent;
@@ -19,6 +21,13 @@ use crate::pages::actions;
 /// The states that change soon.
 const MOVING: [&str; 6] = [UNDECIDED, "authorized", "prepared", "committed", "claimed", "being_undone"];
 const APPROVE: &str = "APPROVE";
+/// The evaluators that do not judge what code does, and what each examines.
+const RULE_EVALUATORS: [(&str, &str); 4] = [
+    ("git", "paths, sizes and history"),
+    ("evidence", "signed receipts"),
+    ("impact", "which files the change reaches"),
+    ("cedar", "the operator's policies"),
+];
 
 /// A proven intent, and how far it is.
 pub(super) struct Standing<'a> {
@@ -166,6 +175,7 @@ impl<'a> Standing<'a> {
                         }
                         @for (verifiers, findings) in grouped(opinions.iter().filter(|it| !it.findings.is_empty()), |_| true) { strong { (list(verifiers)) } (findings) }
                     }
+                    @if self.intent.payload.land().is_some() { (examined(&opinions)) }
                 }
             }
         }
@@ -252,6 +262,32 @@ impl<'a> Standing<'a> {
     }
 }
 
+/// What the verifiers have examined. Most evaluators only apply rules, so an approval is no review of the code.
+fn examined(opinions: &[Opinion<'_>]) -> Markup {
+    let mut evaluators: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for opinion in opinions {
+        for finding in opinion.findings {
+            evaluators.entry(&finding.evaluator).or_default().insert(opinion.verifier);
+        }
+    }
+    let rule = |name: &str| RULE_EVALUATORS.iter().find(|it| it.0 == name).map(|it| it.1);
+    let is_complete = opinions.iter().all(|it| it.verdict.is_err() || !it.findings.is_empty());
+    html! {
+        span.about {
+            @for (index, (name, verifiers)) in evaluators.iter().enumerate() {
+                @if index == 0 { "Examined: " } @else { "; " }
+                @if let Some(subject) = rule(name) { (subject) }
+                @else if *name == "model" { "the change, by a language model" }
+                @else { "what the evaluator " code { (plain(name)) } " checks" }
+                @if verifiers.len() < opinions.len() { " (" (list(verifiers)) ")" }
+                @if index + 1 == evaluators.len() { ". " }
+            }
+            @if !is_complete { "The node does not know what each verifier has examined." }
+            @else if !evaluators.is_empty() && evaluators.keys().all(|it| rule(it).is_some()) { "This is no review of the code." }
+        }
+    }
+}
+
 /// The chosen findings, each with all verifiers that have found exactly the same.
 fn grouped<'a>(
     opinions: impl IntoIterator<Item = &'a Opinion<'a>>,
@@ -277,6 +313,24 @@ mod tests {
     use redlatch_kit::{MAIN, World};
 
     use super::*;
+
+    #[test]
+    fn says_what_the_verifiers_have_examined_and_whether_that_is_a_review() {
+        let shown = |second: &[&str]| {
+            let finding =
+                |name: &&str| Finding { evaluator: name.to_string(), verdict: APPROVE.into(), sentences: Vec::new() };
+            let findings = [&["git"][..], second].map(|it| Vec::from_iter(it.iter().map(finding)));
+            let opinion = |verifier, findings| Opinion { verifier, verdict: Ok(APPROVE), findings };
+            examined(&[opinion("v1", &findings[0][..]), opinion("v2", &findings[1][..])]).0
+        };
+        assert!(shown(&["git"]).contains("Examined: paths, sizes and history. This is no review of the code."));
+        for (second, part) in
+            [(&["git", "model"][..], "language model (v2)"), (&["http"], "http"), (&[], "does not know")]
+        {
+            let text = shown(second);
+            assert!(text.contains(part) && !text.contains("no review"), "{text}");
+        }
+    }
 
     #[test]
     fn a_dissent_is_open_and_silence_is_no_approval() {
