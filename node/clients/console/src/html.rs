@@ -7,8 +7,7 @@ pub(crate) use redlatch_client::health::span as duration;
 use redlatch_client::{Failure, escape};
 use redlatch_link::world;
 use redlatch_model::view::shorten;
-use redlatch_types::records::RedScope;
-use redlatch_types::records::RiskClass;
+use redlatch_types::records::{RedScope, RiskClass};
 use redlatch_types::time::rfc3339;
 
 /// How many digits of an id are shown.
@@ -179,8 +178,7 @@ pub(crate) fn loader(url: &str, text: &str, is_required: bool) -> Markup {
     html! { div.loader data-unread[is_required] { button type="button" data-load=(url) { (text) } } }
 }
 
-/// Names a risk class above the lowest. The lowest only says that a rollback can undo the action, and a reader would
-/// take "low risk" for a judgement of the change.
+/// Names a risk class above the lowest. A reader would take "low risk" for a judgement of the change.
 pub(crate) fn raised_risk(class: &str) -> Markup {
     html! { @if class != RiskClass::Low.word() { " · " (plain(class)) " risk" } }
 }

@@ -266,7 +266,8 @@ impl<'a> Standing<'a> {
 fn examined(opinions: &[Opinion<'_>]) -> Markup {
     let mut evaluators: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for opinion in opinions {
-        for finding in opinion.findings {
+        // An evaluator that fails also rejects, so only an approval shows that it has examined something.
+        for finding in opinion.findings.iter().filter(|it| it.verdict == APPROVE) {
             evaluators.entry(&finding.evaluator).or_default().insert(opinion.verifier);
         }
     }
@@ -275,7 +276,7 @@ fn examined(opinions: &[Opinion<'_>]) -> Markup {
     html! {
         span.about {
             @for (index, (name, verifiers)) in evaluators.iter().enumerate() {
-                @if index == 0 { "Examined: " } @else { "; " }
+                @if index == 0 { "Examined and approved: " } @else { "; " }
                 @if let Some(subject) = rule(name) { (subject) }
                 @else if *name == "model" { "the change, by a language model" }
                 @else { "what the evaluator " code { (plain(name)) } " checks" }
@@ -323,7 +324,7 @@ mod tests {
             let opinion = |verifier, findings| Opinion { verifier, verdict: Ok(APPROVE), findings };
             examined(&[opinion("v1", &findings[0][..]), opinion("v2", &findings[1][..])]).0
         };
-        assert!(shown(&["git"]).contains("Examined: paths, sizes and history. This is no review of the code."));
+        assert!(shown(&["git"]).contains("approved: paths, sizes and history. This is no review of the code."));
         for (second, part) in
             [(&["git", "model"][..], "language model (v2)"), (&["http"], "http"), (&[], "does not know")]
         {
