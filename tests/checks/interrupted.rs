@@ -2,6 +2,7 @@
 
 use super::*;
 
+const INDETERMINATE: i32 = 5;
 const CONTINUES: &str = "continuing your open intent";
 const WAITS: &str = "0 of 1 persons approve";
 
@@ -20,7 +21,7 @@ fn a_repeated_land_continues_its_open_intent_and_persons_approve_once() {
     let commit = clone.commit("check.sh", &format!("echo begin\n{SCRIPT}"));
     assert!(!interrupt(&clone, "--waive test"));
     assert!(!interrupt(&clone, ""), "the first intent waives a check");
-    assert!(interrupt(&clone, ""));
+    clone.run("land --wait 1").assert_exit(INDETERMINATE, &[CONTINUES, "may still commit"]);
     clone.approve();
     let landed = clone.run("land --wait 60");
     landed.assert_exit(0, &[CONTINUES]);

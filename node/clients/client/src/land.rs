@@ -227,6 +227,7 @@ impl Client {
 /// intent, or if another landing came first and this one can follow it.
 async fn land(mut client: Client, mut arguments: Land) -> Result<(Landed, Option<Failure>), Failure> {
     let (mut races, mut was_drift, mut original) = (0, false, None);
+    let mut may_continue = arguments.intent.is_none() && arguments.event_id.is_none();
     loop {
         let started = Monotonic::now();
         let (signer, in_force) = client.signer().await?;
@@ -234,21 +235,17 @@ async fn land(mut client: Client, mut arguments: Land) -> Result<(Landed, Option
         let mut resolved = complete(&mut arguments, &client, &signer, &in_force)?;
         original = original.or(resolved.rebased_from);
         resolved.rebased_from = original.clone();
-        let (mut is_new, mut creates_ref) = (true, false);
+        let (mut may_propose, mut was_found, mut creates_ref) = (true, false, false);
         let attempted = async {
             let mut plan = plan(&arguments, resolved, &client, &signer, &in_force).await?;
-            is_new = matches!(plan.start, Start::Freeze(..));
+            may_propose = matches!(plan.start, Start::Freeze(..));
             creates_ref = plan.land.old.0.is_empty();
             // Persons have confirmed the branches of a mission.
-            if is_new && creates_ref && !arguments.new_branch && arguments.mission.is_none() {
+            if may_propose && creates_ref && !arguments.new_branch && arguments.mission.is_none() {
                 branch::check_new_name(&plan.git, plan.remote, plan.land.resource.reference.as_str())?;
             }
-            // A caller that chooses the event id finds its intent by that id.
-            if is_new
-                && arguments.event_id.is_none()
-                && let Some(found) = resume::open_intent(&client, &signer, &in_force, &plan).await?
-            {
-                plan.start = found;
+            if may_continue && let Some(found) = resume::open_intent(&client, &signer, &plan).await? {
+                (plan.start, was_found) = (found, true);
             }
             attempt(&client, &signer, &in_force, plan).await
         };
@@ -264,11 +261,14 @@ async fn land(mut client: Client, mut arguments: Land) -> Result<(Landed, Option
         // The first decline in a repository refuses its open landings.
         let has_lost = may_follow && races < RACES_MAX && branch::has_lost_a_race(&failure, &mut was_drift)
             || races == 0 && failure.refusal == Some(Refusal::WrongVariant);
-        if !is_new || wait == Some(Duration::ZERO) {
+        if !may_propose || wait == Some(Duration::ZERO) {
             return Err(failure);
         } else if has_lost {
             races += 1;
             world::sleep(RETRY_PAUSE).await;
+        } else if was_found && (failure.is_caused_by_outage() || failure.refusal == Some(Refusal::Expired)) {
+            may_continue = false;
+            client.report(Progress::ProposingAgain("the earlier intent has ended".to_owned()));
         } else if circumstances.allow_another_proposal(&client, &failure).await {
             let cause = "a change to the organism came between";
             client.report(Progress::ProposingAgain(cause.to_owned()));

@@ -287,29 +287,20 @@ fn usual_cause(refusal: Refusal) -> Option<FailureCause> {
     }
 }
 
-/// The stage of an intent, and why it has not committed. The stage is empty if no node answers.
-pub(crate) async fn fetch_stage(
-    client: &Client,
-    digest: IntentDigest,
-    intent: &SovereignActionIntentV1,
-) -> (String, Option<Cause>) {
-    let surroundings = Surroundings::fetch(client, intent, NODE_TIMEOUT).await;
-    let progress = client.nodes.progress(digest, NODE_TIMEOUT).await.unwrap_or_default();
-    let cause =
-        Observation { intent, surroundings: surroundings.as_ref(), progress: &progress, floors: None, now: 0 }.cause();
-    (progress.stage, cause)
-}
-
 /// Checks that an approval of an undecided intent can still lead to its commit.
 pub async fn check_approvable(
     client: &Client,
     digest: IntentDigest,
     intent: &SovereignActionIntentV1,
 ) -> Result<(), Failure> {
-    let (stage, cause) = fetch_stage(client, digest, intent).await;
-    match cause {
-        Some(cause) if cause.prospect == Prospect::Over && stage == UNDECIDED_STAGE => Err(cause.failure()),
-        _ if stage != UNDECIDED_STAGE && is_voided(client, digest).await => {
+    let surroundings = Surroundings::fetch(client, intent, NODE_TIMEOUT).await;
+    let progress = client.nodes.progress(digest, NODE_TIMEOUT).await;
+    let progress = progress.unwrap_or_default();
+    let observation =
+        Observation { intent, surroundings: surroundings.as_ref(), progress: &progress, floors: None, now: 0 };
+    match observation.cause() {
+        Some(cause) if cause.prospect == Prospect::Over && progress.stage == UNDECIDED_STAGE => Err(cause.failure()),
+        _ if progress.stage != UNDECIDED_STAGE && is_voided(client, digest).await => {
             Err(Cause::of_refusal(Refusal::EpochFenced).failure())
         }
         _ => Ok(()),

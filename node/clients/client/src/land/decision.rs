@@ -84,6 +84,7 @@ impl<'a> Proposer<'a> {
             Start::Freeze(request, store_version) => self.freeze(request, *store_version).await?,
         };
         let (started, mut pause) = (Monotonic::now(), Duration::ZERO);
+        let is_found = matches!(self.plan.start, Start::Found(..));
         loop {
             let mut watch = self.follow(intent, started).await?;
             let mut until = started.plus(self.wait(&watch));
@@ -96,6 +97,12 @@ impl<'a> Proposer<'a> {
             let (failure, prospect) = match waited {
                 Ok(CommitWait::Committed(commit_leaf)) => return Ok((watch, commit_leaf)),
                 Ok(CommitWait::Ended(failure)) => return Err(self.with_restart_hint(watch.objections.explain(failure))),
+                // Another command may still wait for an intent that this one has only found.
+                Ok(CommitWait::TimedOut(_)) if is_found && watch.has_expired() => {
+                    return Err(refused(Refusal::Expired));
+                }
+                Ok(CommitWait::TimedOut(_)) if is_found => return Err(still_frozen(intent, &self.no_commit(&watch))),
+                Err(failure) if is_found => return Err(still_frozen(intent, &failure)),
                 Ok(CommitWait::Rejected(cause) | CommitWait::TimedOut(Some(cause))) => {
                     (cause.failure(), cause.prospect)
                 }

@@ -151,8 +151,9 @@ pub(super) fn workplace(
         std::fs::copy(path("shallow")?, folder.join(".git/shallow")).map_err(GitError::Start)?;
     }
     let (name, email) = (committer("%cn")?, committer("%ce")?);
-    let date =
-        source.line(&["log", "-1", "--no-show-signature", "--format=%cI", &head.to_string(), &commit.to_string()])?;
+    // A commit from a wrong clock must not pass its date on to all later landings.
+    let latest = ["log", "-1", "--until=now", "--no-show-signature", "--format=%cI"];
+    let date = source.line(&[&latest[..], &[head.to_string().as_str(), commit.to_string().as_str()]].concat())?;
     Ok(own
         .with("GIT_OBJECT_DIRECTORY", path("objects")?)
         .with("GIT_AUTHOR_NAME", &name)

@@ -3,9 +3,8 @@
 use redlatch_journal::IndexKey;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::nodes::CallError;
-use redlatch_model::view::VOID_STAGE;
 use redlatch_types::event::Event;
-use redlatch_types::records::{ActionClass, GitRef, LandPayload, SovereignActionIntentV1};
+use redlatch_types::records::{AuthorityVariant, GitRef, LandPayload, SovereignActionIntentV1};
 use redlatch_types::{Canonical, Digest, IntentDigest, Refusal};
 
 use super::{Plan, Start};
@@ -13,22 +12,15 @@ use crate::client::request::stored_digest;
 use crate::client::{Client, Signer};
 use crate::failure::{Failure, refused};
 use crate::git::ObjectId;
-use crate::in_force::InForce;
-use crate::intent::cause::{Prospect, fetch_stage};
 
 /// Finds an intent that this subject has frozen for the same plan, and that can still land. A second intent would wait
 /// for the first one, and ask persons again.
 ///
 /// One node lists the intents, without a proof. That is enough, because the gate checks the decision.
-pub(super) async fn open_intent(
-    client: &Client,
-    signer: &Signer,
-    in_force: &InForce,
-    plan: &Plan<'_>,
-) -> Result<Option<Start>, Failure> {
-    let (mut listed, _) = client.ask(async |left| client.nodes.all_intents(left).await).await?;
-    let subject = signer.subject.subject_id.as_str();
-    listed.retain(|it| it.proposer == subject && it.action == ActionClass::Land.word() && it.stage != VOID_STAGE);
+pub(super) async fn open_intent(client: &Client, signer: &Signer, plan: &Plan<'_>) -> Result<Option<Start>, Failure> {
+    let (mut listed, _) = client.ask(async |left| client.nodes.all_intents(left).await).await.unwrap_or_default();
+    let (subject, commit) = (signer.subject.subject_id.as_str(), plan.commit.to_string());
+    listed.retain(|it| it.proposer == subject && it.change.contains(&commit));
     // A committed intent has reserved the branch, so no other one can land before it.
     listed.sort_by_key(|it| it.stage != "committed");
     for digest in listed.into_iter().filter_map(|it| Some(IntentDigest(Digest(it.intent_digest.try_into().ok()?)))) {
@@ -38,15 +30,24 @@ pub(super) async fn open_intent(
         };
         if let Ok(Event::Frozen(_, _, intent, _)) = Event::from_canonical(&leaf)
             && intent.digest() == digest
-            && intent.autonomy_epoch == in_force.epoch.autonomy_epoch
             && stored_digest(&leaf)?.0 == plan.request_digest
             && has_terms_of(&intent, plan)
-            && fetch_stage(client, digest, &intent).await.1.is_none_or(|it| it.prospect == Prospect::Waiting)
+            && can_continue(&client.intent(digest).await?.state, intent.required_authority_variant)
         {
             return Ok(Some(Start::Found(digest, intent.idempotency_key)));
         }
     }
     Ok(None)
+}
+
+/// Whether an intent in this state of `intent show` can still land. Nodes also list intents whose effect has lapsed.
+pub(super) fn can_continue(state: &str, variant: AuthorityVariant) -> bool {
+    match state {
+        // A policy needs the receipts that only the first command had.
+        "undecided" => variant != AuthorityVariant::Policy,
+        "authorized" | "prepared" | "committed" | "claimed" => true,
+        _ => false,
+    }
 }
 
 /// Whether the intent has everything that the plan asks for. Its evidence also has the receipts of named checks.

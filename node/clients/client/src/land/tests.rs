@@ -57,12 +57,30 @@ fn lands_a_true_merge_if_a_rebase_would_lose_the_changes_of_a_merge_commit() {
 }
 
 #[test]
-fn a_rebased_commit_has_the_time_of_the_later_commit_and_keeps_its_author_date() {
-    let world = World::new();
-    world.run("git clone -q origin work; cd work; export GIT_AUTHOR_DATE='@1500000000 +0000'; save topic 1");
-    world.run("cd origin; export GIT_COMMITTER_DATE='@4000000000 +0000'; save b 1");
-    let commit = world.rebase().expect("rebased");
-    assert_eq!(world.run(&format!("cd work; git log -1 --format='%at %ct' {commit}")), "1500000000 4000000000");
+fn a_rebased_commit_has_the_latest_past_date_and_keeps_its_author_date() {
+    let world = World(tempfile::tempdir().expect("a folder"));
+    let at = |time: u32, script| {
+        world.run(&format!("export GIT_AUTHOR_DATE='@{time} +0000' GIT_COMMITTER_DATE='@{time} +0000'; {script}"))
+    };
+    at(
+        1_500_000_000,
+        "git init -q -b main origin; (cd origin; save a 1); git clone -q origin work; cd work; save topic 1",
+    );
+    for (time, script) in [(1_600_000_000, "cd origin; save b 1"), (4_000_000_000, "cd origin; save future 1")] {
+        at(time, script);
+        let commit = world.rebase().expect("rebased");
+        assert_eq!(world.run(&format!("cd work; git log -1 --format='%at %ct' {commit}")), "1500000000 1600000000");
+    }
+}
+
+#[test]
+fn continues_no_intent_that_has_ended_or_lacks_its_receipts() {
+    use redlatch_types::records::AuthorityVariant::{Human, Policy};
+    assert!(resume::can_continue("undecided", Human) && resume::can_continue("committed", Policy));
+    assert!(!resume::can_continue("undecided", Policy));
+    for state in ["lapsed", "expired", "withheld", "voided", "refused", "outcome_unknown"] {
+        assert!(!resume::can_continue(state, Human), "{state}");
+    }
 }
 
 #[test]
