@@ -191,14 +191,18 @@ requests_are_refused() {
     done
     same "$(head_of main)" "$before" "a refused request moves nothing"
 
-    # An agent gives up waiting and tries again. The request shows the attempt that lands.
+    # An agent gives up waiting and tries again. That continues its intent, unless it chooses a new event id. The request
+    # shows the attempt that lands.
     number="$(request retried)"
     begin_landing 'waiting for the relay' --pr "$number"
     kill -- "${groups[-1]}"
     rm "$work/landing"
-    begin_landing frozen --pr "$number"
+    start repeated land --pr "$number"
+    await 'continuing your open intent' cat "$work/repeated"
+    begin_landing frozen --pr "$number" --event-id "$(openssl rand -hex 32)"
     start_relay
     end_landing 3 refused
+    await 'ends with 0' cat "$work/repeated"
     await '"merged":true' api agent GET "./pulls/$number"
     kill_relay
 }

@@ -61,7 +61,7 @@ export async function follow(selector: string, text = "") {
 
 /** The words in tables that continue on a second line. Runs in the browser. */
 function brokenWords(): string[] {
-  const nodes = [...document.querySelectorAll("table.list *")].flatMap((it) => [...it.childNodes]);
+  const nodes = [...document.querySelectorAll(".list :not(.visually-hidden)")].flatMap((it) => [...it.childNodes]);
   const broken = [];
   for (const text of nodes.filter((it) => it instanceof Text)) {
     for (const word of text.data.matchAll(/(?<=^|\s)[a-z]{2,20}(?=[.,:;]?(\s|$))/gi)) {
