@@ -59,11 +59,11 @@ run() {
     cat "$log"
 }
 
-# The tests often wait, so two run at a time.
+# The tests often wait, so three run at a time. In reverse order the longest ones start first.
 export -f run
 export logs
 tests=(tests/interop/*.sh)
-printf '%s\n' "${tests[@]}" | xargs -P 2 -n 1 bash -c 'run "$0"'
+printf '%s\n' "${tests[@]}" | sort -r | xargs -P 3 -n 1 bash -c 'run "$0"'
 passed="$(grep -c ' passed after ' "$logs/results" || true)"
 failed=$((${#tests[@]} - passed))
 echo "interop: $passed passed, $failed failed"
