@@ -6,7 +6,7 @@ use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -14,6 +14,7 @@ use redlatch_client::attest::{Setup, SetupEnd, Setups, Task, TaskEnd, self_check
 use redlatch_client::{ExitCode, Failure};
 use redlatch_link::file::{self, Access};
 use redlatch_types::{Bytes, Canonical, Digest};
+use tokio::sync::OnceCell;
 
 use super::{Bubblewrap, Program};
 use crate::config::SandboxConfig;
@@ -30,14 +31,17 @@ const WHOLE: &str = "whole";
 /// The ending of a result with only the downloads. The setup runs again on top of it.
 const DOWNLOADS: &str = "downloads";
 
+/// A fill of the cache. It is set when the fill has ended, with or without a result.
+type Fill = Arc<OnceCell<()>>;
+
 /// The cached results, each in a file `KEY-COMMIT.ENDING`.
 pub(super) struct Store {
     folder: PathBuf,
     /// Digest of what a setup sees. With other toolchains or variables, no old result serves.
     environment: Digest,
     bytes_max: u64,
-    /// Key and commit of the last fill. If that has failed, the next runs do not repeat it.
-    last_fill: Mutex<Option<(Digest, Bytes)>>,
+    /// The last fill, with its key and commit. Other runs wait for it, and do not repeat it if it has failed.
+    last_fill: Mutex<Option<(Digest, Bytes, Fill)>>,
 }
 
 impl Store {
@@ -49,6 +53,12 @@ impl Store {
             bytes_max: config.setup_cache_bytes_max,
             last_fill: Mutex::default(),
         }
+    }
+
+    fn fill_of(&self, key: Digest, commit: &Bytes) -> Fill {
+        let mut last = self.last_fill.lock().unwrap_or_else(PoisonError::into_inner);
+        last.take_if(|(last_key, last_commit, _)| *last_key != key || last_commit != commit);
+        Arc::clone(&last.get_or_insert_with(|| (key, commit.clone(), Fill::default())).2)
     }
 
     fn prefix(&self, key: &Digest) -> String {
@@ -146,9 +156,7 @@ impl Bubblewrap {
     }
 
     async fn fill_setup(&self, task: Task<'_>, setup: &Setup, head: &Bytes) -> Result<(), Failure> {
-        let fill = (setup.key, head.clone());
-        let last = self.0.setups.last_fill.lock().unwrap_or_else(PoisonError::into_inner).replace(fill.clone());
-        if !self.0.is_isolated || last == Some(fill) {
+        if !self.0.is_isolated {
             return Ok(());
         }
         let folder = tempfile::tempdir_in(self.0.folder.path()).map_err(failed)?;
@@ -201,11 +209,12 @@ impl Setups for Bubblewrap {
     }
 
     fn fill<'a>(&'a self, task: Task<'a>, setup: &'a Setup, head: &'a Bytes) -> BoxFuture<'a, ()> {
-        Box::pin(async move {
+        let fill = async move {
             if let Err(failure) = self.fill_setup(task, setup, head).await {
                 tracing::warn!(%failure, "cannot cache a setup");
             }
-        })
+        };
+        Box::pin(async move { *self.0.setups.fill_of(setup.key, head).get_or_init(|| fill).await })
     }
 
     fn run_after<'a>(

@@ -111,3 +111,15 @@ fn without_isolation_the_setup_runs_before_each_check() {
     assert_eq!(Commit::new(&sandbox, "cp code copy; echo noise", "new").run("cat copy").1, "new\n");
     assert_eq!(Commit::new(&sandbox, "echo cause; false", "").run("echo check").1, "cause\n");
 }
+
+#[test]
+fn a_second_fill_of_the_same_head_waits_for_the_first_one() {
+    let (sandbox, _data) = sandbox(|_| {});
+    let commit = Commit::new(&sandbox, "cp lock ~/installed", "head");
+    let head = Bytes(vec![1]);
+    let fill = async || {
+        sandbox.fill(commit.task(""), &commit.setup, &head).await;
+        sandbox.cached_commit(&commit.setup.key)
+    };
+    assert_eq!(block_on(futures::future::join(fill(), fill())), (Some(head.clone()), Some(head.clone())));
+}
