@@ -55,6 +55,8 @@ pub(crate) struct NodeContext<E> {
     /// Which agents have called recently.
     pub(crate) presence: Mutex<Presence>,
     pub(crate) last_calls: LastCalls,
+    /// The gates that carry landing requests.
+    pub(crate) carriers: LastCalls,
     /// Clients for verifiers and sentinel. Set by `NodeProcess::coordinate`.
     pub(crate) parties: OnceLock<Arc<PartyClients>>,
     /// Whether too few witnesses have cosigned the last head that this node sent them.

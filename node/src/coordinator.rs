@@ -21,6 +21,7 @@
 mod advice;
 mod approvals;
 mod ballot;
+mod confirmations;
 mod parties;
 mod progress;
 mod support;
@@ -275,6 +276,7 @@ fn decision_step(
     let variant = intent.required_authority_variant;
     let enough = match variant {
         AuthorityVariant::AgentQuorum => return Some(Due::Ballot),
+        AuthorityVariant::Human if intent.is_review() => false,
         AuthorityVariant::Human => support.approvers(authority, digest) as u64 >= persons_required(authority),
         AuthorityVariant::Policy => !support.receipts(digest).is_empty(),
     };

@@ -72,9 +72,10 @@ pub(crate) fn open_jobs(authority: &Authority, runner: &ClientIdentityV1) -> Vec
         let repository = &job.request.land.resource.repository;
         let is_free = |subject| authority.stop_of(Act::Check(repository, subject)).is_none();
         let may_run = authority.governance.as_ref()?.may_check(runner, check, &job.requester);
+        let sender = job.queued.as_ref().map_or(&job.requester, |(gate, _)| gate);
         (may_run && is_free(&job.requester) && is_free(&runner.subject_id)).then(|| OpenJob {
             id: try_id(job),
-            kind: Kind::Check(IndexKey::Origin(job.requester.clone(), job.request_id).to_bytes()),
+            kind: Kind::Check(IndexKey::Origin(sender.clone(), job.request_id).to_bytes()),
             subject: job.requester.clone(),
             since: job.requested_at,
         })

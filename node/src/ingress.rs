@@ -34,6 +34,7 @@ pub const fn allowed_commands(role: Role) -> &'static [CommandKind] {
             CommandKind::AnswerMission,
             CommandKind::RequestCheck,
             CommandKind::Evidence,
+            CommandKind::Queue,
         ],
         Role::Operator => &[
             CommandKind::FreezeIntent,
@@ -46,8 +47,11 @@ pub const fn allowed_commands(role: Role) -> &'static [CommandKind] {
             CommandKind::AnswerMission,
             CommandKind::RequestCheck,
             CommandKind::Evidence,
+            CommandKind::Queue,
         ],
-        Role::Gate => &[CommandKind::ClaimEffect, CommandKind::ReportOutcome, CommandKind::ReportGate],
+        Role::Gate => {
+            &[CommandKind::ClaimEffect, CommandKind::ReportOutcome, CommandKind::ReportGate, CommandKind::Queue]
+        }
         Role::Verifier => &[CommandKind::ActivateQuorumKey, CommandKind::CountBoot],
         Role::Sentinel => &[CommandKind::LatchRed, CommandKind::AcknowledgeOutbox],
         Role::Actuator => &[
@@ -92,7 +96,7 @@ mod tests {
 
     /// One row per kind, one column per role in the order of `Role::ALL`:
     /// node, verifier, sentinel, actuator, client, gate, operator, runner, brain.
-    const EXPECTED: [(CommandKind, &str); 37] = [
+    const EXPECTED: [(CommandKind, &str); 38] = [
         (CommandKind::Bootstrap, "........."),
         (CommandKind::Tick, "........."),
         (CommandKind::ActivateQuorumKey, ".x......."),
@@ -130,6 +134,7 @@ mod tests {
         (CommandKind::ReportCheck, ".......x."),
         (CommandKind::ReportGate, ".....x..."),
         (CommandKind::Evidence, "....x.xx."),
+        (CommandKind::Queue, "....xxx.."),
     ];
 
     #[test]

@@ -82,6 +82,12 @@ impl LastCalls {
         calls.insert(caller.clone(), Monotonic::now());
     }
 
+    /// The names of the services whose last call is younger than `age_max`.
+    pub(crate) fn names_within(&self, age_max: Duration) -> Vec<String> {
+        let calls = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        calls.iter().filter(|(_, at)| at.elapsed() < age_max).map(|(it, _)| it.name.clone()).collect()
+    }
+
     pub(crate) fn list(&self) -> Vec<v1::LastCall> {
         let calls = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let listed = calls.iter().map(|(party, at)| v1::LastCall {

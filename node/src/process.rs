@@ -170,6 +170,7 @@ impl<E: Engine> NodeProcess<E> {
             dispatch: Mutex::default(),
             presence: Mutex::default(),
             last_calls: Default::default(),
+            carriers: Default::default(),
             parties: OnceLock::new(),
             witnesses_missing: AtomicBool::new(false),
             state_digest_cache: StateDigestCache::default(),

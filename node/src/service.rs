@@ -16,6 +16,7 @@ mod intents;
 mod journal;
 mod missions;
 mod progress;
+mod queue;
 mod read;
 mod submit;
 mod support;
@@ -200,6 +201,11 @@ impl<E: Engine> Authority for AuthorityService<E> {
     async fn gate_work(&self, request: Request<v1::GateWorkRequest>) -> Result<Response<v1::GateWorkResponse>, Status> {
         self.serving_caller(&request, Access::Finishing)?;
         Ok(Response::new(read::gate_work(&self.0, request.get_ref()).await?))
+    }
+
+    async fn queue(&self, request: Request<v1::QueueRequest>) -> Result<Response<v1::QueueResponse>, Status> {
+        let caller = self.caller(&request, Access::Enrolled)?;
+        queue::queue(&self.0, &caller, request.get_ref()).map(Response::new)
     }
 
     async fn feature(&self, request: Request<v1::FeatureRequest>) -> Result<Response<v1::FeatureResponse>, Status> {

@@ -19,7 +19,6 @@ use redlatch_service::store::Store;
 use redlatch_types::limits::{HEAD_BYTES_MAX, LATEST_LEVEL};
 use redlatch_types::merkle::PROOF_HASHES_MAX;
 use redlatch_types::note::Note;
-use redlatch_types::records::FindingsV1;
 use redlatch_types::{Canonical, Digest, Refusal};
 use tonic::{Request, Response, Status};
 
@@ -27,6 +26,7 @@ use crate::ballot_history;
 use crate::ceremony::CeremonyRunner;
 use crate::metrics::{Round, VerifierMetrics};
 use crate::peers::Boots;
+use crate::signer::advice::Advice;
 use crate::signer::{Signer, VoteError};
 use crate::witness::{StoredWitness, WitnessReply};
 
@@ -159,10 +159,11 @@ fn answer(reply: Result<Answer, VoteError>) -> Result<v1::VoterAnswer, Status> {
 }
 
 /// Converts advice for the wire.
-fn advised(reply: Result<FindingsV1, VoteError>) -> Result<v1::AdviseResponse, Status> {
+fn advised(reply: Result<Advice, VoteError>) -> Result<v1::AdviseResponse, Status> {
     use v1::advise_response::Result as Wire;
     let result = match reply {
-        Ok(findings) => Wire::Findings(findings.to_canonical()),
+        Ok(Advice::Findings(it)) => Wire::Findings(it.to_canonical()),
+        Ok(Advice::Confirmation(it)) => Wire::Confirmation(it.to_canonical()),
         Err(VoteError::Refused(refusal, _)) => Wire::Refusal(refusal.code().to_owned()),
         Err(VoteError::Unavailable(why)) => return Err(NoAnswer::Unavailable.status(why)),
     };

@@ -15,7 +15,7 @@
 //! The state is locked only while it changes, and not while the disk syncs. So ballots do not wait for each other. The
 //! steps of one ballot do: each begins after the writes of the one before are durable.
 
-mod advice;
+pub(crate) mod advice;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -139,6 +139,7 @@ impl Organism {
             intent_digest: intent,
             green: self.green(authority, intent, rng)?,
             approvals,
+            confirmations: Vec::new(),
         })))
     }
 

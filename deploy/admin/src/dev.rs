@@ -9,6 +9,7 @@ mod child;
 mod copy;
 mod crew;
 mod ecosystem;
+mod gate;
 mod grow;
 mod project;
 mod record;
@@ -217,6 +218,9 @@ fn start_child(name: &str, binary: &Path, file: &Path, folder: &Path) -> Result<
     match file.file_name().and_then(|it| it.to_str()) {
         Some(FORGE_FILE) => command.args(["--config", "gate.toml", "gate", "relay"]),
         Some(EFFECTOR_FILE) => command.args(["--config", "gate.toml", "effect", "serve"]),
+        Some(gate::GATE_FILE) => {
+            command.args(["--config", "gate.toml", "gate", "watch", "--repo"]).args(gate::repository(&file, folder))
+        }
         Some(BRAIN_FILE) => command.args(["serve", "--config"]).arg(&file),
         _ => command.arg("--config").arg(&file),
     };
@@ -300,7 +304,7 @@ impl DevArguments {
         record::is_recorded(repo, &self.folder) && !is_configured_by_variable()
     }
 
-    /// Admits the effector and the brain that the options ask for. Starts them and the relay.
+    /// Admits the effector and the brain that the options ask for. Starts them and the gates' services.
     async fn add_services(
         &self,
         actions: Option<&Path>,
@@ -315,6 +319,7 @@ impl DevArguments {
             brain::add(folder, operator).await?;
         }
         processes.extend(start_kinds(folder, &[RELAY, EFFECTOR, BRAIN])?);
+        gate::start(folder, processes, operator).await?;
         if let Some(process) = processes.iter_mut().find(|it| self.brain && it.role == BRAIN.role) {
             process.until_ready(Duration::from_secs(self.ready_within)).await?;
             brain::announce(folder, process)?;

@@ -87,6 +87,7 @@ pub(super) fn due(authority: &Authority) -> Vec<IntentDigest> {
     let waiting = live.filter(|(_, it)| {
         it.stage == IntentStage::Frozen
             && it.intent.required_authority_variant == AuthorityVariant::Human
+            && it.intent.approved_review().is_none()
             && it.intent.expires_at > now
     });
     waiting.map(|(digest, _)| *digest).collect()

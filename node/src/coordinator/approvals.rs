@@ -20,7 +20,7 @@ use redlatch_types::records::{AuthorityVariant, SentinelVerdictV1, Verdict};
 use redlatch_types::{Canonical, Envelope, IntentDigest, Refusal};
 
 use super::ballot::freeze_receipt;
-use super::{PartyClients, propose};
+use super::{PartyClients, confirmations, propose};
 use crate::context::NodeContext;
 
 /// Time limit for the sentinel's answer. After that the attempt ends and is repeated later.
@@ -39,6 +39,9 @@ pub(super) async fn run<E: Engine>(
         Ok(receipt) => receipt.to_string(),
         Err((refusal, note)) => return context.progress.waiting(&digest, refusal, note),
     };
+    let Some(confirmations) = confirmations::collect(&context, &parties, digest, &receipt).await else {
+        return;
+    };
     let Some(verdict) = ask_sentinel(&context, &parties, &digest, &receipt).await else {
         return;
     };
@@ -50,7 +53,7 @@ pub(super) async fn run<E: Engine>(
     if signed.record().verdict != Verdict::Green {
         return context.progress.abstained(&digest, Refusal::SentinelRequired);
     }
-    let Some(command) = command(&context, digest, variant, verdict) else {
+    let Some(command) = command(&context, digest, variant, verdict, confirmations) else {
         return;
     };
     match expected_refusal(&context, &command) {
@@ -89,6 +92,7 @@ fn command<E: Engine>(
     intent_digest: IntentDigest,
     variant: AuthorityVariant,
     green: Envelope,
+    confirmations: Vec<Envelope>,
 ) -> Option<RawCommand> {
     let records_approvals = context.raft.read(|state| state.authority.records_approvals());
     let support = context.support();
@@ -99,7 +103,12 @@ fn command<E: Engine>(
                 true => Vec::new(),
                 false => support.approvals(&intent_digest),
             };
-            Some(RawCommand::AuthorizeHuman(Box::new(HumanAuthorization { intent_digest, green, approvals })))
+            Some(RawCommand::AuthorizeHuman(Box::new(HumanAuthorization {
+                intent_digest,
+                green,
+                approvals,
+                confirmations,
+            })))
         }
         AuthorityVariant::Policy => {
             let receipts = support.receipts(&intent_digest);

@@ -378,7 +378,7 @@ impl PartyClients {
             return Response::Silent;
         };
         let result = answer.into_inner().result.map(|it| match it {
-            Advice::Findings(bytes) => Wire::Answer(bytes),
+            Advice::Findings(bytes) | Advice::Confirmation(bytes) => Wire::Answer(bytes),
             Advice::Refusal(code) => Wire::Refusal(code),
         });
         response(v1::VoterAnswer { result, opened_sheet: None })

@@ -165,7 +165,7 @@ pub(super) fn crew<E: Engine>(context: &NodeContext<E>, caller: &PeerIdentity) -
     Ok(v1::CrewResponse { members: context.dispatch().crew(readable.as_ref()) })
 }
 
-fn check_leads<E: Engine>(context: &NodeContext<E>) -> Result<(), Status> {
+pub(super) fn check_leads<E: Engine>(context: &NodeContext<E>) -> Result<(), Status> {
     if context.raft.leads() {
         return Ok(());
     }

@@ -108,6 +108,10 @@ fn end_of<E: Engine>(
             let reason = WithdrawalV1::from_canonical(&origin.payload.0).map(|it| it.reason.to_string());
             parts.push(format!("withdrawn; its proposer wrote: {}", reason.unwrap_or_default()));
         }
+        Some(Event::Queue(it, _)) => {
+            let remarks = it.end().into_iter().flat_map(|end| end.remarks.iter().map(|it| (end.cause, it)));
+            parts.extend(remarks.map(|(cause, (author, remark))| format!("{cause}; {author} wrote: {remark}")));
+        }
         Some(_) => {}
         None => parts.push("not approved".to_owned()),
     }

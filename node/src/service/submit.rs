@@ -156,6 +156,7 @@ fn first_outcome(event: &Event) -> Option<Accepted> {
         Event::ChallengeIssued(id, ..) => Some(Accepted::ChallengeIssued(*id)),
         Event::Mission(event) => Some(Accepted::Mission(event.mission, event.head)),
         Event::CheckRequested(job, _) => Some(Accepted::CheckRequested(job.request.job_id())),
+        Event::Queue(event, _) => Some(Accepted::Queued(event.request_id)),
         Event::Evidence(_, origin) => Some(Accepted::Evidence(origin.payload_digest)),
         Event::MissionsRecorded(count, _) => Some(Accepted::MissionsRecorded(*count)),
         _ => None,

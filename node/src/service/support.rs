@@ -30,7 +30,7 @@ use crate::view::persons_required;
 /// Time limit for the journal to record an answer.
 const RECORD_DEADLINE: Duration = Duration::from_secs(10);
 
-/// Roles that may send approvals and receipts: those that may propose intents.
+/// Roles that may send approvals and receipts: those that may propose intents. A gate sends the receipts of a request.
 const SUPPORT_ROLES: [Role; 2] = [Role::Client, Role::Operator];
 
 /// Accepts an approval or receipts, or answers why they would not count.
@@ -39,7 +39,8 @@ pub(super) async fn support<E: Engine>(
     role: Role,
     request: v1::SupportRequest,
 ) -> Result<v1::SupportResponse, Status> {
-    if !SUPPORT_ROLES.contains(&role) {
+    let is_of_queue = role == Role::Gate && matches!(request.support, Some(SentSupport::Receipts(_)));
+    if !SUPPORT_ROLES.contains(&role) && !is_of_queue {
         return Err(NoAnswer::Denied.status(format!("role {role} may not send approvals or receipts")));
     }
     let sent =

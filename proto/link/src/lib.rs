@@ -30,6 +30,7 @@ pub mod json;
 pub mod model;
 pub mod nodes;
 pub mod prefix;
+pub mod rebuild;
 pub mod spelling;
 
 #[cfg(not(madsim))]

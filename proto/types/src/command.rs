@@ -156,6 +156,9 @@ commands! {
     /// Record evidence, or ask for it. Contains the signed envelope and the act's canonical bytes.
     #[n(37)]
     Evidence(#[n(0)] Envelope, #[n(1)] Bytes),
+    /// Ask for a landing, or act on such a request. Contains the signed envelope and the act's canonical bytes.
+    #[n(38)]
+    Queue(#[n(0)] Envelope, #[n(1)] Bytes),
 }
 
 /// The first byte of an enum in canonical CBOR: an array of two, which begins with the variant's
@@ -192,6 +195,10 @@ pub struct HumanAuthorization {
     /// records them when they arrive.
     #[n(2)]
     pub approvals: Vec<HumanApprovalV1>,
+    /// The verifiers' confirmations, if persons have approved a change. Not encoded if empty.
+    #[n(3)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub confirmations: Vec<Envelope>,
 }
 
 /// Body of `AuthorizePolicy`: GREEN and the gate receipts that the clauses require.

@@ -18,8 +18,8 @@ use crate::records::{
     AbortReason, AdmissionV1, AuthorityDecisionV1, AutonomyActivationReceiptV1, AutonomyCapabilityV1, AutonomyEpochV1,
     AutonomyGrantV1, BootClaimV1, CheckJobV1, ClientIdentityV1, CommitMarkerV1, ConstitutionV1, EvidenceActV1,
     GateReceiptV1, GateReportV1, GenesisV1, HumanApprovalV1, HumanDecisionV1, HumanDeclineV1, HumanKeyV1, LandPayload,
-    MissionEventV1, OutcomeKind, OwnerChallengeV1, PolicyDecisionV1, PositiveAuthorityTransactionV1, RecoveryV1,
-    RedLatchReceiptV1, RedScope, RepositoryV1, RollbackOrderV1, RootActV1, RosterV1, SafetyActionIntentV1,
+    MissionEventV1, OutcomeKind, OwnerChallengeV1, PolicyDecisionV1, PositiveAuthorityTransactionV1, QueueEventV1,
+    RecoveryV1, RedLatchReceiptV1, RedScope, RepositoryV1, RollbackOrderV1, RootActV1, RosterV1, SafetyActionIntentV1,
     SafetyCapabilityV1, SafetyMarkerV1, SealSheetV1, SovereignActionIntentV1, Text,
 };
 use crate::refusal::Refusal;
@@ -294,6 +294,9 @@ pub enum Event {
     /// A client has recorded evidence, or has asked for it.
     #[n(53)]
     Evidence(#[n(0)] Box<EvidenceActV1>, #[n(1)] Box<Origination>),
+    /// A landing request has changed. It can end without a command.
+    #[n(54)]
+    Queue(#[n(0)] Box<QueueEventV1>, #[n(1)] Option<Box<Origination>>),
 }
 
 /// Body of [`Event::Authorized`].
@@ -318,6 +321,10 @@ pub struct Authorized {
     /// The evidence for the decision.
     #[n(5)]
     pub basis: Basis,
+    /// The verifiers' confirmations, if persons have approved a change. Not encoded if empty.
+    #[n(6)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub confirmations: Vec<Envelope>,
 }
 
 /// The evidence for a decision. Exactly one variant applies (M1-I25).
@@ -490,6 +497,7 @@ impl Event {
             | Event::CheckRequested(..)
             | Event::CheckReported(..)
             | Event::GateReported(..)
+            | Event::Queue(..)
             | Event::Evidence(..)
             | Event::MissionsRecorded(..) => SigningClass::Record,
         }
@@ -570,6 +578,7 @@ impl Event {
             | Event::CheckRequested(..)
             | Event::CheckReported(..)
             | Event::GateReported(..)
+            | Event::Queue(..)
             | Event::Evidence(..)
             | Event::MissionsRecorded(..) => return None,
         })

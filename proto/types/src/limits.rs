@@ -250,3 +250,20 @@ pub const RELEASE_LISTED_MAX: usize = 64;
 pub const RELEASE_TERMS_BYTES_MAX: usize = 8 * 1_024;
 /// Bytes of all files of one candidate.
 pub const RELEASE_BYTES_MAX: u64 = 8 << 30;
+
+/// The feature level of landing requests, and of approvals of changes.
+pub const QUEUE_LEVEL: u64 = 10;
+/// Open landing requests of all subjects.
+pub const REQUESTS_OPEN_MAX: usize = 256;
+/// Open landing requests of one subject.
+pub const REQUESTS_OPEN_PER_SUBJECT_MAX: usize = 8;
+/// Longest life of a landing request.
+pub const REQUEST_TTL_MS_MAX: u64 = 7 * DAY_MS;
+/// Intents of one landing request.
+pub const REQUEST_INTENTS_MAX: u32 = 64;
+/// Reasons and comments with which one party ends a landing request.
+pub const REQUEST_REMARKS_MAX: usize = 32;
+/// Entries of one ref that are built on top of each other.
+pub const QUEUE_AHEAD_MAX: usize = 16;
+/// How long after COMMIT a gate may claim the landing of a request.
+pub const QUEUE_EFFECT_DEADLINE_MS: u64 = HOUR_MS;

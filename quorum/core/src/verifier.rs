@@ -23,7 +23,9 @@ mod tests;
 use std::collections::BTreeMap;
 
 use rand_core::{CryptoRng, RngCore};
-use redlatch_types::records::{AuthorityVariant, SealSheetV1, SealedVoteV1, SovereignActionIntentV1, VoteV1};
+use redlatch_types::records::{
+    AuthorityVariant, ChangeConfirmationV1, SealSheetV1, SealedVoteV1, SovereignActionIntentV1, VoteV1,
+};
 use redlatch_types::{AutonomyEpoch, Canonical, Digest, Envelope, IntentDigest};
 
 use crate::decision::BallotIntent;
@@ -99,6 +101,15 @@ impl Verifier {
         self.observe(frozen.state_time());
         self.observe_epoch(intent.autonomy_epoch);
         self.check_in_force(intent)
+    }
+
+    /// Signs that an intent lands the approved change. The caller has computed that.
+    ///
+    /// # Errors
+    /// The same as [`Verifier::check_advisable`].
+    pub fn confirm_change(&mut self, frozen: &FrozenIntent) -> Result<Envelope, Refused> {
+        self.check_advisable(frozen)?;
+        Ok(Envelope::seal(self.terms.scope(), &self.seat.key, &ChangeConfirmationV1 { intent_digest: frozen.digest() }))
     }
 
     /// Takes new terms and the share for them. All current nonces are dropped, because they belong

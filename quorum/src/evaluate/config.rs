@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::cedar::CedarConfig;
 use super::command::{CommandConfig, Host, sandbox};
 use super::evidence::EvidenceConfig;
-use super::git::GitConfig;
+use super::git::{GitConfig, RequestEvaluator};
 use super::http::HttpConfig;
 use super::impact::ImpactConfig;
 use super::model::{ModelConfig, ModelEvaluator};
@@ -88,7 +88,9 @@ impl EvaluateConfig {
         };
         let evaluators = factory.evaluators("evaluate.evaluators", &self.evaluators)?;
         let deadline = Duration::from_millis(self.deadline_ms);
-        let mut panel = Panel::new(evaluators, deadline);
+        let builder =
+            factory.per_repository(Box::new(|it| Ok(Arc::new(RequestEvaluator(Arc::clone(&it.quarantine))))))?;
+        let mut panel = Panel::new(evaluators, deadline).with_builder(builder);
         let key = "evaluate.classes";
         for (word, names) in &self.classes {
             let class: ActionClass =

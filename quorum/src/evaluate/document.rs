@@ -36,6 +36,7 @@ macro_rules! fields {
 mod declined;
 mod evidence;
 mod paths;
+mod queue;
 
 /// The document for a case. Evaluators may add members.
 pub(super) fn of(case: &Case) -> Map<String, Value> {
@@ -148,6 +149,8 @@ fn intent(it: &SovereignActionIntentV1) -> Value {
         blocks: list(block_receipt),
         measured_optional: optional(|it: &Box<_>| evidence::measured(it)),
         contents_optional: optional(|it: &Box<_>| declined::contents(it)),
+        request_optional: optional(|it: &Box<_>| queue::request(it)),
+        change_optional: optional(|it: &Box<_>| queue::change(it)),
         declined_optional: optional(|it: &Box<_>| declined::earlier(it)),
         pull_request_optional: optional(pull_request),
     })(it)
@@ -276,6 +279,7 @@ fn constitution(it: &ConstitutionV1) -> Value {
         blocks: list(block),
         evidence_optional: optional(|it: &Box<_>| evidence::rule(it)),
         served_paths: list(paths::served),
+        change_approvals: list(text),
     })(it)
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use redlatch_link::world::{self, Monotonic};
-use redlatch_types::records::{ActionClass, FindingV1, FindingsV1, Text};
+use redlatch_types::records::{ActionClass, FindingV1, FindingsV1, LandingMethod, Text};
 use redlatch_types::{Name, VerifierId};
 use tokio::sync::Semaphore;
 
@@ -25,6 +25,8 @@ pub struct Panel {
     /// For all classes that are not in `classes`.
     evaluators: Vec<Arc<dyn Evaluator>>,
     classes: BTreeMap<ActionClass, Vec<Arc<dyn Evaluator>>>,
+    /// Builds the commit of a landing request again. Without it, the panel rejects every commit that a gate has built.
+    builder: Option<Arc<dyn Evaluator>>,
     deadline: Duration,
     slots: Arc<Semaphore>,
     /// For changes of the organism, so that a reset never waits behind slow evaluations of landings.
@@ -37,6 +39,7 @@ impl Panel {
         Panel {
             evaluators,
             classes: BTreeMap::new(),
+            builder: None,
             deadline,
             slots: Arc::new(Semaphore::new(CONCURRENT_INTENTS_MAX)),
             governance_slots: Arc::new(Semaphore::new(CONCURRENT_INTENTS_MAX)),
@@ -48,6 +51,12 @@ impl Panel {
     pub fn with_class(mut self, class: ActionClass, evaluators: Vec<Arc<dyn Evaluator>>) -> Panel {
         self.classes.insert(class, evaluators);
         self
+    }
+
+    /// Sets the evaluator that checks the commits which a gate has built.
+    #[must_use]
+    pub fn with_builder(self, builder: Arc<dyn Evaluator>) -> Panel {
+        Panel { builder: Some(builder), ..self }
     }
 
     /// The longest deadline of an evaluator.
@@ -84,7 +93,7 @@ impl Panel {
         let class = case.intent().action;
         let evaluators = self.evaluators_of(class);
         let mut made = self.run(evaluators, case, verifier_id, metrics).await;
-        if made.findings.is_empty() {
+        if evaluators.is_empty() {
             made.findings.push(no_evaluator(class));
         }
         made
@@ -113,7 +122,8 @@ impl Panel {
         metrics: &VerifierMetrics,
     ) -> FindingsV1 {
         let class = case.intent().action;
-        let judging = self.evaluators_of(class).iter();
+        // Persons have had the advice on an approved change in its review.
+        let judging = self.evaluators_of(class).iter().filter(|_| case.intent().approved_review().is_none());
         let judging: Vec<_> = judging.filter(|it| it.judges(class)).cloned().collect();
         self.run(&judging, case, verifier_id, metrics).await
     }
@@ -133,7 +143,8 @@ impl Panel {
             false => &self.governance_slots,
         };
         let _slot = slots.acquire().await;
-        let running = evaluators.iter().map(|it| {
+        let is_built = case.intent().request_optional.as_ref().is_some_and(|it| it.method != LandingMethod::Exact);
+        let running = evaluators.iter().chain(self.builder.as_ref().filter(|_| is_built)).map(|it| {
             let deadline = it.deadline().unwrap_or(self.deadline);
             let evaluation = run_evaluator(Arc::clone(it), Arc::clone(case), deadline);
             async move {
@@ -143,18 +154,18 @@ impl Panel {
                 finding
             }
         });
-        FindingsV1 {
-            intent_digest: case.frozen.digest(),
-            verifier_id: verifier_id.clone(),
-            findings: join_all(running).await,
+        let mut findings = join_all(running).await;
+        if is_built && self.builder.is_none() {
+            findings.push(no_evaluator("a commit that a gate has built"));
         }
+        FindingsV1 { intent_digest: case.frozen.digest(), verifier_id: verifier_id.clone(), findings }
     }
 }
 
-/// The finding for a class without evaluators.
-fn no_evaluator(class: ActionClass) -> FindingV1 {
+/// The finding for something that no evaluator judges.
+fn no_evaluator(what: impl std::fmt::Display) -> FindingV1 {
     let name = Name::new("panel").expect("a name");
-    Report::against(format!("no evaluator is configured for {class}")).finding(name)
+    Report::against(format!("no evaluator is configured for {what}")).finding(name)
 }
 
 /// Runs an evaluator in its own task, so that a panic becomes a finding.

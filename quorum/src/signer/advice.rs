@@ -6,7 +6,7 @@
 //! ```
 //!
 //! Advice is no vote. It needs no key, is neither signed nor stored, and must not reveal a vote. So intents that the
-//! quorum decides get none.
+//! quorum decides get none. An intent whose change persons have approved gets a signed confirmation in place of advice.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, PoisonError};
@@ -16,8 +16,8 @@ use redlatch_ballot::FrozenIntent;
 use redlatch_link::world;
 use redlatch_service::logs::INTENT_ID;
 use redlatch_service::store::Store;
-use redlatch_types::records::FindingsV1;
-use redlatch_types::{Digest, IntentDigest, Refusal};
+use redlatch_types::records::{FindingsV1, VoteVerdict};
+use redlatch_types::{Digest, Envelope, IntentDigest, Refusal};
 use tokio::sync::{Mutex, Semaphore};
 
 use super::{Signer, VoteError};
@@ -32,6 +32,12 @@ const CONCURRENT_ADVICE_MAX: usize = 4;
 /// The findings on one intent, once they exist. The lock is held during the evaluation, so each intent is evaluated
 /// once.
 type Answer = Arc<Mutex<Option<FindingsV1>>>;
+
+/// What a verifier says about an intent that persons decide.
+pub(crate) enum Advice {
+    Findings(FindingsV1),
+    Confirmation(Envelope),
+}
 
 /// The advice that this process has given.
 pub(super) struct AdviceMemory {
@@ -61,7 +67,7 @@ impl AdviceMemory {
 
 impl<S: Store> Signer<S> {
     /// Returns the findings on an intent that persons decide. Refuses every other intent.
-    pub(crate) async fn advise(&self, intent: &[u8], receipt: &str) -> Result<FindingsV1, VoteError> {
+    pub(crate) async fn advise(&self, intent: &[u8], receipt: &str) -> Result<Advice, VoteError> {
         let policy = self.policy.now();
         let frozen = freeze::frozen(&policy, receipt, intent).map_err(|error| {
             tracing::warn!(%error, "refused advice: the freeze of the intent is not proven");
@@ -71,22 +77,32 @@ impl<S: Store> Signer<S> {
             let mut state = self.state.lock().await?;
             state.verifier.check_advisable(&frozen)?;
         }
+        let frozen = Arc::new(frozen);
+        if frozen.intent().approved_review().is_some() {
+            let findings = self.evaluate_for_advice(Arc::clone(&frozen)).await?;
+            return Ok(match findings.verdict() {
+                VoteVerdict::Approve => {
+                    Advice::Confirmation(self.state.lock().await?.verifier.confirm_change(&frozen)?)
+                }
+                _ => Advice::Findings(findings),
+            });
+        }
         if !self.panel.can_advise(frozen.intent().action) {
             return Err(Refusal::NotSupported.into());
         }
         let answer = self.advice.answer(frozen.digest());
         let mut answer = answer.lock().await;
         if let Some(findings) = &*answer {
-            return Ok(findings.clone());
+            return Ok(Advice::Findings(findings.clone()));
         }
-        let findings = self.evaluate_for_advice(Arc::new(frozen)).await?;
+        // The semaphore is never closed.
+        let _slot = self.advice.slots.acquire().await;
+        let findings = self.evaluate_for_advice(frozen).await?;
         *answer = Some(findings.clone());
-        Ok(findings)
+        Ok(Advice::Findings(findings))
     }
 
     async fn evaluate_for_advice(&self, frozen: Arc<FrozenIntent>) -> Result<FindingsV1, VoteError> {
-        // The semaphore is never closed.
-        let _slot = self.advice.slots.acquire().await;
         tracing::info!({ INTENT_ID } = %frozen.digest(), "advising persons");
         // A fresh value for the evaluators.
         let mut nonce = Digest::ZERO;

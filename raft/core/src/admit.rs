@@ -10,12 +10,12 @@ use redlatch_types::limits::{
     RED_SEGMENT_LEN_MAX,
 };
 use redlatch_types::records::{
-    AbortReason, AgentQuorumDecisionV1, BootClaimV1, CausalEnvelopeV1, ChallengeRequestV1, CheckRequestV1,
-    ClockReadingV1, EffectClaimV1, EffectOutcomeV1, EvidenceActV1, FeatureSupportV1, GateReceiptV1, GateReportV1,
-    GenesisV1, HumanApprovalV1, HumanDeclineV1, KeyConfirmationV1, MissionAnswerV1, MissionCommandV1, MissionReadingV1,
-    OutboxAckV1, ProposalV1, PulseHeardV1, ReadbackV1, RejoinV1, RootActV1, RosterV1, RunnerEvidence,
-    SafetyActionIntentV1, SafetyCapabilityV1, SealSheetV1, SentinelRedOutboxV1, SentinelVerdictV1, TestPulseV1, Text,
-    VoteV1, WithdrawalV1,
+    AbortReason, AgentQuorumDecisionV1, BootClaimV1, CausalEnvelopeV1, ChallengeRequestV1, ChangeConfirmationV1,
+    CheckRequestV1, ClockReadingV1, EffectClaimV1, EffectOutcomeV1, EvidenceActV1, FeatureSupportV1, GateReceiptV1,
+    GateReportV1, GenesisV1, HumanApprovalV1, HumanDeclineV1, KeyConfirmationV1, MissionAnswerV1, MissionCommandV1,
+    MissionReadingV1, OutboxAckV1, ProposalV1, PulseHeardV1, QueueActV1, ReadbackV1, RejoinV1, RootActV1, RosterV1,
+    RunnerEvidence, SafetyActionIntentV1, SafetyCapabilityV1, SealSheetV1, SentinelRedOutboxV1, SentinelVerdictV1,
+    TestPulseV1, Text, VoteV1, WithdrawalV1,
 };
 use redlatch_types::sign::{OpenError, SignedBytes};
 use redlatch_types::{
@@ -102,6 +102,8 @@ pub enum Command {
     ReportGate(Box<Signed<GateReportV1>>),
     /// Records evidence, or asks for it.
     Evidence(Box<ClientCommand<EvidenceActV1>>),
+    /// Asks for a landing, or acts on such a request.
+    Queue(Box<ClientCommand<QueueActV1>>),
 }
 
 /// A client's command: its signed envelope and the payload that the envelope names.
@@ -139,6 +141,8 @@ pub struct HumanAuthorization {
     pub green: Signed<SentinelVerdictV1>,
     /// The persons' approvals.
     pub approvals: Vec<SignedApproval>,
+    /// The verifiers' confirmations, if persons have approved a change.
+    pub confirmations: Vec<Signed<ChangeConfirmationV1>>,
 }
 
 /// The contents of an `AuthorizePolicy` command. Every signature in it is checked.
@@ -327,6 +331,7 @@ impl Command {
             | Command::VerifyMission(..)
             | Command::RequestCheck(..)
             | Command::Evidence(..)
+            | Command::Queue(..)
             | Command::ReportCheck(..)
             | Command::ReportGate(..)
             | Command::AnswerMission(..) => false,
@@ -342,6 +347,7 @@ impl Command {
             Command::OpenChallenge(c) => Some(&c.envelope),
             Command::Mission(c) => Some(&c.envelope),
             Command::RequestCheck(c) => Some(&c.envelope),
+            Command::Queue(c) => Some(&c.envelope),
             Command::Evidence(c) => Some(&c.envelope),
             Command::Bootstrap(..)
             | Command::Tick(..)
@@ -425,11 +431,7 @@ pub(crate) fn open_command(raw: RawCommand) -> Result<Command, Refusal> {
         RawCommand::OpenChallenge(envelope, payload) => {
             Command::OpenChallenge(Box::new(open_client_command(&envelope, payload)?))
         }
-        RawCommand::AuthorizeHuman(raw) => Command::AuthorizeHuman(Box::new(HumanAuthorization {
-            intent_digest: raw.intent_digest,
-            green: open(&raw.green)?,
-            approvals: check_approvals(raw.approvals)?,
-        })),
+        RawCommand::AuthorizeHuman(raw) => Command::AuthorizeHuman(Box::new(open_human_authorization(*raw)?)),
         RawCommand::AuthorizePolicy(raw) => Command::AuthorizePolicy(Box::new(PolicyAuthorization {
             intent_digest: raw.intent_digest,
             green: open(&raw.green)?,
@@ -449,6 +451,7 @@ pub(crate) fn open_command(raw: RawCommand) -> Result<Command, Refusal> {
             Command::RequestCheck(Box::new(open_client_command(&envelope, payload)?))
         }
         RawCommand::Evidence(it, act) => Command::Evidence(open_client_command(&it, act)?.into()),
+        RawCommand::Queue(it, act) => Command::Queue(open_client_command(&it, act)?.into()),
         RawCommand::ReportCheck(receipt) => Command::ReportCheck(Box::new(open(&receipt)?)),
         RawCommand::ReportGate(report) => Command::ReportGate(Box::new(open(&report)?)),
         RawCommand::VerifyMission(it) => Command::VerifyMission(Box::new(open_reading(*it)?)),
@@ -463,6 +466,15 @@ fn open_authorization(raw: command::Authorization) -> Result<Authorization, Refu
         votes: open_all(&raw.votes)?,
         sheet: raw.sheet,
         decision: open(&raw.decision)?,
+    })
+}
+
+fn open_human_authorization(raw: command::HumanAuthorization) -> Result<HumanAuthorization, Refusal> {
+    Ok(HumanAuthorization {
+        intent_digest: raw.intent_digest,
+        green: open(&raw.green)?,
+        approvals: check_approvals(raw.approvals)?,
+        confirmations: open_all(&raw.confirmations)?,
     })
 }
 

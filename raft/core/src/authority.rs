@@ -14,6 +14,7 @@ pub(crate) mod evidence;
 mod governance;
 pub(crate) mod intent_index;
 pub(crate) mod missions;
+pub(crate) mod queue;
 pub(crate) mod work;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,6 +41,7 @@ use declined::Declined;
 use evidence::Evidence;
 use intent_index::{IntentIndex, is_open};
 use missions::Missions;
+use queue::Entry;
 
 /// The replicated state that decisions depend on.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Encode, Decode)]
@@ -131,6 +133,10 @@ pub struct Authority {
     #[n(24)]
     #[cbor(skip_if = "Declined::is_empty")]
     pub declined: Declined,
+    /// The open landing requests, in their order. Not encoded if empty.
+    #[n(25)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub queue: Vec<Entry>,
     /// Finds the unfinished intents. It follows from the other fields.
     #[cbor(skip)]
     pub(crate) intent_index: IntentIndex,
@@ -494,9 +500,15 @@ impl Authority {
         }
     }
 
-    /// The recorded answers about an intent, ascending by person.
+    /// The open landing request with this id.
+    pub fn request(&self, id: &Digest) -> Option<&Entry> {
+        self.queue.iter().find(|it| it.id == *id)
+    }
+
+    /// The recorded answers about an intent, ascending by person. An approved change has those of its review.
     pub fn answers_of(&self, intent: IntentDigest) -> impl Iterator<Item = (&SubjectId, &RecordedAnswer)> {
-        self.answers.get(&intent).into_iter().flatten()
+        let review = self.intents.get(&intent).and_then(|it| it.intent.approved_review());
+        self.answers.get(&review.map_or(intent, |it| it.intent_digest)).into_iter().flatten()
     }
 
     /// The recorded approvals of an intent, ascending by person.

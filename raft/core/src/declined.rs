@@ -9,7 +9,7 @@ use redlatch_types::records::{
     AuthorityVariant, ContentsV1, DeclineRelation, DeclinerV1, EarlierDeclineV1, LandPayload, ProposalV1,
     SovereignActionIntentV1,
 };
-use redlatch_types::{IntentDigest, MissionId, Refusal, SubjectId};
+use redlatch_types::{Bytes, IntentDigest, MissionId, Refusal, SubjectId};
 
 use crate::authority::Authority;
 use crate::authority::declined::DeclinedLanding;
@@ -38,13 +38,16 @@ pub(crate) fn check_proposal(state: &Authority, proposal: &ProposalV1) -> Result
     let Some(land) = proposal.payload.land() else {
         return ensure(contents.is_none(), Refusal::NotSupported).map(|()| None);
     };
-    if let Some(contents) = contents {
-        let ancestors = contents.ancestors_optional.as_deref().unwrap_or_default();
-        ensure(ancestors.len() <= 2 * ContentsV1::ANCESTORS_MAX, Refusal::LimitExceeded)?;
-        let mut ids = ancestors.iter().chain([&contents.tree]).chain(&contents.rebased_from_optional);
-        ensure(ids.all(|it| it.0.len() == land.new.0.len()), Refusal::UnlandableCandidate)?;
-    }
+    contents.map_or(Ok(()), |it| check_contents(it, &land.new))?;
     Ok(earlier_decline(state, land, contents, proposal.mission_id_optional.as_ref()))
+}
+
+/// Checks the form of what a commit brings.
+pub(crate) fn check_contents(contents: &ContentsV1, commit: &Bytes) -> Result<(), Refusal> {
+    let ancestors = contents.ancestors_optional.as_deref().unwrap_or_default();
+    ensure(ancestors.len() <= 2 * ContentsV1::ANCESTORS_MAX, Refusal::LimitExceeded)?;
+    let mut ids = ancestors.iter().chain([&contents.tree]).chain(&contents.rebased_from_optional);
+    ensure(ids.all(|it| it.0.len() == commit.0.len()), Refusal::UnlandableCandidate)
 }
 
 /// The contents that an intent binds. They matter only if a person can decline it, or has declined in its repository.
@@ -58,13 +61,18 @@ pub(crate) fn contents_of_intent(
     proposal.contents_optional.clone().filter(|_| matters)
 }
 
-/// Refuses the next step of a landing without persons, if a person has declined its work since the freeze.
+/// Refuses the next step of a landing without persons, or of an approved change, if a person has declined its work
+/// since the freeze.
 pub(crate) fn check_intent(state: &Authority, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
     let is_alone = intent.required_authority_variant != AuthorityVariant::Human;
     let (contents, mission) = (intent.contents_optional.as_deref(), intent.mission_id_optional.as_ref());
-    let land = intent.payload.land().filter(|_| is_alone);
+    let land = intent.payload.land().filter(|_| is_alone || intent.approved_review().is_some());
     let earlier = land.and_then(|it| earlier_decline(state, it, contents, mission));
-    require(earlier.is_none(), Refusal::WrongVariant, Bug::DeclineComesTooLate)
+    require(
+        earlier.is_none_or(|it| intent.declined_optional.as_deref() == Some(&it)),
+        Refusal::WrongVariant,
+        Bug::DeclineComesTooLate,
+    )
 }
 
 /// Records that a person has declined an intent, if it is a landing.
@@ -77,6 +85,7 @@ pub(crate) fn remember(state: &mut Authority, digest: IntentDigest, person: &Sub
     let listed = contents.flat_map(|it| [&it.tree].into_iter().chain(&it.rebased_from_optional));
     // The candidate of a pull request is a merge commit that changes with the base.
     let requested = intent.pull_request_optional.iter().map(|it| &it.head);
+    let requested = requested.chain(intent.request_optional.iter().map(|it| &it.head));
     state.declined.insert(DeclinedLanding {
         repository: land.resource.repository.clone(),
         objects: [&land.new].into_iter().chain(listed).chain(requested).cloned().collect(),

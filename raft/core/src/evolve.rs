@@ -26,7 +26,7 @@ use crate::authority::{
 };
 use crate::planted::Bug;
 use crate::updates::{end_intent, raise_counter, release, release_challenges, store_first_outcome};
-use crate::{checks, declined, evidence_rules, gates, heads, mission};
+use crate::{checks, declined, evidence_rules, gates, heads, mission, queue};
 
 use stops::{
     attempt_prepared, attempt_stored, chained, grounds_reset, latch_claimed, latched, rollback_ordered, stop_finished,
@@ -50,12 +50,12 @@ fn dispatch(state: &mut Authority, event: &Event) {
         Event::StateRoot(_) => {}
         Event::Mission(event) => mission::changed(state, event),
         Event::MissionsRecorded(count, origin) => mission::records_confirmed(state, *count, origin),
-        Event::CheckRequested(job, origin) => checks::requested(state, &job.request, origin),
+        Event::CheckRequested(job, origin) => checks::requested(state, job, origin),
         Event::CheckReported(runner, it, envelope) => checks::reported(state, runner, it, envelope),
         Event::GateReported(report, _) => gates::reported(state, report),
         Event::HeadAdopted(moved) => gates::adopted(state, moved),
         Event::Evidence(act, origin) => _ = evidence_rules::recorded(state, act, origin),
-        // Answers of persons.
+        Event::Queue(event, origin) => _ = queue::changed(state, event, origin.as_deref()),
         Event::ChallengeIssued(id, challenge, by) => challenge_issued(state, *id, challenge, by),
         Event::ApprovalRecorded(intent, by, it) => answer_recorded(state, *intent, by, it, None),
         Event::DeclineRecorded(intent, by, it) => decline_recorded(state, *intent, by, it),
@@ -121,6 +121,7 @@ fn frozen(state: &mut Authority, digest: &IntentDigest, intent: &SovereignAction
     state.intents.insert(*digest, live);
     intent_index::update(state, digest);
     mission::intent_frozen(state, digest);
+    queue::intent_frozen(state, *digest, intent);
 }
 
 fn withdrawn(state: &mut Authority, digest: &IntentDigest, origin: &Origination) {
@@ -194,6 +195,7 @@ fn committed(state: &mut Authority, marker: &CommitMarkerV1) {
         }
     }
     intent_index::update(state, &marker.intent_digest);
+    queue::committed(state, &marker.intent_digest);
 }
 
 /// Ends a prepared transaction. The intent's challenges were released when it was decided.
@@ -430,6 +432,7 @@ fn answer_recorded(
     assertion: &HumanApprovalV1,
     decline_reason: Option<Text>,
 ) {
+    queue::answered(state, intent);
     state.challenges.remove(&assertion.challenge_id);
     let answer = RecordedAnswer { assertion: assertion.clone(), decline_reason };
     let answers = state.answers.entry(intent).or_default();

@@ -7,8 +7,11 @@
 //! Development and production organisms differ in their terms and in their activations only. This
 //! module does not check the terms: the first command of a journal does.
 
+use std::collections::BTreeSet;
+
+use redlatch_types::limits::QUEUE_LEVEL;
 use redlatch_types::records::{
-    AttestationClass, AutonomyActivationReceiptV1, AutonomyGrantV1, CANONICALIZATION_VERSION, CheckV1,
+    ActorKind, AttestationClass, AutonomyActivationReceiptV1, AutonomyGrantV1, CANONICALIZATION_VERSION, CheckV1,
     ClientIdentityV1, ConstitutionV1, GenesisV1, HumanKeyV1, IndependenceSpecV1, Mode, OrganismKind, PolicyClauseV1,
     ProtectionV1, RelyingPartyV1, RosterV1, SafetyKernelV1, Text, grants_digest,
 };
@@ -108,6 +111,13 @@ fn kernel(terms: &Terms) -> SafetyKernelV1 {
     }
 }
 
+/// The repositories in which persons approve changes from the beginning.
+fn gated_repositories(terms: &Terms) -> Vec<Name> {
+    let gates =
+        terms.subjects.iter().filter(|it| it.actor_kind == ActorKind::Gate && terms.feature_level >= QUEUE_LEVEL);
+    Vec::from_iter(BTreeSet::from_iter(gates.flat_map(|it| it.scopes.clone())))
+}
+
 fn constitution(terms: &Terms, kernel: &SafetyKernelV1) -> ConstitutionV1 {
     ConstitutionV1 {
         constitution_epoch: ConstitutionEpoch(1),
@@ -141,6 +151,7 @@ fn constitution(terms: &Terms, kernel: &SafetyKernelV1) -> ConstitutionV1 {
         evidence_optional: None,
         blocks: Vec::new(),
         served_paths: Vec::new(),
+        change_approvals: gated_repositories(terms),
     }
 }
 

@@ -4,7 +4,8 @@
 
 use redlatch_types::event::{Authorized, Event, Origination};
 use redlatch_types::records::{
-    EvidenceActV1, GateReceiptV1, MissionBasis, MissionChange, MissionEventV1, SovereignActionIntentV1,
+    EvidenceActV1, GateReceiptV1, MissionBasis, MissionChange, MissionEventV1, QueueChange, QueueEventV1,
+    SovereignActionIntentV1,
 };
 use redlatch_types::{
     CapabilityId, Digest, Envelope, EventId, IntentDigest, LatchNumber, MarkerNumber, MissionNumber, Name, SubjectId,
@@ -65,6 +66,10 @@ pub enum IndexKey {
     ReleaseReview(MissionNumber, SubjectId),
     /// The last mark that an action was wrong.
     MarkedWrong(IntentDigest),
+    /// A landing request.
+    Requested(Digest),
+    /// The end of a landing request.
+    RequestEnded(Digest),
 }
 
 impl IndexKey {
@@ -101,6 +106,8 @@ impl IndexKey {
             IndexKey::ReleaseGate(n, it) => (23, [&n.0.to_be_bytes(), it.as_str().as_bytes()].concat()),
             IndexKey::ReleaseReview(n, it) => (24, [&n.0.to_be_bytes(), it.as_str().as_bytes()].concat()),
             IndexKey::MarkedWrong(d) => (25, d.0.0.to_vec()),
+            IndexKey::Requested(id) => (26, id.0.to_vec()),
+            IndexKey::RequestEnded(id) => (27, id.0.to_vec()),
         };
         let mut bytes = vec![tag];
         bytes.extend(rest);
@@ -132,8 +139,10 @@ impl IndexKey {
             }
             Event::SafetyTerminal(latch, _) => vec![IndexKey::Terminal(*latch)],
             Event::StateRoot(_) => vec![IndexKey::StateRoot],
-            Event::ChallengeIssued(_, _, o) | Event::MissionsRecorded(_, o) => vec![origin(o)],
-            Event::CheckRequested(_, o) => vec![origin(o)],
+            Event::ChallengeIssued(.., o) | Event::MissionsRecorded(_, o) | Event::CheckRequested(_, o) => {
+                vec![origin(o)]
+            }
+            Event::Queue(event, o) => of_request(event, o.as_deref()),
             Event::CheckReported(_, receipt, envelope) => vec![of_result(receipt, envelope)],
             Event::Mission(event) => of_mission(event),
             Event::Evidence(act, o) => of_evidence(act, o),
@@ -217,4 +226,13 @@ fn of_evidence(act: &EvidenceActV1, by: &Origination) -> Vec<IndexKey> {
         }
     };
     vec![origin(by), own]
+}
+
+fn of_request(event: &QueueEventV1, by: Option<&Origination>) -> Vec<IndexKey> {
+    let own = match event.change {
+        QueueChange::Requested(_) => Some(IndexKey::Requested(event.request_id)),
+        QueueChange::Ended(_) => Some(IndexKey::RequestEnded(event.request_id)),
+        QueueChange::Built(..) | QueueChange::Dropped(_) | QueueChange::Repeated(_) => None,
+    };
+    event.ended_intents.iter().copied().map(IndexKey::Ended).chain(own).chain(by.map(origin)).collect()
 }

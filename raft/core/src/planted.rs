@@ -374,5 +374,25 @@ redlatch_types::planted_bugs! {
         StableBeforeCanary,
         /// The final gate is claimed over gates that have not run, or before the ratification.
         FinalGateClaimedEarly,
+        /// A landing request goes on after a stop in its scope.
+        RequestOutlivesStop,
+        /// Any subject builds and advances a landing request.
+        AnySubjectCarries,
+        /// A gate lands another commit than the exact one of the request.
+        GateSwapsTheCommit,
+        /// A request gets a second intent while its first one is committed.
+        CommittedRequestRetries,
+        /// An entry is frozen before the commit below it has landed.
+        UnlandedBaseCounts,
+        /// An entry ends for a failure on a commit that has not landed.
+        BlamedForEarlierEntry,
+        /// The approval of a change counts for another change.
+        ApprovalCoversAnyChange,
+        /// The approval of a change counts in a later epoch.
+        ApprovalOutlivesEpoch,
+        /// The approval of a change counts without the confirmations of verifiers.
+        ChangeUnconfirmed,
+        /// A review is decided like another intent.
+        ReviewIsDecided,
     }
 }

@@ -12,7 +12,7 @@
 //!
 //! Leaves do not show where a Raft entry ends, and not which refused or repeated commands it had.
 //! So the replay does not notice two steps in one entry, a missing line about a refused command, or
-//! a due step of a mission that is missing.
+//! a due step of a mission or request that is missing.
 //!
 //! A replay needs no more memory than a node. It does not check the tree's head against any
 //! signature: the caller compares [`State::head`] with a signed one.
@@ -33,9 +33,9 @@ use crate::admit::{Command, open_command};
 use crate::authority::Authority;
 use crate::decide::{claims, decide, recovery};
 use crate::evolve::evolve;
-use crate::mission;
 use crate::state::{EntryId, State};
 use crate::tree::NodeIndex;
+use crate::{mission, queue};
 
 /// What is wrong with a leaf.
 #[derive(Clone, Debug, Eq, Error, PartialEq)]
@@ -84,6 +84,7 @@ enum Cause<C> {
 enum Derived {
     StateRoot(EntryId),
     MissionStep,
+    RequestEnd,
     Refused(SubjectId),
     RedChained(OutboxEpoch, Digest),
     EffectWithheld(TransactionId, MarkerNumber),
@@ -206,6 +207,7 @@ impl Replay {
                     mission::due(state)
                 });
             }
+            Derived::RequestEnd => return queue::due(state),
             Derived::Refused(subject) => can_be_audited(state, &subject),
             Derived::RedChained(number, root) => {
                 number == state.outbox.number.next() && state.outbox.early.get(&number) == Some(&root)
@@ -252,7 +254,7 @@ fn cause_of(event: &Event) -> Cause<RawCommand> {
         Event::Bootstrapped(_, genesis) => RawCommand::Bootstrap(genesis.clone()),
         Event::Ticked(number, _, readings) => RawCommand::Tick(*number, readings.clone()),
         Event::QuorumKeyActivated(_, _, _, confirmations) => RawCommand::ActivateQuorumKey(confirmations.clone()),
-        Event::Frozen(_, _, _, by) => client_command(RawCommand::FreezeIntent, by),
+        Event::Frozen(_, _, it, by) if it.request_optional.is_none() => client_command(RawCommand::FreezeIntent, by),
         Event::Withdrawn(_, by) => client_command(RawCommand::Withdraw, by),
         Event::ChallengeIssued(_, _, by) => client_command(RawCommand::OpenChallenge, by),
         Event::Authorized(body) => authorization_of(body),
@@ -276,7 +278,13 @@ fn cause_of(event: &Event) -> Cause<RawCommand> {
         Event::BootCounted(_, claim) => RawCommand::CountBoot(claim.clone()),
         Event::ApprovalRecorded(_, _, approval) => RawCommand::RecordApproval(approval.clone()),
         Event::DeclineRecorded(_, _, decline) => RawCommand::RecordDecline(decline.clone()),
-        Event::CheckRequested(_, by) => client_command(RawCommand::RequestCheck, by),
+        Event::CheckRequested(it, by) if it.requested_optional.is_none() => {
+            client_command(RawCommand::RequestCheck, by)
+        }
+        Event::Frozen(.., by) | Event::CheckRequested(_, by) | Event::Queue(_, Some(by)) => {
+            client_command(RawCommand::Queue, by)
+        }
+        Event::Queue(_, None) => return Cause::State(Derived::RequestEnd),
         Event::Evidence(_, by) => client_command(RawCommand::Evidence, by),
         Event::CheckReported(_, _, receipt) => RawCommand::ReportCheck(receipt.clone()),
         Event::GateReported(_, report) => RawCommand::ReportGate(report.clone()),
@@ -337,7 +345,8 @@ fn authorization_of(body: &Authorized) -> RawCommand {
             // The event has them in the order of the persons, and the command by challenge.
             let mut approvals = approvals.clone();
             approvals.sort_by_key(|approval| approval.challenge_id);
-            RawCommand::AuthorizeHuman(Box::new(HumanAuthorization { intent_digest, green, approvals }))
+            let confirmations = body.confirmations.clone();
+            RawCommand::AuthorizeHuman(Box::new(HumanAuthorization { intent_digest, green, approvals, confirmations }))
         }
         Basis::Policy(_, receipts) => RawCommand::AuthorizePolicy(Box::new(PolicyAuthorization {
             intent_digest,

@@ -10,8 +10,8 @@
 use redlatch_types::limits::SCOPE_LEVEL;
 use redlatch_types::reach::Reach;
 use redlatch_types::records::{
-    ActorKind, EvidenceActV1, LandPayload, MissionActV1, MissionAnswerV1, MissionCommandV1, MissionDecision,
-    ReviewVerdict, RunActV1, SovereignActionIntentV1,
+    ActorKind, EvidenceActV1, LandPayload, LandingRequestV1, MissionActV1, MissionAnswerV1, MissionCommandV1,
+    MissionDecision, QueueActV1, ReviewVerdict, RunActV1, SovereignActionIntentV1,
 };
 use redlatch_types::{IntentDigest, MissionNumber, Name, PublicKey, SubjectId, TransactionId};
 
@@ -36,6 +36,8 @@ pub enum Act<'a> {
     Run(MissionNumber, &'a Name, &'a SubjectId),
     /// A named check in a repository, with its proposer or its runner.
     Check(&'a Name, &'a SubjectId),
+    /// This agent's landing request, alone or with one of its intents.
+    Request(&'a SubjectId, &'a LandingRequestV1, Option<&'a SovereignActionIntentV1>),
     /// This party's measurement, its request for one, or its receipt.
     Statement(&'a SubjectId),
     /// This person's yes, to an intent or in a mission. Only a stop that names the person covers it.
@@ -63,6 +65,14 @@ impl Authority {
                 reach
             }
             Act::Check(repository, party) => Reach::of_landing_work(std::slice::from_ref(repository), party),
+            Act::Request(agent, request, intent) => {
+                let mut reach = Reach::of_landing_work(std::slice::from_ref(&request.land.resource.repository), agent);
+                reach.add(only(&request.executor_subject_id));
+                if let Some(number) = request.mission_id_optional.as_ref().and_then(|it| it.number()) {
+                    reach.add(self.reach_of_mission(number, level));
+                }
+                Reach { intent, ..reach }
+            }
             Act::Statement(runner) => only(runner),
             Act::Consent(person, intent) => {
                 let is_exempt = !is_whole
@@ -173,6 +183,7 @@ fn main_act<'a>(state: &'a Authority, command: &'a Command) -> Option<Act<'a>> {
         Command::VerifyMission(it) => Some(Act::Proof(it.record.mission, signer(it.statement.key())?)),
         Command::AnswerMission(it) => act_of_answer(state, &it.record),
         Command::Evidence(it) => act_about_evidence(state, &it.payload, signer(it.envelope.key())?),
+        Command::Queue(it) => act_in_queue(state, &it.payload, signer(it.envelope.key())?),
         // A frozen intent and a challenge permit nothing. Without them no person could propose a reset, or decline.
         Command::FreezeIntent(_) | Command::OpenChallenge(_) => None,
         // These say no, or report what has happened.
@@ -196,6 +207,16 @@ fn main_act<'a>(state: &'a Authority, command: &'a Command) -> Option<Act<'a>> {
         | Command::Rejoin(_)
         | Command::CountBoot(_)
         | Command::Checkpoint => None,
+    }
+}
+
+fn act_in_queue<'a>(state: &'a Authority, act: &'a QueueActV1, caller: &'a SubjectId) -> Option<Act<'a>> {
+    match act {
+        QueueActV1::Request(request) => Some(Act::Request(caller, request, None)),
+        QueueActV1::Build(id, _) | QueueActV1::Advance(id) => {
+            state.request(id).map(|it| Act::Request(&it.agent, &it.request, None))
+        }
+        QueueActV1::Retry(..) | QueueActV1::End(..) => None,
     }
 }
 

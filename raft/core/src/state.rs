@@ -21,8 +21,8 @@ use crate::authority::Authority;
 use crate::decide::{Outcome, decide, recovery};
 use crate::evolve::evolve;
 use crate::index::IndexKey;
-use crate::mission;
 use crate::tree::{Frontier, NodeIndex};
+use crate::{mission, queue};
 
 /// The id of a Raft entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Encode, Decode)]
@@ -239,14 +239,14 @@ impl State {
             evolve(&mut self.authority, event);
             self.append(event, applied);
         }
-        let derived = self.derive_mission_events(&outcome.events, applied);
+        let derived = self.derive_events(&outcome.events, applied);
         outcome.events.extend(derived);
         applied.outcomes.push(outcome);
     }
 
-    /// Applies and returns the events of missions that follow from a command's events, or that are
+    /// Applies and returns the events of missions and requests that follow from a command's events, or that are
     /// due in this state.
-    fn derive_mission_events(&mut self, decided: &[Event], applied: &mut Applied) -> Vec<Event> {
+    fn derive_events(&mut self, decided: &[Event], applied: &mut Applied) -> Vec<Event> {
         let mut derived = Vec::new();
         for event in decided {
             for event in mission::consequences(&self.authority, event) {
@@ -255,7 +255,7 @@ impl State {
                 derived.push(event);
             }
         }
-        while let Some(event) = mission::due(&self.authority) {
+        while let Some(event) = queue::due(&self.authority).or_else(|| mission::due(&self.authority)) {
             evolve(&mut self.authority, &event);
             self.append(&event, applied);
             derived.push(event);

@@ -93,6 +93,7 @@ fn refuses_approvals_that_are_unsorted_or_repeated() {
             intent_digest: digest,
             green: Envelope::seal(world.scope(), &key(SENTINEL), &green),
             approvals,
+            confirmations: Vec::new(),
         }))
     };
     let unsorted = command_with(&world, approvals.clone());

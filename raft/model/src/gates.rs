@@ -8,7 +8,7 @@ use redlatch_journal::authority::{EffectStage, IntentStage, TransactionStage};
 use redlatch_link::text::cut_list;
 use redlatch_proto::v1;
 use redlatch_types::limits::{FORGE_LEVEL, MOVED_REFS_MAX};
-use redlatch_types::records::{CommitMarkerV1, GateReportV1, SovereignActionIntentV1};
+use redlatch_types::records::{BuildResult, CommitMarkerV1, GateReportV1, SovereignActionIntentV1};
 use redlatch_types::{Bytes, Canonical, Digest, Name, ResourceId};
 
 /// Most landings, moved refs or unsettled pushes in one answer.
@@ -60,6 +60,32 @@ pub fn work(authority: &Authority, repository: &Name, request: &v1::GateWorkRequ
     }
 }
 
+/// The open requests of a repository, or of all if the name is empty, each with its next step.
+pub fn queue(authority: &Authority, repository: &str) -> Vec<Vec<u8>> {
+    let planned = authority.queue_plan(|it| repository.is_empty() || it.repository.as_str() == repository);
+    let encoded = planned.into_iter().map(|(entry, step)| {
+        let mut entry = entry.clone();
+        if let Some(BuildResult::Commit(_, contents, _)) = entry.built.as_mut().map(|it| &mut it.build.result) {
+            contents.ancestors_optional = None;
+        }
+        (entry, step).to_canonical()
+    });
+    encoded.collect()
+}
+
+/// The commits and the evidence of the open landing requests.
+fn needed_by_requests(authority: &Authority) -> Vec<Digest> {
+    let mut needed = Vec::new();
+    for entry in &authority.queue {
+        let (built, shown) = (entry.landing(), entry.earlier_review.iter().map(|it| &it.land));
+        needed.extend(shown.chain(&built).chain([&entry.request.land]).map(|it| it.candidate_digest()));
+        let jobs = authority.checks.values().filter(|it| Some(&it.request.land) == built.as_ref());
+        needed.extend(jobs.filter_map(|it| Some(it.result.as_ref()?.receipt.evidence_digest())));
+        needed.extend(&entry.request.evidence);
+    }
+    needed
+}
+
 /// The page of heads after a resource. If the page is full, also returns the id of its last resource.
 fn heads(authority: &Authority, repository: &Name, after: &[u8]) -> (Vec<v1::RefHead>, Vec<u8>) {
     let after = after.try_into().map(|it| ResourceId(Digest(it)));
@@ -106,6 +132,7 @@ fn needed(authority: &Authority, repository: &Name) -> BTreeSet<Digest> {
     of_intents
         .chain(needed_by_landings(authority, repository))
         .chain(checks.map(|it| it.request.land.candidate_digest()))
+        .chain(needed_by_requests(authority))
         .chain(claims)
         .chain(delivered)
         .collect()

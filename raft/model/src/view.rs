@@ -264,7 +264,7 @@ pub fn void_reason<'a>(
         return Some(Refusal::EpochFenced);
     }
     let writes = |it: &Effect| matches!(it, Effect::RuntimeStoreWrite | Effect::SourceFilesystemWrite);
-    let is_stale = intent.expected_store_version < store_version;
+    let is_stale = intent.expected_store_version < store_version && !intent.is_review();
     (is_stale && intent.effects.iter().any(writes)).then_some(Refusal::StaleHead)
 }
 
@@ -465,5 +465,9 @@ pub fn needs_ticks(authority: &Authority) -> bool {
     let open_latch = authority.pending_latches().next().is_some();
     let mission = authority.mission_in_slot().and_then(|it| authority.mission(it));
     let has_deadline = mission.is_some_and(|it| it.work.has_deadline());
-    open_latch || has_deadline || !authority.intents.is_empty() || !authority.transactions.is_empty()
+    open_latch
+        || has_deadline
+        || !authority.queue.is_empty()
+        || !authority.intents.is_empty()
+        || !authority.transactions.is_empty()
 }

@@ -355,7 +355,13 @@ impl<'a> Careless<'a> {
     fn run_check(&mut self) -> Option<Move> {
         let jobs = Vec::from_iter(self.state.checks.values().filter(|it| it.result.is_none()));
         let job = self.rng.one_of(&jobs)?;
-        let asked = CheckJobV1 { request: job.request.clone(), check: check(), url_optional: None, blocks: Vec::new() };
+        let asked = CheckJobV1 {
+            request: job.request.clone(),
+            check: check(),
+            url_optional: None,
+            blocks: Vec::new(),
+            requested_optional: None,
+        };
         let receipt = check_receipt(self.organism, &asked, job.request_id, Candidate::Good);
         named("check", RawCommand::ReportCheck(receipt))
     }

@@ -25,7 +25,7 @@ const DAILY_END: &str = "Options: --dir DIR, --as NAME, --config PATH, -o json, 
 /// Every documented command under its heading in `help --all`.
 const GROUPS: [(&str, &[&str]); 11] = [
     ("Try redlatch", &["dev", "demo", "authenticator"]),
-    ("Work", &["land", "check", "mission", "brain", "block", "release", "effect", "intent"]),
+    ("Work", &["land", "queue", "check", "mission", "brain", "block", "release", "effect", "intent"]),
     ("Connect an agent", &["attach", "mcp", "serve", "hook"]),
     ("Decide and stop", &["console", "approve", "decline", "red", "propose"]),
     ("Inspect", &["status", "doctor", "governance", "constitution", "autonomy", "manifest"]),

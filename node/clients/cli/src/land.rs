@@ -8,6 +8,7 @@ use redlatch_client::answer::{Landed, Location};
 use redlatch_client::lookup::ShortId;
 use redlatch_client::{land, mission};
 use redlatch_terminal::{Common, Done, output};
+use redlatch_types::records::LandingMethod;
 use redlatch_types::{EventId, MissionNumber, Name, SubjectId};
 
 /// What to land, and where. `--config` names the configuration of the proposing subject.
@@ -59,6 +60,15 @@ pub(crate) struct Land {
     /// If the branch has moved on, rebase the commit on it, and land the result. Your files and branches stay as they are.
     #[arg(long, conflicts_with_all = ["evidence", "intent", "event_id"])]
     rebase: bool,
+    /// If the branch has moved on, land a merge commit. Needs the landing queue.
+    #[arg(long, conflicts_with_all = ["evidence", "rebase", "squash"])]
+    merge: bool,
+    /// Land the change as one new commit on the branch. Needs the landing queue.
+    #[arg(long, conflicts_with_all = ["evidence", "rebase"])]
+    squash: bool,
+    /// Return as soon as the landing queue has the request. It lives for seven days, or as long as --wait.
+    #[arg(long, conflicts_with = "intent")]
+    detach: bool,
     /// Create the branch even if its name looks like a slip of the default branch, such as origin/main.
     #[arg(long, requires = "reference")]
     new_branch: bool,
@@ -91,7 +101,12 @@ pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
         rebase: arguments.rebase,
         new_branch: arguments.new_branch,
         waive: arguments.waive,
+        method: arguments.merge.then_some(LandingMethod::Merge).or(arguments.squash.then_some(LandingMethod::Squash)),
+        is_durable: false,
     };
+    if arguments.detach {
+        return common.print(&client.request_landing(&request).await?, crate::queue::lines);
+    }
     let landed = client.land(&request).await;
     let has_landed = landed.is_ok();
     common.print_result(landed, |answer| {

@@ -33,6 +33,7 @@ mod land;
 mod manifest;
 mod mission;
 mod propose;
+mod queue;
 mod receipt;
 mod recorded;
 mod red;
@@ -167,6 +168,8 @@ enum Command {
     },
     /// Land a commit on a branch that a gate protects.
     Land(land::Land),
+    /// Show the landing queue, take a request out, or ask for changes.
+    Queue(queue::QueueArguments),
     /// Add redlatch's tools to an agent's host, in this project's files.
     Attach(redlatch_door::Attach),
     /// Serve the tools for an agent over MCP, on standard input and output.
@@ -352,6 +355,7 @@ async fn run(Arguments { common, command }: Arguments) -> Done {
         Command::RaiseLevel => governance::raise_level(&common).await,
         Command::Root { command } => admin::root::run(&command, &common).await,
         Command::Effect { command } => effect::run(command, &common).await,
+        Command::Queue(arguments) => queue::run(arguments, &common).await,
         Command::Land(arguments) => land::run(arguments, &common).await,
         Command::Mission { command } => mission::run(command, &common).await,
         Command::Red { command } => red::run(command, &common).await,

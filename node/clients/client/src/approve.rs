@@ -229,9 +229,15 @@ impl<'a> Decider<'a> {
     /// Waits until the intent takes effect. Meanwhile, sends the approval again and again.
     async fn wait(&self, intent: IntentDigest, approval: &Support, until: Monotonic) -> Result<Completion, Failure> {
         let mut watch = Watch::new(self.client, intent).await?;
+        let completed = async {
+            match watch.record().is_review() {
+                true => watch.await_approval(self.name(), until).await,
+                false => watch.await_effect(until).await,
+            }
+        };
         tokio::select! {
             biased;
-            completion = watch.await_effect(until) => completion,
+            completion = completed => completion,
             never = self.resend(approval) => match never {},
         }
     }

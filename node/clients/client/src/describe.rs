@@ -90,6 +90,10 @@ fn end(event: &Event) -> EventView {
             EventView::Declined { intent: intent.to_string(), person: person.to_string(), reason: reason.to_string() }
         }
         Event::Voided(intent, id) => EventView::Voided { intent: intent.to_string(), transaction: id.to_string() },
+        Event::Queue(it, _) => EventView::Queue {
+            request: it.request_id.to_string(),
+            change: it.end().map_or((&it.change).into(), |end| end.cause.word()).to_owned(),
+        },
         other => repository_or_effect(other),
     }
 }

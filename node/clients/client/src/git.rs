@@ -21,10 +21,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use futures::future::try_join;
 use redlatch_gate::GateError;
 use redlatch_gate::survey::Refs;
 use redlatch_link::exit::{ExitCode, ProcessError};
+use redlatch_link::rebuild::Objects;
 use redlatch_link::world;
 use sha1_checked::Sha1;
 use sha2::{Digest as _, Sha256};
@@ -370,6 +372,14 @@ impl Git {
 
     /// Like [`Git::run`], with these bytes as standard input.
     pub fn run_with_input(&self, arguments: &[&str], input: &[u8]) -> Result<Vec<u8>, GitError> {
+        let output = self.output_with_input(arguments, input)?;
+        match output.status.success() {
+            true => Ok(output.stdout),
+            false => Err(self.failure(arguments, &output)),
+        }
+    }
+
+    fn output_with_input(&self, arguments: &[&str], input: &[u8]) -> Result<Output, GitError> {
         // A pipe would block while git waits for its output to be read.
         let file = tempfile::tempfile().and_then(|mut file| {
             file.write_all(input)?;
@@ -377,11 +387,14 @@ impl Git {
         });
         let file = file.map_err(GitError::Start)?;
         let output = blocking(|| self.command(arguments).stdin(file).output());
-        let output = output.map_err(|error| self.not_started(error))?;
-        match output.status.success() {
-            true => Ok(output.stdout),
-            false => Err(self.failure(arguments, &output)),
-        }
+        output.map_err(|error| self.not_started(error))
+    }
+
+    /// Whether this git has `merge-tree --write-tree`.
+    pub(crate) fn can_merge_trees(&self) -> Result<bool, GitError> {
+        let version = self.line(&["version"])?;
+        let numbers = version.split([' ', '.']).filter_map(|it| it.parse::<u32>().ok());
+        Ok(numbers.ge([2, 38]))
     }
 
     /// Converts the output of a failed call into an error.
@@ -490,6 +503,12 @@ impl Git {
             Some(1) => Ok(false),
             _ => Err(self.failure(&arguments, &output)),
         }
+    }
+}
+
+impl Objects for Git {
+    fn git<'a>(&'a self, arguments: &'a [&'a str], input: &'a [u8]) -> BoxFuture<'a, Result<Output, String>> {
+        Box::pin(async move { self.output_with_input(arguments, input).map_err(|it| it.to_string()) })
     }
 }
 

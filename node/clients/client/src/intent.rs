@@ -7,6 +7,7 @@ mod list;
 mod objections;
 mod outcome;
 pub(crate) mod report;
+pub(crate) mod request_end;
 mod stopped;
 mod votes;
 pub(crate) mod watch;

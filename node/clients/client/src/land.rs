@@ -9,16 +9,22 @@
 //! A gate is the program in front of a git repository that moves a branch only for a committed intent. This call
 //! only proposes and pushes: the nodes decide, and the gate moves the branch. If the call gives up before COMMIT, it
 //! withdraws the intent.
+//!
+//! If the gate's service runs, that service makes all steps after the first line. This call then submits a request
+//! (`request`), and reports its steps (`follow`).
 
 mod branch;
 mod checks;
 mod decision;
 mod evidence;
+mod follow;
 mod gate_claim;
 mod lfs;
 mod location;
+mod push_branch;
 pub(crate) mod rebase;
 mod relayed;
+mod request;
 mod resume;
 #[cfg(test)]
 mod tests;
@@ -31,25 +37,28 @@ use checks::Checked;
 use redlatch_gate::push::EVIDENCE;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::world::{self, Monotonic};
-use redlatch_types::records::{GitRef, LandPayload, OutcomeKind, PullRequestV1};
+use redlatch_types::records::{GitRef, LandPayload, LandingMethod, OutcomeKind, PullRequestV1};
 use redlatch_types::{Bytes, Canonical, Digest, EventId, IntentDigest, MissionNumber, Name, Refusal, SubjectId};
 
-use crate::answer::{Decimal, Landed};
+use crate::answer::{Decimal, Landed, QueueEntry};
 use crate::client::request::Request;
 use crate::client::{Client, Signer, TIME_LIMIT_MAX};
 use crate::clone::{self, Remote};
 use crate::environment::together;
-use crate::failure::{Failure, FailureCause, Unsuccessful, refused, usage};
+use crate::failure::{Failure, Unsuccessful, usage};
 use crate::git::{Git, GitError, ObjectFormat, ObjectId};
 use crate::in_force::InForce;
 use crate::intent::cause::Circumstances;
-use crate::intent::watch::{CommitLeaf, Watch};
+use crate::intent::watch::CommitLeaf;
 use crate::mission;
 use crate::progress::Progress;
 use crate::push;
 use crate::push::{Seal, Stored};
-use decision::{Proposer, accepted_intent};
+use decision::Proposer;
 use evidence::Evidence;
+use follow::Follower;
+use push_branch::{push_branch, push_wait};
+use request::Route;
 
 /// How long to wait for COMMIT, and then for the gate, if there is no `--wait` and persons do not decide.
 const WAIT: Duration = Duration::from_secs(120);
@@ -59,8 +68,6 @@ const REPORT_WAIT: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// How often a landing is rebased at most.
 const RACES_MAX: u32 = 64;
-/// Longest pause between two pushes.
-const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// What to land, and where.
 #[derive(Clone, Debug)]
@@ -100,6 +107,10 @@ pub struct Land {
     pub waive: Vec<Name>,
     /// Land this pull request of the forge in place of `commit`: its head, or a merge commit on the branch.
     pub pull_request: Option<u64>,
+    /// A method that needs the landing queue. Default: a rebase with `rebase`, a merge for a pull request, or else exact.
+    pub method: Option<LandingMethod>,
+    /// Without `wait`, a request in the landing queue lives for seven days, and the call waits that long.
+    pub is_durable: bool,
 }
 
 impl Land {
@@ -123,7 +134,18 @@ impl Land {
             new_branch: false,
             waive: Vec::new(),
             pull_request: None,
+            method: None,
+            is_durable: false,
         }
+    }
+
+    /// The method of the request in the queue. Evidence is about one commit.
+    fn queued_method(&self) -> LandingMethod {
+        self.method.unwrap_or(match self.pull_request {
+            _ if self.rebase => LandingMethod::Rebase,
+            Some(_) if self.evidence.is_empty() => LandingMethod::Merge,
+            _ => LandingMethod::Exact,
+        })
     }
 }
 
@@ -155,6 +177,19 @@ struct Plan<'a> {
     /// The waived checks, ascending.
     waived: Vec<Name>,
     pull_request: Option<PullRequestV1>,
+    /// The gate whose service carries the landing.
+    carrier: Option<SubjectId>,
+}
+
+impl Plan<'_> {
+    /// The digests of the evidence, ascending.
+    fn evidence_digests(&self) -> Vec<Digest> {
+        Vec::from_iter(BTreeSet::from_iter(self.evidence.iter().map(|it| it.digest)))
+    }
+
+    fn is_queued(&self) -> bool {
+        matches!((&self.start, &self.carrier), (Start::Request(_), _) | (Start::Freeze(..), Some(_)))
+    }
 }
 
 /// What the clone and its remote say about a landing.
@@ -165,6 +200,7 @@ struct Resolved {
     pull_request: Option<PullRequestV1>,
     /// The head of the branch, if the search for the branch has shown it.
     listed_head: Option<Vec<u8>>,
+    carrier: Option<SubjectId>,
 }
 
 /// Where a landing starts.
@@ -176,6 +212,8 @@ enum Start {
     Resume(IntentDigest),
     /// With an open intent for the same landing, which the command with this event id has frozen.
     Found(IntentDigest, EventId),
+    /// With the landing request of an earlier attempt.
+    Request(Digest),
 }
 
 impl Client {
@@ -213,11 +251,25 @@ impl Client {
         Unsuccessful::unless(failure, answer)
     }
 
+    /// Puts a landing into the queue, and returns at once. Without `wait`, the request lives for seven days.
+    ///
+    /// # Errors
+    /// [`Failure`] if the journal refuses the request, or if no gate's service runs.
+    pub async fn request_landing(&self, request: &Land) -> Result<QueueEntry, Failure> {
+        let (client, mut request) = (&self.for_call().await?, Land { is_durable: true, ..request.clone() });
+        let (signer, in_force) = &client.signer().await?;
+        let resolved = complete(&mut request, Route::Queue, client, signer, in_force).await?;
+        let mut plan = plan(&request, resolved, client, signer, in_force).await?;
+        check_new_name(&request, &plan)?;
+        let submitted = request::submit(client, (signer, in_force), &request, &mut plan).await;
+        self.landing_request(submitted.map_err(|it| client.with_event_id(it))?.0).await
+    }
+
     /// Gets the named checks of a landing run, without proposing it. The gate must have the commit.
     pub(crate) async fn pass_checks(&self, mut request: Land) -> Result<(), Failure> {
         let client = &self.for_call().await?;
         let (signer, in_force) = &client.signer().await?;
-        let resolved = complete(&mut request, client, signer, in_force)?;
+        let resolved = complete(&mut request, Route::Direct, client, signer, in_force).await?;
         let plan = plan(&request, resolved, client, signer, in_force).await?;
         checks::collect(client, signer, in_force, &plan).await.map(drop)
     }
@@ -232,7 +284,7 @@ async fn land(mut client: Client, mut arguments: Land) -> Result<(Landed, Option
         let started = Monotonic::now();
         let (signer, in_force) = client.signer().await?;
         let circumstances = Circumstances::of(&client, &in_force).await?;
-        let mut resolved = complete(&mut arguments, &client, &signer, &in_force)?;
+        let mut resolved = complete(&mut arguments, Route::Any, &client, &signer, &in_force).await?;
         original = original.or(resolved.rebased_from);
         resolved.rebased_from = original.clone();
         let (mut may_propose, mut was_found, mut creates_ref) = (true, false, false);
@@ -240,18 +292,21 @@ async fn land(mut client: Client, mut arguments: Land) -> Result<(Landed, Option
             let mut plan = plan(&arguments, resolved, &client, &signer, &in_force).await?;
             may_propose = matches!(plan.start, Start::Freeze(..));
             creates_ref = plan.land.old.0.is_empty();
-            // Persons have confirmed the branches of a mission.
-            if may_propose && creates_ref && !arguments.new_branch && arguments.mission.is_none() {
-                branch::check_new_name(&plan.git, plan.remote, plan.land.resource.reference.as_str())?;
-            }
+            check_new_name(&arguments, &plan)?;
             if may_continue && let Some(found) = resume::open_intent(&client, &signer, &plan).await? {
                 (plan.start, was_found) = (found, true);
             }
-            attempt(&client, &signer, &in_force, plan).await
+            match plan.is_queued() {
+                true => Box::pin(through_queue(&client, (&signer, &in_force), &arguments, plan)).await,
+                false => attempt(&client, &signer, &in_force, plan).await.map(Some),
+            }
         };
         let failure = match attempted.await {
-            Ok((answer, failure)) => {
-                return Ok((answer, failure.map(|it| client.with_event_id(it))));
+            Ok(Some((answer, failure))) => return Ok((answer, failure.map(|it| client.with_event_id(it)))),
+            Ok(None) => {
+                client.report(Progress::ProposingAgain("the gate's service has stopped".to_owned()));
+                (arguments.intent, arguments.event_id) = (None, None);
+                continue;
             }
             Err(failure) => client.with_event_id(failure),
         };
@@ -280,9 +335,36 @@ async fn land(mut client: Client, mut arguments: Land) -> Result<(Landed, Option
     }
 }
 
-/// Fills in what the clone says, and rebases the commit if that is asked for. A name such as HEAD becomes an id, because
+/// Refuses a new branch whose name looks like a slip. Persons have confirmed the branches of a mission.
+fn check_new_name(arguments: &Land, plan: &Plan<'_>) -> Result<(), Failure> {
+    let is_new = matches!(plan.start, Start::Freeze(..)) && plan.land.old.0.is_empty();
+    if is_new && !arguments.new_branch && arguments.mission.is_none() {
+        branch::check_new_name(&plan.git, plan.remote, plan.land.resource.reference.as_str())?;
+    }
+    Ok(())
+}
+
+/// Submits a request, and follows it. `None` if the gate's service has stopped before the first intent.
+async fn through_queue(
+    client: &Client,
+    who: (&Signer, &InForce),
+    arguments: &Land,
+    mut plan: Plan<'_>,
+) -> Result<Option<(Landed, Option<Failure>)>, Failure> {
+    let (id, is_new) = request::submit(client, who, arguments, &mut plan).await?;
+    client.report(Progress::Queued(id));
+    Follower::new(client, who, &plan, id).run(is_new, arguments.is_durable).await
+}
+
+/// Fills in what the clone says, and rebases the commit if no gate does. A name such as HEAD becomes an id, because
 /// it may mean another commit later.
-fn complete(arguments: &mut Land, client: &Client, signer: &Signer, in_force: &InForce) -> Result<Resolved, Failure> {
+async fn complete(
+    arguments: &mut Land,
+    route: Route,
+    client: &Client,
+    signer: &Signer,
+    in_force: &InForce,
+) -> Result<Resolved, Failure> {
     let git = Git::in_folder(&arguments.source).with_lazy_fetch();
     let (named, format) = git.named_commit(&arguments.commit).map_err(no_source)?;
     let (mut commit, mut listed_head) = (named.clone(), None);
@@ -292,24 +374,23 @@ fn complete(arguments: &mut Land, client: &Client, signer: &Signer, in_force: &I
         let is_target = |it: &str| arguments.pull_request.is_none() && protection.covers(it);
         (arguments.reference, listed_head) = clone::branch(&git, &remote.address, is_target)?;
     }
+    if arguments.rebase
+        && (!arguments.evidence.is_empty() || arguments.intent.is_some() || arguments.event_id.is_some())
+    {
+        return Err(usage("--rebase makes another commit, so it takes no --evidence, --intent or --event-id"));
+    }
+    let branch = GitRef { repository: remote.name.clone(), reference: branch::name(&git, &arguments.reference)? };
+    let carrier = request::carrier(client, (signer, in_force), (arguments, route), (&branch, &commit)).await?;
+    let is_built = carrier.is_some() && arguments.queued_method() != LandingMethod::Exact;
     let mut pull_request = None;
     if let Some(number) = arguments.pull_request {
-        let (request, candidate) = relayed::candidate(
-            &git,
-            &remote,
-            in_force,
-            number,
-            &branch::name(&git, &arguments.reference)?,
-            client.reporter(),
-        )?;
-        (pull_request, commit) = (Some(request), candidate);
+        let (request, merged) =
+            relayed::candidate(&git, &remote, in_force, number, &branch.reference, client.reporter())?;
+        commit = ObjectId::of_bytes(&request.head.0).filter(|_| is_built).map_or(merged, |(head, _)| head);
+        pull_request = Some(request);
     }
-    if arguments.rebase {
-        if !arguments.evidence.is_empty() || arguments.intent.is_some() || arguments.event_id.is_some() {
-            return Err(usage("--rebase makes another commit, so it takes no --evidence, --intent or --event-id"));
-        }
-        let reference = branch::name(&git, &arguments.reference)?;
-        let branch = (remote.address.as_str(), reference.as_str());
+    if arguments.rebase && !is_built {
+        let branch = (remote.address.as_str(), branch.reference.as_str());
         commit = rebase::on_branch(&git, branch, &commit, format, client.reporter())?;
     }
     if commit != named {
@@ -323,6 +404,7 @@ fn complete(arguments: &mut Land, client: &Client, signer: &Signer, in_force: &I
         format,
         pull_request,
         listed_head,
+        carrier,
     })
 }
 
@@ -356,7 +438,7 @@ async fn attempt(
     let is_relayed = in_force.relayed.contains(plan.land.resource.repository.as_str());
     let landed_at = match plan.start {
         Start::Resume(_) | Start::Found(..) => gate_claim::landed_at(client, transaction).await,
-        Start::Freeze(..) => None,
+        Start::Freeze(..) | Start::Request(_) => None,
     };
     let outcome = if let Some(position) = landed_at {
         // Git refuses to push a commit again after a later landing.
@@ -371,7 +453,7 @@ async fn attempt(
         client.report(Progress::Pushed);
         watch.outcome(REPORT_WAIT).await?
     };
-    Ok(report(plan, intent, &commit_leaf, outcome, is_relayed))
+    Ok(report(plan, (&plan.land.old, &plan.commit), (intent, &commit_leaf), outcome, is_relayed))
 }
 
 /// Reports what is about to land, and how the landing starts.
@@ -380,7 +462,7 @@ fn announce(client: &Client, plan: &Plan<'_>) {
     if let Start::Found(intent, event_id) = plan.start {
         client.report(Progress::EventId(event_id));
         client.reporter().notice(format!("continuing your open intent {intent}"));
-    } else if plan.is_reserved {
+    } else if plan.is_reserved && !plan.is_queued() {
         // Otherwise only PREPARE would show it.
         client.report(Progress::BranchReserved);
     }
@@ -434,21 +516,18 @@ async fn plan<'a>(
     let request_digest = Digest::of(&content);
     let request = client.request(signer, arguments.event_id, request_digest);
     let (request, first) = request.await?;
-    let frozen = match first {
-        Some(first) => Some(accepted_intent(first, refused)?),
-        None => arguments.intent,
-    };
-    let (start, land, is_reserved) = if let Some(intent) = frozen {
-        // An earlier push may have moved the branch already, so its current head does not matter.
-        let land = resume::frozen_landing(client, intent, &resource, &commit).await?;
-        (Start::Resume(intent), land, false)
+    // An earlier push may have moved the branch already, so its current head does not matter.
+    let earlier = resume::earlier(client, first, arguments.intent, (&resource, &commit)).await?;
+    let (start, land, is_reserved) = if let Some((start, land)) = earlier {
+        (start, land, false)
     } else {
         if let Some(mission) = arguments.mission {
             mission::check_landing(client, mission, arguments.step, resource.id()).await?;
         }
         let listed = resolved.listed_head;
         let read_head = || push::remote_head(&git, &arguments.repo, resource.reference.as_str(), format);
-        let (old, state) = branch::state(client, &resource, listed, read_head).await?;
+        let is_built = resolved.carrier.is_some() && arguments.queued_method() != LandingMethod::Exact;
+        let (old, state) = branch::state(client, &resource, (listed, is_built), read_head).await?;
         let land = LandPayload { resource, old: Bytes(old), new: Bytes(commit.bytes().to_vec()) };
         (Start::Freeze(request, state.store_version), land, state.reserved_by.is_some())
     };
@@ -461,6 +540,7 @@ async fn plan<'a>(
         remote: &arguments.repo,
         waived: Vec::from_iter(BTreeSet::from_iter(arguments.waive.clone())),
         pull_request: resolved.pull_request,
+        carrier: resolved.carrier,
         creates_protected_ref: land.old.0.is_empty() && in_force.constitution.protects(&land.resource),
         is_reserved,
         land,
@@ -500,63 +580,10 @@ fn resume_hint(intent: IntentDigest) -> String {
     format!("continue with redlatch land … --intent {intent}")
 }
 
-/// How long an outage may delay the push. A decision of persons is worth the whole time that the gate has for it.
-fn push_wait(client: &Client, plan: &Plan<'_>, watch: &Watch<'_>, leaf: &CommitLeaf) -> Duration {
-    let default = match watch.is_for_persons() {
-        true => leaf.effect_time,
-        false => WAIT,
-    };
-    let wait = plan.wait.unwrap_or(default).max(client.deadline());
-    wait.min(leaf.effect_time)
-}
-
-/// Pushes the branch after COMMIT. A repeated push leads to the same claim, so the push is retried through an outage.
-async fn push_branch(client: &Client, plan: &Plan<'_>, watch: &Watch<'_>, until: Monotonic) -> Result<(), Failure> {
-    let (reference, intent) = (plan.land.resource.reference.as_str(), watch.intent());
-    let (mut pause, mut last_reason) = (RETRY_PAUSE, String::new());
-    loop {
-        let pushed = push::landing(&plan.git, plan.remote, &plan.commit, reference, intent);
-        let Err(failure) = pushed else {
-            return Ok(());
-        };
-        let is_temporary = is_temporary_after_commit(&failure);
-        if is_temporary || failure.code != ExitCode::Refused {
-            // A gate that is down cannot say that a stop has come.
-            watch.check_claimable().await?;
-        }
-        if !is_temporary || until.since(Monotonic::now()) <= pause {
-            return Err(after_commit(failure, intent));
-        }
-        if failure.text != last_reason {
-            client.report(Progress::RetryingPush(failure.text.clone()));
-        }
-        last_reason = failure.text;
-        world::sleep(pause).await;
-        pause = (pause * 2).min(RETRY_PAUSE_MAX);
-    }
-}
-
-/// A leader can show a COMMIT and die before its followers apply it. The gate then finds none until the next election.
-fn is_temporary_after_commit(failure: &Failure) -> bool {
-    matches!(failure.code, ExitCode::Unavailable | ExitCode::Indeterminate)
-        || failure.cause == Some(FailureCause::CommitNotSeen)
-}
-
-/// Says how to go on after a failed push. The decision still counts, unless the gate has refused it.
-fn after_commit(failure: Failure, intent: IntentDigest) -> Failure {
-    let first = match failure.code {
-        ExitCode::Refused => return failure,
-        ExitCode::Unavailable | ExitCode::Indeterminate => "find the party that is down with redlatch status",
-        _ => failure.hint.as_deref().unwrap_or("remove that cause"),
-    };
-    let hint = format!("{first}; the decision still counts, so then {}", resume_hint(intent));
-    failure.hint(hint)
-}
-
 fn report(
     plan: &Plan<'_>,
-    intent: IntentDigest,
-    commit_leaf: &CommitLeaf,
+    (old, commit): (&Bytes, &ObjectId),
+    (intent, commit_leaf): (IntentDigest, &CommitLeaf),
     outcome: Option<(u64, OutcomeKind)>,
     is_relayed: bool,
 ) -> (Landed, Option<Failure>) {
@@ -570,17 +597,12 @@ fn report(
         position: commit_leaf.position.into(),
         repository: plan.land.resource.repository.to_string(),
         r#ref: plan.land.resource.reference.to_string(),
-        old: hex::encode(&plan.land.old.0),
-        new: plan.commit.to_string(),
+        old: hex::encode(&old.0),
+        new: commit.to_string(),
         outcome: outcome_word.to_owned(),
         outcome_position: outcome.map(|(position, _)| Decimal(position)),
         creates_protected_ref: plan.creates_protected_ref,
-        location: location::of(
-            &plan.git,
-            (plan.remote, plan.land.resource.reference.as_str()),
-            &plan.commit,
-            is_relayed,
-        ),
+        location: location::of(&plan.git, (plan.remote, plan.land.resource.reference.as_str()), commit, is_relayed),
     };
     (answer, failure)
 }

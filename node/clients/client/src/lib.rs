@@ -71,6 +71,7 @@ pub mod observe;
 mod progress;
 pub mod propose;
 mod push;
+pub mod queue;
 pub mod receipt;
 pub mod recorded;
 pub mod red;

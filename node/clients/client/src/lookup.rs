@@ -6,6 +6,7 @@
 use redlatch_link::exit::ExitCode;
 use redlatch_link::world::Monotonic;
 use redlatch_types::event::Event;
+use redlatch_types::records::QueueChange;
 use redlatch_types::{Canonical, Digest, HumanKeyId, IntentDigest, TransactionId};
 
 use crate::checks::CheckedCommit;
@@ -28,6 +29,20 @@ impl Client {
         }
         let candidates = self.search_journal(|event| frozen_intent(event).filter(|(it, _)| typed.matches(it))).await?;
         typed.select("intent", candidates).map_err(|it| failure(it, "redlatch journal tail shows the latest intents"))
+    }
+
+    /// The landing request that these digits name, among all requests of the journal.
+    pub async fn find_request(&self, typed: &ShortId) -> Result<Digest, Failure> {
+        if let Some(id) = typed.whole() {
+            return Ok(id);
+        }
+        let candidates = self.search_journal(|event| match event {
+            Event::Queue(it, Some(by)) if matches!(it.change, QueueChange::Requested(_)) => {
+                typed.matches(&it.request_id).then(|| (it.request_id, format!("of {}", by.subject_id)))
+            }
+            _ => None,
+        });
+        typed.select("request", candidates.await?).map_err(|it| failure(it, "redlatch queue lists the open requests"))
     }
 
     /// The transaction that these digits name, among all effects and rollbacks of the journal.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use redlatch_link::file::{Destination, FileError};
 use redlatch_types::records::{GitRef, OutcomeKind};
 use redlatch_types::time::rfc3339;
-use redlatch_types::{EventId, IntentDigest, MarkerNumber, Name, TransactionId};
+use redlatch_types::{Digest, EventId, IntentDigest, MarkerNumber, Name, TransactionId};
 
 use crate::escape;
 
@@ -39,6 +39,10 @@ pub enum Progress {
     Check(Name, String),
     /// The branch has moved to the first commit. The call lands the second one, which is rebased on it.
     Rebased(String, String),
+    /// On the first commit, the gate has built the second one from the requested change.
+    Built(String, String),
+    /// The landing request has this id.
+    Queued(Digest),
     /// Another landing has reserved the branch.
     BranchReserved,
     /// Persons decide. They have until this state time.
@@ -126,6 +130,10 @@ impl fmt::Display for Progress {
             Progress::Rebased(head, commit) => {
                 write!(f, "rebased on {head}: the commit is now {commit}, and your files are unchanged")
             }
+            Progress::Built(onto, commit) => {
+                write!(f, "built on {onto}: the commit is now {commit}, and your files are unchanged")
+            }
+            Progress::Queued(id) => write!(f, "queued as request {id}"),
             Progress::BranchReserved => {
                 f.write_str("another landing has reserved the branch; this landing waits until it is finished")
             }

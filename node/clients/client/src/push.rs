@@ -96,6 +96,13 @@ pub(crate) fn landing(
     push(git, remote, &[(format!("{INTENT_OPTION}{intent}"), commit.clone(), reference.to_owned())])
 }
 
+/// Whether a later push can succeed. A leader can show a COMMIT and die before its followers apply it. The gate then
+/// finds none until the next election.
+pub(crate) fn is_temporary(failure: &Failure) -> bool {
+    matches!(failure.code, ExitCode::Unavailable | ExitCode::Indeterminate)
+        || failure.cause == Some(FailureCause::CommitNotSeen)
+}
+
 /// Pushes objects to refs, each with its option. A failure names the first ref.
 fn push(git: &Git, remote: &str, updates: &[(String, ObjectId, String)]) -> Result<(), Failure> {
     let Some((.., reference)) = updates.first() else {

@@ -12,6 +12,7 @@ mod review;
 use std::time::Duration;
 
 use redlatch_link::exit::ExitCode;
+use redlatch_link::rebuild::Rebuild;
 use redlatch_link::world;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::command::RawCommand;
@@ -29,10 +30,11 @@ pub use release::ProvenRelease;
 pub use review::{Material, ProvenLanding};
 
 use crate::attest::isolated::Workspace;
-use crate::attest::{Attest, Cache, Sandbox, source};
+use crate::attest::{Attest, Cache, Sandbox, checkout, source};
 use crate::client::Client;
 use crate::duty::through_outage;
 use crate::failure::{Failure, refused, usage};
+use crate::progress::Reporter;
 
 /// How often a result is delivered at most while gate or nodes are down.
 const DELIVERIES_MAX: usize = 12;
@@ -81,7 +83,11 @@ impl ProvenJob {
         let owner = Digest::of(&(self.job.check.digest(), self.base_branch()).to_canonical());
         workspace.terms = self.job.check.terms.clone();
         workspace.protection = Some(self.protection.clone());
-        workspace.setup_cache = protected_head.map(|it| (owner, it));
+        let is_fetched = |it: &Bytes| {
+            self.job.requested_optional.is_none()
+                || workspace.git().run(&["cat-file", "-e", &hex::encode(&it.0)]).is_ok()
+        };
+        workspace.setup_cache = protected_head.filter(is_fetched).map(|it| (owner, it));
         Ok(workspace)
     }
 
@@ -92,10 +98,23 @@ impl ProvenJob {
         GitRef { reference: left.unwrap_or(&land.resource.reference).clone(), ..land.resource.clone() }
     }
 
+    /// Builds the commit again, if a gate has built it.
+    async fn check_build(&self, workspace: &Workspace<'_>) -> Result<(), Failure> {
+        let (land, git) = (&self.job.request.land, workspace.git());
+        let Some(request) = &self.job.requested_optional else {
+            return Ok(());
+        };
+        if request.head != land.new {
+            checkout::fetch(git.folder(), &self.address, &hex::encode(&request.head.0), &Reporter::default())?;
+        }
+        Rebuild::new(git, request, &land.old).check(&land.new).await.map_err(|it| usage(&it.to_string()))
+    }
+
     /// Runs the check. Returns the unsigned receipt, the log, and the log of a run with the base's tests.
     async fn run(&self, workspace: &Workspace<'_>) -> Result<(GateReceiptV1, Vec<u8>, Option<Vec<u8>>), Failure> {
         let CheckJobV1 { request, check, blocks, .. } = &self.job;
         let compared = async {
+            self.check_build(workspace).await?;
             let paths = workspace.paths_against(request.base_commit()).await?;
             Ok::<_, Failure>((workspace.resolve(blocks, &paths).await?, paths))
         };
@@ -226,12 +245,13 @@ impl Client {
         Ok((proven.landed_commit()? == Some(hex::encode(&head.0))).then_some(head))
     }
 
-    /// The base of a job with a setup, if a landing has made it the head of a protected branch.
+    /// The base of a job with a setup, if a landing has made it the head of a protected branch. A job of the queue gets
+    /// that head also if its own base has not landed.
     async fn protected_base(&self, proven: &ProvenJob) -> Option<Bytes> {
         proven.job.check.terms.setup_optional.as_ref()?;
         let client = self.for_call().await.ok()?;
         let head = client.protected_head(&proven.base_branch()).await.ok()?;
-        head.filter(|it| it == proven.job.request.base_commit())
+        head.filter(|it| it == proven.job.request.base_commit() || proven.job.requested_optional.is_some())
     }
 
     /// Runs a named check, pushes its log and its receipt, and reports the result, whether it has passed or not.

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use redlatch_client::{Client, ClientConfig};
 use redlatch_gate::config::GateConfig;
 use redlatch_gate::rules::binding::GateIdentity;
 use redlatch_gate::rules::subjects::Subjects;
@@ -174,6 +175,21 @@ impl LoadedGate {
             sentinel,
         })
     }
+}
+
+/// A client with the identity of the gate that this file configures.
+pub fn client(path: &Path) -> Result<Client, redlatch_client::Failure> {
+    let gate = read(path)?;
+    let config = ClientConfig {
+        genesis: gate.genesis,
+        policy: gate.policy,
+        signing_key: gate.signing_key,
+        nodes: gate.nodes,
+        state: gate.state,
+        tls: gate.tls,
+        ..ClientConfig::default()
+    };
+    Client::open(config)
 }
 
 /// Checks that the trust policy is for the journal of this organism.

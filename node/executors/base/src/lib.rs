@@ -10,6 +10,7 @@
 #![forbid(unsafe_code)]
 
 pub mod config;
+pub mod queue;
 pub mod sentinel;
 pub mod service;
 mod subjects;

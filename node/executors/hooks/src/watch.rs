@@ -1,5 +1,5 @@
 //! `redlatch gate watch`: the gate's service on the repository's host. It carries out rollbacks without waiting for a
-//! push.
+//! push, and it carries the landing queue.
 //!
 //! ```text
 //!   every second ─▶ rollbacks ordered? ─▶ roll back, report
@@ -13,7 +13,10 @@ use std::path::Path;
 use std::pin::pin;
 use std::time::Duration;
 
+use redlatch_client::git::Git;
+use redlatch_client::queue::GatedRepository;
 use redlatch_executor::config::LoadedGate;
+use redlatch_executor::queue::carry;
 use redlatch_executor::service::endpoint;
 use redlatch_gate::{GateError, PendingWork, is_due, reconcile, settle_unstored};
 use redlatch_link::exit::{ExitCode, Failure};
@@ -81,7 +84,9 @@ pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure>
     };
     let (mut reload, mut probe_now) = (hangup()?, hangup()?);
     let configured = LoadedGate::open(config).await?;
-    Repository::open(repository)?;
+    let folder = Repository::open(repository)?.folder;
+    let open = move || Ok(GatedRepository { git: Git::of_directory(&Repository::open(&folder)?.folder), forge: None });
+    let queue = carry(config.to_owned(), configured.gate.identity().repository.clone(), open);
     let diagnostics = Diagnostics::default();
     let nodes = diagnostics.readiness.condition("nodes", "no majority of the nodes has listed the open rollbacks yet");
     let mut guard = Guard::new(&diagnostics);
@@ -104,6 +109,7 @@ pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure>
         biased;
         () = stopped => {}
         () = watch.rounds(&mut reload) => {}
+        () = queue => {}
         never = guard.rounds(config, repository, &mut probe_now) => match never {},
     }
     let _ = supervisor::notify(Notification::Stopping);

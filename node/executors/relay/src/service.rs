@@ -1,7 +1,7 @@
 //! `redlatch gate relay`: the service that moves the protected refs of repositories on forges.
 //!
 //! ```text
-//!   twice a second ─▶ land, fence off, undo, report
+//!   twice a second ─▶ land, fence off, undo, report       all the time ─▶ the landing queue
 //!   every 2 s ─▶ comments and statuses of pull requests
 //!   every 10 s ─▶ moved refs, unused refs       every minute ─▶ the forge's rules
 //! ```
@@ -16,9 +16,10 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 use redlatch_client::health::RELAY_UNREACHED;
 use redlatch_executor::config::LoadedGate;
+use redlatch_executor::queue::carry;
 use redlatch_executor::sentinel::{BYPASSED, drift_text};
 use redlatch_executor::service::{Rounds, Shell};
 use redlatch_gate::relay::relay;
@@ -82,7 +83,7 @@ pub async fn run(configs: Vec<PathBuf>) -> Result<(), Failure> {
     let unconnected =
         || Failure::new(ExitCode::Usage, "no gate with a forge was found").hint("run redlatch gate connect first");
     let (shell, stopped) = (Shell::new()?, world::stop_signal());
-    let (mut addresses, mut threads) = (BTreeSet::new(), Vec::new());
+    let (mut addresses, mut threads, mut queues) = (BTreeSet::new(), Vec::new(), Vec::new());
     configs.first().ok_or_else(unconnected)?;
     for config in configs {
         let api = ForgeConfig::beside(&config)?.ok_or_else(unconnected)?.open()?;
@@ -96,11 +97,13 @@ pub async fn run(configs: Vec<PathBuf>) -> Result<(), Failure> {
             let rounds = shell.rounds(if is_landing { "landings" } else { "forge" }, &served.config, &loaded);
             threads.push(world::blocking(move || runtime.block_on(served.run(is_landing, rounds))));
         }
+        queues.push(served.carry_queue(loaded));
     }
     let work = async {
         tokio::select! {
             biased;
             () = stopped => Ok(()),
+            _ = join_all(queues) => Ok(()),
             ended = try_join_all(threads) => ended.map(drop),
         }
     };
@@ -124,6 +127,15 @@ impl RepositoryContext {
             },
         }
         Ok(())
+    }
+
+    async fn carry_queue(mut self, loaded: LoadedGate) {
+        let (config, repository) = (self.config.clone(), loaded.gate.identity().repository.clone());
+        let open = move || {
+            self.reload();
+            self.store(&loaded)?.for_queue()
+        };
+        carry(config, repository, open).await;
     }
 
     /// Reads the forge's settings again.

@@ -36,4 +36,10 @@ impl Nodes {
         let ask = async |client: &mut super::Client, it| client.gate_work(it).await;
         Ok(self.ask(request, time_left, ask).await?.1)
     }
+
+    /// Returns the open landing requests, as the leader has them, unproven.
+    pub async fn queue(&self, request: v1::QueueRequest, time_left: Duration) -> Result<v1::QueueResponse, CallError> {
+        let ask = async |client: &mut super::Client, it| client.queue(it).await;
+        Ok(self.ask(request, time_left, ask).await?.1)
+    }
 }

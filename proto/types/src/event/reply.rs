@@ -117,6 +117,9 @@ pub enum Accepted {
     /// The journal has the act about evidence with this digest.
     #[n(34)]
     Evidence(#[n(0)] Digest),
+    /// The journal has the landing request with this id, or the act on it.
+    #[n(35)]
+    Queued(#[n(0)] Digest),
 }
 
 /// The reply to a command: its outcome, or why nothing happened.

@@ -12,6 +12,7 @@ use super::base::Text;
 use super::block::{BlockScopeV1, BlockV1};
 use super::gate::GateReceiptV1;
 use super::old_tests::OldTestsV1;
+use super::queue::RequestedV1;
 use super::refs::PullRequestV1;
 use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
@@ -228,6 +229,9 @@ pub struct CheckJobV1 {
     #[n(3)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub blocks: Vec<BlockV1>,
+    /// The landing request for which a gate has built the commit.
+    #[n(4)]
+    pub requested_optional: Option<RequestedV1>,
 }
 
 /// The part of a receipt that is about a named check.

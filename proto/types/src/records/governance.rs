@@ -176,6 +176,10 @@ pub struct ConstitutionV1 {
     #[n(23)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub served_paths: Vec<ServedPathsV1>,
+    /// The repositories in which persons approve a change, and not one commit. Ascending, and not encoded if empty.
+    #[n(24)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub change_approvals: Vec<Name>,
 }
 
 /// A relying party: the site for which credentials are made. No credential works for another one
@@ -192,13 +196,14 @@ pub struct RelyingPartyV1 {
 }
 
 impl ConstitutionV1 {
-    /// Whether an action changes the checks, the protected refs, the reserved resources or the served paths. Persons
-    /// decide it in every mode.
+    /// Whether an action changes the checks, the protected refs, the reserved resources, the served paths or the
+    /// approvals of changes. Persons decide it in every mode.
     pub fn gets_other_checks_by(&self, payload: &ActionPayload) -> bool {
         matches!(payload, ActionPayload::ConstitutionAmend(it)
             if it.constitution.checks != self.checks || it.constitution.protections != self.protections
                 || it.constitution.reserved_resources != self.reserved_resources
-                || it.constitution.served_paths != self.served_paths)
+                || it.constitution.served_paths != self.served_paths
+                || it.constitution.change_approvals != self.change_approvals)
     }
 
     /// The checks that a landing on this ref must pass.

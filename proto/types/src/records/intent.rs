@@ -9,6 +9,7 @@ use super::check::BaseV1;
 use super::declined::{ContentsV1, EarlierDeclineV1};
 use super::evidence::MeasuredV1;
 use super::old_tests::OldTestsV1;
+use super::queue::{ChangeApprovalV1, RequestedV1, ReviewedV1};
 use super::refs::PullRequestV1;
 use crate::bytes::Digest;
 use crate::codec::Canonical;
@@ -35,7 +36,7 @@ pub struct SovereignActionIntentV1 {
     /// The subject whose authority is used: the one that has the grant (M1-I26).
     #[n(2)]
     pub decision_subject_id: SubjectId,
-    /// The subject that signed the proposal. The journal finds it by the signing key.
+    /// The subject that signed the proposal or the landing request. The journal finds it by the signing key.
     #[n(3)]
     pub caller_subject_id: SubjectId,
     /// The subject that proposed the action. Equals the caller.
@@ -199,12 +200,31 @@ pub struct SovereignActionIntentV1 {
     #[n(54)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub weakened_checks: Vec<(Name, OldTestsV1)>,
+    /// The signed request with which the proposer has delegated this landing to its gate.
+    #[n(55)]
+    pub request_optional: Option<Box<RequestedV1>>,
+    /// Present if persons approve the request's change, and not one commit.
+    #[n(56)]
+    pub change_optional: Option<Box<ChangeApprovalV1>>,
 }
 
 impl SovereignActionIntentV1 {
     /// The intent's digest. All later records name it.
     pub fn digest(&self) -> IntentDigest {
         IntentDigest(Digest::of(&self.to_canonical()))
+    }
+
+    /// Whether this intent only collects the approvals of a change. It is never decided.
+    pub fn is_review(&self) -> bool {
+        matches!(self.change_optional.as_deref(), Some(ChangeApprovalV1::Review(..)))
+    }
+
+    /// The review whose approvals decide this intent.
+    pub fn approved_review(&self) -> Option<&ReviewedV1> {
+        match self.change_optional.as_deref()? {
+            ChangeApprovalV1::Approved(_, review) => Some(review),
+            ChangeApprovalV1::Review(..) => None,
+        }
     }
 
     /// Whether `subject` has a role in this intent that excludes voting on it (M1-I12).

@@ -15,8 +15,8 @@ mod hosts;
 mod names;
 mod objects;
 mod old_tests;
-
 mod quarantine;
+mod request;
 mod rules;
 mod settings;
 mod upkeep;
@@ -38,6 +38,7 @@ pub use objects::{ObjectFormat, ObjectId};
 pub(super) use quarantine::LandingRefs;
 pub use quarantine::{Quarantine, QuarantineConfig};
 pub use redlatch_types::pattern::BadPattern;
+pub(super) use request::RequestEvaluator;
 pub use rules::{Limits, Rules, Symlinks};
 pub use settings::GitConfig;
 

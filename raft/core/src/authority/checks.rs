@@ -1,7 +1,7 @@
 //! What the state keeps about named checks and blocks. [`crate::checks`] has their rules.
 
 use minicbor::{Decode, Encode};
-use redlatch_types::records::{BlockReceiptV1, BlockScopeV1, CheckRequestV1, OldTestsV1};
+use redlatch_types::records::{BlockReceiptV1, BlockScopeV1, CheckRequestV1, OldTestsV1, RequestedV1};
 use redlatch_types::{Bytes, Envelope, EventId, SubjectId};
 
 /// One check of one commit on one base.
@@ -11,7 +11,7 @@ pub struct CheckJob {
     /// The last request.
     #[n(0)]
     pub request: CheckRequestV1,
-    /// Who sent it.
+    /// Who has sent it, or the agent for which a gate has.
     #[n(1)]
     pub requester: SubjectId,
     /// Its event id.
@@ -23,6 +23,9 @@ pub struct CheckJob {
     /// The answer to it.
     #[n(4)]
     pub result: Option<CheckResult>,
+    /// The gate that has sent it for a landing request, and that request.
+    #[n(5)]
+    pub queued: Option<(SubjectId, RequestedV1)>,
 }
 
 /// What the state keeps of a runner's receipt.

@@ -4,7 +4,7 @@ use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::{BLOCK_SCOPE_BYTES_MAX, CHECK_RECEIPT_BYTES_MAX, CHECKS_OPEN_PER_SUBJECT_MAX};
 use redlatch_types::records::{
     BlockReceiptV1, BlockScopeV1, CheckJobV1, CheckRequestV1, CheckV1, ClientIdentityV1, GateReceiptV1, LandPayload,
-    OldTestsV1, ProposalV1,
+    OldTestsV1, ProposalV1, RequestedV1,
 };
 use redlatch_types::{Digest, Name, Refusal, Signed};
 
@@ -32,7 +32,7 @@ pub(crate) fn request(state: &Authority, command: &ClientCommand<CheckRequestV1>
     let are_ids = matches!((land.old.0.len(), land.new.0.len()), (0 | 20, 20) | (0 | 32, 32));
     let fits = request.pull_request_optional.iter().all(|it| it.head.0.len() == land.new.0.len());
     ensure(are_ids && fits, Refusal::UnlandableCandidate)?;
-    let check = governance.requested_check(request).ok_or(Refusal::StaleScope)?;
+    let job = job(governance, request, None)?;
     state.check_stopped_by(land, caller).map_or(Ok(()), Err)?;
     ensure(state.knows_base(land, request.base_optional.as_ref()), Refusal::StaleHead)?;
 
@@ -44,14 +44,23 @@ pub(crate) fn request(state: &Authority, command: &ClientCommand<CheckRequestV1>
     let own = state.checks.values().filter(|it| it.requester == *caller);
     let open = own.filter(|it| state.open_check(it).is_some()).count();
     ensure(open < CHECKS_OPEN_PER_SUBJECT_MAX, Refusal::LimitExceeded)?;
-    let job = CheckJobV1 {
+    Ok((vec![Event::CheckRequested(job, origination(command, caller))], accepted))
+}
+
+/// All that a runner needs for a request.
+pub(crate) fn job(
+    governance: &Governance,
+    request: &CheckRequestV1,
+    requested_optional: Option<RequestedV1>,
+) -> Result<Box<CheckJobV1>, Refusal> {
+    let check = governance.requested_check(request).ok_or(Refusal::StaleScope)?;
+    Ok(Box::new(CheckJobV1 {
         request: request.clone(),
         check: check.clone(),
         url_optional: governance.repositories.get(&check.repository).cloned(),
         blocks: governance.constitution.ratified_blocks(&check.repository).cloned().collect(),
-    };
-    let event = Event::CheckRequested(Box::new(job), origination(command, caller));
-    Ok((vec![event], accepted))
+        requested_optional,
+    }))
 }
 
 /// Records the first result of a job, whether it has passed or not.
@@ -95,12 +104,14 @@ pub(crate) struct Checked {
 /// Refuses a landing unless each required check is waived, or has a passed receipt among the evidence. The receipts of
 /// the ref's own checks say which blocks add theirs.
 ///
-/// A change of the checks or of a runner voids the intent, so no later step looks again.
+/// A change of the checks or of a runner voids the intent, so no later step looks again. A review can have an earlier
+/// head as its base.
 pub(crate) fn check_landing(
     state: &Authority,
     governance: &Governance,
     caller: &ClientIdentityV1,
     proposal: &ProposalV1,
+    may_be_review: bool,
 ) -> Result<Checked, Refusal> {
     let (base, waived) = (proposal.base_optional.as_ref(), &proposal.waived_checks);
     let Some(land) = proposal.payload.land() else {
@@ -117,7 +128,7 @@ pub(crate) fn check_landing(
     let are_required = waived.iter().all(|name| required().any(|it| it.name == *name));
     ensure(are_required, Refusal::StaleScope)?;
     let is_known = base.is_none() && required().next().is_none() || state.knows_base(land, base);
-    require(is_known, Refusal::StaleHead, Bug::AnyBaseCounts)?;
+    require(is_known || may_be_review, Refusal::StaleHead, Bug::AnyBaseCounts)?;
 
     let mut checked = Checked::default();
     checked.demand(state, caller, (proposal, land), constitution.checks_of(branch))?;

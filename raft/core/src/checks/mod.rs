@@ -14,12 +14,12 @@ mod decide;
 use redlatch_types::event::{Accepted, Origination};
 use redlatch_types::limits::{CHECK_TTL_MS, CHECKS_KEPT_PER_SUBJECT_MAX};
 use redlatch_types::records::{
-    ActorKind, BaseV1, CheckRequestV1, CheckV1, ClientIdentityV1, GateReceiptV1, GitRef, LandPayload,
+    ActorKind, BaseV1, CheckJobV1, CheckRequestV1, CheckV1, ClientIdentityV1, GateReceiptV1, GitRef, LandPayload,
 };
 use redlatch_types::{Envelope, Refusal, SubjectId};
 
 pub(crate) use blocks::{amended, landed};
-pub(crate) use decide::{check_landing, report, request};
+pub(crate) use decide::{check_landing, job, report, request};
 
 pub use crate::authority::checks::{CheckJob, CheckResult, KeptReceipt};
 
@@ -60,10 +60,18 @@ impl Authority {
     /// The definition of a job that needs a runner. `None` if the job has a result, or if no landing could use one.
     pub fn open_check<'a>(&'a self, job: &'a CheckJob) -> Option<&'a CheckV1> {
         let (governance, request) = (self.governance.as_ref()?, &job.request);
+        // A later request can use a result about the agent's own commit. It would build another commit than this one.
+        let is_own_commit = job.queued.as_ref().is_none_or(|(_, it)| it.head == request.land.new);
         let is_open = job.result.is_none()
             && governance.enrolled(&job.requester).is_some()
-            && self.knows_base(&request.land, request.base_optional.as_ref());
+            && (self.is_queued(job) || is_own_commit && self.knows_base(&request.land, request.base_optional.as_ref()));
         is_open.then(|| governance.requested_check(request))?
+    }
+
+    /// Whether a job is about the last build of an open landing request.
+    fn is_queued(&self, job: &CheckJob) -> bool {
+        let entry = job.queued.as_ref().and_then(|(_, it)| self.request(&it.request_id));
+        entry.and_then(|it| it.landing()).is_some_and(|it| it == job.request.land)
     }
 
     /// The result of a job, if a landing of this proposer can use it.
@@ -101,19 +109,22 @@ impl Authority {
 }
 
 /// Stores a request. Forgets the subject's oldest job that needs no runner, if the subject has too many.
-pub(crate) fn requested(state: &mut Authority, request: &CheckRequestV1, origin: &Origination) {
-    let id = request.job_id();
+pub(crate) fn requested(state: &mut Authority, asked: &CheckJobV1, origin: &Origination) {
+    let id = asked.request.job_id();
+    let entry = asked.requested_optional.as_ref().and_then(|it| state.request(&it.request_id));
+    let requester = entry.map_or(&origin.subject_id, |it| &it.agent).clone();
     store_first_outcome(state, origin, Accepted::CheckRequested(id));
     state.checks.remove(&id);
-    let own = || state.checks.iter().filter(|(_, it)| it.requester == origin.subject_id);
-    let ended = own().filter(|(_, it)| state.open_check(it).is_none());
+    let own = || state.checks.iter().filter(|(_, it)| it.requester == requester);
+    let ended = own().filter(|(_, it)| state.open_check(it).is_none() && !state.is_queued(it));
     let oldest = ended.min_by_key(|(_, it)| it.requested_at).map(|(id, _)| *id);
     if let Some(oldest) = oldest.filter(|_| own().count() >= CHECKS_KEPT_PER_SUBJECT_MAX) {
         state.checks.remove(&oldest);
     }
     let job = CheckJob {
-        request: request.clone(),
-        requester: origin.subject_id.clone(),
+        request: asked.request.clone(),
+        requester,
+        queued: asked.requested_optional.clone().map(|it| (origin.subject_id.clone(), it)),
         request_id: origin.event_id,
         requested_at: state.clock.state_time,
         result: None,

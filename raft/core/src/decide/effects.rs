@@ -59,7 +59,7 @@ fn check_version_and_head(state: &Authority, intent: &SovereignActionIntentV1) -
     let version_fits = resource.map_or(0, |r| r.store_version) == intent.expected_store_version;
     let head = resource.and_then(|r| r.head.as_ref());
     let head_fits = match (head, intent.payload.swap()) {
-        (Some(head), Some((old, _))) => head == old,
+        (Some(head), Some((old, _))) => head == old || intent.is_review(),
         _ => true,
     };
     let unchanged = version_fits && head_fits;

@@ -1,13 +1,13 @@
 //! Freeze: builds the intent from the proposal, the caller's key and the state. From then on the
 //! intent's bytes cannot change, and parties can decide about it.
 
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Accepted, Event, Origination};
 use redlatch_types::limits::{
     EFFECT_DEADLINE_MS_MAX, INTENT_TTL_MS_MAX, INTENTS_OPEN_MAX, INTENTS_OPEN_PER_SUBJECT_MAX,
 };
 use redlatch_types::records::{
-    ActionPayload, ActorKind, AuthorityVariant, AutonomyGrantV1, CANONICALIZATION_VERSION, ClientIdentityV1,
-    GrantPayload, ProposalV1, SovereignActionIntentV1,
+    ActionPayload, ActorKind, AuthorityVariant, AutonomyGrantV1, BuildResult, CANONICALIZATION_VERSION,
+    ChangeApprovalV1, ClientIdentityV1, GrantPayload, ProposalV1, SovereignActionIntentV1,
 };
 use redlatch_types::{Canonical, Digest, EventId, GrantId, Name, Refusal, SubjectId};
 
@@ -17,9 +17,11 @@ use crate::admit::ClientCommand;
 use crate::authority::{Authority, Governance};
 use crate::checks::check_landing;
 use crate::client::{ClientCheck, check_client, origination};
+use crate::grants::covers;
 use crate::guard::{Decision, governance, require};
 use crate::mission::{check_money, check_proposal};
 use crate::planted::Bug;
+use crate::queue::{Entry, approves_change};
 use crate::registry::{Classification, classify, registry_digest};
 use crate::rules_digests::RulesDigests;
 use crate::{declined, evidence_rules};
@@ -31,8 +33,20 @@ pub(super) fn freeze(state: &Authority, command: &ClientCommand<ProposalV1>) -> 
         ClientCheck::Repeat(accepted) => return Ok((Vec::new(), accepted)),
         ClientCheck::New(subject) => subject,
     };
+    let origin = origination(command, &subject.subject_id);
+    record(state, compose(state, subject, (&command.payload, origin.event_id), None)?, origin)
+}
+
+/// The intent for a subject's own proposal, or for the one that the journal has made of the subject's landing request.
+pub(super) fn compose(
+    state: &Authority,
+    subject: &ClientIdentityV1,
+    (proposal, event_id): (&ProposalV1, EventId),
+    entry: Option<&Entry>,
+) -> Result<SovereignActionIntentV1, Refusal> {
     let governance = governance(state)?;
-    let proposal = &command.payload;
+    let change = entry.filter(|it| approves_change(governance, it)).and_then(change_approval);
+    let may_be_review = matches!(change, Some(ChangeApprovalV1::Review(..)));
     let classified = classify(
         proposal.ingress,
         &proposal.payload,
@@ -43,12 +57,13 @@ pub(super) fn freeze(state: &Authority, command: &ClientCommand<ProposalV1>) -> 
     check_money(governance, &proposal.payload)?;
     let classified = with_authority(state, governance, subject, proposal, classified)?;
     crate::gates::check_landing(state, governance, proposal)?;
-    let checked = check_landing(state, governance, subject, proposal)?;
+    let checked = check_landing(state, governance, subject, proposal, may_be_review)?;
     let earlier_decline = declined::check_proposal(state, proposal)?;
     let classified = match checked.redefined.is_empty()
         && checked.weakened.is_empty()
         && proposal.waived_checks.is_empty()
         && earlier_decline.is_none()
+        && entry.is_none_or(|it| it.review.is_none())
     {
         true => classified,
         false => Classification { variant: AuthorityVariant::Human, ..classified },
@@ -67,16 +82,32 @@ pub(super) fn freeze(state: &Authority, command: &ClientCommand<ProposalV1>) -> 
         contents_optional: declined::contents_of_intent(state, proposal, classified.variant),
         declined_optional: earlier_decline.map(Box::new),
         measured_optional: evidence_rules::check_proposal(state, proposal, classified.variant)?,
-        ..IntentParts::of(state, governance, subject, command, &classified, grant).build()
+        request_optional: entry.map(|it| Box::new(it.requested())),
+        change_optional: change.filter(|_| classified.variant == AuthorityVariant::Human).map(Box::new),
+        ..IntentParts::of(state, governance, subject, (proposal, event_id), &classified, grant).build()
     };
     effects::check(state, governance, &intent)?;
+    Ok(intent)
+}
+
+/// The event that freezes a composed intent.
+pub(super) fn record(state: &Authority, intent: SovereignActionIntentV1, origin: Box<Origination>) -> Decision {
     let digest = intent.digest();
     if state.intents.contains_key(&digest) {
         return Err(Refusal::WrongState);
     }
-    let event =
-        Event::Frozen(digest, state.clock.state_time, Box::new(intent), origination(command, &subject.subject_id));
-    Ok((vec![event], Accepted::Frozen(digest)))
+    Ok((vec![Event::Frozen(digest, state.clock.state_time, Box::new(intent), origin)], Accepted::Frozen(digest)))
+}
+
+/// The part of a request's next intent in the approval of its change, if persons decide.
+fn change_approval(entry: &Entry) -> Option<ChangeApprovalV1> {
+    let BuildResult::Commit(_, _, change) = entry.built.as_ref()?.build.result else {
+        return None;
+    };
+    Some(match entry.review.clone() {
+        Some(review) => ChangeApprovalV1::Approved(change, review),
+        None => ChangeApprovalV1::Review(change, entry.earlier_review.clone()),
+    })
 }
 
 /// Says who decides. Persons decide a call, a release in FULL_AUTONOMY, or a landing for which the proposer asks them,
@@ -121,24 +152,6 @@ fn with_authority(
         (Some(true), None) if payload.land().is_some() => unless_reached(),
         _ => Err(Refusal::WrongVariant),
     }
-}
-
-/// Whether a grant covers the mode, and the tier, class, risk and resource of an action.
-fn covers(
-    governance: &Governance,
-    grant: &AutonomyGrantV1,
-    payload: &ActionPayload,
-    classified: &Classification,
-) -> bool {
-    let resource = payload.resource();
-    grant.mode == governance.epoch.active_mode
-        && grant.constitution_epoch <= governance.constitution.constitution_epoch
-        && grant.autonomy_epoch <= governance.epoch.autonomy_epoch
-        && grant.max_tier >= classified.tier
-        && (grant.action_classes.contains(&payload.class())
-            || grant.action_classes.is_empty() && Bug::EmptyListAllows.planted())
-        && grant.risk_domains.contains(&classified.risk)
-        && grant.resource_environment_scope.iter().any(|scope| resource.covered_by(scope))
 }
 
 /// The grant that covers the proposal. Persons can decide without a grant. A grant that the
@@ -247,11 +260,10 @@ impl<'a> IntentParts<'a> {
         state: &Authority,
         governance: &'a Governance,
         caller: &'a ClientIdentityV1,
-        command: &'a ClientCommand<ProposalV1>,
+        (proposal, event_id): (&'a ProposalV1, EventId),
         classified: &'a Classification,
         grant: Option<&'a AutonomyGrantV1>,
     ) -> IntentParts<'a> {
-        let (proposal, event_id) = (&command.payload, command.envelope.record().event_id);
         IntentParts {
             governance,
             caller,
@@ -324,6 +336,8 @@ impl<'a> IntentParts<'a> {
             measured_optional: None,
             contents_optional: None,
             declined_optional: None,
+            request_optional: None,
+            change_optional: None,
             pull_request_optional: proposal.pull_request_optional.clone(),
         }
     }

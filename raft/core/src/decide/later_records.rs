@@ -6,7 +6,7 @@
 
 use redlatch_types::Refusal;
 use redlatch_types::limits::{
-    BRAIN_LEVEL, CALL_LEVEL, CHECK_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL, RUN_LEVEL, SCOPE_LEVEL,
+    BRAIN_LEVEL, CALL_LEVEL, CHECK_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL, QUEUE_LEVEL, RUN_LEVEL, SCOPE_LEVEL,
 };
 use redlatch_types::records::{
     ActionPayload, ActorKind, AutonomyGrantV1, BlockPayload, CheckV1, ClientIdentityV1, ConstitutionV1, ContractV1,
@@ -53,6 +53,8 @@ fn first_level(command: &Command) -> Option<u64> {
         Command::Mission(_) | Command::VerifyMission(_) | Command::AnswerMission(_) => Some(MISSION_LEVEL),
         Command::RequestCheck(_) | Command::ReportCheck(_) => Some(CHECK_LEVEL),
         Command::ReportGate(_) => Some(FORGE_LEVEL),
+        Command::Queue(_) => Some(QUEUE_LEVEL),
+        Command::AuthorizeHuman(it) if !it.confirmations.is_empty() => Some(QUEUE_LEVEL),
         Command::Evidence(_) => Some(EVIDENCE_LEVEL),
         Command::RootAct(act) if !act.record().roster.builds.is_empty() => Some(EVIDENCE_LEVEL),
         Command::ReportOutcome(it) if it.record().result_optional.is_some() => Some(CALL_LEVEL),
@@ -114,13 +116,15 @@ fn is_of_check_level(command: &Command) -> bool {
             if it.receipts.iter().any(|it| it.record().check_optional.is_some()))
 }
 
-/// Whether a command of an earlier kind has the terms of a check, the contents of a landing, or a result about old tests.
+/// Whether a command of an earlier kind has the terms of a check, the contents of a landing, approvals of changes, or a
+/// result about old tests.
 fn is_of_scope_level(command: &Command) -> bool {
     let Command::FreezeIntent(freeze) = command else {
         return has_old_tests(command);
     };
     let payload = &freeze.payload.payload;
     freeze.payload.contents_optional.is_some()
+        || matches!(payload, ActionPayload::ConstitutionAmend(it) if !it.constitution.change_approvals.is_empty())
         || matches!(payload, ActionPayload::ConstitutionAmend(it) if it.constitution.all_checks().any(has_check_terms))
         || matches!(payload, ActionPayload::BlockChange(it)
             if matches!(&**it, BlockPayload::Ratify(it) if it.checks.iter().any(has_check_terms)))
@@ -259,6 +263,9 @@ pub(super) fn genesis_is_readable(genesis: &GenesisV1) -> bool {
         return false;
     }
     if genesis.feature_level < SCOPE_LEVEL && genesis.constitution.checks.iter().any(has_check_terms) {
+        return false;
+    }
+    if genesis.feature_level < QUEUE_LEVEL && !genesis.constitution.change_approvals.is_empty() {
         return false;
     }
     let has_evidence = genesis.constitution.evidence_optional.is_some() || !genesis.roster.builds.is_empty();

@@ -17,6 +17,7 @@ mod joining;
 mod later_records;
 mod payload;
 mod proof;
+mod queue;
 mod recheck;
 pub(crate) mod recovery;
 mod red;
@@ -97,6 +98,7 @@ pub fn decide(state: &Authority, command: &Command) -> Outcome {
         Command::AnswerMission(answer) => mission::answer(state, answer),
         Command::RequestCheck(request) => checks::request(state, request),
         Command::Evidence(act) => evidence_rules::command(state, act),
+        Command::Queue(act) => queue::act(state, act),
         Command::ReportCheck(receipt) => checks::report(state, receipt),
         Command::ReportGate(report) => crate::gates::report(state, report),
         Command::Checkpoint => governance(state).map(|_| (Vec::new(), Accepted::Checkpointed)),

@@ -67,6 +67,8 @@ pub(super) fn constitution_holds(constitution: &ConstitutionV1, kernel: &SafetyK
         && constitution.reserved_resources.len() <= SCOPES_MAX
         && checks_hold(&Vec::from_iter(constitution.all_checks()))
         && protections_hold(&constitution.protections)
+        && constitution.change_approvals.len() <= CHECKS_MAX
+        && constitution.change_approvals.is_sorted_by(|a, b| a < b)
         && constitution.check_served_paths().is_ok()
         && constitution.evidence_optional.iter().all(|it| it.validate().is_ok())
         && roster.builds.is_valid()

@@ -2,15 +2,16 @@
 
 use redlatch_types::Refusal;
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::records::WithdrawalV1;
+use redlatch_types::records::{RequestEnd, WithdrawalV1};
 
+use super::queue::ended_with;
 use crate::admit::ClientCommand;
 use crate::authority::Authority;
 use crate::authority::intent_index::is_open;
 use crate::client::{ClientCheck, check_client, origination};
 use crate::guard::Decision;
 
-/// Withdraws an intent. Only its proposer may do so, and only before the commit.
+/// Withdraws an intent, and its landing request. Only its proposer may do so, and only before the commit.
 pub(super) fn withdraw(state: &Authority, command: &ClientCommand<WithdrawalV1>) -> Decision {
     let subject = match check_client(state, command)? {
         ClientCheck::Repeat(accepted) => return Ok((Vec::new(), accepted)),
@@ -25,5 +26,6 @@ pub(super) fn withdraw(state: &Authority, command: &ClientCommand<WithdrawalV1>)
         return Err(Refusal::WrongState);
     }
     let event = Event::Withdrawn(digest, origination(command, &subject.subject_id));
-    Ok((vec![event], Accepted::Withdrawn(digest)))
+    let end = ended_with(state, digest, RequestEnd::Withdrawn, (&subject.subject_id, &command.payload.reason));
+    Ok(([event].into_iter().chain(end).collect(), Accepted::Withdrawn(digest)))
 }

@@ -10,7 +10,7 @@ use redlatch_types::limits::RECENT_ACTIONS;
 use redlatch_types::records::{
     ActionClass, ActorKind, AuthorityVariant, CaseCountsV1, CaseRole, CohortV1, EvidenceActV1, MeasurementV1,
     MetricSpecV1, MissionActV1, MissionBasis, MissionCommandV1, ORGANISM_REALM, OutcomeKind, ResourceRef,
-    ResourceScope, ReviewVerdict, RiskClass, RunActV1, Tier,
+    ResourceScope, ReviewVerdict, RiskClass, RunActV1, Tier, candidate_digest,
 };
 use redlatch_types::{Bytes, Canonical, Digest, EventId, IntentDigest, NotCanonical, SubjectId};
 
@@ -137,6 +137,7 @@ impl Cases {
             Event::DeclineRecorded(intent, ..) => {
                 _ = self.decided(state, position, intent)?.error.get_or_insert(position)
             }
+            Event::Queue(it, _) => _ = self.decided(state, position, &it.sent_back()?.0)?.error.get_or_insert(position),
             Event::Authorized(it) => {
                 let action = self.decided(state, position, &it.decision.binding.intent_digest)?;
                 (action.is_approved, action.error) = (true, None);
@@ -220,6 +221,14 @@ impl Cases {
             return self.action(digest);
         }
         let (intent, constitution) = (&state.intents.get(digest)?.intent, &state.governance.as_ref()?.constitution);
+        // Reviewers seal their verdicts on the review of a change.
+        if let Some(review) = intent.approved_review().map(|it| it.intent_digest) {
+            self.decided(state, position, &review)?;
+            self.by_intent.insert(*digest, *self.by_intent.get(&review)?);
+            return self.action(digest);
+        }
+        let requested = intent.payload.land().zip(intent.request_optional.as_ref());
+        let head = requested.map(|(land, it)| candidate_digest(&land.resource.repository, &it.head));
         let mut blocks = intent
             .blocks
             .iter()
@@ -237,7 +246,7 @@ impl Cases {
             resource: intent.payload.resource(),
             candidate: match Bug::CommitCountsTwice.planted() {
                 true => digest.0,
-                false => intent.payload.candidate_digest(),
+                false => head.unwrap_or_else(|| intent.payload.candidate_digest()),
             },
             is_by_persons: intent.required_authority_variant == AuthorityVariant::Human,
             is_high_risk: blocks.any(|it| it.risk_optional == Some(RiskClass::High)),

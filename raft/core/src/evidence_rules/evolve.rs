@@ -83,6 +83,10 @@ pub(crate) fn follow(state: &mut Authority, event: &Event) -> Option<()> {
             let agent = agent_of(intent)?;
             erred(state, &agent, Some(*intent));
         }
+        Event::Queue(it, _) => {
+            let (intent, _) = it.sent_back()?;
+            erred(state, &state.request(&it.request_id)?.agent.clone(), Some(intent));
+        }
         Event::RollbackOrdered(order) => {
             let agent = agent_of(&order.intent_digest)?;
             erred(state, &agent, None);

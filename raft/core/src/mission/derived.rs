@@ -73,6 +73,7 @@ pub(crate) fn consequences(state: &Authority, event: &Event) -> Vec<Event> {
         | Event::CheckRequested(..)
         | Event::CheckReported(..)
         | Event::GateReported(..)
+        | Event::Queue(..)
         | Event::Evidence(..)
         | Event::HeadAdopted(..)
         | Event::MissionsRecorded(..) => Vec::new(),

@@ -7,6 +7,7 @@
 
 mod checks;
 mod evidence;
+mod queue;
 mod terms;
 mod trial;
 
@@ -62,8 +63,8 @@ pub fn summary(intent: &SovereignActionIntentV1, digest: &IntentDigest) -> Strin
     if let Some(earlier) = &intent.declined_optional {
         line("DECLINED before", earlier);
     }
-
-    for (name, value) in intent.measured_optional.iter().flat_map(|it| measured_terms(it)) {
+    let measured = intent.measured_optional.iter().flat_map(|it| measured_terms(it));
+    for (name, value) in queue::terms(intent).into_iter().chain(measured) {
         line(name, &value);
     }
     for it in trial::lines(intent) {

@@ -94,6 +94,7 @@ fn constitution(it: &ConstitutionV1) -> Vec<Term> {
         blocks,
         evidence_optional,
         served_paths,
+        change_approvals,
     } = it;
     let mut terms = vec![
         term("version", constitution_epoch),
@@ -124,6 +125,7 @@ fn constitution(it: &ConstitutionV1) -> Vec<Term> {
     terms.extend(protections.iter().flat_map(protection));
     terms.extend(blocks.iter().flat_map(block));
     terms.extend(served_paths.iter().flat_map(served));
+    terms.extend(change_approvals.iter().map(|it| ("an approval holds on a later head in", it.to_string())));
     terms.extend(rule(evidence_optional.as_deref()));
     terms
 }

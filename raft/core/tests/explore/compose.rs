@@ -334,6 +334,7 @@ impl Composer {
             intent_digest: intent,
             green: sealed,
             approvals: if too_few { Vec::new() } else { vec![approval] },
+            confirmations: Vec::new(),
         })))
     }
 

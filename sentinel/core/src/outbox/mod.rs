@@ -418,6 +418,7 @@ impl Outbox {
             | Event::CheckRequested(..)
             | Event::CheckReported(..)
             | Event::GateReported(..)
+            | Event::Queue(..)
             | Event::Evidence(..)
             | Event::HeadAdopted(..)
             | Event::RepositoryAdded(..) => {}

@@ -326,6 +326,10 @@ impl Authority for Node {
         Ok(Response::new(work(authority, &repository, asked)))
     }
 
+    async fn queue(&self, _: Request<v1::QueueRequest>) -> Answer<v1::QueueResponse> {
+        Ok(Response::new(Default::default()))
+    }
+
     async fn feature(&self, _: Request<v1::FeatureRequest>) -> Answer<v1::FeatureResponse> {
         Ok(Response::new(Default::default()))
     }

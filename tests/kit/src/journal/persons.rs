@@ -174,6 +174,7 @@ impl World {
             intent_digest: digest,
             green: Envelope::seal(self.scope(), &self.sentinel(), &green),
             approvals,
+            confirmations: Vec::new(),
         }))
     }
     /// Decides a frozen change by Alice's approval.

@@ -280,6 +280,11 @@ pub enum EventView {
         weakness: String,
         unknown: String,
     },
+    Queue {
+        request: String,
+        /// `requested`, `repeated`, `built`, `dropped`, or why the request has ended.
+        change: String,
+    },
     HeadAdopted {
         resource: String,
         head: String,

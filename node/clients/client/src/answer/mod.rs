@@ -28,6 +28,7 @@ mod intent;
 mod intent_report;
 mod manifest;
 mod mission;
+mod queue;
 mod receipt;
 mod recovery;
 mod release;
@@ -72,6 +73,7 @@ pub use mission::{
     ExportedMissions, LiveMission, LiveMissions, MissionChanged, MissionContract, MissionEvent, MissionReport,
     MissionRun, MissionTerm, MissionUpdate, NextStep, RunLog,
 };
+pub use queue::{Queue, QueueEntry};
 pub use receipt::{Invalid, PolicyUpdated, Proof, Valid};
 pub use recovery::{Collected, RestoredStores};
 pub use release::{ReleaseFile, ReleaseManifest, ReleaseReport, ReleaseResult, VerifiedRelease};
@@ -166,6 +168,8 @@ answers![
     IssuedCertificates,
     KeyStatus,
     Landed,
+    Queue,
+    QueueEntry,
     Leaf,
     Level,
     ListedJournals,

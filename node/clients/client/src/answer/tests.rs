@@ -259,6 +259,10 @@ structures! {
     Installed { installed }
     InstalledParty { party, organism, fingerprint, folder, written, kept, checked }
     Invalid { valid, reason }
+    Queue { entries, carriers }
+    QueueEntry {
+        request, agent, repository, r#ref, method, head, commit, intent, expires_at, state, waits_for, summary
+    }
     Landed {
         intent, transaction, marker, position, repository, r#ref, old, new, outcome, outcome_position,
         creates_protected_ref, location
@@ -484,6 +488,7 @@ variants! {
     RepositoryAdded { repository, url }
     CheckRequested { job, repository, check, commit }
     CheckReported { job, runner, verdict }
+    Queue { request, change }
     GateReported { repository, is_relay, moved, weakness, unknown }
     Evidence { act, by, about, detail }
     HeadAdopted { resource, head }

@@ -197,6 +197,7 @@ fn origination(event: &Event) -> Option<&Origination> {
     match event {
         Event::Frozen(.., origin)
         | Event::Withdrawn(_, origin)
+        | Event::Queue(_, Some(origin))
         | Event::ChallengeIssued(.., origin)
         | Event::MissionsRecorded(_, origin) => Some(origin),
         Event::Mission(event) => match &event.basis {

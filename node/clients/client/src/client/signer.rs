@@ -4,7 +4,7 @@ use redlatch_link::exit::ExitCode;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{
     CausalEnvelopeV1, ChallengeRequestV1, CheckRequestV1, ClientIdentityV1, EvidenceActV1, Ingress, MissionCommandV1,
-    ProposalV1, WithdrawalV1,
+    ProposalV1, QueueActV1, WithdrawalV1,
 };
 use redlatch_types::{Bytes, Canonical, Envelope, Record, Scope, SigningKey};
 
@@ -72,6 +72,12 @@ impl Signer {
         let payload = Bytes(act.to_canonical());
         let envelope = self.envelope(stamp, request, &payload);
         RawCommand::Evidence(envelope, payload).to_canonical()
+    }
+
+    /// Builds a signed command about the landing queue.
+    pub fn queue(&self, stamp: &Stamp, request: &Request, act: &QueueActV1) -> Vec<u8> {
+        let payload = Bytes(act.to_canonical());
+        RawCommand::Queue(self.envelope(stamp, request, &payload), payload).to_canonical()
     }
 
     /// Builds a signed command about a mission.

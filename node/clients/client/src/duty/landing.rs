@@ -39,6 +39,7 @@ impl Assignment {
             repository: Some(land.resource.repository),
             source: clone.tree().to_owned(),
             ask: true,
+            is_durable: true,
             ..Land::new(&address, land.resource.reference.as_str(), &hex::encode(&land.new.0))
         };
         Ok((request, clone))

@@ -37,11 +37,17 @@ impl Objections {
 
     /// Appends one line for each objection to the failure's text.
     pub(crate) fn explain(&self, mut failure: Failure) -> Failure {
+        failure.text.extend(self.declines.iter().map(|it| format!("\n  {}", escape::line(it))));
+        self.explain_findings(failure)
+    }
+
+    /// Appends one line for each finding, for a failure that has the declines already.
+    pub(crate) fn explain_findings(&self, mut failure: Failure) -> Failure {
         let findings = self.findings.iter().take(FINDINGS_MAX).map(|(finding, verifiers)| {
             let verifiers = Vec::from_iter(verifiers.iter().map(String::as_str)).join(", ");
             Text::lossy(&format!("rejected by {verifiers}: {finding}")).to_string()
         });
-        for line in self.declines.iter().cloned().chain(findings) {
+        for line in findings {
             failure.text += &format!("\n  {}", escape::line(&line));
         }
         if self.findings.len() > FINDINGS_MAX {

@@ -4,14 +4,15 @@ use redlatch_gate::rules::binding::call_of;
 use redlatch_journal::summary;
 use redlatch_types::event::Event;
 use redlatch_types::records::{
-    AbortReason, AuthorityVariant, CommitMarkerV1, OutcomeKind, PositiveAuthorityTransactionV1, ResourceRef,
-    SovereignActionIntentV1, WithdrawalV1,
+    AbortReason, AuthorityVariant, CommitMarkerV1, OutcomeKind, PositiveAuthorityTransactionV1, RequestEnd,
+    RequestEndV1, ResourceRef, SovereignActionIntentV1, WithdrawalV1,
 };
 use redlatch_types::time::rfc3339;
-use redlatch_types::{Bytes, Canonical, Refusal, TransactionId};
+use redlatch_types::{Bytes, Canonical, IntentDigest, Refusal, TransactionId};
 
 use super::cause::Cause;
 use super::report::IntentFacts;
+use super::request_end::{REPLACED, describe_end};
 use crate::authenticator;
 use crate::failure::FailureCause;
 use crate::intent::watch::{AFTER_DECLINE, declined_by, refusal_of};
@@ -33,6 +34,8 @@ pub(super) enum IntentOutcome {
     Voided,
     /// The intent, or the decision on it, has expired.
     Expired,
+    /// The approvals of this review have decided that intent.
+    Spent(IntentDigest),
     /// Decided, but not prepared yet.
     Authorized,
     /// The transaction is prepared.
@@ -76,6 +79,9 @@ impl IntentOutcome {
                 IntentOutcome::Withdrawn(withdrawal.map_or(String::new(), |it| it.reason.to_string()))
             }
             Event::Declined(_, person, reason) => IntentOutcome::Declined(declined_by(person, reason)),
+            Event::Queue(it, _) => {
+                it.end().map_or(IntentOutcome::Withdrawn(REPLACED.to_owned()), IntentOutcome::of_request)
+            }
             Event::Voided(..) => IntentOutcome::Voided,
             Event::EffectClaimed(..) => IntentOutcome::Claimed,
             Event::EffectWithheld(..) => IntentOutcome::Withheld,
@@ -89,6 +95,18 @@ impl IntentOutcome {
             Event::Activated(..) => IntentOutcome::InForce,
             _ if intent.expires_at <= now => IntentOutcome::Expired,
             _ => final_refusal.map_or(IntentOutcome::Undecided, IntentOutcome::Refused),
+        }
+    }
+
+    /// The outcome of an intent that has ended with its landing request.
+    fn of_request(end: &RequestEndV1) -> IntentOutcome {
+        let text = describe_end(end).replace("\n  ", "; ");
+        match (end.cause, end.refusal_optional, end.intent_optional) {
+            (RequestEnd::Landed | RequestEnd::NotMoved, _, Some(intent)) => IntentOutcome::Spent(intent),
+            (RequestEnd::SentBack, ..) => IntentOutcome::Declined(text),
+            (RequestEnd::Expired, ..) => IntentOutcome::Expired,
+            (RequestEnd::Stopped, Some(stop), _) => IntentOutcome::Refused(stop),
+            _ => IntentOutcome::Withdrawn(text),
         }
     }
 
@@ -137,6 +155,7 @@ impl IntentOutcome {
                 "a change or a stop of the organism came first: it was not carried out".to_owned()
             }
             IntentOutcome::Voided => "another change to the organism came into force while it waited".to_owned(),
+            IntentOutcome::Spent(by) => format!("persons have approved this change, and intent {by} has used that"),
             IntentOutcome::Expired => "expired before COMMIT".to_owned(),
             IntentOutcome::Authorized => match current_refusal {
                 Some(refusal) => {
@@ -182,6 +201,7 @@ impl IntentOutcome {
         let cause_hint = cause.and_then(Cause::hint);
         let by_persons = intent.required_authority_variant == AuthorityVariant::Human;
         match self {
+            IntentOutcome::Spent(by) => Some(format!("redlatch intent show {by}")),
             IntentOutcome::Undecided if by_persons && cause.is_none() => {
                 let approve = format!("redlatch approve {digest}");
                 Some(authenticator::command_for_person(facts.kind, approve))

@@ -22,6 +22,7 @@ use crate::client::{Client, Signer, Stamp};
 use crate::failure::{Failure, FailureCause, refused};
 use crate::intent::cause::{Cause, Observation, Prospect, Surroundings};
 use crate::intent::objections::Objections;
+use crate::intent::request_end::{REPLACED, end_failure};
 use crate::intent::stopped::fetch_claim_refusal;
 use crate::progress::{Progress, Step};
 use crate::tail::Tail;
@@ -55,6 +56,8 @@ pub(crate) enum Completion {
     Committed(u64),
     /// The change to the organism is in force.
     InForce(u64),
+    /// The review has the approval. The landing queue does the rest.
+    Approved(u64),
 }
 
 impl Completion {
@@ -63,12 +66,13 @@ impl Completion {
         match self {
             Completion::Committed(_) => "committed",
             Completion::InForce(_) => "in_force",
+            Completion::Approved(_) => "approved",
         }
     }
 
     /// Position of the leaf.
     pub(crate) fn position(self) -> u64 {
-        let (Completion::Committed(position) | Completion::InForce(position)) = self;
+        let (Completion::Committed(position) | Completion::InForce(position) | Completion::Approved(position)) = self;
         position
     }
 }
@@ -130,6 +134,10 @@ impl<'a> Watch<'a> {
 
     pub(crate) fn intent(&self) -> IntentDigest {
         self.intent
+    }
+
+    pub(crate) fn record(&self) -> &SovereignActionIntentV1 {
+        &self.record
     }
 
     /// How long a ballot may take, if that is more than usual.
@@ -231,9 +239,24 @@ impl<'a> Watch<'a> {
         Err(not_in_time(self.intent, None))
     }
 
+    /// Reads leaves until a person's approval of this review.
+    ///
+    /// # Errors
+    /// [`Failure`] if the review has ended, or if the time is up.
+    pub(crate) async fn await_approval(&mut self, person: &SubjectId, until: Monotonic) -> Result<Completion, Failure> {
+        while let Some((position, event)) = self.next_event(until).await? {
+            if matches!(&event, Event::ApprovalRecorded(intent, by, _) if *intent == self.intent && by == person) {
+                self.client.reporter().notice("the change lands when it has all approvals: see redlatch queue");
+                return Ok(Completion::Approved(position));
+            }
+            self.report_step(position, &event)?;
+        }
+        Err(not_in_time(self.intent, None))
+    }
+
     /// Asks the nodes what is in the intent's way, and reports what is new about the decision. Every success is read
     /// from the journal, so a missing answer is no error.
-    async fn fetch_cause(&mut self) -> Option<Cause> {
+    pub(crate) async fn fetch_cause(&mut self) -> Option<Cause> {
         let (client, intent) = (self.client, &self.record);
         let surroundings = Surroundings::fetch(client, intent, PROGRESS_INTERVAL).await;
         let progress = client.nodes.progress(self.intent, PROGRESS_INTERVAL).await;
@@ -320,6 +343,10 @@ impl<'a> Watch<'a> {
             }
             Event::Voided(intent, _) if *intent == self.intent => {
                 return Err(aborted(position, &AbortReason::EpochFenced));
+            }
+            Event::Queue(it, _) if it.ended_intents.contains(&self.intent) => {
+                let replaced = || Failure::new(ExitCode::Refused, format!("refused: withdrawn: {REPLACED}"));
+                return Err(it.end().map_or_else(replaced, end_failure));
             }
             Event::DeclineRecorded(intent, person, decline) if *intent == self.intent => {
                 let decline = declined_by(person, &decline.reason);

@@ -39,20 +39,29 @@ fn is_plain(name: &str) -> bool {
 }
 
 /// The current head of the branch, and its state in the journal. A head that was listed earlier saves `read_head` if
-/// the journal has the same one.
+/// the journal has the same one. If a gate builds the commit, a landing that moves the branch just now does no harm.
 pub(super) async fn state(
     client: &Client,
     branch: &GitRef,
-    listed_head: Option<Vec<u8>>,
+    (listed_head, is_built): (Option<Vec<u8>>, bool),
     read_head: impl FnOnce() -> Result<Option<ObjectId>, Failure>,
 ) -> Result<(Vec<u8>, v1::ResourceResponse), Failure> {
     let state = client.ask(async |left| client.nodes.resource(branch.id(), left).await);
     let state = state.await?;
     let head = match listed_head.filter(|it| state.head.as_ref() == Some(it)) {
         Some(head) => head,
-        None => head(&state, read_head()?.as_ref(), &branch.reference)?,
+        None => match (head(&state, read_head()?.as_ref(), &branch.reference), &state.head) {
+            (Err(_), Some(earlier)) if is_built && is_landing(client, branch, &state).await? => earlier.clone(),
+            (head, _) => head?,
+        },
     };
     Ok((head, state))
+}
+
+/// Whether a landing holds the branch, or has moved it since this answer.
+async fn is_landing(client: &Client, branch: &GitRef, before: &v1::ResourceResponse) -> Result<bool, Failure> {
+    let now = client.ask(async |left| client.nodes.resource(branch.id(), left).await).await?;
+    Ok(now.reserved_by.is_some() || now.store_version != before.store_version)
 }
 
 /// The current head of the branch. The journal and the repository must agree, if the journal has a head for it.

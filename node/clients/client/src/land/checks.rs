@@ -1,14 +1,18 @@
 //! Requests the named checks of a landing, and collects their receipts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use redlatch_link::exit::ExitCode;
+use redlatch_link::nodes::CallError;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::limits::{CHECK_LEVEL, CHECKS_OPEN_PER_SUBJECT_MAX};
-use redlatch_types::records::{BaseV1, BlockScopeV1, CheckRequestV1, CheckV1, CheckedV1, GateVerdict, GitRef, Text};
-use redlatch_types::{Bytes, Digest, Name, Refusal};
+use redlatch_types::records::{
+    BaseV1, BlockScopeV1, CheckRequestV1, CheckV1, CheckedV1, GateReceiptV1, GateVerdict, GitRef, LandPayload,
+    RequestEndV1, Text,
+};
+use redlatch_types::{Bytes, Canonical, Digest, Name, Refusal};
 
 use super::Plan;
 use super::evidence::Evidence;
@@ -24,7 +28,7 @@ use crate::progress::Progress;
 /// Pause between two questions about the checks.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a landing waits while no runner asks for work, or no node answers.
-const OUTAGE_WAIT: Duration = Duration::from_secs(30);
+pub(super) const OUTAGE_WAIT: Duration = Duration::from_secs(30);
 /// How often a check that takes long is reported again.
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 /// How long a request is valid, in state time.
@@ -39,8 +43,8 @@ pub(super) struct Checked {
     pub(super) is_for_persons: bool,
 }
 
-/// Gets the checks of one landing run.
-struct Collector<'a> {
+/// Gets the checks of one landing run, or reports those that a gate has requested.
+pub(super) struct Collector<'a> {
     client: &'a Client,
     signer: &'a Signer,
     plan: &'a Plan<'a>,
@@ -48,6 +52,8 @@ struct Collector<'a> {
     open: Vec<(&'a CheckV1, CheckRequestV1)>,
     /// What was last reported about each check, and when.
     reported: BTreeMap<Name, (String, Monotonic)>,
+    /// The passed jobs that were reported.
+    shown: BTreeSet<Vec<u8>>,
     checked: Checked,
     /// What the passed receipts say about the blocks.
     scopes: Vec<BlockScopeV1>,
@@ -63,18 +69,8 @@ pub(super) async fn collect(
     in_force: &InForce,
     plan: &Plan<'_>,
 ) -> Result<Checked, Failure> {
-    let required: Vec<&CheckV1> = in_force.constitution.possible_checks_of(&plan.land.resource).collect();
-    if let Some(name) = plan.waived.iter().find(|name| required.iter().all(|it| it.name != **name)) {
-        return Err(usage(&format!("--waive: {} needs no check named {name}", plan.land.resource.reference))
-            .hint("redlatch constitution lists the checks"));
-    }
-    let base = match plan.land.old.0.is_empty() && in_force.feature_level >= CHECK_LEVEL {
-        true => base(client, plan, in_force, &required).await?,
-        false => None,
-    };
-    let checked = Checked { base, evidence: Vec::new(), is_for_persons: !plan.waived.is_empty() };
-    let mut collector =
-        Collector { client, signer, plan, open: Vec::new(), reported: BTreeMap::new(), checked, scopes: Vec::new() };
+    let mut collector = Collector::new(client, signer, plan);
+    collector.checked.base = checked_base(client, in_force, plan).await?;
     let (constitution, branch, started) = (&in_force.constitution, &plan.land.resource, Monotonic::now());
     collector.add(constitution.checks_of(branch));
     collector.run(started).await?;
@@ -83,6 +79,23 @@ pub(super) async fn collect(
     }
     collector.run(started).await?;
     Ok(collector.checked)
+}
+
+/// Checks the names of the waived checks. Returns where the branch begins, if the landing creates it.
+pub(super) async fn checked_base(
+    client: &Client,
+    in_force: &InForce,
+    plan: &Plan<'_>,
+) -> Result<Option<BaseV1>, Failure> {
+    let required: Vec<&CheckV1> = in_force.constitution.possible_checks_of(&plan.land.resource).collect();
+    if let Some(name) = plan.waived.iter().find(|name| required.iter().all(|it| it.name != **name)) {
+        return Err(usage(&format!("--waive: {} needs no check named {name}", plan.land.resource.reference))
+            .hint("redlatch constitution lists the checks"));
+    }
+    match plan.land.old.0.is_empty() && in_force.feature_level >= CHECK_LEVEL {
+        true => base(client, plan, in_force, &required).await,
+        false => Ok(None),
+    }
 }
 
 /// The nearest protected branch from which a new branch may begin: the journal knows its head, and it needs the same
@@ -123,6 +136,43 @@ async fn base(
 }
 
 impl<'a> Collector<'a> {
+    pub(super) fn new(client: &'a Client, signer: &'a Signer, plan: &'a Plan<'a>) -> Self {
+        let checked = Checked { is_for_persons: !plan.waived.is_empty(), ..Checked::default() };
+        let (open, reported, shown, scopes) = Default::default();
+        Collector { client, signer, plan, open, reported, shown, checked, scopes }
+    }
+
+    async fn listed(&self, candidate: Digest) -> Result<v1::ChecksResponse, CallError> {
+        self.client.ask(async |left| self.client.nodes.checks(candidate, left).await).await
+    }
+
+    /// Reports the checks of a queued landing. Returns the failure for one that no runner takes.
+    pub(super) async fn observe(&mut self, in_force: &InForce, land: &LandPayload) -> Option<Failure> {
+        let (listed, mut unserved) = (self.listed(land.candidate_digest()).await.ok()?, None);
+        for check in in_force.constitution.possible_checks_of(&land.resource) {
+            for job in listed.jobs.iter().filter(|it| it.name == check.name.as_str()) {
+                match (job.state.as_str(), receipt_in(&job.receipt)) {
+                    ("passed", Some(receipt)) => self.passed(check, job, &listed, receipt),
+                    ("waiting" | "running", _) => {
+                        unserved = unserved.or((!job.has_runner).then(|| no_runner(check)));
+                        self.report(check, job);
+                    }
+                    _ => {}
+                }
+            }
+        }
+        unserved
+    }
+
+    /// The failure for the check that has ended a request.
+    pub(super) async fn failure_in(&self, end: &RequestEndV1) -> Option<Failure> {
+        let bytes = end.receipt_optional.as_ref()?.to_canonical();
+        let receipt = receipt_in(&bytes)?;
+        let listed = self.listed(receipt.release_candidate_digest).await.unwrap_or_default();
+        let runner = listed.results.iter().find(|it| it.receipt == bytes).map_or("a runner", |it| &it.runner);
+        Some(self.failed(&receipt, &describe(&receipt, runner, &listed)).await)
+    }
+
     /// Adds the checks that are not waived.
     fn add(&mut self, checks: impl Iterator<Item = &'a CheckV1>) {
         for check in checks.filter(|it| !self.plan.waived.contains(&it.name)) {
@@ -143,7 +193,7 @@ impl<'a> Collector<'a> {
         let (mut served_at, candidate) = (Monotonic::now(), self.plan.land.candidate_digest());
         while let Some((check, _)) = self.open.first().cloned() {
             self.client.restart_deadline();
-            let listed = self.client.ask(async |left| self.client.nodes.checks(candidate, left).await).await;
+            let listed = self.listed(candidate).await;
             let unserved = match &listed {
                 Ok(listed) => self.advance(listed).await?,
                 Err(_) => Some(check),
@@ -189,36 +239,27 @@ impl<'a> Collector<'a> {
             if let Ok(stop) = job.stopped_by.parse() {
                 return Err(refused_request(stop));
             }
-            let results = listed.results.iter().filter_map(|it| receipt_in(&it.receipt));
-            let tries = results.filter(|it| it.gate_id == check.name).count();
             let Some(receipt) = receipt_in(&job.receipt) else {
                 unserved = unserved.or((!job.has_runner).then_some(check));
                 self.report(check, job);
                 self.open.push((check, request));
                 continue;
             };
-            let found = &receipt.verdict_and_findings;
-            let seconds = found.ended_at_clock.saturating_sub(found.started_at_clock).div_ceil(1_000);
-            let again = if tries > 1 { format!(", try {tries} of this commit") } else { String::new() };
-            let sentences: Vec<&str> = found.findings.iter().map(Text::as_str).collect();
-            let result = format!("on {} after {seconds} s{again}: {}", job.runner, sentences.join("; "));
             if job.state != "passed" {
-                let base_fails = sentences.contains(&BASE_FAILS);
-                let failure = self.failed(check, &result, &found.log_digest, base_fails).await;
-                return Err(match found.verdict {
-                    GateVerdict::NothingChecked => {
-                        failure.hint("a command that prints nothing has checked nothing: make it print what it checks")
-                    }
-                    _ => failure,
-                });
+                return Err(self.failed(&receipt, &describe(&receipt, &job.runner, listed)).await);
             }
-            self.client.report(Progress::Check(check.name.clone(), crate::escape::line(&format!("passed {result}"))));
-            if let Some(it) = receipt.check_optional {
-                self.note(check, it);
-            }
+            self.passed(check, job, listed, receipt);
             self.checked.evidence.push(Evidence::of_runner(job.receipt.clone()));
         }
         Ok(unserved)
+    }
+
+    fn passed(&mut self, check: &CheckV1, job: &v1::CheckJob, listed: &v1::ChecksResponse, receipt: GateReceiptV1) {
+        if self.shown.insert(job.id.clone()) {
+            let result = format!("passed {}", describe(&receipt, &job.runner, listed));
+            self.client.report(Progress::Check(check.name.clone(), crate::escape::line(&result)));
+            receipt.check_optional.into_iter().for_each(|it| self.note(check, it));
+        }
     }
 
     /// Notes what a passed receipt says about the landing.
@@ -245,7 +286,9 @@ impl<'a> Collector<'a> {
         }
     }
 
-    async fn failed(&self, check: &CheckV1, result: &str, log: &Digest, base_fails: bool) -> Failure {
+    async fn failed(&self, receipt: &GateReceiptV1, result: &str) -> Failure {
+        let found = &receipt.verdict_and_findings;
+        let (log, base_fails) = (&found.log_digest, found.findings.iter().any(|it| it.as_str() == BASE_FAILS));
         let (end, cause) = match read_log(&self.plan.git, self.plan.remote, log).await {
             Ok(bytes) => (log_end(&bytes), likely_cause(&bytes)),
             Err(failure) => (format!("\n{}", failure.text), None),
@@ -257,9 +300,23 @@ impl<'a> Collector<'a> {
             }
             (true, Some(cause)) => format!("the check fails without your change too; likely {cause}"),
         };
-        check_failed(&check.name, &format!("{result}{end}"))
-            .hint(format!("{advice}; the whole log: redlatch check log {log}"))
+        check_failed(&receipt.gate_id, &format!("{result}{end}")).hint(match found.verdict {
+            GateVerdict::NothingChecked => {
+                "a command that prints nothing has checked nothing: make it print what it checks".to_owned()
+            }
+            _ => format!("{advice}; the whole log: redlatch check log {log}"),
+        })
     }
+}
+
+/// Where a check has run, how long it took, and what its runner has found.
+fn describe(receipt: &GateReceiptV1, runner: &str, listed: &v1::ChecksResponse) -> String {
+    let results = listed.results.iter().filter_map(|it| receipt_in(&it.receipt));
+    let (tries, found) = (results.filter(|it| it.gate_id == receipt.gate_id).count(), &receipt.verdict_and_findings);
+    let seconds = found.ended_at_clock.saturating_sub(found.started_at_clock).div_ceil(1_000);
+    let again = if tries > 1 { format!(", try {tries} of this commit") } else { String::new() };
+    let sentences: Vec<&str> = found.findings.iter().map(Text::as_str).collect();
+    format!("on {runner} after {seconds} s{again}: {}", sentences.join("; "))
 }
 
 /// The journal has one code for a missing check and a failed one. Programs get that code, and the text leaves it out.

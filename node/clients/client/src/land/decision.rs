@@ -29,9 +29,9 @@ use crate::progress::Progress;
 use crate::push;
 
 /// How long the FreezeIntent command is valid, in state time.
-const COMMAND_TTL_MS: u64 = 10 * 60 * 1_000;
+pub(super) const COMMAND_TTL_MS: u64 = 10 * 60 * 1_000;
 /// How long persons have to decide, without `--wait`.
-const REVIEW_TIME: Duration = Duration::from_secs(60 * 60);
+pub(super) const REVIEW_TIME: Duration = Duration::from_secs(60 * 60);
 /// How often the receipts are sent again while waiting for a decision.
 const RECEIPTS_RESEND_INTERVAL: Duration = Duration::from_secs(2);
 /// The longest time that a ballot takes. With less time left, the landing is not proposed again.
@@ -81,6 +81,7 @@ impl<'a> Proposer<'a> {
     async fn propose_until_commit(&self) -> Result<(Watch<'a>, CommitLeaf), Failure> {
         let mut intent = match &self.plan.start {
             Start::Resume(intent) | Start::Found(intent, _) => *intent,
+            Start::Request(_) => return Err(refused(Refusal::WrongState)),
             Start::Freeze(request, store_version) => self.freeze(request, *store_version).await?,
         };
         let (started, mut pause) = (Monotonic::now(), Duration::ZERO);
@@ -241,9 +242,7 @@ impl<'a> Proposer<'a> {
         let mut proposal = intent::proposal(signer, self.in_force, payload, executor, now)?;
         proposal.expected_store_version = store_version;
         proposal.mission_id_optional = plan.mission.map(MissionNumber::id);
-        proposal.evidence = plan.evidence.iter().map(|it| it.digest).collect();
-        proposal.evidence.sort();
-        proposal.evidence.dedup();
+        proposal.evidence = plan.evidence_digests();
         proposal.base_optional = self.checked.base.clone();
         proposal.waived_checks = plan.waived.clone();
         proposal.pull_request_optional = plan.pull_request.clone();
@@ -305,7 +304,7 @@ fn lifetime_ms(variant: Option<AuthorityVariant>, wait: Option<Duration>, effect
 }
 
 /// The failure for a refused freeze, with a hint that fits a landing.
-fn freeze_failure(refusal: Refusal, for_mission: bool, has_authority: bool) -> Failure {
+pub(super) fn freeze_failure(refusal: Refusal, for_mission: bool, has_authority: bool) -> Failure {
     let hint = match refusal {
         Refusal::StaleHead => return Cause::new(refusal, FailureCause::BranchMoved).failure(),
         Refusal::CheckMissing => {
@@ -333,7 +332,7 @@ fn freeze_failure(refusal: Refusal, for_mission: bool, has_authority: bool) -> F
             "only missions land on this branch: add --mission, with a mission from redlatch mission list"
         }
         Refusal::ResourceReserved => {
-            "an earlier landing of the mission is not finished: find it with redlatch intent list"
+            "an earlier landing of the mission is not finished: find it with redlatch intent list, or redlatch queue"
         }
         Refusal::WrongState | Refusal::StaleScope | Refusal::MissionBlocked if for_mission => {
             "redlatch mission next says what the mission waits for"

@@ -65,6 +65,11 @@ pub(super) async fn landed_at(client: &Client, transaction: TransactionId) -> Op
     (is_done && matches!(rollback, Err(CallError::Absent(_)))).then_some(position)
 }
 
+/// Whether a stop has ordered the rollback of a landing.
+pub(super) async fn is_undone(client: &Client, transaction: TransactionId) -> bool {
+    leaf(client, IndexKey::Rollback(transaction)).await.is_ok()
+}
+
 async fn leaf(client: &Client, key: IndexKey) -> Result<(u64, Vec<u8>), CallError> {
     let at = At::IndexKey(key.to_bytes());
     let leaf = client.ask(async |within| client.nodes.leaf(at, within).await);

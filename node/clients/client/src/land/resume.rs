@@ -2,15 +2,15 @@
 
 use redlatch_journal::IndexKey;
 use redlatch_link::exit::ExitCode;
-use redlatch_link::nodes::CallError;
-use redlatch_types::event::Event;
+use redlatch_link::nodes::{CallError, Submitted};
+use redlatch_types::event::{Accepted, Event};
 use redlatch_types::records::{AuthorityVariant, GitRef, LandPayload, SovereignActionIntentV1};
 use redlatch_types::{Canonical, Digest, IntentDigest, Refusal};
 
 use super::{Plan, Start};
 use crate::client::request::stored_digest;
 use crate::client::{Client, Signer};
-use crate::failure::{Failure, refused};
+use crate::failure::{Failure, refused, unexpected_answer};
 use crate::git::ObjectId;
 
 /// Finds an intent that this subject has frozen for the same plan, and that can still land. A second intent would wait
@@ -59,16 +59,33 @@ fn has_terms_of(intent: &SovereignActionIntentV1, plan: &Plan<'_>) -> bool {
         && plan.evidence.iter().all(|it| intent.evidence.contains(&it.digest))
 }
 
-/// Fetches a frozen intent and returns its landing.
+/// Where a landing continues whose command has a first outcome, or names an intent.
+pub(super) async fn earlier(
+    client: &Client,
+    first: Option<Submitted>,
+    named: Option<IntentDigest>,
+    (branch, commit): (&GitRef, &ObjectId),
+) -> Result<Option<(Start, LandPayload)>, Failure> {
+    Ok(Some(match (first.map(|it| it.accepted().map_err(refused)).transpose()?, named) {
+        (Some(Accepted::Queued(id)), _) => (Start::Request(id), client.signed_request(id).await?.1.land),
+        (Some(Accepted::Frozen(intent)), _) | (None, Some(intent)) => {
+            frozen_landing(client, intent, branch, commit).await?
+        }
+        (Some(other), _) => return Err(unexpected_answer(&other)),
+        (None, None) => return Ok(None),
+    }))
+}
+
+/// Fetches a frozen intent and returns its landing. An intent of a landing request continues as that request.
 ///
 /// # Errors
 /// [`Failure`] if there is no such intent, or if it does not move this branch to this commit.
-pub(super) async fn frozen_landing(
+async fn frozen_landing(
     client: &Client,
     intent: IntentDigest,
     branch: &GitRef,
     commit: &ObjectId,
-) -> Result<LandPayload, Failure> {
+) -> Result<(Start, LandPayload), Failure> {
     let leaf = match client.leaf(&IndexKey::Frozen(intent)).await {
         Ok((_, leaf)) => leaf,
         Err(CallError::Absent(_)) => {
@@ -90,8 +107,11 @@ pub(super) async fn frozen_landing(
         let text = format!("intent {intent} lands no commit: its action is {}", frozen.action);
         return Err(Failure::new(ExitCode::Usage, text));
     };
-    if land.resource == *branch && land.new.0 == commit.bytes() {
-        return Ok(land.clone());
+    let request = frozen.request_optional.as_ref();
+    if land.resource == *branch
+        && (land.new.0 == commit.bytes() || request.is_some_and(|it| it.head.0 == commit.bytes()))
+    {
+        return Ok((request.map_or(Start::Resume(intent), |it| Start::Request(it.request_id)), land.clone()));
     }
     let GitRef { repository, reference } = &land.resource;
     let text = format!(

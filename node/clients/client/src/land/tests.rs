@@ -196,7 +196,7 @@ fn the_printed_commands_bring_the_commit_to_origin_and_to_the_clone() {
 fn a_push_is_repeated_if_the_gate_has_not_seen_the_commit_yet() {
     let is_repeated = |code: &str| {
         let messages = format!("remote: error: refused {code}: A reason.\nremote: hint: refused not_committed: a\n");
-        is_temporary_after_commit(&push::push_failure(&messages, MAIN))
+        push::is_temporary(&push::push_failure(&messages, MAIN))
     };
     assert!(is_repeated("not_committed") && !is_repeated("held"));
 }

@@ -3,6 +3,7 @@
 //! The file contains only what an amendment may change. Epoch, previous digest and kernel are taken from the current
 //! constitution. The verifiers come from the roster.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use redlatch_link::config::{self, Sources};
@@ -47,6 +48,8 @@ struct Edited {
     reserved_resources: Vec<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     relying_parties: Vec<RelyingParty>,
+    #[serde(default)]
+    change_approvals: Vec<String>,
     #[serde(default)]
     policy_clauses: Vec<Clause>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -100,6 +103,9 @@ pub(super) fn edited(
     let next = edited.apply(current, now).map_err(usage)?;
     if (&next.checks, &next.protections) != (&current.checks, &current.protections) {
         in_force.check_admission_level("a named check or a choice of protected refs")?;
+    }
+    for added in next.change_approvals.iter().filter(|it| !current.change_approvals.contains(it)) {
+        in_force.named_repository(added.as_str())?;
     }
     if next.served_paths != current.served_paths {
         in_force.check_admission_level("a list of served paths")?;
@@ -173,6 +179,7 @@ impl Edited {
             reserved_resources: scopes_of(&constitution.reserved_resources),
             checks: constitution.checks.iter().map(Check::of).collect(),
             protections: constitution.protections.iter().map(Protection::of).collect(),
+            change_approvals: constitution.change_approvals.iter().map(ToString::to_string).collect(),
             served_paths: constitution.served_paths.iter().map(ServedPaths::of).collect(),
         }
     }
@@ -205,6 +212,8 @@ impl Edited {
         next.protections = parse::records(&self.protections, &current.protections, Protection::of, Protection::record)?;
         next.protections.sort_by(|a, b| a.repository.cmp(&b.repository));
         ServedPaths::replace(&self.served_paths, &mut next)?;
+        let repositories: Result<BTreeSet<Name>, _> = self.change_approvals.iter().map(|it| it.parse()).collect();
+        next.change_approvals = Vec::from_iter(repositories.map_err(|it| format!("change_approvals: {it}"))?);
         Ok(next)
     }
 }

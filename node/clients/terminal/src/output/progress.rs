@@ -91,6 +91,7 @@ fn short_line(progress: &Progress) -> Option<String> {
         Progress::Step(_, Step::Declined(text)) => text.clone(),
         Progress::Step(_, Step::Authorized(basis)) => format!("decided: yes ({basis})"),
         Progress::Withdrawn(intent) => format!("intent {} was withdrawn", short(intent)),
+        Progress::Queued(id) => format!("queued as request {}", short(id)),
         Progress::SentBefore(_) => "sent before: this is the first outcome".to_owned(),
         // A node's note warns of a fault, or says how many persons must approve and with which command.
         Progress::Ballot(line) => line.strip_prefix("note ")?.trim_start().to_owned(),

@@ -266,6 +266,8 @@ pub(crate) mod tests {
             weakened_checks: Vec::new(),
             measured_optional: None,
             contents_optional: None,
+            request_optional: None,
+            change_optional: None,
             declined_optional: None,
             blocks: Vec::new(),
             waived_checks: Vec::new(),

@@ -7,6 +7,7 @@ use std::time::Duration;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use redlatch_client::client::random;
 use redlatch_client::git::{self, Git, GitError, ObjectId};
+use redlatch_client::queue::GatedRepository;
 use redlatch_gate::push::CANDIDATES;
 use redlatch_gate::relay::{Fence, Forge, PushFailure};
 use redlatch_gate::rules::binding::{ListedContents, Move};
@@ -101,6 +102,12 @@ impl Store {
                 .with("GIT_SSH_COMMAND", "ssh -o BatchMode=yes -o IdentitiesOnly=yes -i \"$SSH_KEY\"");
         }
         Ok(git)
+    }
+
+    /// The same repository for the landing queue.
+    pub(crate) fn for_queue(&self) -> Result<GatedRepository, GateError> {
+        let forge = Some((self.remote(FETCH_TIMEOUT)?, self.api.config.url.clone()));
+        Ok(GatedRepository { git: self.git.clone(), forge })
     }
 
     /// The branches and tags, or all refs.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use redlatch_client::answer::{CheckTry, EventView, IntentReport};
 use redlatch_client::checks::CheckedCommit;
 use redlatch_client::tail::{Next, Tail};
-use redlatch_client::{Client, ClientConfig, Failure, escape};
+use redlatch_client::{Client, Failure, escape};
 use redlatch_link::text::cut_list;
 use redlatch_link::world::Monotonic;
 use redlatch_terminal::output::note;
@@ -162,17 +162,7 @@ impl Requests {
 
 /// A client with the gate's identity, and the journal from `position`, or else from shortly before its end.
 async fn open(config: &Path, position: Option<u64>) -> Result<(Client, Tail), Failure> {
-    let gate = redlatch_executor::config::read(config)?;
-    let config = ClientConfig {
-        genesis: gate.genesis,
-        policy: gate.policy,
-        signing_key: gate.signing_key,
-        nodes: gate.nodes,
-        state: gate.state,
-        tls: gate.tls,
-        ..ClientConfig::default()
-    };
-    let client = Client::open(config)?.for_call().await?;
+    let client = redlatch_executor::config::client(config)?.for_call().await?;
     let size = client.signed_status().await?.record().tree_size;
     let tail = Tail::new(&client.nodes, position.unwrap_or(size.saturating_sub(LEAVES_BACK)).min(size));
     Ok((client, tail))

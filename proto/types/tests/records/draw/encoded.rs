@@ -80,7 +80,17 @@ structs! {
     ProtectionV1 { repository, ref_prefixes, allows_submodules }
     PullRequestV1 { number, head }
     GateReportV1 { repository, previous_digest, is_relay, moved, weakness, unknown }
-    CheckJobV1 { request, check, url_optional, blocks }
+    CheckJobV1 { request, check, url_optional, blocks, requested_optional }
+    LandingRequestV1 {
+        land, method, executor_subject_id, expires_at, ingress, asks_persons, mission_id_optional, evidence,
+        waived_checks, base_optional, pull_request_optional
+    }
+    RequestedV1 { request_id, method, base, head, requested_at, pull_request_optional }
+    BuildV1 { onto, result }
+    ReviewedV1 { intent_digest, land }
+    ChangeConfirmationV1 { intent_digest }
+    RequestEndV1 { cause, refusal_optional, remarks, receipt_optional, intent_optional }
+    QueueEventV1 { request_id, change, ended_intents }
     CheckedV1 { definition_digest, base_commit, is_redefined, request_id, blocks, old_tests_optional }
     OldTestsV1 { paths_digest, log_digest_optional, failure_optional, change_optional }
     AdmitPayload { subject, human_keys, grant_optional }
@@ -209,7 +219,7 @@ structs! {
         independence_spec, amendment_rules, old_runtime_approval_digest, safety_kernel_digest,
         quorum_signature_required, policy_clauses, human_approvals_required, webauthn_rp_id,
         webauthn_origins, relying_parties, mission_refs, checks, protections, reserved_resources, blocks,
-        evidence_optional, served_paths
+        evidence_optional, served_paths, change_approvals
     }
     ServedPathsV1 { repository, paths }
     RelyingPartyV1 { rp_id, origins }
@@ -269,6 +279,7 @@ structs! {
         metric_evidence_rollout_rollback_digest, evidence, rollback, mission_id_optional,
         idempotency_key, nonce, expires_at, effect_deadline_ms, ingress, effects,
         base_optional, waived_checks, redefined_checks, weakened_checks, pull_request_optional, blocks, measured_optional,
+        request_optional, change_optional,
         contents_optional, declined_optional
     }
     SentinelRedOutboxV1 {
@@ -422,9 +433,9 @@ structs! {
     Origination { subject_id, event_id, payload_digest, expires_at, envelope, payload }
     Ground { number, scopes, cause }
     StateRootV1 { authority_digest, term, index, roster_epoch, size }
-    Authorized { decision, capability, capability_id, verdict_expires_at, green, basis }
+    Authorized { decision, capability, capability_id, verdict_expires_at, green, basis, confirmations }
     QuorumBasis { votes, sheet, decision }
-    HumanAuthorization { intent_digest, green, approvals }
+    HumanAuthorization { intent_digest, green, approvals, confirmations }
     PolicyAuthorization { intent_digest, green, receipts }
     Authorization { intent_digest, green, votes, sheet, decision }
     Scope { organism_id, organism_epoch }
@@ -464,8 +475,12 @@ enums! {
         BootCounted(_, _), ApprovalRecorded(_, _, _),
         DeclineRecorded(_, _, _), Declined(_, _, _), Mission(_), MissionsRecorded(_, _),
         Voided(_, _), RepositoryAdded(_), CheckRequested(_, _), CheckReported(_, _, _),
-        GateReported(_, _), HeadAdopted(_), Evidence(_, _),
+        GateReported(_, _), HeadAdopted(_), Evidence(_, _), Queue(_, _),
     }
+    BuildResult { Commit(_, _, _), Conflict(_), Empty, }
+    ChangeApprovalV1 { Review(_, _), Approved(_, _), }
+    QueueActV1 { Request(_), Build(_, _), Advance(_), Retry(_, _), End(_, _, _, _), }
+    QueueChange { Requested(_), Built(_, _), Dropped(_), Ended(_), Repeated(_), }
     Basis { Quorum(_), Human(_, _), Policy(_, _), }
     MissionActV1 {
         New(_), Ready(_), Claim(_), Branch(_), Enter(_), Park(_), Spend(_, _), Assign(_),
@@ -499,7 +514,7 @@ enums! {
         OutboxAcknowledged(_), Checkpointed, ChallengeIssued(_), Activated(_, _), RootActed(_),
         FeatureLevelRaised(_), Rejoined(_), StopPathProven(_), BootCounted(_),
         ApprovalRecorded(_), DeclineRecorded(_), Mission(_, _), MissionsRecorded(_),
-        RosterAdvanced(_), CheckRequested(_), CheckReported(_), GateReported(_), Evidence(_),
+        RosterAdvanced(_), CheckRequested(_), CheckReported(_), GateReported(_), Evidence(_), Queued(_),
     }
     Reply { Accepted(_), Refused(_), }
     RawCommand {
@@ -510,7 +525,7 @@ enums! {
         AuthorizePolicy(_), Activate(_), RootAct(_), RaiseFeatureLevel(_), Rejoin(_),
         ProveStopPath(_, _), CountBoot(_), RecordApproval(_), RecordDecline(_),
         Mission(_, _), VerifyMission(_), AnswerMission(_), AdvanceRoster(_), RequestCheck(_, _),
-        ReportCheck(_), ReportGate(_), Evidence(_, _),
+        ReportCheck(_), ReportGate(_), Evidence(_, _), Queue(_, _),
     }
 }
 
@@ -519,5 +534,5 @@ words! {
     RatificationLabel SentinelLine OutcomeKind GateVerdict OrganismKind SafetyState
     AttestationClass Seat ScopeState EffectState TransactionVariant Verdict StepPhase ProofMethod
     BranchKind MissionDisposition RunPhase RunEnd Stall ReviewVerdict DutyKind CaseRole ReleaseChannel
-    DeclineRelation
+    DeclineRelation LandingMethod RequestEnd
 }

@@ -38,7 +38,7 @@ pub(in crate::decide) fn open_challenge(state: &Authority, command: &ClientComma
     let governance = governance(state)?;
     let request = &command.payload;
     let live = state.intents.get(&request.intent_digest).ok_or(Refusal::UnknownIntent)?;
-    if live.stage != IntentStage::Frozen {
+    if live.stage != IntentStage::Frozen || live.intent.approved_review().is_some() {
         return Err(Refusal::AlreadySpent);
     }
     if live.intent.required_authority_variant != redlatch_types::records::AuthorityVariant::Human {

@@ -11,6 +11,7 @@
 //! clauses. GREEN is the sentinel's consent. This file holds the checks that all variants share.
 //! Each variant has a file for its own evidence.
 
+mod change;
 mod human;
 mod policy;
 mod quorum;
@@ -23,8 +24,8 @@ pub(super) use recorded::{record_approval, record_decline};
 use redlatch_types::event::{Accepted, Authorized, Basis, Event};
 use redlatch_types::limits::{CAPABILITY_TTL_MS, VERDICT_TTL_MS_MAX};
 use redlatch_types::records::{
-    AuthorityDecisionV1, AuthorityVariant, AutonomyCapabilityV1, CommonBindingSet, RatificationLabel,
-    SentinelVerdictV1, SovereignActionIntentV1, Verdict,
+    AuthorityDecisionV1, AuthorityVariant, AutonomyCapabilityV1, ChangeConfirmationV1, CommonBindingSet,
+    RatificationLabel, SentinelVerdictV1, SovereignActionIntentV1, Verdict,
 };
 use redlatch_types::{Canonical, Digest, IntentDigest, Refusal, Signed};
 
@@ -56,7 +57,7 @@ pub(super) fn by_quorum(state: &Authority, submitted: &Authorization) -> Decisio
     }
     check_common(state, governance, live, AuthorityVariant::AgentQuorum, digest, green)?;
     let variant_decision = quorum::decide(governance, live, submitted)?;
-    Ok(issue_capability(state, &live.intent, digest, green, variant_decision))
+    Ok(issue_capability(state, &live.intent, digest, green, variant_decision, &[]))
 }
 
 /// Decides an intent by persons and issues its capability.
@@ -70,7 +71,8 @@ pub(super) fn by_humans(state: &Authority, submitted: &HumanAuthorization) -> De
     }
     check_common(state, governance, live, AuthorityVariant::Human, digest, green)?;
     let variant_decision = human::decide(state, governance, live, submitted)?;
-    Ok(issue_capability(state, &live.intent, digest, green, variant_decision))
+    change::check(governance, &live.intent, submitted)?;
+    Ok(issue_capability(state, &live.intent, digest, green, variant_decision, &submitted.confirmations))
 }
 
 /// Decides an intent by the constitution's clauses and issues its capability.
@@ -83,7 +85,7 @@ pub(super) fn by_policy(state: &Authority, submitted: &PolicyAuthorization) -> D
     }
     check_common(state, governance, live, AuthorityVariant::Policy, digest, green)?;
     let variant_decision = policy::decide(state, governance, live, submitted)?;
-    Ok(issue_capability(state, &live.intent, digest, green, variant_decision))
+    Ok(issue_capability(state, &live.intent, digest, green, variant_decision, &[]))
 }
 
 fn live<'a>(state: &'a Authority, digest: &IntentDigest) -> Result<&'a Intent, Refusal> {
@@ -172,6 +174,7 @@ fn issue_capability(
     digest: IntentDigest,
     green: &Signed<SentinelVerdictV1>,
     variant_decision: VariantDecision,
+    confirmations: &[Signed<ChangeConfirmationV1>],
 ) -> (Vec<Event>, Accepted) {
     let binding = CommonBindingSet::of(intent, digest);
     let variant = intent.required_authority_variant;
@@ -204,6 +207,7 @@ fn issue_capability(
         verdict_expires_at,
         green: green.envelope().clone(),
         basis: variant_decision.basis,
+        confirmations: confirmations.iter().map(|it| it.envelope().clone()).collect(),
     }));
     (vec![event], Accepted::Authorized(capability_id))
 }

@@ -13,12 +13,13 @@
 
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::APPROVALS_PER_INTENT_MAX;
-use redlatch_types::records::{HumanApprovalV1, HumanDeclineV1, Text};
+use redlatch_types::records::{HumanApprovalV1, HumanDeclineV1, RequestEnd, Text};
 use redlatch_types::{IntentDigest, Refusal, SubjectId};
 
 use super::human::{Approval, can_be_approved, check_answer};
 use crate::admit::{HumanAuthorization, SignedApproval, SignedDecline};
 use crate::authority::{Authority, Governance, Intent, RecordedAnswer};
+use crate::decide::queue::ended_with;
 use crate::fence::fence;
 use crate::guard::{Decision, governance};
 use crate::persons::{check_approver, may_approve};
@@ -47,17 +48,20 @@ pub(in crate::decide) fn record_decline(state: &Authority, decline: &SignedDecli
     let record = HumanDeclineV1 { assertion: assertion.record().clone(), reason: reason.clone() };
     let mut events = vec![Event::DeclineRecorded(intent, person.clone(), Box::new(record))];
     if !goes_on && !Bug::DeclinedIntentGoesOn.planted() {
+        let end = ended_with(state, intent, RequestEnd::SentBack, (&person, reason));
         events.push(Event::Declined(intent, person, reason.clone()));
+        events.extend(end);
     }
     Ok((events, accepted))
 }
 
-/// Whether enough persons could still approve the intent after this person has declined it.
+/// Whether enough persons could still approve the intent after this person has declined it. One decline sends a
+/// landing request back.
 fn enough_remain(state: &Authority, intent: IntentDigest, person: &SubjectId) -> Result<bool, Refusal> {
     let live = state.intents.get(&intent).ok_or(Refusal::UnknownIntent)?;
     let earlier = state.declines_of(intent).map(|(person, _)| person);
     let decliners = earlier.chain([person]).collect();
-    Ok(can_be_approved(state, governance(state)?, &live.intent, &decliners))
+    Ok(live.intent.request_optional.is_none() && can_be_approved(state, governance(state)?, &live.intent, &decliners))
 }
 
 /// Checks an answer. Returns its intent and the person, or no person if the journal has recorded

@@ -1,0 +1,90 @@
+//! `redlatch queue`.
+
+use clap::{Args, Subcommand};
+use redlatch_client::answer::{Queue, QueueEntry};
+use redlatch_client::intent::NOT_WANTED;
+use redlatch_client::lookup::ShortId;
+use redlatch_terminal::{Common, Done, output};
+
+/// Digits of an id in the table.
+const SHORT_DIGITS: usize = 12;
+
+/// Without a command, lists the open requests in their order.
+#[derive(Args)]
+pub(crate) struct QueueArguments {
+    #[command(subcommand)]
+    command: Option<QueueCommand>,
+}
+
+#[derive(Subcommand)]
+enum QueueCommand {
+    /// Show what a request waits for, or how it has ended.
+    Show {
+        /// Id of the request. The first digits are enough.
+        request: ShortId,
+    },
+    /// Take a request out of the queue. An agent can remove only its own.
+    Remove {
+        /// Id of the request. The first digits are enough.
+        request: ShortId,
+        /// Why. The agent reads it.
+        #[arg(long, value_name = "TEXT", default_value = NOT_WANTED)]
+        reason: String,
+    },
+    /// Ask the agent of a request for changes. One person is enough.
+    SendBack {
+        /// Id of the request. The first digits are enough.
+        request: ShortId,
+        /// What to change, such as "src/lib.rs:12: keep the old name"; may be repeated.
+        #[arg(long = "comment", value_name = "TEXT", required = true)]
+        comments: Vec<String>,
+    },
+}
+
+pub(crate) async fn run(arguments: QueueArguments, common: &Common) -> Done {
+    let is_review = matches!(arguments.command, Some(QueueCommand::SendBack { .. }));
+    let client = common.client(if is_review { "owner" } else { "operator" })?;
+    let entry = match arguments.command {
+        None => return common.print(&client.queue().await?, table),
+        Some(QueueCommand::Show { request }) => client.landing_request(client.find_request(&request).await?).await,
+        Some(QueueCommand::Remove { request, reason }) => {
+            client.remove_request(client.find_request(&request).await?, &reason).await
+        }
+        Some(QueueCommand::SendBack { request, comments }) => {
+            client.send_back(client.find_request(&request).await?, &comments).await
+        }
+    };
+    common.print(&entry?, lines)
+}
+
+fn table(queue: &Queue) -> String {
+    if queue.entries.is_empty() {
+        return "the queue is empty\n".to_owned();
+    }
+    let short = |id: &str| String::from_iter(id.chars().take(SHORT_DIGITS));
+    let row = |it: &QueueEntry| {
+        let branch = format!("{} {}", it.repository, it.r#ref.trim_start_matches("refs/heads/"));
+        let (change, intent) = (format!("{} {}", it.method, short(&it.head)), it.intent.as_deref().unwrap_or("-"));
+        vec![short(&it.request), it.agent.clone(), branch, change, short(intent), it.summary.clone()]
+    };
+    output::table(
+        &["REQUEST", "AGENT", "REF", "CHANGE", "INTENT", "STATE"],
+        &Vec::from_iter(queue.entries.iter().map(row)),
+    )
+}
+
+/// One request, for people.
+pub(crate) fn lines(it: &QueueEntry) -> String {
+    let mut lines = vec![
+        ("request", it.request.clone()),
+        ("agent", it.agent.clone()),
+        ("ref", format!("{} of {}", it.r#ref, it.repository)),
+        ("change", format!("{} {}", it.method, it.head)),
+        ("expires", it.expires_at.clone()),
+    ];
+    lines.extend(it.commit.iter().map(|it| ("commit", it.clone())));
+    lines.extend(it.intent.iter().map(|it| ("intent", it.clone())));
+    let labels = ["state"].into_iter().chain(std::iter::repeat(""));
+    lines.extend(labels.zip(it.summary.lines().map(|it| it.trim().to_owned())));
+    output::lines(&lines)
+}

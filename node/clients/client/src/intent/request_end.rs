@@ -1,0 +1,60 @@
+//! Says why a landing request has ended, with every reason and comment.
+
+use redlatch_link::exit::ExitCode;
+use redlatch_types::Canonical;
+use redlatch_types::Refusal;
+use redlatch_types::records::{GateReceiptV1, RequestEnd, RequestEndV1};
+
+use super::cause::Cause;
+use crate::escape;
+use crate::failure::{Failure, FailureCause};
+
+/// Why an intent has ended whose request is still open.
+pub(crate) const REPLACED: &str = "its landing request goes on with another intent; see redlatch queue";
+
+/// The end in words. Each reason or comment has a line.
+pub fn describe_end(end: &RequestEndV1) -> String {
+    let lines = |verb: &str| {
+        let line = |(author, remark)| match verb {
+            "" => format!("{remark}"),
+            verb => format!("{verb} by {author}: {remark}"),
+        };
+        Vec::from_iter(end.remarks.iter().map(|(author, remark)| escape::line(&line((author, remark))))).join("\n  ")
+    };
+    let receipt = end.receipt_optional.as_ref().and_then(|it| GateReceiptV1::from_canonical(&it.body.0).ok());
+    match (end.cause, receipt) {
+        (RequestEnd::Landed, _) => "the change has landed".to_owned(),
+        (RequestEnd::Withdrawn, _) => lines("withdrawn"),
+        (RequestEnd::Removed, _) => lines("taken out of the queue"),
+        (RequestEnd::SentBack, _) => lines("declined"),
+        (RequestEnd::Conflict | RequestEnd::Refused, _) if !end.remarks.is_empty() => lines(""),
+        (RequestEnd::CheckFailed, Some(it)) => {
+            format!("check {} has failed: redlatch check log {}", it.gate_id, it.verdict_and_findings.log_digest)
+        }
+        (RequestEnd::Stopped, _) => "a stop has ended the request".to_owned(),
+        (RequestEnd::Revoked, _) => "the agent or its gate is revoked".to_owned(),
+        (RequestEnd::Expired, _) => "the request has expired".to_owned(),
+        (RequestEnd::Empty, _) => "the branch has the change already".to_owned(),
+        (RequestEnd::NotMoved, _) => "the landing is committed, but the gate has not reported it as done".to_owned(),
+        _ => end.refusal_optional.map_or(end.cause.to_string(), |it| it.to_string()),
+    }
+}
+
+/// The failure of a command whose request has not landed.
+pub(crate) fn end_failure(end: &RequestEndV1) -> Failure {
+    let (text, refusal) = (describe_end(end), end.refusal_optional);
+    let code = refusal.filter(|_| end.cause != RequestEnd::Refused).map(|it| format!("{}: ", it.code()));
+    let failure = Failure::new(ExitCode::Refused, format!("refused: {}{text}", code.unwrap_or_default()));
+    match (end.cause, refusal) {
+        (RequestEnd::SentBack, _) => {
+            failure.caused_by(FailureCause::Declined).hint("make these changes, commit, and run redlatch land again")
+        }
+        (RequestEnd::Conflict, _) => {
+            failure.hint("fetch the branch, run git rebase on it, resolve the conflicts, and run redlatch land again")
+        }
+        (RequestEnd::Empty, _) => Cause::new(Refusal::UnlandableCandidate, FailureCause::AlreadyLanded).failure(),
+        (RequestEnd::Stopped, Some(stop)) => Cause::of_refusal(stop).failure(),
+        (_, Some(refusal)) => Failure { refusal: Some(refusal), ..failure }.hint(refusal.hint()),
+        (_, None) => failure.hint("run redlatch land again if the change is still wanted"),
+    }
+}

@@ -1,0 +1,289 @@
+//! Follows a landing request to its end, and reports its steps. A command that gives up withdraws its own request.
+
+use std::time::Duration;
+
+use redlatch_journal::queue::{Entry, Step};
+use redlatch_link::exit::ExitCode;
+use redlatch_link::world::{self, Monotonic};
+use redlatch_types::records::{ActionPayload, LandingMethod, QueueActV1, RequestEnd, RequestEndV1, Text};
+use redlatch_types::{Digest, IntentDigest, Refusal};
+
+use super::checks::{Collector, OUTAGE_WAIT};
+use super::decision::freeze_failure;
+use super::request::CARRIER_WAIT;
+use super::{Plan, REPORT_WAIT, WAIT, gate_claim, rebase, relayed, report};
+use crate::answer::Landed;
+use crate::client::{Client, Signer};
+use crate::failure::{Failure, FailureCause, refused};
+use crate::git::ObjectId;
+use crate::in_force::InForce;
+use crate::intent::cause::Cause;
+use crate::intent::request_end::end_failure;
+use crate::intent::watch::{CommitLeaf, CommitWait, Watch};
+use crate::progress::Progress;
+use crate::push;
+use crate::queue::Listing;
+
+/// Pause between two looks at the queue.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// How long the leaves of an intent are read before the next look.
+const READ_TIME: Duration = Duration::from_secs(1);
+
+/// The present intent of the request.
+struct Followed<'a> {
+    watch: Watch<'a>,
+    /// The last result of reading its leaves.
+    read: CommitWait,
+}
+
+/// Follows one request.
+pub(super) struct Follower<'a> {
+    client: &'a Client,
+    signer: &'a Signer,
+    in_force: &'a InForce,
+    plan: &'a Plan<'a>,
+    id: Digest,
+    checks: Collector<'a>,
+    intent: Option<Followed<'a>>,
+    /// The last step, and since when the request has it.
+    step: Option<(Step, Monotonic)>,
+    summary: String,
+    /// The failure of a check for which no runner asks, and since when.
+    unserved: Option<(Failure, Monotonic)>,
+    carried_at: Monotonic,
+    committed_at: Option<Monotonic>,
+}
+
+impl<'a> Follower<'a> {
+    pub(super) fn new(client: &'a Client, who: (&'a Signer, &'a InForce), plan: &'a Plan<'a>, id: Digest) -> Self {
+        Follower {
+            client,
+            signer: who.0,
+            in_force: who.1,
+            plan,
+            id,
+            checks: Collector::new(client, who.0, plan),
+            intent: None,
+            step: None,
+            summary: String::new(),
+            unserved: None,
+            carried_at: Monotonic::now(),
+            committed_at: None,
+        }
+    }
+
+    /// Waits for the end. `None` if the gate's service has stopped early, so that this command has to land by itself.
+    ///
+    /// # Errors
+    /// [`Failure`] with the cause. The request can then no longer land, unless the failure is indeterminate.
+    pub(super) async fn run(
+        mut self,
+        is_own: bool,
+        is_durable: bool,
+    ) -> Result<Option<(Landed, Option<Failure>)>, Failure> {
+        let (client, started) = (self.client, Monotonic::now());
+        let mut answered_at = started;
+        loop {
+            client.restart_deadline();
+            match client.listing(self.plan.land.resource.repository.as_str(), false).await {
+                Ok(listing) if listing.find(self.id).is_some() => {
+                    answered_at = Monotonic::now();
+                    if self.observe(&listing).await.is_some() && self.withdraw("the gate's service has stopped").await?
+                    {
+                        return Ok(None);
+                    }
+                }
+                // The nodes no longer answer a revoked agent, and its requests have ended.
+                Err(denied) if denied.code == ExitCode::Refused => return Err(denied),
+                listing => match client.request_end(self.id).await {
+                    Ok(Some(end)) => return self.finish(&end).await.map(Some),
+                    _ if answered_at.elapsed() < self.plan.wait.unwrap_or(WAIT) => {}
+                    _ => return Err(self.still_open(&listing.err().map_or("no node has it".to_owned(), |it| it.text))),
+                },
+            }
+            if self.is_out_of_time(started, is_durable) {
+                let failure = self.not_in_time();
+                if !is_own || self.committed_at.is_some() {
+                    return Err(self.still_open(&format!("it {}", self.summary)));
+                } else if self.withdraw(&failure.text).await? {
+                    return Err(failure);
+                }
+            }
+            world::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Reports what is new. `Some` if no service carries the request, and this command can land the same change.
+    async fn observe(&mut self, listing: &Listing) -> Option<()> {
+        let listed @ (entry, step) = listing.find(self.id)?;
+        let is_carried = listing.is_carried_by(&entry.request.executor_subject_id);
+        if is_carried {
+            self.carried_at = Monotonic::now();
+        }
+        let is_abandoned = self.carried_at.elapsed() >= CARRIER_WAIT;
+        let summary = listing.describe(listed).summary;
+        if summary != self.summary && (!is_carried || matches!(step, Step::Behind(_) | Step::Reserved)) {
+            self.client.reporter().notice(format!("the request {summary}"));
+        }
+        self.summary = summary;
+        let is_new = self.step.as_ref().is_none_or(|(it, _)| it != step);
+        if is_new {
+            self.step = Some((step.clone(), Monotonic::now()));
+        }
+        if let Some(land) = entry.landing().filter(|_| is_new || matches!(step, Step::Checks(_))) {
+            let since = self.unserved.take().map_or_else(Monotonic::now, |(_, since)| since);
+            self.unserved = self.checks.observe(self.in_force, &land).await.map(|it| (it, since));
+        }
+        self.committed_at = matches!(step, Step::Move(_)).then(|| self.committed_at.unwrap_or_else(Monotonic::now));
+        if let Step::Persons(intent, _) | Step::Decision(intent) | Step::Move(intent) = step {
+            self.read_intent(*intent, READ_TIME).await;
+        }
+        if let (Step::Move(intent), true) = (step, is_abandoned) {
+            self.push(entry, *intent);
+        }
+        let is_possible = matches!(entry.request.method, LandingMethod::Exact | LandingMethod::Rebase);
+        (is_abandoned && is_possible && entry.intents().next().is_none()).then_some(())
+    }
+
+    /// Moves the ref in place of a service that has stopped. The journal shows whether that has worked.
+    fn push(&self, entry: &Entry, intent: IntentDigest) -> Option<()> {
+        let Plan { git, remote, .. } = self.plan;
+        let land = entry.landing().filter(|_| !self.is_relayed())?;
+        let (commit, format) = ObjectId::of_bytes(&land.new.0)?;
+        rebase::fetch(git, remote, &commit.to_string(), &commit, format).ok()?;
+        push::landing(git, remote, &commit, land.resource.reference.as_str(), intent).ok()
+    }
+
+    fn is_relayed(&self) -> bool {
+        self.in_force.relayed.contains(self.plan.land.resource.repository.as_str())
+    }
+
+    /// Reports the next leaves of an intent. `None` during an outage.
+    async fn read_intent(&mut self, intent: IntentDigest, time: Duration) -> Option<()> {
+        if self.intent.as_ref().is_none_or(|it| it.watch.intent() != intent) {
+            let watch = Watch::new(self.client, intent).await.ok()?;
+            let land = watch.record().payload.land()?;
+            self.checks.observe(self.in_force, land).await;
+            if land.new.0 != self.plan.commit.bytes() {
+                self.client.report(Progress::Built(hex::encode(&land.old.0), hex::encode(&land.new.0)));
+            }
+            if watch.is_for_persons() && watch.record().approved_review().is_none() {
+                watch
+                    .earlier_decline()
+                    .iter()
+                    .for_each(|it| self.client.reporter().notice(format!("persons decide: {it}")));
+                self.client.report(Progress::WaitingForPersons(watch.expires_at()));
+            }
+            self.intent = Some(Followed { watch, read: CommitWait::TimedOut(None) });
+        }
+        let Followed { watch, read } = self.intent.as_mut()?;
+        if matches!(read, CommitWait::TimedOut(_)) {
+            match watch.await_commit(Monotonic::now().plus(time)).await.ok()? {
+                // Only a leaf ends the reading, because a new leader can still get the intent decided.
+                CommitWait::Rejected(cause) => *read = CommitWait::TimedOut(Some(cause)),
+                other => *read = other,
+            }
+        }
+        Some(())
+    }
+
+    fn is_out_of_time(&self, started: Monotonic, is_durable: bool) -> bool {
+        let ballot_time = self.intent.as_ref().map_or(Duration::ZERO, |it| it.watch.ballot_time());
+        match (self.plan.wait, self.committed_at, &self.step) {
+            (Some(wait), Some(since), _) => since.elapsed() >= wait.max(self.client.deadline()),
+            (Some(wait), None, _) => started.elapsed() >= wait,
+            _ if is_durable => false,
+            (None, Some(since), _) => since.elapsed() >= WAIT,
+            (None, None, Some((Step::Decision(_), since))) => since.elapsed() >= WAIT + ballot_time,
+            (None, None, _) => self.unserved.as_ref().is_some_and(|(_, since)| since.elapsed() >= OUTAGE_WAIT),
+        }
+    }
+
+    /// The failure if the time is over: what was in the way last.
+    fn not_in_time(&self) -> Failure {
+        let unavailable =
+            |text: &str, hint| Failure::new(ExitCode::Unavailable, format!("unavailable: {text}")).hint(hint);
+        let failure = match (&self.unserved, self.intent.as_ref().map(|it| &it.read), &self.step) {
+            (Some((no_runner, _)), ..) => no_runner.clone(),
+            (_, Some(CommitWait::TimedOut(Some(cause))), _) => cause.failure(),
+            (.., Some((Step::Persons(..), _))) => unavailable(
+                "no COMMIT in time: too few persons have approved",
+                "run this command again when persons can decide; with --detach they have seven days",
+            ),
+            _ => unavailable(
+                &format!("no COMMIT in time; the last state of the request: {}", self.summary),
+                "see redlatch status and redlatch queue, then run this command again, or add --detach",
+            ),
+        };
+        self.intent.iter().fold(failure, |failure, it| it.watch.objections.explain(failure))
+    }
+
+    fn still_open(&self, cause: &str) -> Failure {
+        let text = format!("indeterminate: request {} may still land: {cause}", self.id);
+        Failure::new(ExitCode::Indeterminate, text)
+            .hint(format!("run this command again to continue it, or see redlatch queue show {}", self.id))
+    }
+
+    /// Returns whether the withdrawal came first.
+    async fn withdraw(&self, reason: &str) -> Result<bool, Failure> {
+        let act = QueueActV1::End(self.id, RequestEnd::Withdrawn, None, vec![Text::lossy(reason)]);
+        match self.client.act_on_queue(self.signer, &act).await.map_err(|it| self.still_open(&it.text))? {
+            Ok(_) => Ok(true),
+            Err(Refusal::UnknownIntent | Refusal::WrongState) => Ok(false),
+            Err(refusal) => Err(self.still_open(&refusal.to_string())),
+        }
+    }
+
+    async fn finish(&mut self, end: &RequestEndV1) -> Result<(Landed, Option<Failure>), Failure> {
+        let (not_in_time, is_decided) =
+            (self.not_in_time(), matches!(end.cause, RequestEnd::Landed | RequestEnd::NotMoved));
+        if let Some(intent) = end.intent_optional {
+            self.read_intent(intent, if is_decided { WAIT } else { READ_TIME }).await;
+        }
+        let mut followed = self.intent.take().filter(|it| Some(it.watch.intent()) == end.intent_optional);
+        let cause = match &mut followed {
+            Some(Followed { watch, read: CommitWait::Committed(leaf) })
+                if is_decided && end.refusal_optional.is_none() =>
+            {
+                return self.landed(watch, leaf).await;
+            }
+            Some(it) => it.watch.fetch_cause().await.filter(|it| it.refusal() == end.refusal_optional),
+            None => None,
+        };
+        let failure = match (end.cause, end.refusal_optional, cause) {
+            (RequestEnd::Landed, ..) => return Err(self.still_open("it has landed, but no node shows its leaves")),
+            (RequestEnd::Expired, ..) if self.step.is_some() => return Err(not_in_time),
+            (RequestEnd::CheckFailed, ..) => self.checks.failure_in(end).await.unwrap_or_else(|| end_failure(end)),
+            (RequestEnd::Refused, Some(refusal), _) if end.remarks.is_empty() => {
+                freeze_failure(refusal, self.plan.mission.is_some(), self.plan.ask || self.has_grant())
+            }
+            (RequestEnd::Refused, _, Some(cause)) => {
+                return Err(Failure { text: end_failure(end).text, ..cause.failure() });
+            }
+            (RequestEnd::Refused, ..) => return Err(end_failure(end)),
+            _ => end_failure(end),
+        };
+        Err(followed.iter().fold(failure, |failure, it| it.watch.objections.explain_findings(failure)))
+    }
+
+    fn has_grant(&self) -> bool {
+        let payload = ActionPayload::Land(self.plan.land.clone());
+        self.in_force.grant(&self.signer.subject.subject_id, &payload, world::now_unix_ms()).is_some()
+    }
+
+    async fn landed(&self, watch: &mut Watch<'_>, leaf: &CommitLeaf) -> Result<(Landed, Option<Failure>), Failure> {
+        let (client, plan) = (self.client, self.plan);
+        if gate_claim::is_undone(client, leaf.transaction).await {
+            return Err(Cause::new(Refusal::Frozen, FailureCause::Stopped).and(": it undoes this landing").failure());
+        }
+        let outcome = match self.is_relayed() {
+            true => Some(relayed::outcome(client, watch, plan, leaf.transaction, WAIT).await?),
+            false => watch.outcome(REPORT_WAIT).await?,
+        };
+        let land = watch.record().payload.land().ok_or_else(|| refused(Refusal::UnknownIntent))?;
+        let (commit, format) = ObjectId::of_bytes(&land.new.0).ok_or_else(|| refused(Refusal::UnknownIntent))?;
+        // The landing is done, whether the clone gets the commit or not.
+        let _ = rebase::fetch(&plan.git, plan.remote, land.resource.reference.as_str(), &commit, format);
+        Ok(report(plan, (&land.old, &commit), (watch.intent(), leaf), outcome, self.is_relayed()))
+    }
+}

@@ -1,0 +1,69 @@
+//! Pushes the branch after COMMIT, if no gate's service carries the landing.
+
+use std::time::Duration;
+
+use redlatch_link::exit::ExitCode;
+use redlatch_link::world::{self, Monotonic};
+use redlatch_types::IntentDigest;
+
+use super::{Plan, RETRY_PAUSE, WAIT, resume_hint};
+use crate::client::Client;
+use crate::failure::Failure;
+use crate::intent::watch::{CommitLeaf, Watch};
+use crate::progress::Progress;
+use crate::push;
+
+/// Longest pause between two pushes.
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
+
+/// How long an outage may delay the push. A decision of persons is worth the whole time that the gate has for it.
+pub(super) fn push_wait(client: &Client, plan: &Plan<'_>, watch: &Watch<'_>, leaf: &CommitLeaf) -> Duration {
+    let default = match watch.is_for_persons() {
+        true => leaf.effect_time,
+        false => WAIT,
+    };
+    let wait = plan.wait.unwrap_or(default).max(client.deadline());
+    wait.min(leaf.effect_time)
+}
+
+/// Pushes the branch after COMMIT. A repeated push leads to the same claim, so the push is retried through an outage.
+pub(super) async fn push_branch(
+    client: &Client,
+    plan: &Plan<'_>,
+    watch: &Watch<'_>,
+    until: Monotonic,
+) -> Result<(), Failure> {
+    let (reference, intent) = (plan.land.resource.reference.as_str(), watch.intent());
+    let (mut pause, mut last_reason) = (RETRY_PAUSE, String::new());
+    loop {
+        let pushed = push::landing(&plan.git, plan.remote, &plan.commit, reference, intent);
+        let Err(failure) = pushed else {
+            return Ok(());
+        };
+        let is_temporary = push::is_temporary(&failure);
+        if is_temporary || failure.code != ExitCode::Refused {
+            // A gate that is down cannot say that a stop has come.
+            watch.check_claimable().await?;
+        }
+        if !is_temporary || until.since(Monotonic::now()) <= pause {
+            return Err(after_commit(failure, intent));
+        }
+        if failure.text != last_reason {
+            client.report(Progress::RetryingPush(failure.text.clone()));
+        }
+        last_reason = failure.text;
+        world::sleep(pause).await;
+        pause = (pause * 2).min(RETRY_PAUSE_MAX);
+    }
+}
+
+/// Says how to go on after a failed push. The decision still counts, unless the gate has refused it.
+pub(super) fn after_commit(failure: Failure, intent: IntentDigest) -> Failure {
+    let first = match failure.code {
+        ExitCode::Refused => return failure,
+        ExitCode::Unavailable | ExitCode::Indeterminate => "find the party that is down with redlatch status",
+        _ => failure.hint.as_deref().unwrap_or("remove that cause"),
+    };
+    let hint = format!("{first}; the decision still counts, so then {}", resume_hint(intent));
+    failure.hint(hint)
+}

@@ -1,0 +1,148 @@
+//! Hands a landing to the service of its gate, as a signed request.
+
+use std::time::Duration;
+
+use redlatch_link::exit::ExitCode;
+use redlatch_link::world::{self, Monotonic};
+use redlatch_types::event::Accepted;
+use redlatch_types::limits::{QUEUE_LEVEL, REQUEST_TTL_MS_MAX, REQUESTS_OPEN_PER_SUBJECT_MAX};
+use redlatch_types::records::{GitRef, LandingMethod, LandingRequestV1, QueueActV1};
+use redlatch_types::{Bytes, Digest, MissionNumber, Refusal, SubjectId};
+
+use super::decision::{COMMAND_TTL_MS, REVIEW_TIME, freeze_failure};
+use super::{Land, Plan, RETRY_PAUSE, Start, announce, branch, checks, rebase, send_candidate};
+use crate::client::{Client, Signer};
+use crate::failure::{Failure, refused, unexpected_answer, usage};
+use crate::git::ObjectId;
+use crate::in_force::InForce;
+use crate::intent::cause::Cause;
+
+/// How long a gate's service may take to call a new leader.
+pub(super) const CARRIER_WAIT: Duration = Duration::from_secs(5);
+
+/// Who carries a landing.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Route {
+    /// The gate's service if it runs, and otherwise this process.
+    Any,
+    /// Only the gate's service.
+    Queue,
+    /// Only this process.
+    Direct,
+}
+
+/// The gate whose service is to carry the landing. An open request for the same commit keeps it in the queue.
+///
+/// # Errors
+/// [`Failure`] if the landing needs the queue, and cannot use it.
+pub(super) async fn carrier(
+    client: &Client,
+    (signer, in_force): (&Signer, &InForce),
+    (arguments, route): (&Land, Route),
+    (branch, commit): (&GitRef, &ObjectId),
+) -> Result<Option<SubjectId>, Failure> {
+    let is_needed = route == Route::Queue || arguments.method.is_some();
+    let needs = |what: &str| format!("--detach, --merge and --squash need the landing queue, {what}");
+    let obstacle = if in_force.feature_level < QUEUE_LEVEL {
+        usage(&needs(&format!("which needs feature level {QUEUE_LEVEL}"))).hint("an operator runs redlatch raise-level")
+    } else if !in_force.constitution.protects(branch) {
+        usage(&needs("which has only protected refs")).hint(format!("use git push for {}", branch.reference))
+    } else if route == Route::Direct && !is_needed {
+        return Ok(None);
+    } else {
+        let gate = arguments.executor.clone().map_or_else(|| in_force.only_gate(&branch.repository), Ok);
+        let started = Monotonic::now();
+        while let Ok(gate) = &gate {
+            let listing = client.clone().listing(branch.repository.as_str(), false).await?;
+            let mut own = listing.entries.iter().filter(|(it, _)| it.agent == signer.subject.subject_id);
+            if listing.is_carried_by(gate) || own.any(|(it, _)| it.request.land.new.0 == commit.bytes()) {
+                return Ok(Some(gate.clone()));
+            } else if !is_needed || started.elapsed() >= CARRIER_WAIT {
+                break;
+            }
+            world::sleep(RETRY_PAUSE).await;
+        }
+        gate.err().unwrap_or_else(|| {
+            Failure::new(ExitCode::Unavailable, format!("unavailable: {}", needs("but no gate's service runs")))
+                .hint("start redlatch gate watch or redlatch gate relay, or land without these options")
+        })
+    };
+    if is_needed { Err(obstacle) } else { Ok(None) }
+}
+
+/// Pushes the candidate, and submits the request. Returns its id, and whether it is new.
+pub(super) async fn submit(
+    client: &Client,
+    (signer, in_force): (&Signer, &InForce),
+    arguments: &Land,
+    plan: &mut Plan<'_>,
+) -> Result<(Digest, bool), Failure> {
+    let (command, gate) = match (&plan.start, plan.carrier.clone()) {
+        (Start::Request(id), _) => return Ok((*id, false)),
+        (Start::Freeze(command, _), Some(gate)) => (*command, gate),
+        _ => return Err(usage("this intent has no landing request").hint("continue it without --detach")),
+    };
+    let method = if plan.land.old.0.is_empty() { LandingMethod::Exact } else { arguments.queued_method() };
+    if method != LandingMethod::Exact && !plan.land.resource.is_tag() {
+        plan.land.old = fork_point(client, plan)?;
+    }
+    branch::check_moves(&plan.land)?;
+    announce(client, plan);
+    send_candidate(client, signer, plan, true).await?;
+    let mut request = LandingRequestV1 {
+        ingress: signer.ingress,
+        asks_persons: plan.ask,
+        mission_id_optional: plan.mission.map(MissionNumber::id),
+        evidence: plan.evidence_digests(),
+        waived_checks: plan.waived.clone(),
+        base_optional: checks::checked_base(client, in_force, plan).await?,
+        pull_request_optional: plan.pull_request.clone(),
+        ..LandingRequestV1::new(plan.land.clone(), method, gate, 0)
+    };
+    let listing = client.listing(plan.land.resource.repository.as_str(), false).await?;
+    let lifetime_ms = lifetime_ms(in_force, arguments, plan);
+    let submitted = client.submit_stamped(signer, &command, COMMAND_TTL_MS, |stamp| {
+        // State time lags while the journal is idle. That must not shorten the lifetime.
+        let start = stamp.state_time.max(world::now_unix_ms());
+        request.expires_at = start.saturating_add(lifetime_ms).min(stamp.state_time + REQUEST_TTL_MS_MAX);
+        signer.queue(stamp, &command, &QueueActV1::Request(Box::new(request.clone())))
+    });
+    match submitted.await?.accepted() {
+        Ok(Accepted::Queued(id)) if listing.find(id).is_some() => {
+            client.reporter().notice(format!("continuing your open request {id}"));
+            Ok((id, false))
+        }
+        Ok(Accepted::Queued(id)) => Ok((id, true)),
+        Ok(other) => Err(unexpected_answer(&other)),
+        Err(stop @ (Refusal::RedLatched | Refusal::Frozen)) => Err(Cause::of_refusal(stop).failure()),
+        Err(full @ Refusal::LimitExceeded) => Err(refused(full).hint(format!(
+            "the queue is full, or has {REQUESTS_OPEN_PER_SUBJECT_MAX} requests of yours: see redlatch queue, and wait \
+             or end one with redlatch queue remove"
+        ))),
+        Err(refusal) => Err(freeze_failure(refusal, plan.mission.is_some(), true)),
+    }
+}
+
+/// Without `--wait`, the checks get their time limits, and persons an hour.
+fn lifetime_ms(in_force: &InForce, arguments: &Land, plan: &Plan<'_>) -> u64 {
+    let checks = in_force.constitution.possible_checks_of(&plan.land.resource);
+    let lifetime = match plan.wait {
+        Some(wait) => wait.max(Duration::from_secs(1)),
+        None if arguments.is_durable => return REQUEST_TTL_MS_MAX,
+        None => REVIEW_TIME + Duration::from_secs(checks.map(|it| it.time_limit_seconds).sum()),
+    };
+    u64::try_from(lifetime.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// The commit at which the change leaves its branch.
+fn fork_point(client: &Client, plan: &Plan<'_>) -> Result<Bytes, Failure> {
+    let Plan { git, land, commit, .. } = plan;
+    let (head, format) = ObjectId::of_bytes(&land.old.0).ok_or_else(|| refused(Refusal::StaleHead))?;
+    rebase::fetch(git, plan.remote, land.resource.reference.as_str(), &head, format)?;
+    rebase::deepen(git, &head, commit, client.reporter())?;
+    let found = git.line(&["merge-base", &head.to_string(), &commit.to_string()]).ok();
+    found.and_then(|it| hex::decode(it).ok()).map(Bytes).ok_or_else(|| {
+        let what = "the commit and the branch have no common history";
+        Cause::over(Refusal::UnlandableCandidate, what).failure().hint("check --repo and --ref")
+    })
+}

@@ -1,0 +1,226 @@
+//! The landing queue: lists requests, and ends them. [`Carrier`] is the gate's part, and [`crate::land`] the agent's.
+
+mod carry;
+#[cfg(test)]
+mod tests;
+
+use redlatch_journal::IndexKey;
+use redlatch_journal::queue::{Entry, Step};
+use redlatch_link::exit::ExitCode;
+use redlatch_link::nodes::CallError;
+use redlatch_proto::v1;
+use redlatch_proto::v1::leaf_at::At;
+use redlatch_types::event::{Accepted, Event};
+use redlatch_types::limits::REQUEST_REMARKS_MAX;
+use redlatch_types::records::{LandingRequestV1, QueueActV1, QueueChange, RequestEnd, RequestEndV1, Text};
+use redlatch_types::time::rfc3339;
+use redlatch_types::{Canonical, Digest, Refusal, SubjectId};
+
+pub use crate::intent::request_end::describe_end;
+pub use carry::{Carrier, GatedRepository};
+
+use crate::answer::{Queue, QueueEntry};
+use crate::client::request::Request;
+use crate::client::{Client, Signer};
+use crate::failure::{Failure, refused, usage};
+
+/// How long an act on a request is valid, in state time.
+const ACT_TTL_MS: u64 = 60 * 1_000;
+/// Digits of a request's id in a sentence.
+const SHORT_DIGITS: usize = 12;
+
+/// The leader's view of the queue. Nothing proves it.
+#[derive(Default)]
+pub(crate) struct Listing {
+    pub(crate) entries: Vec<(Entry, Step)>,
+    /// The gates whose service runs.
+    carriers: Vec<String>,
+}
+
+impl Listing {
+    pub(crate) fn is_carried_by(&self, gate: &SubjectId) -> bool {
+        self.carriers.iter().any(|it| it == gate.as_str())
+    }
+
+    pub(crate) fn find(&self, id: Digest) -> Option<&(Entry, Step)> {
+        self.entries.iter().find(|(it, _)| it.id == id)
+    }
+
+    pub(crate) fn describe(&self, (entry, step): &(Entry, Step)) -> QueueEntry {
+        fn names(all: &[impl ToString]) -> Vec<String> {
+            all.iter().map(ToString::to_string).collect()
+        }
+        let gate = &entry.request.executor_subject_id;
+        let (state, waits_for, mut summary) = match step {
+            Step::Checks(it) => ("checks", names(it), format!("waits for check {}", names(it).join(", "))),
+            Step::Persons(_, it) => ("persons", names(it), format!("waits for persons: {}", names(it).join(", "))),
+            Step::Behind(id) => {
+                let agent = self.find(*id).map_or("another agent", |(it, _)| it.agent.as_str());
+                ("behind", names(&[id]), format!("waits for request {} of {agent}", &id.to_string()[..SHORT_DIGITS]))
+            }
+            Step::Reserved => ("reserved", Vec::new(), "waits for a rollback or another landing".to_owned()),
+            Step::Decision(_) => ("decision", Vec::new(), "waits for its decision".to_owned()),
+            Step::Move(_) => ("gate", names(&[gate]), "waits for the gate to move the ref".to_owned()),
+            _ => ("gate", names(&[gate]), "waits for the gate".to_owned()),
+        };
+        if !self.is_carried_by(gate) {
+            summary += &format!("; the service of {gate} does not run");
+        }
+        QueueEntry {
+            commit: entry.landing().map(|it| hex::encode(it.new.0)),
+            intent: entry.intents().next().map(|it| it.to_string()),
+            waits_for,
+            ..described(entry.id, &entry.agent, &entry.request, (state, summary))
+        }
+    }
+}
+
+fn described(
+    id: Digest,
+    agent: &SubjectId,
+    request: &LandingRequestV1,
+    (state, summary): (&str, String),
+) -> QueueEntry {
+    QueueEntry {
+        request: id.to_string(),
+        agent: agent.to_string(),
+        repository: request.land.resource.repository.to_string(),
+        r#ref: request.land.resource.reference.to_string(),
+        method: request.method.to_string(),
+        head: hex::encode(&request.land.new.0),
+        commit: None,
+        intent: None,
+        expires_at: rfc3339(request.expires_at),
+        state: state.to_owned(),
+        waits_for: Vec::new(),
+        summary,
+    }
+}
+
+fn unreadable() -> Failure {
+    Failure::new(ExitCode::Error, "cannot read the queue").hint("install the same version of redlatch as on the nodes")
+}
+
+impl Client {
+    /// The open landing requests of all repositories, each with what it waits for.
+    ///
+    /// # Errors
+    /// [`Failure`] if no leader answers.
+    pub async fn queue(&self) -> Result<Queue, Failure> {
+        let listing = self.for_call().await?.listing("", false).await?;
+        Ok(Queue {
+            entries: listing.entries.iter().map(|it| listing.describe(it)).collect(),
+            carriers: listing.carriers,
+        })
+    }
+
+    /// One landing request, whether it is open or has ended.
+    ///
+    /// # Errors
+    /// [`Failure`] if no leader answers, or if the journal has no such request.
+    pub async fn landing_request(&self, id: Digest) -> Result<QueueEntry, Failure> {
+        let client = self.for_call().await?;
+        let listing = client.listing("", false).await?;
+        if let Some(open) = listing.find(id) {
+            return Ok(listing.describe(open));
+        }
+        let unknown = || usage(&format!("the journal has no landing request {id}")).hint("redlatch queue lists them");
+        let end = client.request_end(id).await?.ok_or_else(unknown)?;
+        let (agent, request) = client.signed_request(id).await?;
+        let landed = match end.intent_optional {
+            Some(intent) => Event::from_canonical(&client.leaf(&IndexKey::Frozen(intent)).await?.1).ok(),
+            None => None,
+        };
+        let commit = match landed {
+            Some(Event::Frozen(_, _, intent, _)) => intent.payload.land().map(|it| hex::encode(&it.new.0)),
+            _ => None,
+        };
+        let intent = end.intent_optional.map(|it| it.to_string());
+        Ok(QueueEntry { commit, intent, ..described(id, &agent, &request, (end.cause.word(), describe_end(&end))) })
+    }
+
+    /// Takes a request out of the queue, as its agent, a person or an operator.
+    ///
+    /// # Errors
+    /// [`Failure`] if the request has ended or is committed, or if it belongs to another agent.
+    pub async fn remove_request(&self, id: Digest, reason: &str) -> Result<QueueEntry, Failure> {
+        let is_own = self.landing_request(id).await?.agent
+            == self.for_call().await?.signer().await?.0.subject.subject_id.as_str();
+        self.end_request(id, if is_own { RequestEnd::Withdrawn } else { RequestEnd::Removed }, &[reason.to_owned()])
+            .await
+    }
+
+    /// Asks the agent of a request for changes. A comment on a line begins with `PATH:LINE: `. Persons decide the same
+    /// work from then on.
+    ///
+    /// # Errors
+    /// [`Failure`] if the request has ended or is committed, or if the subject is no person or operator.
+    pub async fn send_back(&self, id: Digest, comments: &[String]) -> Result<QueueEntry, Failure> {
+        self.end_request(id, RequestEnd::SentBack, comments).await
+    }
+
+    async fn end_request(&self, id: Digest, cause: RequestEnd, remarks: &[String]) -> Result<QueueEntry, Failure> {
+        let one_line = remarks.iter().map(|it| Vec::from_iter(it.split_whitespace()).join(" "));
+        let remarks: Result<Vec<Text>, _> = one_line.filter(|it| !it.is_empty()).map(|it| Text::new(&it)).collect();
+        let remarks = remarks.map_err(|it| usage(&format!("a reason or comment is invalid: {it}")))?;
+        if !(1..=REQUEST_REMARKS_MAX).contains(&remarks.len()) {
+            return Err(usage(&format!("give 1 to {REQUEST_REMARKS_MAX} reasons and comments, not {}", remarks.len())));
+        }
+        let client = self.for_call().await?;
+        let (signer, _) = client.signer().await?;
+        let refusal = match client.act_on_queue(&signer, &QueueActV1::End(id, cause, None, remarks)).await? {
+            Ok(_) => return self.landing_request(id).await,
+            Err(refusal) => refusal,
+        };
+        let (what, hint) = match refusal {
+            Refusal::UnknownIntent => ("the request is not open", "redlatch queue show says how it has ended"),
+            Refusal::WrongState => ("the landing is committed", "only a stop prevents it now: redlatch red --help"),
+            Refusal::TooEarly => {
+                ("the request has no intent to review yet", "wait, or use redlatch queue remove --reason")
+            }
+            Refusal::Unauthorized => ("an agent can only withdraw its own request", "ask a person"),
+            other => return Err(refused(other)),
+        };
+        Err(Failure::of_refusal(refusal, format!("refused: {}: {what}", refusal.code())).hint(hint))
+    }
+
+    /// The requests of one repository, or of all if the name is empty.
+    pub(crate) async fn listing(&self, repository: &str, is_carrying: bool) -> Result<Listing, Failure> {
+        let request = v1::QueueRequest { repository: repository.to_owned(), is_carrying };
+        let answer = self.ask(async |left| self.nodes.queue(request, left).await).await?;
+        let entries: Result<_, _> = answer.entries.iter().map(|it| Canonical::from_canonical(it)).collect();
+        Ok(Listing { entries: entries.map_err(|_| unreadable())?, carriers: answer.carriers })
+    }
+
+    /// A request and its agent, without a proof.
+    pub(crate) async fn signed_request(&self, id: Digest) -> Result<(SubjectId, LandingRequestV1), Failure> {
+        if let Ok(Event::Queue(event, Some(by))) = Event::from_canonical(&self.leaf(&IndexKey::Requested(id)).await?.1)
+            && let QueueChange::Requested(request) = event.change
+        {
+            return Ok((by.subject_id, *request));
+        }
+        Err(unreadable())
+    }
+
+    /// The end of a request, if the node that answers has it.
+    pub(crate) async fn request_end(&self, id: Digest) -> Result<Option<RequestEndV1>, Failure> {
+        let at = At::IndexKey(IndexKey::RequestEnded(id).to_bytes());
+        match self.ask(async |left| self.nodes.leaf(at, left).await).await {
+            Err(CallError::Absent(_)) => Ok(None),
+            found => match Event::from_canonical(&found?.1) {
+                Ok(Event::Queue(event, _)) => Ok(event.end().cloned()),
+                _ => Err(unreadable()),
+            },
+        }
+    }
+
+    pub(crate) async fn act_on_queue(
+        &self,
+        signer: &Signer,
+        act: &QueueActV1,
+    ) -> Result<Result<Accepted, Refusal>, Failure> {
+        let request = Request::unrepeatable();
+        self.restart_deadline();
+        Ok(self.submit_stamped(signer, &request, ACT_TTL_MS, |it| signer.queue(it, &request, act)).await?.accepted())
+    }
+}

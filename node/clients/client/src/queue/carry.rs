@@ -1,0 +1,300 @@
+//! A gate's service carries the landing requests of its repository.
+//!
+//! The journal names the next step of each request, so the service stores nothing. A restart continues where the last
+//! process has stopped, and a second service only repeats steps.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use redlatch_gate::push::{CANDIDATES, EVIDENCE};
+use redlatch_journal::queue::{Entry, Step};
+use redlatch_link::exit::ExitCode;
+use redlatch_link::fetch_checks::checked_fetch;
+use redlatch_link::rebuild::{BuildError, Rebuild};
+use redlatch_link::world::{self, Monotonic};
+use redlatch_proto::v1;
+use redlatch_proto::v1::support_request::Support;
+use redlatch_types::limits::{QUEUE_LEVEL, REQUEST_REMARKS_MAX};
+use redlatch_types::records::{AuthorityVariant, BuildResult, BuildV1, LandingMethod, QueueActV1, RequestEnd, Text};
+use redlatch_types::{Bytes, Digest, IntentDigest, Name, Refusal};
+
+use crate::checks::receipt_in;
+use crate::client::{Client, Signer};
+use crate::failure::{Failure, FailureCause, refused, usage};
+use crate::git::{Git, GitError, ObjectId};
+use crate::in_force::InForce;
+use crate::intent::cause::{Cause, Prospect};
+use crate::intent::watch::Watch;
+use crate::push;
+
+/// Pause between two looks at a queue in which something can happen soon.
+const BUSY_PAUSE: Duration = Duration::from_millis(40);
+/// Pause between two looks at any other queue.
+const IDLE_PAUSE: Duration = Duration::from_millis(250);
+/// Pause before a step is repeated, and between two signs of life.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// How often a step may fail without an outage before its request ends.
+const FAILURES_MAX: u32 = 5;
+/// How long a decision may be refused without an outage. It keeps the other requests waiting.
+const DECISION_WAIT: Duration = Duration::from_secs(120);
+/// How much longer each further intent of a request waits for the end of an outage. The sentinel counts every intent.
+const OUTAGE_PAUSE: Duration = Duration::from_secs(10);
+
+/// The repository whose requests a service carries.
+pub struct GatedRepository {
+    /// The gated repository itself, or a relay's bare copy of it.
+    pub git: Git,
+    /// For a relay: git with the login of the forge, and the URL.
+    pub forge: Option<(Git, String)>,
+}
+
+impl GatedRepository {
+    /// Fetches an object that a relay's copy lacks.
+    fn fetch(&self, name: &str) -> Result<(), GitError> {
+        if let Some((remote, url)) = &self.forge
+            && self.git.run(&["cat-file", "-e", name]).is_err()
+        {
+            // A ref keeps the next fetch small.
+            let spec = format!("+{name}:{}", if name.starts_with(EVIDENCE) { name } else { "refs/kept/queue" });
+            remote.run(&checked_fetch(&[
+                "-q",
+                "--no-tags",
+                "--no-write-fetch-head",
+                "--end-of-options",
+                url,
+                &spec,
+            ]))?;
+        }
+        Ok(())
+    }
+
+    fn commit(&self, id: &Bytes) -> Result<Option<ObjectId>, GitError> {
+        let id = ObjectId::of_bytes(&id.0).map(|(it, _)| it);
+        id.iter().try_for_each(|it| self.fetch(&it.to_string()))?;
+        Ok(id)
+    }
+
+    fn head(&self, reference: &Text) -> Result<Bytes, Failure> {
+        let (git, address) = self.forge.as_ref().map_or((&self.git, "."), |(git, url)| (git, url));
+        let head = push::remote_head(git, address, reference.as_str(), self.git.format()?)?;
+        Ok(Bytes(head.map(|it| it.bytes().to_vec()).unwrap_or_default()))
+    }
+
+    /// Stores a built commit where runners and verifiers fetch candidates.
+    fn publish(&self, commit: &ObjectId) -> Result<Vec<u8>, GitError> {
+        let reference = format!("{CANDIDATES}{commit}");
+        match &self.forge {
+            Some((remote, url)) => {
+                remote.run(&["push", "-q", "--end-of-options", url, &format!("{commit}:{reference}")])
+            }
+            None => self.git.run(&["update-ref", &reference, &commit.to_string()]),
+        }
+    }
+}
+
+/// The tries at one step of a request.
+struct Tries {
+    step: Step,
+    since: Monotonic,
+    next: Monotonic,
+    failures: u32,
+}
+
+/// Carries the requests of one repository.
+pub struct Carrier {
+    repository: Name,
+    tries: BTreeMap<Digest, Tries>,
+}
+
+impl Carrier {
+    /// Asks no node yet.
+    pub fn new(repository: Name) -> Carrier {
+        Carrier { repository, tries: BTreeMap::new() }
+    }
+
+    /// Carries requests for about this long. `client` has the gate's key.
+    ///
+    /// # Errors
+    /// [`Failure`] if the nodes do not answer, or if git is too old. The caller tries again.
+    pub async fn run(&mut self, client: &Client, gated: &GatedRepository, time: Duration) -> Result<(), Failure> {
+        if client.for_call().await?.in_force().await?.feature_level < QUEUE_LEVEL {
+            world::sleep(OUTAGE_PAUSE).await;
+            return Ok(());
+        }
+        if !gated.git.can_merge_trees()? {
+            return Err(usage("the landing queue needs git 2.38 or later, so agents land by themselves"));
+        }
+        // A task of its own, because git blocks this one.
+        let mut tasks = tokio::task::JoinSet::new();
+        tasks.spawn(show_life(client.clone(), self.repository.clone()));
+        let started = Monotonic::now();
+        while started.elapsed() < time {
+            let pause = self.round(&client.for_call().await?, gated).await?;
+            world::sleep(pause).await;
+        }
+        Ok(())
+    }
+
+    /// Makes each step that is due. Returns the pause before the next round.
+    async fn round(&mut self, client: &Client, gated: &GatedRepository) -> Result<Duration, Failure> {
+        let listing = client.listing(self.repository.as_str(), true).await?;
+        self.tries.retain(|id, tries| listing.find(*id).is_some_and(|(_, step)| *step == tries.step));
+        let mut pause = IDLE_PAUSE;
+        for (entry, step) in &listing.entries {
+            let now = Monotonic::now();
+            match step {
+                Step::Persons(..) | Step::Behind(_) | Step::Reserved | Step::Checks(_) => continue,
+                _ => pause = pause.min(BUSY_PAUSE),
+            }
+            let first = || Tries { step: step.clone(), since: now, next: now, failures: 0 };
+            let tries = self.tries.entry(entry.id).or_insert_with(first);
+            if now < tries.next {
+                continue;
+            }
+            client.restart_deadline();
+            let (signer, rules) = &client.signer().await?;
+            if signer.subject.subject_id == entry.request.executor_subject_id {
+                Carried { client, signer, rules, gated, entry }.try_step(tries).await?;
+                pause = Duration::ZERO;
+            }
+            tries.next = Monotonic::now().plus(RETRY_PAUSE);
+        }
+        Ok(pause)
+    }
+}
+
+async fn show_life(client: Client, repository: Name) {
+    loop {
+        world::sleep(RETRY_PAUSE).await;
+        // The rounds report an outage.
+        let _ = client.clone().listing(repository.as_str(), true).await;
+    }
+}
+
+/// One request of this gate.
+struct Carried<'a> {
+    client: &'a Client,
+    signer: &'a Signer,
+    rules: &'a InForce,
+    gated: &'a GatedRepository,
+    entry: &'a Entry,
+}
+
+impl Carried<'_> {
+    async fn try_step(&self, tries: &mut Tries) -> Result<(), Failure> {
+        let id = self.entry.id;
+        let act = match &tries.step {
+            Step::Build(onto, _) => self.build(onto.clone()).await.map(|it| Some(QueueActV1::Build(id, it))),
+            Step::Decision(intent) => self.follow_decision(*intent, tries.since.elapsed()).await,
+            Step::Move(intent) => self.push(*intent).map(|()| None),
+            _ => Ok(Some(QueueActV1::Advance(id))),
+        };
+        let failure = match act {
+            Ok(None) => return Ok(()),
+            Ok(Some(act)) => match self.client.act_on_queue(self.signer, &act).await? {
+                // The request has another step by now.
+                Ok(_) | Err(Refusal::WrongState | Refusal::StaleHead | Refusal::UnknownIntent) => return Ok(()),
+                Err(refusal) => refused(refusal),
+            },
+            Err(failure) => failure,
+        };
+        if tries.next == tries.since {
+            self.client.reporter().notice(format!("request {id} waits: {}", failure.text));
+        }
+        tries.failures += u32::from(!push::is_temporary(&failure));
+        if tries.failures >= FAILURES_MAX {
+            // A refusal means that the request has moved on.
+            let _ = self.client.act_on_queue(self.signer, &self.end(&failure)).await?;
+        }
+        Ok(())
+    }
+
+    fn end(&self, failure: &Failure) -> QueueActV1 {
+        let lines = failure.text.trim_start_matches("refused: ").lines().take(REQUEST_REMARKS_MAX);
+        let remarks = lines.map(|it| Text::lossy(it.trim())).collect();
+        QueueActV1::End(self.entry.id, RequestEnd::Refused, failure.refusal, remarks)
+    }
+
+    async fn build(&self, onto: Option<Bytes>) -> Result<BuildV1, Failure> {
+        let (gated, git, request) = (self.gated, &self.gated.git, &self.entry.request);
+        let onto = onto.map_or_else(|| gated.head(&request.land.resource.reference), Ok)?;
+        let head = gated.commit(&request.land.new)?.ok_or(GitError::Unreadable("an id"))?;
+        // A new branch without a base is compared with the default branch, as the hooks do.
+        let base = match &request.base_optional {
+            Some(base) => gated.commit(&base.head)?,
+            None if onto.0.is_empty() => gated.commit(&gated.head(&Text::lossy("HEAD"))?)?,
+            None => gated.commit(&onto)?,
+        };
+        let requested = self.entry.requested();
+        let rebuild = Rebuild::new(git, &requested, &onto);
+        let checks = Vec::from_iter(self.rules.constitution.possible_checks_of(&request.land.resource));
+        let built = match rebuild.commit().await {
+            Ok(commit) if request.method == LandingMethod::Exact => Ok((commit, Digest::ZERO)),
+            Ok(commit) => rebuild.change_digest(&commit, &checks).await.map(|change| (commit, change)),
+            Err(error) => Err(error),
+        };
+        let result = match built {
+            Ok((commit, change)) if commit == request.land.new => {
+                BuildResult::Commit(commit, git.contents(&head, base.as_ref())?, change)
+            }
+            Ok((commit, change)) => {
+                let (id, _) = ObjectId::of_bytes(&commit.0).ok_or(GitError::Unreadable("hash-object"))?;
+                gated.publish(&id)?;
+                BuildResult::Commit(commit, git.rebased_contents(&id, &head, base.as_ref())?, change)
+            }
+            Err(BuildError::Conflict(reason)) => BuildResult::Conflict(Text::lossy(&reason)),
+            Err(BuildError::Empty) => BuildResult::Empty,
+            Err(error) => return Err(Failure::new(ExitCode::Error, error.to_string())),
+        };
+        Ok(BuildV1 { onto, result })
+    }
+
+    /// The journal does not record a rejection, so the service asks the leader.
+    async fn follow_decision(&self, intent: IntentDigest, waited: Duration) -> Result<Option<QueueActV1>, Failure> {
+        let mut watch = Watch::new(self.client, intent).await?;
+        if watch.record().required_authority_variant == AuthorityVariant::Policy {
+            self.send_receipts(&watch).await?;
+        }
+        let Some(cause) = watch.fetch_cause().await else {
+            return Ok(None);
+        };
+        let failure = watch.objections.explain(cause.failure());
+        let is_outage = cause.prospect == Prospect::Interrupted || failure.is_caused_by_outage();
+        let is_overtaken = matches!(cause.kind, Some(FailureCause::Stopped | FailureCause::EpochEnded))
+            || matches!(cause.refusal(), Some(Refusal::StaleHead | Refusal::ResourceReserved));
+        Ok(match cause.prospect {
+            Prospect::Waiting if is_outage || is_overtaken || waited < DECISION_WAIT => None,
+            _ if is_outage || is_overtaken => {
+                (waited >= OUTAGE_PAUSE * self.entry.intents_frozen).then_some(QueueActV1::Retry(self.entry.id, intent))
+            }
+            _ => Some(self.end(&failure)),
+        })
+    }
+
+    /// A leader keeps the receipts for a policy only in memory.
+    async fn send_receipts(&self, watch: &Watch<'_>) -> Result<(), Failure> {
+        let mut receipts = Vec::new();
+        for reference in watch.record().evidence.iter().map(|it| format!("{EVIDENCE}{it}")) {
+            self.gated.fetch(&reference)?;
+            let bytes = self.gated.git.run(&["cat-file", "blob", &reference])?;
+            receipts.extend(receipt_in(&bytes).map(|_| bytes));
+        }
+        if receipts.is_empty() {
+            return Err(Cause::new(Refusal::InsufficientQuorum, FailureCause::ReceiptsMissing).failure());
+        }
+        let receipts = Support::Receipts(v1::GateReceipts { intent_digest: watch.intent().0.0.to_vec(), receipts });
+        match self.client.nodes.support(receipts, self.client.left()).await?.refusal.parse() {
+            Ok(Refusal::UnknownIntent) | Err(_) => Ok(()),
+            Ok(refusal) => Err(refused(refusal)),
+        }
+    }
+
+    /// Pushes through the hooks, as any client does. A relay moves refs in its own loop.
+    fn push(&self, intent: IntentDigest) -> Result<(), Failure> {
+        let Some(land) = self.entry.landing().filter(|_| self.gated.forge.is_none()) else {
+            return Ok(());
+        };
+        let (commit, _) = ObjectId::of_bytes(&land.new.0).ok_or(GitError::Unreadable("an id"))?;
+        push::landing(&self.gated.git, ".", &commit, land.resource.reference.as_str(), intent)
+    }
+}

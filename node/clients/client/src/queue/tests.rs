@@ -1,0 +1,149 @@
+//! Builds the commits of requests with the real git.
+
+use std::fs;
+
+use redlatch_link::rebuild::{BuildError, Rebuild};
+use redlatch_types::Bytes;
+use redlatch_types::records::LandingMethod::{self, Exact, Merge, Rebase, Squash};
+use redlatch_types::records::{CheckTermsV1, CheckV1, RequestedV1};
+
+use super::*;
+use crate::git::{Git, ObjectFormat};
+
+/// A repository whose first commit has the files `a` and `Makefile`.
+struct History {
+    folder: tempfile::TempDir,
+    git: Git,
+    root: Bytes,
+}
+
+impl History {
+    fn new(format: ObjectFormat) -> History {
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut git = Git::init(folder.path(), format).expect("git runs");
+        for name in ["AUTHOR_NAME", "AUTHOR_EMAIL", "COMMITTER_NAME", "COMMITTER_EMAIL"] {
+            git = git.with(format!("GIT_{name}"), "agent");
+        }
+        fs::write(folder.path().join("Makefile"), "test:\n").expect("written");
+        let mut history = History { folder, git, root: Bytes::default() };
+        history.root = history.write("a", "1\n2\n3\n4\n5\n");
+        history
+    }
+
+    fn run(&self, arguments: &[&str]) -> String {
+        self.git.line(arguments).expect("git runs")
+    }
+
+    fn write(&self, file: &str, text: &str) -> Bytes {
+        fs::write(self.folder.path().join(file), text).expect("written");
+        self.run(&["add", "-A"]);
+        self.run(&["commit", "-q", "-m", &format!("Write {file}")]);
+        Bytes(hex::decode(self.run(&["rev-parse", "HEAD"])).expect("an id"))
+    }
+
+    fn commit(&self, parent: &Bytes, file: &str, text: &str) -> Bytes {
+        self.run(&["checkout", "-q", "--detach", &hex::encode(&parent.0)]);
+        self.write(file, text)
+    }
+
+    fn request(&self, method: LandingMethod, head: &Bytes) -> RequestedV1 {
+        let (base, head, requested_at) = (self.root.clone(), head.clone(), 1_800_000_000_000);
+        RequestedV1 { request_id: Digest::ZERO, method, base, head, requested_at, pull_request_optional: None }
+    }
+
+    async fn build(&self, method: LandingMethod, head: &Bytes, onto: &Bytes) -> Result<Bytes, BuildError> {
+        Rebuild::new(&self.git, &self.request(method, head), onto).commit().await
+    }
+
+    fn files(&self, commit: &Bytes) -> String {
+        self.run(&["ls-tree", "--name-only", &hex::encode(&commit.0)]).replace('\n', " ")
+    }
+
+    async fn change(&self, method: LandingMethod, head: &Bytes, onto: &Bytes) -> Digest {
+        let check = CheckV1 {
+            repository: "demo".parse().expect("a name"),
+            name: "test".parse().expect("a name"),
+            ref_prefixes: Vec::new(),
+            command: Text::lossy("make test"),
+            time_limit_seconds: 1,
+            runners: Vec::new(),
+            defining_paths: vec![Text::lossy("Makefile")],
+            terms: CheckTermsV1::default(),
+        };
+        let built = self.build(method, head, onto).await.expect("no conflict");
+        Rebuild::new(&self.git, &self.request(method, head), onto).change_digest(&built, &[&check]).await.expect("read")
+    }
+}
+
+#[tokio::test]
+async fn each_method_gives_one_commit_with_both_sides_and_refuses_any_other() {
+    for format in [ObjectFormat::Sha1, ObjectFormat::Sha256] {
+        let it = History::new(format);
+        let (head, onto) = (it.commit(&it.commit(&it.root, "b", ""), "c", "c"), it.commit(&it.root, "d", "d"));
+        for (method, commits) in [(Rebase, "4"), (Merge, "5"), (Squash, "3")] {
+            let built = it.build(method, &head, &onto).await.expect("no conflict");
+            assert_eq!(it.files(&built), "Makefile a b c d");
+            assert_eq!(it.run(&["rev-list", "--count", &hex::encode(&built.0)]), commits);
+            let request = it.request(method, &head);
+            let again = Rebuild::new(&it.git, &request, &onto);
+            assert_eq!(again.check(&built).await, Ok(()));
+            assert!(matches!(again.check(&it.commit(&built, "e", "e")).await, Err(BuildError::OtherCommit(_))));
+            assert_eq!(it.build(method, &head, &built).await, Err(BuildError::Empty));
+        }
+        assert!(matches!(it.build(Exact, &head, &onto).await, Err(BuildError::Conflict(_))));
+        assert_eq!(it.build(Rebase, &head, &it.root).await, Ok(head));
+        it.run(&["fsck", "--strict", "--no-dangling"]);
+    }
+}
+
+#[tokio::test]
+async fn a_conflict_names_its_file_and_no_method_restores_an_undone_base() {
+    let it = History::new(ObjectFormat::Sha1);
+    let (head, onto) = (it.commit(&it.root, "a", "mine"), it.commit(&it.root, "a", "theirs"));
+    for method in [Rebase, Merge, Squash] {
+        let error = it.build(method, &head, &onto).await.expect_err("a conflict");
+        assert_eq!(error.to_string(), "the commit conflicts with the branch in a");
+        let on_undone = RequestedV1 { base: head.clone(), ..it.request(method, &it.commit(&head, "b", "")) };
+        let error = Rebuild::new(&it.git, &on_undone, &it.root).commit().await.expect_err("refused");
+        assert!(error.to_string().ends_with("is not on the branch"), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_rebase_skips_landed_commits_and_keeps_the_work_in_a_merge() {
+    let it = History::new(ObjectFormat::Sha1);
+    let (mut own, mut branch) = (it.root.clone(), it.commit(&it.root, "other", ""));
+    for text in ["one", "two", "three"] {
+        own = it.commit(&own, "a", text);
+        branch = it.build(Rebase, &own, &branch).await.expect("no conflict");
+    }
+    assert_eq!(it.run(&["rev-list", "--count", &hex::encode(&branch.0)]), "5");
+
+    let side = it.commit(&it.root, "b", "b");
+    it.commit(&it.root, "c", "c");
+    it.run(&["merge", "-q", "--no-commit", &hex::encode(&side.0)]);
+    let built = it.build(Rebase, &it.write("in-merge", "m"), &branch).await.expect("no conflict");
+    assert_eq!(it.files(&built), "Makefile a b c in-merge other");
+}
+
+#[tokio::test]
+async fn only_touched_paths_messages_and_defining_files_change_the_digest() {
+    let it = History::new(ObjectFormat::Sha1);
+    let head = it.commit(&it.root, "a", "0\n2\n3\n4\n5\n");
+    let amended = |option: &str| {
+        it.run(&["commit", "-q", "--amend", option]);
+        Bytes(hex::decode(it.run(&["rev-parse", "HEAD"])).expect("an id"))
+    };
+    let reworded = amended("-mOther words");
+    it.run(&["update-index", "--chmod=+x", "a"]);
+    let executable = amended("-mWrite a");
+    it.run(&["reset", "-q", "--hard"]);
+    for method in [Rebase, Merge, Squash] {
+        let approved = it.change(method, &head, &it.root).await;
+        assert_eq!(it.change(method, &head, &it.commit(&it.root, "b", "")).await, approved);
+        assert_ne!(it.change(method, &head, &it.commit(&it.root, "a", "1\n2\n3\n4\n6\n")).await, approved);
+        assert_ne!(it.change(method, &head, &it.commit(&it.root, "Makefile", "")).await, approved);
+        assert_ne!(it.change(method, &reworded, &it.root).await, approved);
+        assert_ne!(it.change(method, &executable, &it.root).await, approved);
+    }
+}

@@ -1,0 +1,62 @@
+//! The loop in which `gate watch` and the relay carry landing requests.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use redlatch_client::queue::{Carrier, GatedRepository};
+use redlatch_client::{Failure, Progress, Reporter};
+use redlatch_gate::GateError;
+use redlatch_link::world;
+use redlatch_terminal::output::note;
+use redlatch_types::Name;
+use tokio::runtime::Handle;
+use tokio::sync::oneshot;
+
+use crate::config;
+use crate::service::RETRY_PAUSE;
+
+/// How often the gate's files and the login of a forge are read again.
+const RELOAD_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Carries the requests of a repository until the future is dropped. It has a thread of its own, so that git delays no
+/// rollback.
+pub async fn carry(
+    config: PathBuf,
+    repository: Name,
+    open: impl FnMut() -> Result<GatedRepository, GateError> + Send + 'static,
+) {
+    let (runtime, (_running, dropped)) = (Handle::current(), oneshot::channel::<()>());
+    let until_dropped = move || {
+        runtime.block_on(async {
+            tokio::select! {
+                biased;
+                _ = dropped => {}
+                () = rounds(&config, &repository, open) => {}
+            }
+        });
+    };
+    world::blocking(until_dropped).await;
+}
+
+async fn rounds(config: &Path, repository: &Name, mut open: impl FnMut() -> Result<GatedRepository, GateError>) {
+    let (mut carrier, mut last_fault) = (Carrier::new(repository.clone()), String::new());
+    let reporter = Reporter::new(|progress| {
+        if let Progress::Notice(text) = progress {
+            note(&format!("redlatch: {text}"));
+        }
+    });
+    loop {
+        let carried = async {
+            let gated = open().map_err(redlatch_link::exit::Failure::from)?;
+            carrier.run(&config::client(config)?.with_reporter(reporter.clone()), &gated, RELOAD_INTERVAL).await
+        };
+        let fault = carried.await.err().map(|it: Failure| it.text).unwrap_or_default();
+        if !fault.is_empty() {
+            if fault != last_fault {
+                note(&format!("redlatch: {repository}: cannot carry landing requests yet: {fault}"));
+            }
+            world::sleep(RETRY_PAUSE).await;
+        }
+        last_fault = fault;
+    }
+}

@@ -1,0 +1,59 @@
+//! Asks the verifiers to confirm that an intent lands the change that persons have approved.
+
+use std::collections::BTreeSet;
+
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use redlatch_proto::v1;
+use redlatch_raft::engine::Engine;
+use redlatch_types::records::{ChangeConfirmationV1, FindingsV1};
+use redlatch_types::{Canonical, Envelope, IntentDigest, Refusal};
+
+use super::PartyClients;
+use super::parties::Response;
+use crate::context::NodeContext;
+
+/// The confirmations that the intent needs, which is none without a review. `None` if there are too few.
+pub(super) async fn collect<E: Engine>(
+    context: &NodeContext<E>,
+    parties: &PartyClients,
+    digest: IntentDigest,
+    freeze_receipt: &str,
+) -> Option<Vec<Envelope>> {
+    let needed = context.raft.read(|state| {
+        let (live, rules) = state.authority.intents.get(&digest).zip(state.authority.governance.as_ref())?;
+        live.intent.approved_review()?;
+        let spec = rules.constitution.independence_spec.clone();
+        Some((live.intent.to_canonical(), rules.roster.verifiers.clone(), spec, rules.scope()))
+    });
+    let Some((intent, verifiers, spec, scope)) = needed else {
+        return Some(Vec::new());
+    };
+    let request = &v1::AdviseRequest { intent, freeze_receipt: freeze_receipt.to_owned() };
+    let mut answers = FuturesUnordered::new();
+    for verifier in &verifiers {
+        answers.push(async move { (verifier, parties.advise(&verifier.verifier_id, request.clone()).await) });
+    }
+    let (mut confirmations, mut domains, mut willing) = (Vec::new(), BTreeSet::new(), verifiers.len() as u64);
+    while let Some((verifier, response)) = answers.next().await {
+        let Response::Answer(bytes) = response else { continue };
+        let signed = Envelope::from_canonical(&bytes).ok().and_then(|it| it.open::<ChangeConfirmationV1>().ok());
+        if let Some(signed) = signed
+            && (signed.record().intent_digest, *signed.key(), *signed.scope()) == (digest, verifier.vote_key, scope)
+        {
+            confirmations.push(signed.envelope().clone());
+            domains.insert(&verifier.failure_domain);
+        } else if let Ok(findings) = FindingsV1::from_canonical(&bytes) {
+            context.progress.advised(&digest, verifier, &findings);
+            willing -= 1;
+        }
+        if confirmations.len() as u64 >= spec.quorum_threshold && domains.len() as u64 >= spec.minimum_failure_domains {
+            return Some(confirmations);
+        }
+    }
+    context.progress.note(&digest, "too few verifiers have confirmed that the commit is the approved change");
+    if willing < spec.quorum_threshold {
+        context.progress.abstained(&digest, Refusal::CandidateMismatch);
+    }
+    None
+}

@@ -1,0 +1,276 @@
+//! Builds the commit of a landing request. Gates, runners and verifiers all use this code, and must get the same commit.
+//!
+//! Git merges the trees without a checkout, so nothing of the repository runs. The request supplies every other byte.
+
+use std::process::Output;
+
+use futures::future::BoxFuture;
+use redlatch_types::records::{CheckV1, LandingMethod, RequestedV1, path_matcher};
+use redlatch_types::{Bytes, Digest};
+
+use crate::text::cut_list;
+
+/// Most commits of one change.
+const COMMITS_MAX: usize = 1_000;
+/// Most conflicting files that are named.
+const NAMED_MAX: usize = 20;
+/// Author and committer of a merge.
+const OWN_IDENTITY: &str = "redlatch <redlatch@localhost>";
+/// Settings that a repository could otherwise have changed. Some versions of git read attributes from `HEAD`.
+const SETTINGS: [&str; 8] = [
+    "-c",
+    "attr.tree=",
+    "-c",
+    "merge.renames=true",
+    "-c",
+    "merge.directoryRenames=conflict",
+    "-c",
+    "log.mailmap=false",
+];
+
+/// A repository without a working tree that has the commits of a request.
+pub trait Objects: Sync {
+    /// Runs git with this standard input. Returns how it has ended, or why it has not run.
+    fn git<'a>(&'a self, arguments: &'a [&'a str], input: &'a [u8]) -> BoxFuture<'a, Result<Output, String>>;
+}
+
+/// Why there is no commit.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum BuildError {
+    /// The change does not apply.
+    #[error("{0}")]
+    Conflict(String),
+    /// The commit below has the change already.
+    #[error("the branch has the change already")]
+    Empty,
+    /// The candidate is another commit than the built one.
+    #[error("the gate has not built the requested change: the request gives commit {0}")]
+    OtherCommit(String),
+    /// Git has failed.
+    #[error("cannot build the requested change, which needs git 2.38 or later: {0}")]
+    Git(String),
+}
+
+/// A request on top of one commit.
+pub struct Rebuild<'a> {
+    objects: &'a dyn Objects,
+    request: &'a RequestedV1,
+    onto: String,
+    head: String,
+}
+
+/// The parts of a commit that a copy keeps. It loses its signature.
+struct Commit {
+    tree: String,
+    parent: Option<String>,
+    author: Vec<u8>,
+    /// Name and address, without the date.
+    committer: Vec<u8>,
+    encoding: Option<Vec<u8>>,
+    message: Vec<u8>,
+}
+
+impl<'a> Rebuild<'a> {
+    /// Runs nothing yet.
+    pub fn new(objects: &'a dyn Objects, request: &'a RequestedV1, onto: &Bytes) -> Rebuild<'a> {
+        Rebuild { objects, request, onto: hex::encode(&onto.0), head: hex::encode(&request.head.0) }
+    }
+
+    /// Builds the commit, and stores its objects.
+    ///
+    /// # Errors
+    /// [`BuildError`] if the change does not apply, or if git fails.
+    pub async fn commit(&self) -> Result<Bytes, BuildError> {
+        let (base, onto, head) = (&hex::encode(&self.request.base.0), &self.onto, &self.head);
+        let commit = match self.request.method {
+            LandingMethod::Exact if base == onto => head.clone(),
+            LandingMethod::Exact => return Err(BuildError::Conflict(format!("the branch has moved to {onto}"))),
+            _ if !self.contains(head, base).await? || !self.contains(onto, base).await? => {
+                return Err(BuildError::Conflict(format!("the change is based on {base}, which is not on the branch")));
+            }
+            _ if self.contains(onto, head).await? => return Err(BuildError::Empty),
+            LandingMethod::Squash => self.squash().await?,
+            _ if self.contains(head, onto).await? => head.clone(),
+            LandingMethod::Merge => self.merge(self.merged_tree(onto, head).await?).await?,
+            LandingMethod::Rebase => self.rebase().await?,
+        };
+        hex::decode(commit).map(Bytes).map_err(|it| BuildError::Git(it.to_string()))
+    }
+
+    /// Checks that a candidate is the built commit.
+    ///
+    /// # Errors
+    /// [`BuildError::OtherCommit`], or any error of [`Rebuild::commit`].
+    pub async fn check(&self, candidate: &Bytes) -> Result<(), BuildError> {
+        let built = self.commit().await?;
+        (built == *candidate).then_some(()).ok_or_else(|| BuildError::OtherCommit(hex::encode(built.0)))
+    }
+
+    /// The digest that persons sign: old and new object and mode of each touched path, the messages of the commits, and
+    /// the files that define these checks.
+    ///
+    /// # Errors
+    /// [`BuildError::Git`] if git fails.
+    pub async fn change_digest(&self, built: &Bytes, checks: &[&CheckV1]) -> Result<Digest, BuildError> {
+        let built = &hex::encode(&built.0);
+        let diff = ["diff-tree", "-r", "-z", "--raw", "--no-renames", "--ignore-submodules=none", &self.onto, built];
+        let paths = self.run(&diff, b"").await?;
+        // Only some heads need a merge commit, and its message is not the agent's.
+        let last = if self.contains(built, &self.head).await? { &self.head } else { built };
+        let mut messages = Vec::new();
+        for id in self.list(&[&format!("{}..{last}", self.onto)]).await? {
+            messages.extend(Digest::of(&self.read(&id).await?.message).0);
+        }
+        let is_defining = path_matcher(&Vec::from_iter(checks.iter().flat_map(|it| it.defining_paths.clone())));
+        let files = self.run(&["ls-tree", "-r", "-z", built], b"").await?;
+        let defining = files.split_inclusive(|it| *it == 0).filter(|entry| {
+            String::from_utf8_lossy(entry).split_once('\t').is_none_or(|(_, it)| is_defining(it.trim_end_matches('\0')))
+        });
+        let [paths, messages, defining] =
+            [paths, messages, Vec::from_iter(defining).concat()].map(|it| Digest::of(&it));
+        Ok(Digest::of_parts(&[b"redlatch/v1/change\0", &paths.0, &messages.0, &defining.0]))
+    }
+
+    /// A rebase leaves out merges, and commits that the branch seems to have. So its result is compared with a merge.
+    async fn rebase(&self) -> Result<String, BuildError> {
+        let has_merges = !self.list(&["--merges", &format!("{}..{}", self.onto, self.head)]).await?.is_empty();
+        let rebased = match (self.merged_tree(&self.onto, &self.head).await, self.pick_all().await) {
+            (Err(error @ BuildError::Git(_)), _) | (_, Err(error @ BuildError::Git(_))) => return Err(error),
+            (Ok(merged), Ok((commit, tree))) if merged == tree => commit,
+            (merged, _) if has_merges => return self.merge(merged?).await,
+            (Ok(_), Ok(_)) => {
+                return Err(BuildError::Conflict("a rebase and a merge give different results".to_owned()));
+            }
+            // The merge alone conflicts if later commits change a commit that has landed under another id.
+            (_, rebased) => rebased?.0,
+        };
+        Some(rebased).filter(|it| *it != self.onto).ok_or(BuildError::Empty)
+    }
+
+    /// Applies each commit of the change. Returns the last commit and its tree.
+    async fn pick_all(&self) -> Result<(String, String), BuildError> {
+        let (mut last, mut tree) = (self.onto.clone(), self.read(&self.onto).await?.tree);
+        for id in self.own_commits().await? {
+            let commit = self.read(&id).await?;
+            let parent = commit.parent.clone().ok_or_else(|| BuildError::Conflict(format!("{id} has no parent")))?;
+            // A sibling with the present files makes the parent the base of the merge. Git 2.38 has no option for that.
+            let sibling = self.write(&self.own(tree.clone(), ""), &[&parent]).await?;
+            let picked = self.merged_tree(&sibling, &id).await?;
+            if picked != tree || commit.tree == self.read(&parent).await?.tree {
+                tree.clone_from(&picked);
+                last = self.write(&Commit { tree: picked, ..commit }, &[&last]).await?;
+            }
+        }
+        Ok((last, tree))
+    }
+
+    async fn merge(&self, tree: String) -> Result<String, BuildError> {
+        let message = match self.request.pull_request_optional {
+            Some(number) => format!("Merge pull request {number}\n"),
+            None => format!("Merge commit {}\n", self.head),
+        };
+        self.write(&self.own(tree, &message), &[&self.onto, &self.head]).await
+    }
+
+    async fn squash(&self) -> Result<String, BuildError> {
+        let tree = self.merged_tree(&self.onto, &self.head).await?;
+        if tree == self.read(&self.onto).await?.tree {
+            return Err(BuildError::Empty);
+        }
+        let mut messages = Vec::new();
+        for id in self.own_commits().await? {
+            messages.push(self.read(&id).await?.message);
+        }
+        let head = self.read(&self.head).await?;
+        let message = if messages.is_empty() { head.message } else { messages.join(&b'\n') };
+        self.write(&Commit { tree, message, ..head }, &[&self.onto]).await
+    }
+
+    /// The commits that `git rebase` would apply.
+    async fn own_commits(&self) -> Result<Vec<String>, BuildError> {
+        self.list(&["--no-merges", "--cherry-pick", "--right-only", &format!("{}...{}", self.onto, self.head)]).await
+    }
+
+    /// Lists commits, the oldest first.
+    async fn list(&self, range: &[&str]) -> Result<Vec<String>, BuildError> {
+        let limit = format!("--max-count={}", COMMITS_MAX + 1);
+        let listed = self.run(&[&["rev-list", "--topo-order", "--reverse", &limit], range].concat(), b"").await?;
+        let ids = Vec::from_iter(String::from_utf8_lossy(&listed).lines().map(str::to_owned));
+        let too_many = || BuildError::Conflict(format!("the change has more than {COMMITS_MAX} commits"));
+        (ids.len() <= COMMITS_MAX).then_some(ids).ok_or_else(too_many)
+    }
+
+    async fn merged_tree(&self, ours: &str, theirs: &str) -> Result<String, BuildError> {
+        let arguments = ["merge-tree", "--write-tree", "-z", "--name-only", "--no-messages", ours, theirs];
+        let (is_clean, listed) = self.ask(&arguments, b"").await?;
+        let listed = String::from_utf8_lossy(&listed);
+        let parts = Vec::from_iter(listed.split_terminator('\0').map(str::to_owned));
+        match &parts[..] {
+            [] => Err(BuildError::Git("merge-tree has printed no tree".to_owned())),
+            [tree, ..] if is_clean => Ok(tree.clone()),
+            [_, files @ ..] => {
+                let files = cut_list(files.iter().cloned(), NAMED_MAX).join(", ");
+                Err(BuildError::Conflict(format!("the commit conflicts with the branch in {files}")))
+            }
+        }
+    }
+
+    async fn contains(&self, newer: &str, older: &str) -> Result<bool, BuildError> {
+        Ok(newer == older || self.ask(&["merge-base", "--is-ancestor", older, newer], b"").await?.0)
+    }
+
+    fn date(&self) -> String {
+        format!(" {} +0000", self.request.requested_at / 1_000)
+    }
+
+    fn own(&self, tree: String, message: &str) -> Commit {
+        let author = format!("{OWN_IDENTITY}{}", self.date()).into();
+        Commit { tree, parent: None, author, committer: OWN_IDENTITY.into(), encoding: None, message: message.into() }
+    }
+
+    async fn read(&self, id: &str) -> Result<Commit, BuildError> {
+        let bytes = self.run(&["cat-file", "commit", id], b"").await?;
+        Commit::parse(&bytes).ok_or_else(|| BuildError::Conflict(format!("commit {id} is malformed")))
+    }
+
+    async fn write(&self, commit: &Commit, parents: &[&str]) -> Result<String, BuildError> {
+        let parents = String::from_iter(parents.iter().map(|it| format!("parent {it}\n")));
+        let mut bytes = format!("tree {}\n{parents}author ", commit.tree).into_bytes();
+        bytes.extend([&commit.author, &b"\ncommitter "[..], &commit.committer, self.date().as_bytes()].concat());
+        bytes.extend(commit.encoding.iter().flat_map(|it| [&b"\nencoding "[..], it].concat()));
+        bytes.extend([&b"\n\n"[..], &commit.message].concat());
+        let id = self.run(&["hash-object", "-t", "commit", "-w", "--stdin"], &bytes).await?;
+        Ok(String::from_utf8_lossy(id.trim_ascii()).into_owned())
+    }
+
+    /// Runs a command of git for which exit code 1 means no.
+    async fn ask(&self, arguments: &[&str], input: &[u8]) -> Result<(bool, Vec<u8>), BuildError> {
+        let output = self.objects.git(&[&SETTINGS, arguments].concat(), input).await.map_err(BuildError::Git)?;
+        match output.status.code() {
+            Some(code @ (0 | 1)) => Ok((code == 0, output.stdout)),
+            _ => Err(BuildError::Git(String::from_utf8_lossy(&output.stderr).lines().take(1).collect())),
+        }
+    }
+
+    async fn run(&self, arguments: &[&str], input: &[u8]) -> Result<Vec<u8>, BuildError> {
+        let (has_worked, output) = self.ask(arguments, input).await?;
+        has_worked.then_some(output).ok_or_else(|| BuildError::Git(format!("git {} has failed", arguments.join(" "))))
+    }
+}
+
+impl Commit {
+    fn parse(bytes: &[u8]) -> Option<Commit> {
+        let end = bytes.windows(2).position(|it| it == b"\n\n").unwrap_or(bytes.len());
+        let header = |name: &str| bytes[..end].split(|it| *it == b'\n').find_map(|it| it.strip_prefix(name.as_bytes()));
+        let id = |name| Some(hex::encode(hex::decode(header(name)?).ok()?));
+        let committer = header("committer ")?;
+        Some(Commit {
+            tree: id("tree ")?,
+            parent: id("parent "),
+            author: header("author ")?.to_vec(),
+            committer: committer[..=committer.iter().rposition(|it| *it == b'>')?].to_vec(),
+            encoding: header("encoding ").map(<[u8]>::to_vec),
+            message: bytes.get(end + 2..).unwrap_or_default().to_vec(),
+        })
+    }
+}

@@ -1,0 +1,71 @@
+//! Evaluator `request`: builds the commit of a landing request again, and compares it with the one that the gate has
+//! built. No setting turns it off.
+
+use std::io::{Seek, Write};
+use std::process::Output;
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use redlatch_link::rebuild::{Objects, Rebuild};
+use redlatch_types::records::ChangeApprovalV1;
+use redlatch_types::{Bytes, Digest, Name};
+
+use super::command::Git;
+use super::{LandingRefs, ObjectId, Quarantine};
+use crate::evaluate::{Case, Evaluator, Report};
+
+/// The evaluator.
+pub(in crate::evaluate) struct RequestEvaluator(pub(in crate::evaluate) Arc<Quarantine>);
+
+impl Objects for Git {
+    fn git<'a>(&'a self, arguments: &'a [&'a str], input: &'a [u8]) -> BoxFuture<'a, Result<Output, String>> {
+        let output = async move {
+            let mut file = tempfile::tempfile_in(&self.folder)?;
+            file.write_all(input).and_then(|()| file.rewind())?;
+            self.command(&self.folder, arguments).stdin(file).output().await
+        };
+        Box::pin(async move { output.await.map_err(|it| it.to_string()) })
+    }
+}
+
+impl RequestEvaluator {
+    async fn fetch(&self, commit: &Bytes, evidence: &[Digest]) -> Result<Git, String> {
+        let candidate = &ObjectId::new(&commit.0).ok_or("a commit is not a full object id")?;
+        self.0.clone_with(LandingRefs { candidate, evidence }).await?;
+        self.0.git(candidate.format()).await.map_err(|it| it.to_string())
+    }
+
+    async fn judge(&self, case: &Case) -> Result<Report, String> {
+        let intent = case.intent();
+        let (land, request) = intent.payload.land().zip(intent.request_optional.as_ref()).ok_or("no request")?;
+        let mut seen =
+            vec![format!("the commit is the requested {} of {}", request.method, hex::encode(&request.head.0))];
+        let checks = Vec::from_iter(case.checks.iter().map(|(it, _)| it));
+        self.fetch(&land.new, &intent.evidence).await?;
+        self.fetch(&request.head, &[]).await?;
+        // The gate has stated the digest of the review too, so it may differ from what persons have seen.
+        for land in [Some(land), intent.approved_review().map(|it| &it.land)].into_iter().flatten() {
+            let git = self.fetch(&land.new, &[]).await?;
+            let rebuild = Rebuild::new(&git, request, &land.old);
+            rebuild.check(&land.new).await.map_err(|it| it.to_string())?;
+            if let Some(ChangeApprovalV1::Review(signed, _) | ChangeApprovalV1::Approved(signed, _)) =
+                intent.change_optional.as_deref()
+                && rebuild.change_digest(&land.new, &checks).await.map_err(|it| it.to_string())? != *signed
+            {
+                return Err(format!("commit {} is another change than {signed}", hex::encode(&land.new.0)));
+            }
+        }
+        seen.extend(intent.approved_review().map(|_| "it is the change that persons have approved".to_owned()));
+        Ok(Report { seen, against: Vec::new() })
+    }
+}
+
+impl Evaluator for RequestEvaluator {
+    fn name(&self) -> Name {
+        Name::new("request").expect("a name")
+    }
+
+    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
+        Box::pin(self.judge(case))
+    }
+}

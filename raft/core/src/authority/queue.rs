@@ -1,0 +1,83 @@
+//! What the state keeps about open landing requests. [`crate::queue`] has their rules.
+
+use minicbor::{Decode, Encode};
+use redlatch_types::records::{BuildResult, BuildV1, LandPayload, LandingRequestV1, RequestedV1, ReviewedV1};
+use redlatch_types::{AutonomyEpoch, Digest, IntentDigest, PublicKey, SubjectId};
+
+/// An open landing request.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct Entry {
+    /// Digest of the envelope that the agent has signed.
+    #[n(0)]
+    pub id: Digest,
+    /// The agent.
+    #[n(1)]
+    pub agent: SubjectId,
+    /// The request.
+    #[n(2)]
+    pub request: LandingRequestV1,
+    /// Its state time.
+    #[n(3)]
+    pub requested_at: u64,
+    /// The last build.
+    #[n(4)]
+    pub built: Option<Built>,
+    /// The one intent that can commit.
+    #[n(5)]
+    pub intent: Option<IntentDigest>,
+    /// The review that persons answer.
+    #[n(6)]
+    pub review: Option<ReviewedV1>,
+    /// The review before that one.
+    #[n(7)]
+    pub earlier_review: Option<ReviewedV1>,
+    /// How many intents the request has had.
+    #[n(8)]
+    pub intents_frozen: u32,
+    /// The key that has signed the request.
+    #[n(9)]
+    pub key: PublicKey,
+}
+
+/// A build, and when it was made.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct Built {
+    /// What the gate has reported.
+    #[n(0)]
+    pub build: BuildV1,
+    /// Whether the commit below had not landed.
+    #[n(1)]
+    pub is_ahead: bool,
+    /// A later epoch voids the build, because a rollback or other defining paths may have come between.
+    #[n(2)]
+    pub epoch: AutonomyEpoch,
+}
+
+impl Entry {
+    /// The request as checks and intents name it.
+    pub fn requested(&self) -> RequestedV1 {
+        RequestedV1 {
+            request_id: self.id,
+            method: self.request.method,
+            base: self.request.land.old.clone(),
+            head: self.request.land.new.clone(),
+            requested_at: self.requested_at,
+            pull_request_optional: self.request.pull_request_optional.as_ref().map(|it| it.number),
+        }
+    }
+
+    /// The landing of the last build, if that has made a commit.
+    pub fn landing(&self) -> Option<LandPayload> {
+        let BuildV1 { onto, result: BuildResult::Commit(commit, ..) } = &self.built.as_ref()?.build else {
+            return None;
+        };
+        Some(LandPayload { resource: self.request.land.resource.clone(), old: onto.clone(), new: commit.clone() })
+    }
+
+    /// The intent that can commit, and then the review.
+    pub fn intents(&self) -> impl Iterator<Item = IntentDigest> + use<> {
+        self.intent.into_iter().chain(self.review.as_ref().map(|it| it.intent_digest))
+    }
+}

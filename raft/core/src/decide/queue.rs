@@ -1,0 +1,229 @@
+//! Decides what agents, persons and gates ask of the landing queue.
+
+use redlatch_types::event::{Accepted, Event, Origination};
+use redlatch_types::limits::{
+    CHECK_LISTED_MAX, REQUEST_REMARKS_MAX, REQUEST_TTL_MS_MAX, REQUESTS_OPEN_MAX, REQUESTS_OPEN_PER_SUBJECT_MAX,
+};
+use redlatch_types::records::{
+    ActorKind, BuildResult, BuildV1, ClientIdentityV1, LandingMethod, LandingRequestV1, QueueActV1, QueueChange,
+    QueueEventV1, RequestEnd, SovereignActionIntentV1, Text,
+};
+use redlatch_types::{Canonical, Digest, IntentDigest, Refusal, SubjectId};
+
+use super::freeze;
+use crate::admit::ClientCommand;
+use crate::authority::{Authority, EffectStage, Governance, IntentStage};
+use crate::client::{ClientCheck, EnvelopeFields, check_client, origination};
+use crate::guard::{Decision, ensure, governance, require};
+use crate::planted::Bug;
+use crate::queue::{self, Entry, Step};
+use crate::{checks, declined};
+
+impl EnvelopeFields for QueueActV1 {
+    fn target(&self) -> Digest {
+        Digest::of(&self.to_canonical())
+    }
+}
+
+/// A command about the queue, from a known subject.
+struct Call<'a> {
+    state: &'a Authority,
+    governance: &'a Governance,
+    caller: &'a ClientIdentityV1,
+    origin: Box<Origination>,
+}
+
+pub(super) fn act(state: &Authority, command: &ClientCommand<QueueActV1>) -> Decision {
+    let caller = match check_client(state, command)? {
+        ClientCheck::Repeat(accepted) => return Ok((Vec::new(), accepted)),
+        ClientCheck::New(subject) => subject,
+    };
+    let call = Call { state, governance: governance(state)?, caller, origin: origination(command, &caller.subject_id) };
+    match &command.payload {
+        QueueActV1::Request(request) => call.request(command.envelope.digest(), request),
+        QueueActV1::Build(id, build) => call.build(id, build),
+        QueueActV1::Advance(id) => call.advance(id),
+        QueueActV1::Retry(id, intent) => call.retry(id, *intent),
+        QueueActV1::End(id, cause, refusal, remarks) => call.end(id, (*cause, *refusal), remarks),
+    }
+}
+
+/// The end of the request behind an intent that another event of the same command ends.
+pub(super) fn ended_with(
+    state: &Authority,
+    intent: IntentDigest,
+    cause: RequestEnd,
+    remark: (&SubjectId, &Text),
+) -> Option<Event> {
+    let entry = state.queue.iter().find(|it| it.intents().any(|it| it == intent))?;
+    let mut end = queue::end(entry, cause, None);
+    end.remarks.push((remark.0.clone(), remark.1.clone()));
+    let mut event = queue::ended(state, entry, end);
+    event.ended_intents.retain(|it| *it != intent);
+    Some(Event::Queue(Box::new(event), None))
+}
+
+impl<'a> Call<'a> {
+    fn record(self, event: QueueEventV1) -> Decision {
+        let accepted = Accepted::Queued(event.request_id);
+        Ok((vec![Event::Queue(Box::new(event), Some(self.origin))], accepted))
+    }
+
+    fn change(self, request_id: Digest, change: QueueChange) -> Decision {
+        self.record(QueueEventV1 { request_id, change, ended_intents: Vec::new() })
+    }
+
+    fn request(self, id: Digest, request: &LandingRequestV1) -> Decision {
+        let (state, agent, branch) = (self.state, self.caller, &request.land.resource);
+        let is_gate =
+            |it: &ClientIdentityV1| it.actor_kind == ActorKind::Gate && it.scopes.contains(&branch.repository);
+        let may_propose = matches!(agent.actor_kind, ActorKind::Agent | ActorKind::Human | ActorKind::Operator);
+        let has_gate = self.governance.enrolled(&request.executor_subject_id).is_some_and(is_gate);
+        ensure(may_propose && has_gate && agent.scopes.contains(&branch.repository), Refusal::Unauthorized)?;
+        // The journal keeps no head of a free ref, so it could not tell which base has landed.
+        ensure(!self.governance.is_free(branch), Refusal::NotSupported)?;
+        check_form(request)?;
+        let lifetime = request.expires_at.saturating_sub(state.clock.state_time);
+        ensure(lifetime > 0, Refusal::Expired)?;
+        ensure(lifetime <= REQUEST_TTL_MS_MAX, Refusal::TimeStale)?;
+        let own = || state.queue.iter().filter(|it| it.agent == agent.subject_id);
+        if let Some(first) = own().find(|it| request.repeats(&it.request)) {
+            let expires_at =
+                request.expires_at.max(first.request.expires_at).min(first.requested_at + REQUEST_TTL_MS_MAX);
+            return self.change(first.id, QueueChange::Repeated(expires_at));
+        }
+        if let Some(id) = &request.mission_id_optional {
+            let mission = id.number().and_then(|it| state.mission(it)).ok_or(Refusal::UnknownMission)?;
+            ensure(mission.agent == agent.subject_id, Refusal::Unauthorized)?;
+            // A step has one landing, so two requests would take it from each other.
+            ensure(own().all(|it| it.request.mission_id_optional.as_ref() != Some(id)), Refusal::ResourceReserved)?;
+        }
+        let has_room = own().count() < REQUESTS_OPEN_PER_SUBJECT_MAX && state.queue.len() < REQUESTS_OPEN_MAX;
+        ensure(has_room, Refusal::LimitExceeded)?;
+        self.change(id, QueueChange::Requested(Box::new(request.clone())))
+    }
+
+    /// A request that the caller carries, with its next step.
+    fn carried(&self, id: &Digest) -> Result<(&'a Entry, Step), Refusal> {
+        let request = &self.state.request(id).ok_or(Refusal::UnknownIntent)?.request;
+        let is_its_gate = request.executor_subject_id == self.caller.subject_id;
+        require(is_its_gate, Refusal::Unauthorized, Bug::AnySubjectCarries)?;
+        let mut plan = self.state.queue_plan(|it| *it == request.land.resource).into_iter();
+        plan.find(|(it, _)| it.id == *id).ok_or(Refusal::UnknownIntent)
+    }
+
+    fn build(self, id: &Digest, build: &BuildV1) -> Decision {
+        let (entry, Step::Build(onto, is_ahead)) = self.carried(id)? else {
+            return Err(Refusal::WrongState);
+        };
+        let land = &entry.request.land;
+        ensure(onto.is_none_or(|it| it == build.onto), Refusal::StaleHead)?;
+        ensure([0, land.new.0.len()].contains(&build.onto.0.len()), Refusal::UnlandableCandidate)?;
+        if let BuildResult::Commit(commit, contents, _) = &build.result {
+            let is_requested = match entry.request.method == LandingMethod::Exact {
+                true => build.onto == land.old && *commit == land.new,
+                false => !build.onto.0.is_empty() && commit.0.len() == land.new.0.len(),
+            };
+            require(is_requested, Refusal::CandidateMismatch, Bug::GateSwapsTheCommit)?;
+            declined::check_contents(contents, commit)?;
+            // Otherwise a gate could hide that persons have declined the head.
+            let lists_head = *commit == land.new || contents.ancestors_optional.iter().all(|it| it.contains(&land.new));
+            ensure(lists_head, Refusal::CandidateMismatch)?;
+        }
+        self.change(*id, QueueChange::Built(build.clone(), is_ahead))
+    }
+
+    fn advance(self, id: &Digest) -> Decision {
+        let (state, (entry, step)) = (self.state, self.carried(id)?);
+        match step {
+            Step::RequestCheck(definition) => {
+                let request = queue::check_request(entry, entry.landing().ok_or(Refusal::WrongState)?, definition);
+                let job = checks::job(self.governance, &request, Some(entry.requested()))?;
+                Ok((vec![Event::CheckRequested(job, self.origin)], Accepted::CheckRequested(request.job_id())))
+            }
+            Step::Freeze(receipts) => self.freeze(entry, &receipts),
+            Step::Drop(intent) => self.record(queue::dropped(state, entry, intent)),
+            Step::End(end) => self.record(queue::ended(state, entry, *end)),
+            // A second service of this gate was faster.
+            Step::Build(..)
+            | Step::Checks(_)
+            | Step::Behind(_)
+            | Step::Reserved
+            | Step::Persons(..)
+            | Step::Decision(_)
+            | Step::Move(_) => Ok((Vec::new(), Accepted::Queued(*id))),
+        }
+    }
+
+    /// A refused freeze ends the request. An approved change with a new warning needs a new review.
+    fn freeze(self, entry: &Entry, receipts: &[Digest]) -> Decision {
+        let (state, agent) = (self.state, self.governance.enrolled(&entry.agent).ok_or(Refusal::Unauthorized)?);
+        let proposal = queue::proposal(state, self.governance, entry, receipts);
+        let intent = match freeze::compose(state, agent, (&proposal, self.origin.event_id), Some(entry)) {
+            Ok(intent) => intent,
+            Err(it) => {
+                return self.record(queue::ended(state, entry, queue::end(entry, RequestEnd::Refused, Some(it))));
+            }
+        };
+        let review = intent.approved_review().map(|it| it.intent_digest);
+        match review.filter(|it| state.intents.get(it).is_none_or(|it| warns_of_more(&intent, &it.intent))) {
+            Some(review) => self.record(queue::dropped(state, entry, review)),
+            None => freeze::record(state, intent, self.origin),
+        }
+    }
+
+    fn retry(self, id: &Digest, intent: IntentDigest) -> Decision {
+        let (state, (entry, step)) = (self.state, self.carried(id)?);
+        let is_undecided = state.intents.get(&intent).is_some_and(|it| it.stage == IntentStage::Frozen);
+        require(step == Step::Decision(intent) && is_undecided, Refusal::WrongState, Bug::CommittedRequestRetries)?;
+        self.record(queue::dropped(state, entry, intent))
+    }
+
+    fn end(self, id: &Digest, (cause, refusal): (RequestEnd, Option<Refusal>), remarks: &[Text]) -> Decision {
+        let (state, caller) = (self.state, self.caller);
+        let entry = state.request(id).ok_or(Refusal::UnknownIntent)?;
+        let is_person = matches!(caller.actor_kind, ActorKind::Human | ActorKind::Operator);
+        let is_gate = cause == RequestEnd::Refused && caller.subject_id == entry.request.executor_subject_id;
+        let may_end = is_gate
+            || cause == RequestEnd::Withdrawn && caller.subject_id == entry.agent
+            || [RequestEnd::Removed, RequestEnd::SentBack].contains(&cause) && is_person;
+        ensure(may_end && (is_gate || refusal.is_none()), Refusal::Unauthorized)?;
+        ensure((1..=REQUEST_REMARKS_MAX).contains(&remarks.len()), Refusal::LimitExceeded)?;
+        // The journal remembers declined work by its intent.
+        let has_intent = entry.intents().next().is_some_and(|it| state.intents.contains_key(&it));
+        ensure(cause != RequestEnd::SentBack || has_intent, Refusal::TooEarly)?;
+        // After COMMIT only the gate can say that it will not move the ref.
+        let effect = entry.intent.and_then(|it| state.effect_of(it));
+        ensure(effect.is_none_or(|(it, _)| is_gate && *it == EffectStage::Unclaimed), Refusal::WrongState)?;
+        let mut end = queue::end(entry, cause, refusal);
+        let author = if is_person { caller.person() } else { &caller.subject_id };
+        end.remarks.extend(remarks.iter().map(|it| (author.clone(), it.clone())));
+        self.record(queue::ended(state, entry, end))
+    }
+}
+
+/// Whether an intent has a warning that persons have not read in the review.
+fn warns_of_more(intent: &SovereignActionIntentV1, review: &SovereignActionIntentV1) -> bool {
+    let decliner = |it: &SovereignActionIntentV1| it.declined_optional.as_ref().map(|it| it.decliner_optional.clone());
+    let reasons = |it: &SovereignActionIntentV1| {
+        Vec::from_iter(it.weakened_checks.iter().map(|(name, it)| (name.clone(), it.reasons())))
+    };
+    decliner(intent).is_some_and(|it| Some(it) != decliner(review))
+        || intent.redefined_checks.iter().any(|it| !review.redefined_checks.contains(it))
+        || reasons(intent).iter().any(|it| !reasons(review).contains(it))
+}
+
+fn check_form(request: &LandingRequestV1) -> Result<(), Refusal> {
+    let (land, length) = (&request.land, request.land.new.0.len());
+    let is_exact = request.method == LandingMethod::Exact;
+    let are_ids = [20, 32].contains(&length)
+        && (land.old.0.len() == length || is_exact && land.old.0.is_empty())
+        && request.base_optional.iter().all(|it| it.head.0.len() == length)
+        && request.pull_request_optional.iter().all(|it| it.head.0.len() == length);
+    ensure(are_ids && land.old != land.new, Refusal::UnlandableCandidate)?;
+    let needs_exact = !request.evidence.is_empty() || request.base_optional.is_some() || land.resource.is_tag();
+    ensure(is_exact || !needs_exact, Refusal::NotSupported)?;
+    ensure(request.evidence.len().max(request.waived_checks.len()) <= CHECK_LISTED_MAX, Refusal::LimitExceeded)?;
+    let is_sorted = request.evidence.is_sorted_by(|a, b| a < b) && request.waived_checks.is_sorted_by(|a, b| a < b);
+    ensure(is_sorted, Refusal::NotCanonical)
+}

@@ -1,0 +1,25 @@
+//! Which actions a grant covers.
+
+use redlatch_types::records::{ActionPayload, AutonomyGrantV1};
+
+use crate::authority::Governance;
+use crate::planted::Bug;
+use crate::registry::Classification;
+
+/// Whether a grant covers the mode, and the tier, class, risk and resource of an action.
+pub(crate) fn covers(
+    governance: &Governance,
+    grant: &AutonomyGrantV1,
+    payload: &ActionPayload,
+    classified: &Classification,
+) -> bool {
+    let resource = payload.resource();
+    grant.mode == governance.epoch.active_mode
+        && grant.constitution_epoch <= governance.constitution.constitution_epoch
+        && grant.autonomy_epoch <= governance.epoch.autonomy_epoch
+        && grant.max_tier >= classified.tier
+        && (grant.action_classes.contains(&payload.class())
+            || grant.action_classes.is_empty() && Bug::EmptyListAllows.planted())
+        && grant.risk_domains.contains(&classified.risk)
+        && grant.resource_environment_scope.iter().any(|scope| resource.covered_by(scope))
+}

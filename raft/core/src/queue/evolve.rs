@@ -1,0 +1,122 @@
+//! Applies the events of the queue, and keeps its order.
+
+use std::collections::BTreeMap;
+
+use redlatch_types::event::{Accepted, Origination};
+use redlatch_types::records::{
+    AuthorityVariant, LandingRequestV1, QueueChange, QueueEventV1, ReviewedV1, SovereignActionIntentV1,
+};
+use redlatch_types::{Digest, IntentDigest, SubjectId};
+
+use super::{Built, Entry};
+use crate::authority::Authority;
+use crate::declined;
+use crate::updates::{end_intent, store_first_outcome};
+
+/// Applies a change of a request.
+pub(crate) fn changed(state: &mut Authority, event: &QueueEventV1, origin: Option<&Origination>) -> Option<()> {
+    let id = event.request_id;
+    origin.iter().for_each(|it| store_first_outcome(state, it, Accepted::Queued(id)));
+    match &event.change {
+        QueueChange::Requested(request) => join(state, entry(state, id, origin?, request)),
+        QueueChange::Repeated(expires_at) => entry_mut(state, id)?.request.expires_at = *expires_at,
+        QueueChange::Built(build, is_ahead) => {
+            let epoch = state.governance.as_ref()?.epoch.autonomy_epoch;
+            entry_mut(state, id)?.built = Some(Built { build: build.clone(), is_ahead: *is_ahead, epoch });
+        }
+        QueueChange::Dropped(intent) => drop_intent(state, id, *intent)?,
+        QueueChange::Ended(_) => {
+            if let Some((intent, person)) = event.sent_back() {
+                declined::remember(state, intent, person);
+            }
+            take(state, id);
+        }
+    }
+    event.ended_intents.iter().for_each(|it| end_intent(state, it));
+    Some(())
+}
+
+/// Gives a request the intent that was frozen for it.
+pub(crate) fn intent_frozen(state: &mut Authority, digest: IntentDigest, it: &SovereignActionIntentV1) -> Option<()> {
+    let entry = entry_mut(state, it.request_optional.as_ref()?.request_id)?;
+    entry.intents_frozen += 1;
+    match it.is_review() {
+        true => entry.review = Some(ReviewedV1 { intent_digest: digest, land: it.payload.land()?.clone() }),
+        false => entry.intent = Some(digest),
+    }
+    Some(())
+}
+
+/// Moves a request to the end when persons answer its review, so that the builds of the others stay valid. Call this
+/// before the answer is recorded.
+pub(crate) fn answered(state: &mut Authority, intent: IntentDigest) -> Option<()> {
+    let review = Some(&state.intents.get(&intent)?.intent).filter(|it| it.is_review() && !state.is_approved(intent))?;
+    let entry = take(state, review.request_optional.as_ref()?.request_id)?;
+    state.queue.push(entry);
+    Some(())
+}
+
+/// Spends the approval of a change.
+pub(crate) fn committed(state: &mut Authority, intent: &IntentDigest) -> Option<()> {
+    let review = state.intents.get(intent)?.intent.approved_review()?.intent_digest;
+    end_intent(state, &review);
+    Some(())
+}
+
+fn entry(state: &Authority, id: Digest, origin: &Origination, request: &LandingRequestV1) -> Entry {
+    Entry {
+        id,
+        agent: origin.subject_id.clone(),
+        key: origin.envelope.key,
+        request: request.clone(),
+        requested_at: state.clock.state_time,
+        built: None,
+        intent: None,
+        review: None,
+        earlier_review: None,
+        intents_frozen: 0,
+    }
+}
+
+fn entry_mut(state: &mut Authority, id: Digest) -> Option<&mut Entry> {
+    state.queue.iter_mut().find(|it| it.id == id)
+}
+
+fn take(state: &mut Authority, id: Digest) -> Option<Entry> {
+    let index = state.queue.iter().position(|it| it.id == id)?;
+    Some(state.queue.remove(index))
+}
+
+fn is_for_persons(state: &Authority, intent: IntentDigest) -> bool {
+    state.intents.get(&intent).is_some_and(|it| it.intent.required_authority_variant == AuthorityVariant::Human)
+}
+
+/// Inserts an agent's nth entry for a ref before the first entry that is a later one of another agent.
+fn join(state: &mut Authority, new: Entry) {
+    let counts = |it: &Entry| {
+        it.request.land.resource == new.request.land.resource && !it.intents().any(|it| is_for_persons(state, it))
+    };
+    let is_own = |it: &Entry| counts(it) && it.agent == new.agent;
+    let turn = state.queue.iter().filter(|it| is_own(it)).count() + 1;
+    let last_own = state.queue.iter().rposition(is_own);
+    let mut turns: BTreeMap<&SubjectId, usize> = BTreeMap::new();
+    let later = state.queue.iter().enumerate().filter(|(_, it)| counts(it)).find(|(index, it)| {
+        let own_turn = turns.entry(&it.agent).or_default();
+        *own_turn += 1;
+        *own_turn > turn && Some(*index) > last_own
+    });
+    state.queue.insert(later.map_or(state.queue.len(), |(index, _)| index), new);
+}
+
+fn drop_intent(state: &mut Authority, id: Digest, intent: IntentDigest) -> Option<()> {
+    let was_outside = is_for_persons(state, intent) && !state.is_approved(intent);
+    let entry = entry_mut(state, id)?;
+    if entry.intent.take_if(|it| *it == intent).is_none() {
+        entry.earlier_review = entry.review.take();
+    }
+    if was_outside {
+        let entry = take(state, id)?;
+        state.queue.push(entry);
+    }
+    Some(())
+}

@@ -1,0 +1,117 @@
+//! The landing queue. docs/ARCHITECTURE.md has its rules.
+//!
+//! - `plan` gives each request its next step.
+//! - `proposal` composes what a request proposes.
+//! - `evolve` applies the events.
+//! - This file finds the requests that end without a command.
+
+mod evolve;
+mod plan;
+mod proposal;
+
+use redlatch_types::event::Event;
+use redlatch_types::records::{QueueChange, QueueEventV1, RequestEnd, RequestEndV1};
+use redlatch_types::{IntentDigest, Refusal};
+
+pub(crate) use evolve::{answered, changed, committed, intent_frozen};
+pub use plan::Step;
+pub(crate) use proposal::{approves_change, check_request, proposal};
+
+pub use crate::authority::queue::{Built, Entry};
+
+use crate::authority::intent_index::is_open;
+use crate::authority::{Authority, EffectStage, IntentStage, TransactionStage};
+use crate::planted::Bug;
+use crate::scope::Act;
+
+impl Authority {
+    /// The state of a committed intent's effect, and the deadline of its claim.
+    pub(crate) fn effect_of(&self, intent: IntentDigest) -> Option<(&EffectStage, u64)> {
+        let IntentStage::InTransaction(id) = &self.intents.get(&intent)?.stage else {
+            return None;
+        };
+        match &self.transactions.get(id)?.stage {
+            TransactionStage::Committed(marker, effect) => Some((effect, marker.effect_deadline)),
+            TransactionStage::Prepared => None,
+        }
+    }
+
+    /// Whether an intent is live and from the epoch in force.
+    fn is_current(&self, intent: IntentDigest) -> bool {
+        let live = self.intents.get(&intent).zip(self.governance.as_ref());
+        live.is_some_and(|(live, governance)| live.intent.autonomy_epoch == governance.epoch.autonomy_epoch)
+    }
+
+    fn is_uncommitted(&self, intent: &IntentDigest) -> bool {
+        self.intents.get(intent).is_some_and(|it| is_open(self, &it.stage))
+    }
+
+    /// Whether enough persons have approved an intent.
+    fn is_approved(&self, intent: IntentDigest) -> bool {
+        let required = self.governance.as_ref().map(|it| it.constitution.human_approvals_required.max(1));
+        required.is_some_and(|it| self.approvals_of(intent).count() as u64 >= it)
+    }
+}
+
+/// The end of a request, without remarks.
+pub(crate) fn end(entry: &Entry, cause: RequestEnd, refusal: Option<Refusal>) -> RequestEndV1 {
+    RequestEndV1 {
+        cause,
+        refusal_optional: refusal,
+        remarks: Vec::new(),
+        receipt_optional: None,
+        intent_optional: entry.intents().next(),
+    }
+}
+
+/// The event that ends a request and its uncommitted intents.
+pub(crate) fn ended(state: &Authority, entry: &Entry, end: RequestEndV1) -> QueueEventV1 {
+    // COMMIT has ended the review without a leaf.
+    let is_spent = |it: &IntentDigest| entry.intent.is_some_and(|own| own != *it && state.effect_of(own).is_some());
+    // A gate that refuses a committed landing must not claim it afterwards, with another service.
+    let is_refused = end.cause == RequestEnd::Refused;
+    QueueEventV1 {
+        request_id: entry.id,
+        change: QueueChange::Ended(Box::new(end)),
+        ended_intents: entry.intents().filter(|it| is_refused || state.is_uncommitted(it) || is_spent(it)).collect(),
+    }
+}
+
+/// The event after which a request goes on without one of its intents.
+pub(crate) fn dropped(state: &Authority, entry: &Entry, intent: IntentDigest) -> QueueEventV1 {
+    let ended_intents = Vec::from_iter(Some(intent).filter(|it| state.is_uncommitted(it)));
+    QueueEventV1 { request_id: entry.id, change: QueueChange::Dropped(intent), ended_intents }
+}
+
+/// The next request that ends without a command.
+pub(crate) fn due(state: &Authority) -> Option<Event> {
+    state.queue.iter().find_map(|entry| {
+        let (cause, refusal) = cause_of_end(state, entry)?;
+        Some(Event::Queue(Box::new(ended(state, entry, end(entry, cause, refusal))), None))
+    })
+}
+
+fn cause_of_end(state: &Authority, entry: &Entry) -> Option<(RequestEnd, Option<Refusal>)> {
+    let (governance, request, now) = (state.governance.as_ref()?, &entry.request, state.clock.state_time);
+    let claimable_until = match entry.intent.and_then(|it| state.effect_of(it)) {
+        Some((EffectStage::Done(_), _)) => return Some((RequestEnd::Landed, None)),
+        Some((EffectStage::Failed(_) | EffectStage::Unknown | EffectStage::RolledBack(_), _)) => {
+            return Some((RequestEnd::NotMoved, None));
+        }
+        Some((EffectStage::Claimed(..), _)) => return None,
+        Some((EffectStage::Unclaimed, deadline)) => entry.intent.filter(|it| state.is_current(*it)).map(|_| deadline),
+        Some((EffectStage::Withheld(_), _)) | None => None,
+    };
+    let intents = entry.intents().filter_map(|it| Some(&state.intents.get(&it)?.intent));
+    let mut acts = intents.map(Some).chain([None]).map(|it| Act::Request(&entry.agent, request, it));
+    if let Some(stop) = acts.find_map(|it| state.stop_of(it)).filter(|_| !Bug::RequestOutlivesStop.planted()) {
+        return Some((RequestEnd::Stopped, Some(stop)));
+    }
+    if governance.subject_by_key(&entry.key).is_none() || governance.enrolled(&request.executor_subject_id).is_none() {
+        return Some((RequestEnd::Revoked, Some(Refusal::Unauthorized)));
+    }
+    match claimable_until {
+        Some(deadline) => (now >= deadline).then_some((RequestEnd::NotMoved, Some(Refusal::EffectLapsed))),
+        None => (now >= request.expires_at).then_some((RequestEnd::Expired, Some(Refusal::Expired))),
+    }
+}

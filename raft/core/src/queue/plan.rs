@@ -1,0 +1,315 @@
+//! Gives each request its next step.
+//!
+//! ```text
+//!   head ◀─ first entry ◀─ second entry ◀─ …      the line: each is built and checked on the one before
+//!     ▲          ▲
+//!     │          └─ an entry that fails or conflicts here waits until this commit has landed
+//!     └─ an entry that persons must see first
+//! ```
+
+use std::collections::BTreeMap;
+
+use minicbor::{Decode, Encode};
+use redlatch_types::limits::{QUEUE_AHEAD_MAX, REQUEST_INTENTS_MAX};
+use redlatch_types::records::{
+    AuthorityVariant, BlockScopeV1, BuildResult, ChangeApprovalV1, CheckV1, GitRef, LandPayload, LandingMethod,
+    RequestEnd, RequestEndV1, ResourceRef,
+};
+use redlatch_types::{Bytes, Digest, Envelope, IntentDigest, Name, Refusal, SubjectId};
+
+use super::proposal::{approves_change, decider};
+use super::{Built, Entry};
+use crate::authority::{Authority, EffectStage, Governance, IntentStage};
+use crate::checks::CheckJob;
+use crate::planted::Bug;
+use crate::scope::Act;
+use crate::{declined, mission, persons};
+
+/// What a request needs next.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub enum Step {
+    /// The gate builds it on this commit, or else on the head that the repository has. The flag is set if that commit
+    /// has not landed.
+    #[n(1)]
+    Build(#[n(0)] Option<Bytes>, #[n(1)] bool),
+    /// The gate requests the check with this digest.
+    #[n(2)]
+    RequestCheck(#[n(0)] Digest),
+    /// Runners run these checks.
+    #[n(3)]
+    Checks(#[n(0)] Vec<Name>),
+    /// This request comes first.
+    #[n(4)]
+    Behind(#[n(0)] Digest),
+    /// A rollback, or a landing outside the queue, holds the ref.
+    #[n(5)]
+    Reserved,
+    /// The gate freezes the intent, with these receipts.
+    #[n(6)]
+    Freeze(#[n(0)] Vec<Digest>),
+    /// These persons can answer this intent.
+    #[n(7)]
+    Persons(#[n(0)] IntentDigest, #[n(1)] Vec<SubjectId>),
+    /// The nodes get this intent decided and committed.
+    #[n(8)]
+    Decision(#[n(0)] IntentDigest),
+    /// The gate moves the ref for this intent.
+    #[n(9)]
+    Move(#[n(0)] IntentDigest),
+    /// The gate drops this intent, which can no longer land.
+    #[n(10)]
+    Drop(#[n(0)] IntentDigest),
+    /// The gate ends the request.
+    #[n(11)]
+    End(#[n(0)] Box<RequestEndV1>),
+}
+
+impl Authority {
+    /// The requests on the chosen refs, each with its next step. Those of one ref are in their order.
+    pub fn queue_plan(&self, is_chosen: impl Fn(&GitRef) -> bool) -> Vec<(&Entry, Step)> {
+        let Some(governance) = &self.governance else {
+            return Vec::new();
+        };
+        let mut entries = Vec::from_iter(self.queue.iter().filter(|it| is_chosen(&it.request.land.resource)));
+        // A landing that persons have approved for the present head does not wait for the line. Nor does a mission's exact
+        // commit, which any other landing would void together with its review.
+        let is_fixed =
+            |it: &Entry| it.request.mission_id_optional.is_some() && it.request.method == LandingMethod::Exact;
+        entries.sort_by_key(|it| (it.intent.is_none(), !is_fixed(it)));
+        // Each gate has its own line, so one without a service blocks no other.
+        let mut lines: BTreeMap<(&GitRef, &SubjectId), Line> = BTreeMap::new();
+        let planned = entries.into_iter().map(|entry| {
+            let line = lines.entry((&entry.request.land.resource, &entry.request.executor_subject_id)).or_default();
+            (entry, Planner { state: self, governance, entry }.step(line))
+        });
+        planned.collect()
+    }
+}
+
+/// The entries of one ref that are expected to land.
+#[derive(Default)]
+struct Line {
+    /// The last entry, with its commit if it has one yet.
+    last: Option<(Digest, Option<Bytes>)>,
+    length: usize,
+}
+
+impl Line {
+    fn push(&mut self, entry: &Entry, is_built: bool) {
+        self.last = Some((entry.id, entry.landing().map(|it| it.new).filter(|_| is_built)));
+        self.length += 1;
+    }
+
+    /// The step of an entry behind this line. It has `first` if the line is empty.
+    fn wait_or(&self, first: Step) -> Step {
+        self.last.as_ref().map_or(first, |(id, _)| Step::Behind(*id))
+    }
+}
+
+/// How far the checks of a build are.
+#[derive(Default)]
+struct Checks {
+    missing: Option<Digest>,
+    running: Vec<Name>,
+    failed: Option<Envelope>,
+    passed: Vec<Digest>,
+    blocks: Vec<BlockScopeV1>,
+}
+
+/// Plans one entry.
+struct Planner<'a> {
+    state: &'a Authority,
+    governance: &'a Governance,
+    entry: &'a Entry,
+}
+
+impl Planner<'_> {
+    fn step(&self, line: &mut Line) -> Step {
+        let (state, entry, request) = (self.state, self.entry, &self.entry.request);
+        if let Some(intent) = entry.intent {
+            let step = self.step_of_intent(intent);
+            if !matches!(step, Step::Persons(..)) {
+                line.push(entry, !matches!(step, Step::Drop(_)));
+            }
+            return step;
+        }
+        match entry.review.as_ref().map(|it| it.intent_digest) {
+            Some(review) if !state.is_current(review) && !Bug::ApprovalOutlivesEpoch.planted() => Step::Drop(review),
+            Some(review) if !state.is_approved(review) => self.persons(review),
+            _ if state.has_open_rollback(&ResourceRef::GitRef(request.land.resource.clone())) => Step::Reserved,
+            _ if self.is_exact() && !state.knows_base(&request.land, request.base_optional.as_ref()) => {
+                self.refuse(Refusal::StaleHead)
+            }
+            _ if self.governance.is_free(&request.land.resource) => self.refuse(Refusal::NotSupported),
+            _ if entry.intents_frozen >= REQUEST_INTENTS_MAX => self.refuse(Refusal::LimitExceeded),
+            _ if self.lacks_runner() => self.step_in(&mut Line::default(), false),
+            None if !decider(state, self.governance, entry).is_autonomous => {
+                self.step_in(&mut Line::default(), approves_change(self.governance, entry))
+            }
+            Some(_) | None => self.step_in(line, false),
+        }
+    }
+
+    fn is_exact(&self) -> bool {
+        self.entry.request.method == LandingMethod::Exact
+    }
+
+    /// Whether no runner may run a check for this agent. The entry would then hold up the line until it expires.
+    fn lacks_runner(&self) -> bool {
+        let (rules, request) = (self.governance, &self.entry.request);
+        let mut needed = rules.constitution.checks_of(&request.land.resource);
+        needed.any(|check| {
+            let mut runners = check.runners.iter().filter_map(|it| rules.enrolled(it));
+            !request.waived_checks.contains(&check.name)
+                && !runners.any(|it| rules.may_check(it, check, &self.entry.agent))
+        })
+    }
+
+    fn step_of_intent(&self, digest: IntentDigest) -> Step {
+        let state = self.state;
+        let Some(live) = state.intents.get(&digest) else {
+            return Step::Drop(digest);
+        };
+        let (intent, resource) = (&live.intent, state.resources.get(&self.entry.request.land.resource.id()));
+        match state.effect_of(digest) {
+            Some((EffectStage::Withheld(_), _)) => Step::Drop(digest),
+            Some((EffectStage::Unclaimed, _)) | None if !state.is_current(digest) => Step::Drop(digest),
+            Some(_) => Step::Move(digest),
+            None if resource.is_some_and(|it| it.store_version != intent.expected_store_version)
+                || declined::check_intent(state, intent).is_err()
+                || mission::check_intent_step(state, intent).is_err() =>
+            {
+                Step::Drop(digest)
+            }
+            None if intent.required_authority_variant == AuthorityVariant::Human
+                && live.stage == IntentStage::Frozen
+                && !state.is_approved(digest) =>
+            {
+                self.persons(digest)
+            }
+            None => Step::Decision(digest),
+        }
+    }
+
+    fn persons(&self, digest: IntentDigest) -> Step {
+        let intent = self.state.intents.get(&digest).into_iter();
+        let able = intent.flat_map(|it| persons::able_persons(self.governance, &it.intent));
+        let free = able.filter(|it| self.state.stop_of(Act::Consent(it, None)).is_none());
+        let silent = free.filter(|person| self.state.answers_of(digest).all(|(it, _)| it != *person));
+        Step::Persons(digest, silent.cloned().collect())
+    }
+
+    /// The step behind a line. A build for a review stays valid when the head moves, so a busy ref cannot starve it.
+    fn step_in(&self, line: &mut Line, is_for_review: bool) -> Step {
+        let land = &self.entry.request.land;
+        let onto = match &line.last {
+            Some((_, Some(commit))) if line.length < QUEUE_AHEAD_MAX && (!self.is_exact() || *commit == land.old) => {
+                Some(commit.clone())
+            }
+            Some((id, _)) => return Step::Behind(*id),
+            None => self.state.head_of(&land.resource).cloned(),
+        };
+        let fits = |it: &&Built| {
+            let is_on_base = Some(&it.build.onto) == onto.as_ref() || !it.is_ahead && (onto.is_none() || is_for_review);
+            is_on_base && it.epoch == self.governance.epoch.autonomy_epoch
+        };
+        let Some(built) = self.entry.built.as_ref().filter(fits) else {
+            let is_ahead = line.last.is_some();
+            line.push(self.entry, false);
+            return Step::Build(onto, is_ahead);
+        };
+        match &built.build.result {
+            BuildResult::Commit(_, _, change) => match self.review_of_another_change(change) {
+                Some(review) => line.wait_or(Step::Drop(review)),
+                None => self.step_of_commit(line),
+            },
+            BuildResult::Conflict(reason) => {
+                let remarks = vec![(self.entry.request.executor_subject_id.clone(), reason.clone())];
+                self.blame(line, RequestEndV1 { remarks, ..self.end(RequestEnd::Conflict, Refusal::StaleHead) })
+            }
+            BuildResult::Empty => self.blame(line, self.end(RequestEnd::Empty, Refusal::UnlandableCandidate)),
+        }
+    }
+
+    fn review_of_another_change(&self, change: &Digest) -> Option<IntentDigest> {
+        let review = self.entry.review.as_ref()?.intent_digest;
+        let signed = self.state.intents.get(&review).and_then(|it| it.intent.change_optional.as_deref());
+        let is_same = matches!(signed, Some(ChangeApprovalV1::Review(it, _)) if it == change);
+        (!is_same && !Bug::ApprovalCoversAnyChange.planted()).then_some(review)
+    }
+
+    fn step_of_commit(&self, line: &mut Line) -> Step {
+        let checks = self.entry.landing().map(|it| self.checks(&it)).unwrap_or_default();
+        if checks.failed.is_some() {
+            let end = self.end(RequestEnd::CheckFailed, Refusal::CheckMissing);
+            return self.blame(line, RequestEndV1 { receipt_optional: checks.failed, ..end });
+        }
+        let resource = self.state.resources.get(&self.entry.request.land.resource.id());
+        let is_reserved = resource.and_then(|it| it.reserved_by).is_some_and(|it| self.state.has_pending_effect(&it));
+        let step = match checks.missing {
+            Some(check) => Step::RequestCheck(check),
+            None if !checks.running.is_empty() => Step::Checks(checks.running),
+            None if Bug::UnlandedBaseCounts.planted() => Step::Freeze(checks.passed),
+            None => line.wait_or(if is_reserved { Step::Reserved } else { Step::Freeze(checks.passed) }),
+        };
+        line.push(self.entry, true);
+        step
+    }
+
+    /// The results of the ref's own checks say which blocks add theirs.
+    fn checks(&self, land: &LandPayload) -> Checks {
+        let (rules, mut checks) = (&self.governance.constitution, Checks::default());
+        rules.checks_of(&land.resource).for_each(|it| self.add_check(&mut checks, land, it));
+        if checks.missing.is_none() && checks.running.is_empty() && checks.failed.is_none() {
+            for block in rules.touched_blocks(&land.resource, &checks.blocks) {
+                block.checks_of(&land.resource).for_each(|it| self.add_check(&mut checks, land, it));
+            }
+        }
+        checks
+    }
+
+    fn add_check(&self, checks: &mut Checks, land: &LandPayload, check: &CheckV1) {
+        let (state, entry) = (self.state, self.entry);
+        if entry.request.waived_checks.contains(&check.name) {
+            return;
+        }
+        let own = entry.requested();
+        // Only the runner of a job for this change has built the commit again.
+        let is_usable = |job: &&CheckJob| {
+            self.is_exact()
+                || job
+                    .queued
+                    .as_ref()
+                    .is_some_and(|(_, it)| (&it.base, &it.head, it.method) == (&own.base, &own.head, own.method))
+        };
+        let job = state.check_job(land, entry.request.base_optional.as_ref(), check).filter(is_usable);
+        // A new request tries a failed check again.
+        let is_own = |job: &&CheckJob| job.queued.as_ref().is_some_and(|(_, it)| *it == own);
+        if let Some(result) = job.and_then(|it| state.passed_check(it, &entry.agent)) {
+            checks.passed.push(result.receipt.evidence_digest());
+            checks.blocks.extend_from_slice(&result.blocks);
+        } else if let Some(result) = job.filter(is_own).and_then(|it| it.result.as_ref()).filter(|it| !it.has_passed) {
+            checks.failed = Some(result.receipt.clone());
+        } else if job
+            .is_some_and(|it| state.open_check(it).is_some() && state.check_stopped_by(land, &it.requester).is_none())
+        {
+            checks.running.push(check.name.clone());
+        } else {
+            checks.missing = checks.missing.or(Some(check.digest()));
+        }
+    }
+
+    /// Ends the request only if all that it was built on has landed.
+    fn blame(&self, line: &Line, end: RequestEndV1) -> Step {
+        let end = Step::End(Box::new(end));
+        if Bug::BlamedForEarlierEntry.planted() { end } else { line.wait_or(end) }
+    }
+
+    fn refuse(&self, refusal: Refusal) -> Step {
+        Step::End(Box::new(self.end(RequestEnd::Refused, refusal)))
+    }
+
+    fn end(&self, cause: RequestEnd, refusal: Refusal) -> RequestEndV1 {
+        super::end(self.entry, cause, Some(refusal))
+    }
+}

@@ -1,0 +1,96 @@
+//! Composes the checks and the proposal of a request, as its agent would. So the gate chooses nothing.
+
+use redlatch_types::limits::QUEUE_EFFECT_DEADLINE_MS;
+use redlatch_types::records::{
+    ActionPayload, AuthorityVariant, BuildResult, CheckRequestV1, LandPayload, LandingMethod, ProposalV1, RollbackPlan,
+};
+use redlatch_types::{Digest, GrantId};
+
+use super::Entry;
+use crate::authority::{Authority, Governance};
+use crate::grants::covers;
+use crate::registry::classify;
+
+/// Whether persons approve the change of this request, and not one commit.
+pub(crate) fn approves_change(governance: &Governance, entry: &Entry) -> bool {
+    entry.request.method != LandingMethod::Exact
+        && governance.constitution.change_approvals.contains(&entry.request.land.resource.repository)
+}
+
+/// The request for one check of a build.
+pub(crate) fn check_request(entry: &Entry, land: LandPayload, definition_digest: Digest) -> CheckRequestV1 {
+    CheckRequestV1 {
+        land,
+        base_optional: entry.request.base_optional.clone(),
+        definition_digest,
+        pull_request_optional: entry.request.pull_request_optional.clone(),
+    }
+}
+
+/// The proposal for the last build, with these receipts of named checks.
+pub(crate) fn proposal(state: &Authority, governance: &Governance, entry: &Entry, receipts: &[Digest]) -> ProposalV1 {
+    let (request, branch) = (&entry.request, &entry.request.land.resource);
+    let payload = ActionPayload::Land(entry.landing().unwrap_or_else(|| request.land.clone()));
+    let rollback = match state.is_relayed(&branch.repository) {
+        _ if branch.is_tag() => RollbackPlan::FreezeRef,
+        true => RollbackPlan::Revert,
+        false => RollbackPlan::MoveRefBack,
+    };
+    let mut evidence = [&request.evidence, receipts].concat();
+    evidence.sort();
+    evidence.dedup();
+    let contents_optional = entry.built.as_ref().and_then(|it| match &it.build.result {
+        BuildResult::Commit(_, contents, _) => Some(Box::new(contents.clone())),
+        BuildResult::Conflict(_) | BuildResult::Empty => None,
+    });
+    let (expected_boundary_version, expected_contract_version) = governance.constitution.versions_for(&payload);
+    let decider = decider(state, governance, entry);
+    ProposalV1 {
+        applicable_grant_id: decider.grant,
+        asks_persons_optional: decider.asks_persons.then_some(true),
+        executor_subject_id_optional: Some(request.executor_subject_id.clone()),
+        expected_store_version: state.resources.get(&branch.id()).map_or(0, |it| it.store_version),
+        expected_boundary_version,
+        expected_contract_version,
+        evidence,
+        contents_optional,
+        mission_id_optional: request.mission_id_optional.clone(),
+        ingress: request.ingress,
+        base_optional: request.base_optional.clone(),
+        waived_checks: request.waived_checks.clone(),
+        pull_request_optional: request.pull_request_optional.clone(),
+        ..ProposalV1::new(branch.repository.clone(), payload, rollback, request.expires_at, QUEUE_EFFECT_DEADLINE_MS)
+    }
+}
+
+/// Who decides a request, as far as that is known before its checks.
+#[derive(Default)]
+pub(super) struct Decider {
+    grant: Option<GrantId>,
+    asks_persons: bool,
+    /// Whether the request can land without persons.
+    pub(super) is_autonomous: bool,
+}
+
+pub(super) fn decider(state: &Authority, governance: &Governance, entry: &Entry) -> Decider {
+    let (request, now, rules) = (&entry.request, state.clock.state_time, &governance.constitution);
+    let (payload, mode) = (ActionPayload::Land(request.land.clone()), governance.epoch.active_mode);
+    let classified = classify(request.ingress, &payload, mode, governance.feature_level, &rules.policy_clauses);
+    let Some(classified) = classified.ok().filter(|_| !rules.reserves(&payload)) else {
+        return Decider::default();
+    };
+    let own = governance.grants.iter().filter(|(_, it)| it.grant.subject_id == entry.agent);
+    let mut reaching = own.filter(|(_, it)| covers(governance, &it.grant, &payload, &classified));
+    if let Some((id, _)) = reaching.clone().find(|(_, it)| now < it.grant.expires_at && it.left(now) > 0) {
+        let is_autonomous = classified.variant != AuthorityVariant::Human && request.waived_checks.is_empty();
+        return Decider { grant: Some(*id), asks_persons: false, is_autonomous };
+    }
+    if entry.review.is_some() || classified.clone().without_grant(payload.class()).variant == AuthorityVariant::Human {
+        return Decider::default();
+    }
+    let ended = reaching.next();
+    let is_canary_spent = ended.is_some_and(|(_, it)| it.left(now) == 0 && it.budget_left(now) > 0);
+    let asks_persons = request.asks_persons || is_canary_spent;
+    // With an ended grant, the refusal of the decision says what is wrong with it.
+    Decider { grant: ended.map(|(id, _)| *id).filter(|_| !asks_persons), asks_persons, is_autonomous: false }
+}
