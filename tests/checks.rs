@@ -8,6 +8,7 @@ mod interrupted;
 mod names;
 mod old_tests;
 mod projects;
+mod queue;
 mod releases;
 mod runs;
 

@@ -21,7 +21,8 @@ const INTENTS_MAX: usize = 32;
 pub(super) fn notes<E: Engine>(context: &NodeContext<E>, intent: &IntentDigest) -> Result<Vec<String>, Status> {
     let candidate = context.raft.read(|state| {
         let live = state.authority.intents.get(intent)?;
-        let is_for_persons = live.intent.required_authority_variant == AuthorityVariant::Human;
+        let is_for_persons = live.intent.required_authority_variant == AuthorityVariant::Human
+            && live.intent.approved_review().is_none();
         let land = live.intent.payload.land()?;
         (is_for_persons && live.stage == IntentStage::Frozen).then(|| land.candidate_digest())
     });

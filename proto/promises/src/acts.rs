@@ -219,6 +219,7 @@ impl Acts {
                 rests_on.extend(mission.run.iter().map(|it| vec![it.clone()]));
             }
         }
+        let review = intent.approved_review().and_then(|it| self.intents.get(&it.intent_digest));
         Intent {
             cover: match &intent.payload {
                 ActionPayload::ResetFrozen(it) => Cover::Reset(it.grounds.iter().copied().collect()),
@@ -226,7 +227,7 @@ impl Acts {
                 _ => Cover::AnyStop,
             },
             involved: involved_subjects(intent),
-            approvals: BTreeMap::new(),
+            approvals: review.map(|it| it.approvals.clone()).unwrap_or_default(),
             rests_on,
         }
     }

@@ -114,7 +114,9 @@ async def withdraws_what_waits_for_persons(agent: Agent) -> None:
     while not reply["untrusted_data"]["intent"]:
         assert reply["state"] == "waiting", reply
         reply = await agent.call("wait", reply["next"]["arguments"])
-    await agent.call("withdraw", {"intent": reply["untrusted_data"]["intent"]})
+    [entry] = (await agent.call("queue", {}))["untrusted_data"]["entries"]
+    assert (entry["request"], entry["state"]) == (reply["untrusted_data"]["request"], "persons"), entry
+    await agent.call("withdraw", {"request": entry["request"]})
     assert (await agent.follow("wait", reply["next"]["arguments"]))["state"] == "refused"
 
 

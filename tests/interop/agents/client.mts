@@ -35,6 +35,7 @@ await call("wait", { landing });
 assert.match(String((await call("check_log", {})).untrusted_data.end), /typescript.test/);
 await call("receipt", { intent });
 await call("withdraw", { intent }, "refused");
+assert.deepEqual((await call("queue", {})).untrusted_data.entries, []);
 await call("journal", { limit: 3 });
 assert.deepEqual((await call("autonomy", {})).untrusted_data, { is_measured: false, standings: [] });
 const { mission } = (await call("mission_new", { brief: 'goal = "Try"\n[[steps]]\nland = "main"' })).untrusted_data;

@@ -134,7 +134,7 @@ enum Command {
     Approve(approve::Approve),
     /// Decline an intent as a person, with an authenticator.
     ///
-    /// The intent ends if too few persons remain.
+    /// A queued landing ends at once, and another intent if too few persons remain.
     Decline(approve::Decline),
     /// Create a software authenticator for a person (development organisms only).
     Authenticator(approve::NewAuthenticator),

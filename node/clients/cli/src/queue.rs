@@ -43,7 +43,7 @@ enum QueueCommand {
 
 pub(crate) async fn run(arguments: QueueArguments, common: &Common) -> Done {
     let is_review = matches!(arguments.command, Some(QueueCommand::SendBack { .. }));
-    let client = common.client(if is_review { "owner" } else { "operator" })?;
+    let client = common.client(if is_review { "approver" } else { "operator" })?;
     let entry = match arguments.command {
         None => return common.print(&client.queue().await?, table),
         Some(QueueCommand::Show { request }) => client.landing_request(client.find_request(&request).await?).await,

@@ -79,7 +79,7 @@ pub(crate) struct Operation {
     start: Box<Start>,
 }
 
-pub(crate) static CATALOG: LazyLock<[Operation; 21]> = LazyLock::new(|| {
+pub(crate) static CATALOG: LazyLock<[Operation; 22]> = LazyLock::new(|| {
     use Effect::{Asks, Calls, Continues, Proposes, Reads, Records, Stores};
     [
         Operation::new(
@@ -116,8 +116,9 @@ pub(crate) static CATALOG: LazyLock<[Operation; 21]> = LazyLock::new(|| {
             "withdraw",
             Records,
             landing::withdraw,
-            "Withdraws an intent of yours that is not committed yet.",
+            "Withdraws an intent or a landing request of yours that is not committed yet.",
         ),
+        Operation::new("queue", Reads, landing::queue, "Lists the landing requests, and what each one waits for."),
         Operation::new("check_log", Reads, inspect::check_log, "Reads the end of the log of a named check."),
         Operation::new(
             "receipt",

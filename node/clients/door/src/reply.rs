@@ -1,7 +1,7 @@
 //! What every operation answers: the state, the next step, and apart from both, what others have written.
 
 use redlatch_client::answer::Failed;
-use redlatch_client::{ExitCode, Failure};
+use redlatch_client::{ExitCode, Failure, FailureCause};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -97,6 +97,8 @@ impl<D> Reply<D> {
 
 impl<D> From<Failure> for Reply<D> {
     fn from(failure: Failure) -> Reply<D> {
+        // The agent must read every comment of a person. The journal bounds them.
+        let is_declined = failure.cause == Some(FailureCause::Declined);
         let state = match failure.code {
             ExitCode::Unavailable => State::Unavailable,
             ExitCode::Indeterminate => State::Unknown,
@@ -110,7 +112,7 @@ impl<D> From<Failure> for Reply<D> {
             code: Some(Failed::from(&failure).error.code),
             next: Next::say("Remove the cause that untrusted_text names."),
             untrusted_data: None,
-            untrusted_text: Some(shortened(&text, TEXT_CHARS_MAX)),
+            untrusted_text: Some(if is_declined { text } else { shortened(&text, TEXT_CHARS_MAX) }),
         }
     }
 }

@@ -83,7 +83,7 @@ pub struct Declined {
     pub intent: String,
     pub person: String,
     pub reason: String,
-    /// Whether the intent has ended, because too few persons remain who could approve it.
+    /// Whether the intent has ended.
     pub ended: bool,
 }
 

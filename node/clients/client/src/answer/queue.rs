@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 /// `queue`.
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Queue {
     pub entries: Vec<QueueEntry>,
     /// The gates whose service runs.
@@ -11,7 +11,7 @@ pub struct Queue {
 }
 
 /// `land --detach`, and the commands of `queue` about one request.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct QueueEntry {
     pub request: String,
     pub agent: String,

@@ -24,7 +24,7 @@ pub fn reason(text: &str) -> Result<Text, String> {
 /// What a person reads after their decline. `ended` says whether the intent has ended.
 pub fn what_follows(ended: bool) -> &'static str {
     match ended {
-        true => "the intent has ended, because too few persons remain who could approve it",
+        true => "the intent has ended",
         false => "other persons can still approve it",
     }
 }
@@ -41,7 +41,7 @@ pub struct Decline {
 }
 
 impl Client {
-    /// Declines an intent if `confirm` agrees. The intent ends if too few persons remain.
+    /// Declines an intent if `confirm` agrees. It ends if it is queued, or if too few persons remain.
     ///
     /// # Errors
     /// [`Failure`] if the journal refuses it, or if no node answers.

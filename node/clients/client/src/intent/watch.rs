@@ -33,8 +33,7 @@ const WITHDRAWAL_TTL_MS: u64 = 60 * 1_000;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What a proposer can do after persons have declined their intent.
-pub(crate) const AFTER_DECLINE: &str =
-    "too few persons remain who could approve it; settle the reason, then propose a new intent";
+pub(crate) const AFTER_DECLINE: &str = "settle the reason, then propose a new intent";
 
 /// Result of waiting for COMMIT.
 #[derive(Clone, Debug)]

@@ -50,7 +50,8 @@ pub(super) struct Follower<'a> {
     summary: String,
     /// The failure of a check for which no runner asks, and since when.
     unserved: Option<(Failure, Monotonic)>,
-    carried_at: Monotonic,
+    /// Since when the leader knows no service of the gate.
+    uncarried_since: Option<Monotonic>,
     committed_at: Option<Monotonic>,
 }
 
@@ -67,7 +68,7 @@ impl<'a> Follower<'a> {
             step: None,
             summary: String::new(),
             unserved: None,
-            carried_at: Monotonic::now(),
+            uncarried_since: None,
             committed_at: None,
         }
     }
@@ -117,10 +118,8 @@ impl<'a> Follower<'a> {
     async fn observe(&mut self, listing: &Listing) -> Option<()> {
         let listed @ (entry, step) = listing.find(self.id)?;
         let is_carried = listing.is_carried_by(&entry.request.executor_subject_id);
-        if is_carried {
-            self.carried_at = Monotonic::now();
-        }
-        let is_abandoned = self.carried_at.elapsed() >= CARRIER_WAIT;
+        self.uncarried_since = (!is_carried).then(|| self.uncarried_since.unwrap_or_else(Monotonic::now));
+        let is_abandoned = self.uncarried_since.is_some_and(|it| it.elapsed() >= CARRIER_WAIT);
         let summary = listing.describe(listed).summary;
         if summary != self.summary && (!is_carried || matches!(step, Step::Behind(_) | Step::Reserved)) {
             self.client.reporter().notice(format!("the request {summary}"));

@@ -48,6 +48,7 @@ struct Edited {
     reserved_resources: Vec<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     relying_parties: Vec<RelyingParty>,
+    /// Repositories in which persons approve a change, and not one commit.
     #[serde(default)]
     change_approvals: Vec<String>,
     #[serde(default)]

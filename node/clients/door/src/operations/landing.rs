@@ -4,13 +4,15 @@
 //!   land ─▶ record ─▶ task: checks ─▶ event id in the record ─▶ intent ─▶ decision ─▶ push ─▶ end in the record
 //!   wait, or a new server ─▶ record without an end or a task ─▶ new task, with that event id
 //! ```
+//!
+//! With a landing queue the task only submits a request and watches it, so the landing also ends without a server.
 
 use std::fs::File;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use redlatch_client::answer::{Landed, Location};
+use redlatch_client::answer::{Landed, Location, Queue};
 use redlatch_client::git::Git;
 use redlatch_client::intent::NOT_WANTED;
 use redlatch_client::{ExitCode, Failure, FailureCause, Progress, Refusal, Reporter, Step, land, refused};
@@ -20,6 +22,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use super::inspect::Nothing;
 use super::store::{Slot, Store};
 use crate::context::{Door, LANDINGS_MAX};
 use crate::reply::{Next, Reply, State};
@@ -70,6 +73,9 @@ pub(crate) struct Landing {
     #[serde(rename = "ref")]
     reference: Option<String>,
     intent: Option<String>,
+    /// Id of the request, if the landing queue has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    request: Option<String>,
     /// The latest step.
     progress: String,
     /// Where the commit is, once it has landed.
@@ -123,8 +129,15 @@ pub(crate) async fn land(door: Arc<Door>, mut request: Land) -> Result<Reply<Lan
         }
     };
     let slot = store.slot(&key);
-    let landing =
-        Landing { landing: key, commit, reference: None, intent: None, progress: String::new(), location: None };
+    let landing = Landing {
+        landing: key,
+        commit,
+        reference: None,
+        intent: None,
+        request: None,
+        progress: String::new(),
+        location: None,
+    };
     let asked =
         Record { request, name, landing, event_id: None, waits_for_persons: false, proposed_at_ms: 0, end: None };
     follow(&door, &slot, asked, purpose).await
@@ -142,6 +155,7 @@ pub(crate) async fn resume(door: Arc<Door>) {
         // A server can die before it has noted the intent.
         (it.landing.intent.is_some() || it.end.is_none())
             && it.event_id.is_some()
+            && it.landing.request.is_none()
             && world::now_unix_ms().saturating_sub(it.proposed_at_ms) < INTENT_LIFE_MS
             && it.end.as_ref().is_none_or(Reply::is_interrupted)
     };
@@ -252,13 +266,14 @@ impl Record {
         let (asked, landing) = (&self.request, &self.landing);
         let reference = landing.reference.as_ref().or(asked.reference.as_ref().map(|it| &it.0));
         // The forge may have merged a pull request whose intent is frozen. Only its commit counts then.
-        let is_frozen = self.event_id.is_some() && landing.intent.is_some();
+        let is_frozen = self.event_id.is_some() && (landing.intent.is_some() || landing.request.is_some());
         let pull_request = asked.pull_request.filter(|_| !is_frozen).map(u64::from);
         Ok(land::Land {
             event_id: self.event_id.as_deref().map(|it| parse("event_id", it)).transpose()?,
             rebase: asked.rebase && self.event_id.is_none(),
             new_branch: asked.new_branch,
             ask: asked.ask,
+            is_durable: true,
             pull_request,
             mission: asked.mission.as_ref().map(Mission::number),
             step: asked.step.map(u64::from),
@@ -281,6 +296,7 @@ impl Record {
                 self.landing.reference = Some(branch.reference.to_string());
             }
             Progress::Step(_, Step::Frozen(intent)) => self.landing.intent = Some(intent.to_string()),
+            Progress::Queued(id) => self.landing.request = Some(id.to_string()),
             Progress::WaitingForPersons(_) => self.waits_for_persons = true,
             Progress::Step(_, Step::Authorized(_)) => self.waits_for_persons = false,
             Progress::Withdrawn(_) => return self.event_id = None,
@@ -292,10 +308,14 @@ impl Record {
 
     fn forget_intent(&mut self) {
         (self.event_id, self.landing.intent, self.waits_for_persons) = (None, None, false);
+        self.landing.request = None;
     }
 
     fn waiting(&self) -> Reply<Landing> {
         let text = match self.waits_for_persons && self.landing.intent.is_some() {
+            true if self.landing.request.is_some() => {
+                "Persons decide. Tell your user. The landing goes on without you."
+            }
             true => "Persons decide, and have an hour. Tell your user. The landing goes on while you do other work.",
             false => "The landing goes on. Wait for it.",
         };
@@ -316,7 +336,7 @@ impl Record {
             Some(mission) => Next::call(&text, "mission_next", json!({ "mission": mission })),
             None => Next::say(&text),
         };
-        let landing = Landing { location: Some(location.clone()), ..self.landing.clone() };
+        let landing = Landing { commit: answer.new.clone(), location: Some(location.clone()), ..self.landing.clone() };
         Reply::new(State::Done, landing, next)
     }
 
@@ -355,6 +375,9 @@ impl Record {
             Some(FailureCause::BranchMoved) if asked.pull_request.is_none() => {
                 again("The branch has moved on. Land with a rebase.", Land { rebase: true, ..same })
             }
+            Some(FailureCause::Declined) if landing.request.is_some() => {
+                Next::say("A person has sent the change back. untrusted_text has the reasons and comments.")
+            }
             Some(FailureCause::BranchNameSlip) => Next::say(
                 "The name looks like a slip of the default branch. Correct `ref`, or set `new_branch` to create this branch.",
             ),
@@ -371,7 +394,9 @@ impl Record {
 #[serde(deny_unknown_fields)]
 pub(crate) struct Withdraw {
     /// Digest of the intent.
-    intent: Digits,
+    intent: Option<Digits>,
+    /// Id of the landing request, in place of `intent`.
+    request: Option<Digits>,
     /// Why, for people.
     reason: Option<String>,
     /// Your name for this request. A repeat with it has the first outcome.
@@ -380,13 +405,30 @@ pub(crate) struct Withdraw {
 
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Withdrawn {
-    intent: Id,
+    /// A landing request may have none.
+    intent: Option<Id>,
 }
 
 pub(crate) async fn withdraw(door: Arc<Door>, request: Withdraw) -> Result<Reply<Withdrawn>, Failure> {
-    let Withdraw { intent, reason, key } = request;
+    let Withdraw { intent, request, reason, key } = request;
     let (reason, event_id) = (reason.as_deref().unwrap_or(NOT_WANTED), key.as_ref().map(Key::event_id));
-    let intent = door.client.find_intent(&parse("intent", &intent.0)?).await?;
+    let intent = match (intent, request) {
+        (Some(intent), None) => door.client.find_intent(&parse("intent", &intent.0)?).await?,
+        (None, Some(request)) => {
+            let id = door.client.find_request(&parse("request", &request.0)?).await?;
+            let intent = door.client.remove_request(id, reason).await?.intent.map(Id);
+            return Ok(Reply::new(State::Done, Withdrawn { intent }, Next::say("The request is withdrawn.")));
+        }
+        _ => return Err(usage("name one of `intent` and `request`")),
+    };
     door.client.withdraw(intent, reason, event_id).await?;
-    Ok(Reply::new(State::Done, Withdrawn { intent: Id(intent.to_string()) }, Next::say("The intent is withdrawn.")))
+    Ok(Reply::new(
+        State::Done,
+        Withdrawn { intent: Some(Id(intent.to_string())) },
+        Next::say("The intent is withdrawn."),
+    ))
+}
+
+pub(crate) async fn queue(door: Arc<Door>, _: Nothing) -> Result<Reply<Queue>, Failure> {
+    Ok(Reply::new(State::Done, door.client.queue().await?, Next::say("These requests go on without you.")))
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use redlatch_client::answer::{CheckTry, EventView, IntentReport};
 use redlatch_client::checks::CheckedCommit;
+use redlatch_client::queue::describe_end;
 use redlatch_client::tail::{Next, Tail};
 use redlatch_client::{Client, Failure, escape};
 use redlatch_link::text::cut_list;
@@ -15,7 +16,7 @@ use redlatch_link::world::Monotonic;
 use redlatch_terminal::output::note;
 use redlatch_types::event::Event;
 use redlatch_types::records::{EffectOutcomeV1, LandPayload, OutcomeKind, PullRequestV1};
-use redlatch_types::{Canonical, IntentDigest, TransactionId};
+use redlatch_types::{Canonical, Digest, IntentDigest, TransactionId};
 
 use crate::forge::{Api, CommitState};
 
@@ -38,6 +39,8 @@ struct Attempt {
     land: LandPayload,
     request: PullRequestV1,
     intent: Option<IntentDigest>,
+    /// The landing request for which its checks run.
+    queued: Option<Digest>,
     /// Its transaction, from the COMMIT on.
     transaction: Option<TransactionId>,
     /// Why the relay has given it up.
@@ -102,10 +105,15 @@ impl Requests {
     }
 
     fn take(&mut self, event: Event, repository: &str) {
-        let (land, request, intent) = match event {
-            Event::CheckRequested(job, _) => (Some(job.request.land), job.request.pull_request_optional, None),
+        let (land, request, intent, queued) = match event {
+            Event::CheckRequested(job, _) => (
+                Some(job.request.land),
+                job.request.pull_request_optional,
+                None,
+                job.requested_optional.map(|it| it.request_id),
+            ),
             Event::Frozen(digest, _, intent, _) => {
-                (intent.payload.land().cloned(), intent.pull_request_optional, Some(digest))
+                (intent.payload.land().cloned(), intent.pull_request_optional, Some(digest), None)
             }
             Event::Committed(marker) => {
                 return self.change(
@@ -120,6 +128,10 @@ impl Requests {
             Event::RollbackOrdered(order) => {
                 return self.change(|it| it.intent == Some(order.intent_digest), |_| {});
             }
+            Event::Queue(event, _) if event.end().is_some() => {
+                return self
+                    .change(|it| it.queued == Some(event.request_id), |it| it.reason = event.end().map(describe_end));
+            }
             _ => return,
         };
         let Some((land, request)) = land.zip(request).filter(|(it, _)| it.resource.repository.as_str() == repository)
@@ -129,7 +141,7 @@ impl Requests {
         let mut attempts = self.followed.remove(&request.number).map(|it| it.attempts).unwrap_or_default();
         let (number, is_full) = (request.number, attempts.len() >= ATTEMPTS_MAX);
         attempts.retain(|it| it.is_landing() || it.request == request && !is_full);
-        attempts.push(Attempt { land, request, intent, transaction: None, reason: None, is_void: false });
+        attempts.push(Attempt { land, request, intent, queued, transaction: None, reason: None, is_void: false });
         self.followed
             .insert(number, Followed { attempts, since: Monotonic::now(), shown: String::new(), is_over: false });
         self.forget_oldest();
@@ -152,7 +164,7 @@ impl Requests {
         let found = self
             .followed
             .values_mut()
-            .find_map(|it| Some((it.attempts.iter_mut().find(|it| is_meant(it))?, &mut it.is_over)));
+            .find_map(|it| Some((it.attempts.iter_mut().rfind(|it| is_meant(it))?, &mut it.is_over)));
         if let Some((attempt, is_over)) = found {
             change(attempt);
             *is_over = false;
@@ -205,7 +217,7 @@ impl Followed {
             source: "/".into(),
         };
         let tries = client.checks(&of).await?.tries;
-        let (state, headline) = state(&tries, report.as_ref());
+        let (state, headline) = state(attempt, &tries, report.as_ref());
         let text = comment(headline, attempt, &tries, report.as_ref());
         if text != self.shown {
             let own = match api.own_comment(number).await {
@@ -237,15 +249,16 @@ fn failure(error: crate::forge::ApiError) -> Failure {
 }
 
 /// The status of the request, and what it means.
-fn state(tries: &[CheckTry], report: Option<&IntentReport>) -> (CommitState, &'static str) {
+fn state(attempt: &Attempt, tries: &[CheckTry], report: Option<&IntentReport>) -> (CommitState, &'static str) {
     let last: BTreeMap<_, _> = tries.iter().map(|it| (&it.check, it.state.as_str())).collect();
     match report.map(|it| it.state.as_str()) {
         None if last.values().any(|it| ["failed", "nothing_checked"].contains(it)) => {
             (CommitState::Failure, "A check has failed.")
         }
+        None if attempt.reason.is_some() => (CommitState::Failure, "Not landed."),
         None => (CommitState::Pending, "The checks are running."),
         Some("undecided") => (CommitState::Pending, "The decision is open."),
-        Some("authorized" | "prepared" | "committed" | "claimed") => {
+        Some("spent" | "authorized" | "prepared" | "committed" | "claimed") => {
             (CommitState::Pending, "Decided. The relay lands it.")
         }
         Some("withheld") => (CommitState::Failure, "Not landed: a stop came first."),

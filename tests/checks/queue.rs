@@ -1,0 +1,225 @@
+//! The landing queue, with the real service of a gate.
+
+use redlatch_client::client::request::Request;
+use redlatch_client::{Client, ClientConfig};
+use redlatch_types::records::{BuildResult, BuildV1, ContentsV1, QueueActV1};
+use redlatch_types::{Bytes, Digest};
+
+use super::*;
+
+/// Commits one file on the commit that the clone has fetched, and asks for its landing. Returns the request.
+fn detach(clone: &Checkout, options: &str, file: &str, content: &str) -> String {
+    clone.git("reset -q --hard origin/main");
+    clone.commit(file, content);
+    text(&clone.json(&clone.subject, format!("land --detach {options}").trim())["request"])
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().expect("a text").to_owned()
+}
+
+/// Waits until a request has this state.
+#[track_caller]
+fn until(clone: &Checkout, request: &str, state: &str) -> Value {
+    eventually(state, STEP_TIMEOUT, || {
+        let answer = Answer::of(&mut clone.command("operator", &format!("-o json queue show {request}")));
+        let entry = (answer.code == Some(0)).then(|| answer.json())?;
+        let is_open =
+            ["gate", "checks", "behind", "reserved", "persons", "decision"].iter().any(|it| entry["state"] == *it);
+        assert!(is_open || entry["state"] == state, "not {state}: {entry:#}");
+        (entry["state"] == state).then_some(entry)
+    })
+}
+
+fn approve(clone: &Checkout, request: &str) -> String {
+    let intent = text(&until(clone, request, "persons")["intent"]);
+    clone.json("approver", &format!("approve {intent} --yes"));
+    intent
+}
+
+/// The subjects of the commits on `main` that the clone has not fetched, the oldest first.
+fn landed(organism: &Organism, clone: &Checkout) -> String {
+    let range = format!("{}..main", clone.git("rev-parse origin/main"));
+    git(&organism.bare(), &["log", "--reverse", "--topo-order", "--no-merges", "--format=%s", &range])
+        .replace('\n', " ")
+}
+
+/// A test that runs until [`release`].
+fn held(organism: &Organism, name: &str) -> String {
+    format!("until [ -e {} ]; do sleep 0.1; done\n", organism.path(&format!("signals/{name}")))
+}
+
+fn release(organism: &Organism, name: &str) {
+    std::fs::write(organism.path(&format!("signals/{name}")), "").expect("writable");
+}
+
+#[test]
+fn requests_land_in_order_and_only_the_faulty_ones_leave() {
+    let (organism, clone) = checked_organism("queue", &[]);
+    let _runners = ["one", "two"].map(|it| Runner::start(&organism, "runner", it));
+    let _service = organism.watch();
+    let first = detach(&clone, "--rebase", "a.test", &held(&organism, "a"));
+    assert_eq!(clone.json("agent", "land --detach --rebase")["request"], first);
+    let failing = detach(&clone, "--rebase", "b.test", "false\n");
+    let conflicting = detach(&clone, "--rebase", "a.test", "true\n");
+    let exact = detach(&clone, "", "exact", "");
+    let removed = detach(&clone, "--rebase", "removed", "");
+    detach(&clone, "--squash", "c", "");
+    detach(&clone, "--merge", "d", "");
+    let last = clone.landing("--merge", "continuing your open request");
+    until(&clone, &failing, "checks");
+    clone.run("queue").assert_exit(0, &[]);
+    clone.json("approver", &format!("queue remove {} --reason later", &removed[..12]));
+    release(&organism, "a");
+
+    last.assert_exit(0, &["built on", "check test: passed"]);
+    assert_eq!(landed(&organism, &clone), "a.test c d");
+    assert!(text(&until(&clone, &failing, "check_failed")["summary"]).contains("redlatch check log"));
+    assert!(text(&until(&clone, &conflicting, "conflict")["summary"]).ends_with("in a.test"));
+    assert!(text(&until(&clone, &exact, "refused")["summary"]).starts_with("stale_head"));
+    assert!(text(&until(&clone, &removed, "removed")["summary"]).ends_with(": later"));
+    assert_eq!(clone.json("agent", "queue")["entries"], json!([]));
+    clone.git("fetch -q");
+    persons_approve_a_change_once(&organism, &clone);
+}
+
+fn persons_approve_a_change_once(organism: &Organism, clone: &Checkout) {
+    let waiting = detach(clone, "--rebase --waive test", "e", "1\n2\n3\n4\n5\n");
+    let review = until(clone, &waiting, "persons");
+    until(clone, &detach(clone, "--rebase", "f", ""), "landed");
+    assert_eq!(approve(clone, &waiting), review["intent"]);
+    assert_ne!(until(clone, &waiting, "landed")["commit"], review["commit"]);
+    assert_eq!(clone.json("agent", &format!("intent show {}", text(&review["intent"])))["state"], "spent");
+    assert_eq!(landed(organism, clone), "f e");
+
+    clone.git("fetch -q");
+    let overtaken = detach(clone, "--rebase --waive test", "e", "0\n2\n3\n4\n5\n");
+    let landing = clone.landing("--rebase --waive test", "persons decide");
+    until(clone, &detach(clone, "--rebase", "e", "1\n2\n3\n4\n6\n"), "landed");
+    let first = approve(clone, &overtaken);
+    assert_ne!(until(clone, &overtaken, "persons")["intent"], first, "the touched file has changed");
+    let comments = format!("queue send-back {overtaken} --comment e:1:why --comment shorter");
+    clone.run(&comments).assert_exit(REFUSED, &["unauthorized"]);
+    clone.json("approver", &comments);
+    landing.assert_exit(REFUSED, &["e:1:why", "shorter"]);
+}
+
+#[test]
+fn each_request_lands_once_although_every_party_is_killed_at_each_step() {
+    let (mut organism, clone) = checked_organism("queue-kills", &[]);
+    let mut parties = (Runner::start(&organism, "runner", "runner"), organism.watch());
+    for step in ["checks", "persons", "decision", "gate"] {
+        // Persons decide a change of the script, and its check waits for a signal.
+        let script = format!("{}{SCRIPT}", held(&organism, step));
+        let request = detach(&clone, "--squash", "check.sh", &script);
+        let landing = clone.landing("--squash", "continuing");
+        if step != "checks" {
+            release(&organism, step);
+            until(&clone, &request, "persons");
+        }
+        let paused: &[&str] = match step {
+            "decision" => &["v1", "v2"],
+            "gate" => &["actuator"],
+            _ => &[],
+        };
+        paused.iter().for_each(|it| organism.suspend(it));
+        if !paused.is_empty() {
+            approve(&clone, &request);
+        }
+        let is_there = || step != "gate" || text(&until(&clone, &request, step)["summary"]).contains("move the ref");
+        eventually(step, STEP_TIMEOUT, || is_there().then(|| until(&clone, &request, step)));
+
+        drop((landing, parties));
+        paused.iter().for_each(|it| organism.resume(it));
+        let leader = leader(&organism);
+        organism.kill(leader);
+        organism.start_again(leader);
+        parties = (Runner::start(&organism, "runner", step), organism.watch());
+        release(&organism, step);
+        if paused.is_empty() {
+            approve(&clone, &request);
+        }
+        // A push that dies after its claim is not repeated.
+        let ended = eventually("the request ends", STEP_TIMEOUT, || {
+            let state = clone.json("operator", &format!("queue show {request}"))["state"].clone();
+            (state == "landed" || step == "gate" && state == "not_moved").then_some(state)
+        });
+        assert_eq!(landed(&organism, &clone), if ended == "landed" { "check.sh" } else { "" });
+        clone.git("fetch -q");
+    }
+}
+
+/// Adds a commit to the clone, and reports it as the build of a request, with the key of the gate.
+fn build_another_commit(organism: &Organism, clone: &Checkout, request: &str) {
+    let id = |name: &str| Bytes(hex::decode(clone.git(&format!("rev-parse {name}"))).expect("an id"));
+    let (commit, source) = (clone.commit("extra", request), clone.folder.display().to_string());
+    git(&organism.bare(), &["fetch", "-q", &source, &format!("HEAD:refs/redlatch/candidate/{commit}")]);
+    let ancestors_optional = Some(vec![id("HEAD~"), id("HEAD~^{tree}")]);
+    let contents = ContentsV1 { tree: id("HEAD^{tree}"), ancestors_optional, rebased_from_optional: None };
+    let build = BuildV1 { onto: id("origin/main"), result: BuildResult::Commit(id("HEAD"), contents, Digest::ZERO) };
+    let request = request.parse().expect("an id");
+    let config = ClientConfig::read(&organism.organism_folder().join("clients/gate/client.toml")).expect("valid");
+    let submitted = async {
+        let client = Client::open(config).expect("valid");
+        let (signer, _) = client.signer().await.expect("the gate");
+        for act in [QueueActV1::Advance(request), QueueActV1::Build(request, build)] {
+            let command = Request::unrepeatable();
+            let answer = client.submit_stamped(&signer, &command, 60_000, |it| signer.queue(it, &command, &act)).await;
+            answer.expect("an answer").accepted().expect("the journal cannot read git");
+        }
+    };
+    tokio::runtime::Runtime::new().expect("a runtime").block_on(submitted);
+}
+
+#[test]
+fn runners_and_verifiers_refuse_another_commit_than_the_requested_one() {
+    let (organism, clone) = checked_organism("queue-swap", &[]);
+    let mut service = organism.watch();
+    for (options, end) in [("--rebase", "check_failed"), ("--rebase --waive test", "refused")] {
+        let request = detach(&clone, options, "wanted", options);
+        until(&clone, &request, if end == "refused" { "persons" } else { "checks" });
+        service.stop();
+        // A new epoch voids the honest build and its review.
+        clone.json("operator", &format!("admit {} --new agent", end.replace('_', "-")));
+        build_another_commit(&organism, &clone, &request);
+        service = organism.watch();
+        let _runner = Runner::start(&organism, "runner", end);
+        if end == "refused" {
+            approve(&clone, &request);
+        }
+        let said = text(&until(&clone, &request, end)["summary"]) + &clone.run("check show").out;
+        assert!(said.contains("the gate has not built the requested change"), "{said}");
+    }
+    assert_eq!(landed(&organism, &clone), "");
+}
+
+#[test]
+fn a_stop_ends_the_requests_in_its_scope_and_the_others_go_on_after_its_rollback() {
+    let (organism, clone) = checked_organism("queue-stop", &[]);
+    clone.json("operator", "admit second --new agent");
+    let (second, _runner) = (Checkout::of(&organism, "second"), Runner::start(&organism, "runner", "runner"));
+    clone.commit("undone", "");
+    clone.run("land --detach").assert_exit(UNAVAILABLE, &["no gate's service runs", "gate watch"]);
+    let service = organism.watch();
+    let undone = until(&clone, &detach(&clone, "", "undone", ""), "landed");
+    let stopped = detach(&clone, "--rebase --waive test", "stopped", "");
+    let other = detach(&second, "--rebase --ask", "other", "");
+    let void = until(&clone, &other, "persons");
+    let scope = format!("--scope intent:{} --verb rollback", text(&undone["intent"]));
+    for options in [&scope, "--scope subject:agent"] {
+        clone.json("operator", &format!("red raise {options} --reason drill"));
+        organism.wait_until_stops_end("after the RED");
+    }
+    until(&clone, &stopped, "stopped");
+    eventually("the rollback", STEP_TIMEOUT, || landed(&organism, &clone).is_empty().then_some(()));
+    organism.propose_and_approve(&["reset", "--cause", "drill"]);
+    assert_ne!(approve(&clone, &other), void["intent"]);
+    until(&clone, &other, "landed");
+    assert_eq!(landed(&organism, &clone), "other");
+
+    drop(service);
+    second.commit("alone", "");
+    let landing = second.landing("--rebase --ask", "0 of 1 persons approve");
+    clone.approve();
+    landing.assert_exit(0, &["pushed: the gate accepted it"]);
+}
