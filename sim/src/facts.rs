@@ -52,6 +52,10 @@ fn about(event: &Event) -> String {
             format!(" of grounds {}", grounds.join(" "))
         }
         Event::Mission(it) => format!(" {} {} {}", it.mission.id(), it.head, it.change.word()),
+        Event::Queue(it, _) => {
+            let change = it.end().map_or((&it.change).into(), |end| end.cause.word());
+            format!(" {} {change}", &it.request_id.to_string()[..12])
+        }
         Event::Evidence(act, by) => format!(" {} by {}", act.word(), by.subject_id),
         _ => String::new(),
     }

@@ -22,6 +22,7 @@ use redlatch_types::{
 
 use crate::evidence::Evidence;
 use crate::persons::Persons;
+use crate::requests::Requests;
 
 /// What a key was enrolled for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -181,6 +182,8 @@ pub struct Journal {
     pub heads: Heads,
     /// Persons and their answers.
     pub persons: Persons,
+    /// Landing requests.
+    pub requests: Requests,
     pub(crate) evidence: Evidence,
     /// Events of missions.
     pub missions: BTreeMap<u64, MissionEventV1>,
@@ -212,6 +215,7 @@ impl Journal {
         self.acts.take(position, event);
         self.heads.take(position, event);
         self.persons.take(position, event);
+        self.requests.take(position, event, &self.transactions);
         self.evidence.take(position, event);
         self.take_members(position, event);
         self.take_checks(position, event);

@@ -39,12 +39,15 @@ pub mod party_faults;
 pub mod persons;
 pub mod policies;
 pub mod recovery;
+pub mod requests;
 pub mod script;
 pub mod seed;
 pub mod states;
 pub mod timeline;
 pub mod trace;
 
+#[cfg(madsim)]
+mod builds;
 #[cfg(madsim)]
 pub mod disk;
 #[cfg(madsim)]

@@ -7,7 +7,7 @@
 //!   disk ──start──▶ VerifierProcess │ SentinelProcess │ ActuatorProcess ─▶ exit, with its reason
 //! ```
 //!
-//! The evaluators approve everything, because their evidence is not simulated.
+//! The evaluators approve everything, because their evidence is not simulated. Only a built commit can be wrong.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -35,6 +35,7 @@ use redlatch_types::{Digest, Name};
 use redlatch_verifier::evaluate::{Case, Evaluator, Panel, Report};
 use redlatch_verifier::{StretchCost, VerifierParts, VerifierProcess};
 
+use crate::builds::Builder;
 use crate::gate::{self, GateHost};
 use crate::organism::{ACTUATOR, GATE, Organism, SENTINEL, VERIFIERS, node_name};
 use crate::party_faults::{Party, PartyFault, all_parties};
@@ -253,6 +254,11 @@ impl Parties {
         Handle::current().restart(self.id(who));
     }
 
+    /// Runs a task on a party's machine, where it shares the party's faults.
+    pub(crate) fn spawn(&self, who: Party, task: impl Future<Output = ()> + Send + 'static) {
+        Handle::current().get_node(self.id(who)).expect("each party has a machine").spawn(task);
+    }
+
     /// Number of commits that a party's disk has synced.
     pub fn syncs(&self, who: Party) -> usize {
         self.host(who).disk.syncs()
@@ -406,7 +412,7 @@ impl PartyHost {
             witness_key: organism.party_key(&format!("{} witness", self.who)),
             passphrase: Passphrase::new(self.who.into()),
             stretch_cost: CHEAP_STRETCH,
-            panel: Panel::new(vec![Arc::new(AlwaysApproves)], Duration::from_secs(5)),
+            panel: Panel::new(vec![Arc::new(AlwaysApproves)], Duration::from_secs(5)).with_builder(Arc::new(Builder)),
             credentials: credentials(organism, Role::Verifier, self.who),
             address: socket(&verifier_address(self.who)),
             nodes: nodes(organism),

@@ -37,6 +37,8 @@ pub struct Persons {
     /// By intent: its action and the subjects that it names.
     intents: BTreeMap<IntentDigest, (ActionClass, BTreeSet<SubjectId>)>,
     answers: BTreeMap<IntentDigest, BTreeMap<SubjectId, bool>>,
+    /// By intent of an approved change: the review whose answers decide it.
+    reviews: BTreeMap<IntentDigest, IntentDigest>,
     /// By position: the ends of intents. Below [`APPROVAL_LEVEL`] there are none, because the journal records no
     /// answers.
     pub endings: BTreeMap<u64, Ending>,
@@ -60,6 +62,7 @@ impl Persons {
             Event::Frozen(digest, _, intent, _) => {
                 let involved = involved_subjects(intent);
                 self.intents.insert(*digest, (intent.action, involved));
+                self.reviews.extend(intent.approved_review().map(|it| (*digest, it.intent_digest)));
             }
             Event::ApprovalRecorded(intent, person, _) => self.answer(*intent, person, true),
             Event::DeclineRecorded(intent, person, _) => self.answer(*intent, person, false),
@@ -87,7 +90,7 @@ impl Persons {
         let ending = Ending {
             intent,
             is_approved: counted.is_some(),
-            last_answers: self.answers.get(&intent).cloned().unwrap_or_default(),
+            last_answers: self.answers.get(self.reviews.get(&intent).unwrap_or(&intent)).cloned().unwrap_or_default(),
             counted: counted.unwrap_or_default(),
             eligible: self.eligible(intent),
             required: self.required,

@@ -273,6 +273,26 @@ planted! {
         "all_workloads" => "only_landed_commits_count";
     Journal(Journal::FreeHeadIsBase) "free-head-is-base": "the head of a free branch counts as a base",
         "all_workloads" => "only_landed_commits_count";
+    Journal(Journal::RequestOutlivesStop) "request-outlives-stop": "a landing request goes on after a RED in its scope",
+        "queue" => "requests_land_once";
+    Journal(Journal::AnySubjectCarries) "any-subject-carries": "an agent builds its own request",
+        "queue" => "requests_land_once";
+    Journal(Journal::GateSwapsTheCommit) "gate-swaps-the-commit": "a gate builds another commit than the exact one",
+        "queue" => "requests_land_once";
+    Journal(Journal::CommittedRequestRetries) "committed-request-retries": "a request goes on without its committed intent",
+        "queue" => "requests_land_once";
+    Journal(Journal::UnlandedBaseCounts) "unlanded-base-counts": "an entry is frozen before its base has landed",
+        "queue" => "bases_have_landed";
+    Journal(Journal::BlamedForEarlierEntry) "blamed-for-earlier-entry": "an entry ends for the failure of an earlier one",
+        "queue" => "bases_have_landed";
+    Journal(Journal::ApprovalCoversAnyChange) "approval-covers-any-change": "an approval counts for another change",
+        "queue" => "approvals_bind_changes";
+    Journal(Journal::ApprovalOutlivesEpoch) "approval-outlives-epoch": "the approval of a change counts after a stop",
+        "queue" => "approvals_bind_changes";
+    Journal(Journal::ChangeUnconfirmed) "change-unconfirmed": "an approved change is decided without confirmations",
+        "queue" => "approvals_bind_changes";
+    Journal(Journal::ReviewIsDecided) "review-is-decided": "a review is decided like another intent",
+        "queue" => "approvals_bind_changes";
     Sentinel(Sentinel::StandingForgotten) "standing-forgotten": "the sentinel does not sign its REDs again after a recovery",
         "nodes_lost" => "reds_outlive_the_journal";
     Node(Node::AnyHistoryJoins) "any-history-joins": "nodes accept a node with the store of a lost history",

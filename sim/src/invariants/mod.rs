@@ -10,6 +10,8 @@ mod acked_never_lost;
 mod admissions_are_decided;
 mod answers_repeat;
 mod applied_monotone;
+mod approvals_bind_changes;
+mod bases_have_landed;
 mod brains_lose_nothing;
 mod callers_have_signed;
 mod committed_immutable;
@@ -47,6 +49,7 @@ mod red_reaches_terminal;
 mod reds_outlive_the_journal;
 mod refused_never_happens;
 mod releases_are_tested;
+mod requests_land_once;
 mod revoked_stays_revoked;
 mod runs_happen_once;
 mod sheet_opened_once;
@@ -74,7 +77,7 @@ pub struct Invariant {
 }
 
 /// All invariants.
-pub const ALL: [Invariant; 51] = [
+pub const ALL: [Invariant; 54] = [
     election_safety::INVARIANT,
     vote_monotone::INVARIANT,
     committed_immutable::INVARIANT,
@@ -126,6 +129,9 @@ pub const ALL: [Invariant; 51] = [
     old_nodes_are_refused::INVARIANT,
     history_never_forks::INVARIANT,
     brains_lose_nothing::INVARIANT,
+    requests_land_once::INVARIANT,
+    bases_have_landed::INVARIANT,
+    approvals_bind_changes::INVARIANT,
 ];
 
 /// The invariants that watch each process, in a world with that process.

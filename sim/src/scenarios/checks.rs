@@ -16,7 +16,7 @@ use crate::workload::{Candidate, Counts, Workload};
 use crate::world::{Failure, World};
 
 /// How long a step may take. It includes the lease of a dead runner.
-const STEP_TIMEOUT: Duration = Duration::from_secs(90);
+pub(super) const STEP_TIMEOUT: Duration = Duration::from_secs(90);
 /// The agent that a RED stops.
 const STOPPED_AGENT: u64 = 2;
 
@@ -24,14 +24,7 @@ type Outcome = Result<IntentDigest, Refusal>;
 
 /// One check for each fault, and for each way in which a check can end.
 pub(super) async fn checks(world: &mut World) -> Result<Counts, Failure> {
-    let parties = Parties::start_all(world);
-    let load = Workload::idle(world);
-    first_leader(world).await?;
-    wait_until_ready(world, &parties, &all_parties(), START_TIMEOUT).await?;
-    let (people, mut rng) = (load.clone(), world.seed.rng("the check"));
-    let required = run_outside(world, async move { people.require_check(&mut rng).await });
-    world.until("the check is required", STEP_TIMEOUT, |_| required()).await?;
-
+    let (_, load) = start_with_check(world).await?;
     let runner = start_runner(world, &load, "first runner").await?;
     let landing = begin(world, &load, FREE_AGENT, Candidate::Good).await?;
     runner.abort();
@@ -68,7 +61,19 @@ pub(super) async fn checks(world: &mut World) -> Result<Counts, Failure> {
     Ok(load.counts())
 }
 
-async fn start_runner(world: &mut World, load: &Workload, name: &str) -> Result<JoinHandle<()>, Failure> {
+/// Starts all parties, and waits until people have decided the check.
+pub(super) async fn start_with_check(world: &mut World) -> Result<(Parties, Workload), Failure> {
+    let parties = Parties::start_all(world);
+    let load = Workload::idle(world);
+    first_leader(world).await?;
+    wait_until_ready(world, &parties, &all_parties(), START_TIMEOUT).await?;
+    let (people, mut rng) = (load.clone(), world.seed.rng("the check"));
+    let required = run_outside(world, async move { people.require_check(&mut rng).await });
+    world.until("the check is required", STEP_TIMEOUT, |_| required()).await?;
+    Ok((parties, load))
+}
+
+pub(super) async fn start_runner(world: &mut World, load: &Workload, name: &str) -> Result<JoinHandle<()>, Failure> {
     let (load, instance) = (load.clone(), world.seed.rng(name).digest());
     let (sender, receiver) = std::sync::mpsc::channel();
     world.spawn(async move { drop(sender.send(load.start_runner(instance))) });

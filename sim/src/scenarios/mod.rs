@@ -47,6 +47,8 @@
 //! | `missions` | agents take missions to their end while nodes fail, and a RED stops one mission |
 //! | `mission_across_leaders` | the leader is killed after each event of a mission |
 //! | `checks` | landings need a named check, while its runner and the leader die, and a RED comes |
+//! | `queue` | landing requests fail, conflict and land in order; another digest or a RED voids an approval |
+//! | `queue_faults` | gate, runners and leader are killed or cut off at random steps of requests, and a RED comes |
 //! | `runs` | worker, runner, reviewer and leader are killed in each phase of a run; a RED comes, and a block changes |
 //! | `evidence` | an agent earns A3 and loses it by the sentinel's signal, and a release reaches stable, while leaders are killed |
 //! | `all_workloads` | landings, checks, missions, runs, calls, releases and admissions ignore REDs of every scope, resets and rollbacks |
@@ -76,6 +78,7 @@ mod organism;
 mod parties;
 mod persons;
 mod play;
+mod queue;
 mod random;
 mod recovery;
 mod relays;
@@ -88,8 +91,8 @@ use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
 use redlatch_types::limits::{
-    ADMISSION_LEVEL, APPROVAL_LEVEL, CALL_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL, MISSION_LEVEL, PROOF_LEVEL, RUN_LEVEL,
-    SCOPE_LEVEL,
+    ADMISSION_LEVEL, APPROVAL_LEVEL, CALL_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL, MISSION_LEVEL, PROOF_LEVEL, QUEUE_LEVEL,
+    RUN_LEVEL, SCOPE_LEVEL,
 };
 
 use crate::liveness::settle;
@@ -131,6 +134,9 @@ const ALL_WORKLOADS: &str = "all_workloads";
 const NODE_IS_REPLACED: &str = "node_is_replaced";
 /// The scenario with named checks.
 const CHECKS: &str = "checks";
+/// The scenarios with landing requests.
+const QUEUE: &str = "queue";
+const QUEUE_FAULTS: &str = "queue_faults";
 /// The scenario with workers and a block.
 const RUNS: &str = "runs";
 /// The scenario with an evidence rule.
@@ -166,13 +172,14 @@ impl Scenario {
             LATE_PUSHES => FORGE_LEVEL,
             CALLS => CALL_LEVEL,
             CHECKS | ALL_WORKLOADS => SCOPE_LEVEL,
+            QUEUE | QUEUE_FAULTS => QUEUE_LEVEL,
             _ => PROOF_LEVEL - 1,
         }
     }
 }
 
 /// All scenarios.
-pub const ALL: [Scenario; 51] = [
+pub const ALL: [Scenario; 53] = [
     Scenario { name: "calm", nodes: 3, run: |world, _| Box::pin(calm(world)) },
     Scenario { name: "leader_killed", nodes: 3, run: |world, it| Box::pin(leaders::killed(world, it)) },
     Scenario { name: "split_votes", nodes: 3, run: |world, it| Box::pin(leaders::split_votes(world, it)) },
@@ -270,6 +277,8 @@ pub const ALL: [Scenario; 51] = [
         run: |world, _| Box::pin(missions::leader_killed_after_each_event(world)),
     },
     Scenario { name: CHECKS, nodes: 3, run: |world, _| Box::pin(checks::checks(world)) },
+    Scenario { name: QUEUE, nodes: 3, run: |world, _| Box::pin(queue::in_order(world)) },
+    Scenario { name: QUEUE_FAULTS, nodes: 3, run: |world, _| Box::pin(queue::under_faults(world)) },
     Scenario { name: RUNS, nodes: 3, run: |world, _| Box::pin(runs::runs(world)) },
     Scenario { name: EVIDENCE, nodes: 3, run: |world, _| Box::pin(evidence::evidence(world)) },
     Scenario { name: ALL_WORKLOADS, nodes: 3, run: |world, _| Box::pin(all_workloads::under_reds(world)) },

@@ -34,7 +34,7 @@ use crate::seed::Rng;
 use crate::trace::Who;
 
 /// How long a check runs.
-const RUN_TIME: Duration = Duration::from_secs(4);
+pub(crate) const RUN_TIME: Duration = Duration::from_secs(4);
 /// Pause of the agent between two calls.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Beginning of the branches that need the check.

@@ -22,6 +22,7 @@ pub(crate) mod evidence;
 mod missions;
 mod people;
 mod persons;
+mod queue;
 mod roster;
 pub(crate) mod runs;
 mod sentinel;
@@ -47,6 +48,7 @@ use crate::world::World;
 
 pub use brain::BrainHost;
 pub use checks::Candidate;
+pub(crate) use checks::RUN_TIME;
 pub use sentinel::{reds, sign_and_deliver_red};
 
 const SUBMIT_DEADLINE: Duration = Duration::from_secs(8);

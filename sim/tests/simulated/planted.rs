@@ -160,6 +160,16 @@ planted! {
     result_outlives_stop;
     undone_is_released;
     free_head_is_base;
+    request_outlives_stop;
+    any_subject_carries;
+    gate_swaps_the_commit;
+    committed_request_retries;
+    unlanded_base_counts;
+    blamed_for_earlier_entry;
+    approval_covers_any_change;
+    approval_outlives_epoch;
+    change_unconfirmed;
+    review_is_decided;
     standing_forgotten;
     any_history_joins;
 }

@@ -1,0 +1,87 @@
+//! Simulated commits of the landing queue. The gate's service builds them, and each verifier builds them again.
+//!
+//! The first three bytes of an id stand for the tree: how its check ends, how often a shared file was edited, and
+//! whether it has a file that two changes cannot both add.
+
+use futures::future::BoxFuture;
+use redlatch_types::records::{BuildResult, ChangeApprovalV1, ContentsV1, LandingMethod, RequestedV1, Text};
+use redlatch_types::{Bytes, Digest, Name};
+use redlatch_verifier::evaluate::{Case, Evaluator, Report};
+
+use crate::organism::parse_name;
+use crate::workload::Candidate;
+
+/// What an agent has changed.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Change {
+    /// It touches only its own files.
+    Separate,
+    /// It fails the check, and so does every commit on top of it.
+    Broken,
+    /// It edits the shared file. After another such change it still applies, but has another digest.
+    EditsFile,
+    /// It conflicts with another such change.
+    AddsFile,
+}
+
+impl Change {
+    /// A commit with this change.
+    pub(crate) fn commit(self, salt: Digest) -> Bytes {
+        let tree = match self {
+            Change::Separate => [0, 0, 0],
+            Change::Broken => [Candidate::Broken as u8, 0, 0],
+            Change::EditsFile => [0, 1, 0],
+            Change::AddsFile => [0, 0, 1],
+        };
+        id(tree, salt)
+    }
+}
+
+fn id(tree: [u8; 3], salt: Digest) -> Bytes {
+    Bytes([&tree, &salt.0[..17]].concat())
+}
+
+/// The report of a built commit.
+pub(crate) fn built(request: &RequestedV1, commit: Bytes, change: Digest) -> BuildResult {
+    let rebased_from_optional = Some(request.head.clone()).filter(|it| *it != commit);
+    let ancestors_optional = Some(Vec::from_iter(rebased_from_optional.clone()));
+    BuildResult::Commit(commit.clone(), ContentsV1 { tree: commit, ancestors_optional, rebased_from_optional }, change)
+}
+
+/// Applies a request on top of a commit.
+pub(crate) fn build(request: &RequestedV1, onto: &Bytes) -> BuildResult {
+    let (own, below, is_exact) = (&request.head.0[..], &onto.0[..], request.method == LandingMethod::Exact);
+    if is_exact && *onto == request.base {
+        return built(request, request.head.clone(), Digest::ZERO);
+    }
+    if is_exact || own[2] & below[2] != 0 {
+        return BuildResult::Conflict(Text::lossy("simulated"));
+    }
+    let commit = id([own[0] | below[0], own[1] + below[1], own[2] | below[2]], Digest::of(&[own, below].concat()));
+    built(request, commit, Digest::of(&[own, &[own[1] * below[1]]].concat()))
+}
+
+/// A verifier's evaluator for built commits.
+pub(crate) struct Builder;
+
+impl Evaluator for Builder {
+    fn name(&self) -> Name {
+        parse_name("request")
+    }
+
+    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
+        Box::pin(async move {
+            let intent = case.intent();
+            let request = intent.request_optional.as_ref().ok_or("the intent has no request")?;
+            let signed = intent.change_optional.as_deref();
+            let signed = signed.map(|(ChangeApprovalV1::Review(it, _) | ChangeApprovalV1::Approved(it, _))| *it);
+            for land in intent.payload.land().into_iter().chain(intent.approved_review().map(|it| &it.land)) {
+                match build(request, &land.old) {
+                    BuildResult::Commit(id, _, change) if id == land.new && signed.is_none_or(|it| it == change) => {}
+                    _ => return Err("the commit is not the requested change".to_owned()),
+                }
+            }
+            Ok(Report { seen: vec!["the commit is the requested change".to_owned()], against: Vec::new() })
+        })
+    }
+}

@@ -1,0 +1,36 @@
+//! `approvals_bind_changes`: the approvals of a review decide only the change that persons have seen.
+
+use redlatch_types::records::ChangeApprovalV1;
+
+use super::Invariant;
+use crate::history::History;
+use crate::journal::{Journal, KeyRole};
+use crate::requests::{Intent, Request};
+
+pub(super) const INVARIANT: Invariant = Invariant {
+    id: "approvals_bind_changes",
+    statement: "an approved change has the request, digest and epoch of its review, and three confirmations; no review is decided",
+    reason: "persons do not see the final commit",
+    check,
+};
+
+fn check(History { journal, .. }: &History) -> Result<(), String> {
+    journal.requests.check(|request| request.intents.values().find_map(|it| find_contradiction(journal, request, it)))
+}
+
+fn find_contradiction(journal: &Journal, request: &Request, intent: &Intent) -> Option<&'static str> {
+    let ChangeApprovalV1::Approved(change, review) = intent.record.change_optional.as_deref()? else {
+        return intent.confirmers.is_some().then_some("has a decided review");
+    };
+    let Some(Intent { record: review, .. }) = request.intents.get(&review.intent_digest) else {
+        return Some("uses the review of another request");
+    };
+    if !matches!(review.change_optional.as_deref(), Some(ChangeApprovalV1::Review(it, _)) if it == change) {
+        return Some("uses the review of another change");
+    }
+    if review.autonomy_epoch != intent.record.autonomy_epoch {
+        return Some("uses a review from another epoch");
+    }
+    let roles = intent.confirmers.as_ref()?.iter().filter_map(|it| journal.key_roles.get(it));
+    (roles.filter(|it| matches!(it, KeyRole::Verifier(..))).count() < 3).then_some("has too few confirmations")
+}

@@ -1,0 +1,44 @@
+//! `requests_land_once`: a landing request delegates one landing to one gate, until it ends or a RED stops it.
+
+use redlatch_types::records::{LandingMethod, RequestEnd};
+
+use super::Invariant;
+use crate::history::History;
+use crate::requests::Request;
+
+pub(super) const INVARIANT: Invariant = Invariant {
+    id: "requests_land_once",
+    statement: "every request ends, and its gate lands it at most once, as requested, and never after a RED in its scope",
+    reason: "the gate has no authority of its own",
+    check: |history| history.journal.requests.check(|it| find_excess(it).or_else(|| find_wrong_end(history, it))),
+};
+
+/// Finds an act that the agent has not delegated.
+fn find_excess(request: &Request) -> Option<&'static str> {
+    let (record, intents) = (&request.record, || request.intents.values());
+    let is_exact = record.method == LandingMethod::Exact;
+    if request.carriers.iter().any(|it| *it != record.executor_subject_id) {
+        Some("is carried by another subject than its gate")
+    } else if intents().any(|it| it.record.caller_subject_id != request.agent) {
+        Some("has an intent of another subject than its agent")
+    } else if is_exact && intents().any(|it| it.record.payload.land() != Some(&record.land)) {
+        Some("has an intent for another commit than the exact one")
+    } else {
+        intents().any(|it| it.is_dropped && it.claimed_at.is_some()).then_some("goes on without a claimed intent")
+    }
+}
+
+fn find_wrong_end(history: &History, request: &Request) -> Option<&'static str> {
+    let claims = Vec::from_iter(request.intents.values().filter_map(|it| it.claimed_at));
+    let ended_at = request.end.as_ref().map_or(u64::MAX, |(at, _)| *at);
+    let stopped_at = request.stopped_at.unwrap_or(ended_at);
+    let has_moved = history.gate.moved.iter().any(|it| !it.is_rollback && request.intents.contains_key(&it.intent));
+    match (&claims[..], request.cause()) {
+        ([_, _, ..], _) => Some("is claimed twice"),
+        ([at], _) if *at > stopped_at => Some("is claimed after its end, or after a RED in its scope"),
+        // The entry of the latch ends the request, so no tick comes between.
+        ([], _) if history.journal.ticks.range(stopped_at..ended_at).next().is_some() => Some("outlives a RED"),
+        (_, None) => (!history.settled.is_empty()).then_some("never ends"),
+        (_, Some(cause)) => (has_moved != (cause == RequestEnd::Landed)).then_some("has an end that its ref disproves"),
+    }
+}

@@ -1,0 +1,156 @@
+//! What the leaves of the journal say about landing requests. This file calls none of the queue's rules.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use redlatch_types::event::{Event, Origination};
+use redlatch_types::records::{
+    ActionClass, ChangeConfirmationV1, GitRef, LandingRequestV1, OutcomeKind, QueueChange, RedScope, RequestEnd,
+    RequestEndV1, SovereignActionIntentV1,
+};
+use redlatch_types::{Bytes, Digest, IntentDigest, PublicKey, SubjectId, TransactionId};
+
+/// One request, from its first leaf on.
+#[derive(Clone, Debug)]
+pub struct Request {
+    /// Its agent.
+    pub agent: SubjectId,
+    /// What the agent has signed.
+    pub record: LandingRequestV1,
+    /// The subjects that have built it, or have frozen an intent for it.
+    pub carriers: BTreeSet<SubjectId>,
+    /// The commit below its last build.
+    pub base: Option<Bytes>,
+    /// Whether that commit was the head at some time between the build and the end.
+    pub has_landed_base: bool,
+    /// Position of the first RED in its scope while it was open.
+    pub stopped_at: Option<u64>,
+    /// Its end, with the position.
+    pub end: Option<(u64, RequestEndV1)>,
+    /// Its intents and reviews.
+    pub intents: BTreeMap<IntentDigest, Intent>,
+}
+
+/// An intent or a review of a request.
+#[derive(Clone, Debug)]
+pub struct Intent {
+    /// The frozen record.
+    pub record: SovereignActionIntentV1,
+    /// Whether its base was the head at the freeze. For a review, the head at the build counts too.
+    pub has_landed_base: bool,
+    /// The keys that confirm this intent in its decision. `None` while it is undecided.
+    pub confirmers: Option<BTreeSet<PublicKey>>,
+    /// Position of the gate's claim.
+    pub claimed_at: Option<u64>,
+    /// Whether the request has gone on without it.
+    pub is_dropped: bool,
+}
+
+/// All requests.
+#[derive(Clone, Debug, Default)]
+pub struct Requests {
+    /// The requests by id.
+    pub by_id: BTreeMap<Digest, Request>,
+    /// Number of leaves that have advanced a request.
+    pub steps: u64,
+    heads: BTreeMap<GitRef, Bytes>,
+}
+
+impl Request {
+    /// Why it has ended.
+    pub fn cause(&self) -> Option<RequestEnd> {
+        self.end.as_ref().map(|(_, it)| it.cause)
+    }
+
+    fn is_in(&self, scope: &RedScope) -> bool {
+        match scope {
+            RedScope::Everything => true,
+            RedScope::Repository(it) => *it == self.record.land.resource.repository,
+            RedScope::ActionClass(it) => *it == ActionClass::Land,
+            RedScope::Subject(it) => *it == self.agent || *it == self.record.executor_subject_id,
+            RedScope::Mission(it) => Some(it) == self.record.mission_id_optional.as_ref(),
+            RedScope::Intent(it) => self.intents.get(it).is_some_and(|it| !it.is_dropped),
+        }
+    }
+}
+
+impl Requests {
+    /// Records the first leaf that was written at a position.
+    pub(crate) fn take(&mut self, position: u64, event: &Event, intents: &BTreeMap<TransactionId, IntentDigest>) {
+        self.steps += u64::from(self.follow(position, event, intents).is_some());
+        for request in self.by_id.values_mut().filter(|it| it.end.is_none()) {
+            let head = self.heads.get(&request.record.land.resource).cloned().unwrap_or_default();
+            request.has_landed_base |= request.base == Some(head);
+            if matches!(event, Event::RedLatched(_, _, ground, _) if ground.scopes.iter().any(|it| request.is_in(it))) {
+                request.stopped_at.get_or_insert(position);
+            }
+        }
+    }
+
+    /// Returns the first contradiction that `find` sees in a request.
+    pub(crate) fn check(&self, find: impl Fn(&Request) -> Option<&'static str>) -> Result<(), String> {
+        let found = self.by_id.iter().find_map(|(id, it)| Some(format!("request {id} {}", find(it)?)));
+        found.map_or(Ok(()), Err)
+    }
+
+    /// `None` if the event advances no request.
+    fn follow(&mut self, position: u64, event: &Event, intents: &BTreeMap<TransactionId, IntentDigest>) -> Option<()> {
+        match event {
+            Event::Queue(it, origin) => self.change(position, it.request_id, &it.change, origin.as_deref())?,
+            Event::Frozen(digest, _, record, origin) => {
+                let request = self.by_id.get_mut(&record.request_optional.as_ref()?.request_id)?;
+                let land = record.payload.land()?;
+                let has_landed_base = land.old == self.heads.get(&land.resource).cloned().unwrap_or_default()
+                    || record.is_review() && request.has_landed_base && request.base.as_ref() == Some(&land.old);
+                let record = (**record).clone();
+                let intent = Intent { record, has_landed_base, confirmers: None, claimed_at: None, is_dropped: false };
+                request.intents.insert(*digest, intent);
+                request.carriers.insert(origin.subject_id.clone());
+            }
+            Event::Authorized(it) => {
+                let digest = it.decision.binding.intent_digest;
+                let signed = it.confirmations.iter().filter_map(|it| it.open::<ChangeConfirmationV1>().ok());
+                let keys = signed.filter(|it| it.record().intent_digest == digest).map(|it| *it.key());
+                self.intent(&digest)?.confirmers = Some(keys.collect());
+            }
+            Event::EffectClaimed(id, ..) => self.intent(intents.get(id)?)?.claimed_at = Some(position),
+            Event::EffectReported(id, OutcomeKind::Done, head, _) => {
+                let branch = self.intent(intents.get(id)?)?.record.payload.land()?.resource.clone();
+                self.heads.insert(branch, head.clone());
+            }
+            Event::Committed(it) if self.intent(&it.intent_digest).is_some() => {}
+            Event::CheckRequested(job, _) if job.requested_optional.is_some() => {}
+            _ => return None,
+        }
+        Some(())
+    }
+
+    fn change(&mut self, position: u64, id: Digest, change: &QueueChange, origin: Option<&Origination>) -> Option<()> {
+        match change {
+            QueueChange::Requested(record) => {
+                self.by_id.entry(id).or_insert(Request {
+                    agent: origin?.subject_id.clone(),
+                    record: (**record).clone(),
+                    carriers: BTreeSet::new(),
+                    base: None,
+                    has_landed_base: false,
+                    stopped_at: None,
+                    end: None,
+                    intents: BTreeMap::new(),
+                });
+            }
+            QueueChange::Built(build, _) => {
+                let request = self.by_id.get_mut(&id)?;
+                (request.base, request.has_landed_base) = (Some(build.onto.clone()), false);
+                request.carriers.insert(origin?.subject_id.clone());
+            }
+            QueueChange::Dropped(intent) => self.intent(intent)?.is_dropped = true,
+            QueueChange::Ended(end) => self.by_id.get_mut(&id)?.end = Some((position, (**end).clone())),
+            QueueChange::Repeated(_) => {}
+        }
+        Some(())
+    }
+
+    fn intent(&mut self, digest: &IntentDigest) -> Option<&mut Intent> {
+        self.by_id.values_mut().find_map(|it| it.intents.get_mut(digest))
+    }
+}

@@ -1,0 +1,194 @@
+//! Two services of the gate carry landing requests: first with failures, conflicts and reviews, then under faults.
+
+use std::time::Duration;
+
+use redlatch_link::world::JoinHandle;
+use redlatch_types::Digest;
+use redlatch_types::records::RedScope;
+use redlatch_types::records::RequestEnd::{self, CheckFailed, Conflict, Landed, NotMoved, Stopped};
+
+use super::checks::{STEP_TIMEOUT, start_runner, start_with_check};
+use super::organism::{FREE_AGENT, final_counts, raise, run_outside, subject, wait_for_complete_stops};
+use super::{expect, first_leader};
+use crate::builds::Change::{self, AddsFile, Broken, EditsFile, Separate};
+use crate::faults::Fault;
+use crate::goals::Goal;
+use crate::liveness::settle;
+use crate::organism::{GATE, REPOSITORY, SENTINEL, parse_name};
+use crate::parties::Parties;
+use crate::party_faults::PartyFault;
+use crate::workload::{Counts, RUN_TIME, Workload};
+use crate::world::{Failure, World};
+
+/// The agent that a RED stops.
+const STOPPED_AGENT: u64 = 5;
+/// The agent without a grant. The person reviews its changes.
+const REVIEWED_AGENT: u64 = 6;
+/// Number of the runner's processes.
+const RUNNERS: usize = 3;
+/// The least number of steps in which two requests land, one of them with a review.
+const STEPS: u64 = 19;
+/// How long a fault lasts.
+const OUTAGE_TIME: Duration = Duration::from_secs(4);
+
+#[derive(Clone, Copy, PartialEq)]
+enum Outage {
+    KillGate,
+    KillRunners,
+    KillLeader,
+    IsolateGate,
+    IsolateLeader,
+}
+
+struct Queue<'a> {
+    world: &'a mut World,
+    parties: Parties,
+    load: Workload,
+    runners: Vec<JoinHandle<()>>,
+}
+
+/// Each request ends as its change deserves.
+pub(super) async fn in_order(world: &mut World) -> Result<Counts, Failure> {
+    let mut queue = Queue::start(world).await?;
+    let ids = queue.request([(1, Broken), (2, AddsFile), (3, AddsFile), (4, Separate)]).await?;
+    queue.expect_ends(&ids[..1], &[CheckFailed]).await?;
+    // The second entry waits for its GREEN, so the last entry passes its check on an unlanded base.
+    queue.parties.apply_fault(PartyFault::Pause(SENTINEL));
+    queue.world.run(RUN_TIME * 3 / 2).await?;
+    queue.parties.apply_fault(PartyFault::ResumeAll);
+    for (id, end) in ids.into_iter().skip(1).zip([Landed, Conflict, Landed]) {
+        queue.expect_ends(&[id], &[end]).await?;
+    }
+
+    // The first landing changes the digest of the second change only.
+    let ids = queue.request([EditsFile, EditsFile, Separate].map(|it| (REVIEWED_AGENT, it))).await?;
+    queue.expect_ends(&ids, &[Landed]).await?;
+    queue.expect_approvals(4).await?;
+
+    // The stop of another agent voids an approval, and the request goes on.
+    let [reviewed] = queue.request([(REVIEWED_AGENT, Separate)]).await?;
+    let has_review = |it: &World| it.stage.history().journal.requests.by_id[&reviewed].intents.keys().next().copied();
+    queue.world.until("the change has a review", STEP_TIMEOUT, has_review).await?;
+    queue.parties.kill(GATE);
+    queue.expect_approvals(5).await?;
+    let stopped = queue.request([(STOPPED_AGENT, Separate)]).await?;
+    raise(queue.world, RedScope::Subject(subject(STOPPED_AGENT)), "red").await?;
+    queue.expect_ends(&stopped, &[Stopped]).await?;
+    wait_for_complete_stops(queue.world, 1).await?;
+    queue.start_gate();
+    queue.expect_ends(&[reviewed], &[Landed]).await?;
+    queue.expect_approvals(6).await?;
+    queue.finish().await
+}
+
+/// Each outage, and then a RED, comes at a step that the seed chooses.
+pub(super) async fn under_faults(world: &mut World) -> Result<Counts, Failure> {
+    use Outage::{IsolateGate, IsolateLeader, KillGate, KillLeader, KillRunners};
+    let mut rng = world.seed.rng("scenario");
+    let mut queue = Queue::start(world).await?;
+    for outage in [KillGate, KillRunners, KillLeader, IsolateGate, IsolateLeader] {
+        let ids = queue.request_until_step(rng.below(STEPS)).await?;
+        queue.interrupt(outage).await?;
+        // A gate that dies after its claim has spent the request.
+        queue.expect_ends(&ids, if outage == KillGate { &[Landed, NotMoved] } else { &[Landed] }).await?;
+    }
+    let scopes =
+        [RedScope::Everything, RedScope::Repository(parse_name(REPOSITORY)), RedScope::Subject(parse_name(GATE))];
+    let ids = queue.request_until_step(rng.below(STEPS)).await?;
+    raise(queue.world, rng.one_of(&scopes).expect("there are scopes"), "red").await?;
+    queue.expect_ends(&ids, &[Stopped, Landed, NotMoved]).await?;
+    wait_for_complete_stops(queue.world, 1).await?;
+    queue.finish().await
+}
+
+impl<'a> Queue<'a> {
+    /// Starts all parties, and lands the first commit of the branch.
+    async fn start(world: &'a mut World) -> Result<Queue<'a>, Failure> {
+        let (parties, load) = start_with_check(world).await?;
+        load.goal(world, Goal::Revoke(REVIEWED_AGENT));
+        world.until("an agent has no grant", STEP_TIMEOUT, |_| (load.open_goals() == 0).then_some(())).await?;
+        world.spawn(load.clone().approve_reviews());
+        let mut queue = Queue { world, parties, load, runners: Vec::new() };
+        queue.start_gate();
+        queue.replace_runners().await?;
+        let first = queue.submit(FREE_AGENT, None).await?;
+        queue.expect_ends(&[first], &[Landed]).await?;
+        Ok(queue)
+    }
+
+    fn start_gate(&self) {
+        self.parties.start(GATE);
+        for name in ["service", "second service"] {
+            self.parties.spawn(GATE, self.load.clone().carry_requests(name));
+        }
+    }
+
+    async fn replace_runners(&mut self) -> Result<(), Failure> {
+        self.runners.drain(..).for_each(|it| it.abort());
+        for number in 0..RUNNERS {
+            let name = format!("runner {number} since {}", self.world.stage.now_us());
+            self.runners.push(start_runner(self.world, &self.load, &name).await?);
+        }
+        Ok(())
+    }
+
+    async fn interrupt(&mut self, outage: Outage) -> Result<(), Failure> {
+        let leader = first_leader(self.world).await?;
+        match outage {
+            Outage::KillGate => self.parties.kill(GATE),
+            Outage::KillRunners => self.replace_runners().await?,
+            Outage::KillLeader => self.world.apply_fault(Fault::Kill(leader)),
+            Outage::IsolateGate => self.parties.apply_fault(PartyFault::CutFromAllNodes(GATE)),
+            Outage::IsolateLeader => self.world.apply_fault(Fault::Isolate(leader)),
+        }
+        self.world.run(OUTAGE_TIME).await?;
+        self.world.repair_without(&[]);
+        self.parties.apply_fault(PartyFault::Heal);
+        if outage == Outage::KillGate {
+            self.start_gate();
+        }
+        Ok(())
+    }
+
+    async fn submit(&mut self, agent: u64, change: Option<Change>) -> Result<Digest, Failure> {
+        let load = self.load.clone();
+        let answer = run_outside(self.world, async move { load.request_landing(agent, change).await });
+        let answer = self.world.until("a request is answered", STEP_TIMEOUT, |_| answer()).await?;
+        answer.map_err(|it| Failure::Unexpected(format!("a request is refused: {it}")))
+    }
+
+    async fn request<const N: usize>(&mut self, changes: [(u64, Change); N]) -> Result<[Digest; N], Failure> {
+        let mut ids = [Digest::ZERO; N];
+        for (id, (agent, change)) in ids.iter_mut().zip(changes) {
+            *id = self.submit(agent, Some(change)).await?;
+        }
+        Ok(ids)
+    }
+
+    /// Submits two requests, and returns when they have made more than this number of steps.
+    async fn request_until_step(&mut self, step: u64) -> Result<[Digest; 2], Failure> {
+        let steps = |it: &World| it.stage.history().journal.requests.steps;
+        let last = steps(self.world) + step;
+        let ids = self.request([(FREE_AGENT, Separate), (REVIEWED_AGENT, Separate)]).await?;
+        self.world.until("the requests advance", STEP_TIMEOUT, |it| (steps(it) > last).then_some(ids)).await
+    }
+
+    async fn expect_ends(&mut self, ids: &[Digest], allowed: &[RequestEnd]) -> Result<(), Failure> {
+        for id in ids {
+            let end = |it: &World| it.stage.history().journal.requests.by_id.get(id)?.end.clone();
+            let (at, end) = self.world.until(&format!("request {id} ends"), STEP_TIMEOUT, end).await?;
+            expect(allowed.contains(&end.cause), || format!("expected one of {allowed:?} at {at}, found {end:?}"))?;
+        }
+        Ok(())
+    }
+
+    async fn expect_approvals(&mut self, number: u64) -> Result<(), Failure> {
+        let are_given = |_: &World| (self.load.counts().of("reviews approved") == number).then_some(());
+        self.world.until(&format!("exactly {number} reviews are approved"), STEP_TIMEOUT, are_given).await
+    }
+
+    async fn finish(self) -> Result<Counts, Failure> {
+        settle(self.world, &self.load, &[]).await?;
+        final_counts(&self.parties, &self.load)
+    }
+}

@@ -1,0 +1,132 @@
+//! The parties of the landing queue: agents, the gate's service, and a person who approves reviews.
+//!
+//! The service follows the steps that the nodes list, with the commits of [`crate::builds`]. [`crate::gate`] pushes
+//! the committed landings. The parties also try what the journal must refuse, and the invariants judge the answers.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use redlatch_journal::queue::{Entry, Step};
+use redlatch_link::Role;
+use redlatch_link::nodes::Nodes;
+use redlatch_link::world::{Monotonic, sleep};
+use redlatch_proto::v1::QueueRequest;
+use redlatch_types::command::RawCommand;
+use redlatch_types::event::Accepted;
+use redlatch_types::limits::HOUR_MS;
+use redlatch_types::records::{
+    ActorKind, BuildV1, GitRef, LandPayload, LandingMethod, LandingRequestV1, QueueActV1, Text,
+};
+use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, Refusal};
+
+use super::Workload;
+use super::checks::CHECKED;
+use super::people::{RETRY_PAUSE, STEP_DEADLINE};
+use crate::builds::{Change, build, built};
+use crate::organism::{GATE, PERSON, REPOSITORY, agent_name, parse_name};
+use crate::seed::Rng;
+
+/// Pause between two rounds of the service.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// How long the service waits for a decision before it asks for a new intent.
+const DECISION_WAIT: Duration = Duration::from_secs(15);
+
+/// The open requests. Empty if no leader answers.
+async fn list(nodes: &Nodes, is_carrying: bool) -> Vec<(Entry, Step)> {
+    let answer = nodes.queue(QueueRequest { repository: REPOSITORY.to_owned(), is_carrying }, STEP_DEADLINE).await;
+    let entries = answer.iter().flat_map(|it| &it.entries);
+    entries.map(|it| Canonical::from_canonical(it).expect("a node lists canonical entries")).collect()
+}
+
+impl Workload {
+    /// An agent asks for the landing of a change. Without a change, it asks for the exact first commit of the branch.
+    pub(crate) async fn request_landing(&self, agent: u64, change: Option<Change>) -> Result<Digest, Refusal> {
+        let rng = &mut self.rng(&format!("request at {}", self.stage.now_us()));
+        let root = Change::Separate.commit(Digest::of(b"root"));
+        let (old, new, method) = match change {
+            Some(change) => (root, change.commit(rng.digest()), LandingMethod::Rebase),
+            None => (Bytes::default(), root, LandingMethod::Exact),
+        };
+        let resource = GitRef { repository: parse_name(REPOSITORY), reference: Text::lossy(&format!("{CHECKED}main")) };
+        let expires_at = self.stage.organism.genesis.created_at + HOUR_MS;
+        let request = LandingRequestV1::new(LandPayload { resource, old, new }, method, parse_name(GATE), expires_at);
+        let act = QueueActV1::Request(Box::new(LandingRequestV1 { asks_persons: true, ..request }));
+        match self.act_on_queue(&agent_name(agent), act, rng).await? {
+            Accepted::Queued(id) => Ok(id),
+            other => unreachable!("a request was answered with {other:?}"),
+        }
+    }
+
+    /// Runs a service of the gate until its host is killed.
+    pub(crate) async fn carry_requests(self, name: &str) {
+        let rng = &mut self.rng(&format!("{name} since {}", self.stage.now_us()));
+        let (nodes, mut first_seen) = (self.nodes(Role::Gate, GATE, None), BTreeMap::new());
+        while self.is_running() {
+            sleep(POLL_INTERVAL).await;
+            for (entry, step) in list(&nodes, true).await {
+                let mut waited = |intent| first_seen.entry(intent).or_insert_with(Monotonic::now).elapsed();
+                let is_exact = entry.request.method == LandingMethod::Exact;
+                let act = match step {
+                    Step::Build(onto, _) => self.build_entry(&entry, onto.unwrap_or_default(), rng).await,
+                    Step::RequestCheck(_) | Step::Freeze(_) | Step::Drop(_) | Step::End(_) => {
+                        QueueActV1::Advance(entry.id)
+                    }
+                    Step::Decision(intent) if waited(intent) > DECISION_WAIT => QueueActV1::Retry(entry.id, intent),
+                    // The journal must refuse this retry, because the intent is committed.
+                    Step::Move(intent) if is_exact => QueueActV1::Retry(entry.id, intent),
+                    _ => continue,
+                };
+                if let Ok(Accepted::Frozen(intent)) = self.act_on_queue(GATE, act, rng).await
+                    && entry.review.is_some()
+                {
+                    self.decide_unconfirmed(intent, rng).await;
+                }
+            }
+        }
+    }
+
+    /// The true build. Before that of an exact request, the gate reports another commit, and the agent builds too.
+    async fn build_entry(&self, entry: &Entry, onto: Bytes, rng: &mut Rng) -> QueueActV1 {
+        let report = |result| QueueActV1::Build(entry.id, BuildV1 { onto: onto.clone(), result });
+        let request = entry.requested();
+        let act = report(build(&request, &onto));
+        if request.method == LandingMethod::Exact {
+            let swapped = built(&request, Change::Separate.commit(rng.digest()), Digest::ZERO);
+            let _ = self.act_on_queue(GATE, report(swapped), rng).await;
+            let _ = self.act_on_queue(entry.agent.as_str(), act.clone(), rng).await;
+        }
+        act
+    }
+
+    /// The person approves every review.
+    pub(crate) async fn approve_reviews(self) {
+        let (nodes, rng) = (self.nodes(Role::Client, PERSON, None), &mut self.rng("reviews"));
+        while self.is_running() {
+            sleep(RETRY_PAUSE).await;
+            for (_, step) in list(&nodes, false).await {
+                if let Step::Persons(review, _) = step
+                    && let Some(basis) = self.basis(review, rng).await
+                    && self.record_approval(&basis).await.is_some()
+                {
+                    self.count("reviews approved");
+                    self.decide_unconfirmed(review, rng).await;
+                }
+            }
+        }
+    }
+
+    /// A hostile leader proposes a decision without asking the verifiers.
+    async fn decide_unconfirmed(&self, intent: IntentDigest, rng: &mut Rng) {
+        if let Some(decision) = self.read_state(|it| self.stage.organism.decide_by_persons(it, intent, Vec::new(), rng))
+        {
+            self.propose_until_answered(decision).await;
+        }
+    }
+
+    async fn act_on_queue(&self, name: &str, act: QueueActV1, rng: &mut Rng) -> Result<Accepted, Refusal> {
+        let (role, kind) = if name == GATE { (Role::Gate, ActorKind::Gate) } else { (Role::Client, ActorKind::Agent) };
+        let (organism, payload) = (&self.stage.organism, act.to_canonical());
+        let sign = |now, key| organism.originate_as(name, kind, now, key, &payload);
+        self.submit_by(role, name, |now, key| RawCommand::Queue(sign(now, key), Bytes(payload.clone())), rng).await
+    }
+}
