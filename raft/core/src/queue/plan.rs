@@ -82,8 +82,23 @@ impl Authority {
             let line = lines.entry((&entry.request.land.resource, &entry.request.executor_subject_id)).or_default();
             (entry, Planner { state: self, governance, entry }.step(line))
         });
-        planned.collect()
+        let mut plan = Vec::new();
+        for (entry, step) in planned {
+            let first = matches!(step, Step::RequestCheck(_)).then(|| user_of_same_jobs(&plan, entry)).flatten();
+            plan.push((entry, first.map_or(step, Step::Behind)));
+        }
+        plan
     }
+}
+
+/// An earlier request with the same commit that still needs its check jobs. Otherwise the two would replace each other's
+/// jobs without end.
+fn user_of_same_jobs(plan: &[(&Entry, Step)], entry: &Entry) -> Option<Digest> {
+    let needs_jobs = |it: &Step| {
+        matches!(it, Step::RequestCheck(_) | Step::Checks(_) | Step::Reserved | Step::Freeze(_) | Step::End(_))
+    };
+    let landing = entry.landing();
+    plan.iter().find(|(it, step)| needs_jobs(step) && it.landing() == landing).map(|(it, _)| it.id)
 }
 
 /// The entries of one ref that are expected to land.
