@@ -23,6 +23,7 @@ fn leaves() -> BTreeMap<&'static str, Vec<u8>> {
         check_history(),
         drift_history(),
         evidence_history(),
+        super::queue::queue_history(),
     ] {
         for (event, leaf) in world.events.iter().zip(&world.leaves) {
             found.entry(event.word()).or_insert_with(|| leaf.clone());
@@ -34,7 +35,7 @@ fn leaves() -> BTreeMap<&'static str, Vec<u8>> {
 /// The two histories have no commands about missions. `missions.rs` has some.
 #[test]
 fn the_history_holds_every_kind_of_leaf_and_command() {
-    assert_eq!(leaves().len(), 53, "kinds of events");
+    assert_eq!(leaves().len(), 54, "kinds of events");
     let worlds = [full_history(), governed_history()];
     let entries = worlds.iter().flat_map(|world| world.entries.iter().flatten());
     let commands: BTreeSet<u8> = entries.map(|c| command_kind(c)).collect();

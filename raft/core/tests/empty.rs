@@ -110,6 +110,7 @@ fn with_signed_empty_records(world: &World, command: RawCommand) -> RawCommand {
         RawCommand::Evidence(_, payload) => {
             RawCommand::Evidence(sealed_empty::<CausalEnvelopeV1>(world, AGENT), payload)
         }
+        RawCommand::Queue(_, payload) => RawCommand::Queue(sealed_empty::<CausalEnvelopeV1>(world, AGENT), payload),
         RawCommand::ReportCheck(_) => RawCommand::ReportCheck(sealed_empty::<GateReceiptV1>(world, GATE)),
         RawCommand::ReportGate(_) => RawCommand::ReportGate(sealed_empty::<GateReportV1>(world, GATE)),
         RawCommand::VerifyMission(mut reading) => {
@@ -159,6 +160,7 @@ pub(super) fn empty_of(name: &str) -> Vec<u8> {
         empty_record::<PulseHeardV1>(),
         empty_record::<BootClaimV1>(),
         empty_record::<ReadbackV1>(),
+        empty_record::<ChangeConfirmationV1>(),
     ];
     let found = records.into_iter().find(|(record, _)| *record == name);
     found.expect("the list above must have every record of a command").1

@@ -45,6 +45,7 @@ mod poison;
 mod policy;
 mod positive;
 mod proof;
+mod queue;
 mod recorded_approvals;
 mod recovery;
 mod red;

@@ -225,7 +225,7 @@ fn autonomy_bug_noticed_by(bug: Bug) -> fn() {
     }
 }
 
-/// The same for the bugs in reviews and releases. A bug without a test of its own gets a test that passes.
+/// The same for the bugs in reviews and releases.
 fn release_bug_noticed_by(bug: Bug) -> fn() {
     use super::evidence::{releases, reviewers};
     match bug {
@@ -244,6 +244,24 @@ fn release_bug_noticed_by(bug: Bug) -> fn() {
         Bug::SilenceApproves => releases::a_reviewer_that_never_answers_approves_nothing_and_a_founder_is_called,
         Bug::StableBeforeCanary => releases::stable_waits_for_the_effect_in_canary,
         Bug::FinalGateClaimedEarly => releases::m1_i19_the_final_gate_needs_every_gate_and_both_ratified_promotions,
+        other => queue_bug_noticed_by(other),
+    }
+}
+
+/// The same for the bugs in the landing queue. A bug without a test of its own gets a test that passes.
+fn queue_bug_noticed_by(bug: Bug) -> fn() {
+    use super::queue::{delegation, ends, order, reviews};
+    match bug {
+        Bug::RequestOutlivesStop => ends::a_red_ends_the_requests_in_its_scope_at_each_step_and_no_reset_restores_them,
+        Bug::AnySubjectCarries => delegation::only_the_named_gate_carries_a_request_and_another_gate_blocks_nothing,
+        Bug::GateSwapsTheCommit => delegation::refuses_a_build_of_another_commit_or_on_another_base,
+        Bug::CommittedRequestRetries => delegation::the_gate_replaces_only_an_undecided_intent,
+        Bug::UnlandedBaseCounts => order::entries_are_checked_side_by_side_and_land_in_order_without_another_check,
+        Bug::BlamedForEarlierEntry => order::an_entry_is_not_blamed_for_the_failure_of_an_earlier_one,
+        Bug::ApprovalCoversAnyChange => reviews::another_change_needs_a_new_review_that_names_the_earlier_one,
+        Bug::ApprovalOutlivesEpoch => reviews::the_stop_of_another_agent_voids_an_approval,
+        Bug::ChangeUnconfirmed => reviews::three_verifiers_must_confirm_the_final_intent,
+        Bug::ReviewIsDecided => reviews::a_review_is_never_decided,
         _ => || (),
     }
 }
@@ -425,6 +443,16 @@ fn breaks(bug: Bug) -> &'static [&'static str] {
         | Bug::ReleaseUngated
         | Bug::SilenceApproves
         | Bug::StableBeforeCanary
+        | Bug::RequestOutlivesStop
+        | Bug::AnySubjectCarries
+        | Bug::GateSwapsTheCommit
+        | Bug::CommittedRequestRetries
+        | Bug::UnlandedBaseCounts
+        | Bug::BlamedForEarlierEntry
+        | Bug::ApprovalCoversAnyChange
+        | Bug::ApprovalOutlivesEpoch
+        | Bug::ChangeUnconfirmed
+        | Bug::ReviewIsDecided
         | Bug::StopPathUntested => &[],
     }
 }

@@ -95,6 +95,7 @@ fn every_kind_of_event_occurs_in_a_replayed_journal() {
         check_history(),
         drift_history(),
         evidence_history(),
+        super::queue::queue_history(),
     ] {
         assert_replays(&world);
         replayed.extend(world.leaves.iter().map(|leaf| kind_of(leaf)));

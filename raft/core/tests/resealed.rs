@@ -224,6 +224,7 @@ pub fn envelopes(command: &mut RawCommand) -> Vec<(&'static str, &mut Envelope)>
         | RawCommand::OpenChallenge(e, _)
         | RawCommand::RequestCheck(e, _)
         | RawCommand::Evidence(e, _)
+        | RawCommand::Queue(e, _)
         | RawCommand::Mission(e, _) => vec![(CausalEnvelopeV1::TYPE, e)],
         RawCommand::ReportGate(e) => vec![(GateReportV1::TYPE, e)],
         RawCommand::ReportCheck(e) => vec![(GateReceiptV1::TYPE, e)],
@@ -246,7 +247,9 @@ pub fn envelopes(command: &mut RawCommand) -> Vec<(&'static str, &mut Envelope)>
         RawCommand::PrepareSafety(e) => vec![(SafetyCapabilityV1::TYPE, e)],
         RawCommand::AcknowledgeOutbox(e) => vec![(OutboxAckV1::TYPE, e)],
         RawCommand::AuthorizeHuman(authorization) => {
-            vec![(SentinelVerdictV1::TYPE, &mut authorization.green)]
+            let mut found = vec![(SentinelVerdictV1::TYPE, &mut authorization.green)];
+            found.extend(all(ChangeConfirmationV1::TYPE, &mut authorization.confirmations));
+            found
         }
         RawCommand::AuthorizePolicy(authorization) => {
             let authorization = &mut **authorization;
@@ -346,6 +349,7 @@ impl Keyring {
         | RawCommand::OpenChallenge(envelope, payload)
         | RawCommand::RequestCheck(envelope, payload)
         | RawCommand::Evidence(envelope, payload)
+        | RawCommand::Queue(envelope, payload)
         | RawCommand::Mission(envelope, payload)) = command
         else {
             return;

@@ -17,6 +17,7 @@ mod missions;
 mod model;
 mod pack;
 mod past;
+mod queue;
 mod rules;
 mod runs;
 mod scenario;

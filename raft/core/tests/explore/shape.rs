@@ -76,6 +76,8 @@ impl Shape {
             trusted_since: _,
             // The same for declined landings. `declined_work.rs` tests them.
             declined: _,
+            // The same for landing requests. `queue.rs` explores them.
+            queue: _,
             // It follows from the intents and transactions.
             intent_index: _,
         } = state;

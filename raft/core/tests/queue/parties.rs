@@ -1,0 +1,255 @@
+//! What agents, gate, runner, persons and nodes do for a landing request.
+//!
+//! Commits and changes are numbers, and a build adds them. So the head of `main` shows which changes have landed.
+
+use redlatch_journal::authority::{EffectStage, IntentStage, TransactionStage};
+use redlatch_journal::queue::Entry;
+
+use super::*;
+
+/// The first head of `main`.
+pub(crate) const BASE: u8 = 1;
+/// The agent without a grant. Persons decide its landings.
+pub(crate) const UNGRANTED: &str = "other";
+/// The vote keys of three verifiers.
+pub(crate) const CONFIRMERS: [u8; 3] = [VERIFIERS[0].1, VERIFIERS[1].1, VERIFIERS[2].1];
+/// The key of a subject that a test enrols.
+pub(crate) const NEW_KEY: u8 = 60;
+
+pub(crate) fn object(commit: u8) -> Bytes {
+    Bytes(vec![commit; 20])
+}
+
+pub(crate) fn main_ref() -> GitRef {
+    GitRef { repository: id("repo"), reference: Text::lossy(MAIN) }
+}
+
+pub(crate) fn conflict(build: &mut BuildV1) {
+    build.result = BuildResult::Conflict(Text::lossy("both change a.txt"));
+}
+
+/// The change applies, but a touched path has another old object.
+pub(crate) fn other_change(build: &mut BuildV1) {
+    if let BuildResult::Commit(_, _, change) = &mut build.result {
+        *change = digest("another change");
+    }
+}
+
+pub(crate) fn failure(receipt: &mut GateReceiptV1) {
+    receipt.verdict_and_findings.verdict = GateVerdict::Failed;
+}
+
+impl World {
+    /// The organism of [`World::with_crew`] with approvals of changes. `main` is at [`BASE`].
+    pub(crate) fn with_queue() -> World {
+        let mut world = World::with_crew();
+        world.raise_level(QUEUE_LEVEL);
+        world.make_change(world.amendment(|it| it.change_approvals = vec![id("repo")]));
+        world.make_change(revoke(&world, UNGRANTED));
+        let proposal = world.checked(world.proposal("agent", MAIN, NO_COMMIT, BASE), |_| {});
+        let intent = world.freeze_as("agent", &proposal).unwrap();
+        world.finish_landing(intent);
+        world
+    }
+
+    pub(crate) fn main_head(&self) -> u8 {
+        self.state.authority.head_of(&main_ref()).map_or(BASE, |it| it.0[0])
+    }
+
+    pub(crate) fn queue_command(&mut self, subject: &str, act: &QueueActV1) -> RawCommand {
+        let enrolled = self.governance_mut().subjects[&id(subject)].public_key;
+        let signer = (AGENT..=u8::MAX).map(key).find(|it| it.public_key() == enrolled);
+        let payload = act.to_canonical();
+        let record = self.envelope_record(subject, &payload);
+        RawCommand::Queue(Envelope::seal(self.scope(), &signer.unwrap(), &record), Bytes(payload))
+    }
+
+    pub(crate) fn send(&mut self, subject: &str, act: &QueueActV1) -> Result<Accepted, Refusal> {
+        let command = self.queue_command(subject, act);
+        self.apply(command).reply
+    }
+
+    /// A request to rebase a change of [`BASE`] onto `main`. It lives for a day.
+    pub(crate) fn landing_request(&self, change: u8) -> LandingRequestV1 {
+        let land = LandPayload { resource: main_ref(), old: object(BASE), new: object(BASE + change) };
+        let request = LandingRequestV1::new(land, LandingMethod::Rebase, id("gate"), self.now() + DAY_MS);
+        LandingRequestV1 { asks_persons: true, ..request }
+    }
+
+    /// Submits [`World::landing_request`], after `alter` has changed it.
+    pub(crate) fn ask_with(
+        &mut self,
+        agent: &str,
+        change: u8,
+        alter: impl FnOnce(&mut LandingRequestV1),
+    ) -> Result<Digest, Refusal> {
+        let mut request = self.landing_request(change);
+        alter(&mut request);
+        match self.send(agent, &QueueActV1::Request(Box::new(request)))? {
+            Accepted::Queued(request) => Ok(request),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    pub(crate) fn ask(&mut self, agent: &str, change: u8) -> Digest {
+        self.ask_with(agent, change, |_| {}).unwrap()
+    }
+
+    pub(crate) fn end_request(&mut self, subject: &str, request: Digest, cause: RequestEnd) -> Result<(), Refusal> {
+        self.send(subject, &QueueActV1::End(request, cause, None, vec![Text::lossy("a reason")])).map(drop)
+    }
+
+    pub(crate) fn entry(&self, request: Digest) -> &Entry {
+        self.state.authority.request(&request).expect("the request must be open")
+    }
+
+    /// The intent that can commit, or else the review.
+    pub(crate) fn intent_of(&self, request: Digest) -> IntentDigest {
+        self.entry(request).intents().next().expect("the request must have an intent")
+    }
+
+    pub(crate) fn end_of(&self, request: Digest) -> &RequestEndV1 {
+        let end = self.events.iter().find_map(|event| match event {
+            Event::Queue(it, _) if it.request_id == request => it.end(),
+            _ => None,
+        });
+        end.expect("the request must have ended")
+    }
+
+    pub(crate) fn step_of(&self, request: Digest) -> Option<Step> {
+        self.state.authority.queue_plan(|_| true).into_iter().find(|it| it.0.id == request).map(|it| it.1)
+    }
+
+    /// One word for the next step of a request, or for the cause of its end.
+    pub(crate) fn phase(&self, request: Digest) -> String {
+        let word = match self.step_of(request) {
+            None => return self.end_of(request).cause.to_string(),
+            Some(Step::Build(..)) => "build",
+            Some(Step::RequestCheck(_)) => "request_check",
+            Some(Step::Checks(_)) => "checks",
+            Some(Step::Behind(_)) => "behind",
+            Some(Step::Reserved) => "reserved",
+            Some(Step::Freeze(_)) => "freeze",
+            Some(Step::Persons(..)) => "persons",
+            Some(Step::Decision(it) | Step::Move(it)) => self.after_decision(it).map_or("authorize", |it| it.0),
+            Some(Step::Drop(_)) => "drop",
+            Some(Step::End(_)) => "end",
+        };
+        word.to_owned()
+    }
+
+    /// The next command for a decided intent, with its phase.
+    pub(crate) fn after_decision(&self, intent: IntentDigest) -> Option<(&'static str, RawCommand)> {
+        let state = &self.state.authority;
+        let live = state.intents.get(&intent)?;
+        let commit = live.intent.payload.land()?.new.0[0];
+        Some(match &live.stage {
+            IntentStage::Frozen => return None,
+            IntentStage::Authorized(it) => ("prepare", RawCommand::Prepare(intent, it.capability.id())),
+            IntentStage::InTransaction(id) => match &state.transactions[id].stage {
+                TransactionStage::Prepared => ("commit", RawCommand::Commit(*id)),
+                TransactionStage::Committed(it, EffectStage::Unclaimed) => ("claim", self.claim(*id, it.marker)),
+                TransactionStage::Committed(it, _) => {
+                    ("outcome", self.outcome(*id, it.marker, OutcomeKind::Done, commit))
+                }
+            },
+        })
+    }
+
+    /// The build that is due, after `alter` has changed it.
+    pub(crate) fn build_act(&self, request: Digest, alter: impl FnOnce(&mut BuildV1)) -> QueueActV1 {
+        let Some(Step::Build(onto, _)) = self.step_of(request) else { panic!("no build is due") };
+        let (onto, head) = (onto.unwrap_or(object(BASE)), &self.entry(request).request.land.new);
+        let commit = onto.0[0] + (head.0[0] - BASE);
+        let contents = ContentsV1 {
+            tree: object(!commit),
+            ancestors_optional: Some(vec![head.clone()]),
+            rebased_from_optional: None,
+        };
+        let mut build = BuildV1 { onto, result: BuildResult::Commit(object(commit), contents, Digest::of(&head.0)) };
+        alter(&mut build);
+        QueueActV1::Build(request, build)
+    }
+
+    pub(crate) fn build(&mut self, request: Digest, alter: impl FnOnce(&mut BuildV1)) -> Result<Accepted, Refusal> {
+        self.send("gate", &self.build_act(request, alter))
+    }
+
+    /// The runner reports that the last build has passed, after `alter` has changed the receipt.
+    pub(crate) fn run_check(&mut self, request: Digest, alter: fn(&mut GateReceiptV1)) -> Result<Accepted, Refusal> {
+        let (state, land) = (&self.state.authority, self.entry(request).landing().unwrap());
+        let job = state.checks.values().find(|it| it.request.land == land && state.open_check(it).is_some()).unwrap();
+        let answer = |it: &mut GateReceiptV1| {
+            it.check_optional = Some(CheckedV1 {
+                definition_digest: job.request.definition_digest,
+                base_commit: land.old,
+                is_redefined: false,
+                old_tests_optional: None,
+                blocks: Vec::new(),
+                request_id: job.request_id,
+            });
+            alter(it);
+        };
+        let receipt = gate_receipt(self, land.new.0[0], answer, RUNNER);
+        self.apply(RawCommand::ReportCheck(receipt)).reply
+    }
+
+    /// The persons' decision about `intent`, for which these keys confirm `named`.
+    pub(crate) fn confirmed(&mut self, intent: IntentDigest, named: IntentDigest, keys: &[u8]) -> RawCommand {
+        let RawCommand::AuthorizeHuman(mut command) = self.human_authorization(intent, Vec::new()) else {
+            unreachable!()
+        };
+        let confirmation = ChangeConfirmationV1 { intent_digest: named };
+        command.confirmations = keys.iter().map(|it| Envelope::seal(self.scope(), &key(*it), &confirmation)).collect();
+        RawCommand::AuthorizeHuman(command)
+    }
+
+    fn decision_of(&mut self, digest: IntentDigest) -> RawCommand {
+        let intent = self.intent(digest);
+        match intent.required_authority_variant {
+            AuthorityVariant::Human if intent.approved_review().is_some() => {
+                self.confirmed(digest, digest, &CONFIRMERS)
+            }
+            AuthorityVariant::Human => self.human_authorization(digest, Vec::new()),
+            _ => RawCommand::Authorize(Box::new(self.authorization(digest, &approvals()))),
+        }
+    }
+
+    fn approval_of_alice(&mut self, intent: IntentDigest) -> RawCommand {
+        let mut alice = alice();
+        alice.authenticator = self.alice.take().unwrap_or(alice.authenticator);
+        let challenge = self.challenge(intent, &alice);
+        let approval = self.approve(challenge, &mut alice);
+        self.alice = Some(alice.authenticator);
+        record(&approval)
+    }
+
+    /// The responsible party makes the next step of a request. Checks pass, and Alice approves.
+    pub(crate) fn carry(&mut self, request: Digest) -> Result<Accepted, Refusal> {
+        let command = match self.step_of(request).ok_or(Refusal::UnknownIntent)? {
+            Step::Behind(_) | Step::Reserved => return Err(Refusal::NotDue),
+            Step::Build(..) => return self.build(request, |_| {}),
+            Step::Checks(_) => return self.run_check(request, |_| {}),
+            Step::Persons(intent, _) => self.approval_of_alice(intent),
+            Step::Decision(it) | Step::Move(it) => {
+                self.after_decision(it).map_or_else(|| self.decision_of(it), |it| it.1)
+            }
+            Step::RequestCheck(_) | Step::Freeze(_) | Step::Drop(_) | Step::End(_) => {
+                self.queue_command("gate", &QueueActV1::Advance(request))
+            }
+        };
+        self.apply(command).reply
+    }
+
+    /// Carries a request until it is in this phase. Returns the phases on the way.
+    #[track_caller]
+    pub(crate) fn carry_to(&mut self, request: Digest, phase: &str) -> String {
+        let mut phases = Vec::new();
+        while self.phase(request) != phase {
+            phases.push(self.phase(request));
+            let reply = self.carry(request);
+            assert!(reply.is_ok() && phases.len() < 32, "{reply:?} after {phases:?}");
+        }
+        phases.join(" ")
+    }
+}
