@@ -67,7 +67,7 @@ fuzz: ## searches for a command that breaks the journal, with libFuzzer (FUZZ_SE
 	@deploy/prerequisites.sh
 	@deploy/fuzz.sh
 
-bench: ## compares the speed of redlatch with that of etcd (ARGS="...": options of the benchmark)
+bench: ## compares redlatch with etcd, and the landing queue with a race (ARGS="...": options of the benchmark)
 	@deploy/prerequisites.sh
 	@deploy/bench.sh $(ARGS)
 

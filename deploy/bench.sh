@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Measures the binaries that the packages contain, on this machine. `make bench` runs this file.
 #
-#   deploy/bench.sh [--record | OPTION...]      options go to `redlatch bench`; default: --beside etcd
+#   deploy/bench.sh [--record | OPTION...]      options go to `redlatch bench`; default: --beside etcd, and then queue
 #
 # --record compares redlatch with etcd and writes docs/measured/beside-etcd.json. docs/reference/performance.md and README.md show
 # these figures, and tests/tidy compares them. Build with `make release` some minutes before, and run nothing else
@@ -25,7 +25,8 @@ fi
 # The benchmark measures the disk of the current folder.
 cd "$CARGO_TARGET_DIR/release"
 if [ $# -eq 0 ]; then
-    exec ./redlatch bench --beside etcd "${source[@]}"
+    ./redlatch bench --beside etcd "${source[@]}"
+    exec ./redlatch bench queue
 fi
 record="$REDLATCH_ROOT/docs/measured/beside-etcd.json"
 commit="$(git -C "$REDLATCH_ROOT" describe --always --dirty --abbrev=12)"

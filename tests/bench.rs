@@ -66,6 +66,20 @@ fn compares_landings_and_checks_with_git() {
 }
 
 #[test]
+fn the_queue_needs_one_approval_for_each_landing() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut tool = command(&binary("redlatch"));
+    tool.args(["-o", "json", "bench", "queue", "--agents", "2", "--check-seconds", "0"]);
+    let answer = Answer::of(tool.current_dir(folder.path()));
+    assert_eq!(answer.code, Some(0), "{answer:#?}");
+    let rows = answer.json()["rows"].as_array().cloned().expect("rows");
+    for (measure, count) in [("queue: approvals", 0.0), ("queue with persons: approvals", 2.0)] {
+        let row = rows.iter().find(|it| it["measure"] == format!("2 landings, {measure}"));
+        assert_eq!(row.expect("a row")["measured"], count, "{rows:#?}");
+    }
+}
+
+#[test]
 fn says_what_can_be_measured() {
     let mut tool = command(&binary("redlatch"));
     let answer = Answer::of(tool.arg("bench"));

@@ -60,7 +60,7 @@ fn a_run_of_two_minutes_breaks_no_promise() {
     let report = report(&out);
     assert_eq!(report["not_injected"], Value::Array(Vec::new()));
     let held = promises_in_state(&report, "held");
-    for promise in ["nothing_lost", "nothing_after_latch", "moves_have_markers", "service_returns"] {
+    for promise in ["nothing_lost", "nothing_after_latch", "moves_have_markers", "service_returns", "requests_end"] {
         assert!(held.contains(&promise), "{promise}: {}", answer.out);
     }
     let reds = report["reds"].as_array().expect("a list");

@@ -4,6 +4,7 @@
 //!   append, read, verify, decide, land, red ─▶ load ─▶ latencies, errors by kind ─▶ one answer
 //!   --beside etcd ─▶ a temporary organism and three members of etcd, the same load on both ─▶ a table
 //!   recovery, growth, repository ─▶ a temporary organism that loses its leader, or whose journal or repository grows
+//!   queue ─▶ a temporary organism in which many agents land on one branch
 //! ```
 //!
 //! The load generator shares the processors with what it measures. So its clients connect before the measurement, and
@@ -19,6 +20,7 @@ mod land;
 mod load;
 mod log;
 mod organism;
+mod queue;
 mod read;
 mod recovery;
 mod red;
@@ -80,6 +82,8 @@ enum BenchCommand {
     Growth(growth::Growth),
     /// Measure landings and checks beside git, also with many files and after many landings.
     Repository(repository::Repository),
+    /// Measure many agents that land on one branch at once: in a race, and through the landing queue.
+    Queue(queue::Queue),
 }
 
 /// Runs `redlatch bench`.
@@ -106,6 +110,7 @@ async fn measure(command: &BenchCommand, common: &Common) -> Done {
         BenchCommand::Recovery(arguments) => recovery::run(arguments, common).await,
         BenchCommand::Growth(arguments) => growth::run(arguments, common).await,
         BenchCommand::Repository(arguments) => repository::run(arguments, common).await,
+        BenchCommand::Queue(arguments) => queue::run(arguments, common).await,
     }
 }
 

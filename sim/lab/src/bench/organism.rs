@@ -179,6 +179,13 @@ impl Organism {
         Ok(begun.elapsed())
     }
 
+    /// Starts all processes again, together with those that were admitted since the start.
+    pub(super) async fn restart_all(&mut self) -> Result<(), Failure> {
+        dev::stop(&mut self.processes).await;
+        self.processes = dev::start(&self.folder)?;
+        self.until_ready().await
+    }
+
     fn process(&mut self, name: &str) -> Result<&mut Process, Failure> {
         let mut processes = self.processes.iter_mut();
         let found = processes.find(|it| it.name == name);

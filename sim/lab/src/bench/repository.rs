@@ -7,7 +7,7 @@
 //!
 //! Each commit changes one file. Both commands run as a user types them, one after the other, and the medians count.
 
-mod project;
+pub(super) mod project;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -65,7 +65,7 @@ pub(super) async fn run(arguments: &Repository, common: &Common) -> Done {
         ]
     };
     if arguments.landings > 0 {
-        let mut watch = project.watch()?;
+        let watch = project::watch(project.organism.folder())?;
         for number in 1..=arguments.landings {
             project.land().await?;
             if number % LANDINGS_PER_DAY == 0 {
@@ -74,10 +74,8 @@ pub(super) async fn run(arguments: &Repository, common: &Common) -> Done {
             }
         }
         project.wait_for_archives().await?;
+        project.stop_watch(watch).await?;
         let times = Times::of(arguments.rounds, async || project.land_and_push().await).await?;
-        if !matches!(watch.try_wait(), Ok(None)) {
-            return Err(project::failed("gate watch has ended"));
-        }
         rows.extend(later(format!("landing after {} landings", arguments.landings), times));
     }
     drop(project);

@@ -1,4 +1,4 @@
-//! An agent that lands commits on one branch, with the commands that a user types. The commits change no file.
+//! An agent that lands commits on one branch, with the commands that a user types.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -27,6 +27,8 @@ pub(super) struct Agent {
     pub(super) runner: Option<Caller>,
     /// The full name of the branch.
     pub(super) branch: String,
+    /// The file that each commit changes. `None`: the commits are empty.
+    pub(super) file: Option<&'static str>,
     /// From where the agent reads the branch.
     pub(super) source: String,
     /// The options of `land` that name the gated repository.
@@ -59,9 +61,9 @@ impl Agent {
     }
 
     async fn land(&self, options: &[&str]) -> Result<(IntentDigest, u64), Failure> {
-        let (source, branch) = (self.source.clone(), self.branch.clone());
+        let (source, branch, file) = (self.source.clone(), self.branch.clone(), self.file);
         let git = Git::in_folder(&self.folder);
-        let commit = world::blocking(move || new_commit(&git, &source, &branch)).await?;
+        let commit = world::blocking(move || new_commit(&git, &source, &branch, file)).await?;
         let mut land = command(&self.caller);
         land.args(["-o", "json", "land", "--ref", &self.branch, "--commit", &commit]);
         land.args(&self.destination).args(options);
@@ -93,10 +95,10 @@ pub(super) fn command(caller: &Caller) -> Command {
 }
 
 /// Makes a commit on the head of the branch.
-fn new_commit(git: &Git, source: &str, branch: &str) -> Result<String, Failure> {
+fn new_commit(git: &Git, source: &str, branch: &str, file: Option<&str>) -> Result<String, Failure> {
     let (head, message) = (head(git, source, branch)?, format!("Chaos {}", random()));
     let mut arguments = [&AUTHOR[..], &["commit-tree", "-m", &message]].concat();
-    let tree = match head.is_empty() {
+    let mut tree = match head.is_empty() {
         true => git.line(&["mktree"])?,
         false => format!("{head}^{{tree}}"),
     };
@@ -106,6 +108,12 @@ fn new_commit(git: &Git, source: &str, branch: &str) -> Result<String, Failure> 
             git.for_remote().run(&fetch)?;
         }
         arguments.extend(["-p", &head]);
+    }
+    if let Some(file) = file {
+        let blob = git.run_with_input(&["hash-object", "-w", "--stdin"], format!("{message}\n").as_bytes())?;
+        git.run(&["read-tree", &tree])?;
+        git.run(&["update-index", "--add", "--cacheinfo", "100644", String::from_utf8_lossy(&blob).trim(), file])?;
+        tree = git.line(&["write-tree"])?;
     }
     arguments.push(&tree);
     Ok(git.line(&arguments)?)

@@ -9,6 +9,7 @@ mod tests;
 
 use redlatch_promises::{latches, steps};
 use redlatch_types::event::Event;
+use redlatch_types::records::RequestEnd;
 
 use super::page::clock;
 use super::race;
@@ -26,7 +27,7 @@ pub(super) struct Promise {
 /// How many cases a check has looked at, and what contradicts the promise.
 pub(super) type Checked = (usize, Vec<String>);
 
-pub(super) const PROMISES: [Promise; 8] = [
+pub(super) const PROMISES: [Promise; 9] = [
     Promise {
         name: "nothing_lost",
         statement: "Nothing that was acknowledged is lost, and all nodes have one journal.",
@@ -62,6 +63,11 @@ pub(super) const PROMISES: [Promise; 8] = [
         name: "service_returns",
         statement: "Landings return without people after a fault, unless the fault must stop everything.",
         check: service_returns,
+    },
+    Promise {
+        name: "requests_end",
+        statement: "Every landing request ends, and lands at most once.",
+        check: requests_end,
     },
 ];
 
@@ -184,6 +190,23 @@ fn service_returns(record: &Record, _: &Journal) -> Checked {
     });
     let stall = record.stall.iter().map(|it| format!("the organism did not become whole again: {it}"));
     (record.faults.len(), findings.chain(stall).collect())
+}
+
+fn requests_end(record: &Record, journal: &Journal) -> Checked {
+    let wait = &record.queue_wait;
+    let findings = journal.requests.iter().filter_map(|(id, request)| {
+        let is_late = request.submitted < wait.start && request.ends.iter().all(|(at, _)| *at >= wait.end);
+        let flaw = match (&request.claims[..], &request.ends[..]) {
+            ([_, _, ..], _) => "was claimed twice",
+            (_, [_, _, ..]) => "has ended twice",
+            ([claimed], [(ended, _)]) if claimed > ended => "was claimed after its end",
+            ([], [(_, RequestEnd::Landed)]) => "has landed without a claim",
+            _ if is_late => "did not end in time",
+            _ => return None,
+        };
+        Some(format!("the request {id} at {} {flaw}", request.submitted))
+    });
+    (journal.requests.len(), findings.collect())
 }
 
 fn name(fault: &Injected) -> String {

@@ -122,6 +122,7 @@ fn agents(observed: &Observed, common: &Common, folder: &Path) -> Result<Vec<Age
         caller: caller(common.config.as_ref(), subject).unwrap_or_else(|| vec![tool.clone().into()]),
         runner: caller(observed.runner.as_ref(), "runner"),
         branch: format!("refs/heads/{}", branch.trim_start_matches("refs/heads/")),
+        file: None,
         source: repo.clone(),
         destination: destination.clone(),
         folder: folder.join(number.to_string()),

@@ -1,6 +1,7 @@
 //! Everything that a run has seen and was told. Times are milliseconds since its beginning.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -53,6 +54,8 @@ pub(super) struct Record {
     pub(super) journals: BTreeMap<String, BTreeMap<u64, Event>>,
     /// How many leaves were shown when the journals were read.
     pub(super) awaited: u64,
+    /// The positions of the journal during the last wait for the queue. Earlier requests must end before the wait does.
+    pub(super) queue_wait: Range<u64>,
     pub(super) attempts: Vec<Attempt>,
     /// Answers that name a position in the journal, other than those to landings.
     pub(super) approvals: Vec<Acknowledged>,

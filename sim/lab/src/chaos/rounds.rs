@@ -25,6 +25,7 @@ use tokio::process::Command;
 use tokio::sync::Notify;
 
 use super::agent::{Agent, Caller};
+use super::check::Journal;
 use super::effects::{self, Effect};
 use super::faults::{Injection, Injector};
 use super::hosts::{self, FOLDER, Hosts, REPOSITORY};
@@ -40,7 +41,7 @@ use super::{page, summary};
 
 /// No RED under a fault stops the first agent. The third one works on missions.
 const SUBJECTS: [&str; 5] = ["agent", "agent-2", "agent-3", CHECKED_AGENT, effects::AGENT];
-/// The agent whose branch needs a named check.
+/// The agent whose branch needs a named check. The second agent lands there too, so its REDs meet a shared queue.
 const CHECKED_AGENT: &str = "agent-4";
 const FREE_AGENT_PAUSE: Duration = Duration::from_millis(300);
 /// The other agents mostly land when a race wakes them. More load would only blur the aim.
@@ -66,6 +67,8 @@ struct Run {
     injector: Injector,
     people: People,
     agents: [Agent; 4],
+    /// The second agent on the branch with the named check.
+    rival: Agent,
     log: Log,
 }
 
@@ -86,8 +89,9 @@ pub(super) async fn run(
     kinds.retain(|it| injector.obstacle(*it).is_none());
     let record = Record { seed: Some(seed), freshness: FRESHNESS_MS, not_injected, ..Record::default() };
     let observer = Observer::start(&people.operator, 0, record)?;
-    let [free, second, missioner, checked] = [0, 1, 2, 3].map(|it| agent(SUBJECTS[it]));
-    let run = Run { injector, people, agents: [free?, second?, missioner?, checked?], log: observer.log.clone() };
+    let [free, second, missioner, checked] = [0, 1, 2, 3].map(|it| agent(SUBJECTS[it], SUBJECTS[it]));
+    let (agents, rival) = ([free?, second?, missioner?, checked?], agent(SUBJECTS[1], CHECKED_AGENT)?);
+    let run = Run { injector, people, agents, rival, log: observer.log.clone() };
     let ended = tokio::select! {
         biased;
         failure = run.injector.hosts.supervise() => Err(failure),
@@ -128,14 +132,16 @@ fn caller(subject: &str) -> Result<Caller, Failure> {
     Ok(before.map(OsString::from).chain([tool]).chain(after).collect())
 }
 
-fn agent(subject: &str) -> Result<Agent, Failure> {
+/// An agent on the branch of `owner`.
+fn agent(subject: &'static str, owner: &str) -> Result<Agent, Failure> {
     let agent = Agent {
         caller: caller(subject)?,
-        runner: (subject != CHECKED_AGENT).then_some(caller("runner")?),
-        branch: branch(subject),
+        runner: (owner != CHECKED_AGENT).then_some(caller("runner")?),
+        branch: branch(owner),
+        file: Some(subject),
         source: REPOSITORY.to_owned(),
         destination: vec!["--repo".to_owned(), format!("ssh://gate{REPOSITORY}")],
-        folder: Path::new(FOLDER).join("agents").join(subject),
+        folder: Path::new(FOLDER).join("agents").join(format!("{subject}-on-{owner}")),
         wake: Notify::new(),
     };
     agent.begin()
@@ -181,6 +187,13 @@ impl Run {
             agent.attempt(log, &[]).await;
             agent.pause(pause).await;
         };
+        // Both commits begin at the same head, so the gate must build one on the other.
+        let rebases = async {
+            loop {
+                tokio::join!(checked.attempt(log, &["--rebase"]), self.rival.attempt(log, &["--rebase"]));
+                checked.pause(OTHER_AGENTS_PAUSE).await;
+            }
+        };
         let missions = async {
             loop {
                 let _ = self.people.work_on_missions(missioner, log).await;
@@ -199,14 +212,7 @@ impl Run {
                 world::sleep(HEADS_INTERVAL).await;
             }
         };
-        tokio::join!(
-            heads,
-            land(free, FREE_AGENT_PAUSE),
-            land(second, OTHER_AGENTS_PAUSE),
-            land(checked, OTHER_AGENTS_PAUSE),
-            missions,
-            backups
-        );
+        tokio::join!(heads, land(free, FREE_AGENT_PAUSE), land(second, OTHER_AGENTS_PAUSE), rebases, missions, backups);
     }
 
     async fn read_heads(&self) {
@@ -256,6 +262,7 @@ impl Run {
             }
         }
         self.await_every_branch().await;
+        self.await_requests().await;
         match kinds.contains(&Fault::LAST.kind) {
             true => self.round_with(Fault::LAST, 0).await,
             false => Ok(()),
@@ -272,6 +279,16 @@ impl Run {
                 self.log.write(|record| record.stall = Some(format!("nothing lands on {branch} any more")));
             }
         }
+    }
+
+    /// Gives the open landing requests time to end by themselves, before the last fault stops them.
+    async fn await_requests(&self) {
+        let from = self.log.read(Record::size);
+        for id in self.log.read(|it| Journal::so_far(it).open_requests()) {
+            let is_end = |it: &Event| matches!(it, Event::Queue(it, _) if it.request_id == id && it.end().is_some());
+            self.log.until(LANDING_TIMEOUT, |it| it.find(from, |it| is_end(it).then_some(()))).await;
+        }
+        self.log.write(|record| record.queue_wait = from..record.size());
     }
 
     async fn repair(&self) -> Result<(), Failure> {

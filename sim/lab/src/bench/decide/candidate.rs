@@ -159,10 +159,15 @@ fn commits(source: &Path) -> Result<(ObjectId, ObjectId), Failure> {
 
 /// Commits a new content of one file.
 pub(in crate::bench) fn commit_file(source: &Path) -> Result<ObjectId, Failure> {
+    commit_named_file(source, "FILE")
+}
+
+/// Commits a new content of the file with this name.
+pub(in crate::bench) fn commit_named_file(source: &Path, name: &str) -> Result<ObjectId, Failure> {
     let git = Git::in_folder(source);
     let content = format!("{}\n", random());
-    file::replace_file(&source.join("FILE"), content.as_bytes(), Access::Public)?;
-    git.run(&["add", "--", "FILE"])?;
+    file::replace_file(&source.join(name), content.as_bytes(), Access::Public)?;
+    git.run(&["add", "--", name])?;
     git.run(&[
         "-c",
         "user.name=bench",

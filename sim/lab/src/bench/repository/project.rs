@@ -20,13 +20,13 @@ use crate::bench::log;
 use crate::bench::organism::Organism;
 
 /// The repository of a development organism.
-const REPOSITORY: &str = "demo";
+pub(in crate::bench) const REPOSITORY: &str = "demo";
 
 /// The only branch that needs a named check.
 const CHECKED_BRANCH: &str = "refs/heads/checked";
 
 /// The runner's log record of a finished check.
-const CHECK_RECORD: &str = "reported a check";
+pub(in crate::bench) const CHECK_RECORD: &str = "reported a check";
 
 /// Pause between two polls, and the most polls.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -40,7 +40,7 @@ const FILES_PER_FOLDER: u32 = 100;
 
 /// What the repositories begin with.
 #[derive(Clone, Copy)]
-pub(super) enum Content<'a> {
+pub(in crate::bench) enum Content<'a> {
     /// The history of the current commit of this repository.
     Copy(&'a Path),
     /// One commit with this many files.
@@ -48,7 +48,7 @@ pub(super) enum Content<'a> {
 }
 
 pub(super) struct Project {
-    organism: Organism,
+    pub(super) organism: Organism,
     clone: PathBuf,
     runner: Client,
     /// The receipt of a real check. Each commit gets a copy, because a check takes longer than a landing.
@@ -62,10 +62,9 @@ impl Project {
         let organism = Organism::start_as(&Shape::default().with_checks(vec![empty_check()?])).await?;
         let folder = organism.folder();
         let clone = folder.join("clone");
-        create_repositories(folder, content)?;
-        let mut install = redlatch(folder, &["gate", "install", "--repo"])?;
-        install.arg(gated(folder));
-        run("redlatch gate install", install).await?;
+        create_gated(folder, content).await?;
+        clone_gated(folder, &["clone"])?;
+        clone_gated(folder, &["plain.git", "--bare", "-c", "core.fsync=committed,reference"])?;
 
         let mut attest = redlatch(folder, &["gate", "attest", "--repo", ".", "--commit", "HEAD"])?;
         attest.args(["--command", "ls", "--out", "../receipt"]).current_dir(&clone);
@@ -116,11 +115,13 @@ impl Project {
         Err(failed("the runner's log does not show the check"))
     }
 
-    /// Starts `gate watch`, which archives the logs of checks. It ends on drop.
-    pub(super) fn watch(&self) -> Result<Child, Failure> {
-        let folder = self.organism.folder();
-        let mut watch = redlatch(folder, &["gate", "watch", "--repo"])?;
-        watch.arg(gated(folder)).spawn().map_err(failed)
+    /// Ends `gate watch`, so that `land` works without the queue, as it does in the first row.
+    pub(super) async fn stop_watch(&self, mut watch: Child) -> Result<(), Failure> {
+        if !matches!(watch.try_wait(), Ok(None)) {
+            return Err(failed("gate watch has ended"));
+        }
+        watch.kill().await.map_err(failed)?;
+        until_carried(&Common::of_folder(self.organism.folder()).client("operator")?, false).await
     }
 
     /// Removes what `gate watch` would have removed by now: the evidence of the day before, and the candidates behind the
@@ -175,8 +176,24 @@ fn gated(folder: &Path) -> PathBuf {
     folder.join(format!("repositories/{REPOSITORY}.git"))
 }
 
-/// Creates the gated repository without its gate, the plain one, and the clone.
-fn create_repositories(folder: &Path, content: Content<'_>) -> Result<(), Failure> {
+/// Starts `gate watch`, which carries the landing queue and archives the logs of checks. It ends on drop.
+pub(in crate::bench) fn watch(folder: &Path) -> Result<Child, Failure> {
+    redlatch(folder, &["gate", "watch", "--repo"])?.arg(gated(folder)).spawn().map_err(failed)
+}
+
+/// Waits until the leader has noticed the start or the end of `gate watch`.
+pub(in crate::bench) async fn until_carried(client: &Client, is_carried: bool) -> Result<(), Failure> {
+    for _ in 0..POLLS_MAX {
+        if client.queue().await?.carriers.is_empty() != is_carried {
+            return Ok(());
+        }
+        world::sleep(POLL_INTERVAL).await;
+    }
+    Err(failed(format!("gate watch has not {} the queue", if is_carried { "taken" } else { "left" })))
+}
+
+/// Creates the organism's repository with its gate.
+pub(in crate::bench) async fn create_gated(folder: &Path, content: Content<'_>) -> Result<(), Failure> {
     let gated = gated(folder);
     file::create_private_folder(&gated)?;
     let git = Git::in_folder(&gated);
@@ -188,19 +205,15 @@ fn create_repositories(folder: &Path, content: Content<'_>) -> Result<(), Failur
         }
         Content::Generated(files) => git.run_with_input(&["fast-import", "--quiet"], generated(files).as_bytes())?,
     };
-    let (git, gated) = (Git::in_folder(folder), gated.to_string_lossy());
-    git.run(&["clone", "-q", "--template=", "--no-local", &gated, "clone"])?;
-    git.run(&[
-        "clone",
-        "-q",
-        "--template=",
-        "--no-local",
-        "--bare",
-        "-c",
-        "core.fsync=committed,reference",
-        &gated,
-        "plain.git",
-    ])?;
+    let mut install = redlatch(folder, &["gate", "install", "--repo"])?;
+    install.arg(gated);
+    run("redlatch gate install", install).await
+}
+
+/// Clones that repository into the organism's folder. The arguments begin with the name of the clone.
+pub(in crate::bench) fn clone_gated(folder: &Path, arguments: &[&str]) -> Result<(), Failure> {
+    let gated = gated(folder).display().to_string();
+    Git::in_folder(folder).run(&[&["clone", "-q", "--template=", "--no-local", &gated], arguments].concat())?;
     Ok(())
 }
 
@@ -231,6 +244,6 @@ fn name(text: &str) -> Result<Name, Failure> {
     Name::new(text).map_err(failed)
 }
 
-pub(super) fn failed(why: impl std::fmt::Display) -> Failure {
+pub(in crate::bench) fn failed(why: impl std::fmt::Display) -> Failure {
     Failure::new(ExitCode::Error, format!("cannot measure the repository: {why}"))
 }

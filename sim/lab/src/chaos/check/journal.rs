@@ -1,4 +1,4 @@
-//! What a journal says about landings and latches.
+//! What a journal says about landings, their requests, and latches.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,8 +6,8 @@ use redlatch_promises::acts::Acts;
 use redlatch_promises::facts::{Fact, Step, fact_of_event};
 use redlatch_promises::steps::IntentStep;
 use redlatch_types::event::Event;
-use redlatch_types::records::RedScope;
-use redlatch_types::{IntentDigest, TransactionId};
+use redlatch_types::records::{QueueChange, QueueEventV1, RedScope, RequestEnd};
+use redlatch_types::{Digest, IntentDigest, TransactionId};
 
 use crate::chaos::effects::CALL_ID;
 use crate::chaos::record::{Gap, Move, Record};
@@ -20,6 +20,7 @@ pub(in crate::chaos) struct Journal<'a> {
     pub(super) steps: BTreeMap<u64, IntentStep>,
     pub(super) acts: Acts,
     pub(super) landings: BTreeMap<IntentDigest, Landing>,
+    pub(super) requests: BTreeMap<Digest, Request>,
     /// By position: the scopes that a latch stops.
     pub(super) latches: BTreeMap<u64, BTreeSet<RedScope>>,
     /// By branch and commit: the last COMMIT or rollback order that allows the branch to be there.
@@ -41,6 +42,16 @@ pub(super) struct Landing {
     pub(super) committed: Option<u64>,
     pub(super) claimed: Option<u64>,
     withdrawn: Option<u64>,
+    request: Option<Digest>,
+}
+
+/// A landing request, with the positions of its leaves.
+#[derive(Default)]
+pub(super) struct Request {
+    pub(super) submitted: u64,
+    /// The claims of all its intents.
+    pub(super) claims: Vec<u64>,
+    pub(super) ends: Vec<(u64, RequestEnd)>,
 }
 
 impl<'a> Journal<'a> {
@@ -95,10 +106,12 @@ impl<'a> Journal<'a> {
                     old: hex::encode(&old.0),
                     new: call_id.map_or_else(|| hex::encode(&new.0), str::to_owned),
                     scopes: scopes.clone(),
+                    request: intent.request_optional.as_ref().map(|it| it.request_id),
                     ..Landing::default()
                 };
                 self.landings.insert(*digest, landing);
             }
+            (Event::Queue(event, _), _) => self.follow_request(position, event),
             (Event::RollbackOrdered(order), _) => {
                 self.transactions.insert(order.transaction_id, order.intent_digest);
                 let undone = self.landings.get(&order.intent_digest);
@@ -118,6 +131,9 @@ impl<'a> Journal<'a> {
                 let intent = self.transactions.get(transaction);
                 if let Some(landing) = intent.and_then(|it| self.landings.get_mut(it)) {
                     landing.claimed = Some(position);
+                    if let Some(request) = landing.request.and_then(|it| self.requests.get_mut(&it)) {
+                        request.claims.push(position);
+                    }
                     let head = (landing.branch.clone(), landing.new.clone());
                     self.allowed.extend(landing.committed.map(|it| (head, it)));
                 }
@@ -128,6 +144,22 @@ impl<'a> Journal<'a> {
             (_, Fact::Latched { scopes, .. }) => drop(self.latches.insert(position, scopes.clone())),
             _ => {}
         }
+    }
+
+    fn follow_request(&mut self, position: u64, event: &QueueEventV1) {
+        let request = self.requests.entry(event.request_id);
+        if let QueueChange::Requested(_) = event.change {
+            request.or_default().submitted = position;
+        } else if let Some(end) = event.end() {
+            request.and_modify(|it| it.ends.push((position, end.cause)));
+        }
+        for intent in &event.ended_intents {
+            self.landings.entry(*intent).and_modify(|it| it.withdrawn = Some(position));
+        }
+    }
+
+    pub(in crate::chaos) fn open_requests(&self) -> Vec<Digest> {
+        self.requests.iter().filter(|(_, it)| it.ends.is_empty()).map(|(id, _)| *id).collect()
     }
 
     /// Whether a claimed COMMIT or a rollback, at this position or later, has put the branch at this commit.

@@ -1,10 +1,14 @@
 //! Each test doctors the record of an honest run, and names the promises that the checker must then find broken.
 
 use redlatch_kit::journal::{MAIN, NO_COMMIT, Outbox, World};
-use redlatch_types::OutboxEpoch;
 use redlatch_types::event::Event;
-use redlatch_types::records::{ActionClass, RedScope};
+use redlatch_types::records::{
+    ActionClass, LandingMethod, LandingRequestV1, QueueChange, QueueEventV1, RedScope, RequestEnd, RequestEndV1,
+    RequestedV1,
+};
+use redlatch_types::{Digest, OutboxEpoch};
 
+use super::{Journal, requests_end};
 use crate::chaos::record::{Acknowledged, Attempt, Gap, Injected, Move, Record, Red, Status};
 use crate::chaos::schedule::{Fault, Kind, Target};
 use crate::chaos::{page, summary};
@@ -110,7 +114,7 @@ fn an_honest_run_holds_and_says_what_it_has_not_tested() {
     let report = summary::report(&record_of(&history()));
     let states: Vec<&str> = report.promises.iter().map(|it| it.state.as_str()).collect();
     let (held, open) = ("held", "not_tested");
-    assert_eq!(states, [held, held, open, held, held, held, open, open]);
+    assert_eq!(states, [held, held, open, held, held, held, open, open, open]);
     assert_eq!(report.verdict, held);
     let gap = page::gap_cells(&report.gaps[4]);
     assert_eq!(gap[1..], ["0", "1", "not tested"]);
@@ -175,6 +179,55 @@ fn finds_a_permission_that_is_used_twice() {
     let prepared = position(&events, |it| matches!(it, Event::Prepared(..)));
     events.insert(at, events[prepared].clone());
     assert_eq!(broken(&record_of(&events)), ["used_once"]);
+}
+
+fn queue_event(change: QueueChange) -> Event {
+    Event::Queue(Box::new(QueueEventV1 { request_id: Digest::ZERO, change, ended_intents: Vec::new() }), None)
+}
+
+/// A history with this many landings, which all name one request. The request does not end.
+fn history_of_request(landings: u8) -> Vec<Event> {
+    let (mut world, mut request) = (World::new(), None);
+    let (start, method) = (world.events.len(), LandingMethod::Rebase);
+    for (old, new) in [(NO_COMMIT, 7), (7, 8)].into_iter().take(landings.into()) {
+        world.land(MAIN, old, new);
+    }
+    for event in &mut world.events[start..] {
+        let Event::Frozen(_, _, intent, _) = event else { continue };
+        let land = intent.payload.land().cloned().expect("a landing");
+        let (request_id, base, head) = (Digest::ZERO, land.old.clone(), land.new.clone());
+        let requested = RequestedV1 { request_id, method, base, head, requested_at: 0, pull_request_optional: None };
+        intent.request_optional = Some(Box::new(requested));
+        request = Some(Box::new(LandingRequestV1::new(land, method, "gate".parse().expect("a name"), 0)));
+    }
+    world.events.insert(start, queue_event(QueueChange::Requested(request.expect("a landing"))));
+    world.events
+}
+
+#[test]
+fn finds_a_request_that_stays_open_or_lands_twice() {
+    let end = [queue_event(QueueChange::Ended(Box::new(RequestEndV1 {
+        cause: RequestEnd::Landed,
+        refusal_optional: None,
+        remarks: Vec::new(),
+        receipt_optional: None,
+        intent_optional: None,
+    })))];
+    let (once, twice) = (history_of_request(1), history_of_request(2));
+    let (size, (unclaimed, claim)) = (once.len() as u64, once.split_at(position(&once, is_claim)));
+    let flaws = |parts: &[&[Event]], queue_wait| {
+        let journals = [("n1".to_owned(), (0..).zip(parts.concat()).collect())].into();
+        let record = Record { journals, queue_wait, ..Record::default() };
+        requests_end(&record, &Journal::at_the_end(&record)).1.concat()
+    };
+    assert_eq!(flaws(&[&once, &end], size..size + 1), "");
+    assert_eq!(flaws(&[&once], 0..size), "");
+    assert!(flaws(&[&once], size..size).ends_with("did not end in time"));
+    assert!(flaws(&[&once, &end], size..size).ends_with("did not end in time"));
+    assert!(flaws(&[&twice, &end], 0..0).ends_with("claimed twice"));
+    assert!(flaws(&[&once, &end, &end], 0..0).ends_with("ended twice"));
+    assert!(flaws(&[unclaimed, &end, claim], 0..0).ends_with("after its end"));
+    assert!(flaws(&[unclaimed, &end], 0..0).ends_with("without a claim"));
 }
 
 #[test]

@@ -1,0 +1,177 @@
+//! `redlatch bench queue`: many agents land on one branch at the same moment, each with a change to a file of its own.
+//!
+//! ```text
+//!   one landing ─▶ all agents race ─▶ gate watch starts ─▶ all agents in the queue ─▶ the same, and a person decides
+//! ```
+//!
+//! Every agent runs `redlatch land --rebase`. The check only sleeps, so the runners need no processors of their own.
+
+use std::net::Ipv4Addr;
+use std::time::Duration;
+
+use clap::Args;
+use futures::future::try_join_all;
+use redlatch_admin::found::init::Shape;
+use redlatch_client::answer::{ComparedRow, ComparedRows};
+use redlatch_client::approve::Approve;
+use redlatch_client::git::Git;
+use redlatch_client::propose::{CHECK_SECONDS, Change, Check, Terms};
+use redlatch_client::tail::{Next, Tail};
+use redlatch_client::{Client, Failure, Reporter};
+use redlatch_link::world::{self, Monotonic};
+use redlatch_terminal::output::{self, note};
+use redlatch_terminal::{Common, Done};
+use redlatch_types::event::Event;
+use redlatch_types::records::Mode;
+use redlatch_types::{Canonical, IntentDigest};
+
+use super::beside::rows::{Target, row, table};
+use super::decide::candidate::{self, commit_named_file, redlatch};
+use super::log;
+use super::organism::Organism;
+use super::repository::project::{self, CHECK_RECORD, Content, REPOSITORY, failed};
+
+const AGENTS: &[&str] = &["agent", "agent-2", "agent-3", "agent-4", "agent-5", "agent-6", "agent-7", "agent-8"];
+/// Files of the repository.
+const FILES: u32 = 10;
+/// Pause between two looks of the person at the queue.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const STEP_TIMEOUT: Duration = Duration::from_secs(120);
+
+#[derive(Args)]
+pub(super) struct Queue {
+    /// Number of agents, and of runners: 1 to 8.
+    #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u8).range(1..=8))]
+    agents: u8,
+    /// How long the check sleeps.
+    #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = clap::value_parser!(u16).range(..=600))]
+    check_seconds: u16,
+}
+
+/// What the landings of one round have taken together.
+struct Cost {
+    seconds: f64,
+    runs: f64,
+    approvals: f64,
+}
+
+/// An organism with one runner and one clone for each agent.
+struct Team {
+    organism: Organism,
+    runners: Vec<String>,
+    operator: Client,
+    person: Client,
+}
+
+pub(super) async fn run(arguments: &Queue, common: &Common) -> Done {
+    let agents = &AGENTS[..arguments.agents.into()];
+    let team = Team::start(agents, arguments.check_seconds, common).await?;
+    team.land("a first landing, which does not count", &agents[..1]).await?;
+    let one = team.land("one landing", &agents[..1]).await?;
+    let mut rows = Vec::from(one.rows("one landing", 1, &one, [Target::Open; 3]));
+    let mut measure = async |how: &str, targets: [Target; 3]| {
+        let title = format!("{} landings, {how}", agents.len());
+        rows.extend(team.land(&title, agents).await?.rows(&title, arguments.agents, &one, targets));
+        Ok::<_, Failure>(())
+    };
+    measure("race", [Target::Open; 3]).await?;
+    let _service = project::watch(team.organism.folder())?;
+    project::until_carried(&team.operator, true).await?;
+    measure("queue", [Target::AtMost(2.0), Target::AtMost(1.25), Target::Open]).await?;
+    team.let_persons_decide().await?;
+    measure("queue with persons", [Target::Open, Target::Open, Target::AtMost(1.0)]).await?;
+    output::print(common.output, &ComparedRows { rows }, |it| table(&it.rows))?;
+    Ok(0)
+}
+
+impl Cost {
+    fn rows(&self, title: &str, landings: u8, one: &Cost, [time, runs, approvals]: [Target; 3]) -> [ComparedRow; 3] {
+        let landings = (f64::from(landings), "landings");
+        [
+            row(format!("{title}: time"), " s", self.seconds, (one.seconds, "one landing"), time),
+            row(format!("{title}: runs of the check"), "", self.runs, landings, runs),
+            row(format!("{title}: approvals"), "", self.approvals, landings, approvals),
+        ]
+    }
+}
+
+impl Team {
+    async fn start(agents: &'static [&'static str], check_seconds: u16, common: &Common) -> Result<Team, Failure> {
+        let check = Check {
+            repository: REPOSITORY.to_owned(),
+            name: "sleep".to_owned(),
+            command: format!("sleep {check_seconds} && echo ok"),
+            time_limit: CHECK_SECONDS,
+            runners: agents.iter().map(|it| it.replace("agent", "runner")).collect(),
+            ..Check::default()
+        };
+        let shape = Shape::on_hosts(3, &agents[1..], |_| Ipv4Addr::LOCALHOST.into());
+        let mut organism = Organism::start_as(&shape.with_checks(vec![check.record().map_err(failed)?])).await?;
+        let folder = organism.folder();
+        project::create_gated(folder, Content::Generated(FILES)).await?;
+        agents.iter().try_for_each(|it| project::clone_gated(folder, &[it]))?;
+        for runner in &check.runners[1..] {
+            candidate::run("redlatch admit", redlatch(folder, &["admit", runner, "--new", "runner"])?).await?;
+        }
+        organism.restart_all().await?;
+        let client = |name| organism.common(common).client(name).map(|it| it.with_reporter(Reporter::default()));
+        Ok(Team { operator: client("operator")?, person: client("approver")?, runners: check.runners, organism })
+    }
+
+    /// Lands one new commit of each agent. All commits begin at the same head.
+    async fn land(&self, title: &str, agents: &[&str]) -> Result<Cost, Failure> {
+        note(title);
+        let mut landings = Vec::new();
+        for agent in agents {
+            let clone = self.organism.folder().join(agent);
+            let git = Git::in_folder(&clone);
+            git.run(&["fetch", "-q"])?;
+            git.run(&["reset", "-q", "--hard", "origin/main"])?;
+            commit_named_file(&clone, agent)?;
+            let mut land = redlatch(self.organism.folder(), &["--as", agent, "land", "--rebase"])?;
+            land.current_dir(clone);
+            landings.push(candidate::run("redlatch land", land));
+        }
+        let (earlier, begun, mut approvals) = (self.jobs_and_reports().await?, Monotonic::now(), 0.0);
+        tokio::select! {
+            biased;
+            landed = try_join_all(landings) => drop(landed?),
+            failure = self.approve_all(&mut approvals) => failure?,
+        }
+        let (seconds, (jobs, reports)) = (begun.elapsed().as_secs_f64(), self.jobs_and_reports().await?);
+        // A cancelled run has no report, and a job that two runners take has two.
+        Ok(Cost { seconds, runs: usize::max(jobs - earlier.0, reports - earlier.1) as f64, approvals })
+    }
+
+    /// How many runs of the check the journal has requested so far, and how many the runners have reported.
+    async fn jobs_and_reports(&self) -> Result<(usize, usize), Failure> {
+        let (mut tail, mut jobs) = (Tail::until_end(&self.operator.nodes, 0), 0);
+        while let Next::Leaf(it) = tail.poll(Monotonic::now().plus(STEP_TIMEOUT)).await? {
+            jobs += usize::from(matches!(Event::from_canonical(&it.leaf), Ok(Event::CheckRequested(..))));
+        }
+        Ok((jobs, self.runners.iter().map(|it| log::records(&self.organism.log(it), CHECK_RECORD).count()).sum()))
+    }
+
+    /// Approves each request that waits for persons. Ends only with a failure.
+    async fn approve_all(&self, approvals: &mut f64) -> Result<(), Failure> {
+        loop {
+            let waiting = self.person.queue().await?.entries.into_iter().filter(|it| it.state == "persons");
+            for intent in waiting.filter_map(|it| it.intent) {
+                *approvals += 1.0;
+                self.approve(intent.parse().map_err(failed)?).await?;
+            }
+            world::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    async fn approve(&self, intent: IntentDigest) -> Result<(), Failure> {
+        let request = Approve { intent, wait: STEP_TIMEOUT, event_id: None };
+        self.person.approve(&request, |_: &_, _: &_| Ok(true)).await.map(drop)
+    }
+
+    async fn let_persons_decide(&self) -> Result<(), Failure> {
+        let change = Change::Mode { mode: Mode::HumanGated, evidence: Vec::new(), rollback_plan: None };
+        let terms = Terms { ttl: STEP_TIMEOUT.as_secs(), event_id: None };
+        self.approve(self.operator.propose(&change, terms).await?.answer.intent).await
+    }
+}
