@@ -58,7 +58,6 @@ reviewer='echo "{\"verdict\": \"APPROVE\", \"summary\": \"The change is small an
 redlatch dev ../organism --ready-within 600 --repo . --check "$CHECK" --actions ../actions.toml \
     --runners 2 --reviewer "$reviewer" >../dev.log 2>&1 &
 await ../dev.log ' land'
-redlatch gate watch --repo ../organism/repositories/demo.git >../gate.log 2>&1 &
 if [ -n "${CLONE:-}" ]; then
     renewal="$(redlatch -o json propose grant renew agent --budget 500 --dataset ../dev.log --rollback-plan ../dev.log)"
     redlatch approve --yes "$(node -p "($renewal).intent")" >/dev/null 2>&1

@@ -130,6 +130,69 @@ async function mission() {
   await inspect("mission");
 }
 
+/** Comments on a removed and on an added line, and sends the request back. */
+async function sendBack() {
+  await use("#send-back");
+  await sees("#problem", "Write why");
+  await reach("[aria-label*='test_retry.py:4:']");
+  for (const key of ["ArrowDown", "ArrowDown", "ArrowDown", "Enter"]) {
+    await page.keyboard.press(key);
+  }
+  await page.keyboard.type(`The test must stay${HOSTILE}`);
+  await use(".file:has(.line-comment) [data-load]");
+  await sees(".file:has(.line-comment)", "import unittest");
+  await use("[aria-label*='tox.ini:1:']");
+  await page.keyboard.type("Why tox?");
+  await use("#decline");
+  await sees("#problem", "Only Send back");
+  await inspect("comments");
+  await use("#send-back");
+  await sees("#decision", "sent back", "Why tox?");
+}
+
+/** Three requests wait. One is taken out, and the two others change the same file. */
+async function queue() {
+  git("fetch", "--quiet", "../organism/repositories/demo.git", "main");
+  const base = git("rev-parse", "FETCH_HEAD");
+  const request = async (message: string, old: string, text: string) => {
+    git("reset", "--quiet", "--hard", base);
+    commit(message, { "src/retry.py": readFileSync("src/retry.py", "utf8").replace(old, text) });
+    return (await tool("land --rebase --detach")).request;
+  };
+  await request("Name the error", "has failed", "has raised an OSError");
+  await request("Explain the last try", "raise", "raise  # No try is left.");
+  const unwanted = await request("Never give up", "tries=3", "tries=9999");
+  await follow("nav a[href='/queue']");
+  await page.locator("td:has-text('waits for persons: approver, deputy')").nth(2).waitFor();
+  await sees("#live", "Name the error", "Explain the last try", "Never give up");
+  await use(`#remove-${unwanted} summary`);
+  await inspect("queue");
+  await use(`#cause-${unwanted}`, `Three tries are enough${HOSTILE}`);
+  await sees("#outcome", "has left the queue");
+  assert.match((await tool(`queue show ${unwanted}`)).summary, /by approver: Three tries/);
+
+  await openWaiting("Name the error");
+  const review = shownIntent();
+  await approve(review);
+  await sees("#decision", "has used this approval");
+  await follow("#decision a");
+  await sees("#state", "done");
+  await sees("#approval a", review.slice(0, 8));
+
+  await openWaiting("Explain the last try");
+  await sees(".review", "on later heads", "no review of the code", "No check, verifier or person has objected.");
+  const first = shownIntent();
+  await approve(first);
+  await page.goto(origin);
+  await follow(`[data-waiting]:not([data-waiting="${first}"]) a:has-text("Explain the last try")`);
+  await sees("#since .added", "raised an OSError");
+  await sees("#change .added", "No try is left");
+  await inspect("review");
+  await approve(shownIntent());
+  await follow("nav a[href='/queue']");
+  await sees("#live", "No landing request is open.");
+}
+
 async function decisions(): Promise<string> {
   await approve((await tool("propose mode HUMAN_GATED --evidence ../dev.log --rollback-plan ../dev.log")).intent);
   commit("Accept any result", { ...test(3), "tox.ini": "[tox]\nenvlist = py\n" });
@@ -138,7 +201,12 @@ async function decisions(): Promise<string> {
     [`requirements${HOSTILE}.lock`]: locked,
   });
   await assert.rejects(tool("land"));
-  const declined = assert.rejects(tool(`land --waive test --commit ${risky}`));
+  const refusal = () =>
+    tool(`land --waive test --commit ${risky}`).then(
+      () => "landed",
+      (it) => it.stdout + it.stderr,
+    );
+  const sentBack = refusal();
   git("reset", "--quiet", "--hard", "HEAD~2");
   const landed = tool(`land --commit ${commit("Try a failed call five times", retry(5))}`);
   writeFileSync("../notes.md", `# 2.0\n\nCalls are repeated after a short outage.${HOSTILE}\n`);
@@ -154,12 +222,19 @@ async function decisions(): Promise<string> {
   await openWaiting("announce");
   await sees("#call", "pr --header Version 2.0", "notes.md", "Calls are repeated");
   await sees(".concerns", "No verifier has judged this");
+  await tool(`decline --yes ${shownIntent()} --reason`, `Not today${HOSTILE}`);
+  await sees(".concerns", "Declined by approver", "Not today");
   await inspect("call");
   await approve(shownIntent());
   await called;
 
   await openWaiting("Pin the dependencies");
-  await tool(`--as deputy decline --yes ${shownIntent()} --reason`, `The test must stay${HOSTILE}`);
+  const first = shownIntent();
+  await sendBack();
+  assert.match(await sentBack, /test_retry.py:7: \(removed line\) The test must stay.*tox.ini:1: Why tox/s);
+  const declined = refusal();
+  await page.goto(origin);
+  await follow(`[data-waiting]:not([data-waiting="${first}"]) a:has-text("Pin the dependencies")`);
   await sees(
     ".concerns",
     "is waived",
@@ -174,11 +249,12 @@ async function decisions(): Promise<string> {
   await sees("main", "package-599");
   assert(await page.isEnabled("#approve"));
   await tool(`decline --yes ${shownIntent()} --reason`, `Repair the code, not the test${HOSTILE}`);
-  await declined;
+  assert.match(await declined, /Repair the code/);
 
   await openWaiting("five times");
   await sees(".review", "v1 approves v2 approves v3 approves v4 approves unsigned advice", "passed test");
   await sees(".lines .added b", "5");
+  await sees(".lines .added .keyword", "def");
   await sees("#impact", "1 test", "unsigned advice");
   await inspect("landing");
   const bar = (await page.locator("#decision").boundingBox())!;
@@ -274,7 +350,7 @@ async function lists() {
   await page.keyboard.type("declined");
   await page.fill("[name=from]", "2020-02-29");
   await follow("#search button");
-  await sees("main", "1 action,", "Repair the code");
+  await sees("main", "2 actions,", "Repair the code", "The test must stay");
   assert.equal(await page.inputValue("[name=from]"), "2020-02-29");
   const [download] = await Promise.all([page.waitForEvent("download"), use("td a[href^='/receipts']")]);
   assert.equal(
@@ -397,6 +473,8 @@ async function markWrong(intent: string) {
 async function sharedPage() {
   await page.goto(`${shared}/autonomy`);
   await sees("[data-subject=agent]", "not proven");
+  await page.goto(`${shared}/queue`);
+  await sees("#live", "No landing request is open.");
   await page.goto(shared);
   await sees("main", "Nothing waits for persons.", "Recently ended");
   assert.equal(await page.locator("button").count(), 0);
@@ -411,6 +489,7 @@ try {
   const landing = await decisions();
   await endedMission();
   await stop(landing);
+  await queue();
   await lists();
   await evidenceRule();
   const counted = await firstCase();

@@ -9,6 +9,7 @@ pub(crate) mod clones;
 pub(crate) mod compare;
 mod diff;
 pub(crate) mod lines;
+mod syntax;
 #[cfg(test)]
 mod tests;
 pub(crate) mod view;
@@ -64,7 +65,7 @@ async fn load(context: &ConsoleContext, part: &str, query: &Query) -> Result<Res
         "new" => download(&file.new_id, comparison.content(&file.new_id).await?),
         "lines" => {
             let window = Window::on_demand(skip, query.get("whole")?.unwrap_or(false));
-            view::window(query, &comparison.patch(file, window).await?, skip).into_response()
+            view::window(query, file, &comparison.patch(file, window).await?, skip).into_response()
         }
         _ => return Err(invalid("part")),
     })

@@ -167,17 +167,18 @@ async fn send_answer(
     let until = Monotonic::now().plus(SEND_TIMEOUT);
     let recorded = person.send(&question, &answer, key, assertion, until);
     match recorded.await {
-        Ok(recorded) => Ok(outcome(&answer, recorded)),
+        Ok(recorded) => Ok(outcome(&answer, recorded, question.intent.request_optional.is_some())),
         Err(failure) => Err(explain(&client, digest, failure).await),
     }
 }
 
 /// What the page says after the journal has recorded the answer.
-fn outcome(answer: &Answer, recorded: Recorded) -> Value {
+fn outcome(answer: &Answer, recorded: Recorded, has_request: bool) -> Value {
     let Recorded { persons, required, ended } = recorded;
     let is_decided = ended || persons >= required;
     let text = match answer {
         Answer::Approve => format!("approved: {persons} of {required} persons"),
+        Answer::Decline(_) if has_request && ended => "declined: the request goes back to its agent".to_owned(),
         Answer::Decline(_) => format!("declined: {}", decline::what_follows(ended)),
     };
     json!({ "outcome": text, "ended": is_decided })
@@ -237,11 +238,12 @@ mod tests {
     #[test]
     fn says_how_many_persons_have_approved() {
         let recorded = |persons, ended| Recorded { persons, required: 2, ended };
-        let first = outcome(&Answer::Approve, recorded(1, false));
+        let first = outcome(&Answer::Approve, recorded(1, false), false);
         assert_eq!(first["outcome"], "approved: 1 of 2 persons");
         assert_eq!(first["ended"], false);
-        assert_eq!(outcome(&Answer::Approve, recorded(2, false))["ended"], true);
+        assert_eq!(outcome(&Answer::Approve, recorded(2, false), false)["ended"], true);
         let declined = Answer::Decline(Text::default());
-        assert_eq!(outcome(&declined, recorded(0, true))["ended"], true);
+        assert_eq!(outcome(&declined, recorded(0, true), false)["ended"], true);
+        assert!(outcome(&declined, recorded(0, true), true).to_string().contains("back to its agent"));
     }
 }

@@ -33,6 +33,7 @@ mod notify;
 mod page;
 mod pages;
 mod passkey;
+mod queue;
 mod reopen;
 mod request;
 mod same_user;
@@ -244,6 +245,7 @@ fn own_routes(context: Arc<ConsoleContext>) -> Router {
         .merge(decision::routes())
         .merge(mark::routes())
         .merge(mission_decision::routes())
+        .merge(queue::routes())
         .merge(stop::routes())
         .merge(page::assets())
         .with_state(context)
@@ -371,7 +373,7 @@ mod tests {
     async fn the_shared_page_has_no_route_for_a_decision_or_a_stop() {
         let intent = format!("/intents/{}", "ab".repeat(32));
         let shared = shared_page::routes(context(true, live::tests::running()));
-        for path in ["/", "/metrics"] {
+        for path in ["/", "/queue", "/metrics"] {
             assert_eq!(status(&shared, Method::GET, path).await, StatusCode::OK);
         }
         for (method, path) in [
@@ -382,6 +384,8 @@ mod tests {
             (Method::GET, "/missions/m7".to_owned()),
             (Method::POST, "/missions/m7/question".to_owned()),
             (Method::POST, "/missions/m7/answer".to_owned()),
+            (Method::POST, "/queue/ab/remove".to_owned()),
+            (Method::POST, "/queue/ab/send-back".to_owned()),
             (Method::POST, "/red".to_owned()),
             (Method::POST, "/stops/reset".to_owned()),
             (Method::POST, "/stops/restore".to_owned()),

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use redlatch_client::answer::{Blocks, Effect, Manifest, Problem, State, Status};
+use redlatch_client::answer::{Blocks, Effect, Manifest, Problem, Queue, State, Status};
 use redlatch_client::approve::person::Person;
 use redlatch_client::health::Observed;
 use redlatch_client::in_force::InForce;
@@ -27,7 +27,8 @@ use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_terminal::Common;
 use redlatch_types::event::{Event, Ground, GroundCause};
-use redlatch_types::records::{AuthorityVariant, AutonomyGrantV1};
+use redlatch_types::limits::QUEUE_LEVEL;
+use redlatch_types::records::{ActionClass, AuthorityVariant, AutonomyGrantV1};
 use redlatch_types::{Canonical, Digest, IntentDigest};
 use tokio::sync::watch::Sender;
 
@@ -62,6 +63,8 @@ pub(crate) struct LiveView {
     pub(crate) missions: Option<Vec<ListedMission>>,
     /// The blocks with their receipts. `None` if no node has listed them.
     pub(crate) blocks: Option<Blocks>,
+    /// The landing requests. `None` if no leader has listed them.
+    pub(crate) queue: Option<Arc<Queue>>,
     /// The grants that need a renewal, each with its number of committed actions.
     pub(crate) running_out: Vec<(AutonomyGrantV1, u64)>,
     /// Time and commit of the intents that wait for persons, by digest.
@@ -139,6 +142,11 @@ impl LiveView {
         self.person.as_deref() == Some(found.map_or(subject, |it| it.person().as_str()))
     }
 
+    /// Whether the feature level is known to be too low for the landing queue.
+    pub(crate) fn lacks_queue(&self) -> bool {
+        self.rules.as_ref().is_some_and(|it| it.feature_level < QUEUE_LEVEL)
+    }
+
     /// How many intents and missions wait for the console's person.
     pub(crate) fn questions(&self) -> usize {
         let missions = self.missions.iter().flatten().filter(|it| it.asks(self.person.as_ref()));
@@ -159,7 +167,12 @@ impl LiveView {
 
 /// Whether persons have to decide an intent.
 pub(crate) fn waits_for_people(intent: &v1::LiveIntent) -> bool {
-    intent.stage == "frozen" && intent.variant == AuthorityVariant::Human.word()
+    intent.stage == "frozen" && intent.variant == AuthorityVariant::Human.word() && !is_approved_landing(intent)
+}
+
+/// Whether a landing has all its approvals. A review then stays frozen, and the final intent has the same approvers.
+pub(crate) fn is_approved_landing(intent: &v1::LiveIntent) -> bool {
+    intent.action == ActionClass::Land.word() && intent.approvers.len() >= intent.required.max(1) as usize
 }
 
 /// Reads the organism until the process ends.
@@ -194,7 +207,9 @@ async fn read(common: &Common, reader: &mut Option<Reader>, view: &mut LiveView)
     if let Some(reader) = reader {
         reader.read(view).await?;
         reader.client.restart_deadline();
-        view.blocks = block::list(&reader.client, &reader.rules.constitution).await.ok();
+        let queue = async { if view.lacks_queue() { None } else { reader.client.queue().await.ok() } };
+        let (blocks, queue) = futures::join!(block::list(&reader.client, &reader.rules.constitution), queue);
+        (view.blocks, view.queue) = (blocks.ok(), queue.map(Arc::new));
     }
     Ok(())
 }

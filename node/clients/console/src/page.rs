@@ -18,10 +18,11 @@ use super::html::{Tone, plain, problem, scopes, sentence};
 use super::live::{Condition, LiveView};
 
 /// Name, type and content of each file at `/assets/NAME`.
-const ASSETS: [(&str, &str, &str); 5] = [
+const ASSETS: [(&str, &str, &str); 6] = [
     ("style.css", "text/css", include_str!("assets/style.css")),
     ("live.js", "text/javascript", include_str!("assets/live.js")),
     ("ceremony.js", "text/javascript", include_str!("assets/ceremony.js")),
+    ("comments.js", "text/javascript", include_str!("assets/comments.js")),
     ("decide.js", "text/javascript", include_str!("assets/decide.js")),
     ("enrol.js", "text/javascript", include_str!("assets/enrol.js")),
 ];
@@ -29,8 +30,9 @@ const ASSETS: [(&str, &str, &str); 5] = [
 /// The address that keeps only the strip current.
 pub(super) const STRIP: &str = "/strip";
 const FAILED: &str = "This did not work";
-const NAVIGATION: [(&str, &str); 7] = [
+const NAVIGATION: [(&str, &str); 8] = [
     ("Inbox", "/"),
+    ("Queue", "/queue"),
     ("Missions", "/missions"),
     ("Blocks", "/blocks"),
     ("Autonomy", "/autonomy"),
@@ -44,6 +46,7 @@ pub(super) fn page(context: &ConsoleContext, title: &str, live: &str, body: Mark
     let view = context.live();
     let has_blocks = view.rules.iter().any(|it| !it.constitution.blocks.is_empty());
     let navigation = NAVIGATION.into_iter().filter(|(_, path)| has_blocks || *path != "/blocks");
+    let navigation = navigation.filter(|(_, path)| !view.lacks_queue() || *path != "/queue");
     let frame = html! {
         header {
             div.top {

@@ -1,4 +1,5 @@
-//! The pages. They only read: each change has its route in `decision`, `mark`, `mission_decision`, `reopen` or `stop`.
+//! The pages. They only read: each change has its route in `decision`, `mark`, `mission_decision`, `queue`,
+//! `reopen` or `stop`.
 
 mod actions;
 mod autonomy;
@@ -10,6 +11,7 @@ mod intent;
 mod mission;
 pub(crate) mod missions;
 mod organism;
+mod queue;
 mod release;
 mod stops;
 
@@ -39,6 +41,8 @@ pub(crate) fn lists() -> Routes {
         .route(STRIP, get(async |State(context): Context| update(&context, STRIP, html! {})))
         .route("/", get(inbox::show))
         .route(inbox::LIVE, get(inbox::live))
+        .route("/queue", get(queue::show))
+        .route(queue::LIVE, get(queue::live))
         .route("/autonomy", get(autonomy::show))
         .route(autonomy::LIVE, get(autonomy::live))
         .route("/history", get(history::show))

@@ -11,6 +11,7 @@
   const buttons = [...section.querySelectorAll("button")];
   const needsReason = (button) => "needsReason" in button.dataset;
   const readElsewhere = document.getElementById("read-elsewhere");
+  const sendBack = document.getElementById("send-back");
   let isBusy = false;
   let isOver = false;
 
@@ -40,7 +41,12 @@
   }
 
   async function decide(button) {
-    if (needsReason(button) && reason.value.trim() === "") {
+    const comments = lineComments();
+    if (comments.length > 0 && button !== sendBack) {
+      showProblem(new Error("Only Send back delivers your comments on lines. Delete them to give another answer."));
+      return;
+    }
+    if (needsReason(button) && comments.length === 0 && reason.value.trim() === "") {
       showProblem(new Error("Write why, so that others know what to change."));
       reason.focus();
       return;
@@ -49,7 +55,9 @@
     update();
     showOutcome("Asking the journal.");
     try {
-      const recorded = await sign(button);
+      const recorded = await (button === sendBack
+        ? postJson(button.dataset.path, [reason.value, ...comments])
+        : sign(button));
       isOver = recorded.ended;
       showOutcome(recorded.outcome);
       refreshNow();
@@ -64,7 +72,8 @@
 
   buttons.forEach((button) => button.addEventListener("click", () => decide(button)));
   reason?.addEventListener("keydown", (event) => {
-    const [button, ...others] = buttons.filter(needsReason);
+    const [button, ...others] =
+      lineComments().length > 0 ? [sendBack] : buttons.filter((it) => needsReason(it) && it !== sendBack);
     if (event.key === "Enter" && others.length === 0) {
       button.click();
     }

@@ -219,8 +219,12 @@ async function propose(form) {
   button.disabled = true;
   try {
     const chosen = [...form.querySelectorAll(":checked")].map((it) => it.value);
-    const answer = await postJson(form.dataset.propose, { chosen, cause: form.querySelector("#cause")?.value });
-    location.assign(answer.page);
+    const answer = await postJson(form.dataset.propose, { chosen, cause: form.querySelector("[type=text]")?.value });
+    if (answer.page) {
+      location.assign(answer.page);
+    } else {
+      showOutcome(answer.outcome);
+    }
   } catch (error) {
     showProblem(error);
   } finally {

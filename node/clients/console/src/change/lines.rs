@@ -1,4 +1,4 @@
-//! Shows the lines of a patch, with their changed words.
+//! Shows the lines of a patch, with their changed words and syntax colours.
 //!
 //! A sign before each line says what is added and what is removed, so the page needs no colours. Unusual characters
 //! appear as marked escapes.
@@ -8,24 +8,25 @@ use redlatch_client::escape;
 use similar::{Algorithm, DiffTag, capture_diff_slices};
 
 use super::diff::{Line, Sign};
+use super::syntax::Syntax;
 
 /// Longer lines are not compared word by word, because that takes quadratic time.
 const COMPARED_BYTES_MAX: usize = 500;
 
 /// Lines with their numbers and signs.
-pub(super) fn table(hunks: &[Vec<Line>]) -> Markup {
+pub(super) fn table(hunks: &[Vec<Line>], syntax: &mut Syntax) -> Markup {
     html! {
         @if !hunks.is_empty() {
             table.lines {
                 @for hunk in hunks {
-                    tbody { @for (line, changed) in hunk.iter().zip(changed_words(hunk)) { (row(line, &changed)) } }
+                    tbody { @for (line, changed) in hunk.iter().zip(changed_words(hunk)) { (row(line, &looks(&changed, &syntax.classes(&line.text)))) } }
                 }
             }
         }
     }
 }
 
-fn row(line: &Line, changed: &[bool]) -> Markup {
+fn row(line: &Line, looks: &[Look]) -> Markup {
     let (class, sign) = match line.sign {
         Sign::Same => ("same", " "),
         Sign::Added => ("added", "+"),
@@ -36,7 +37,7 @@ fn row(line: &Line, changed: &[bool]) -> Markup {
             @for number in [line.old, line.new] { td.number { @if let Some(number) = number { (number) } } }
             td.sign { (sign) }
             td.text {
-                (text(&line.text, true, changed))
+                (text(&line.text, true, looks))
                 @if !line.has_line_feed { " " mark { "no line feed at the end" } }
             }
         }
@@ -86,7 +87,7 @@ fn compare(old: &[u8], new: &[u8]) -> [Vec<bool>; 2] {
 /// Two values, each with its changed words marked.
 pub(crate) fn before_and_after(old: &str, new: &str) -> [Markup; 2] {
     let [in_old, in_new] = compare(old.as_bytes(), new.as_bytes());
-    [text(old.as_bytes(), false, &in_old), text(new.as_bytes(), false, &in_new)]
+    [text(old.as_bytes(), false, &looks(&in_old, &[])), text(new.as_bytes(), false, &looks(&in_new, &[]))]
 }
 
 /// The path of a file.
@@ -100,23 +101,36 @@ enum Look {
     Plain,
     Changed,
     Escape,
+    /// Has this CSS class.
+    Coloured(&'static str),
+}
+
+/// The look of each byte. A changed word has no colour, because its background leaves too little contrast.
+fn looks(changed: &[bool], classes: &[Option<&'static str>]) -> Vec<Look> {
+    let look = |at: usize| match (changed.get(at), classes.get(at)) {
+        (Some(true), _) => Look::Changed,
+        (_, Some(&Some(class))) => Look::Coloured(class),
+        _ => Look::Plain,
+    };
+    (0..changed.len().max(classes.len())).map(look).collect()
 }
 
 /// Bytes as text, with each unusual character as a marked escape.
-fn text(bytes: &[u8], keeps_tabs: bool, changed: &[bool]) -> Markup {
+fn text(bytes: &[u8], keeps_tabs: bool, looks: &[Look]) -> Markup {
     html! {
-        @for (text, look) in pieces(bytes, keeps_tabs, changed) {
+        @for (text, look) in pieces(bytes, keeps_tabs, looks) {
             @match look {
                 Look::Plain => (text),
                 Look::Changed => b { (text) },
                 Look::Escape => mark { (text) },
+                Look::Coloured(class) => span class=(class) { (text) },
             }
         }
     }
 }
 
 /// Escapes the text as a whole, because a letter's neighbours decide whether it is unusual.
-fn pieces(bytes: &[u8], keeps_tabs: bool, changed: &[bool]) -> Vec<(String, Look)> {
+fn pieces(bytes: &[u8], keeps_tabs: bool, looks: &[Look]) -> Vec<(String, Look)> {
     let mut pieces: Vec<(String, Look)> = Vec::new();
     let mut push = |text: &str, look: Look| match pieces.last_mut() {
         Some((last, its_look)) if *its_look == look => last.push_str(text),
@@ -127,7 +141,7 @@ fn pieces(bytes: &[u8], keeps_tabs: bool, changed: &[bool]) -> Vec<(String, Look
         let escaped = escape::line(chunk.valid());
         let mut rest = escaped.as_str();
         for (at, it) in chunk.valid().char_indices() {
-            let look = if changed.get(start + at) == Some(&true) { Look::Changed } else { Look::Plain };
+            let look = looks.get(start + at).copied().unwrap_or(Look::Plain);
             if let Some(after) = rest.strip_prefix(it) {
                 push(it.encode_utf8(&mut [0; 4]), look);
                 rest = after;

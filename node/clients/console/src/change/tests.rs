@@ -92,10 +92,7 @@ async fn shows_all_commits_changed_words_modes_and_renames() {
         source.git(&["mv", "a_test.py", "latest.py"]);
         source.commit("three", &[]);
         let page = source.page().await;
-        assert_shows(
-            &page,
-            &["2 commits, 4 files", "two\n\nWhy.", "eve &lt;eve@localhost&gt;", "echo one <b>three</b>"],
-        );
+        assert_shows(&page, &["2 commits, 4 files", "two\n\nWhy.", "eve &lt;eve@localhost&gt;", " one <b>three</b>"]);
         assert_shows(
             &page,
             &["becomes executable", "file becomes symbolic link", "renamed from <code>a_test.py", "existing tests"],
@@ -224,4 +221,30 @@ async fn shows_a_log_from_its_archive() {
     assert!(load(&source.context, "log", &query).await.is_err());
     source.git(&["update-ref", &redlatch_client::checks::log_archive(&digest), "HEAD"]);
     assert!(load(&source.context, "log", &query).await.is_ok());
+}
+
+#[tokio::test]
+async fn colours_keep_each_character_and_end_with_their_line() {
+    let mut source = Source::new("sha1");
+    source.commit("two", &[("a.rs", "/* open\n\té = \"<b>\u{202e}\"; return\n")]);
+    let string = r#"é = <span class="string">&quot;&lt;b&gt;</span><mark>\u{202e}</mark>"#;
+    assert_shows(&source.page().await, &[&format!(">\t{string}"), r#"; <span class="keyword">return</span>"#]);
+}
+
+#[tokio::test]
+async fn a_second_review_shows_what_differs_in_the_touched_files_only() {
+    let mut source = Source::new("sha1");
+    source.commit("change", &[("link", "file\nown\n"), ("steady", "same\n")]);
+    let earlier = source.range.clone();
+    let since = async |it: &Source| {
+        view::since(&it.context, &earlier, &it.range.open(&it.context).await.unwrap()).await.unwrap().0
+    };
+    assert_shows(&since(&source).await, &["are the same"]);
+    source.git(&["reset", "-q", "--hard", "HEAD~"]);
+    source.commit("other work", &[("link", "theirs\nfile\n"), ("elsewhere", "text\n")]);
+    source.range.old = source.range.new.clone();
+    source.commit("change", &[("link", "theirs\nfile\nown\n"), ("steady", "same\n")]);
+    let shown = since(&source).await;
+    assert_shows(&shown, &[">theirs<", "file=1"]);
+    assert!(["steady", "elsewhere", "are the same", "messages"].iter().all(|it| !shown.contains(it)), "{shown}");
 }

@@ -2,12 +2,15 @@
 //!
 //! Whatever the page lacks has the attribute `data-unread`. While there is one, an approval needs a tick.
 
+use std::collections::BTreeSet;
+
 use maud::{Markup, html};
 use redlatch_client::{Failure, escape};
 
 use super::compare::{COMMITS_MAX, Commit, Comparison, FILE_BYTES_MAX, Range, Window};
 use super::diff::{FileChange, Kind, Patch, Rest};
 use super::lines::{self, name};
+use super::syntax::Syntax;
 use crate::ConsoleContext;
 use crate::html::{Tone, badge, counted, free_text, loader, problem, quoted, short_id};
 use crate::request::Query;
@@ -145,8 +148,43 @@ pub(super) fn commits(range: &Range, commits: &[Commit], skip: usize) -> Markup 
 /// The files that follow the first `skip`, with their list.
 pub(super) async fn files(comparison: &Comparison, all: &[FileChange], skip: usize) -> Result<Markup, Failure> {
     let shown = Vec::from_iter(all.iter().enumerate().skip(skip).take(FILES_MAX));
-    let (mut folds, mut rows) = (Vec::new(), 0);
-    for &(number, file) in &shown {
+    let (next, listed) = (skip + shown.len(), numbered_files(comparison, &shown).await?);
+    Ok(html! {
+        (listed)
+        @if next < all.len() {
+            @let url = comparison.range.query().with("skip", next).at("/git/files");
+            div id=(anchor(comparison, next)) { (loader(&url, &format!("Show more files ({} left)", all.len() - next), true)) }
+        }
+    })
+}
+
+/// How two builds of one change differ. Leaves out the work of others, unless it is in a file that either build
+/// touches, or in one that defines a check.
+///
+/// # Errors
+/// [`Failure`] if the repository does not give the earlier build.
+pub(crate) async fn since(context: &ConsoleContext, earlier: &Range, now: &Comparison) -> Result<Markup, Failure> {
+    let before = earlier.open(context).await?;
+    let between = Range { old: earlier.new.clone(), ..now.range.clone() }.open(context).await?;
+    let (old_files, new_files, all, old_commits, new_commits) =
+        futures::try_join!(before.files(), now.files(), between.files(), before.commits(0), now.commits(0))?;
+    let touched = BTreeSet::from_iter(old_files.iter().chain(&new_files).flat_map(|it| [&it.old_path, &it.path]));
+    let matters =
+        |it: &FileChange| touched.contains(&it.old_path) || touched.contains(&it.path) || defines_check(now, it);
+    let differing = Vec::from_iter(all.iter().enumerate().filter(|(_, it)| matters(it)));
+    let listed = numbered_files(&between, &differing[..differing.len().min(FILES_MAX)]).await?;
+    Ok(html! {
+        @if old_commits.iter().map(|it| &it.message).ne(new_commits.iter().map(|it| &it.message)) { p { "The commit messages differ." } }
+        @if differing.is_empty() { p { "The touched files, and the files that define checks, are the same in both commits." } }
+        (listed)
+        @if differing.len() > FILES_MAX { (loader(&between.range.query().at("/git/files"), "More files differ: show all, with the work of others", true)) }
+    })
+}
+
+/// Files with their list. Each has its number among all files of the comparison.
+async fn numbered_files(comparison: &Comparison, shown: &[(usize, &FileChange)]) -> Result<Markup, Failure> {
+    let (mut folds, mut rows, mut syntax) = (Vec::new(), 0, Syntax::default());
+    for &(number, file) in shown {
         let is_small = file.counts.is_some_and(|(added, removed)| added + removed <= SMALL_LINES_MAX);
         let mut patch = None;
         if is_small && rows < ROWS_MAX {
@@ -154,23 +192,18 @@ pub(super) async fn files(comparison: &Comparison, all: &[FileChange], skip: usi
             patch = Some(comparison.patch(file, window).await?).filter(|it| it.rest == Rest::Nothing);
         }
         rows += patch.as_ref().map_or(0, Patch::rows);
-        folds.push(fold(comparison, number, file, patch.as_ref()));
+        folds.push(fold(comparison, number, file, patch.as_ref(), &mut syntax));
     }
-    let next = skip + shown.len();
     Ok(html! {
         div.files {
             @if shown.len() > 1 {
                 ul.file-list aria-label="Changed files" {
-                    @for &(number, file) in &shown {
+                    @for &(number, file) in shown {
                         li { a href={ "#" (anchor(comparison, number)) } { code { (name(&file.path)) } } (labels(comparison, file)) }
                     }
                 }
             }
             div.folds { @for fold in folds { (fold) } }
-        }
-        @if next < all.len() {
-            @let url = comparison.range.query().with("skip", next).at("/git/files");
-            div id=(anchor(comparison, next)) { (loader(&url, &format!("Show more files ({} left)", all.len() - next), true)) }
         }
     })
 }
@@ -184,7 +217,13 @@ fn labels(comparison: &Comparison, file: &FileChange) -> Markup {
 }
 
 /// One file. Without a patch, its lines load on demand.
-fn fold(comparison: &Comparison, number: usize, file: &FileChange, patch: Option<&Patch>) -> Markup {
+fn fold(
+    comparison: &Comparison,
+    number: usize,
+    file: &FileChange,
+    patch: Option<&Patch>,
+    syntax: &mut Syntax,
+) -> Markup {
     let query = comparison.range.query().with("file", number);
     let [old, new] = file.blobs();
     html! {
@@ -200,7 +239,7 @@ fn fold(comparison: &Comparison, number: usize, file: &FileChange, patch: Option
             }
             @match patch {
                 Some(patch) => div.loader {
-                    (rows(patch))
+                    (rows(file, patch, syntax))
                     @if old.is_some() && new.is_some() && old != new {
                         button type="button" data-load=(query.clone().with("whole", true).at("/git/lines")) { "Show the whole file" }
                     }
@@ -218,19 +257,20 @@ fn fold(comparison: &Comparison, number: usize, file: &FileChange, patch: Option
     }
 }
 
-fn rows(patch: &Patch) -> Markup {
+fn rows(file: &FileChange, patch: &Patch, syntax: &mut Syntax) -> Markup {
+    syntax.begin_file(&file.path);
     let is_pointer =
         patch.hunks.iter().flatten().any(|it| it.new == Some(1) && it.text.starts_with(b"version https://git-lfs."));
     html! {
         @if is_pointer { p.warning data-unread { "The content of this file is in Git LFS. It is not shown." } }
-        (lines::table(&patch.hunks))
+        (lines::table(&patch.hunks, syntax))
     }
 }
 
 /// The rows that follow the first `skip`, and the way to the next ones.
-pub(super) fn window(query: &Query, patch: &Patch, skip: usize) -> Markup {
+pub(super) fn window(query: &Query, file: &FileChange, patch: &Patch, skip: usize) -> Markup {
     html! {
-        (rows(patch))
+        (rows(file, patch, &mut Syntax::default()))
         @match patch.rest {
             Rest::Nothing => {}
             Rest::MoreRows => (loader(&query.clone().with("skip", skip + patch.rows()).at("/git/lines"), "Show more lines", true)),

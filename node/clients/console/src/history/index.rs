@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use minicbor::{Decode, Encode};
 use redlatch_client::mission::facts::act;
+use redlatch_client::queue::describe_end;
 use redlatch_client::red::show::verdict_of;
 use redlatch_journal::summary;
 use redlatch_model::view::shorten;
@@ -11,9 +12,9 @@ use redlatch_terminal::screen::split_cause;
 use redlatch_types::event::{Event, Ground};
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::{
-    AbortReason, ActionClass, ActionPayload, EffectOutcomeV1, EvidenceActV1, MissionActV1, MissionChange,
-    MissionDisposition, MissionEventV1, OutcomeKind, RedVerdictV1, ReviewVerdict, SovereignActionIntentV1,
-    WithdrawalV1,
+    AbortReason, ActionClass, ActionPayload, EffectOutcomeV1, EvidenceActV1, MissionActV1, MissionBasis, MissionChange,
+    MissionDisposition, MissionEventV1, OutcomeKind, QueueEventV1, RedVerdictV1, RequestEnd, ReviewV1, ReviewVerdict,
+    RunActV1, SovereignActionIntentV1, WithdrawalV1,
 };
 use redlatch_types::{Bytes, Canonical, IntentDigest, LatchNumber, MissionNumber, Refusal, SubjectId, TransactionId};
 
@@ -52,11 +53,17 @@ pub(crate) enum Outcome {
     NotUndone,
     #[n(12)]
     Refused,
+    /// Another intent has committed with the approvals of this review.
+    #[n(13)]
+    Spent,
+    /// Its landing request goes on with another intent.
+    #[n(14)]
+    Replaced,
 }
 
 impl Outcome {
     /// In the order of the variants.
-    pub(crate) const WORDS: [&str; 13] = [
+    pub(crate) const WORDS: [&str; 15] = [
         "open",
         "done",
         "declined",
@@ -70,10 +77,25 @@ impl Outcome {
         "undone",
         "not_undone",
         "refused",
+        "spent",
+        "replaced",
     ];
 
     pub(crate) fn word(self) -> &'static str {
         Outcome::WORDS[self as usize]
+    }
+
+    /// The outcome of the intents that end with their landing request.
+    fn of_request(cause: RequestEnd) -> Outcome {
+        match cause {
+            RequestEnd::Landed | RequestEnd::NotMoved => Outcome::Spent,
+            RequestEnd::Withdrawn | RequestEnd::Removed => Outcome::Withdrawn,
+            RequestEnd::SentBack => Outcome::Declined,
+            RequestEnd::Stopped => Outcome::Stopped,
+            RequestEnd::Expired => Outcome::Expired,
+            RequestEnd::Revoked | RequestEnd::Conflict | RequestEnd::Empty => Outcome::Voided,
+            RequestEnd::CheckFailed | RequestEnd::Refused => Outcome::Refused,
+        }
     }
 }
 
@@ -119,6 +141,28 @@ pub(crate) struct Action {
     /// The reviewers that have sealed a verdict, each with verdict and summary once it has shown them.
     #[n(14)]
     pub(crate) verdicts: BTreeMap<SubjectId, Option<(ReviewVerdict, String)>>,
+    /// Whether it only collects the approvals of a change.
+    #[n(15)]
+    pub(crate) is_review: bool,
+    /// The review that decides it.
+    #[n(16)]
+    pub(crate) approved_in: Option<IntentDigest>,
+    /// The landing that has spent this review.
+    #[n(17)]
+    pub(crate) spent_by: Option<IntentDigest>,
+    #[n(18)]
+    pub(crate) run_verdict: Option<Box<RunVerdict>>,
+}
+
+/// What the reviewer of a run has answered. It is never sealed.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct RunVerdict {
+    #[n(0)]
+    pub(crate) reviewer: SubjectId,
+    #[n(1)]
+    pub(crate) commit: Bytes,
+    #[n(2)]
+    pub(crate) answer: ReviewV1,
 }
 
 impl Action {
@@ -141,6 +185,10 @@ impl Action {
             mark: None,
             verdicts: BTreeMap::new(),
             mission: intent.mission_id_optional.as_ref().and_then(|it| it.number()),
+            is_review: intent.is_review(),
+            approved_in: intent.approved_review().map(|it| it.intent_digest),
+            spent_by: None,
+            run_verdict: None,
         }
     }
 
@@ -247,6 +295,9 @@ pub(crate) struct MissionRow {
     pub(crate) end: Option<MissionDisposition>,
     #[n(4)]
     pub(crate) is_release: bool,
+    /// The latest one.
+    #[n(5)]
+    pub(crate) run_verdict: Option<Box<RunVerdict>>,
 }
 
 /// Which actions to list. An absent value allows all.
@@ -325,7 +376,8 @@ impl Index {
                 self.end_open(u64::MAX, self.acting_ground.map_or(Outcome::Voided, |_| Outcome::Stopped))
             }
             Event::Frozen(digest, at, intent, _) => {
-                let action = Action::new(*digest, *at, intent, position);
+                let action =
+                    Action { run_verdict: self.run_verdict(intent), ..Action::new(*digest, *at, intent, position) };
                 self.realms.insert(action.realm.clone());
                 self.proposers.insert(action.proposer.to_string());
                 self.places.insert(*digest, self.actions.len());
@@ -348,6 +400,7 @@ impl Index {
                     stop.reset = self.acting_intent.map(|it| (it, self.state_time));
                 }
             }
+            Event::Queue(event, _) => self.apply_to_request(position, event),
             Event::Mission(event) => self.apply_to_mission(event),
             Event::Evidence(act, origin) => _ = self.apply_evidence(act, origin.subject_id.clone()),
             _ => {
@@ -355,6 +408,34 @@ impl Index {
                 self.apply_to_effect(event);
             }
         }
+    }
+
+    /// The verdict on the commit that a mission's landing proposes, or that its request names.
+    fn run_verdict(&self, intent: &SovereignActionIntentV1) -> Option<Box<RunVerdict>> {
+        let mission = self.missions.get(&intent.mission_id_optional.as_ref()?.number()?.0)?;
+        let commit = intent.request_optional.as_ref().map_or(&intent.payload.land()?.new, |it| &it.head);
+        mission.run_verdict.clone().filter(|it| it.commit == *commit)
+    }
+
+    fn apply_to_request(&mut self, position: u64, event: &QueueEventV1) {
+        let outcome = event.end().map_or(Outcome::Replaced, |it| Outcome::of_request(it.cause));
+        let reason = event.end().map(describe_end).unwrap_or_default().replace("\n  ", "; ");
+        for intent in &event.ended_intents {
+            let was_committed = self.transactions.extract_if(.., |_, it| it == intent).count() > 0;
+            if self.action(intent).is_some_and(|it| it.outcome == Outcome::Open)
+                && let Some(action) = self.end(*intent, outcome, &reason)
+                && !was_committed
+            {
+                action.receipt = position;
+            }
+        }
+    }
+
+    /// COMMIT ends the review of a landing without another leaf. `None` if the intent has no review.
+    fn spend_review(&mut self, position: u64, intent: IntentDigest) -> Option<()> {
+        let review = self.end(self.action(&intent)?.approved_in?, Outcome::Spent, "")?;
+        (review.spent_by, review.receipt) = (Some(intent), position);
+        Some(())
     }
 
     fn action_mut(&mut self, intent: &IntentDigest) -> Option<&mut Action> {
@@ -392,6 +473,7 @@ impl Index {
             }
             Event::Committed(marker) => {
                 let intent = marker.intent_digest;
+                self.spend_review(position, intent);
                 let action = self.actions.get_mut(*self.places.get(&intent)?)?;
                 self.transactions.insert(marker.transaction_id, intent);
                 self.deadlines.insert(intent, marker.effect_deadline);
@@ -505,6 +587,7 @@ impl Index {
                 agent: brief.agent,
                 times: Vec::new(),
                 end: None,
+                run_verdict: None,
             };
             self.missions.insert(event.mission.0, row);
         }
@@ -512,6 +595,11 @@ impl Index {
             return;
         };
         row.times.push(self.state_time);
+        if let (MissionBasis::Command(by), Some(MissionActV1::Run(_, act))) = (&event.basis, act(event))
+            && let RunActV1::Review(commit, _, answer) = *act
+        {
+            row.run_verdict = Some(Box::new(RunVerdict { reviewer: by.subject_id.clone(), commit, answer }));
+        }
         match &event.change {
             MissionChange::Assigned(agent) => row.agent = agent.clone(),
             MissionChange::Closed(packet) => {

@@ -1,7 +1,11 @@
 //! Tests of the history on leaves that the real journal code has written.
 
 use redlatch_kit::*;
-use redlatch_types::records::{OutcomeKind, RedScope, Text, WithdrawalV1};
+use redlatch_types::IntentDigest;
+use redlatch_types::records::{
+    ChangeApprovalV1, OutcomeKind, QueueChange, QueueEventV1, RedScope, RequestEnd, RequestEndV1, ReviewedV1, Text,
+    WithdrawalV1,
+};
 
 use super::index::{Outcome, Search};
 use super::*;
@@ -139,4 +143,44 @@ fn a_withdrawal_with_a_refusal_code_is_a_refusal() {
         world.events.push(Event::Withdrawn(intent_digest, origin));
         assert_eq!(outcomes(&world), [expected]);
     }
+}
+
+/// The leaf that ends an intent of a request. Without a cause, the request goes on.
+fn queue_leaf(intent: IntentDigest, cause: Option<RequestEnd>) -> Event {
+    let remarks = vec![(id("alice"), Text::lossy("a.rs:1: why?"))];
+    let end =
+        |cause| RequestEndV1 { cause, refusal_optional: None, remarks, receipt_optional: None, intent_optional: None };
+    let change = cause.map(end).map_or(QueueChange::Dropped(intent), |it| QueueChange::Ended(Box::new(it)));
+    Event::Queue(Box::new(QueueEventV1 { request_id: Digest::ZERO, change, ended_intents: vec![intent] }), None)
+}
+
+#[test]
+fn an_intent_ends_with_its_request_or_is_replaced() {
+    let mut world = World::new();
+    let intent = world.freeze_landing(MAIN, 0, 1);
+    for (cause, outcome, reason) in [
+        (None, Outcome::Replaced, ""),
+        (Some(RequestEnd::SentBack), Outcome::Declined, "alice: a.rs:1: why?"),
+        (Some(RequestEnd::Removed), Outcome::Withdrawn, "taken out"),
+        (Some(RequestEnd::Stopped), Outcome::Stopped, "a stop"),
+    ] {
+        let mut index = index(&world);
+        index.apply(99, &queue_leaf(intent, cause));
+        let action = &index.actions[0];
+        assert!((action.outcome, action.receipt) == (outcome, 99) && action.reason.contains(reason), "{action:?}");
+    }
+}
+
+#[test]
+fn a_spent_review_is_neither_stopped_nor_a_second_landing() {
+    let mut world = World::new();
+    let [review, landing] = [1, 2].map(|it| world.freeze_landing(MAIN, 0, it));
+    let reviewed = ReviewedV1 { intent_digest: review, land: world.moved(MAIN, 0, 1) };
+    let Some(Event::Frozen(_, _, intent, _)) = world.events.last_mut() else { panic!("no freeze") };
+    intent.change_optional = Some(Box::new(ChangeApprovalV1::Approved(Digest::ZERO, reviewed)));
+    world.finish_landing(landing);
+    world.events.push(queue_leaf(review, Some(RequestEnd::Stopped)));
+    assert_eq!(outcomes(&world), [Outcome::Spent, Outcome::Done]);
+    let spent = &index(&world).actions[0];
+    assert!(spent.spent_by == Some(landing) && !spent.may_have_landed());
 }

@@ -25,31 +25,39 @@ impl Subjects {
     /// The subjects that the console's clones have. The shared page has no clones.
     pub(super) async fn of(context: &ConsoleContext, actions: &[&Action]) -> Subjects {
         let mut commits: BTreeMap<&str, Vec<_>> = BTreeMap::new();
-        for it in actions.iter().filter(|_| !context.shows_only) {
+        for it in actions {
             // The repository soon drops the other commits.
             let is_wanted = matches!(it.outcome, Outcome::Open | Outcome::Done);
             commits.entry(&it.realm).or_default().extend(it.commit.as_ref().map(|it| (&*it.0, is_wanted)));
         }
-        let reading = join_all(commits.iter().map(|(name, commits)| clones::subjects(context, name, commits)));
+        Subjects::of_commits(context, commits).await
+    }
+
+    /// Like [`Subjects::of`], for the commits of each repository. Those with the flag are fetched for a later list.
+    pub(super) async fn of_commits(context: &ConsoleContext, commits: BTreeMap<&str, Vec<(&[u8], bool)>>) -> Subjects {
+        let commits = commits.iter().filter(|_| !context.shows_only);
+        let reading = join_all(commits.map(|(name, commits)| clones::subjects(context, name, commits)));
         let read = world::timeout(SUBJECTS_TIMEOUT, reading).await.unwrap_or_default();
         Subjects(read.into_iter().flatten().flatten().collect())
+    }
+
+    /// The subject of a commit, or else its id.
+    pub(super) fn commit(&self, id: &str) -> Markup {
+        let subject = self.0.get(id).filter(|it| !it.is_empty());
+        subject.map_or_else(|| html! { "Commit " (short_id(id)) }, |it| quoted_title(it))
     }
 
     /// The link to an action, and below it what it is about.
     pub(super) fn title(&self, context: &ConsoleContext, action: &Action) -> Markup {
         let commit = action.commit.as_ref().map(|it| hex::encode(&it.0));
         let text = match &commit {
-            Some(id) => self
-                .0
-                .get(id)
-                .filter(|it| !it.is_empty())
-                .map_or_else(|| html! { "Commit " (short_id(id)) }, |it| quoted_title(it)),
+            Some(id) => self.commit(id),
             None => sentence(&action.what),
         };
         html! {
             span.title { (console_link(context, &format!("/intents/{}", action.intent), text)) }
             span.about {
-                @if commit.is_some() { "landing on " (branch(&action.what)) " in " (plain(&action.realm)) }
+                @if commit.is_some() { @if action.is_review { "review of a " } "landing on " (branch(&action.what)) " in " (plain(&action.realm)) }
                 @else if action.class.is_external() { (spaced(action.class)) " in " (plain(&action.realm)) }
                 @else { "change of the organism" }
                 @if !action.reason.is_empty() { " · " (quoted_title(&action.reason)) }
@@ -68,7 +76,7 @@ pub(super) fn branch(reference: &str) -> Markup {
 pub(super) fn state(word: &str) -> Markup {
     let word = word.to_lowercase();
     let tone = match &*word {
-        "done" | "in_force" | "complete" | "proven" | "passed" | "landed" => Tone::Good,
+        "done" | "in_force" | "complete" | "proven" | "passed" | "landed" | "approved" => Tone::Good,
         "declined" | "refused" | "stopped" | "withheld" | "failed" | "not_undone" | "outcome_unknown"
         | "nothing_checked" | "proof_voided" => Tone::Bad,
         "not_run" | "undecided" | "being_undone" | "undone" | "blocking" | "branch_opened" => Tone::Doubt,

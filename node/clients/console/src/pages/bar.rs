@@ -20,6 +20,7 @@ pub(super) fn bar(text: &str, standing: Markup, controls: Markup) -> Markup {
             noscript { p { "The buttons need JavaScript." } }
         }
         script src="/assets/ceremony.js" defer {}
+        script src="/assets/comments.js" defer {}
         script src="/assets/decide.js" defer {}
     }
 }
@@ -32,6 +33,11 @@ pub(super) fn yes(answer: &str, text: &str) -> Markup {
 /// A button for an answer that needs a [`reason`].
 pub(super) fn no(answer: &str, text: &str) -> Markup {
     html! { button id=(answer) type="button" disabled data-answer=(answer) data-needs-reason { (text) } }
+}
+
+/// The button that ends a landing request with the [`reason`] and the comments on lines.
+pub(super) fn send_back(request: Digest) -> Markup {
+    html! { button #send-back type="button" disabled data-path={ "/queue/" (request) "/send-back" } data-needs-reason { "Send back" } }
 }
 
 pub(super) fn reason(id: &str, label: &str) -> Markup {

@@ -6,13 +6,14 @@ use maud::{Markup, html};
 use redlatch_model::view::{INTENTS_MAX, VOID_STAGE};
 use redlatch_proto::v1;
 use redlatch_terminal::screen::split_cause;
+use redlatch_types::{Digest, IntentDigest};
 
 use super::actions::{self, Subjects};
 use super::{missions, stops};
 use crate::ConsoleContext;
 use crate::history::index::Outcome;
 use crate::html::{Tone, age, badge, list, plain, quoted_title, raised_risk, sentence, spaced, time_left};
-use crate::live::{LiveView, waits_for_people};
+use crate::live::{LiveView, is_approved_landing, waits_for_people};
 use crate::page::{console_link, page, update};
 use crate::request::Context;
 
@@ -33,12 +34,17 @@ async fn parts(context: &ConsoleContext) -> Markup {
     let view = context.live();
     let recent = {
         let history = context.history.read();
-        let ended = history.index.actions.iter().rev().filter(|it| it.outcome != Outcome::Open);
+        let ended = history
+            .index
+            .actions
+            .iter()
+            .rev()
+            .filter(|it| !matches!(it.outcome, Outcome::Open | Outcome::Spent | Outcome::Replaced));
         Vec::from_iter(ended.take(if history.is_caught_up { RECENT_MAX } else { 0 }).cloned())
     };
     let subjects = Subjects::of(context, &Vec::from_iter(view.waiting.values().chain(&recent))).await;
     let [mut mine, mut of_others, mut under_way] = [const { Vec::new() }; 3];
-    let mut intents = Vec::from_iter(view.intents.iter().filter(|it| it.stage != VOID_STAGE));
+    let mut intents = Vec::from_iter(view.intents.iter().filter(|it| is_listed(context, it)));
     intents.sort_by_key(|it| it.expires_at_ms);
     for it in intents {
         let is_mine = view.waits_for_me(it) || context.shows_only && waits_for_people(it);
@@ -76,6 +82,13 @@ async fn parts(context: &ConsoleContext) -> Markup {
             @if !recent.is_empty() { h2 { "Recently ended" } (actions::table(context, &subjects, &recent)) }
         }
     }
+}
+
+/// An approved review is only on the page of the queue.
+fn is_listed(context: &ConsoleContext, intent: &v1::LiveIntent) -> bool {
+    let is_review = |it| context.history.read().index.action(&IntentDigest(Digest(it))).is_some_and(|it| it.is_review);
+    intent.stage != VOID_STAGE
+        && !(is_approved_landing(intent) && intent.intent_digest[..].try_into().is_ok_and(is_review))
 }
 
 fn nothing_waits(context: &ConsoleContext, view: &LiveView) -> &'static str {
@@ -175,5 +188,14 @@ mod tests {
         let page = parts(&context(true, view)).await.into_string();
         assert!(page.contains("http://localhost:7480/intents/"), "{page}");
         assert!(!page.contains("https://ops.example/intents/"), "{page}");
+    }
+
+    #[tokio::test]
+    async fn a_landing_with_all_its_approvals_asks_no_further_person() {
+        for (required, waits) in [(2, true), (1, false)] {
+            let landing =
+                v1::LiveIntent { action: "land".into(), approvers: vec!["bob".into()], required, ..waiting() };
+            assert_eq!(shown(&LiveView { intents: vec![landing], ..running() }).await.contains("Waits for"), waits);
+        }
     }
 }

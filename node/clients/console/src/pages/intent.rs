@@ -8,6 +8,7 @@ mod case;
 mod checks;
 mod evidence;
 mod promotion;
+mod review;
 mod rules;
 mod standing;
 
@@ -72,7 +73,10 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
     let mut content = match (Range::of_intent(intent), intent.promoted_manifest(), &intent.payload) {
         (_, Some(manifest), _) => promotion::content(&client, intent, manifest).await,
         (Some(range), ..) => {
-            let change = Change::of(context, &range).await;
+            let mut change = Change::of(context, &range).await;
+            let since = review::since(context, intent, change.comparison.as_ref()).await;
+            let takes_comments = standing.is_open() && intent.request_optional.is_some() && change.comparison.is_some();
+            change.body = html! { (since) @if takes_comments { p.about { "To comment on a line, click its number." } } div #change { (change.body) } };
             let checked = checks::content(&client, intent, &in_force, change.comparison.as_ref()).await;
             // A change that cannot be read has no impact to show.
             let readable = change.comparison.as_ref();
@@ -89,9 +93,7 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
     }
     let (text, has_concerns) = (summary(intent, &digest), !content.concerns.is_empty());
     let next = standing.live_address(has_concerns);
-    let controls = html! {
-        @if standing.is_open() { (bar::reason("decline-reason", "Why decline?")) (bar::no("decline", "Decline")) (bar::yes("approve", "Approve")) }
-    };
+    let controls = if standing.is_open() { controls(intent) } else { Markup::default() };
     let body = html! {
         h1 { (content.title.unwrap_or_else(|| sentence(&headline(&intent.payload)))) }
         p.byline {
@@ -107,6 +109,7 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
                 @if let Some(checks) = content.checks { (row("Checks", checks)) }
                 (row("Verifiers", standing.verifiers()))
                 @if let Some(impact) = content.impact { (row("Impact", impact)) }
+                @if let Some(it) = &intent.change_optional { (row("Approval", review::approval(it))) }
                 (row("Way back", html! { (undoing(intent)) }))
             }
             (standing.case())
@@ -117,6 +120,16 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
     };
     let title = format!("{} on {}", spaced(intent.action), intent.payload.resource());
     Ok(page(context, &title, &next, body))
+}
+
+fn controls(intent: &SovereignActionIntentV1) -> Markup {
+    html! {
+        @match &intent.request_optional {
+            Some(it) => { (bar::reason("decline-reason", "What must change?")) (bar::send_back(it.request_id)) }
+            None => (bar::reason("decline-reason", "Why decline?")),
+        }
+        (bar::no("decline", "Decline")) (bar::yes("approve", "Approve"))
+    }
 }
 
 fn landing(intent: &SovereignActionIntentV1, range: &Range, change: Change, mut checked: Content) -> Content {

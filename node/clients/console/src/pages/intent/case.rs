@@ -1,20 +1,30 @@
-//! An action as a case: the sealed verdicts of reviewers, and a person's mark that it was wrong.
+//! An action as a case: the verdicts of reviewers, and a person's mark that it was wrong.
 
 use maud::{Markup, html};
 use redlatch_types::SubjectId;
 use redlatch_types::records::ReviewVerdict;
 
 use crate::history::index::Action;
-use crate::html::{Tone, badge, plain, quoted, row};
+use crate::html::{Tone, badge, plain, quoted, row, short_id};
 
-/// `expected` are the reviewers that can still seal. No verdict is shown before the decision, whatever a node has sent.
+/// `expected` are the reviewers that can still seal. No sealed verdict is shown before the decision, whatever a node
+/// has sent.
 pub(super) fn verdicts(action: &Action, expected: &[&SubjectId], is_undecided: bool) -> Markup {
+    let shown = |it: ReviewVerdict| badge(if it == ReviewVerdict::Approve { Tone::Good } else { Tone::Bad }, it.word());
     let lines = html! {
+        @if let Some(it) = &action.run_verdict {
+            div {
+                strong { (plain(&it.reviewer)) } " " (shown(it.answer.verdict)) " on the run's commit " (short_id(hex::encode(&it.commit.0)))
+                @for text in it.answer.summary.as_str().lines().chain(it.answer.findings.iter().map(|it| it.as_str())) {
+                    @if !text.is_empty() { div.finding { (quoted(text)) } }
+                }
+            }
+        }
         @for (reviewer, verdict) in &action.verdicts {
             div {
                 strong { (plain(reviewer)) } " "
                 @match verdict.as_ref().filter(|_| !is_undecided) {
-                    Some((it, summary)) => { (badge(if *it == ReviewVerdict::Approve { Tone::Good } else { Tone::Bad }, it.word())) " " (quoted(summary)) }
+                    Some((it, summary)) => { (shown(*it)) " " (quoted(summary)) }
                     None => { (badge(Tone::Plain, "sealed")) " Only the reviewer knows its verdict, and shows it after the decision." }
                 }
             }
@@ -48,9 +58,11 @@ pub(super) fn form(action: &Action, agent: &SubjectId) -> Markup {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_kit::{MAIN, World, id};
+    use redlatch_kit::{MAIN, World, id, work_contract};
+    use redlatch_types::records::RunPhase;
 
     use super::*;
+    use crate::history::index::Index;
 
     #[test]
     fn all_verdicts_look_the_same_until_the_decision() {
@@ -66,5 +78,15 @@ mod tests {
             let later = shown(Some(verdict), false);
             assert!(later.contains(verdict.word()) && later.contains("&lt;b&gt;"));
         }
+    }
+
+    #[test]
+    fn the_landing_of_a_run_shows_its_reviewers_verdict_before_the_decision() {
+        let (mut world, mut index) = (World::with_work(work_contract(|_| {})), Index::default());
+        world.run_until(RunPhase::MergeWait);
+        let landing = world.freeze_run().unwrap();
+        (0..).zip(&world.events).for_each(|(position, event)| index.apply(position, event));
+        let shown = verdicts(index.action(&landing).unwrap(), &[], true).0;
+        assert!([">reviewer<", "APPROVE", "read it", "a finding"].iter().all(|it| shown.contains(it)), "{shown}");
     }
 }

@@ -14,7 +14,9 @@ use redlatch_types::records::{ActionClass, AuthorityVariant, SovereignActionInte
 use super::case;
 use crate::ConsoleContext;
 use crate::decision::UNDECIDED;
-use crate::html::{Tone, badge, list, plain, quoted, row, sentence, spaced, time_left};
+use crate::history::index::Outcome;
+use crate::html::{Tone, badge, list, plain, quoted, row, sentence, short_id, spaced, time_left};
+use crate::live::is_approved_landing;
 use crate::page::STRIP;
 use crate::pages::actions;
 
@@ -22,11 +24,12 @@ use crate::pages::actions;
 const MOVING: [&str; 6] = [UNDECIDED, "authorized", "prepared", "committed", "claimed", "being_undone"];
 const APPROVE: &str = "APPROVE";
 /// The evaluators that do not judge what code does, and what each examines.
-const RULE_EVALUATORS: [(&str, &str); 4] = [
+const RULE_EVALUATORS: [(&str, &str); 5] = [
     ("git", "paths, sizes and history"),
     ("evidence", "signed receipts"),
     ("impact", "which files the change reaches"),
     ("cedar", "the operator's policies"),
+    ("request", "that the commit is the requested change"),
 ];
 
 /// A proven intent, and how far it is.
@@ -37,6 +40,8 @@ pub(super) struct Standing<'a> {
     /// The persons who have answered. `None` if no node lists the intent.
     live: Option<v1::LiveIntent>,
     seats: Vec<String>,
+    /// The landing that has used this review.
+    spent_by: Option<IntentDigest>,
 }
 
 /// The vote or the advice of one verifier.
@@ -55,10 +60,16 @@ impl<'a> Standing<'a> {
         client: &Client,
         digest: IntentDigest,
     ) -> Result<Standing<'a>, Failure> {
-        let (intent, report) = (fetch_intent(client, digest).await?, client.intent(digest).await?);
+        let (intent, mut report) = (fetch_intent(client, digest).await?, client.intent(digest).await?);
         let (listed, _) = client.nodes.all_intents(client.deadline()).await.unwrap_or_default();
         let seats = client.rosters().roster().verifiers.iter();
+        let spent_by = context.history.read().index.action(&digest).and_then(|it| it.spent_by);
+        // No leaf names a spent review until its request ends.
+        if spent_by.is_some() {
+            report.state = Outcome::Spent.word().to_owned();
+        }
         Ok(Standing {
+            spent_by,
             context,
             intent,
             report,
@@ -71,8 +82,17 @@ impl<'a> Standing<'a> {
         self.report.state == UNDECIDED
     }
 
+    /// Whether persons have approved the change, and the queue does the rest.
+    fn is_approved_change(&self) -> bool {
+        let is_complete = self.intent.is_review() && self.live.as_ref().is_some_and(is_approved_landing);
+        let can_land = self.is_undecided() && self.report.decision.refusal.is_none();
+        can_land && (is_complete || self.intent.approved_review().is_some())
+    }
+
     fn waits_for_persons(&self) -> bool {
-        self.is_undecided() && self.intent.required_authority_variant == AuthorityVariant::Human
+        let asks = self.intent.required_authority_variant == AuthorityVariant::Human
+            && self.intent.approved_review().is_none();
+        asks && self.is_undecided() && !self.is_approved_change()
     }
 
     /// Whether the console's person can answer.
@@ -85,14 +105,16 @@ impl<'a> Standing<'a> {
         let action = history.index.action(&self.intent.digest());
         // The history may lag, and a reviewer shows its verdict after the decision.
         let is_incomplete = !history.is_caught_up || action.is_none_or(|it| it.verdicts.values().any(Option::is_none));
-        match is_incomplete || MOVING.contains(&&*self.report.state) {
+        let may_be_spent = self.spent_by.is_none()
+            && action.is_some_and(|it| it.is_review && matches!(it.outcome, Outcome::Open | Outcome::Spent));
+        match is_incomplete || may_be_spent || MOVING.contains(&&*self.report.state) {
             true => format!("/live/intents/{}?concerns={has_concerns}", self.report.intent),
             false => STRIP.to_owned(),
         }
     }
 
     pub(super) fn state(&self) -> Markup {
-        html! { span #state { (actions::state(&self.report.state)) } }
+        html! { span #state { (actions::state(if self.is_approved_change() { "approved" } else { &self.report.state })) } }
     }
 
     fn opinions(&self) -> Vec<Opinion<'_>> {
@@ -181,7 +203,7 @@ impl<'a> Standing<'a> {
         }
     }
 
-    /// The sealed verdicts, and the form for a mark.
+    /// The reviewers' verdicts, and the form for a mark.
     pub(super) fn case(&self) -> Markup {
         let (view, history, intent) = (self.context.live(), self.context.history.read(), &self.intent);
         let rule = view.rules.as_ref().and_then(|it| it.constitution.evidence_optional.as_ref());
@@ -216,7 +238,12 @@ impl<'a> Standing<'a> {
         html! {
             div #prospect data-over[!self.is_open()] {
                 @if self.waits_for_persons() {
-                    p { strong { "If approved: " } @if is_reset { "the stop ends, and the grants in its scope are at tier A0" } @else { (plain(consequence)) } "." }
+                    p {
+                        strong { "If approved: " }
+                        @if is_reset { "the stop ends, and the grants in its scope are at tier A0" }
+                        @else if intent.is_review() { "the queue lands this change once, on this head or a later one" }
+                        @else { (plain(consequence)) } "."
+                    }
                     p.quiet {
                         @if let Some(it) = &self.live {
                             (it.approvers.len()) " of " (it.required) " approved"
@@ -224,7 +251,12 @@ impl<'a> Standing<'a> {
                         }
                         (time_left(intent.expires_at))
                         @if !self.is_open() { " · You have proposed this, so another person must approve it." }
+                        @else if intent.request_optional.is_some() { " · One decline ends the request." }
                     }
+                } @else if let Some(it) = self.spent_by {
+                    p { (actions::state(&report.state)) " The " a href={ "/intents/" (it) } { "landing " (short_id(it)) } " has used this approval." }
+                } @else if self.is_approved_change() {
+                    p { (actions::state("approved")) " Persons have approved this change. " a href="/queue" { "The queue" } " shows what it waits for." }
                 } @else {
                     p { (actions::state(&report.state)) " " @if is_quoted { (quoted(&report.summary)) } @else { (sentence(&report.summary)) } }
                     p.quiet {
@@ -312,6 +344,8 @@ fn grouped<'a>(
 #[cfg(test)]
 mod tests {
     use redlatch_kit::{MAIN, World};
+    use redlatch_types::Digest;
+    use redlatch_types::records::{ChangeApprovalV1, ReviewedV1};
 
     use super::*;
 
@@ -333,8 +367,7 @@ mod tests {
         }
     }
 
-    #[test]
-    fn a_dissent_is_open_and_silence_is_no_approval() {
+    fn undecided(context: &ConsoleContext) -> Standing<'_> {
         let report = r#"{
             "intent": "", "state": "undecided", "summary": "", "action": "land", "resource": "", "change": "",
             "proposer": "agent", "executor": null, "missing": [], "next": null, "leaves": [], "earlier": [],
@@ -352,16 +385,41 @@ mod tests {
         }"#;
         let mut world = World::new();
         let digest = world.freeze_landing(MAIN, 0, 7);
-        let mut standing = Standing {
-            context: &crate::tests::context(false, Default::default()),
+        Standing {
+            context,
             intent: SovereignActionIntentV1 {
                 required_authority_variant: AuthorityVariant::Human,
                 ..world.intent(digest)
             },
             report: serde_json::from_str(report).expect("a report"),
             live: Some(v1::LiveIntent::default()),
+            spent_by: None,
             seats: ["v1", "v2", "v3"].map(str::to_owned).into(),
+        }
+    }
+
+    #[test]
+    fn a_review_asks_until_it_is_approved_and_its_landing_never_asks() {
+        let context = crate::tests::context(false, Default::default());
+        let mut standing = undecided(&context);
+        standing.intent.change_optional = Some(Box::new(ChangeApprovalV1::Review(Digest::ZERO, None)));
+        assert!(standing.is_open() && standing.prospect().0.contains("or a later one"));
+        standing.live =
+            Some(v1::LiveIntent { action: "land".into(), approvers: vec!["bob".into()], ..Default::default() });
+        assert!(!standing.is_open() && standing.state().0.contains("approved"));
+        let review = ReviewedV1 {
+            intent_digest: standing.intent.digest(),
+            land: standing.intent.payload.land().unwrap().clone(),
         };
+        standing.intent.change_optional = Some(Box::new(ChangeApprovalV1::Approved(Digest::ZERO, review)));
+        standing.live = None;
+        assert!(!standing.is_open() && !standing.objections(false).0.contains("No advice"));
+    }
+
+    #[test]
+    fn a_dissent_is_open_and_silence_is_no_approval() {
+        let context = crate::tests::context(false, Default::default());
+        let mut standing = undecided(&context);
         let shown = standing.objections(false).0;
         for part in ["Rejected by v2", r"&lt;b&gt;a key&lt;/b&gt;\u{202e}</q>", "No advice yet from v3."] {
             assert!(shown.contains(part) && !shown.contains("<details"), "no {part:?} in {shown}");

@@ -1,0 +1,47 @@
+//! The approval of a change: what a review covers, what is new since an earlier one, and which review decides a landing.
+
+use maud::{Markup, html};
+use redlatch_types::records::{ChangeApprovalV1, SovereignActionIntentV1};
+
+use crate::ConsoleContext;
+use crate::change::compare::{Comparison, Range};
+use crate::change::view;
+use crate::html::{problem, short_id};
+
+/// What the approval covers, or where persons have given it.
+pub(super) fn approval(change: &ChangeApprovalV1) -> Markup {
+    html! {
+        div #approval {
+            @match change {
+                ChangeApprovalV1::Review(..) => {
+                    "It holds for this change, also on later heads of the branch, if all checks pass there."
+                    span.about { "Persons decide again if a touched file, a commit message or a file that defines a check differs." }
+                }
+                ChangeApprovalV1::Approved(_, it) => {
+                    "Persons have approved this change in " a href={ "/intents/" (it.intent_digest) } { "review " (short_id(it.intent_digest)) } "."
+                    span.about { "Verifiers must confirm that this commit is the same change. No person is asked again." }
+                }
+            }
+        }
+    }
+}
+
+/// What is new since the request's earlier review. Empty without one.
+pub(super) async fn since(
+    context: &ConsoleContext,
+    intent: &SovereignActionIntentV1,
+    now: Option<&Comparison>,
+) -> Markup {
+    let (Some(ChangeApprovalV1::Review(_, Some(earlier))), Some(now)) = (intent.change_optional.as_deref(), now) else {
+        return Markup::default();
+    };
+    let land = earlier.land.clone();
+    let shown = view::since(context, &Range { branch: land.resource, old: land.old, new: land.new }, now).await;
+    html! {
+        section #since {
+            h2 { "New since " a href={ "/intents/" (earlier.intent_digest) } { "the earlier review" } }
+            (shown.unwrap_or_else(|it| problem(&it)))
+        }
+        h2 { "The whole change" }
+    }
+}

@@ -1,0 +1,99 @@
+//! The landing queue: the requests of each branch, what each waits for, and the form that takes one out.
+
+use std::collections::BTreeMap;
+
+use axum::extract::State;
+use axum::response::Response;
+use maud::{Markup, html};
+use redlatch_client::answer::QueueEntry;
+use redlatch_types::limits::QUEUE_LEVEL;
+
+use super::actions::{Subjects, branch};
+use crate::ConsoleContext;
+use crate::html::{plain, sentence, short_id, table};
+use crate::page::{console_link, outcome_lines, page, update};
+use crate::request::Context;
+
+pub(super) const LIVE: &str = "/live/queue";
+
+pub(super) async fn show(State(context): Context) -> Response {
+    context.wait_for_first_view().await;
+    page(&context, "Queue", LIVE, html! { h1 { "Queue" } (outcome_lines()) (parts(&context).await) })
+}
+
+pub(super) async fn live(State(context): Context) -> Response {
+    update(&context, LIVE, parts(&context).await)
+}
+
+async fn parts(context: &ConsoleContext) -> Markup {
+    let view = context.live();
+    let queue = view.queue.as_ref().filter(|_| view.is_current());
+    let entries = queue.map_or(&[][..], |it| &it.entries);
+    let heads = Vec::from_iter(entries.iter().map(|it| hex::decode(&it.head).unwrap_or_default()));
+    let (mut branches, mut commits) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::<_, Vec<_>>::new());
+    for (it, head) in entries.iter().zip(&heads) {
+        branches.entry((&it.repository, &it.r#ref)).or_default().push(it);
+        commits.entry(&*it.repository).or_default().push((&head[..], true));
+    }
+    let subjects = Subjects::of_commits(context, commits).await;
+    html! {
+        div #live .queue {
+            @if view.lacks_queue() { p.empty { "The landing queue needs feature level " (QUEUE_LEVEL) "." } }
+            @else if queue.is_none() { p.warning { "No leader has listed the queue, so the console does not know what waits." } }
+            @else if entries.is_empty() { p.empty { "No landing request is open." } }
+            @for ((repository, reference), entries) in branches {
+                h2 { (branch(reference)) " in " (plain(repository)) }
+                (table(["Change", "By", "State", "Expires"], entries.iter().map(|it| cells(context, &subjects, it))))
+            }
+        }
+    }
+}
+
+fn cells(context: &ConsoleContext, subjects: &Subjects, entry: &QueueEntry) -> [Markup; 4] {
+    let (id, title) = (&entry.request, subjects.commit(&entry.head));
+    [
+        html! {
+            span.title { @if let Some(it) = &entry.intent { (console_link(context, &format!("/intents/{it}"), title)) } @else { (title) } }
+            span.about { "request " (short_id(id)) " · " (plain(&entry.method)) }
+        },
+        html! { (plain(&entry.agent)) },
+        html! {
+            (sentence(&entry.summary))
+            @if !context.shows_only {
+                details id={ "remove-" (id) } {
+                    summary { span.link { "Take it out" } }
+                    form data-propose={ "/queue/" (id) "/remove" } {
+                        label { "Why? The agent will read this" input id={ "cause-" (id) } type="text" required maxlength="500" autocomplete="off"; }
+                        button id={ "end-" (id) } type="submit" { "End the request" }
+                    }
+                }
+            }
+        },
+        sentence(&entry.expires_at),
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::live::tests::running;
+    use crate::tests::context;
+
+    #[tokio::test]
+    async fn the_shared_page_lists_requests_without_a_form_and_hides_no_missing_answer() {
+        let queue = serde_json::json!({ "carriers": [], "entries": [{
+            "request": "ab", "agent": "zed", "repository": "app", "ref": "refs/heads/<b>", "method": "rebase",
+            "head": "cd", "expires_at": "", "state": "persons", "waits_for": [], "summary": "waits for persons: bob",
+        }] });
+        let mut view = running();
+        view.queue = Some(Arc::new(serde_json::from_value(queue).unwrap()));
+        let page = parts(&context(true, view.clone())).await.0;
+        assert!(page.contains("&lt;b&gt;") && page.contains("persons: bob") && !page.contains("<form"), "{page}");
+        view.problem = Some("no node answers".to_owned());
+        for view in [view, running()] {
+            assert!(parts(&context(true, view)).await.0.contains("does not know"));
+        }
+    }
+}

@@ -1,0 +1,41 @@
+//! A person sends a landing request back, or takes it out of the queue. Neither permits an action, so neither needs a
+//! passkey.
+
+use axum::Router;
+use axum::body::Bytes;
+use axum::extract::{Path, State};
+use axum::response::Response;
+use axum::routing::post;
+use serde::Deserialize;
+use serde_json::json;
+
+use crate::Routes;
+use crate::page::{json_answer, read_json};
+use crate::request::{Context, complete, parse};
+
+/// What the page of the queue sends.
+#[derive(Deserialize)]
+struct Removal {
+    cause: String,
+}
+
+pub(crate) fn routes() -> Routes {
+    Router::new().route("/queue/{id}/remove", post(remove)).route("/queue/{id}/send-back", post(send_back))
+}
+
+async fn remove(State(context): Context, Path(id): Path<String>, body: Bytes) -> Response {
+    json_answer(complete(async {
+        let (id, form) = (parse(&id, "request")?, read_json::<Removal>(&body)?);
+        context.common.client("approver")?.remove_request(id, &form.cause).await?;
+        Ok(json!({ "outcome": "The request has left the queue." }))
+    }))
+}
+
+/// The page sends the reason and the comments as one list.
+async fn send_back(State(context): Context, Path(id): Path<String>, body: Bytes) -> Response {
+    json_answer(complete(async {
+        let (id, comments) = (parse(&id, "request")?, read_json::<Vec<String>>(&body)?);
+        context.common.client("approver")?.send_back(id, &comments).await?;
+        Ok(json!({ "outcome": "sent back: the agent gets all that you wrote", "ended": true }))
+    }))
+}
