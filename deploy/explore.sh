@@ -16,6 +16,7 @@ export CARGO_PROFILE_SIM_OPT_LEVEL=3
 tests=(
     tests::explore::missions::every_order_of_acts_keeps_the_rules_of_missions
     tests::explore::runs::every_order_of_acts_keeps_the_rules_of_runs_and_blocks
+    tests::explore::queue::every_order_of_acts_keeps_the_rules_of_the_queue
     tests::explore::check::every_order_of_every_scenario_keeps_every_rule
 )
 began=$SECONDS

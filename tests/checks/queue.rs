@@ -118,7 +118,7 @@ fn each_request_lands_once_although_every_party_is_killed_at_each_step() {
             until(&clone, &request, "persons");
         }
         let paused: &[&str] = match step {
-            "decision" => &["v1", "v2"],
+            "decision" => &["sentinel"],
             "gate" => &["actuator"],
             _ => &[],
         };

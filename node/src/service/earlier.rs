@@ -111,7 +111,11 @@ fn end_of<E: Engine>(
         }
         Some(Event::Queue(it, _)) => {
             let remarks = it.end().into_iter().flat_map(|end| end.remarks.iter().map(|it| (end.cause, it)));
-            parts.extend(remarks.map(|(cause, (author, remark))| format!("{cause}; {author} wrote: {remark}")));
+            parts.extend(
+                remarks.map(|(cause, (author, remark))| {
+                    format!("{} by {author}: {remark}", cause.word().replace('_', " "))
+                }),
+            );
         }
         Some(_) => {}
         None => parts.push("not approved".to_owned()),

@@ -16,17 +16,8 @@ const COMMITS_MAX: usize = 1_000;
 const NAMED_MAX: usize = 20;
 /// Author and committer of a merge.
 const OWN_IDENTITY: &str = "redlatch <redlatch@localhost>";
-/// Settings that a repository could otherwise have changed. Some versions of git read attributes from `HEAD`.
-const SETTINGS: [&str; 8] = [
-    "-c",
-    "attr.tree=",
-    "-c",
-    "merge.renames=true",
-    "-c",
-    "merge.directoryRenames=conflict",
-    "-c",
-    "log.mailmap=false",
-];
+/// Settings that a repository could otherwise have changed.
+const SETTINGS: [&str; 2] = ["merge.renames=true", "merge.directoryRenames=conflict"];
 
 /// A repository without a working tree that has the commits of a request.
 pub trait Objects: Sync {
@@ -245,7 +236,10 @@ impl<'a> Rebuild<'a> {
 
     /// Runs a command of git for which exit code 1 means no.
     async fn ask(&self, arguments: &[&str], input: &[u8]) -> Result<(bool, Vec<u8>), BuildError> {
-        let output = self.objects.git(&[&SETTINGS, arguments].concat(), input).await.map_err(BuildError::Git)?;
+        // Git 2.43 and later then merge by the attributes of the branch. Earlier versions read no attributes.
+        let attributes = format!("attr.tree={}", self.onto);
+        let settings = Vec::from_iter(SETTINGS.into_iter().chain([attributes.as_str()]).flat_map(|it| ["-c", it]));
+        let output = self.objects.git(&[&settings, arguments].concat(), input).await.map_err(BuildError::Git)?;
         match output.status.code() {
             Some(code @ (0 | 1)) => Ok((code == 0, output.stdout)),
             _ => Err(BuildError::Git(String::from_utf8_lossy(&output.stderr).lines().take(1).collect())),

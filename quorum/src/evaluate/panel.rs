@@ -122,10 +122,18 @@ impl Panel {
         metrics: &VerifierMetrics,
     ) -> FindingsV1 {
         let class = case.intent().action;
-        // Persons have had the advice on an approved change in its review.
-        let judging = self.evaluators_of(class).iter().filter(|_| case.intent().approved_review().is_none());
+        let judging = self.evaluators_of(class).iter();
         let judging: Vec<_> = judging.filter(|it| it.judges(class)).cloned().collect();
         self.run(&judging, case, verifier_id, metrics).await
+    }
+
+    /// Finds out whether an intent lands the approved change. A fault is no finding, so an outage voids no approval.
+    pub(crate) async fn confirm(&self, case: &Case, verifier_id: &VerifierId) -> Result<FindingsV1, String> {
+        let builder = self.builder.as_ref().ok_or("this verifier cannot build commits")?;
+        let _slot = self.slots.acquire().await;
+        let report = world::timeout(self.deadline, builder.evaluate(case)).await.map_err(|_| "no result in time")??;
+        let findings = vec![report.finding(builder.name())];
+        Ok(FindingsV1 { intent_digest: case.frozen.digest(), verifier_id: verifier_id.clone(), findings })
     }
 
     /// Runs these evaluators, once fewer than [`CONCURRENT_INTENTS_MAX`] intents are evaluated.
@@ -214,6 +222,18 @@ mod tests {
                     _ => panic!("as planned"),
                 }
             })
+        }
+    }
+
+    #[tokio::test]
+    async fn only_a_report_of_the_builder_confirms_or_denies_a_change() {
+        let case = land_case(&[1; 20], &[2; 20], Vec::new());
+        for (name, verdict) in
+            [("approves", Some(VoteVerdict::Approve)), ("rejects", Some(VoteVerdict::Reject)), ("fails", None)]
+        {
+            let panel = Panel::new(Vec::new(), Duration::from_secs(600)).with_builder(Arc::new(Scripted(name)));
+            let confirmed = panel.confirm(&case, &"v1".parse().expect("a name")).await;
+            assert_eq!(confirmed.ok().map(|it| it.verdict()), verdict);
         }
     }
 

@@ -21,6 +21,7 @@ use redlatch_types::{Digest, Envelope, IntentDigest, Refusal};
 use tokio::sync::{Mutex, Semaphore};
 
 use super::{Signer, VoteError};
+use crate::evaluate::Case;
 use crate::{ballot_history, freeze};
 
 /// Most advice in memory. The oldest is dropped first.
@@ -79,13 +80,7 @@ impl<S: Store> Signer<S> {
         }
         let frozen = Arc::new(frozen);
         if frozen.intent().approved_review().is_some() {
-            let findings = self.evaluate_for_advice(Arc::clone(&frozen)).await?;
-            return Ok(match findings.verdict() {
-                VoteVerdict::Approve => {
-                    Advice::Confirmation(self.state.lock().await?.verifier.confirm_change(&frozen)?)
-                }
-                _ => Advice::Findings(findings),
-            });
+            return self.confirm(frozen).await;
         }
         if !self.panel.can_advise(frozen.intent().action) {
             return Err(Refusal::NotSupported.into());
@@ -97,13 +92,26 @@ impl<S: Store> Signer<S> {
         }
         // The semaphore is never closed.
         let _slot = self.advice.slots.acquire().await;
-        let findings = self.evaluate_for_advice(frozen).await?;
+        tracing::info!({ INTENT_ID } = %frozen.digest(), "advising persons");
+        let findings =
+            self.panel.advise(&Arc::new(self.advice_case(frozen).await?), &self.verifier_id, &self.metrics).await;
         *answer = Some(findings.clone());
         Ok(Advice::Findings(findings))
     }
 
-    async fn evaluate_for_advice(&self, frozen: Arc<FrozenIntent>) -> Result<FindingsV1, VoteError> {
-        tracing::info!({ INTENT_ID } = %frozen.digest(), "advising persons");
+    async fn confirm(&self, frozen: Arc<FrozenIntent>) -> Result<Advice, VoteError> {
+        let case = self.advice_case(frozen).await?;
+        let findings = self.panel.confirm(&case, &self.verifier_id).await.map_err(|fault| {
+            tracing::warn!({ INTENT_ID } = %case.frozen.digest(), fault, "cannot confirm an approved change yet");
+            VoteError::Unavailable("cannot build the approved change")
+        })?;
+        if findings.verdict() != VoteVerdict::Approve {
+            return Ok(Advice::Findings(findings));
+        }
+        Ok(Advice::Confirmation(self.state.lock().await?.verifier.confirm_change(&case.frozen)?))
+    }
+
+    async fn advice_case(&self, frozen: Arc<FrozenIntent>) -> Result<Case, VoteError> {
         // A fresh value for the evaluators.
         let mut nonce = Digest::ZERO;
         self.state.lock().await?.rng.fill_bytes(&mut nonce.0);
@@ -113,9 +121,7 @@ impl<S: Store> Signer<S> {
             let case = ballot_history::advice_case(&store, frozen, nonce)?;
             ballot_history::with_rules(&store, case, constitution.as_deref())
         });
-        let case = case.await.map_err(|error| self.failed(&error))?;
-        let (verifier_id, metrics) = (&self.verifier_id, &self.metrics);
-        Ok(self.panel.advise(&Arc::new(case), verifier_id, metrics).await)
+        case.await.map_err(|error| self.failed(&error))
     }
 }
 

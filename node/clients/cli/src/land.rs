@@ -64,7 +64,7 @@ pub(crate) struct Land {
     #[arg(long, conflicts_with_all = ["evidence", "rebase", "squash"])]
     merge: bool,
     /// Land the change as one new commit on the branch. Needs the landing queue.
-    #[arg(long, conflicts_with_all = ["evidence", "rebase"])]
+    #[arg(long, conflicts_with_all = ["evidence", "rebase", "pull_request"])]
     squash: bool,
     /// Return as soon as the landing queue has the request. It lives for seven days, or as long as --wait.
     #[arg(long, conflicts_with = "intent")]

@@ -390,11 +390,11 @@ impl Git {
         output.map_err(|error| self.not_started(error))
     }
 
-    /// Whether this git has `merge-tree --write-tree`.
-    pub(crate) fn can_merge_trees(&self) -> Result<bool, GitError> {
+    /// Whether git has at least this major and minor version.
+    pub(crate) fn has_version(&self, least: [u32; 2]) -> Result<bool, GitError> {
         let version = self.line(&["version"])?;
         let numbers = version.split([' ', '.']).filter_map(|it| it.parse::<u32>().ok());
-        Ok(numbers.ge([2, 38]))
+        Ok(numbers.ge(least))
     }
 
     /// Converts the output of a failed call into an error.

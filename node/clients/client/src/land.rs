@@ -301,16 +301,17 @@ async fn land(mut client: Client, mut arguments: Land) -> Result<(Landed, Option
                 false => attempt(&client, &signer, &in_force, plan).await.map(Some),
             }
         };
-        let failure = match attempted.await {
+        let attempted = attempted.await;
+        let wait = arguments.wait.map(|it| it.saturating_sub(started.elapsed()));
+        let failure = match attempted {
             Ok(Some((answer, failure))) => return Ok((answer, failure.map(|it| client.with_event_id(it)))),
             Ok(None) => {
                 client.report(Progress::ProposingAgain("the gate's service has stopped".to_owned()));
-                (arguments.intent, arguments.event_id) = (None, None);
+                (arguments.wait, arguments.intent, arguments.event_id) = (wait, None, None);
                 continue;
             }
             Err(failure) => client.with_event_id(failure),
         };
-        let wait = arguments.wait.map(|it| it.saturating_sub(started.elapsed()));
         // A new branch names the head of the branch that it has left. If that one moves, the commit needs no rebase.
         let may_follow = arguments.rebase || arguments.pull_request.is_some() || creates_ref;
         // The first decline in a repository refuses its open landings.
@@ -353,7 +354,7 @@ async fn through_queue(
 ) -> Result<Option<(Landed, Option<Failure>)>, Failure> {
     let (id, is_new) = request::submit(client, who, arguments, &mut plan).await?;
     client.report(Progress::Queued(id));
-    Follower::new(client, who, &plan, id).run(is_new, arguments.is_durable).await
+    Follower::new(client, who, &plan, id).run(arguments, is_new).await
 }
 
 /// Fills in what the clone says, and rebases the commit if no gate does. A name such as HEAD becomes an id, because

@@ -12,7 +12,7 @@ mod review;
 use std::time::Duration;
 
 use redlatch_link::exit::ExitCode;
-use redlatch_link::rebuild::Rebuild;
+use redlatch_link::rebuild::{BuildError, Rebuild};
 use redlatch_link::world;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::command::RawCommand;
@@ -98,28 +98,30 @@ impl ProvenJob {
         GitRef { reference: left.unwrap_or(&land.resource.reference).clone(), ..land.resource.clone() }
     }
 
-    /// Builds the commit again, if a gate has built it.
-    async fn check_build(&self, workspace: &Workspace<'_>) -> Result<(), Failure> {
+    /// Builds the commit again, if a gate has built it. Returns why it is not the requested one.
+    async fn check_build(&self, workspace: &Workspace<'_>) -> Result<Option<Failure>, Failure> {
         let (land, git) = (&self.job.request.land, workspace.git());
         let Some(request) = &self.job.requested_optional else {
-            return Ok(());
+            return Ok(None);
         };
         if request.head != land.new {
             checkout::fetch(git.folder(), &self.address, &hex::encode(&request.head.0), &Reporter::default())?;
         }
-        Rebuild::new(git, request, &land.old).check(&land.new).await.map_err(|it| usage(&it.to_string()))
+        match Rebuild::new(git, request, &land.old).check(&land.new).await {
+            Err(fault @ BuildError::Git(_)) => Err(Failure::new(ExitCode::Error, fault.to_string())),
+            checked => Ok(checked.err().map(|it| usage(&it.to_string()))),
+        }
     }
 
     /// Runs the check. Returns the unsigned receipt, the log, and the log of a run with the base's tests.
     async fn run(&self, workspace: &Workspace<'_>) -> Result<(GateReceiptV1, Vec<u8>, Option<Vec<u8>>), Failure> {
         let CheckJobV1 { request, check, blocks, .. } = &self.job;
         let compared = async {
-            self.check_build(workspace).await?;
             let paths = workspace.paths_against(request.base_commit()).await?;
             Ok::<_, Failure>((workspace.resolve(blocks, &paths).await?, paths))
         };
         let (blocks, paths, obstacle) = match compared.await {
-            Ok((scopes, paths)) => (scopes, paths, None),
+            Ok((scopes, paths)) => (scopes, paths, self.check_build(workspace).await?),
             Err(failure) => (blocks.iter().map(|it| it.scope_in(&[])).collect(), Vec::new(), Some(failure)),
         };
         let cache = match workspace.may_reuse(self.cached_commit.as_ref(), request.base_commit()) {

@@ -18,12 +18,13 @@ use crate::service::RETRY_PAUSE;
 /// How often the gate's files and the login of a forge are read again.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Carries the requests of a repository until the future is dropped. It has a thread of its own, so that git delays no
-/// rollback.
+/// Carries the requests of a repository until `stopped`, and finishes a running push first. It has a thread of its own,
+/// so that git delays no rollback.
 pub async fn carry(
     config: PathBuf,
     repository: Name,
     open: impl FnMut() -> Result<GatedRepository, GateError> + Send + 'static,
+    stopped: impl Future<Output = ()> + Send + 'static,
 ) {
     let (runtime, (_running, dropped)) = (Handle::current(), oneshot::channel::<()>());
     let until_dropped = move || {
@@ -31,6 +32,7 @@ pub async fn carry(
             tokio::select! {
                 biased;
                 _ = dropped => {}
+                () = stopped => {}
                 () = rounds(&config, &repository, open) => {}
             }
         });

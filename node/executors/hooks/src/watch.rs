@@ -10,7 +10,6 @@
 //! The service locks the gate's state only while it has something to do, so pushes can go on.
 
 use std::path::Path;
-use std::pin::pin;
 use std::time::Duration;
 
 use redlatch_client::git::Git;
@@ -77,7 +76,7 @@ struct Watch<'a> {
 /// # Errors
 /// [`Failure`] if the configuration or the repository is unusable at the start.
 pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure> {
-    let stopped = pin!(world::stop_signal());
+    let stopped = world::stop_signal();
     let hangup = || {
         signal(SignalKind::hangup())
             .map_err(|error| Failure::new(ExitCode::Error, format!("cannot receive signals: {error}")))
@@ -86,7 +85,7 @@ pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure>
     let configured = LoadedGate::open(config).await?;
     let folder = Repository::open(repository)?.folder;
     let open = move || Ok(GatedRepository { git: Git::of_directory(&Repository::open(&folder)?.folder), forge: None });
-    let queue = carry(config.to_owned(), configured.gate.identity().repository.clone(), open);
+    let queue = carry(config.to_owned(), configured.gate.identity().repository.clone(), open, stopped);
     let diagnostics = Diagnostics::default();
     let nodes = diagnostics.readiness.condition("nodes", "no majority of the nodes has listed the open rollbacks yet");
     let mut guard = Guard::new(&diagnostics);
@@ -107,9 +106,8 @@ pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure>
     let _ = supervisor::notify(Notification::Ready);
     tokio::select! {
         biased;
-        () = stopped => {}
-        () = watch.rounds(&mut reload) => {}
         () = queue => {}
+        () = watch.rounds(&mut reload) => {}
         never = guard.rounds(config, repository, &mut probe_now) => match never {},
     }
     let _ = supervisor::notify(Notification::Stopping);

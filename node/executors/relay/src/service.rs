@@ -135,7 +135,7 @@ impl RepositoryContext {
             self.reload();
             self.store(&loaded)?.for_queue()
         };
-        carry(config, repository, open).await;
+        carry(config, repository, open, std::future::pending()).await;
     }
 
     /// Reads the forge's settings again.

@@ -6,7 +6,7 @@ use std::process::Output;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use redlatch_link::rebuild::{Objects, Rebuild};
+use redlatch_link::rebuild::{BuildError, Objects, Rebuild};
 use redlatch_types::records::ChangeApprovalV1;
 use redlatch_types::{Bytes, Digest, Name};
 
@@ -47,12 +47,19 @@ impl RequestEvaluator {
         for land in [Some(land), intent.approved_review().map(|it| &it.land)].into_iter().flatten() {
             let git = self.fetch(&land.new, &[]).await?;
             let rebuild = Rebuild::new(&git, request, &land.old);
-            rebuild.check(&land.new).await.map_err(|it| it.to_string())?;
+            match rebuild.check(&land.new).await {
+                Ok(()) => {}
+                Err(fault @ BuildError::Git(_)) => return Err(fault.to_string()),
+                Err(other) => return Ok(Report::against(other.to_string())),
+            }
             if let Some(ChangeApprovalV1::Review(signed, _) | ChangeApprovalV1::Approved(signed, _)) =
                 intent.change_optional.as_deref()
                 && rebuild.change_digest(&land.new, &checks).await.map_err(|it| it.to_string())? != *signed
             {
-                return Err(format!("commit {} is another change than {signed}", hex::encode(&land.new.0)));
+                return Ok(Report::against(format!(
+                    "commit {} is another change than {signed}",
+                    hex::encode(&land.new.0)
+                )));
             }
         }
         seen.extend(intent.approved_review().map(|_| "it is the change that persons have approved".to_owned()));

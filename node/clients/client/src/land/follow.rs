@@ -5,13 +5,14 @@ use std::time::Duration;
 use redlatch_journal::queue::{Entry, Step};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::world::{self, Monotonic};
+use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::{ActionPayload, LandingMethod, QueueActV1, RequestEnd, RequestEndV1, Text};
 use redlatch_types::{Digest, IntentDigest, Refusal};
 
 use super::checks::{Collector, OUTAGE_WAIT};
 use super::decision::freeze_failure;
 use super::request::CARRIER_WAIT;
-use super::{Plan, REPORT_WAIT, WAIT, gate_claim, rebase, relayed, report};
+use super::{Land, Plan, WAIT, gate_claim, rebase, relayed, report};
 use crate::answer::Landed;
 use crate::client::{Client, Signer};
 use crate::failure::{Failure, FailureCause, refused};
@@ -79,8 +80,8 @@ impl<'a> Follower<'a> {
     /// [`Failure`] with the cause. The request can then no longer land, unless the failure is indeterminate.
     pub(super) async fn run(
         mut self,
+        arguments: &Land,
         is_own: bool,
-        is_durable: bool,
     ) -> Result<Option<(Landed, Option<Failure>)>, Failure> {
         let (client, started) = (self.client, Monotonic::now());
         let mut answered_at = started;
@@ -89,20 +90,20 @@ impl<'a> Follower<'a> {
             match client.listing(self.plan.land.resource.repository.as_str(), false).await {
                 Ok(listing) if listing.find(self.id).is_some() => {
                     answered_at = Monotonic::now();
-                    if self.observe(&listing).await.is_some() && self.withdraw("the gate's service has stopped").await?
-                    {
+                    self.observe(&listing).await;
+                    if self.is_abandoned() && self.take_over(&listing, arguments).await? {
                         return Ok(None);
                     }
                 }
                 // The nodes no longer answer a revoked agent, and its requests have ended.
                 Err(denied) if denied.code == ExitCode::Refused => return Err(denied),
                 listing => match client.request_end(self.id).await {
-                    Ok(Some(end)) => return self.finish(&end).await.map(Some),
+                    Ok(Some(end)) => return self.finish(&end, arguments.is_durable).await.map(Some),
                     _ if answered_at.elapsed() < self.plan.wait.unwrap_or(WAIT) => {}
                     _ => return Err(self.still_open(&listing.err().map_or("no node has it".to_owned(), |it| it.text))),
                 },
             }
-            if self.is_out_of_time(started, is_durable) {
+            if self.is_out_of_time(started, arguments.is_durable) {
                 let failure = self.not_in_time();
                 if !is_own || self.committed_at.is_some() {
                     return Err(self.still_open(&format!("it {}", self.summary)));
@@ -114,12 +115,11 @@ impl<'a> Follower<'a> {
         }
     }
 
-    /// Reports what is new. `Some` if no service carries the request, and this command can land the same change.
-    async fn observe(&mut self, listing: &Listing) -> Option<()> {
-        let listed @ (entry, step) = listing.find(self.id)?;
+    /// Reports what is new.
+    async fn observe(&mut self, listing: &Listing) {
+        let Some(listed @ (entry, step)) = listing.find(self.id) else { return };
         let is_carried = listing.is_carried_by(&entry.request.executor_subject_id);
         self.uncarried_since = (!is_carried).then(|| self.uncarried_since.unwrap_or_else(Monotonic::now));
-        let is_abandoned = self.uncarried_since.is_some_and(|it| it.elapsed() >= CARRIER_WAIT);
         let summary = listing.describe(listed).summary;
         if summary != self.summary && (!is_carried || matches!(step, Step::Behind(_) | Step::Reserved)) {
             self.client.reporter().notice(format!("the request {summary}"));
@@ -137,11 +137,26 @@ impl<'a> Follower<'a> {
         if let Step::Persons(intent, _) | Step::Decision(intent) | Step::Move(intent) = step {
             self.read_intent(*intent, READ_TIME).await;
         }
-        if let (Step::Move(intent), true) = (step, is_abandoned) {
+    }
+
+    fn is_abandoned(&self) -> bool {
+        self.uncarried_since.is_some_and(|it| it.elapsed() >= CARRIER_WAIT)
+    }
+
+    /// Does what it can for a request without a service. Returns whether it has withdrawn the request, to land by itself.
+    async fn take_over(&self, listing: &Listing, arguments: &Land) -> Result<bool, Failure> {
+        let Some((entry, step)) = listing.find(self.id) else { return Ok(false) };
+        if let Step::Move(intent) = step {
             self.push(entry, *intent);
         }
-        let is_possible = matches!(entry.request.method, LandingMethod::Exact | LandingMethod::Rebase);
-        (is_abandoned && is_possible && entry.intents().next().is_none()).then_some(())
+        // A request for days must outlive this command.
+        let is_brief = entry.request.expires_at.saturating_sub(entry.requested_at) < DAY_MS;
+        let is_same = arguments.method.is_none()
+            && [LandingMethod::Exact, arguments.queued_method()].contains(&entry.request.method);
+        Ok(is_brief
+            && is_same
+            && entry.intents().next().is_none()
+            && self.withdraw("the gate's service has stopped").await?)
     }
 
     /// Moves the ref in place of a service that has stopped. The journal shows whether that has worked.
@@ -211,7 +226,7 @@ impl<'a> Follower<'a> {
             ),
             _ => unavailable(
                 &format!("no COMMIT in time; the last state of the request: {}", self.summary),
-                "see redlatch status and redlatch queue, then run this command again, or add --detach",
+                "see redlatch status and redlatch queue, then land again with a longer --wait, or with --detach",
             ),
         };
         self.intent.iter().fold(failure, |failure, it| it.watch.objections.explain(failure))
@@ -221,6 +236,11 @@ impl<'a> Follower<'a> {
         let text = format!("indeterminate: request {} may still land: {cause}", self.id);
         Failure::new(ExitCode::Indeterminate, text)
             .hint(format!("run this command again to continue it, or see redlatch queue show {}", self.id))
+    }
+
+    fn unread(&self) -> Failure {
+        Failure::new(ExitCode::Indeterminate, "indeterminate: the request has ended, but no node shows its outcome")
+            .hint(format!("see redlatch queue show {}", self.id))
     }
 
     /// Returns whether the withdrawal came first.
@@ -233,7 +253,7 @@ impl<'a> Follower<'a> {
         }
     }
 
-    async fn finish(&mut self, end: &RequestEndV1) -> Result<(Landed, Option<Failure>), Failure> {
+    async fn finish(&mut self, end: &RequestEndV1, is_durable: bool) -> Result<(Landed, Option<Failure>), Failure> {
         let (not_in_time, is_decided) =
             (self.not_in_time(), matches!(end.cause, RequestEnd::Landed | RequestEnd::NotMoved));
         if let Some(intent) = end.intent_optional {
@@ -250,8 +270,8 @@ impl<'a> Follower<'a> {
             None => None,
         };
         let failure = match (end.cause, end.refusal_optional, cause) {
-            (RequestEnd::Landed, ..) => return Err(self.still_open("it has landed, but no node shows its leaves")),
-            (RequestEnd::Expired, ..) if self.step.is_some() => return Err(not_in_time),
+            (RequestEnd::Landed, ..) => return Err(self.unread()),
+            (RequestEnd::Expired, ..) if self.step.is_some() && !is_durable => return Err(not_in_time),
             (RequestEnd::CheckFailed, ..) => self.checks.failure_in(end).await.unwrap_or_else(|| end_failure(end)),
             (RequestEnd::Refused, Some(refusal), _) if end.remarks.is_empty() => {
                 freeze_failure(refusal, self.plan.mission.is_some(), self.plan.ask || self.has_grant())
@@ -277,7 +297,7 @@ impl<'a> Follower<'a> {
         }
         let outcome = match self.is_relayed() {
             true => Some(relayed::outcome(client, watch, plan, leaf.transaction, WAIT).await?),
-            false => watch.outcome(REPORT_WAIT).await?,
+            false => Some(watch.outcome(WAIT).await?.ok_or_else(|| self.unread())?),
         };
         let land = watch.record().payload.land().ok_or_else(|| refused(Refusal::UnknownIntent))?;
         let (commit, format) = ObjectId::of_bytes(&land.new.0).ok_or_else(|| refused(Refusal::UnknownIntent))?;

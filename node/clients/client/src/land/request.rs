@@ -10,7 +10,7 @@ use redlatch_types::records::{GitRef, LandingMethod, LandingRequestV1, QueueActV
 use redlatch_types::{Bytes, Digest, MissionNumber, Refusal, SubjectId};
 
 use super::decision::{COMMAND_TTL_MS, REVIEW_TIME, freeze_failure};
-use super::{Land, Plan, RETRY_PAUSE, Start, announce, branch, checks, rebase, send_candidate};
+use super::{Land, Plan, RETRY_PAUSE, Start, announce, branch, checks, rebase, resume, send_candidate};
 use crate::client::{Client, Signer};
 use crate::failure::{Failure, refused, unexpected_answer, usage};
 use crate::git::ObjectId;
@@ -47,7 +47,7 @@ pub(super) async fn carrier(
         usage(&needs(&format!("which needs feature level {QUEUE_LEVEL}"))).hint("an operator runs redlatch raise-level")
     } else if !in_force.constitution.protects(branch) {
         usage(&needs("which has only protected refs")).hint(format!("use git push for {}", branch.reference))
-    } else if route == Route::Direct && !is_needed {
+    } else if !is_needed && (route == Route::Direct || resume::has_own_build(client, signer, arguments, commit).await) {
         return Ok(None);
     } else {
         let gate = arguments.executor.clone().map_or_else(|| in_force.only_gate(&branch.repository), Ok);
@@ -82,6 +82,9 @@ pub(super) async fn submit(
         (Start::Freeze(command, _), Some(gate)) => (*command, gate),
         _ => return Err(usage("this intent has no landing request").hint("continue it without --detach")),
     };
+    if arguments.method == Some(LandingMethod::Squash) && (plan.land.old.0.is_empty() || plan.pull_request.is_some()) {
+        return Err(usage("--squash needs an existing branch, and takes no pull request").hint("leave out --squash"));
+    }
     let method = if plan.land.old.0.is_empty() { LandingMethod::Exact } else { arguments.queued_method() };
     if method != LandingMethod::Exact && !plan.land.resource.is_tag() {
         plan.land.old = fork_point(client, plan)?;

@@ -3,11 +3,13 @@
 use redlatch_journal::IndexKey;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::nodes::{CallError, Submitted};
+use redlatch_model::view::VOID_STAGE;
+use redlatch_proto::v1;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::records::{AuthorityVariant, GitRef, LandPayload, SovereignActionIntentV1};
 use redlatch_types::{Canonical, Digest, IntentDigest, Refusal};
 
-use super::{Plan, Start};
+use super::{Land, Plan, Start};
 use crate::client::request::stored_digest;
 use crate::client::{Client, Signer};
 use crate::failure::{Failure, refused, unexpected_answer};
@@ -18,12 +20,11 @@ use crate::git::ObjectId;
 ///
 /// One node lists the intents, without a proof. That is enough, because the gate checks the decision.
 pub(super) async fn open_intent(client: &Client, signer: &Signer, plan: &Plan<'_>) -> Result<Option<Start>, Failure> {
-    let (mut listed, _) = client.ask(async |left| client.nodes.all_intents(left).await).await.unwrap_or_default();
-    let (subject, commit) = (signer.subject.subject_id.as_str(), plan.commit.to_string());
-    listed.retain(|it| it.proposer == subject && it.change.contains(&commit));
+    let (mut listed, commit) = (own_intents(client, signer).await, plan.commit.to_string());
+    listed.retain(|(_, it)| it.change.contains(&commit));
     // A committed intent has reserved the branch, so no other one can land before it.
-    listed.sort_by_key(|it| it.stage != "committed");
-    for digest in listed.into_iter().filter_map(|it| Some(IntentDigest(Digest(it.intent_digest.try_into().ok()?)))) {
+    listed.sort_by_key(|(_, it)| it.stage != "committed");
+    for (digest, _) in listed {
         let leaf = match client.leaf(&IndexKey::Frozen(digest)).await {
             Err(CallError::Absent(_)) => continue,
             found => found?.1,
@@ -38,6 +39,36 @@ pub(super) async fn open_intent(client: &Client, signer: &Signer, plan: &Plan<'_
         }
     }
     Ok(None)
+}
+
+/// Whether an earlier command has rebased or merged the change by itself, and its intent is open. The queue would not
+/// continue that intent.
+pub(super) async fn has_own_build(client: &Client, signer: &Signer, arguments: &Land, commit: &ObjectId) -> bool {
+    if !arguments.rebase && arguments.pull_request.is_none() {
+        return false;
+    }
+    for (digest, _) in own_intents(client, signer).await.into_iter().filter(|(_, it)| it.stage != VOID_STAGE) {
+        let leaf = client.leaf(&IndexKey::Frozen(digest)).await.map(|(_, it)| Event::from_canonical(&it));
+        let Ok(Ok(Event::Frozen(_, _, intent, _))) = leaf else { continue };
+        let is_same = match &intent.pull_request_optional {
+            Some(it) => arguments.pull_request == Some(it.number),
+            None => intent
+                .contents_optional
+                .and_then(|it| it.rebased_from_optional)
+                .is_some_and(|it| it.0 == commit.bytes()),
+        };
+        if is_same && intent.request_optional.is_none() {
+            return true;
+        }
+    }
+    false
+}
+
+/// The subject's live intents, as one node lists them.
+async fn own_intents(client: &Client, signer: &Signer) -> Vec<(IntentDigest, v1::LiveIntent)> {
+    let (listed, _) = client.ask(async |left| client.nodes.all_intents(left).await).await.unwrap_or_default();
+    let own = listed.into_iter().filter(|it| it.proposer == signer.subject.subject_id.as_str());
+    own.filter_map(|it| Some((IntentDigest(Digest(it.intent_digest[..].try_into().ok()?)), it))).collect()
 }
 
 /// Whether an intent in this state of `intent show` can still land. Nodes also list intents whose effect has lapsed.

@@ -35,9 +35,11 @@ const IDLE_PAUSE: Duration = Duration::from_millis(250);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// How often a step may fail without an outage before its request ends.
 const FAILURES_MAX: u32 = 5;
-/// How long a decision may be refused without an outage. It keeps the other requests waiting.
+/// The same on a forge, whose rate limits and errors look like refusals.
+const FORGE_FAILURES_MAX: u32 = 300;
+/// How long the journal may refuse a decision for lack of a right. It keeps the other requests waiting.
 const DECISION_WAIT: Duration = Duration::from_secs(120);
-/// How much longer each further intent of a request waits for the end of an outage. The sentinel counts every intent.
+/// Pause before a request's second intent during an outage. It doubles eight times, because the sentinel counts intents.
 const OUTAGE_PAUSE: Duration = Duration::from_secs(10);
 
 /// The repository whose requests a service carries.
@@ -98,6 +100,8 @@ struct Tries {
     since: Monotonic,
     next: Monotonic,
     failures: u32,
+    /// The last reported failure.
+    reported: String,
 }
 
 /// Carries the requests of one repository.
@@ -121,7 +125,7 @@ impl Carrier {
             world::sleep(OUTAGE_PAUSE).await;
             return Ok(());
         }
-        if !gated.git.can_merge_trees()? {
+        if !gated.git.has_version([2, 38])? {
             return Err(usage("the landing queue needs git 2.38 or later, so agents land by themselves"));
         }
         // A task of its own, because git blocks this one.
@@ -146,7 +150,7 @@ impl Carrier {
                 Step::Persons(..) | Step::Behind(_) | Step::Reserved | Step::Checks(_) => continue,
                 _ => pause = pause.min(BUSY_PAUSE),
             }
-            let first = || Tries { step: step.clone(), since: now, next: now, failures: 0 };
+            let first = || Tries { step: step.clone(), since: now, next: now, failures: 0, reported: String::new() };
             let tries = self.tries.entry(entry.id).or_insert_with(first);
             if now < tries.next {
                 continue;
@@ -198,11 +202,12 @@ impl Carried<'_> {
             },
             Err(failure) => failure,
         };
-        if tries.next == tries.since {
+        if tries.reported != failure.text {
+            tries.reported.clone_from(&failure.text);
             self.client.reporter().notice(format!("request {id} waits: {}", failure.text));
         }
         tries.failures += u32::from(!push::is_temporary(&failure));
-        if tries.failures >= FAILURES_MAX {
+        if tries.failures >= if self.gated.forge.is_some() { FORGE_FAILURES_MAX } else { FAILURES_MAX } {
             // A refusal means that the request has moved on.
             let _ = self.client.act_on_queue(self.signer, &self.end(&failure)).await?;
         }
@@ -262,11 +267,12 @@ impl Carried<'_> {
         let is_outage = cause.prospect == Prospect::Interrupted || failure.is_caused_by_outage();
         let is_overtaken = matches!(cause.kind, Some(FailureCause::Stopped | FailureCause::EpochEnded))
             || matches!(cause.refusal(), Some(Refusal::StaleHead | Refusal::ResourceReserved));
+        let lacks_right =
+            matches!(cause.refusal(), Some(Refusal::Unauthorized | Refusal::Expired | Refusal::BudgetExceeded));
+        let pause = OUTAGE_PAUSE * (1 << self.entry.intents_frozen.saturating_sub(1).min(8));
         Ok(match cause.prospect {
-            Prospect::Waiting if is_outage || is_overtaken || waited < DECISION_WAIT => None,
-            _ if is_outage || is_overtaken => {
-                (waited >= OUTAGE_PAUSE * self.entry.intents_frozen).then_some(QueueActV1::Retry(self.entry.id, intent))
-            }
+            Prospect::Waiting if !lacks_right || waited < DECISION_WAIT => None,
+            _ if is_outage || is_overtaken => (waited >= pause).then_some(QueueActV1::Retry(self.entry.id, intent)),
             _ => Some(self.end(&failure)),
         })
     }

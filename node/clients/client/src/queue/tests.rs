@@ -147,3 +147,14 @@ async fn only_touched_paths_messages_and_defining_files_change_the_digest() {
         assert_ne!(it.change(method, &executable, &it.root).await, approved);
     }
 }
+
+#[tokio::test]
+async fn a_bare_repository_merges_by_the_attributes_of_the_branch() {
+    let it = History::new(ObjectFormat::Sha1);
+    let onto = it.commit(&it.commit(&it.root, ".gitattributes", "a merge=union\n"), "a", "theirs\n");
+    let request = it.request(Rebase, &it.commit(&it.root, "a", "mine\n"));
+    it.run(&["clone", "-q", "--bare", ".", "bare"]);
+    let bare = Git::of_directory(&it.folder.path().join("bare"));
+    let built = Rebuild::new(&bare, &request, &onto).commit().await;
+    assert_eq!(built.is_ok(), bare.has_version([2, 43]).expect("git runs"), "{built:?}");
+}

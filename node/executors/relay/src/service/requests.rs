@@ -252,6 +252,8 @@ fn failure(error: crate::forge::ApiError) -> Failure {
 fn state(attempt: &Attempt, tries: &[CheckTry], report: Option<&IntentReport>) -> (CommitState, &'static str) {
     let last: BTreeMap<_, _> = tries.iter().map(|it| (&it.check, it.state.as_str())).collect();
     match report.map(|it| it.state.as_str()) {
+        // A check can fail because of an earlier entry.
+        None if attempt.queued.is_some() && attempt.reason.is_none() => (CommitState::Pending, "It is in the queue."),
         None if last.values().any(|it| ["failed", "nothing_checked"].contains(it)) => {
             (CommitState::Failure, "A check has failed.")
         }
