@@ -311,7 +311,7 @@ fn continues_upgrades_and_restores_the_organism_of_the_third_release() {
     eventually("the organism is ready and green", STEP_TIMEOUT, || {
         (dev.0.output().contains(r#""ready":true"#) && in_clone(laptop, "status").code == Some(0)).then_some(())
     });
-    assert_eq!(laptop.done("kill -0 $(cat organism/run/*.pid) && ls organism/run/*.pid | wc -l"), "14");
+    assert_eq!(laptop.done("kill -0 $(cat organism/run/*.pid) && ls organism/run/*.pid | wc -l"), "15");
     assert_history();
     assert!(ask("brain recall").to_string().contains("The upstream throttles bursts"));
     assert_eq!(ask("status")["feature_level"], "9");

@@ -78,7 +78,7 @@ impl Evaluator for Builder {
             for land in intent.payload.land().into_iter().chain(intent.approved_review().map(|it| &it.land)) {
                 match build(request, &land.old) {
                     BuildResult::Commit(id, _, change) if id == land.new && signed.is_none_or(|it| it == change) => {}
-                    _ => return Err("the commit is not the requested change".to_owned()),
+                    _ => return Ok(Report::against("the commit is not the requested change")),
                 }
             }
             Ok(Report { seen: vec!["the commit is the requested change".to_owned()], against: Vec::new() })

@@ -261,9 +261,7 @@ impl Journal {
                 let reported = self.reported(id, outcome);
                 self.reported.extend(reported.map(|reported| (position, reported)));
             }
-            Event::Mission(event) => {
-                self.missions.insert(position, (**event).clone());
-            }
+            Event::Mission(event) => _ = self.missions.insert(position, (**event).clone()),
             Event::Authorized(authorized) => {
                 let intent = authorized.decision.binding.intent_digest;
                 let asked = self.variants.get(&intent).copied();

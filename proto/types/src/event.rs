@@ -441,6 +441,7 @@ impl Event {
         self.signing_class() == SigningClass::Stop
     }
 
+    /// Enrolling widens trust. Revoking does not.
     fn signing_class(&self) -> SigningClass {
         match self {
             Event::Committed(..)
@@ -449,7 +450,6 @@ impl Event {
             | Event::Activated(..)
             | Event::FeatureLevelRaised(..) => SigningClass::Positive,
             Event::Mission(event) if event.change.is_positive() => SigningClass::Positive,
-            // Enrolling widens trust. Revoking does not.
             Event::SubjectChanged(it) if it.revoked_at_optional.is_none() => SigningClass::WidensTrust,
             Event::HumanKeyChanged(it) if it.revoked_at_optional.is_none() => SigningClass::WidensTrust,
             Event::GrantGiven(..)

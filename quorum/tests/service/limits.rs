@@ -29,7 +29,10 @@ async fn a_flooding_node_uses_up_only_its_own_call_limit() {
         for number in first..first + STREAMS {
             let (intent, receipt) = quorum.journal.freeze(number);
             let (mut client, asked) = (connection.clone(), packet(&intent, &receipt, 16));
-            calls.spawn(async move { client.ballot(asked).await });
+            // The probe below is a call too, and can take the place of the last ballot for a moment.
+            calls.spawn(async move {
+                while client.ballot(asked.clone()).await.is_err_and(|it| NoAnswer::of(&it) == Some(NoAnswer::Limit)) {}
+            });
         }
     }
     let mut hostile = quorum.client(Role::Node, "n1", "v1");

@@ -278,12 +278,9 @@ fn cause_of(event: &Event) -> Cause<RawCommand> {
         Event::BootCounted(_, claim) => RawCommand::CountBoot(claim.clone()),
         Event::ApprovalRecorded(_, _, approval) => RawCommand::RecordApproval(approval.clone()),
         Event::DeclineRecorded(_, _, decline) => RawCommand::RecordDecline(decline.clone()),
-        Event::CheckRequested(it, by) if it.requested_optional.is_none() => {
-            client_command(RawCommand::RequestCheck, by)
-        }
-        Event::Frozen(.., by) | Event::CheckRequested(_, by) | Event::Queue(_, Some(by)) => {
-            client_command(RawCommand::Queue, by)
-        }
+        Event::CheckRequested(it, by) if it.requested_optional.is_some() => client_command(RawCommand::Queue, by),
+        Event::CheckRequested(_, by) => client_command(RawCommand::RequestCheck, by),
+        Event::Frozen(.., by) | Event::Queue(_, Some(by)) => client_command(RawCommand::Queue, by),
         Event::Queue(_, None) => return Cause::State(Derived::RequestEnd),
         Event::Evidence(_, by) => client_command(RawCommand::Evidence, by),
         Event::CheckReported(_, _, receipt) => RawCommand::ReportCheck(receipt.clone()),

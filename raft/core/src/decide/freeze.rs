@@ -278,7 +278,8 @@ impl<'a> IntentParts<'a> {
         }
     }
 
-    /// The intent, without the results of checks, declines and measurements.
+    /// The intent, without its request and the results of checks, declines and measurements.
+    #[rustfmt::skip]
     fn build(&self) -> SovereignActionIntentV1 {
         let IntentParts { governance, caller, proposal, classified, digests, rules, .. } = self;
         SovereignActionIntentV1 {
@@ -330,15 +331,9 @@ impl<'a> IntentParts<'a> {
             effects: classified.effects.to_vec(),
             base_optional: proposal.base_optional.clone(),
             waived_checks: proposal.waived_checks.clone(),
-            redefined_checks: Vec::new(),
-            weakened_checks: Vec::new(),
-            blocks: Vec::new(),
-            measured_optional: None,
-            contents_optional: None,
-            declined_optional: None,
-            request_optional: None,
-            change_optional: None,
             pull_request_optional: proposal.pull_request_optional.clone(),
+            redefined_checks: Vec::new(), weakened_checks: Vec::new(), blocks: Vec::new(), measured_optional: None,
+            contents_optional: None, declined_optional: None, request_optional: None, change_optional: None,
         }
     }
 }

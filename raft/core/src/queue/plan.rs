@@ -71,8 +71,8 @@ impl Authority {
             return Vec::new();
         };
         let mut entries = Vec::from_iter(self.queue.iter().filter(|it| is_chosen(&it.request.land.resource)));
-        // A landing that persons have approved for the present head does not wait for the line. Nor does a mission's exact
-        // commit, which any other landing would void together with its review.
+        // A landing that persons have approved for the present head does not wait for the line. Nor does a mission's
+        // exact commit, which any other landing would void together with its review.
         let is_fixed =
             |it: &Entry| it.request.mission_id_optional.is_some() && it.request.method == LandingMethod::Exact;
         entries.sort_by_key(|it| (it.intent.is_none(), !is_fixed(it)));
@@ -91,8 +91,8 @@ impl Authority {
     }
 }
 
-/// An earlier request with the same commit that still needs its check jobs. Otherwise the two would replace each other's
-/// jobs without end.
+/// An earlier request with the same commit that still needs its check jobs. Otherwise the two would replace each
+/// other's jobs without end.
 fn user_of_same_jobs(plan: &[(&Entry, Step)], entry: &Entry) -> Option<Digest> {
     let needs_jobs = |it: &Step| {
         matches!(it, Step::RequestCheck(_) | Step::Checks(_) | Step::Reserved | Step::Freeze(_) | Step::End(_))

@@ -113,11 +113,8 @@ fn constitution(it: &ConstitutionV1) -> Vec<Term> {
         term("group signature", yes_or_no(*quorum_signature_required)),
     ]);
     terms.extend(policy_clauses.iter().flat_map(clause));
-    terms.extend([
-        term("persons who must approve", human_approvals_required),
-        term("relying party", webauthn_rp_id),
-        term("asked at", list(webauthn_origins)),
-    ]);
+    terms.push(term("persons who must approve", human_approvals_required));
+    terms.extend([term("relying party", webauthn_rp_id), term("asked at", list(webauthn_origins))]);
     terms.extend(relying_parties.iter().flat_map(relying_party));
     terms.extend(restriction("only missions land on", mission_refs));
     terms.extend(restriction("only persons decide on", reserved_resources));
@@ -125,7 +122,7 @@ fn constitution(it: &ConstitutionV1) -> Vec<Term> {
     terms.extend(protections.iter().flat_map(protection));
     terms.extend(blocks.iter().flat_map(block));
     terms.extend(served_paths.iter().flat_map(served));
-    terms.extend(change_approvals.iter().map(|it| ("an approval holds on a later head in", it.to_string())));
+    terms.extend(change_approvals.iter().map(|it| term("an approval holds on a later head in", it)));
     terms.extend(rule(evidence_optional.as_deref()));
     terms
 }

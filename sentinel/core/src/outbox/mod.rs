@@ -364,10 +364,9 @@ impl Outbox {
     }
 
     fn follow_event(&mut self, event: &Event, now: u64, out: &mut Vec<Effect>) {
+        let own = self.writer.key.public_key();
         match event {
-            Event::RedLatched(receipt, _, ground, envelope) if envelope.key == self.writer.key.public_key() => {
-                self.latched(receipt, ground.number, now, out);
-            }
+            Event::RedLatched(it, _, ground, red) if red.key == own => self.latched(it, ground.number, now, out),
             Event::SafetyTerminal(latch, _) => self.advance(Progress::Latched(*latch), Progress::Terminal(*latch), now),
             Event::OutboxAcknowledged(latch, _) => self.close(*latch, now),
             Event::GroundsReset(grounds) => self.reset(grounds),

@@ -547,7 +547,7 @@ fn reads_back_every_answer() {
     visit_all(&mut EveryAnswer(|name: &str, _: &Value, _: &Samples| {
         visited.insert(name.to_owned());
     }));
-    assert_eq!(visited.len(), 79, "{visited:?}");
+    assert_eq!(visited.len(), 81, "{visited:?}");
 }
 
 #[test]

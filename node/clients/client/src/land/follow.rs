@@ -6,7 +6,9 @@ use redlatch_journal::queue::{Entry, Step};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_types::limits::DAY_MS;
-use redlatch_types::records::{ActionPayload, LandingMethod, QueueActV1, RequestEnd, RequestEndV1, Text};
+use redlatch_types::records::{
+    ActionPayload, AutonomyGrantV1, LandingMethod, QueueActV1, RequestEnd, RequestEndV1, Text,
+};
 use redlatch_types::{Digest, IntentDigest, Refusal};
 
 use super::checks::{Collector, OUTAGE_WAIT};
@@ -182,10 +184,10 @@ impl<'a> Follower<'a> {
                 self.client.report(Progress::Built(hex::encode(&land.old.0), hex::encode(&land.new.0)));
             }
             if watch.is_for_persons() && watch.record().approved_review().is_none() {
-                watch
-                    .earlier_decline()
-                    .iter()
-                    .for_each(|it| self.client.reporter().notice(format!("persons decide: {it}")));
+                let pause = self.grant().and_then(|it| self.in_force.canary_pause(it, world::now_unix_ms()));
+                for reason in pause.into_iter().chain(watch.earlier_decline()) {
+                    self.client.reporter().notice(format!("persons decide: {reason}"));
+                }
                 self.client.report(Progress::WaitingForPersons(watch.expires_at()));
             }
             self.intent = Some(Followed { watch, read: CommitWait::TimedOut(None) });
@@ -274,7 +276,7 @@ impl<'a> Follower<'a> {
             (RequestEnd::Expired, ..) if self.step.is_some() && !is_durable => return Err(not_in_time),
             (RequestEnd::CheckFailed, ..) => self.checks.failure_in(end).await.unwrap_or_else(|| end_failure(end)),
             (RequestEnd::Refused, Some(refusal), _) if end.remarks.is_empty() => {
-                freeze_failure(refusal, self.plan.mission.is_some(), self.plan.ask || self.has_grant())
+                freeze_failure(refusal, self.plan.mission.is_some(), self.plan.ask || self.grant().is_some())
             }
             (RequestEnd::Refused, _, Some(cause)) => {
                 return Err(Failure { text: end_failure(end).text, ..cause.failure() });
@@ -285,9 +287,9 @@ impl<'a> Follower<'a> {
         Err(followed.iter().fold(failure, |failure, it| it.watch.objections.explain_findings(failure)))
     }
 
-    fn has_grant(&self) -> bool {
+    fn grant(&self) -> Option<&AutonomyGrantV1> {
         let payload = ActionPayload::Land(self.plan.land.clone());
-        self.in_force.grant(&self.signer.subject.subject_id, &payload, world::now_unix_ms()).is_some()
+        self.in_force.grant(&self.signer.subject.subject_id, &payload, world::now_unix_ms())
     }
 
     async fn landed(&self, watch: &mut Watch<'_>, leaf: &CommitLeaf) -> Result<(Landed, Option<Failure>), Failure> {
