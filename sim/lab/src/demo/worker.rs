@@ -57,8 +57,8 @@ const OPTIONS: [[&str; 2]; 5] = [
     ["--worker", "sh scripted-worker.sh"],
     ["--reviewer", "sh scripted-reviewer.sh"],
 ];
-/// One runner, two workers and one reviewer.
-const SERVICES: usize = 4;
+/// The runner, two workers, the reviewer and the gate's service.
+const SERVICES: usize = 5;
 /// Timeout for one event of the mission.
 const EVENT_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
