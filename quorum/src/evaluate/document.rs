@@ -94,6 +94,7 @@ fn ballot_count(it: &BallotCount) -> Value {
     fields!(BallotCount { ballots: text, approved: text })(it)
 }
 
+#[rustfmt::skip]
 fn intent(it: &SovereignActionIntentV1) -> Value {
     fields!(SovereignActionIntentV1 {
         intent_canonicalization_version: text,
@@ -115,9 +116,7 @@ fn intent(it: &SovereignActionIntentV1) -> Value {
         autonomy_activation_receipt_id: text,
         applicable_grant_id: optional(text),
         applicable_grant_digest: optional(text),
-        tier: text,
-        risk: text,
-        risk_scope_digest: text,
+        tier: text, risk: text, risk_scope_digest: text,
         candidate_digest_optional: optional(text),
         constitution_digest: text,
         constitution_epoch: text,
