@@ -1,7 +1,7 @@
 //! Describes events: fields for programs, and one line for people.
 
 use redlatch_types::Canonical;
-use redlatch_types::event::{Event, Ground};
+use redlatch_types::event::{Basis, Event, Ground};
 use redlatch_types::records::{CallV1, EffectOutcomeV1, EvidenceActV1, RedScope};
 use redlatch_types::time::rfc3339;
 use serde_json::Value;
@@ -45,6 +45,8 @@ pub fn event_view(event: &Event) -> EventView {
                 call: intent.payload.call().map(|it| call_text(&it.call)),
                 event_id: origin.event_id.to_string(),
                 expires_at: rfc3339(intent.expires_at),
+                request: intent.request_optional.as_ref().map(|it| it.request_id.to_string()),
+                review: intent.approved_review().map(|it| it.intent_digest.to_string()),
             }
         }
         Event::Authorized(body) => EventView::Authorized {
@@ -52,6 +54,11 @@ pub fn event_view(event: &Event) -> EventView {
             capability: body.capability_id.to_string(),
             label: body.decision.label.to_string(),
             votes: count(body.votes().len()),
+            approvers: match &body.basis {
+                Basis::Human(it, _) => Some(Vec::from_iter(it.approvers.iter().map(|it| it.as_str())).join(", ")),
+                Basis::Quorum(_) | Basis::Policy(..) => None,
+            },
+            confirmations: Some(count(body.confirmations.len())).filter(|it| *it > 0),
         },
         Event::Prepared(id, transaction) => {
             EventView::Prepared { transaction: id.to_string(), intent: transaction.binding.intent_digest.to_string() }

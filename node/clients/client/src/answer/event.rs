@@ -53,6 +53,12 @@ pub enum EventView {
         call: Option<String>,
         event_id: String,
         expires_at: String,
+        /// The landing request that the agent has signed.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        request: Option<String>,
+        /// The review in which persons have approved this change.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        review: Option<String>,
     },
     Authorized {
         intent: String,
@@ -60,6 +66,12 @@ pub enum EventView {
         capability: String,
         label: String,
         votes: u32,
+        /// The persons who have decided.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        approvers: Option<String>,
+        /// How many verifiers have signed that the commit is the approved change.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        confirmations: Option<u32>,
     },
     Prepared {
         transaction: String,

@@ -440,9 +440,9 @@ variants! {
     QuorumKeyActivated { key_epoch, group_key, public_key_package }
     Frozen {
         intent, frozen_at, caller, executor, action, variant, resource, repository, r#ref, old, new, call, event_id,
-        expires_at
+        expires_at, request, review
     }
-    Authorized { intent, capability, label, votes }
+    Authorized { intent, capability, label, votes, approvers, confirmations }
     Prepared { transaction, intent }
     Committed { marker, transaction, intent, committed_at, effect_deadline }
     Aborted { transaction, intent, reason }
