@@ -223,6 +223,13 @@ fn a_policy_decides_only_what_its_clause_and_receipts_cover() {
     let evidence = ["--evidence", &author.attest_as("other", &second)];
     let landed = author.land_with(&[], &second, LAND_TIMEOUT_S, &evidence);
     landed.assert_exit(0, &["by policy tested"]);
+
+    let (_service, queued) = (organism.watch(), organism.commit("queued"));
+    let options = ["--evidence", &author.attest_as("other", &queued), "--detach"];
+    author.land_with(&[], &queued, LAND_TIMEOUT_S, &options).assert_exit(0, &[]);
+    eventually("the queue gives the receipts to the policy", STEP_TIMEOUT, || {
+        organism.head().filter(|it| *it == queued)
+    });
 }
 
 /// Checks that an effector claims nothing while the actuator is down. Returns its later claim.

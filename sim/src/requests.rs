@@ -41,6 +41,8 @@ pub struct Intent {
     pub confirmers: Option<BTreeSet<PublicKey>>,
     /// Position of the gate's claim.
     pub claimed_at: Option<u64>,
+    /// Position of the gate's report that the ref has not moved.
+    pub failed_at: Option<u64>,
     /// Whether the request has gone on without it.
     pub is_dropped: bool,
 }
@@ -102,7 +104,14 @@ impl Requests {
                 let has_landed_base = land.old == self.heads.get(&land.resource).cloned().unwrap_or_default()
                     || record.is_review() && request.has_landed_base && request.base.as_ref() == Some(&land.old);
                 let record = (**record).clone();
-                let intent = Intent { record, has_landed_base, confirmers: None, claimed_at: None, is_dropped: false };
+                let intent = Intent {
+                    record,
+                    has_landed_base,
+                    confirmers: None,
+                    claimed_at: None,
+                    failed_at: None,
+                    is_dropped: false,
+                };
                 request.intents.insert(*digest, intent);
                 request.carriers.insert(origin.subject_id.clone());
             }
@@ -116,6 +125,9 @@ impl Requests {
             Event::EffectReported(id, OutcomeKind::Done, head, _) => {
                 let branch = self.intent(intents.get(id)?)?.record.payload.land()?.resource.clone();
                 self.heads.insert(branch, head.clone());
+            }
+            Event::EffectReported(id, OutcomeKind::Failed, ..) | Event::EffectResolved(id, OutcomeKind::Failed, _) => {
+                self.intent(intents.get(id)?)?.failed_at = Some(position);
             }
             Event::Committed(it) if self.intent(&it.intent_digest).is_some() => {}
             Event::CheckRequested(job, _) if job.requested_optional.is_some() => {}

@@ -88,9 +88,14 @@ fn persons_approve_a_change_once(organism: &Organism, clone: &Checkout) {
     let review = until(clone, &waiting, "persons");
     until(clone, &detach(clone, "--rebase", "f", ""), "landed");
     assert_eq!(approve(clone, &waiting), review["intent"]);
-    assert_ne!(until(clone, &waiting, "landed")["commit"], review["commit"]);
+    let last = until(clone, &waiting, "landed");
+    assert_ne!(last["commit"], review["commit"]);
     assert_eq!(clone.json("agent", &format!("intent show {}", text(&review["intent"])))["state"], "spent");
     assert_eq!(landed(organism, clone), "f e");
+    let leaves = &clone.json("agent", &format!("intent show {}", text(&last["intent"])))["leaves"];
+    let [frozen, decided] = [0, 1].map(|it| &leaves[it]["fields"]);
+    assert_eq!((text(&frozen["request"]), &frozen["review"]), (waiting, &review["intent"]));
+    assert!(decided["confirmations"].as_u64() >= Some(3) && decided["approvers"].is_string(), "{leaves:#}");
 
     clone.git("fetch -q");
     let overtaken = detach(clone, "--rebase --waive test", "e", "0\n2\n3\n4\n5\n");
@@ -139,12 +144,15 @@ fn each_request_lands_once_although_every_party_is_killed_at_each_step() {
         if paused.is_empty() {
             approve(&clone, &request);
         }
-        // A push that dies after its claim is not repeated.
-        let ended = eventually("the request ends", STEP_TIMEOUT, || {
+        // A push that dies after its claim has spent the approval.
+        eventually("the request lands", STEP_TIMEOUT, || {
             let state = clone.json("operator", &format!("queue show {request}"))["state"].clone();
-            (state == "landed" || step == "gate" && state == "not_moved").then_some(state)
+            if step == "gate" && state == "persons" {
+                approve(&clone, &request);
+            }
+            (state == "landed").then_some(())
         });
-        assert_eq!(landed(&organism, &clone), if ended == "landed" { "check.sh" } else { "" });
+        assert_eq!(landed(&organism, &clone), "check.sh");
         clone.git("fetch -q");
     }
 }
@@ -222,4 +230,22 @@ fn a_stop_ends_the_requests_in_its_scope_and_the_others_go_on_after_its_rollback
     let landing = second.landing("--rebase --ask", "0 of 1 persons approve");
     clone.approve();
     landing.assert_exit(0, &["pushed: the gate accepted it"]);
+}
+
+#[test]
+fn two_services_of_one_gate_land_each_request_once() {
+    let (organism, clone) = checked_organism("queue-twice", &[]);
+    let (_runner, first) = (Runner::start(&organism, "runner", "runner"), organism.watch());
+    let config = organism.organism_folder().join("clients/gate/gate.toml");
+    let settings = std::fs::read_to_string(&config).expect("the gate");
+    let mut settings: toml::Table = settings.parse().expect("TOML");
+    settings["diagnostics"] = format!("127.0.0.1:{}", free_port()).into();
+    std::fs::write(&config, settings.to_string()).expect("writable");
+    let _second = organism.watch();
+    for request in ["a", "b", "c"].map(|it| detach(&clone, "--squash", it, "")) {
+        until(&clone, &request, "landed");
+    }
+    first.stop();
+    until(&clone, &detach(&clone, "--squash", "d", ""), "landed");
+    assert_eq!(landed(&organism, &clone), "a b c d");
 }

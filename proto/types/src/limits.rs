@@ -261,6 +261,8 @@ pub const REQUESTS_OPEN_PER_SUBJECT_MAX: usize = 8;
 pub const REQUEST_TTL_MS_MAX: u64 = 7 * DAY_MS;
 /// Intents of one landing request.
 pub const REQUEST_INTENTS_MAX: u32 = 64;
+/// How often a landing request begins again after a push that has died. Each COMMIT counts against the agent's budget.
+pub const REQUEST_PUSH_RETRIES_MAX: u32 = 3;
 /// Reasons and comments with which one party ends a landing request.
 pub const REQUEST_REMARKS_MAX: usize = 32;
 /// Entries of one ref that are built on top of each other.

@@ -24,18 +24,23 @@ fn find_excess(request: &Request) -> Option<&'static str> {
     } else if is_exact && intents().any(|it| it.record.payload.land() != Some(&record.land)) {
         Some("has an intent for another commit than the exact one")
     } else {
-        intents().any(|it| it.is_dropped && it.claimed_at.is_some()).then_some("goes on without a claimed intent")
+        let has_left_claim = intents().any(|it| it.is_dropped && it.claimed_at.is_some() && it.failed_at.is_none());
+        has_left_claim.then_some("goes on without a claimed intent")
     }
 }
 
 fn find_wrong_end(history: &History, request: &Request) -> Option<&'static str> {
-    let claims = Vec::from_iter(request.intents.values().filter_map(|it| it.claimed_at));
+    let intents = || request.intents.values();
+    // `find_excess` ensures that a dropped claim has failed.
+    let claims = Vec::from_iter(intents().filter(|it| !it.is_dropped).filter_map(|it| it.claimed_at));
     let ended_at = request.end.as_ref().map_or(u64::MAX, |(at, _)| *at);
     let stopped_at = request.stopped_at.unwrap_or(ended_at);
     let has_moved = history.gate.moved.iter().any(|it| !it.is_rollback && request.intents.contains_key(&it.intent));
     match (&claims[..], request.cause()) {
         ([_, _, ..], _) => Some("is claimed twice"),
-        ([at], _) if *at > stopped_at => Some("is claimed after its end, or after a RED in its scope"),
+        _ if intents().any(|it| it.claimed_at > Some(stopped_at)) => {
+            Some("is claimed after its end, or after a RED in its scope")
+        }
         // The entry of the latch ends the request, so no tick comes between.
         ([], _) if history.journal.ticks.range(stopped_at..ended_at).next().is_some() => Some("outlives a RED"),
         (_, None) => (!history.settled.is_empty()).then_some("never ends"),

@@ -89,8 +89,7 @@ pub(super) async fn under_faults(world: &mut World) -> Result<Counts, Failure> {
     for outage in [KillGate, KillRunners, KillLeader, IsolateGate, IsolateLeader] {
         let ids = queue.request_until_step(rng.below(STEPS)).await?;
         queue.interrupt(outage).await?;
-        // A gate that dies after its claim has spent the request.
-        queue.expect_ends(&ids, if outage == KillGate { &[Landed, NotMoved] } else { &[Landed] }).await?;
+        queue.expect_ends(&ids, &[Landed]).await?;
     }
     let scopes =
         [RedScope::Everything, RedScope::Repository(parse_name(REPOSITORY)), RedScope::Subject(parse_name(GATE))];

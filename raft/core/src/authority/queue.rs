@@ -38,6 +38,9 @@ pub struct Entry {
     /// The key that has signed the request.
     #[n(9)]
     pub key: PublicKey,
+    /// How often it has begun again after a failed push.
+    #[n(10)]
+    pub push_retries: u32,
 }
 
 /// A build, and when it was made.

@@ -9,7 +9,7 @@ use redlatch_types::records::{
 use redlatch_types::{Digest, IntentDigest, SubjectId};
 
 use super::{Built, Entry};
-use crate::authority::Authority;
+use crate::authority::{Authority, EffectStage};
 use crate::declined;
 use crate::updates::{end_intent, store_first_outcome};
 
@@ -75,6 +75,7 @@ fn entry(state: &Authority, id: Digest, origin: &Origination, request: &LandingR
         review: None,
         earlier_review: None,
         intents_frozen: 0,
+        push_retries: 0,
     }
 }
 
@@ -110,7 +111,9 @@ fn join(state: &mut Authority, new: Entry) {
 
 fn drop_intent(state: &mut Authority, id: Digest, intent: IntentDigest) -> Option<()> {
     let was_outside = is_for_persons(state, intent) && !state.is_approved(intent);
+    let has_failed = matches!(state.effect_of(intent), Some((EffectStage::Failed(_), _)));
     let entry = entry_mut(state, id)?;
+    entry.push_retries += u32::from(has_failed);
     if entry.intent.take_if(|it| *it == intent).is_none() {
         entry.earlier_review = entry.review.take();
     }

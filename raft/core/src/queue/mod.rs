@@ -10,6 +10,7 @@ mod plan;
 mod proposal;
 
 use redlatch_types::event::Event;
+use redlatch_types::limits::REQUEST_PUSH_RETRIES_MAX;
 use redlatch_types::records::{QueueChange, QueueEventV1, RequestEnd, RequestEndV1};
 use redlatch_types::{IntentDigest, Refusal};
 
@@ -66,21 +67,39 @@ pub(crate) fn end(entry: &Entry, cause: RequestEnd, refusal: Option<Refusal>) ->
 
 /// The event that ends a request and its uncommitted intents.
 pub(crate) fn ended(state: &Authority, entry: &Entry, end: RequestEndV1) -> QueueEventV1 {
-    // COMMIT has ended the review without a leaf.
-    let is_spent = |it: &IntentDigest| entry.intent.is_some_and(|own| own != *it && state.effect_of(own).is_some());
+    let spent = spent_review(state, entry);
     // A gate that refuses a committed landing must not claim it afterwards, with another service.
     let is_refused = end.cause == RequestEnd::Refused;
     QueueEventV1 {
         request_id: entry.id,
         change: QueueChange::Ended(Box::new(end)),
-        ended_intents: entry.intents().filter(|it| is_refused || state.is_uncommitted(it) || is_spent(it)).collect(),
+        ended_intents: entry
+            .intents()
+            .filter(|it| is_refused || state.is_uncommitted(it) || Some(*it) == spent)
+            .collect(),
     }
 }
 
 /// The event after which a request goes on without one of its intents.
 pub(crate) fn dropped(state: &Authority, entry: &Entry, intent: IntentDigest) -> QueueEventV1 {
-    let ended_intents = Vec::from_iter(Some(intent).filter(|it| state.is_uncommitted(it)));
+    let ended_intents =
+        Vec::from_iter(Some(intent).filter(|it| state.is_uncommitted(it)).or(spent_review(state, entry)));
     QueueEventV1 { request_id: entry.id, change: QueueChange::Dropped(intent), ended_intents }
+}
+
+/// The review that COMMIT has ended without a leaf.
+fn spent_review(state: &Authority, entry: &Entry) -> Option<IntentDigest> {
+    state.effect_of(entry.intent?)?;
+    entry.review.as_ref().map(|it| it.intent_digest)
+}
+
+/// Whether a request begins again after a failed push. A relay and a mission retry by themselves. A new epoch can be
+/// the reset of a stop that has come during the push.
+fn retries_push(state: &Authority, entry: &Entry) -> bool {
+    entry.push_retries < REQUEST_PUSH_RETRIES_MAX
+        && entry.request.mission_id_optional.is_none()
+        && !state.is_relayed(&entry.request.land.resource.repository)
+        && entry.intent.is_some_and(|it| state.is_current(it))
 }
 
 /// The next request that ends without a command.
@@ -95,6 +114,7 @@ fn cause_of_end(state: &Authority, entry: &Entry) -> Option<(RequestEnd, Option<
     let (governance, request, now) = (state.governance.as_ref()?, &entry.request, state.clock.state_time);
     let claimable_until = match entry.intent.and_then(|it| state.effect_of(it)) {
         Some((EffectStage::Done(_), _)) => return Some((RequestEnd::Landed, None)),
+        Some((EffectStage::Failed(_), _)) if retries_push(state, entry) => None,
         Some((EffectStage::Failed(_) | EffectStage::Unknown | EffectStage::RolledBack(_), _)) => {
             return Some((RequestEnd::NotMoved, None));
         }

@@ -187,7 +187,7 @@ impl Planner<'_> {
         };
         let (intent, resource) = (&live.intent, state.resources.get(&self.entry.request.land.resource.id()));
         match state.effect_of(digest) {
-            Some((EffectStage::Withheld(_), _)) => Step::Drop(digest),
+            Some((EffectStage::Withheld(_) | EffectStage::Failed(_), _)) => Step::Drop(digest),
             Some((EffectStage::Unclaimed, _)) | None if !state.is_current(digest) => Step::Drop(digest),
             Some(_) => Step::Move(digest),
             None if resource.is_some_and(|it| it.store_version != intent.expected_store_version)

@@ -62,7 +62,7 @@ fn a_red_on_its_gate_class_or_mission_ends_a_request() {
 fn a_claimed_landing_ends_only_with_its_outcome() {
     for (outcome, head, end) in [
         (OutcomeKind::Done, BASE + 2, "landed"),
-        (OutcomeKind::Failed, BASE, "not_moved"),
+        (OutcomeKind::Failed, BASE, "stopped"),
         (OutcomeKind::OutcomeUnknown, BASE, "not_moved"),
     ] {
         let (mut world, request) = request_in("outcome");
@@ -203,4 +203,31 @@ fn after_commit_only_the_gate_ends_a_request_and_then_cannot_claim_it() {
     world.carry_to(next, "landed");
     assert_eq!(world.main_head(), BASE + 4);
     assert_replays(&world);
+}
+
+/// The gate reports that the push of its last claim has died.
+fn fail_push(world: &mut World) {
+    let claim = world.events.iter().rfind(|it| matches!(it, Event::EffectClaimed(..))).cloned();
+    let Some(Event::EffectClaimed(transaction, marker, ..)) = claim else { panic!("no claim") };
+    world.ok(world.outcome(transaction, marker, OutcomeKind::Failed, BASE));
+}
+
+#[test]
+fn a_push_that_dies_is_decided_again_a_few_times() {
+    let (mut world, request) = request_in("outcome");
+    for _ in 0..REQUEST_PUSH_RETRIES_MAX {
+        fail_push(&mut world);
+        assert!(world.carry_to(request, "outcome").contains("persons"), "COMMIT must spend the approval");
+    }
+    fail_push(&mut world);
+    assert_eq!(world.phase(request), "not_moved");
+    assert_replays(&world);
+}
+
+#[test]
+fn a_push_that_dies_is_not_repeated_in_a_later_epoch() {
+    let (mut world, request) = request_in("outcome");
+    world.make_change(revoke(&world, "agent"));
+    fail_push(&mut world);
+    assert_eq!(world.phase(request), "not_moved");
 }

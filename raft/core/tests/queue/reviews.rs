@@ -44,6 +44,21 @@ fn an_approval_covers_no_failed_check_and_no_other_request() {
 }
 
 #[test]
+fn a_review_needs_as_many_persons_as_any_decision() {
+    let mut world = World::with_queue();
+    world.make_change(world.amendment(|it| it.human_approvals_required = 2));
+    let request = world.ask(UNGRANTED, 2);
+    world.carry_to(request, "persons");
+    world.carry(request).unwrap();
+    let (review, mut bob) = (world.intent_of(request), bob());
+    assert_eq!(world.step_of(request), Some(Step::Persons(review, vec![id("bob")])));
+    let challenge = world.challenge(review, &bob);
+    let approval = world.approve(challenge, &mut bob);
+    world.ok(record(&approval));
+    assert!(!world.carry_to(request, "landed").contains("persons"));
+}
+
+#[test]
 fn without_the_setting_persons_approve_one_commit() {
     let mut world = World::with_queue();
     world.make_change(world.amendment(|it| it.change_approvals.clear()));

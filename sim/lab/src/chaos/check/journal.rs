@@ -6,7 +6,7 @@ use redlatch_promises::acts::Acts;
 use redlatch_promises::facts::{Fact, Step, fact_of_event};
 use redlatch_promises::steps::IntentStep;
 use redlatch_types::event::Event;
-use redlatch_types::records::{QueueChange, QueueEventV1, RedScope, RequestEnd};
+use redlatch_types::records::{OutcomeKind, QueueChange, QueueEventV1, RedScope, RequestEnd};
 use redlatch_types::{Digest, IntentDigest, TransactionId};
 
 use crate::chaos::effects::CALL_ID;
@@ -49,7 +49,7 @@ pub(super) struct Landing {
 #[derive(Default)]
 pub(super) struct Request {
     pub(super) submitted: u64,
-    /// The claims of all its intents.
+    /// The claims of its intents, without those after whose failure it has stayed open.
     pub(super) claims: Vec<u64>,
     pub(super) ends: Vec<(u64, RequestEnd)>,
 }
@@ -112,6 +112,7 @@ impl<'a> Journal<'a> {
                 self.landings.insert(*digest, landing);
             }
             (Event::Queue(event, _), _) => self.follow_request(position, event),
+            (Event::EffectReported(id, OutcomeKind::Failed, ..), _) => _ = self.forget_claim(id),
             (Event::RollbackOrdered(order), _) => {
                 self.transactions.insert(order.transaction_id, order.intent_digest);
                 let undone = self.landings.get(&order.intent_digest);
@@ -144,6 +145,12 @@ impl<'a> Journal<'a> {
             (_, Fact::Latched { scopes, .. }) => drop(self.latches.insert(position, scopes.clone())),
             _ => {}
         }
+    }
+
+    fn forget_claim(&mut self, transaction: &TransactionId) -> Option<u64> {
+        let landing = self.landings.get(self.transactions.get(transaction)?)?;
+        let request = self.requests.get_mut(&landing.request?).filter(|it| it.ends.is_empty())?;
+        request.claims.pop_if(|it| Some(*it) == landing.claimed)
     }
 
     fn follow_request(&mut self, position: u64, event: &QueueEventV1) {
