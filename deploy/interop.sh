@@ -37,6 +37,15 @@ if [ "$(cat "$AGENT_CLIENTS/installed" 2>/dev/null)" != "${of_pypi[*]} ${of_npm[
     echo "${of_pypi[*]} ${of_npm[*]}" >"$AGENT_CLIENTS/installed"
 fi
 
+# The package has the descriptions of all versions of GitHub, so only one file is unpacked.
+octokit=24.0.0
+described="$CARGO_TARGET_DIR/interop/octokit-$octokit"
+export GITHUB_OPENAPI="$described/package/generated/api.github.com.json"
+if [ ! -f "$GITHUB_OPENAPI" ]; then
+    mkdir -p "$described"
+    (cd "$described" && tar -xzf "$(npm pack --silent "@octokit/openapi@$octokit")" "${GITHUB_OPENAPI#"$described/"}" && rm ./*.tgz)
+fi
+
 # conda-forge has no promtool. Debian 12 packs it with a server, so the package is unpacked and not installed.
 unpacked="$CARGO_TARGET_DIR/interop/promtool"
 PATH="$PATH:$unpacked/usr/bin"

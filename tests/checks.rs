@@ -1,8 +1,10 @@
 //! Named checks with real runners: from `redlatch dev --repo` to a landing, races, outages, stops and missions.
 
+mod audit;
 mod autonomy;
 mod blocks;
 mod door;
+mod forge_ci;
 mod heads;
 mod interrupted;
 mod names;
@@ -242,6 +244,7 @@ fn two_commands_lead_from_a_clone_to_its_first_landing() {
     clone.run("land --ref topic").assert_exit(0, &["check test: passed"]);
     assert_eq!(clone.landed("topic"), commit);
 
+    names::a_new_agent_finds_the_gated_copy_and_learns_that_it_has_no_grant(&clone);
     names::a_subject_names_its_only_grant(&clone);
     names::attach_and_a_red_name_the_recorded_organism(&clone);
 

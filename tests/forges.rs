@@ -1,5 +1,8 @@
 //! A relay on test servers for GitHub and GitLab. `tests/interop/gitea.sh` runs one on a real forge.
 
+mod connect;
+mod pulls;
+
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
@@ -81,10 +84,15 @@ impl Team {
     }
 
     fn connect(&self, options: &str) -> Answer {
-        let (url, admin) = (self.organism.path("team/demo.git"), self.organism.file("admin", ADMIN_TOKEN));
+        self.connect_to("team/demo.git", options)
+    }
+
+    fn connect_to(&self, path: &str, options: &str) -> Answer {
+        let (url, admin) = (self.organism.path(path), self.organism.file("admin", ADMIN_TOKEN));
         let (token, api) = (self.organism.path("token"), &self.forge.api);
         let login = match self.is_gitlab {
             true => format!("gitlab --token-file {token}"),
+            false if self.forge.stored().settings.is_account => format!("github --token-file {token}"),
             false => format!("github --app-id {RELAY_ID} --token-command cat<{token}"),
         };
         self.run(&format!("gate connect file://{url} --api {api} --admin-token-file {admin} --forge {login}{options}"))
@@ -164,7 +172,7 @@ fn an_app_on_github_lands_a_request_and_outlasts_bad_answers() {
     team.land_the_request();
     assert_eq!(team.organism.status()["drifts"], json!([]));
 
-    team.forge.stored().lists.get_mut("rulesets").expect("rulesets")[0]["changes"] = 1.into();
+    team.forge.stored().lists.get_mut("rulesets").expect("rulesets")[0]["updated_at"] = "2026-02-01T00:00:00Z".into();
     team.wait_for_drift(&relay, "weakened", "redlatch branch");
     eventually("the metrics show it", STEP_TIMEOUT, || {
         let (_, text) = page(team.diagnostics(), "/metrics")?;
@@ -192,8 +200,8 @@ fn two_relays_with_a_deploy_key_on_gitlab_land_each_commit_once() {
     team.connect(&with_key).assert_exit(USAGE, &["protected_branches * lets others"]);
     set(vec![rule("main")]);
     team.connect(&with_key).assert_exit(0, &["replace  protected_branches main"]);
-    let key = team.forge.stored().lists["deploy_keys"][0].clone();
-    assert_eq!((&key["author"]["id"], team.forge.stored().role), (&json!(RELAY_ID), 30));
+    assert!(!team.forge.stored().is_key_of_admin);
+    assert_eq!(team.forge.stored().role, 30);
 
     let relay = team.relay("relay.log", "gate relay");
     team.land_the_request();
@@ -223,7 +231,7 @@ fn two_relays_with_a_deploy_key_on_gitlab_land_each_commit_once() {
 }
 
 #[test]
-fn one_relay_serves_a_second_repository_while_the_first_one_is_lost() {
+fn a_running_relay_serves_a_second_repository_while_the_first_one_is_lost() {
     let first = Team::new(false);
     first.connect(" --yes").assert_exit(0, &[]);
     let bare = first.organism.bare().with_file_name("web.git");
@@ -239,20 +247,21 @@ fn one_relay_serves_a_second_repository_while_the_first_one_is_lost() {
     std::fs::remove_file(&link).expect("removed");
     std::os::unix::fs::symlink(&bare, &link).expect("linked");
     let team = Team { forge: Forge::start(false, &bare, "secret-first"), ..first };
-    team.connect(" --yes --as web-gate").assert_exit(0, &["ANY branch"]);
     let file = team.organism.organism_folder().join("clients/gate/forge.toml");
     std::fs::write(&file, std::fs::read_to_string(&file).expect("a file").replace("demo.git", "lost.git"))
         .expect("written");
 
     let clients = team.organism.organism_folder().join("clients");
     let relay = team.relay("relay.log", &format!("gate relay --folder {}", clients.display()));
+    eventually("the relay runs", STEP_TIMEOUT, || page(team.diagnostics(), "/metrics"));
+    team.wait_for_drift(&relay, "unknown", "cannot read the repository");
+    team.connect(" --yes --as web-gate").assert_exit(0, &["ANY branch"]);
     std::thread::scope(|scope| {
         let landing = scope.spawn(|| team.run(&format!("land --ask --repository web --repo {}", bare.display())));
         team.organism.approve("approver", &team.organism.waiting_intent()).assert_exit(0, &[]);
         landing.join().expect("no panic").assert_exit(0, &[]);
     });
     assert_eq!(git(&bare, &["rev-parse", "main"]), team.git("rev-parse HEAD"));
-    team.wait_for_drift(&relay, "unknown", "cannot read the repository");
     let doctor = format!("doctor --folder {}", clients.join("gate").display());
     eventually("the doctor names the lost repository", STEP_TIMEOUT, || {
         team.run(&doctor).out.contains("lost.git").then_some(())

@@ -39,6 +39,8 @@ fn a_development_organism_is_restored_by_one_command() {
     run(&organism, save);
     // The backup lacks what follows, and no node keeps it.
     land(&organism, "lost").assert_exit(0, &[]);
+    let lost = organism.head().expect("a commit");
+    organism.tool(&["gate", "receipts", "--repo", &organism.bare().display().to_string()]).assert_exit(0, &[]);
     revoke_key_and_raise_red(&mut organism);
     organism.kill_all();
     for node in NODES {
@@ -55,10 +57,22 @@ fn a_development_organism_is_restored_by_one_command() {
     land(&organism, "early").assert_exit(REFUSED, &["propose grant promote"]);
     organism.promote_step_by_step("agent");
     land(&organism, "new").assert_exit(0, &[]);
+    an_audit_names_only_the_lost_landing(&organism, &lost);
     run(&organism, save);
     damage_is_noticed(&organism, &format!("{backups}/organism"));
     dev.signal(Signal::TERM);
     assert!(dev.wait("redlatch dev stops").success());
+}
+
+/// The gate's service replaces the receipts of the earlier history.
+fn an_audit_names_only_the_lost_landing(organism: &Organism, lost: &str) {
+    let updated = organism.tool(&["-o", "json", "trust-policy", "update"]).json();
+    let (policy, bare) = (updated["policy"].as_str().expect("a path"), organism.bare().display().to_string());
+    let audit = eventually("both kept landings are proven", STEP_TIMEOUT, || {
+        let audit = organism.tool(&["-o", "json", "audit", "main", "--policy", policy, "--source", &bare]).json();
+        (audit["moves"].as_array()?.len() == 2).then_some(audit)
+    });
+    assert_eq!(Vec::from_iter(audit["unproven"].as_array().expect("a list").iter().map(|it| &it["commit"])), [lost]);
 }
 
 /// A power loss tears the log of n3. No peer can show that n3 has lost anything.

@@ -140,7 +140,7 @@ impl Requests {
         match change {
             QueueChange::Requested(record) => {
                 self.by_id.entry(id).or_insert(Request {
-                    agent: origin?.subject_id.clone(),
+                    agent: record.agent(&origin?.subject_id).clone(),
                     record: (**record).clone(),
                     carriers: BTreeSet::new(),
                     base: None,
@@ -157,7 +157,7 @@ impl Requests {
             }
             QueueChange::Dropped(intent) => self.intent(intent)?.is_dropped = true,
             QueueChange::Ended(end) => self.by_id.get_mut(&id)?.end = Some((position, (**end).clone())),
-            QueueChange::Repeated(_) => {}
+            QueueChange::Repeated(_) | QueueChange::OnForge(_) => {}
         }
         Some(())
     }

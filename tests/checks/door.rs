@@ -75,6 +75,14 @@ impl Drop for Mcp {
     }
 }
 
+/// The tool finds a log with this line for HEAD, and for a branch at the same commit.
+pub(super) fn check_log_has(clone: &Checkout, branch: &str, line: &str) {
+    let mut mcp = Mcp::start(clone);
+    for arguments in [json!({}), json!({ "commit": branch })] {
+        mcp.until("check_log", &arguments, line);
+    }
+}
+
 /// Runs the hook as a host does, for a shell command.
 fn hook(clone: &Checkout, line: &str, command: &str) -> Answer {
     let call = clone.folder.with_extension("call");

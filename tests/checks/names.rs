@@ -40,6 +40,21 @@ pub(super) fn a_prefix_names_an_intent_and_a_log(clone: &Checkout) {
     assert_eq!(clone.json("agent", &format!("check log {}", &text(&log["log_digest"])[..12])), log);
 }
 
+pub(super) fn a_new_agent_finds_the_gated_copy_and_learns_that_it_has_no_grant(clone: &Checkout) {
+    clone.json("operator", "admit sam --new agent");
+    clone.git("clone -q --bare . ../ungated.git");
+    clone.git("remote add origin ../ungated.git");
+    clone.commit("sam", "");
+    clone.run("land --ref topic --repo origin").assert_exit(1, &["no gate in front", "went to ../ungated.git"]);
+
+    let detached = Answer::of(&mut clone.command("sam", "-o json land --ref topic --detach"));
+    detached.assert_exit(0, &["warning: no grant reaches", "--ask"]);
+    let show = format!("queue show {}", text(&detached.json()["request"]));
+    let end =
+        eventually("the end", STEP_TIMEOUT, || Some(clone.json("sam", &show)).filter(|it| it["state"] == "refused"));
+    assert!(text(&end["summary"]).contains("no grant") && text(&end["next"]).contains("--ask"), "{end:#}");
+}
+
 /// The agent has no grant afterwards.
 pub(super) fn a_subject_names_its_only_grant(clone: &Checkout) {
     let has_grant = || {

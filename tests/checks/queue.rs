@@ -31,9 +31,13 @@ fn until(clone: &Checkout, request: &str, state: &str) -> Value {
     })
 }
 
+fn try_to_approve(clone: &Checkout, id: &str) -> Answer {
+    Answer::of(&mut clone.command("approver", &format!("approve {id} --yes")))
+}
+
 fn approve(clone: &Checkout, request: &str) -> String {
     let intent = text(&until(clone, request, "persons")["intent"]);
-    clone.json("approver", &format!("approve {intent} --yes"));
+    try_to_approve(clone, &intent).assert_exit(0, &[]);
     intent
 }
 
@@ -59,12 +63,14 @@ fn requests_land_in_order_and_only_the_faulty_ones_leave() {
     let _runners = ["one", "two"].map(|it| Runner::start(&organism, "runner", it));
     let _service = organism.watch();
     let first = detach(&clone, "--rebase", "a.test", &held(&organism, "a"));
-    assert_eq!(clone.json("agent", "land --detach --rebase")["request"], first);
+    let repeated = clone.run("land --detach --rebase");
+    assert!(repeated.out.contains(&format!("redlatch queue show {first}")), "{repeated:#?}");
+    assert!(!repeated.err.contains("--event-id") && !repeated.err.contains("no grant"), "{repeated:#?}");
     let failing = detach(&clone, "--rebase", "b.test", "false\n");
     let conflicting = detach(&clone, "--rebase", "a.test", "true\n");
     let exact = detach(&clone, "", "exact", "");
     let removed = detach(&clone, "--rebase", "removed", "");
-    detach(&clone, "--squash", "c", "");
+    let squashed = detach(&clone, "--squash", "c", "");
     detach(&clone, "--merge", "d", "");
     let last = clone.landing("--merge", "continuing your open request");
     until(&clone, &failing, "checks");
@@ -72,22 +78,55 @@ fn requests_land_in_order_and_only_the_faulty_ones_leave() {
     clone.json("approver", &format!("queue remove {} --reason later", &removed[..12]));
     release(&organism, "a");
 
-    last.assert_exit(0, &["built on", "check test: passed"]);
+    last.assert_exit(0, &["built on", "check test: passed", "the same command continues it"]);
     assert_eq!(landed(&organism, &clone), "a.test c d");
     assert!(text(&until(&clone, &failing, "check_failed")["summary"]).contains("redlatch check log"));
     assert!(text(&until(&clone, &conflicting, "conflict")["summary"]).ends_with("in a.test"));
     assert!(text(&until(&clone, &exact, "refused")["summary"]).starts_with("stale_head"));
     assert!(text(&until(&clone, &removed, "removed")["summary"]).ends_with(": later"));
     assert_eq!(clone.json("agent", "queue")["entries"], json!([]));
+    assert!(
+        text(&until(&clone, &conflicting, "conflict")["next"]).contains("git pull --rebase origin refs/heads/main")
+    );
+    assert!(text(&until(&clone, &exact, "refused")["next"]).contains("land --rebase"));
+    assert!(clone.run("queue").out.contains(&exact[..12]), "it has ended recently");
+    a_repeat_says_why_it_cannot_land(&organism, &clone, [&first, &squashed, &conflicting, &failing]);
     clone.git("fetch -q");
     persons_approve_a_change_once(&organism, &clone);
 }
 
+fn a_repeat_says_why_it_cannot_land(organism: &Organism, clone: &Checkout, requests: [&str; 4]) {
+    let [ancestor, squashed, conflicting, failing] =
+        requests.map(|it| clone.json("agent", &format!("queue show {it}")));
+    let repeat = |entry: &Value| {
+        clone.git(&format!("reset -q --hard {}", text(&entry["head"])));
+        clone.run(&format!("land --rebase --repo {}", organism.bare().display()))
+    };
+    for entry in [ancestor, squashed] {
+        repeat(&entry).assert_exit(REFUSED, &["unlandable_candidate: the branch has the change already"]);
+    }
+    repeat(&conflicting).assert_exit(REFUSED, &["git pull --rebase ", "demo.git refs/heads/main"]);
+
+    clone.git(&format!("branch b1 {}", text(&failing["head"])));
+    assert_ne!(failing["commit"], failing["head"]);
+    assert_eq!(clone.json("agent", "check show --commit b1")["commit"], failing["commit"]);
+    let failed = repeat(&failing);
+    failed.assert_exit(REFUSED, &[&format!("ran on commit {}", text(&clone.json("agent", "check show")["commit"]))]);
+    assert!(clone.run("check log").out.contains("FAILED b.test"));
+    door::check_log_has(clone, "b1", "FAILED b.test");
+}
+
 fn persons_approve_a_change_once(organism: &Organism, clone: &Checkout) {
-    let waiting = detach(clone, "--rebase --waive test", "e", "1\n2\n3\n4\n5\n");
+    let waiting = detach(clone, "--rebase --waive test --wait 600", "e", "1\n2\n3\n4\n5\n");
     let review = until(clone, &waiting, "persons");
+    let repeated = clone.run("land --detach --rebase --waive test");
+    let expiry = text(&until(clone, &waiting, "persons")["expires_at"]);
+    repeated.assert_exit(0, &[&format!("lives until {expiry}")]);
+    assert!(expiry > text(&review["expires_at"]));
+    try_to_approve(clone, &waiting).assert_exit(2, &["is a landing request", &text(&review["intent"])]);
     until(clone, &detach(clone, "--rebase", "f", ""), "landed");
-    assert_eq!(approve(clone, &waiting), review["intent"]);
+    assert_eq!(until(clone, &waiting, "persons")["intent"], review["intent"]);
+    try_to_approve(clone, &text(&review["intent"])).assert_exit(0, &["1 of 1", "the change is approved"]);
     let last = until(clone, &waiting, "landed");
     assert_ne!(last["commit"], review["commit"]);
     assert_eq!(clone.json("agent", &format!("intent show {}", text(&review["intent"])))["state"], "spent");
@@ -221,6 +260,9 @@ fn a_stop_ends_the_requests_in_its_scope_and_the_others_go_on_after_its_rollback
     until(&clone, &stopped, "stopped");
     eventually("the rollback", STEP_TIMEOUT, || landed(&organism, &clone).is_empty().then_some(()));
     organism.propose_and_approve(&["reset", "--cause", "drill"]);
+    let (old, new) = (text(&void["intent"]), text(&until(&clone, &other, "persons")["intent"]));
+    try_to_approve(&clone, &old).assert_exit(REFUSED, &[&new]);
+    assert!(text(&clone.json("operator", &format!("intent show {old}"))["next"]).contains(&new));
     assert_ne!(approve(&clone, &other), void["intent"]);
     until(&clone, &other, "landed");
     assert_eq!(landed(&organism, &clone), "other");

@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
 # A relay protects a private repository on a real Gitea, from `redlatch dev` to a rollback.
 # Needs `redlatch`, `gitea`, `curl`, `jq` and `openssl` in PATH.
+# Arguments choose the parts that run after the start.
 set -euo pipefail
+for file in "${BASH_SOURCE[0]%.sh}"/*.sh; do . "$file"; done
 work="$(mktemp -d)"
 trap 'rm -rf "$work"' EXIT
 cd "$work"
@@ -90,7 +92,7 @@ ENABLED = false
 END
     chmod 666 forge/{app.ini,tls.*}
     gitea migrate >answer 2>&1 || fail "no database"
-    for user in team relay agent; do
+    for user in team relay agent reader; do
         gitea admin user create --username "$user" --password 'a test only' --email "$user@example.org" \
             --must-change-password=false --access-token >answer 2>&1 || fail "no user"
         (umask 077 && grep -oE '[0-9a-f]{40}' answer >"$user.token")
@@ -323,8 +325,21 @@ a_red_stops_and_undoes() {
 
 start_forge
 install_git
-for part in hooks_refuse_the_forge only_the_relay_moves_main requests_land requests_are_refused a_killed_relay_finishes \
-    drift_is_noticed_and_adopted a_red_stops_and_undoes; do
+parts=(
+    requests_land
+    comments_land_requests
+    reviews_hold_for_a_mission
+    only_the_pinned_account_passes_a_check
+    requests_are_refused
+    a_killed_relay_finishes
+    drift_is_noticed_and_adopted
+    a_red_stops_and_undoes
+    the_repository_is_given_back
+    an_audit_proves_main
+    a_second_repository_joins
+)
+touch relay.log
+for part in hooks_refuse_the_forge only_the_relay_moves_main "${@:-${parts[@]}}"; do
     "$part"
     echo "gitea: $part ($SECONDS s)"
 done

@@ -45,7 +45,7 @@ const EDGES: [(&str, &[&str]); 39] = [
     ("redlatch-executor", &["types", "proto", "link", "service", "gate", "client", "terminal"]),
     ("redlatch-relay", &["types", "link", "service", "gate", "client", "terminal", "executor"]),
     ("redlatch-hooks", &["types", "link", "service", "gate", "client", "terminal", "executor", "relay"]),
-    ("redlatch-runner", &["types", "proto", "link", "service", "gate", "client"]),
+    ("redlatch-runner", &["types", "proto", "link", "service", "gate", "client", "relay"]),
     ("redlatch-brain-model", &[]),
     ("redlatch-brain-extract", &["brain-model"]),
     ("redlatch-brain-graph", &["brain-model"]),

@@ -10,6 +10,7 @@
 
 mod change;
 mod development;
+mod first_rules;
 mod public_file;
 
 use std::net::{IpAddr, Ipv4Addr};
@@ -39,6 +40,7 @@ use crate::found::gather::{self, Public};
 use crate::found::install::public_file::PublicFile;
 use change::Newcomer;
 pub use change::Options;
+pub use first_rules::FirstRules;
 
 /// Pause between two questions whether the witnesses have signed the new roster.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);

@@ -11,6 +11,7 @@ mod crew;
 mod ecosystem;
 mod gate;
 mod grow;
+mod guests;
 mod project;
 mod record;
 mod survey;
@@ -315,6 +316,9 @@ impl DevArguments {
         if let Some(actions) = actions {
             add_effector(folder, actions).await?;
         }
+        if self.project.relay {
+ guests::allow(folder, operator).await?;
+}
         if self.brain {
             brain::add(folder, operator).await?;
         }
@@ -352,7 +356,7 @@ impl DevArguments {
             process.until_ready(ready).await?;
             processes.push(process);
         }
-        let Some(check) = check else { return Ok(()) };
+        let Some(check) = check.filter(|it| it.ci.is_none()) else { return Ok(()) };
         let branch = client.default_branch(&rules, Some(&check.repository));
         crew::write_brief(folder, branch.trim_start_matches("refs/heads/"), &check.command)?;
         trial::describe(folder, &check)

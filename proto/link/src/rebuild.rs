@@ -168,13 +168,16 @@ impl<'a> Rebuild<'a> {
         if tree == self.read(&self.onto).await?.tree {
             return Err(BuildError::Empty);
         }
-        let mut messages = Vec::new();
+        let mut commits = Vec::new();
         for id in self.own_commits().await? {
-            messages.push(self.read(&id).await?.message);
+            commits.push(self.read(&id).await?);
         }
         let head = self.read(&self.head).await?;
-        let message = if messages.is_empty() { head.message } else { messages.join(&b'\n') };
-        self.write(&Commit { tree, message, ..head }, &[&self.onto]).await
+        let squashed = match commits.first() {
+            Some(first) => Commit { tree, author: first.author.clone(), message: squashed_message(&commits), ..head },
+            None => Commit { tree, ..head },
+        };
+        self.write(&squashed, &[&self.onto]).await
     }
 
     /// The commits that `git rebase` would apply.
@@ -252,17 +255,34 @@ impl<'a> Rebuild<'a> {
     }
 }
 
+/// All messages, and a trailer for each author but the first.
+fn squashed_message(commits: &[Commit]) -> Vec<u8> {
+    let mut authors = Vec::new();
+    for author in commits.iter().filter_map(|it| without_date(&it.author)) {
+        if !authors.contains(&author) {
+            authors.push(author);
+        }
+    }
+    let trailers = Vec::from_iter(authors.iter().skip(1).flat_map(|it| [b"Co-authored-by: ", *it, b"\n"].concat()));
+    let parts = commits.iter().map(|it| &it.message[..]).chain([&trailers[..]]);
+    Vec::from_iter(parts.filter(|it| !it.is_empty())).join(&b'\n')
+}
+
+/// Name and address of an author or committer.
+fn without_date(identity: &[u8]) -> Option<&[u8]> {
+    Some(&identity[..=identity.iter().rposition(|it| *it == b'>')?])
+}
+
 impl Commit {
     fn parse(bytes: &[u8]) -> Option<Commit> {
         let end = bytes.windows(2).position(|it| it == b"\n\n").unwrap_or(bytes.len());
         let header = |name: &str| bytes[..end].split(|it| *it == b'\n').find_map(|it| it.strip_prefix(name.as_bytes()));
         let id = |name| Some(hex::encode(hex::decode(header(name)?).ok()?));
-        let committer = header("committer ")?;
         Some(Commit {
             tree: id("tree ")?,
             parent: id("parent "),
             author: header("author ")?.to_vec(),
-            committer: committer[..=committer.iter().rposition(|it| *it == b'>')?].to_vec(),
+            committer: without_date(header("committer ")?)?.to_vec(),
             encoding: header("encoding ").map(<[u8]>::to_vec),
             message: bytes.get(end + 2..).unwrap_or_default().to_vec(),
         })

@@ -259,6 +259,10 @@ pub const REQUESTS_OPEN_MAX: usize = 256;
 pub const REQUESTS_OPEN_PER_SUBJECT_MAX: usize = 8;
 /// Longest life of a landing request.
 pub const REQUEST_TTL_MS_MAX: u64 = 7 * DAY_MS;
+/// Mapped forge accounts of one repository.
+pub const FORGE_ACCOUNTS_MAX: usize = 256;
+/// Approvals on the forge that a repository can demand.
+pub const FORGE_APPROVALS_MAX: u32 = 10;
 /// Intents of one landing request.
 pub const REQUEST_INTENTS_MAX: u32 = 64;
 /// How often a landing request begins again after a push that has died. Each COMMIT counts against the agent's budget.

@@ -279,6 +279,7 @@ fn constitution(it: &ConstitutionV1) -> Value {
         evidence_optional: optional(|it: &Box<_>| evidence::rule(it)),
         served_paths: list(paths::served),
         change_approvals: list(text),
+        forges: list(queue::forge_rules),
     })(it)
 }
 
@@ -310,6 +311,7 @@ fn check_terms(it: &CheckTermsV1) -> Value {
         test_paths: list(text),
         old_tests_may_change: |it: &bool| json!(it),
         needs_lfs: |it: &bool| json!(it),
+        ci_optional: optional(text),
     })(it)
 }
 
@@ -485,7 +487,12 @@ fn admit(it: &AdmitPayload) -> Value {
 }
 
 fn repository(it: &RepositoryPayload) -> Value {
-    fields!(RepositoryPayload { repository: location, gate: subject, subjects: list(text) })(it)
+    fields!(RepositoryPayload {
+        repository: location,
+        gate: subject,
+        subjects: list(text),
+        constitution_optional: |it: &Option<Box<_>>| it.as_deref().map_or(Value::Null, constitution),
+    })(it)
 }
 
 fn location(it: &RepositoryV1) -> Value {

@@ -152,6 +152,7 @@ fn constitution(terms: &Terms, kernel: &SafetyKernelV1) -> ConstitutionV1 {
         blocks: Vec::new(),
         served_paths: Vec::new(),
         change_approvals: gated_repositories(terms),
+        forges: Vec::new(),
     }
 }
 

@@ -3,9 +3,10 @@
 
 use redlatch_journal::decide::roster_after_step;
 use redlatch_journal::registry::{ADMISSION_LEVEL, MISSION_LEVEL};
+use redlatch_journal::summary::terms_of;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::limits::DAY_MS;
+use redlatch_types::limits::{DAY_MS, SCOPE_LEVEL};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -174,13 +175,85 @@ fn a_red_on_a_part_of_an_admission_covers_the_whole() {
     }
 }
 
-#[test]
-fn one_decision_adds_a_repository_with_its_gate_and_its_users() {
-    let mut world = world();
+fn web() -> RepositoryPayload {
     let gate =
         ClientIdentityV1 { actor_kind: ActorKind::Gate, scopes: vec![id("web")], ..new_subject("web-gate", SAM) };
     let repository = RepositoryV1 { name: id("web"), url: Text::lossy("https://git.example/web.git") };
-    let added = RepositoryPayload { repository, gate, subjects: vec![id("agent")] };
+    RepositoryPayload { repository, gate, subjects: vec![id("agent")], constitution_optional: None }
+}
+
+/// Adds `web` with all three kinds of rules, after `change` has altered the next constitution.
+fn web_with_rules(world: &World, change: fn(&mut ConstitutionV1)) -> ActionPayload {
+    let mut next =
+        ConstitutionV1 { old_runtime_approval_digest: Digest::ZERO, ..world.governance().constitution.successor() };
+    let ref_prefixes = vec![Text::lossy(MAIN)];
+    next.protections.push(ProtectionV1 { repository: id("web"), ref_prefixes, allows_submodules: false });
+    next.checks.push(CheckV1 { repository: id("web"), ..unit_check() });
+    next.change_approvals.push(id("web"));
+    change(&mut next);
+    let added = RepositoryPayload { constitution_optional: Some(Box::new(next)), ..web() };
+    subject_change(SubjectPayload::AddRepository(Box::new(added)))
+}
+
+#[test]
+fn one_decision_adds_a_repository_with_the_rules_that_persons_read() {
+    let mut earlier = World::with_runner(SCOPE_LEVEL - 1);
+    assert_eq!(earlier.refused_change(web_with_rules(&earlier, |_| ())), Refusal::FeatureLevel);
+
+    let mut world = World::with_runner(SCOPE_LEVEL);
+    let change = web_with_rules(&world, |_| ());
+    let shown = terms_of(&change);
+    for name in ["protected refs", "check", "an approval holds on a later head in"] {
+        assert!(shown.iter().any(|it| it.0 == name && it.1.ends_with("web")), "{name}: {shown:?}");
+    }
+    world.make_change(change.clone());
+    let governance = world.governance();
+    assert!(governance.repositories.contains_key(&id("web")));
+    assert_eq!(governance.epoch.constitution_digest, governance.constitution.digest());
+    assert_ne!(governance.constitution.old_runtime_approval_digest, Digest::ZERO);
+    let proposed = ConstitutionV1 { old_runtime_approval_digest: Digest::ZERO, ..governance.constitution };
+    assert_eq!(change.bundled_constitution(), Some(&proposed));
+}
+
+#[test]
+fn the_rules_of_a_new_repository_keep_the_floors_and_hide_no_other_change() {
+    let mut world = World::with_runner(SCOPE_LEVEL);
+    world.make_change(world.amendment(|it| it.checks = vec![unit_check()]));
+    let changes: [fn(&mut ConstitutionV1); 5] = [
+        |it| it.checks[0].command = Text::lossy("true"),
+        |it| it.protections[0].repository = id("repo"),
+        |it| it.objectives_non_goals.push(Text::lossy("hidden")),
+        |it| it.checks[1].runners.clear(),
+        |it| it.change_approvals.push(id("web")),
+    ];
+    for change in changes {
+        assert_eq!(world.refused_change(web_with_rules(&world, change)), Refusal::KernelFloor);
+    }
+    world.freeze_change(web_with_rules(&world, |_| ()));
+}
+
+#[test]
+fn the_rules_of_a_new_repository_need_a_key_for_amendments() {
+    let mut world = World::with_runner(SCOPE_LEVEL);
+    let mut partial_key = human_key("bob", 70);
+    partial_key.scopes.retain(|it| *it != ActionClass::ConstitutionAmend);
+    world.make_change(ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(partial_key))));
+    let mut person = Person { authenticator: authenticator(70), ..bob() };
+    let mut approval = |world: &mut World, change| {
+        let intent = world.freeze_change(change);
+        let challenge = world.challenge(intent, &person);
+        record(&world.approve(challenge, &mut person))
+    };
+    let without_rules = approval(&mut world, subject_change(SubjectPayload::AddRepository(Box::new(web()))));
+    world.ok(without_rules);
+    let change = web_with_rules(&world, |_| ());
+    let with_rules = approval(&mut world, change);
+    assert_eq!(world.refused(with_rules), Refusal::ApproverExcluded);
+}
+
+#[test]
+fn one_decision_adds_a_repository_with_its_gate_and_its_users() {
+    let (mut world, added) = (world(), web());
     let mut with_wider_gate = added.clone();
     with_wider_gate.gate.scopes.insert(0, id("repo"));
     let add = |it| subject_change(SubjectPayload::AddRepository(Box::new(it)));

@@ -1,9 +1,10 @@
-//! Feature level 10: the landing queue. The modules follow its eight rules in docs/ARCHITECTURE.md.
+//! Feature level 10: the landing queue. The modules follow its rules in docs/ARCHITECTURE.md.
 //!
 //! A test is `pub(crate)` if `planted.rs` runs it again with a planted bug.
 
 pub(super) mod delegation;
 pub(super) mod ends;
+mod forges;
 pub(super) mod order;
 pub(super) mod parties;
 pub(super) mod reviews;

@@ -80,6 +80,7 @@ impl<'a> Careless<'a> {
                     ..client(self.organism, 0, 0)
                 },
                 subjects: [PRINCIPAL, CALLER].map(parse_name).into(),
+                constitution_optional: None,
             };
             let change = SubjectPayload::AddRepository(Box::new(added));
             return Some(ActionPayload::SubjectChange(Box::new(change)));

@@ -21,6 +21,7 @@ use redlatch_types::records::{
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{Bytes, Digest, Name, SubjectId};
 
+use super::first_rules::FirstRules;
 use crate::found::configs::port;
 use crate::found::enrolment::{Enrolment, PartyRole};
 use crate::found::{certificates, genesis};
@@ -43,6 +44,9 @@ pub struct Options {
     /// Agent, runner or brain that may act on the new repository or realm; may be repeated. Persons and operators always may.
     #[arg(long = "for", value_name = "SUBJECT")]
     pub subjects: Vec<SubjectId>,
+    /// The rules of the new repository.
+    #[command(flatten)]
+    pub first_rules: FirstRules,
     /// The node or verifier whose place the newcomer takes.
     #[arg(long, value_name = "NAME")]
     pub replaces: Option<String>,
@@ -66,6 +70,7 @@ impl Default for Options {
             repositories: Vec::new(),
             realms: Vec::new(),
             subjects: Vec::new(),
+            first_rules: FirstRules::default(),
             replaces: None,
             dataset: None,
             rollback_plan: None,
@@ -151,7 +156,7 @@ pub(super) fn admission_of<'a>(party: &Enrolment, rules: &'a InForce) -> Option<
     admission.as_deref()
 }
 
-fn enrolled<'a>(rules: &'a InForce, name: &str) -> Option<&'a ClientIdentityV1> {
+pub(super) fn enrolled<'a>(rules: &'a InForce, name: &str) -> Option<&'a ClientIdentityV1> {
     let mut subjects = rules.subjects.iter();
     subjects.find(|it| it.subject_id.as_str() == name && it.revoked_at_optional.is_none())
 }
@@ -172,6 +177,9 @@ pub(super) fn of(
     let admission = newcomer.admission(today + (options.days + 1) * DAY_MS)?;
     let current = admission_of(party, rules).filter(|it| it.enrolment == admission.enrolment);
     if let Some(current) = current.filter(|it| !options.renew || **it == admission) {
+        for (name, _) in &options.repositories {
+            options.first_rules.check_in_force(name, &options.subjects, rules)?;
+        }
         return Ok((current.clone(), None));
     }
     let change = Change { newcomer, options, rules, admission: Box::new(admission.clone()), today };
@@ -220,6 +228,10 @@ fn check_options(newcomer: &Newcomer, options: &Options) -> Result<(), Failure> 
             "a new repository needs a gate of its own: enrol one, and name only this repository",
         ),
         (!options.subjects.is_empty() && !has_url, "--for needs --repository NAME=URL, or --realm NAME=HOST:PORT"),
+        (
+            !options.first_rules.is_empty() && options.repositories.iter().all(|(_, url)| url.is_none()),
+            "--protect, --check and --approve-changes need --repository NAME=URL",
+        ),
         (options.dataset.is_some() && role != PartyRole::Agent, "only an agent gets a first grant"),
         (
             passkeys.any(|it| role != PartyRole::Person || it.subject_id.as_str() != name || options.renew),
@@ -345,6 +357,11 @@ impl Change<'_> {
                 repository,
                 gate: subject,
                 subjects: self.users(name)?,
+                constitution_optional: self.options.first_rules.constitution(
+                    name,
+                    &self.options.subjects,
+                    self.rules,
+                )?,
             })));
         }
         Ok(SubjectPayload::Admit(Box::new(AdmitPayload {
@@ -452,7 +469,7 @@ pub(super) fn repositories(rules: &InForce) -> BTreeSet<Name> {
     scopes.filter(|it| it.as_str() != ORGANISM_REALM).cloned().collect()
 }
 
-fn usage(text: String) -> Failure {
+pub(super) fn usage(text: String) -> Failure {
     Failure::new(ExitCode::Usage, text)
 }
 
@@ -515,6 +532,7 @@ mod tests {
         let SubjectPayload::AddRepository(added) = *change else { panic!("{change:?}") };
         let users: Vec<&str> = added.subjects.iter().map(|it| it.as_str()).collect();
         assert_eq!(users, ["anna", "ben", "cleo", "operator", "runner"]);
+        assert_eq!(added.constitution_optional, None);
     }
 
     #[test]
@@ -530,6 +548,7 @@ mod tests {
             (Verifier, "v5", "", "takes the seat of one of the four"),
             (Agent, "sam", "--repository web", "no repository named web"),
             (Agent, "sam", "--repository web=/srv/web.git", "needs a gate of its own"),
+            (Gate, "second", "--repository shop --protect main", "need --repository NAME=URL"),
             (Gate, "second", "", "--repository is missing"),
             (Gate, "second", "--repository shop=/srv/other.git", "the name shop is used"),
             (Gate, "second", "--repository web=/srv/web.git --for zoe", "no subject is named zoe"),

@@ -116,16 +116,17 @@ impl LocalParty {
 
     fn settings(&self, party: &Enrolment) -> Result<HostSettings, Failure> {
         let has_authenticator = party.role == PartyRole::Person;
-        let runner = self.first_runner()?.filter(|_| party.role == PartyRole::Runner);
+        let runner = self.first_runner()?;
         Ok(HostSettings {
             data: if party.role.has_seat() { "./data" } else { "./state" }.into(),
             listen: self.host,
             repositories: match party.role {
                 PartyRole::Brain => vec![self.first_repository()?],
+                PartyRole::Gate => Vec::new(),
                 _ => runner.iter().flat_map(|(_, it)| it.clone()).collect(),
             },
             brain_port: Some(self.port),
-            runner: runner.map(|(it, _)| ("./state".into(), it)),
+            runner: runner.filter(|_| party.role == PartyRole::Runner).map(|(it, _)| ("./state".into(), it)),
             provider: None,
             git_hosts: Vec::new(),
             diagnostics: Some(self.diagnostics),

@@ -61,7 +61,7 @@ pub(super) struct Project {
     protect: Vec<String>,
     /// Make no copy: protect the repository on its forge, and start a relay for it.
     #[arg(long, requires_all = ["repo", "connect"])]
-    relay: bool,
+    pub(super) relay: bool,
     /// File with the token with which relay and verifiers log in to the forge.
     #[arg(long, value_name = "FILE", requires = "relay")]
     token_file: Option<PathBuf>,

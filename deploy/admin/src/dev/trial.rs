@@ -93,7 +93,7 @@ pub(super) fn describe(folder: &Path, check: &Check) -> Result<(), Failure> {
 /// sandbox is not tried again. Returns the verdict, if there is a new one.
 pub(super) async fn try_own_check(folder: &Path, operator: &Common) -> Option<TrialVerdict> {
     let (client, _, check) = own_check(operator).await.ok()?;
-    let (check, stored) = (check?, folder.join(trial::FILE));
+    let (check, stored) = (check.filter(|it| it.terms.ci_optional.is_none())?, folder.join(trial::FILE));
     let changed_at = |path: &Path| path.metadata().and_then(|it| it.modified()).ok();
     let is_current = changed_at(&stored) > changed_at(&folder.join(RUNNER_FILE));
     if is_current

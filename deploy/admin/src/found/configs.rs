@@ -291,14 +291,17 @@ pub(crate) fn print(
             ("actuator.toml", config::print(&stops::actuator(files, addresses, listen))?)
         }
         PartyRole::Gate => return print_gate(client(files, addresses), around, host),
-        PartyRole::Operator => ("client.toml", config::print(&operator(files, addresses))?),
+        PartyRole::Operator => {
+            ("client.toml", config::print(&ClientConfig { repositories: sources(host), ..operator(files, addresses) })?)
+        }
         PartyRole::Brain => (BRAIN_FILE, print_brain(files, around, host)?),
         PartyRole::Runner => return print_runner(client(files, addresses), host),
         PartyRole::Agent if host.provider.is_some() => {
             return print_runner(client(files, addresses), host);
         }
         PartyRole::Agent | PartyRole::Person => {
-            let made = ClientConfig { authenticator: host.authenticator.clone(), ..client(files, addresses) };
+            let (authenticator, repositories) = (host.authenticator.clone(), sources(host));
+            let made = ClientConfig { authenticator, repositories, ..client(files, addresses) };
             ("client.toml", config::print(&made)?)
         }
     };

@@ -91,6 +91,13 @@ pub struct Install {
     /// Also install an admitted gate in this bare repository.
     #[arg(long, value_name = "PATH")]
     pub repo: Option<PathBuf>,
+    /// Also connect an admitted gate to its repository on a forge, as `redlatch gate connect URL` does.
+    #[arg(long, value_name = "URL", requires = "connect_options",
+        conflicts_with_all = ["repo", "token_file", "ssh_key", "authority"])]
+    pub connect: Option<String>,
+    /// The options of `redlatch gate connect`, such as --token-file FILE --admin-token-file FILE.
+    #[arg(last = true, value_name = "OPTIONS", requires = "connect")]
+    pub connect_options: Vec<String>,
     /// Certificate of your company's authority for an admitted party. Default: the party signs its own.
     #[arg(long, value_name = "PEM")]
     pub certificate: Option<PathBuf>,
@@ -243,12 +250,12 @@ impl<'a> Installation<'a> {
         }
         let party = own_party(&folder, is_repeat || is_renewal)?;
         public.check_party(&party)?;
-        if arguments.repo.is_some() && !(is_admission && party.role == PartyRole::Gate)
+        if (arguments.repo.is_some() || arguments.connect.is_some()) && !(is_admission && party.role == PartyRole::Gate)
             || arguments.certificate.is_some() && !is_admission
         {
             return Err(Failure::new(
                 ExitCode::Usage,
-                "--repo is only for an admitted gate, and --certificate for an admitted party",
+                "--connect or --repo is only for an admitted gate, and --certificate for an admitted party",
             )
             .hint("repeat the command without this option"));
         }
@@ -392,13 +399,16 @@ impl<'a> Installation<'a> {
         })
     }
 
-    /// Lets the process check its configuration, or lets the gate install itself. Returns its message if it rejects the
-    /// configuration, and `None` if its program is not on this host.
+    /// Lets the process check its configuration, or lets the gate install or connect itself. Returns its message if it
+    /// rejects the configuration, and `None` if its program is not on this host.
     fn check_by_process(&self) -> Option<Result<(), String>> {
         let role = self.party.role;
         let (name, words): (String, Vec<&OsStr>) = match &self.arguments.repo {
             Some(repo) => {
                 ("redlatch".to_owned(), vec!["gate".as_ref(), "install".as_ref(), "--repo".as_ref(), repo.as_ref()])
+            }
+            None if self.arguments.connect.is_some() => {
+                ("redlatch".to_owned(), vec!["gate".as_ref(), "connect".as_ref()])
             }
             None if role.has_seat() || role == PartyRole::Brain => {
                 (format!("redlatch-{role}"), vec!["config".as_ref(), "check".as_ref()])
@@ -418,9 +428,14 @@ impl<'a> Installation<'a> {
             .args((role == PartyRole::Brain).then_some("serve"))
             .arg("--config")
             .arg(self.folder.join(format!("{role}.toml")))
-            .args(words)
-            .stdin(Stdio::null());
-        let output = command.output().ok()?;
+            .args(words);
+        if let Some(url) = &self.arguments.connect {
+            // It keeps the terminal, because it asks before it changes the forge.
+            let status = command.arg(url).args(&self.arguments.connect_options).stdout(Stdio::null()).status();
+            let is_connected = status.is_ok_and(|it| it.success());
+            return Some(is_connected.then_some(()).ok_or_else(|| "redlatch gate connect has failed".to_owned()));
+        }
+        let output = command.stdin(Stdio::null()).output().ok()?;
         Some(match output.status.success() {
             true => Ok(()),
             false => Err(String::from_utf8_lossy(&output.stderr).trim().to_owned()),
@@ -438,6 +453,10 @@ impl<'a> Installation<'a> {
                 ),
             },
             PartyRole::Gate if self.is_renewal => "systemctl reload 'redlatch-gate@*' 'redlatch-relay*'".to_owned(),
+            PartyRole::Gate if self.arguments.connect.is_some() => {
+                "a running relay finds this gate by itself; if none runs: systemctl enable --now redlatch-relay"
+                    .to_owned()
+            }
             PartyRole::Gate if self.arguments.repo.is_some() => {
                 format!(
                     "the hooks are installed; systemctl enable --now redlatch-gate@{}",

@@ -98,7 +98,7 @@ async fn client_and_intent(typed: &ShortId, yes: bool, common: &Common) -> Resul
             .hint("give all 64 digits, or leave out --yes and read the intent"));
     }
     let client = client_of_person(yes, common)?;
-    let intent = client.find_intent(typed).await?;
+    let intent = client.find_intent_to_answer(typed).await?;
     Ok((client, intent))
 }
 

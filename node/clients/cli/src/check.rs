@@ -13,7 +13,7 @@ use redlatch_types::Name;
 /// The named checks of a commit.
 #[derive(Subcommand)]
 pub(crate) enum CheckCommand {
-    /// List all tries of the checks of a commit.
+    /// List all tries of the checks of a commit, or of the commit that the queue has built from it.
     Show(Commit),
     /// Print the log of a check.
     Log {
@@ -52,7 +52,7 @@ impl From<Commit> for CheckedCommit {
 pub(crate) async fn run(command: CheckCommand, common: &Common) -> Done {
     let client = common.client("agent")?;
     match command {
-        CheckCommand::Show(of) => common.print(&client.checks(&of.into()).await?, table),
+        CheckCommand::Show(of) => common.print(&client.latest_checks(&of.into()).await?, table),
         CheckCommand::Log { digest, of } => {
             let of = CheckedCommit::from(of);
             let digest = match &digest {

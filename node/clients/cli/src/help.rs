@@ -29,7 +29,7 @@ const GROUPS: [(&str, &[&str]); 11] = [
     ("Connect an agent", &["attach", "mcp", "serve", "hook"]),
     ("Decide and stop", &["console", "approve", "decline", "red", "propose"]),
     ("Inspect", &["status", "doctor", "governance", "constitution", "autonomy", "manifest"]),
-    ("Audit", &["receipt", "journal", "trust-policy"]),
+    ("Audit", &["audit", "receipt", "journal", "trust-policy"]),
     ("Set up a production organism", &["enrol", "found", "admit", "install", "gate"]),
     ("Maintain", &["node", "key", "certificate", "upgrade", "raise-level"]),
     ("Back up and recover", &["snapshot", "recover", "restore", "root"]),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use redlatch_client::answer::{Landed, Location};
 use redlatch_client::lookup::ShortId;
-use redlatch_client::{land, mission};
+use redlatch_client::{Progress, Reporter, land, mission};
 use redlatch_terminal::{Common, Done, output};
 use redlatch_types::records::LandingMethod;
 use redlatch_types::{EventId, MissionNumber, Name, SubjectId};
@@ -26,8 +26,9 @@ pub(crate) struct Land {
     /// The commit to land: an id, a branch, or any other name that git resolves in --source.
     #[arg(long, value_name = "COMMIT", default_value = "HEAD")]
     commit: String,
-    /// Land this pull request of the forge: its head, or a merge commit on the branch.
-    #[arg(long = "pr", value_name = "NUMBER", conflicts_with_all = ["commit", "rebase"])]
+    /// Land this pull request of the forge: its head, or a merge commit on the branch. With the landing queue,
+    /// --rebase and --squash work too.
+    #[arg(long = "pr", value_name = "NUMBER", conflicts_with = "commit")]
     pull_request: Option<u64>,
     /// Local repository that contains the commit.
     #[arg(long, value_name = "PATH", default_value = ".")]
@@ -64,7 +65,7 @@ pub(crate) struct Land {
     #[arg(long, conflicts_with_all = ["evidence", "rebase", "squash"])]
     merge: bool,
     /// Land the change as one new commit on the branch. Needs the landing queue.
-    #[arg(long, conflicts_with_all = ["evidence", "rebase", "pull_request"])]
+    #[arg(long, conflicts_with_all = ["evidence", "rebase"])]
     squash: bool,
     /// Return as soon as the landing queue has the request. It lives for seven days, or as long as --wait.
     #[arg(long, conflicts_with = "intent")]
@@ -78,11 +79,16 @@ pub(crate) struct Land {
 }
 
 pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
-    let client = common.client("agent")?;
+    let client = common.client("agent")?.with_reporter(reporter(arguments.rebase));
     let intent = match &arguments.intent {
         Some(typed) => Some(client.find_intent(typed).await?),
         None => None,
     };
+    let methods = [
+        (arguments.merge, LandingMethod::Merge),
+        (arguments.squash, LandingMethod::Squash),
+        (arguments.rebase && arguments.pull_request.is_some(), LandingMethod::Rebase),
+    ];
     let request = land::Land {
         repo: arguments.repo.unwrap_or_default(),
         repository: arguments.repository,
@@ -101,11 +107,11 @@ pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
         rebase: arguments.rebase,
         new_branch: arguments.new_branch,
         waive: arguments.waive,
-        method: arguments.merge.then_some(LandingMethod::Merge).or(arguments.squash.then_some(LandingMethod::Squash)),
+        method: methods.into_iter().find(|it| it.0).map(|it| it.1),
         is_durable: false,
     };
     if arguments.detach {
-        return common.print(&client.request_landing(&request).await?, crate::queue::lines);
+        return crate::queue::print(&client.request_landing(&request).await?, common);
     }
     let landed = client.land(&request).await;
     let has_landed = landed.is_ok();
@@ -122,6 +128,19 @@ pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
             lines.extend(location(answer));
         }
         output::outcome_lines(&lines)
+    })
+}
+
+/// Shows the progress, and how to continue after an interruption. `--rebase` takes no event id.
+fn reporter(is_rebase: bool) -> Reporter {
+    let shown = output::reporter();
+    Reporter::new(move |progress| match progress {
+        Progress::EventId(_) if is_rebase => {}
+        Progress::Queued(_) => {
+            shown.report(progress);
+            shown.notice("the request goes on if you interrupt this command, and the same command continues it");
+        }
+        _ => shown.report(progress),
     })
 }
 

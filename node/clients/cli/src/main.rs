@@ -13,6 +13,7 @@
 mod admin;
 mod advice;
 mod approve;
+mod audit;
 mod autonomy;
 mod block;
 mod brain;
@@ -111,6 +112,10 @@ enum Command {
         #[command(subcommand)]
         command: journal::JournalCommand,
     },
+    /// Prove offline that each move of a branch was decided.
+    ///
+    /// The exit code is 1 if a commit has no proof, or if a receipt is changed or missing.
+    Audit(audit::AuditArguments),
     /// Fetch and verify receipts.
     Receipt {
         #[command(subcommand)]
@@ -339,6 +344,7 @@ async fn run(Arguments { common, command }: Arguments) -> Done {
         Command::Console(arguments) => redlatch_console::run(arguments, &common).await,
         Command::Snapshot { command } => snapshot::run(&command, &common).await,
         Command::Journal { command } => journal::run(&command, &common).await,
+        Command::Audit(arguments) => audit::run(arguments, &common).await,
         Command::Receipt { command } => receipt::run(&command, &common).await,
         Command::TrustPolicy { command } => trust_policy::run(&command, &common).await,
         Command::Intent { command } => intent::run(command, &common).await,

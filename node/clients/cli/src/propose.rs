@@ -14,7 +14,9 @@ use redlatch_client::propose::{self, CHECK_SECONDS, Change, Check, Terms};
 use redlatch_link::text::pasted_id;
 use redlatch_terminal::proposal::{Proposal, Subject};
 use redlatch_terminal::{Common, Done, pasted};
-use redlatch_types::records::{ActionClass, Mode, OutcomeKind, ResolvePayload, ResourceScope, RiskClass, Tier};
+use redlatch_types::records::{
+    ActionClass, ForgeCiV1, Mode, OutcomeKind, ResolvePayload, ResourceScope, RiskClass, Tier,
+};
 use redlatch_types::{Bytes, EventId, HumanKeyId, Name, SubjectId};
 
 #[derive(Args)]
@@ -62,6 +64,21 @@ enum Kind {
         /// Allow submodule entries in landings. No verifier sees their content.
         #[arg(long)]
         submodules: bool,
+    },
+    /// Decide who can land a pull request with the comment /land. What you do not name stays as it is.
+    Forge {
+        /// The forge account with this number asks as this subject, with its grant; may be repeated. ID= removes it.
+        #[arg(long = "account", value_name = "ID=SUBJECT", required_unless_present_any = ["others", "approvals"])]
+        accounts: Vec<String>,
+        /// Any other account that may write asks in the name of this subject, and persons decide. '' allows none.
+        #[arg(long, value_name = "SUBJECT")]
+        others: Option<String>,
+        /// Each landing also needs a pull request with this many approvals on the forge.
+        #[arg(long, value_name = "NUMBER")]
+        approvals: Option<u32>,
+        /// The repository. Not needed if the organism has only one.
+        #[arg(long, value_name = "NAME")]
+        repository: Option<Name>,
     },
     /// Decide which paths of a repository the brain's service reads and shows. The list replaces the present one.
     Brain {
@@ -331,6 +348,10 @@ impl Propose {
                 refs,
                 submodules,
             }),
+            Kind::Forge { accounts, others, approvals, repository } => {
+                let repository = repository.map(|it| it.to_string()).unwrap_or_default();
+                Change::Forge(propose::ForgeRules { repository, accounts, others, approvals })
+            }
             Kind::Brain { paths, repository, .. } => Change::Serve(propose::ServedPaths {
                 repository: repository.map(|it| it.to_string()).unwrap_or_default(),
                 paths,
@@ -453,7 +474,7 @@ struct NamedCheck {
     /// Name of the check, such as test.
     name: Name,
     /// The command, such as "make test".
-    #[arg(long, required_unless_present = "remove", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    #[arg(long, required_unless_present_any = ["remove", "ci"], value_parser = clap::builder::NonEmptyStringValueParser::new())]
     command: Option<String>,
     /// Remove the check.
     #[arg(long, conflicts_with = "command")]
@@ -489,6 +510,38 @@ struct NamedCheck {
     /// Try the check on this machine first: on the default branch, and on a copy with broken source files. Persons see the result.
     #[arg(long = "try", conflicts_with = "remove")]
     is_tried: bool,
+    #[command(flatten)]
+    by_ci: CiOptions,
+}
+
+// The options of a check that the forge's CI runs.
+#[derive(Args)]
+#[command(group = clap::ArgGroup::new("result").requires("ci").conflicts_with_all(["command", "remove"]))]
+struct CiOptions {
+    /// Count a result of the CI on this forge in place of a command: github or gitea.
+    #[arg(long, value_name = "FORGE", requires = "result")]
+    #[arg(conflicts_with_all = ["command", "remove", "setup", "lfs", "is_tried"])]
+    ci: Option<String>,
+    /// The workflow of GitHub Actions that must pass, such as test.yml.
+    #[arg(long, value_name = "FILE", group = "result")]
+    workflow: Option<String>,
+    /// The commit status that must pass. Name the files of its CI with --path.
+    #[arg(long, value_name = "NAME", group = "result", requires_all = ["from", "paths"])]
+    status: Option<String>,
+    /// The check run of a GitHub App that must pass. Name the files of its CI with --path.
+    #[arg(long, value_name = "NAME", group = "result", requires_all = ["from", "paths"])]
+    check_run: Option<String>,
+    /// The id of the account that writes the status, or of the App that writes the check run.
+    #[arg(long, value_name = "ID", conflicts_with_all = ["workflow", "command", "remove"])]
+    from: Option<u64>,
+}
+
+impl CiOptions {
+    fn named(self) -> Option<propose::Ci> {
+        let kinds = [("workflow", self.workflow), ("status", self.status), ("check_run", self.check_run)];
+        let (kind, name) = kinds.into_iter().find_map(|(kind, name)| Some((kind.to_owned(), name?)))?;
+        Some(propose::Ci { forge: self.ci?, kind, name, from: self.from })
+    }
 }
 
 // The options about the tests of a check. A doc comment would become the help of their command.
@@ -519,10 +572,11 @@ impl From<Adopt> for propose::Adoption {
 
 impl From<NamedCheck> for Check {
     fn from(it: NamedCheck) -> Check {
+        let ci = it.by_ci.named();
         Check {
             repository: it.repository.map(|it| it.to_string()).unwrap_or_default(),
             name: it.name.to_string(),
-            command: it.command.unwrap_or_default(),
+            command: ci.as_ref().map_or(it.command.unwrap_or_default(), |_| ForgeCiV1::COMMAND.to_owned()),
             refs: it.refs,
             time_limit: it.time_limit,
             runners: it.runners,
@@ -533,6 +587,7 @@ impl From<NamedCheck> for Check {
             no_test_paths: it.tests.no_test_paths,
             old_tests_may_change: it.tests.old_tests_may_change,
             lfs: it.lfs,
+            ci,
         }
     }
 }

@@ -1,15 +1,16 @@
 //! `redlatch queue`.
 
 use clap::{Args, Subcommand};
-use redlatch_client::answer::{Queue, QueueEntry};
+use redlatch_client::answer::QueueEntry;
 use redlatch_client::intent::NOT_WANTED;
 use redlatch_client::lookup::ShortId;
-use redlatch_terminal::{Common, Done, output};
+use redlatch_terminal::output::{self, Format};
+use redlatch_terminal::{Common, Done};
 
 /// Digits of an id in the table.
 const SHORT_DIGITS: usize = 12;
 
-/// Without a command, lists the open requests in their order.
+/// Without a command, lists the open requests in their order, and then the last ones that have ended.
 #[derive(Args)]
 pub(crate) struct QueueArguments {
     #[command(subcommand)]
@@ -45,7 +46,12 @@ pub(crate) async fn run(arguments: QueueArguments, common: &Common) -> Done {
     let is_review = matches!(arguments.command, Some(QueueCommand::SendBack { .. }));
     let client = common.client(if is_review { "approver" } else { "operator" })?;
     let entry = match arguments.command {
-        None => return common.print(&client.queue().await?, table),
+        None => {
+            let queue = client.queue().await?;
+            let ended = if common.output == Format::Json { Vec::new() } else { client.ended_requests().await };
+            let ended = if ended.is_empty() { String::new() } else { format!("\nrecently ended:\n{}", table(&ended)) };
+            return common.print(&queue, |it| table(&it.entries) + &ended);
+        }
         Some(QueueCommand::Show { request }) => client.landing_request(client.find_request(&request).await?).await,
         Some(QueueCommand::Remove { request, reason }) => {
             client.remove_request(client.find_request(&request).await?, &reason).await
@@ -54,27 +60,25 @@ pub(crate) async fn run(arguments: QueueArguments, common: &Common) -> Done {
             client.send_back(client.find_request(&request).await?, &comments).await
         }
     };
-    common.print(&entry?, lines)
+    print(&entry?, common)
 }
 
-fn table(queue: &Queue) -> String {
-    if queue.entries.is_empty() {
+fn table(entries: &[QueueEntry]) -> String {
+    if entries.is_empty() {
         return "the queue is empty\n".to_owned();
     }
     let short = |id: &str| String::from_iter(id.chars().take(SHORT_DIGITS));
     let row = |it: &QueueEntry| {
         let branch = format!("{} {}", it.repository, it.r#ref.trim_start_matches("refs/heads/"));
         let (change, intent) = (format!("{} {}", it.method, short(&it.head)), it.intent.as_deref().unwrap_or("-"));
-        vec![short(&it.request), it.agent.clone(), branch, change, short(intent), it.summary.clone()]
+        let state = it.summary.lines().next().unwrap_or_default().to_owned();
+        vec![short(&it.request), it.agent.clone(), branch, change, short(intent), state]
     };
-    output::table(
-        &["REQUEST", "AGENT", "REF", "CHANGE", "INTENT", "STATE"],
-        &Vec::from_iter(queue.entries.iter().map(row)),
-    )
+    output::table(&["REQUEST", "AGENT", "REF", "CHANGE", "INTENT", "STATE"], &Vec::from_iter(entries.iter().map(row)))
 }
 
-/// One request, for people.
-pub(crate) fn lines(it: &QueueEntry) -> String {
+/// Prints one request.
+pub(crate) fn print(it: &QueueEntry, common: &Common) -> Done {
     let mut lines = vec![
         ("request", it.request.clone()),
         ("agent", it.agent.clone()),
@@ -86,5 +90,6 @@ pub(crate) fn lines(it: &QueueEntry) -> String {
     lines.extend(it.intent.iter().map(|it| ("intent", it.clone())));
     let labels = ["state"].into_iter().chain(std::iter::repeat(""));
     lines.extend(labels.zip(it.summary.lines().map(|it| it.trim().to_owned())));
-    output::lines(&lines)
+    lines.extend(it.next.iter().map(|it| ("next", common.repeat_dir_in(it, &["queue", "land"]))));
+    common.print(it, |_| output::lines(&lines))
 }

@@ -67,7 +67,13 @@ impl Client {
     pub async fn approve(&self, request: &Approve, confirm: impl Confirm) -> Result<Approved, Failure> {
         let client = &self.for_call().await?;
         let answer = approve(client, request, confirm).await;
-        answer.map_err(|it| client.with_event_id(it))
+        let Err(mut failure) = answer else { return answer };
+        if failure.code == ExitCode::Refused
+            && let Ok(intent) = fetch_intent(client, request.intent).await
+        {
+            failure.hint = client.replacement_hint(&intent).await.or(failure.hint);
+        }
+        Err(client.with_event_id(failure))
     }
 }
 
@@ -206,6 +212,12 @@ impl<'a> Decider<'a> {
         let response = match self.person.submit(approval.clone(), until).await? {
             Ok(Recorded { persons, required, .. }) => {
                 self.client.report(Progress::Approved { persons, required });
+                if question.intent.is_review() {
+                    self.client.reporter().notice(match persons < required {
+                        true => "the change needs more approvals: see redlatch queue",
+                        false => "the change is approved, and the queue goes on with it: see redlatch queue",
+                    });
+                }
                 return Ok(());
             }
             Err(response) => response,

@@ -11,6 +11,7 @@
 
 pub(crate) mod checkout;
 mod children;
+pub(crate) mod ci;
 pub(crate) mod history;
 pub(crate) mod isolated;
 mod pipes;
@@ -42,6 +43,7 @@ use crate::progress::Reporter;
 use children::Children;
 use pipes::{FailedWriter, Script};
 
+pub use ci::{CiReader, CiResult};
 pub use isolated::{Artifacts, Cache, Sandbox, Task, TaskEnd};
 pub use pipes::{check_passable, self_checking};
 pub use setup::{Setup, SetupEnd, Setups};

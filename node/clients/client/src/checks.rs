@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use redlatch_gate::push::{LOG_BYTES_MAX, LOGS};
 use redlatch_link::exit::ExitCode;
+use redlatch_types::event::Event;
 use redlatch_types::records::{GateReceiptV1, Text, candidate_digest};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, Name};
 
@@ -24,7 +25,7 @@ const END_LINES: usize = 30;
 /// How many characters of each line.
 const LINE_CHARS_MAX: usize = 300;
 /// How long git may take to print a log that it has.
-const READ_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The refs of the commits into which `gate watch` moves logs.
 pub const LOG_ARCHIVES: &str = "refs/redlatch/logs/";
@@ -53,7 +54,9 @@ impl Client {
         let git = Git::in_folder(&of.source);
 
         let name = Remote::name(&signer, &in_force, &git, of.repository.as_ref(), &of.repo)?;
-        let (commit, _) = source::commit(&of.commit, &of.source.to_string_lossy(), &Reporter::default())?;
+        let (commit, _) = source::commit(&of.commit, &of.source.to_string_lossy(), &Reporter::default())
+            // A short id, or a branch such as `a1`, does no harm where nothing is signed.
+            .or_else(|failure| git.named_commit(&of.commit).ok().ok_or(failure))?;
         let candidate = candidate_digest(&name, &Bytes(commit.bytes().to_vec()));
         let listed = client.ask(async |left| client.nodes.checks(candidate, left).await).await?;
 
@@ -82,6 +85,26 @@ impl Client {
         Ok(CommitChecks { repository: name.to_string(), commit: commit.to_string(), tries, is_cut: listed.is_cut })
     }
 
+    /// Like [`Client::checks`]. If the latest check was of a commit that the queue has built from this one, the answer
+    /// is about the built commit.
+    ///
+    /// # Errors
+    /// As [`Client::checks`].
+    pub async fn latest_checks(&self, of: &CheckedCommit) -> Result<CommitChecks, Failure> {
+        let (own, client) = (self.checks(of).await?, self.for_call().await?);
+        let size = client.signed_status().await?.record().tree_size;
+        let checked = client.search_back(size, |event| {
+            let Event::CheckRequested(job, _) = event else { return None };
+            let land = &job.request.land;
+            let mut commits = job.requested_optional.iter().map(|it| &it.head).chain([&land.new]);
+            let is_own = commits.any(|it| hex::encode(&it.0) == own.commit);
+            (is_own && land.resource.repository.as_str() == own.repository).then(|| hex::encode(&land.new.0))
+        });
+        let Some(commit) = checked.await.filter(|it| *it != own.commit) else { return Ok(own) };
+        self.reporter().notice(format!("the queue has checked this change as commit {commit}"));
+        self.checks(&CheckedCommit { commit, ..of.clone() }).await
+    }
+
     /// The log with this digest, or else that of the commit's last failed try, or else of its last try.
     ///
     /// # Errors
@@ -90,7 +113,7 @@ impl Client {
         let digest = match digest {
             Some(digest) => digest,
             None => {
-                let tries = self.checks(of).await?.tries;
+                let tries = self.latest_checks(of).await?.tries;
                 let ended =
                     tries.iter().filter_map(|it| Some((it.state != "passed", it.log_digest.as_ref()?.parse().ok()?)));
                 let (_, digest) = ended.max_by_key(|(has_failed, _)| *has_failed).ok_or_else(|| {

@@ -46,6 +46,7 @@ pub fn event_view(event: &Event) -> EventView {
                 event_id: origin.event_id.to_string(),
                 expires_at: rfc3339(intent.expires_at),
                 request: intent.request_optional.as_ref().map(|it| it.request_id.to_string()),
+                asker: intent.asker().map(ToString::to_string),
                 review: intent.approved_review().map(|it| it.intent_digest.to_string()),
             }
         }

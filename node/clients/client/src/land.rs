@@ -55,6 +55,7 @@ use crate::progress::Progress;
 use crate::push;
 use crate::push::{Seal, Stored};
 use decision::Proposer;
+pub(crate) use decision::freeze_failure;
 use evidence::Evidence;
 use follow::Follower;
 use push_branch::{push_branch, push_wait};
@@ -187,8 +188,13 @@ impl Plan<'_> {
         Vec::from_iter(BTreeSet::from_iter(self.evidence.iter().map(|it| it.digest)))
     }
 
+    /// An earlier attempt keeps its route. A new landing uses the queue if a service carries it.
     fn is_queued(&self) -> bool {
-        matches!((&self.start, &self.carrier), (Start::Request(_), _) | (Start::Freeze(..), Some(_)))
+        match self.start {
+            Start::Request(_) => true,
+            Start::Resume(_) | Start::Found(..) => false,
+            Start::Freeze(..) => self.carrier.is_some(),
+        }
     }
 }
 
@@ -200,7 +206,18 @@ struct Resolved {
     pull_request: Option<PullRequestV1>,
     /// The head of the branch, if the search for the branch has shown it.
     listed_head: Option<Vec<u8>>,
+    /// The gate whose service carries the landing.
     carrier: Option<SubjectId>,
+    /// Whether that service builds the commit that lands.
+    is_built: bool,
+}
+
+/// How one attempt has ended, unless it has failed.
+enum Attempt {
+    /// The answer, and the failure that the gate reports after the push.
+    Committed(Box<Landed>, Option<Failure>),
+    /// The gate's service has stopped before the first intent, and the request is withdrawn.
+    ServiceStopped,
 }
 
 /// Where a landing starts.
@@ -262,7 +279,11 @@ impl Client {
         let mut plan = plan(&request, resolved, client, signer, in_force).await?;
         check_new_name(&request, &plan)?;
         let submitted = request::submit(client, (signer, in_force), &request, &mut plan).await;
-        self.landing_request(submitted.map_err(|it| client.with_event_id(it))?.0).await
+        let (id, _) = submitted.map_err(|it| client.with_event_id(it))?;
+        request::warn_without_grant(client, (signer, in_force), &plan);
+        let mut entry = self.landing_request(id).await?;
+        entry.next.get_or_insert_with(|| format!("redlatch queue show {id}"));
+        Ok(entry)
     }
 
     /// Gets the named checks of a landing run, without proposing it. The gate must have the commit.
@@ -298,14 +319,16 @@ async fn land(mut client: Client, mut arguments: Land) -> Result<(Landed, Option
             }
             match plan.is_queued() {
                 true => Box::pin(through_queue(&client, (&signer, &in_force), &arguments, plan)).await,
-                false => attempt(&client, &signer, &in_force, plan).await.map(Some),
+                false => attempt(&client, &signer, &in_force, plan).await,
             }
         };
         let attempted = attempted.await;
         let wait = arguments.wait.map(|it| it.saturating_sub(started.elapsed()));
         let failure = match attempted {
-            Ok(Some((answer, failure))) => return Ok((answer, failure.map(|it| client.with_event_id(it)))),
-            Ok(None) => {
+            Ok(Attempt::Committed(answer, failure)) => {
+                return Ok((*answer, failure.map(|it| client.with_event_id(it))));
+            }
+            Ok(Attempt::ServiceStopped) => {
                 client.report(Progress::ProposingAgain("the gate's service has stopped".to_owned()));
                 (arguments.wait, arguments.intent, arguments.event_id) = (wait, None, None);
                 continue;
@@ -345,13 +368,13 @@ fn check_new_name(arguments: &Land, plan: &Plan<'_>) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Submits a request, and follows it. `None` if the gate's service has stopped before the first intent.
+/// Submits a request, and follows it.
 async fn through_queue(
     client: &Client,
     who: (&Signer, &InForce),
     arguments: &Land,
     mut plan: Plan<'_>,
-) -> Result<Option<(Landed, Option<Failure>)>, Failure> {
+) -> Result<Attempt, Failure> {
     let (id, is_new) = request::submit(client, who, arguments, &mut plan).await?;
     client.report(Progress::Queued(id));
     Follower::new(client, who, &plan, id).run(arguments, is_new).await
@@ -406,17 +429,13 @@ async fn complete(
         pull_request,
         listed_head,
         carrier,
+        is_built,
     })
 }
 
 /// Gets one intent decided, and pushes its commit.
-async fn attempt(
-    client: &Client,
-    signer: &Signer,
-    in_force: &InForce,
-    mut plan: Plan<'_>,
-) -> Result<(Landed, Option<Failure>), Failure> {
-    branch::check_moves(&plan.land)?;
+async fn attempt(client: &Client, signer: &Signer, in_force: &InForce, mut plan: Plan<'_>) -> Result<Attempt, Failure> {
+    branch::check_moves(&plan)?;
     announce(client, &plan);
     let is_new = matches!(plan.start, Start::Freeze(..));
     send_candidate(client, signer, &plan, is_new).await?;
@@ -505,7 +524,7 @@ async fn plan<'a>(
     signer: &Signer,
     in_force: &InForce,
 ) -> Result<Plan<'a>, Failure> {
-    let Resolved { commit, format, .. } = resolved;
+    let Resolved { commit, format, is_built, .. } = resolved;
     let git = Git::in_folder(&arguments.source).with_lazy_fetch();
     let resource = GitRef {
         repository: arguments.repository.clone().ok_or_else(|| signer.no_repository())?,
@@ -527,7 +546,6 @@ async fn plan<'a>(
         }
         let listed = resolved.listed_head;
         let read_head = || push::remote_head(&git, &arguments.repo, resource.reference.as_str(), format);
-        let is_built = resolved.carrier.is_some() && arguments.queued_method() != LandingMethod::Exact;
         let (old, state) = branch::state(client, &resource, (listed, is_built), read_head).await?;
         let land = LandPayload { resource, old: Bytes(old), new: Bytes(commit.bytes().to_vec()) };
         (Start::Freeze(request, state.store_version), land, state.reserved_by.is_some())
@@ -587,7 +605,7 @@ fn report(
     (intent, commit_leaf): (IntentDigest, &CommitLeaf),
     outcome: Option<(u64, OutcomeKind)>,
     is_relayed: bool,
-) -> (Landed, Option<Failure>) {
+) -> Attempt {
     let outcome_word = outcome.map_or("not_reported_yet", |(_, kind)| kind.word());
     let failure = outcome.and_then(|(_, kind)| outcome_failure(&plan.land.resource, intent, kind));
 
@@ -605,7 +623,7 @@ fn report(
         creates_protected_ref: plan.creates_protected_ref,
         location: location::of(&plan.git, (plan.remote, plan.land.resource.reference.as_str()), commit, is_relayed),
     };
-    (answer, failure)
+    Attempt::Committed(Box::new(answer), failure)
 }
 
 /// The failure for an outcome other than `done`. Git accepted the push, but something else has moved the branch since.

@@ -37,6 +37,7 @@
 pub mod answer;
 pub mod approve;
 pub mod attest;
+pub mod audit;
 pub mod authenticator;
 pub mod autonomy;
 pub mod block;

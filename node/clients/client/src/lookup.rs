@@ -3,8 +3,12 @@
 //! One node supplies the candidates, and nothing proves them. So a caller must not use a lookup where the id itself is
 //! the user's consent. A whole id asks no node.
 
+use std::ops::Range;
+
+use redlatch_journal::IndexKey;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::world::Monotonic;
+use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
 use redlatch_types::records::QueueChange;
 use redlatch_types::{Canonical, Digest, HumanKeyId, IntentDigest, TransactionId};
@@ -12,11 +16,17 @@ use redlatch_types::{Canonical, Digest, HumanKeyId, IntentDigest, TransactionId}
 use crate::checks::CheckedCommit;
 use crate::client::Client;
 use crate::escape;
-use crate::failure::Failure;
+use crate::failure::{Failure, usage};
+use crate::intent::cause::NODE_TIMEOUT;
 use crate::snapshot::Meter;
 use crate::tail::Tail;
 
 pub use redlatch_link::short_id::{LookupError, ShortId};
+
+/// How many leaves a search for recent events reads at a time.
+pub(crate) const PAGE_LEAVES: u64 = 500;
+/// How many pages it reads at most.
+const PAGES_MAX: u64 = 20;
 
 impl Client {
     /// The intent that these digits name, among all intents of the journal.
@@ -31,14 +41,33 @@ impl Client {
         typed.select("intent", candidates).map_err(|it| failure(it, "redlatch journal tail shows the latest intents"))
     }
 
+    /// Like [`Client::find_intent`]. For the id of a landing request, the failure names the request's intent.
+    pub async fn find_intent_to_answer(&self, typed: &ShortId) -> Result<IntentDigest, Failure> {
+        let found = self.find_intent(typed).await;
+        let request = match (typed.whole::<Digest>(), &found) {
+            (Some(id), _) => {
+                let at = At::IndexKey(IndexKey::Requested(id).to_bytes());
+                self.nodes.leaf(at, NODE_TIMEOUT).await.is_ok().then_some(id)
+            }
+            (None, Err(failure)) if failure.code == ExitCode::Usage => self.find_request(typed).await.ok(),
+            (None, _) => None,
+        };
+        let Some(request) = request else { return found };
+        let entry = self.landing_request(request).await?;
+        Err(usage(&format!("{typed} is a landing request, and persons answer an intent")).hint(match entry.intent {
+            Some(intent) if entry.state == "persons" => format!("run this command with its intent {intent}"),
+            _ => format!("the request does not wait for persons: see redlatch queue show {typed}"),
+        }))
+    }
+
     /// The landing request that these digits name, among all requests of the journal.
     pub async fn find_request(&self, typed: &ShortId) -> Result<Digest, Failure> {
         if let Some(id) = typed.whole() {
             return Ok(id);
         }
         let candidates = self.search_journal(|event| match event {
-            Event::Queue(it, Some(by)) if matches!(it.change, QueueChange::Requested(_)) => {
-                typed.matches(&it.request_id).then(|| (it.request_id, format!("of {}", by.subject_id)))
+            Event::Queue(it, Some(by)) if let QueueChange::Requested(request) = &it.change => {
+                typed.matches(&it.request_id).then(|| (it.request_id, format!("of {}", request.agent(&by.subject_id))))
             }
             _ => None,
         });
@@ -69,7 +98,7 @@ impl Client {
         if let Some(id) = typed.whole() {
             return Ok(id);
         }
-        let tries = self.checks(of).await?.tries.into_iter();
+        let tries = self.checks(of).await?.tries.into_iter().chain(self.latest_checks(of).await?.tries);
         let candidates = tries.filter_map(|it| {
             let about = format!("try {} of check {}", it.number, escape::value(&it.check));
             Some((it.log_digest?.parse::<Digest>().ok()?, about))
@@ -84,11 +113,32 @@ impl Client {
     async fn search_journal<T>(&self, pick: impl Fn(&Event) -> Option<T>) -> Result<Vec<T>, Failure> {
         let client = self.for_call().await?;
         let size = client.signed_status().await?.record().tree_size;
-        let mut tail = Tail::new(&client.nodes, 0);
-        let mut meter = Meter::new("searched", 0, size, client.reporter());
+        client.search_leaves(0..size, pick).await
+    }
+
+    /// What `pick` returns last before position `end`. `None` if the recent leaves have nothing, or cannot be read.
+    pub(crate) async fn search_back<T>(&self, mut end: u64, pick: impl Fn(&Event) -> Option<T>) -> Option<T> {
+        for _ in 0..end.div_ceil(PAGE_LEAVES).min(PAGES_MAX) {
+            let start = end.saturating_sub(PAGE_LEAVES);
+            if let Some(found) = self.search_leaves(start..end, &pick).await.ok()?.pop() {
+                return Some(found);
+            }
+            end = start;
+        }
+        None
+    }
+
+    /// Collects what `pick` returns for the leaves at these positions.
+    pub(crate) async fn search_leaves<T>(
+        &self,
+        positions: Range<u64>,
+        pick: impl Fn(&Event) -> Option<T>,
+    ) -> Result<Vec<T>, Failure> {
+        let mut tail = Tail::new(&self.nodes, positions.start);
+        let mut meter = Meter::new("searched", positions.start, positions.end, self.reporter());
         let mut found = Vec::new();
-        for position in 0..size {
-            let leaf = tail.next(Monotonic::now().plus(client.deadline())).await?.ok_or_else(|| {
+        for position in positions {
+            let leaf = tail.next(Monotonic::now().plus(self.deadline())).await?.ok_or_else(|| {
                 Failure::new(ExitCode::Unavailable, format!("no node has sent leaf {position} in time"))
                     .hint("try again, or give the whole id")
             })?;

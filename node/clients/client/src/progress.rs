@@ -185,7 +185,8 @@ impl Reporter {
         Reporter(Some(Arc::new(receive)))
     }
 
-    pub(crate) fn report(&self, progress: Progress) {
+    /// Reports one step.
+    pub fn report(&self, progress: Progress) {
         if let Some(receive) = &self.0 {
             receive(progress);
         }

@@ -13,10 +13,12 @@ mod block;
 mod builds;
 mod change;
 mod check;
+mod ci;
 mod constitution;
 mod defining_paths;
 mod dependency_paths;
 mod evidence;
+mod forge;
 pub mod grants;
 mod mode;
 mod refs;
@@ -63,8 +65,10 @@ pub use block::Block;
 pub use builds::{Build, Builds};
 pub use change::{Change, Promotion, Swap};
 pub use check::{CHECK_SECONDS, Check};
+pub use ci::Ci;
 pub use defining_paths::usual_paths;
 pub use evidence::{Evidence, Spec};
+pub use forge::ForgeRules;
 pub use refs::{Adoption, Protection};
 pub use served_paths::ServedPaths;
 pub use test_paths::usual_test_paths;
@@ -300,6 +304,7 @@ async fn payload(client: &Client, change: &Change, in_force: &InForce, now: u64)
         Change::Check(it) => amend(check::amended(it, in_force, now)?),
         Change::RatifyBlock(it) => it.ratification(in_force, reporter)?,
         Change::ArchiveBlock(of, name) => block::archival(of.as_ref(), name, in_force)?,
+        Change::Forge(it) => amend(it.amended(in_force, now)?),
         Change::Protect(it) => amend(it.amended(in_force, now, reporter)?),
         Change::Serve(it) => amend(it.amended(in_force, now)?),
         Change::Reset { cause, grounds } => ActionPayload::ResetFrozen(reset(cause, grounds, in_force, reporter)?),

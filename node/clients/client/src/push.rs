@@ -7,7 +7,7 @@ use redlatch_types::records::CandidatePushV1;
 use redlatch_types::{Bytes, Digest, IntentDigest, Scope};
 
 use crate::client::Signer;
-use crate::clone::Remote;
+use crate::clone::{self, Remote};
 use crate::escape;
 use crate::failure::{Failure, FailureCause};
 use crate::git::{self, Git, GitError, ObjectFormat, ObjectId, Obstacle};
@@ -125,7 +125,10 @@ fn push(git: &Git, remote: &str, updates: &[(String, ObjectId, String)]) -> Resu
     let messages = String::from_utf8_lossy(&pushed.stderr);
     let messages: Vec<&str> = messages.lines().chain(refused).collect();
     let messages = messages.join("\n");
-    let failure = push_failure(&messages, reference);
+    let mut failure = push_failure(&messages, reference);
+    if failure.code == ExitCode::Error {
+        failure.text += &format!("; the push went to {}", clone::without_login(&clone::url(git, remote)));
+    }
     Err(match lacks_history(&messages).then(|| git.completing_command()) {
         Some(Some(command)) => {
             failure.hint(format!("the source repository lacks a part of its history: run {command} in it"))
@@ -184,7 +187,7 @@ pub(crate) fn push_failure(messages: &str, reference: &str) -> Failure {
     if has_line("does not support push options") {
         let text = "the repository accepts no push options: there is no gate in front of it";
         return Failure::new(ExitCode::Error, text)
-            .hint("on the repository's host, run redlatch gate install --repo PATH --config FILE");
+            .hint("check --repo, or on the repository's host, run redlatch gate install --repo PATH --config FILE");
     }
     if has_line("[rejected]") || has_line("non-fast-forward") {
         let text = format!("refused: stale_head: {reference} moved, or the commit is not based on its head");

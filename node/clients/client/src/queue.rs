@@ -1,11 +1,12 @@
 //! The landing queue: lists requests, and ends them. [`Carrier`] is the gate's part, and [`crate::land`] the agent's.
 
 mod carry;
+mod forge;
+mod ended;
 #[cfg(test)]
 mod tests;
 
 use redlatch_journal::IndexKey;
-use redlatch_journal::queue::{Entry, Step};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::nodes::CallError;
 use redlatch_proto::v1;
@@ -18,6 +19,8 @@ use redlatch_types::{Canonical, Digest, Refusal, SubjectId};
 
 pub use crate::intent::request_end::describe_end;
 pub use carry::{Carrier, GatedRepository};
+pub use forge::{ForgeLanding, PullRequests};
+pub use redlatch_journal::queue::{Entry, Step};
 
 use crate::answer::{Queue, QueueEntry};
 use crate::client::request::Request;
@@ -59,6 +62,9 @@ impl Listing {
                 ("behind", names(&[id]), format!("waits for request {} of {agent}", &id.to_string()[..SHORT_DIGITS]))
             }
             Step::Reserved => ("reserved", Vec::new(), "waits for a rollback or another landing".to_owned()),
+            Step::Forge(count @ 1..) => {
+                ("forge", Vec::new(), format!("waits for approvals on the forge: it needs {count}"))
+            }
             Step::Decision(_) => ("decision", Vec::new(), "waits for its decision".to_owned()),
             Step::Move(_) => ("gate", names(&[gate]), "waits for the gate to move the ref".to_owned()),
             _ => ("gate", names(&[gate]), "waits for the gate".to_owned()),
@@ -94,6 +100,7 @@ fn described(
         state: state.to_owned(),
         waits_for: Vec::new(),
         summary,
+        next: None,
     }
 }
 
@@ -126,17 +133,7 @@ impl Client {
         }
         let unknown = || usage(&format!("the journal has no landing request {id}")).hint("redlatch queue lists them");
         let end = client.request_end(id).await?.ok_or_else(unknown)?;
-        let (agent, request) = client.signed_request(id).await?;
-        let landed = match end.intent_optional {
-            Some(intent) => Event::from_canonical(&client.leaf(&IndexKey::Frozen(intent)).await?.1).ok(),
-            None => None,
-        };
-        let commit = match landed {
-            Some(Event::Frozen(_, _, intent, _)) => intent.payload.land().map(|it| hex::encode(&it.new.0)),
-            _ => None,
-        };
-        let intent = end.intent_optional.map(|it| it.to_string());
-        Ok(QueueEntry { commit, intent, ..described(id, &agent, &request, (end.cause.word(), describe_end(&end))) })
+        client.ended_request(id, &end).await
     }
 
     /// Takes a request out of the queue, as its agent, a person or an operator.
@@ -197,7 +194,7 @@ impl Client {
         if let Ok(Event::Queue(event, Some(by))) = Event::from_canonical(&self.leaf(&IndexKey::Requested(id)).await?.1)
             && let QueueChange::Requested(request) = event.change
         {
-            return Ok((by.subject_id, *request));
+            return Ok((request.agent(&by.subject_id).clone(), *request));
         }
         Err(unreadable())
     }

@@ -44,6 +44,15 @@ pub enum Rejection {
     PolicyNotMet(String),
 }
 
+impl From<ReceiptError> for Rejection {
+    fn from(error: ReceiptError) -> Rejection {
+        match error {
+            ReceiptError::Invalid(_) => Rejection::Invalid(error.to_string()),
+            ReceiptError::NotMet(_) => Rejection::PolicyNotMet(error.to_string()),
+        }
+    }
+}
+
 impl Client {
     /// The receipt of a leaf. Waits at most `wait` until a majority of the nodes has signed it.
     ///
@@ -131,8 +140,5 @@ pub fn judge(text: &str, policy: &Policy) -> Result<(Verified, Option<Event>), R
         let required_signers = proven::required_signers(event.as_ref());
         verify_for(&receipt, policy, required_signers).map(|verified| (verified, event))
     });
-    verdict.map_err(|error| match error {
-        ReceiptError::Invalid(_) => Rejection::Invalid(error.to_string()),
-        ReceiptError::NotMet(_) => Rejection::PolicyNotMet(error.to_string()),
-    })
+    verdict.map_err(Rejection::from)
 }

@@ -9,6 +9,7 @@ mod old_tests;
 mod release;
 mod review;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use redlatch_link::exit::ExitCode;
@@ -30,7 +31,7 @@ pub use release::ProvenRelease;
 pub use review::{Material, ProvenLanding};
 
 use crate::attest::isolated::Workspace;
-use crate::attest::{Attest, Cache, Sandbox, checkout, source};
+use crate::attest::{Attest, Cache, CiReader, Sandbox, checkout, ci, source};
 use crate::client::Client;
 use crate::duty::through_outage;
 use crate::failure::{Failure, refused, usage};
@@ -57,6 +58,8 @@ pub struct ProvenJob {
     pub cached_commit: Option<Bytes>,
     /// What the runner knows about the job's base.
     pub recent: RecentResults,
+    /// Reads the CI of the repository's forge, if the runner's operator has configured that.
+    pub ci: Option<Arc<dyn CiReader>>,
 }
 
 impl ProvenJob {
@@ -79,7 +82,14 @@ impl ProvenJob {
         attest: &'a Attest,
         protected_head: Option<Bytes>,
     ) -> Result<Workspace<'a>, Failure> {
+        if self.job.check.terms.ci_optional.is_some() && self.ci.is_none() {
+            let name = &self.job.check.repository;
+            return Err(usage(&format!(
+                "this runner cannot read the forge's CI: add [ci.{name}] to its configuration"
+            )));
+        }
         let mut workspace = Workspace::fetch(sandbox, attest)?;
+        workspace.ci = self.ci.clone();
         let owner = Digest::of(&(self.job.check.digest(), self.base_branch()).to_canonical());
         workspace.terms = self.job.check.terms.clone();
         workspace.protection = Some(self.protection.clone());
@@ -113,6 +123,30 @@ impl ProvenJob {
         }
     }
 
+    /// Why the forge's CI must not start. It has secrets, so it runs only a definition that is on the branch already.
+    ///
+    /// # Errors
+    /// [`Failure`] if the commit has another definition from a base that has not landed. The job can run afterwards.
+    async fn ci_obstacle(&self, workspace: &Workspace<'_>, changed: &[String]) -> Result<Option<Failure>, Failure> {
+        let check = &self.job.check;
+        let redefines = |paths: &[String]| check.first_defining(paths.iter().map(String::as_str)).is_some();
+        if self.protection.covers(ci::BRANCHES) {
+            return Ok(Some(usage(&format!("the forge's CI cannot start, because {} is protected", ci::BRANCHES))));
+        }
+        if redefines(changed) {
+            let text =
+                format!("a runner starts no CI with a changed definition: use redlatch land --waive {}", check.name);
+            return Ok(Some(usage(&text)));
+        }
+        let head = self.head_of(&self.base_branch())?.and_then(|it| hex::decode(it).ok()).unwrap_or_default();
+        match redefines(&workspace.paths_against(&Bytes(head)).await?) {
+            true => {
+                Err(Failure::new(ExitCode::Unavailable, "the base changes the CI's definition, and has not landed"))
+            }
+            false => Ok(None),
+        }
+    }
+
     /// Runs the check. Returns the unsigned receipt, the log, and the log of a run with the base's tests.
     async fn run(&self, workspace: &Workspace<'_>) -> Result<(GateReceiptV1, Vec<u8>, Option<Vec<u8>>), Failure> {
         let CheckJobV1 { request, check, blocks, .. } = &self.job;
@@ -124,12 +158,19 @@ impl ProvenJob {
             Ok((scopes, paths)) => (scopes, paths, self.check_build(workspace).await?),
             Err(failure) => (blocks.iter().map(|it| it.scope_in(&[])).collect(), Vec::new(), Some(failure)),
         };
+        let is_by_ci = check.terms.ci_optional.is_some();
+        let obstacle = match obstacle {
+            None if is_by_ci => self.ci_obstacle(workspace, &paths).await?,
+            other => other,
+        };
         let cache = match workspace.may_reuse(self.cached_commit.as_ref(), request.base_commit()) {
             true => Cache::Copy(self.cache_key()),
             false => Cache::None,
         };
         let (mut receipt, log) = workspace.run(None, obstacle, cache).await?;
-        self.recent.compare_with_base(&self.job, workspace, cache, &mut receipt).await?;
+        if !is_by_ci {
+            self.recent.compare_with_base(&self.job, workspace, cache, &mut receipt).await?;
+        }
         let judged = match receipt.verdict_and_findings.verdict {
             GateVerdict::Passed => old_tests::judge(workspace, check, (request.base_commit(), &paths), cache).await?,
             GateVerdict::Failed | GateVerdict::NothingChecked => None,
@@ -167,7 +208,11 @@ impl ProvenJob {
     /// # Errors
     /// [`Failure`] if the repository does not answer.
     pub fn landed_commit(&self) -> Result<Option<String>, Failure> {
-        let reference = self.job.request.land.resource.reference.to_string();
+        self.head_of(&self.job.request.land.resource)
+    }
+
+    fn head_of(&self, branch: &GitRef) -> Result<Option<String>, Failure> {
+        let reference = branch.reference.to_string();
         let listed = source::refs(&self.address, std::slice::from_ref(&reference))?;
         Ok(listed.into_iter().find(|(name, _)| *name == reference).map(|(_, id)| id))
     }
@@ -224,6 +269,7 @@ impl Client {
             request_id: origin.event_id,
             cached_commit: None,
             recent: RecentResults::default(),
+            ci: None,
         })
     }
 

@@ -10,7 +10,9 @@
 #![forbid(unsafe_code)]
 
 pub mod config;
+pub mod logs;
 pub mod queue;
+mod receipts;
 pub mod sentinel;
 pub mod service;
 mod subjects;

@@ -19,13 +19,14 @@ use crate::service::RETRY_PAUSE;
 const RELOAD_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Carries the requests of a repository until `stopped`, and finishes a running push first. It has a thread of its own,
-/// so that git delays no rollback.
+/// so that git delays no rollback. Another thread publishes the receipts meanwhile.
 pub async fn carry(
     config: PathBuf,
     repository: Name,
-    open: impl FnMut() -> Result<GatedRepository, GateError> + Send + 'static,
+    open: impl FnMut() -> Result<GatedRepository, GateError> + Clone + Send + 'static,
     stopped: impl Future<Output = ()> + Send + 'static,
 ) {
+    let receipts = crate::receipts::publish(config.clone(), repository.clone(), open.clone());
     let (runtime, (_running, dropped)) = (Handle::current(), oneshot::channel::<()>());
     let until_dropped = move || {
         runtime.block_on(async {
@@ -37,7 +38,11 @@ pub async fn carry(
             }
         });
     };
-    world::blocking(until_dropped).await;
+    tokio::select! {
+        biased;
+        () = world::blocking(until_dropped) => {}
+        () = receipts => {}
+    }
 }
 
 async fn rounds(config: &Path, repository: &Name, mut open: impl FnMut() -> Result<GatedRepository, GateError>) {

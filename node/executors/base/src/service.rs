@@ -46,15 +46,12 @@ impl Shell {
 
     /// A loop for a loaded gate. `/readyz` shows it under the name `part`.
     pub fn rounds(&self, part: &'static str, config: &Path, loaded: &LoadedGate) -> Rounds {
-        let realm = loaded.gate.identity().repository.to_string();
-        Rounds {
-            ready: self.diagnostics.readiness.condition(part, &format!("{realm}: not looked at yet")),
-            realm,
-            config: config.to_owned(),
-            reloads: self.reloads.subscribe(),
-            reloaded: None,
-            fault: None,
-        }
+        self.handle().rounds(part, config, loaded)
+    }
+
+    /// A handle that adds loops while the shell serves.
+    pub fn handle(&self) -> ShellHandle {
+        ShellHandle { diagnostics: self.diagnostics.clone(), reloads: self.reloads.subscribe() }
     }
 
     /// Serves the diagnostics, tells the supervisor that the process is ready, and passes on each SIGHUP until `work` ends.
@@ -86,6 +83,38 @@ impl Shell {
     }
 }
 
+/// Adds loops to a [`Shell`]. They end with the shell.
+pub struct ShellHandle {
+    /// The shell's readiness and metrics.
+    pub diagnostics: Diagnostics,
+    reloads: watch::Receiver<()>,
+}
+
+impl ShellHandle {
+    /// Resolves when the shell ends.
+    pub fn ended(&self) -> impl Future<Output = ()> + use<> {
+        closed(self.reloads.clone())
+    }
+
+    /// Like [`Shell::rounds`].
+    pub fn rounds(&self, part: &'static str, config: &Path, loaded: &LoadedGate) -> Rounds {
+        let realm = loaded.gate.identity().repository.to_string();
+        Rounds {
+            ready: self.diagnostics.readiness.condition(part, &format!("{realm}: not looked at yet")),
+            realm,
+            config: config.to_owned(),
+            reloads: self.reloads.clone(),
+            reloaded: None,
+            is_signalled: false,
+            fault: None,
+        }
+    }
+}
+
+async fn closed(mut reloads: watch::Receiver<()>) {
+    while reloads.changed().await.is_ok() {}
+}
+
 /// Serves health checks and metrics, if an address is configured.
 pub async fn endpoint(address: Option<&str>, diagnostics: &Diagnostics) -> Result<Option<Endpoint>, Failure> {
     let Some(address) = address else {
@@ -107,6 +136,8 @@ pub struct Rounds {
     /// Changes at each SIGHUP, and closes with the shell.
     reloads: watch::Receiver<()>,
     reloaded: Option<Monotonic>,
+    /// Whether the last call of [`Rounds::reload`] has found a SIGHUP.
+    pub is_signalled: bool,
     ready: Condition,
     fault: Option<String>,
 }
@@ -137,14 +168,13 @@ impl Rounds {
 
     /// Resolves when the shell ends.
     pub fn ended(&self) -> impl Future<Output = ()> + use<> {
-        let mut reloads = self.reloads.clone();
-        async move { while reloads.changed().await.is_ok() {} }
+        closed(self.reloads.clone())
     }
 
     /// Reads the gate's files and the roster again, after a minute or a SIGHUP. Returns whether that was due.
     pub async fn reload(&mut self, loaded: &mut LoadedGate) -> bool {
-        let is_due = self.reloaded.is_none_or(|it| it.elapsed() >= RELOAD_INTERVAL)
-            || self.reloads.has_changed().unwrap_or(false);
+        self.is_signalled = self.reloads.has_changed().unwrap_or(false);
+        let is_due = self.is_signalled || self.reloaded.is_none_or(|it| it.elapsed() >= RELOAD_INTERVAL);
         if is_due {
             self.reloaded = Some(Monotonic::now());
             self.reloads.mark_unchanged();

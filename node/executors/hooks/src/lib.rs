@@ -39,10 +39,11 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use redlatch_client::answer::{GateIdentity, Installed, OpenClaims, count};
+use redlatch_client::audit::Publisher;
 use redlatch_client::{Failure, Unsuccessful};
 use redlatch_executor::config::LoadedGate;
 use redlatch_link::exit::ExitCode;
-use redlatch_relay::{self as relay, Connect, ForgeConfig};
+use redlatch_relay::{self as relay, Connect, Disconnect, ForgeConfig};
 use redlatch_terminal::{Common, Done, check_not_copied, output};
 
 use crate::attest::Attest;
@@ -66,6 +67,12 @@ pub enum GateCommand {
         #[arg(long, value_name = "PATH")]
         repo: PathBuf,
     },
+    /// Publish the receipts that `redlatch audit` needs. `watch` and `relay` do this by themselves.
+    Receipts {
+        /// Path of the bare repository.
+        #[arg(long, value_name = "PATH")]
+        repo: PathBuf,
+    },
     /// List the gate's open claims, and those that the journal has lost.
     Claims,
     /// Run `reconcile` continuously, as a service on the repository's host.
@@ -76,6 +83,8 @@ pub enum GateCommand {
     },
     /// Protect a repository on GitHub, GitLab or Gitea, so that only the relay moves its protected refs.
     Connect(Box<Connect>),
+    /// Give a repository on a forge back: restore the rules that it had before `connect`.
+    Disconnect(Disconnect),
     /// Land what is committed on the forges, as a service.
     Relay {
         /// Serve every connected gate in this folder, such as /etc/redlatch. Default: only the gate of --config.
@@ -118,6 +127,7 @@ pub async fn run(command: &GateCommand, common: &Common) -> Done {
                 output::lines(&[("open claims", it.open.to_string()), ("not undone", it.not_undone.to_string())])
             })?;
         }
+        GateCommand::Receipts { repo } => return publish_receipts(repo, common).await,
         GateCommand::Claims => claims::run(&config(common)?, common.output).await?,
         GateCommand::Watch { repo } => watch::run(&hook_config(common)?, repo).await?,
         GateCommand::Install { repo } => {
@@ -133,7 +143,11 @@ pub async fn run(command: &GateCommand, common: &Common) -> Done {
             print_identity(&LoadedGate::load(&config).await?, common)?;
             output::note("connected; redlatch gate relay lands there (unit redlatch-relay; redlatch dev starts it)");
         }
-        GateCommand::Relay { folder: Some(folder) } => relay::run(relay::configurations(folder)).await?,
+        GateCommand::Disconnect(arguments) => {
+            print_identity(&arguments.run(&config(common)?).await?, common)?;
+            output::note("disconnected; the refs below refs/redlatch/ stay");
+        }
+        GateCommand::Relay { folder: Some(folder) } => relay::run_folder(folder).await?,
         GateCommand::Relay { folder: None } => relay::run(vec![config(common)?]).await?,
         GateCommand::Check { repo } => check(&config(common)?, repo.as_deref(), common).await?,
         GateCommand::Attest(arguments) => {
@@ -141,6 +155,13 @@ pub async fn run(command: &GateCommand, common: &Common) -> Done {
         }
     }
     Ok(0)
+}
+
+async fn publish_receipts(path: &Path, common: &Common) -> Done {
+    let (config, gated) = (hook_config(common)?, repository::Repository::open(path)?.gated()?);
+    let mut publisher = Publisher::new(LoadedGate::load(&config).await?.gate.identity().repository.clone());
+    let client = redlatch_executor::config::client(&config)?.for_call().await?;
+    common.print(&publisher.publish(&client, &gated).await?, |it| format!("receipts  {}\n", it.receipts))
 }
 
 async fn check(config: &Path, repository: Option<&Path>, common: &Common) -> Result<(), Failure> {
@@ -165,7 +186,7 @@ fn hook_config(common: &Common) -> Result<PathBuf, Failure> {
     let file = config(common)?;
     match relay::is_connected(&file) {
         true => Err(Failure::new(ExitCode::Usage, "this gate is connected to a forge, so it has no hooks")
-            .hint("redlatch gate relay does its work; to go back to hooks, stop that and delete forge.toml")),
+            .hint("redlatch gate relay does its work; to go back to hooks, run redlatch gate disconnect")),
         false => Ok(file),
     }
 }

@@ -8,24 +8,12 @@
 //! One transaction replaces an archive and deletes the refs of its new logs, so a reader always finds one of the two.
 //! An archive has no parent, so a failed attempt leaves the same objects each time.
 
-use std::collections::BTreeMap;
-
-use redlatch_client::checks::log_archive;
+use redlatch_executor::logs::{Blobs, due, write_archive};
 use redlatch_gate::GateError;
 use redlatch_gate::push::LOGS;
 use redlatch_gate::survey::Refs;
-use redlatch_types::Digest;
 
 use super::repository::Repository;
-
-/// Fewer logs keep their own refs.
-const LOGS_MIN: usize = 10;
-
-/// The author of each archive. Git's search for new objects does not walk commits as old as this.
-const AUTHOR: &str = "redlatch <redlatch@localhost> 0 +0000";
-
-/// The blob id of each log, by its digest.
-type Blobs = BTreeMap<String, String>;
 
 /// Archives the logs among `refs`, if there are enough of them. Each archive has its own short transaction, because a
 /// landing or a rollback may need the same lock.
@@ -34,37 +22,18 @@ type Blobs = BTreeMap<String, String>;
 /// [`GateError`] of the first archive that git cannot write, or that has changed since `refs` was read. Its logs keep
 /// their refs, and the other archives are written.
 pub(crate) fn archive(repository: &Repository, refs: &Refs) -> Result<(), GateError> {
-    let mut archives: BTreeMap<String, Blobs> = BTreeMap::new();
-    for (name, blob) in refs {
-        if let Some(digest) = name.strip_prefix(LOGS).and_then(|it| it.parse::<Digest>().ok()) {
-            let blobs = archives.entry(log_archive(&digest)).or_default();
-            blobs.insert(digest.to_string(), hex::encode(blob));
-        }
-    }
-    if archives.values().map(Blobs::len).sum::<usize>() < LOGS_MIN {
-        return Ok(());
-    }
     let mut result = Ok(());
-    for (name, blobs) in archives {
-        result = result.and(add(repository, &name, refs.get(&name).map(hex::encode), blobs));
+    for (name, blobs) in due(refs) {
+        result = result.and(add(repository, &name, refs.get(&name).map(hex::encode), &blobs));
     }
     result
 }
 
 /// Replaces the archive `name`, whose commit is `old`, by one that has these logs too.
-fn add(repository: &Repository, name: &str, old: Option<String>, mut blobs: Blobs) -> Result<(), GateError> {
+fn add(repository: &Repository, name: &str, old: Option<String>, blobs: &Blobs) -> Result<(), GateError> {
     let deletions: String = blobs.iter().map(|(digest, blob)| format!("delete {LOGS}{digest} {blob}\n")).collect();
-    let mut entries = match &old {
-        Some(old) => repository.tree(old)? + "\n",
-        None => String::new(),
-    };
-    for (_, digest) in entries.lines().filter_map(|it| it.split_once('\t')) {
-        blobs.remove(digest);
-    }
-    entries.extend(blobs.iter().map(|(digest, blob)| format!("100644 blob {blob}\t{digest}\n")));
-    let tree = repository.write(&["mktree"], &entries)?;
-    let commit = format!("tree {tree}\nauthor {AUTHOR}\ncommitter {AUTHOR}\n\nLogs of checks\n");
-    let new = repository.write(&["hash-object", "-t", "commit", "-w", "--stdin"], &commit)?;
+    let entries = old.as_ref().map(|it| repository.tree(it)).transpose()?.unwrap_or_default();
+    let new = write_archive(&entries, blobs, |arguments, input| repository.write(arguments, input))?;
     let update = match old {
         Some(old) => format!("update {name} {new} {old}\n"),
         None => format!("create {name} {new}\n"),
@@ -75,8 +44,10 @@ fn add(repository: &Repository, name: &str, old: Option<String>, mut blobs: Blob
 
 #[cfg(test)]
 mod tests {
-    use redlatch_client::checks::LOG_ARCHIVES;
+    use redlatch_client::checks::{LOG_ARCHIVES, log_archive};
     use redlatch_client::git::Git;
+    use redlatch_executor::logs::LOGS_MIN;
+    use redlatch_types::Digest;
 
     use super::*;
 

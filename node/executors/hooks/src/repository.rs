@@ -10,6 +10,7 @@ use std::{fs, io};
 use redlatch_client::checks::LOG_ARCHIVES;
 use redlatch_client::environment::{self, together};
 use redlatch_client::git::{Git, GitError, ObjectFormat, ObjectId, listed_refs};
+use redlatch_client::queue::GatedRepository;
 use redlatch_gate::push::{BRANCHES, CANDIDATES, EVIDENCE, LOGS};
 use redlatch_gate::rules::binding::ListedContents;
 use redlatch_gate::rules::settle::Pusher;
@@ -213,6 +214,15 @@ impl Repository {
             false => self.git.run_with_input(&arguments, input.as_bytes()),
         }?;
         Ok(String::from_utf8_lossy(output.trim_ascii_end()).into_owned())
+    }
+
+    /// The same repository for the queue and for receipts. New files get their mode as in [`Repository::write`].
+    pub(crate) fn gated(&self) -> Result<GatedRepository, GateError> {
+        let mut git = Git::of_directory(&self.folder);
+        if !self.is_shared()? {
+            git = git.with("GIT_CONFIG_PARAMETERS", format!("'core.sharedRepository=0{:o}'", self.file_mode()?));
+        }
+        Ok(GatedRepository { git, forge: None, pull_requests: None })
     }
 
     /// Checks that the pushed evidence or log is small enough, and matches its id and its digest.

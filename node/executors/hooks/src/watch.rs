@@ -1,5 +1,5 @@
 //! `redlatch gate watch`: the gate's service on the repository's host. It carries out rollbacks without waiting for a
-//! push, and it carries the landing queue.
+//! push, carries the landing queue, and publishes receipts.
 //!
 //! ```text
 //!   every second ─▶ rollbacks ordered? ─▶ roll back, report
@@ -12,8 +12,6 @@
 use std::path::Path;
 use std::time::Duration;
 
-use redlatch_client::git::Git;
-use redlatch_client::queue::GatedRepository;
 use redlatch_executor::config::LoadedGate;
 use redlatch_executor::queue::carry;
 use redlatch_executor::service::endpoint;
@@ -84,7 +82,7 @@ pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure>
     let (mut reload, mut probe_now) = (hangup()?, hangup()?);
     let configured = LoadedGate::open(config).await?;
     let folder = Repository::open(repository)?.folder;
-    let open = move || Ok(GatedRepository { git: Git::of_directory(&Repository::open(&folder)?.folder), forge: None });
+    let open = move || Repository::open(&folder)?.gated();
     let queue = carry(config.to_owned(), configured.gate.identity().repository.clone(), open, stopped);
     let diagnostics = Diagnostics::default();
     let nodes = diagnostics.readiness.condition("nodes", "no majority of the nodes has listed the open rollbacks yet");

@@ -1,10 +1,18 @@
 //! `redlatch gate connect` and `gate check` for a forge: set the protection, and try it.
+//!
+//! ```text
+//!   look ▸ ask ▸ admit the relay ▸ try refs/redlatch/ ▸ set the rules ▸ try them ▸ forge.toml
+//!                └──────────────── a failure restores what these steps changed
+//! ```
+
+mod access;
+mod disconnect;
+mod undo;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
-use http::Method;
 use redlatch_executor::config::LoadedGate;
 use redlatch_gate::GateError;
 use redlatch_gate::survey::{Refs, Survey};
@@ -13,19 +21,16 @@ use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::file::{self, Access, FileError};
 use redlatch_terminal::output::note;
 use redlatch_terminal::screen;
-use redlatch_types::records::{ProtectionV1, Text};
-use serde_json::{Value, json};
+use redlatch_types::records::{FENCES, ProtectionV1, Text};
+use serde_json::Value;
 
 use crate::forge::rules::{self, Changes};
-use crate::forge::{self, Api, ForgeConfig, Kind, Store, Token};
+use crate::forge::{self, Api, ApiError, ExistingRules, ForgeConfig, Kind, Store, Token};
+pub use disconnect::Disconnect;
+use undo::{Step, UndoLog};
 
 /// Largest file with a token or a public key, in bytes.
 const FILE_BYTES_MAX: u64 = 16 * 1024;
-/// The name of the relay's deploy key on the forge.
-const KEY_TITLE: &str = "redlatch relay";
-/// Roles on GitLab.
-const DEVELOPER: u8 = 30;
-const MAINTAINER: u8 = 40;
 
 /// Options of `redlatch gate connect`.
 #[derive(Args, Clone)]
@@ -76,20 +81,18 @@ impl Connect {
     fn config(&self, gate: &Path) -> Result<ForgeConfig, Failure> {
         let absolute =
             |it: &Option<PathBuf>| it.as_deref().and_then(|it| std::path::absolute(it).ok()).unwrap_or_default();
+        let previous = ForgeConfig::beside(gate)?.unwrap_or_default();
         let config = ForgeConfig {
             token_file: absolute(&self.token_file),
             token_command: self.token_command.clone().unwrap_or_default(),
             ssh_key: absolute(&self.ssh_key),
             authority: absolute(&self.authority),
             app_id: self.app_id.unwrap_or(0),
-            rules: ForgeConfig::beside(gate)?.map(|it| it.rules).unwrap_or_default(),
+            rules: previous.rules,
+            hides_bypass_changes: previous.hides_bypass_changes,
             ..ForgeConfig::of_url(&self.url, self.forge, self.api.as_deref())?
         };
         match (config.kind, self.app_id, &self.ssh_key) {
-            (Kind::Github, None, None) => {
-                Err(usage("on GitHub only an App or a deploy key can be the one that may push")
-                    .hint("add --app-id, or --ssh-key"))
-            }
             (Kind::Gitlab | Kind::Gitea, Some(_), _) => Err(usage("--app-id is only for GitHub")),
             (.., Some(_)) if self.url.starts_with("https:") => {
                 Err(usage("--ssh-key needs the ssh URL of the repository"))
@@ -100,107 +103,219 @@ impl Connect {
 
     /// Protects the repository, and stores its settings beside the gate's configuration.
     pub async fn run(&self, gate: &Path) -> Result<(), redlatch_client::Failure> {
-        let mut config = self.config(gate)?;
-        if ForgeConfig::beside(gate)?.is_some_and(|it| it.url != config.url) {
-            note("the URL is new: also change it in the configurations of the verifiers, the runners and the clients");
+        let (config, previous) = (self.config(gate)?, ForgeConfig::beside(gate)?);
+        if config.url != self.url || previous.as_ref().is_some_and(|it| it.url != config.url) {
+            note(&format!("the URL is now {}: also give it to the verifiers, the runners and the clients", config.url));
         }
-        let admin = Arc::new(Api::new(&config, Token::Given(read_text(&self.admin_token_file)?))?);
+        let admin = administrator(&config, &self.admin_token_file)?;
         let loaded = LoadedGate::open(gate).await?;
         // Below its feature level this fails, before anything on the forge has changed.
         let protection = loaded.gate.survey(|| Ok(Refs::new())).await?.protection;
-        identify(&mut config, &admin).await?;
-        let key = self.deploy_key(&mut config, &admin).await?;
-        let changes = rules::changes(&admin, &config, &protection).await?;
-        if let Some(error) = changes.unread {
-            return Err(Failure::from(error).into());
+        let (clone, log) = (loaded.state.join(Store::FOLDER), UndoLog::beside(gate)?);
+        let is_clone_new = previous.is_none() && !clone.exists();
+        let result = Connection { gate, loaded, admin, config, previous, protection, log }.run(self.yes).await;
+        if result.is_err() && is_clone_new {
+            // The failure may have come before the clone.
+            let _ = std::fs::remove_dir_all(clone);
         }
-        if let Some(rule) = changes.obstacles.first() {
-            return Err(usage(format!("the forge's rule {rule} lets others move a protected ref"))
-                .hint("narrow or delete it on the forge, and run this command again")
-                .into());
-        }
-        note(&plan(&config, &protection, &changes, key.is_some()));
-        if !self.yes {
-            screen::check_terminal()?;
-            if !screen::is_confirmed("type protect to go on", "protect")? {
-                return Err(Failure::new(ExitCode::Refused, "nothing was changed").into());
-            }
-        }
+        result
+    }
+}
 
-        admit(&mut config, &admin, key).await?;
-        protect(&mut config, &admin, &protection).await?;
-        if forge::is_connected(gate) {
-            // A running relay would take the new rules for weakened ones.
-            save(&config, gate)?;
+/// One run of `gate connect`.
+struct Connection<'a> {
+    gate: &'a Path,
+    loaded: LoadedGate,
+    admin: Arc<Api>,
+    config: ForgeConfig,
+    /// The settings of a gate that is connected already.
+    previous: Option<ForgeConfig>,
+    protection: ProtectionV1,
+    log: UndoLog,
+}
+
+impl Connection<'_> {
+    async fn run(mut self, is_confirmed: bool) -> Result<(), redlatch_client::Failure> {
+        let log_before = self.log.clone();
+        let (key, refs) = self.look().await?;
+        confirm(is_confirmed, "protect")?;
+        let Err(failure) = self.change(key).await else {
+            return Ok(());
+        };
+        // Without a list of refs, a connected gate must assume that the fences are in use.
+        let has_fences = refs.map_or(self.previous.is_some(), |all| all.keys().any(|it| it.starts_with(FENCES)));
+        match self.undo(has_fences).await.and_then(|()| log_before.save()) {
+            Ok(()) => note("the settings of the forge are as before"),
+            Err(second) => note(&format!(
+                "cannot undo the changes: {}; run this command again, or redlatch gate disconnect",
+                second.text
+            )),
         }
-        let store = Store::open(config.open()?, &loaded.state, loaded.gate.identity().organism)?;
-        broken(store.broken_assumption()?)?;
-        if config.url.starts_with("https:") && store.for_api(admin).try_fence().is_ok() {
+        Err(failure.into())
+    }
+
+    /// Reads the forge, and prints the plan. Returns the deploy key to add, and the refs if git can read them yet.
+    async fn look(&mut self) -> Result<(Option<String>, Option<Refs>), Failure> {
+        let (config, admin) = (&mut self.config, &self.admin);
+        let repository = admin.get("").await?;
+        access::identify(config, admin).await?;
+        check_administrator(&repository)?;
+        if !self.log.is_for(&repository) {
+            note(&format!("{} keeps its rules; to lift them, first run redlatch gate disconnect", self.log.config.url));
+            self.log.steps.clear();
+        }
+        (self.log.config, self.log.repository_id) = (config.clone(), repository["id"].clone());
+        let key = access::missing_key(config, admin).await?;
+        let refs = match with_either_login(&self.loaded, admin, |it| it.refs(false)) {
+            // The relay's key may get its access only later.
+            Err(_) if key.is_some() || config.kind == Kind::Gitea && !config.url.starts_with("https:") => None,
+            refs => Some(refs?),
+        };
+        let changes = rules::changes(admin, config, &self.protection).await?;
+        if let Some(error) = changes.unread {
+            return Err(error.into());
+        }
+        let existing = ExistingRules::read(admin, config, &self.protection, &refs.clone().unwrap_or_default()).await?;
+        existing.warnings().for_each(|it| note(&it));
+        let broad =
+            changes.obstacles.iter().map(|it| format!("the forge's rule {it} lets others move a protected ref"));
+        let obstacles = Vec::from_iter(broad.chain(existing.refusal()));
+        if !obstacles.is_empty() {
+            return Err(usage(obstacles.join("; ")).hint(match config.kind {
+                Kind::Github => "nothing was changed: let the relay bypass each rule or delete it, and run this again",
+                Kind::Gitlab | Kind::Gitea => "nothing was changed: narrow or delete each rule, and run this again",
+            }));
+        }
+        note(&plan(config, &self.protection, &changes, key.is_some()));
+        Ok((key, refs))
+    }
+
+    async fn change(&mut self, key: Option<String>) -> Result<(), Failure> {
+        if let Some(key) = key {
+            self.config.deploy_key_id = access::add_key(&self.config, &self.admin, &key, &mut self.log).await?;
+        }
+        if self.config.kind == Kind::Gitea {
+            access::add_collaborator(&self.config, &self.admin, &mut self.log).await?;
+        }
+        let store = open_store(&self.loaded, self.config.open()?)?;
+        broken(store.broken_storage()?)?;
+        self.protect().await?;
+        if self.previous.is_some() {
+            // A running relay would take the new rules for weakened ones.
+            save(&self.config, self.gate)?;
+        }
+        broken(store.broken_protection()?)?;
+        let is_token_used = ["https:", "file:"].iter().any(|it| self.config.url.starts_with(it));
+        if is_token_used && !self.config.has_deploy_key() && store.for_api(Arc::clone(&self.admin)).try_fence().is_ok()
+        {
             broken(Some("an administrator can still push to a protected branch".to_owned()))?;
         }
-        save(&config, gate)?;
-        Ok(check(&loaded, &config).await?)
-    }
-
-    /// The public key that the forge must get as a deploy key. `None` if it needs none, or has it.
-    async fn deploy_key(&self, config: &mut ForgeConfig, admin: &Api) -> Result<Option<String>, Failure> {
-        let Some(file) = self.ssh_key.as_ref().filter(|_| config.kind != Kind::Gitea) else {
-            return Ok(None);
-        };
-        let key =
-            read_text(&file.with_added_extension("pub"))?.split_whitespace().take(2).collect::<Vec<_>>().join(" ");
-        let keys = admin.list(keys_path(config)).await?;
-        let (own, others): (Vec<_>, Vec<_>) =
-            keys.iter().partition(|it| it["key"].as_str().is_some_and(|it| it.starts_with(&key)));
-        if config.kind == Kind::Github && others.iter().any(|it| it["read_only"] != true) {
-            return Err(usage(
-                "another deploy key may write, and GitHub lets all deploy keys or none bypass a ruleset",
-            )
-            .hint("delete that key, or use an App"));
+        let survey = self.loaded.gate.survey(|| store.refs(true)).await?;
+        let (weakness, unknown) = rules::observe(&*self.config.open()?, &survey.protection, &survey.refs).await?;
+        check_observed(&weakness, &unknown)?;
+        self.log.save()?;
+        save(&self.config, self.gate)?;
+        note_success(&unknown);
+        if let Err(error) = report(&self.loaded, &survey, &weakness, &unknown).await {
+            note(&format!("the journal learns of the connection only when the relay runs: {error}"));
         }
-        config.deploy_key_id = own.first().and_then(|it| it["id"].as_u64()).unwrap_or(0);
-        Ok((config.deploy_key_id == 0).then_some(key))
+        Ok(())
     }
-}
 
-fn keys_path(config: &ForgeConfig) -> &'static str {
-    if config.kind == Kind::Gitlab { "deploy_keys" } else { "keys" }
-}
-
-/// Finds the account of the relay's token.
-async fn identify(config: &mut ForgeConfig, admin: &Api) -> Result<(), Failure> {
-    if config.app_id != 0 {
-        return Ok(());
+    /// Sets the rules, reads them back, and notes them in the settings.
+    async fn protect(&mut self) -> Result<(), Failure> {
+        let (config, admin) = (&mut self.config, &self.admin);
+        let changes = rules::changes(admin, config, &self.protection).await?;
+        let is_github_user = config.kind == Kind::Github && config.app_id == 0 && !config.has_deploy_key();
+        for (rule, found) in &changes.set {
+            self.log.record(Step::Rule { title: rule.title(), before: found.clone() })?;
+            rule.set(admin, config, found).await.map_err(|error| match error {
+                ApiError::Refused { status: 422, .. } if is_github_user => usage(error.to_string())
+                    .hint("if no account can bypass a ruleset there, add --app-id, or --ssh-key"),
+                error => error.into(),
+            })?;
+        }
+        for (title, found) in changes.stale {
+            self.log.record(Step::Rule { title: title.clone(), before: found })?;
+            rules::restore(admin, &title, &Value::Null).await?;
+        }
+        // The test must not disturb a relay that relies on the rulesets.
+        if config.kind == Kind::Github && changes.holding.is_empty() && changes.set.iter().all(|(_, it)| it.is_null()) {
+            config.hides_bypass_changes = rules::hides_bypass_changes(admin).await?;
+        }
+        let after = rules::changes(admin, config, &self.protection).await?;
+        broken(Some(after.weakness()).filter(|it| !it.is_empty()))?;
+        config.rules = after.holding;
+        config.protected = self.protection.ref_prefixes.iter().map(Text::to_string).collect();
+        Ok(())
     }
-    let own = config.open()?.get("/user").await?;
-    let name = own["login"].as_str().or(own["username"].as_str());
-    let (name, id) = name
-        .zip(own["id"].as_u64())
-        .ok_or_else(|| usage("the API names no account for the token").hint("check --forge and --api"))?;
-    (config.account, config.account_id) = (name.to_owned(), id);
-    match admin.get("/user").await?["id"] == id {
-        true => Err(usage("both tokens are of one account, so the relay could lift the protection")
-            .hint("give the relay an account of its own")),
-        false => Ok(()),
-    }
-}
 
-/// Gives the relay its access.
-async fn admit(config: &mut ForgeConfig, admin: &Api, key: Option<String>) -> Result<(), Failure> {
-    if let Some(key) = key {
-        let made = match config.kind {
-            Kind::Gitlab => add_key_as_relay(config, admin, &key).await?,
-            Kind::Github | Kind::Gitea => {
-                admin.call(Method::POST, "keys", &json!({ "title": KEY_TITLE, "key": key, "read_only": false })).await?
+    /// Restores the forge and `forge.toml` after a failure.
+    async fn undo(&mut self, has_fences: bool) -> Result<(), Failure> {
+        let has_set_rules = self.log.recent.iter().any(|it| matches!(it, Step::Rule { .. }));
+        let remove_new_fences = || {
+            if has_set_rules && !has_fences {
+                remove_fences(&self.loaded, &self.admin);
             }
         };
-        config.deploy_key_id = made["id"].as_u64().unwrap_or(0);
+        self.previous.iter().try_for_each(|it| save(it, self.gate))?;
+        undo::restore(&self.log.recent, &self.admin, remove_new_fences).await?;
+        if let Some(previous) = self.previous.as_mut().filter(|it| has_set_rules && it.project == self.config.project) {
+            // A restored rule has a new time of its last change.
+            let restored = rules::changes(&self.admin, previous, &rules::connected(previous, &self.protection)).await?;
+            previous.rules.extend(restored.holding);
+            save(previous, self.gate)?;
+        }
+        Ok(())
     }
-    if config.kind == Kind::Gitea {
-        admin
-            .call(Method::PUT, &format!("collaborators/{}", config.account), &json!({ "permission": "write" }))
-            .await?;
-        admin.call(Method::PATCH, "", &json!({ "has_pull_requests": true, "allow_manual_merge": true })).await?;
+}
+
+fn administrator(config: &ForgeConfig, token_file: &Path) -> Result<Arc<Api>, Failure> {
+    Api::new(config, Token::Given(read_text(token_file)?)).map(Arc::new)
+}
+
+/// Refuses a token of which the forge says that it cannot change the repository.
+fn check_administrator(repository: &Value) -> Result<(), Failure> {
+    let (rights, refused) = (&repository["permissions"], |text| Err(Failure::new(ExitCode::Refused, text)));
+    // GitHub shows no right at all for an App.
+    if rights["admin"] == false && rights["pull"] == true {
+        return refused("the token in --admin-token-file belongs to no administrator of the repository");
+    }
+    if repository["archived"] == true { refused("the repository is archived: unarchive it first") } else { Ok(()) }
+}
+
+fn confirm(is_confirmed: bool, word: &str) -> Result<(), redlatch_client::Failure> {
+    if !is_confirmed {
+        screen::check_terminal()?;
+        if !screen::is_confirmed(&format!("type {word} to go on"), word)? {
+            return Err(Failure::new(ExitCode::Refused, "nothing was changed").into());
+        }
+    }
+    Ok(())
+}
+
+fn open_store(loaded: &LoadedGate, api: Arc<Api>) -> Result<Store, GateError> {
+    Store::open(api, &loaded.state, loaded.gate.identity().organism)
+}
+
+/// Runs git as the administrator, or else as the relay. Each of the two may lack access to the contents.
+fn with_either_login<T>(
+    loaded: &LoadedGate,
+    admin: &Arc<Api>,
+    work: impl Fn(Store) -> Result<T, GateError>,
+) -> Result<T, GateError> {
+    open_store(loaded, Arc::clone(admin)).and_then(&work).or_else(|_| work(open_store(loaded, admin.config.open()?)?))
+}
+
+fn remove_fences(loaded: &LoadedGate, admin: &Arc<Api>) {
+    if let Err(error) = with_either_login(loaded, admin, |it| it.remove_below(FENCES)) {
+        note(&format!("delete the branches below {FENCES} by hand: {error}"));
+    }
+}
+
+fn remove_file(path: &Path) -> Result<(), Failure> {
+    if path.exists() {
+        std::fs::remove_file(path).map_err(FileError::io("remove", path))?;
     }
     Ok(())
 }
@@ -211,37 +326,9 @@ fn save(config: &ForgeConfig, gate: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Sets the rules, reads them back, and notes them in `config`.
-async fn protect(config: &mut ForgeConfig, admin: &Api, protection: &ProtectionV1) -> Result<(), Failure> {
-    let changes = rules::changes(admin, config, protection).await?;
-    for (rule, id) in &changes.set {
-        rule.set(admin, config, id.as_deref()).await?;
-    }
-    for path in &changes.stale {
-        admin.call(Method::DELETE, path, &Value::Null).await?;
-    }
-    let after = rules::changes(admin, config, protection).await?;
-    broken(Some(after.weakness()).filter(|it| !it.is_empty()))?;
-    config.rules = after.holding;
-    config.protected = protection.ref_prefixes.iter().map(Text::to_string).collect();
-
-    Ok(())
-}
-
-/// On GitLab the account that adds a deploy key can push wherever the key can. So the relay's account adds it, and is a
-/// maintainer for that moment.
-async fn add_key_as_relay(config: &ForgeConfig, admin: &Api, key: &str) -> Result<Value, Failure> {
-    let (member, own) = (format!("members/{}", config.account_id), config.open()?);
-    admin.call(Method::PUT, &member, &json!({ "access_level": MAINTAINER })).await?;
-    let made =
-        own.call(Method::POST, "deploy_keys", &json!({ "title": KEY_TITLE, "key": key, "can_push": true })).await;
-    admin.call(Method::PUT, &member, &json!({ "access_level": DEVELOPER })).await?;
-    Ok(made?)
-}
-
 /// What the command will do, for people.
 fn plan(config: &ForgeConfig, protection: &ProtectionV1, changes: &Changes, adds_key: bool) -> String {
-    let pusher = match (config.app_id, config.kind == Kind::Gitea || config.ssh_key.as_os_str().is_empty()) {
+    let pusher = match (config.app_id, !config.has_deploy_key()) {
         (0, true) => format!("the account {}", redlatch_client::escape::value(&config.account)),
         (0, false) => "the relay's deploy key".to_owned(),
         (app, _) => format!("the App {app}"),
@@ -259,18 +346,22 @@ fn plan(config: &ForgeConfig, protection: &ProtectionV1, changes: &Changes, adds
         ),
     }];
     lines.extend(adds_key.then(|| "  add      the deploy key".to_owned()));
+    lines.extend((adds_key && config.kind == Kind::Github).then(|| {
+        "           GitHub deletes it with the administrator's token: keep that token, or first add the key by hand"
+            .to_owned()
+    }));
     lines.extend(
         (config.kind == Kind::Gitea)
             .then(|| format!("  allow    {pusher} to write, and to mark pull requests as merged")),
     );
-    lines.extend(changes.set.iter().map(|(rule, id)| {
+    lines.extend(changes.set.iter().map(|(rule, found)| {
         format!(
             "  {} {}",
-            if id.is_some() { "replace " } else { "add     " },
+            if found.is_null() { "add     " } else { "replace " },
             redlatch_client::escape::line(&rule.title())
         )
     }));
-    lines.extend(changes.stale.iter().map(|it| format!("  remove   {it}")));
+    lines.extend(changes.stale.iter().map(|(it, _)| format!("  remove   {it}")));
     lines.join("\n")
 }
 
@@ -285,18 +376,30 @@ fn broken(reason: Option<String>) -> Result<(), Failure> {
 /// Tests each assumption about the forge, and reports the state of the repository to the journal.
 pub async fn check(loaded: &LoadedGate, config: &ForgeConfig) -> Result<(), Failure> {
     let (api, gate) = (config.open()?, &loaded.gate);
-    let store = Store::open(Arc::clone(&api), &loaded.state, gate.identity().organism)?;
+    let store = open_store(loaded, Arc::clone(&api))?;
     let survey = gate.survey(|| store.refs(true)).await?;
     let (weakness, unknown) = rules::observe(&api, &survey.protection, &survey.refs).await?;
     report(loaded, &survey, &weakness, &unknown).await?;
-    broken(Some(weakness).filter(|it| !it.is_empty()))?;
-    broken(Some(unknown.clone()).filter(|it| it == rules::OUTDATED))?;
-    broken(store.broken_assumption()?)?;
+    check_observed(&weakness, &unknown)?;
+    let existing = ExistingRules::read(&api, config, &survey.protection, &survey.refs).await?;
+    existing.warnings().for_each(|it| note(&it));
+    broken(existing.refusal())?;
+    broken(store.broken_protection()?)?;
+    broken(store.broken_storage()?)?;
+    note_success(&unknown);
+    Ok(())
+}
+
+fn check_observed(weakness: &str, unknown: &str) -> Result<(), Failure> {
+    broken((!weakness.is_empty()).then(|| weakness.to_owned()))?;
+    broken((unknown == rules::OUTDATED).then(|| unknown.to_owned()))
+}
+
+fn note_success(unknown: &str) {
     note("the forge pushes atomically, refuses a rewrite, and keeps candidates and evidence");
     if !unknown.is_empty() {
-        note(&unknown);
+        note(unknown);
     }
-    Ok(())
 }
 
 /// Tells the journal that the gate is a relay, and what it has seen.

@@ -2,26 +2,28 @@
 //!
 //! ```text
 //!   twice a second ─▶ land, fence off, undo, report       all the time ─▶ the landing queue
-//!   every 2 s ─▶ comments and statuses of pull requests
-//!   every 10 s ─▶ moved refs, unused refs       every minute ─▶ the forge's rules
+//!   every 2 s ─▶ pull requests: their orders, comments and statuses
+//!   every 10 s ─▶ moved refs, unused refs, logs      every minute ─▶ the forge's rules
 //! ```
 //!
 //! Each repository has threads of its own, so a slow forge delays no other. Nothing that only informs people delays a
-//! landing or a rollback.
+//! landing or a rollback. With many repositories, [`Pace`] lengthens the pauses. The threads of a disconnected gate idle.
 
 mod requests;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use futures::future::{join_all, try_join_all};
+use futures::future::{FutureExt, LocalBoxFuture, select};
+use futures::stream::{FuturesUnordered, StreamExt};
 use redlatch_client::health::RELAY_UNREACHED;
-use redlatch_executor::config::LoadedGate;
+use redlatch_executor::config::{self, LoadedGate};
 use redlatch_executor::queue::carry;
 use redlatch_executor::sentinel::{BYPASSED, drift_text};
-use redlatch_executor::service::{Rounds, Shell};
+use redlatch_executor::service::{Rounds, Shell, ShellHandle, endpoint};
 use redlatch_gate::relay::relay;
 use redlatch_gate::survey::UnusedRefs;
 use redlatch_gate::{GateError, PendingWork};
@@ -29,17 +31,17 @@ use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::world::{self, Monotonic};
 use redlatch_service::diagnostics::{CertificateStatus, Diagnostics, Gauge, GaugeName};
 use redlatch_terminal::output::note;
-use redlatch_types::records::LandPayload;
+use redlatch_types::records::{ForgeRulesV1, LandPayload};
 use tokio::runtime::Handle;
 
 use crate::connect;
-use crate::forge::{self, Api, ApiError, ForgeConfig, Store, rules};
+use crate::forge::{self, Api, ApiError, ForgeConfig, Pace, Store, rules};
 use requests::Requests;
 
-/// Pause between two looks at the pull requests.
-const REQUESTS_INTERVAL: Duration = Duration::from_secs(2);
-/// How often the refs are compared with the journal.
-const SURVEY_INTERVAL: Duration = Duration::from_secs(10);
+/// How often the relay looks for work that is due, and for gates that were connected or disconnected.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Pause after the logs could not be archived.
+const ARCHIVE_RETRY_PAUSE: Duration = Duration::from_secs(10 * 60);
 
 const UNSETTLED: GaugeName = GaugeName::new("redlatch_relay_unsettled_count");
 const MOVED: GaugeName = GaugeName::new("redlatch_relay_moved_refs_count");
@@ -50,7 +52,13 @@ const PROTECTED: GaugeName = GaugeName::new("redlatch_relay_is_protected");
 struct RepositoryContext {
     config: PathBuf,
     name: String,
+    /// The API for landings.
     api: Arc<Api>,
+    /// The API for comments and statuses.
+    informing: Arc<Api>,
+    /// The API for reading the rules.
+    observing: Arc<Api>,
+    pace: Arc<Pace>,
     diagnostics: Diagnostics,
     /// Locked while a candidate is fetched.
     fetching: Arc<Mutex<()>>,
@@ -69,6 +77,10 @@ struct Observation {
     /// Why the rules could not be read.
     fault: Option<ApiError>,
     unused: UnusedRefs,
+    /// When the logs could last not be archived.
+    archive_failed: Option<Monotonic>,
+    /// When the rules were read.
+    rules_read: Option<Monotonic>,
 }
 
 /// The configurations of the gates in `folder` that have a forge.
@@ -80,34 +92,109 @@ pub fn configurations(folder: &Path) -> Vec<PathBuf> {
 
 /// Runs the service for these gates until the process is asked to stop.
 pub async fn run(configs: Vec<PathBuf>) -> Result<(), Failure> {
-    let unconnected =
-        || Failure::new(ExitCode::Usage, "no gate with a forge was found").hint("run redlatch gate connect first");
-    let (shell, stopped) = (Shell::new()?, world::stop_signal());
-    let (mut addresses, mut threads, mut queues) = (BTreeSet::new(), Vec::new(), Vec::new());
+    serve(|| configs.clone()).await
+}
+
+/// Like [`run`] for the gates in `folder`, also for those that are connected later.
+pub async fn run_folder(folder: &Path) -> Result<(), Failure> {
+    serve(|| configurations(folder)).await
+}
+
+fn unconnected() -> Failure {
+    Failure::new(ExitCode::Usage, "no gate with a forge was found").hint("run redlatch gate connect first")
+}
+
+async fn serve(find: impl Fn() -> Vec<PathBuf>) -> Result<(), Failure> {
+    let (shell, stopped, configs) = (Shell::new()?, world::stop_signal(), find());
+    let mut gates =
+        Gates { shell: shell.handle(), pace: Arc::default(), served: BTreeSet::new(), loops: FuturesUnordered::new() };
+    let mut addresses = BTreeSet::new();
     configs.first().ok_or_else(unconnected)?;
-    for config in configs {
-        let api = ForgeConfig::beside(&config)?.ok_or_else(unconnected)?.open()?;
-        let loaded = LoadedGate::open(&config).await?;
-        addresses.extend(loaded.diagnostics.clone());
-        let name = loaded.gate.identity().repository.to_string();
-        let served =
-            RepositoryContext { config, name, api, diagnostics: shell.diagnostics.clone(), fetching: Arc::default() };
-        for is_landing in [true, false] {
-            let (served, runtime) = (served.clone(), Handle::current());
-            let rounds = shell.rounds(if is_landing { "landings" } else { "forge" }, &served.config, &loaded);
-            threads.push(world::blocking(move || runtime.block_on(served.run(is_landing, rounds))));
-        }
-        queues.push(served.carry_queue(loaded));
+    for config in &configs {
+        addresses.extend(gates.add(config).await?);
     }
+    let following = gates.follow(find, addresses.clone());
     let work = async {
         tokio::select! {
             biased;
             () = stopped => Ok(()),
-            _ = join_all(queues) => Ok(()),
-            ended = try_join_all(threads) => ended.map(drop),
+            ended = following => ended,
         }
     };
     shell.serve(addresses, work).await
+}
+
+/// The gates that the process serves.
+struct Gates {
+    shell: ShellHandle,
+    pace: Arc<Pace>,
+    served: BTreeSet<PathBuf>,
+    loops: FuturesUnordered<LocalBoxFuture<'static, ()>>,
+}
+
+impl Gates {
+    /// Adds the loops of a gate. Returns the address of its diagnostics.
+    async fn add(&mut self, config: &Path) -> Result<Option<String>, Failure> {
+        let api = ForgeConfig::beside(config)?.ok_or_else(unconnected)?.open()?;
+        let open = || LoadedGate::open(config);
+        let (loaded, of_landings, of_forge, of_pulls) = (open().await?, open().await?, open().await?, open().await?);
+        let served = RepositoryContext {
+            config: config.to_owned(),
+            name: loaded.gate.identity().repository.to_string(),
+            informing: api.in_background(&self.pace),
+            observing: api.in_background(&self.pace),
+            api,
+            pace: Arc::clone(&self.pace),
+            diagnostics: self.shell.diagnostics.clone(),
+            fetching: Arc::default(),
+        };
+        let (mut own, runtime, ended) = (served.clone(), Handle::current(), self.shell.ended());
+        let follow = move || _ = runtime.block_on(select(pin!(ended), pin!(own.follow_pull_requests(of_pulls))));
+        self.loops.push(world::blocking(follow).boxed_local());
+        for (is_landing, loaded) in [(true, of_landings), (false, of_forge)] {
+            let (served, runtime) = (served.clone(), Handle::current());
+            let rounds = self.shell.rounds(if is_landing { "landings" } else { "forge" }, config, &loaded);
+            let thread = world::blocking(move || runtime.block_on(served.run(is_landing, loaded, rounds)));
+            self.loops.push(thread.boxed_local());
+        }
+        let address = loaded.diagnostics.clone();
+        self.loops.push(served.carry_queue(loaded).boxed_local());
+        self.served.insert(config.to_owned());
+        Ok(address)
+    }
+
+    /// Runs the loops, and adds each new gate. A fault of a new gate does not disturb the others.
+    async fn follow(mut self, find: impl Fn() -> Vec<PathBuf>, mut addresses: BTreeSet<String>) -> Result<(), Failure> {
+        let (mut endpoints, mut faults) = (Vec::new(), BTreeMap::new());
+        while world::timeout(POLL_INTERVAL, self.loops.next()).await.is_err() {
+            let mut configs = find();
+            self.pace.set_repositories(configs.len());
+            configs.retain(|it| !self.served.contains(it));
+            for config in configs {
+                let added = async {
+                    let address = self.add(&config).await?.filter(|it| addresses.insert(it.clone()));
+                    note(&format!("redlatch: now also serving {}", config.display()));
+                    endpoint(address.as_deref(), &self.shell.diagnostics).await
+                };
+                match added.await {
+                    Ok(endpoint) => endpoints.push(endpoint),
+                    Err(failure) if faults.get(&config) == Some(&failure) => {}
+                    Err(failure) => {
+                        note(&format!("redlatch: {}: {}", config.display(), failure.text));
+                        faults.insert(config, failure);
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Waits until a gate is connected, or until it is not.
+async fn connection(config: PathBuf, is_wanted: bool) {
+    while forge::is_connected(&config) != is_wanted {
+        world::sleep(POLL_INTERVAL).await;
+    }
 }
 
 impl RepositoryContext {
@@ -116,8 +203,7 @@ impl RepositoryContext {
     }
 
     /// Runs one of the two loops until the service ends.
-    async fn run(mut self, is_landing: bool, rounds: Rounds) -> Result<(), Failure> {
-        let loaded = LoadedGate::open(&self.config).await?;
+    async fn run(mut self, is_landing: bool, loaded: LoadedGate, rounds: Rounds) {
         match is_landing {
             true => self.land(loaded, rounds).await,
             false => tokio::select! {
@@ -126,16 +212,19 @@ impl RepositoryContext {
                 () = self.observe(loaded, rounds) => {}
             },
         }
-        Ok(())
     }
 
     async fn carry_queue(mut self, loaded: LoadedGate) {
         let (config, repository) = (self.config.clone(), loaded.gate.identity().repository.clone());
+        let loaded = Arc::new(loaded);
         let open = move || {
             self.reload();
             self.store(&loaded)?.for_queue()
         };
-        carry(config, repository, open, std::future::pending()).await;
+        loop {
+            carry(config.clone(), repository.clone(), open.clone(), connection(config.clone(), false)).await;
+            connection(config.clone(), true).await;
+        }
     }
 
     /// Reads the forge's settings again.
@@ -143,7 +232,10 @@ impl RepositoryContext {
         let changed = ForgeConfig::beside(&self.config)
             .and_then(|it| it.filter(|it| *it != self.api.config).map(|it| it.open()).transpose());
         match changed {
-            Ok(Some(api)) => self.api = api,
+            Ok(Some(api)) => {
+                (self.informing, self.observing) = (api.in_background(&self.pace), api.in_background(&self.pace));
+                self.api = api;
+            }
             Ok(None) => {}
             Err(failure) => {
                 note(&format!("redlatch: {}: keeping the previous settings of the forge: {}", self.name, failure.text))
@@ -157,9 +249,13 @@ impl RepositoryContext {
 
     async fn land(&mut self, loaded: LoadedGate, rounds: Rounds) {
         let unsettled = self.gauge(UNSETTLED, "Claims without an outcome, and rollbacks that are not done.");
-        let mut is_idle = false;
+        let (mut is_idle, mut is_connected) = (false, true);
         let round = async |loaded: &mut LoadedGate, is_reloaded: bool| {
-            if is_reloaded {
+            let was_connected = std::mem::replace(&mut is_connected, forge::is_connected(&self.config));
+            if !is_connected {
+                return Ok(());
+            }
+            if is_reloaded || !was_connected {
                 self.reload();
             }
             let pending = self.round(loaded, is_idle).await;
@@ -174,11 +270,34 @@ impl RepositoryContext {
             return Ok(PendingWork::default());
         }
         let (mut store, state) = (self.store(loaded)?, loaded.state(loaded.gate.bounds().deadline).await?);
+        // `gate disconnect` ends the connection while it has locked the state.
+        if !forge::is_connected(&self.config) {
+            return Ok(PendingWork::default());
+        }
         // Without the nodes nothing lands, but a push without an answer must still be fenced off.
         let protections = loaded.gate.protections().await.ok();
+        store.rules = if protections.is_some() { self.forge_rules(loaded).await } else { None };
         store.allows_submodules = protections.map(|all| all.iter().all(|it| it.allows_submodules));
         store.fetching = Arc::clone(&self.fetching);
         relay(&mut loaded.gate, &store, &state).await
+    }
+
+    async fn forge_rules(&self, loaded: &LoadedGate) -> Option<ForgeRulesV1> {
+        let in_force = config::client(&self.config).ok()?.for_call().await.ok()?.in_force().await.ok()?;
+        Some(in_force.constitution.forge_rules_of(&loaded.gate.identity().repository))
+    }
+
+    async fn follow_pull_requests(&mut self, loaded: LoadedGate) {
+        let mut requests = Requests::default();
+        loop {
+            connection(self.config.clone(), true).await;
+            self.reload();
+            // The other loops report a forge that does not answer.
+            if let Ok(gated) = self.store(&loaded).and_then(|it| it.for_queue()) {
+                requests.update(&self.config, &self.informing, &gated, &loaded.gate.identity().repository).await;
+            }
+            world::sleep(self.pace.requests_interval(self.api.config.kind)).await;
+        }
     }
 
     async fn observe(&mut self, mut loaded: LoadedGate, mut rounds: Rounds) {
@@ -186,16 +305,27 @@ impl RepositoryContext {
         let is_protected = self.gauge(PROTECTED, "Whether the forge shows no weakness of the protection.");
         let certificate =
             CertificateStatus::new(&self.diagnostics, &loaded.credentials.validity(), world::now_unix_ms());
-        let mut surveyed = Monotonic::now();
-        let (mut requests, mut seen) = (Requests::default(), Observation::default());
+        let (mut surveyed, mut seen) = (Monotonic::now(), Observation::default());
         loop {
+            if !forge::is_connected(&self.config) {
+                note(&format!("redlatch: {}: the gate is disconnected", self.name));
+                rounds.show(None);
+                is_protected.set(0_usize);
+                connection(self.config.clone(), true).await;
+                seen = Observation::default();
+            }
             let is_refreshed = rounds.reload(&mut loaded).await;
-            if is_refreshed {
+            let is_due =
+                rounds.is_signalled || seen.rules_read.is_none_or(|it| it.elapsed() >= self.pace.rules_interval());
+            if is_refreshed || is_due {
+                let previous = Arc::clone(&self.api);
                 self.reload();
                 certificate.show(&loaded.credentials.validity(), world::now_unix_ms());
-                seen.unknown = None;
+                if is_due || seen.fault.is_some() || previous.config != self.api.config {
+                    (seen.unknown, seen.rules_read) = (None, Some(Monotonic::now()));
+                }
             }
-            if is_refreshed || surveyed.elapsed() >= SURVEY_INTERVAL {
+            if is_due || surveyed.elapsed() >= self.pace.survey_interval() {
                 surveyed = Monotonic::now();
                 let fault = self.survey(&loaded, &mut seen).await.err().map(|it| it.to_string());
                 let weakness = Some(seen.weakness.clone()).filter(|it| !it.is_empty());
@@ -209,8 +339,7 @@ impl RepositoryContext {
                 let drift = weakness.or(drift_text(&seen.moved));
                 rounds.show(drift.map(|it| format!("ALARM: {it}")).or(fault));
             }
-            requests.update(&self.config, &self.api, &self.name).await;
-            world::sleep(REQUESTS_INTERVAL).await;
+            world::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -226,7 +355,7 @@ impl RepositoryContext {
         seen.moved.clone_from(&survey.moved);
         if seen.unknown.is_none() {
             seen.fault = None;
-            let observed = rules::observe(&self.api, &survey.protection, &survey.refs).await;
+            let observed = rules::observe(&self.observing, &survey.protection, &survey.refs).await;
             // A weakness lasts until a successful read shows that it is gone.
             seen.unknown = Some(match observed {
                 Ok((weakness, unknown)) => {
@@ -236,9 +365,19 @@ impl RepositoryContext {
                 Err(error) => format!("the protection is unknown: {}", seen.fault.insert(error)),
             });
         }
+        if !forge::is_connected(&self.config) {
+            *seen = Observation::default();
+            return Ok(());
+        }
         let unknown = seen.unknown.clone().unwrap_or_default();
         connect::report(loaded, &survey, &seen.weakness, &unknown).await?;
         store.remove(&seen.unused.due(gate, &survey.refs, loaded.unused_refs).await?, &survey.refs)?;
+        if seen.archive_failed.is_none_or(|it| it.elapsed() >= ARCHIVE_RETRY_PAUSE)
+            && let Err(error) = store.archive_logs(&survey.refs)
+        {
+            note(&format!("redlatch: {}: cannot archive the logs of checks yet: {error}", self.name));
+            seen.archive_failed = Some(Monotonic::now());
+        }
         if unknown == rules::OUTDATED {
             return Err(GateError::Unavailable(unknown));
         }

@@ -8,6 +8,7 @@ use redlatch_client::ClientConfig;
 use redlatch_client::config::{MissionSources, RepositoryAddress};
 use redlatch_client::propose::CHECK_SECONDS;
 use redlatch_link::transport::Tls;
+use redlatch_relay::CiConfig;
 use redlatch_service::logs::Logs;
 use serde::{Deserialize, Serialize};
 
@@ -37,6 +38,8 @@ pub struct RunnerConfig {
     pub nodes: BTreeMap<String, String>,
     /// Path or URL of each gated repository, by name. A repository that persons have added needs no entry for checks.
     pub repositories: BTreeMap<String, RepositoryAddress>,
+    /// Where the runner reads the forge's CI, by the name of the repository.
+    pub ci: BTreeMap<String, CiConfig>,
     /// What the runner may read for missions.
     pub missions: MissionSources,
     /// What a command sees, and its limits.
@@ -66,6 +69,7 @@ impl Default for RunnerConfig {
             mission_time_limit: CHECK_SECONDS,
             nodes: BTreeMap::new(),
             repositories: BTreeMap::new(),
+            ci: BTreeMap::new(),
             missions: MissionSources::default(),
             sandbox: SandboxConfig::default(),
             worker: None,

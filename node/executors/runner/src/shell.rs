@@ -90,8 +90,13 @@ impl Service for Runner {
             return usage(format!("the certificate is that of {}, and not of {name}", identity.short()));
         }
         keys::load_key(&config.signing_key)?;
-        let hidden = [&config.signing_key, &config.tls.key, &config.data];
-        let isolation = Isolation::find(&config.sandbox, &hidden.map(|it| it.as_path()))?;
+        let mut hidden = vec![config.signing_key.as_path(), &config.tls.key, &config.data];
+        for (name, ci) in &config.ci {
+            let invalid = |it: Failure| Failure::new(ExitCode::Usage, format!("`ci.{name}`: {}", it.text));
+            ci.open().map_err(|it| invalid(it).hint("check its keys `url`, `forge` and `token_file`"))?;
+            hidden.push(&ci.token_file);
+        }
+        let isolation = Isolation::find(&config.sandbox, &hidden)?;
         // Without isolation, a coding agent could read every key of a development organism, and send it away.
         let is_required =
             genesis.kind == OrganismKind::Production || provider.as_ref().is_some_and(ProviderSetup::needs_network);

@@ -98,10 +98,12 @@ impl ClientWorker {
         proven.cached_commit = Self::cached_commit(&self.passed(), proven.cache_key());
         proven.recent = self.recent.clone();
         let check = &proven.job.check;
+        let ci = check.terms.ci_optional.as_ref().and(self.config.ci.get(check.repository.as_str()));
+        proven.ci = ci.map(|it| it.open()).transpose().map_err(|it| Failure::new(it.code, it.text))?;
         let verdict = within(check.time_limit_seconds, self.client.run_check(&proven, &self.sandbox)).await?;
         let microseconds = begun.elapsed().as_micros();
         tracing::info!(repository = %check.repository, check = %check.name, %verdict, microseconds, "reported a check");
-        if verdict == GateVerdict::Passed && self.config.sandbox.cache {
+        if verdict == GateVerdict::Passed && self.config.sandbox.cache && ci.is_none() {
             self.await_landing(proven);
         }
         Ok(verdict == GateVerdict::Passed)

@@ -3,10 +3,13 @@
 
 use minicbor::{Decode, Encode};
 
-use super::action::{ActionPayload, GrantPayload, KeyPayload, PromotionPayload, RosterPayload, SubjectPayload};
+use super::action::{
+    ActionPayload, AmendPayload, GrantPayload, KeyPayload, PromotionPayload, RosterPayload, SubjectPayload,
+};
 use super::admission::RepositoryV1;
 use super::base::Tier;
 use super::genesis::ClientIdentityV1;
+use super::governance::ConstitutionV1;
 use super::human::HumanKeyV1;
 use crate::bytes::Digest;
 use crate::ids::{GrantId, SubjectId};
@@ -39,6 +42,10 @@ pub struct RepositoryPayload {
     /// Enrolled subjects that may act on it from now on, ascending.
     #[n(2)]
     pub subjects: Vec<SubjectId>,
+    /// The next constitution, from feature level 10 on. It only adds the first rules of this repository: its protected
+    /// refs, its checks and its approval of changes.
+    #[n(3)]
+    pub constitution_optional: Option<Box<ConstitutionV1>>,
 }
 
 /// Renews a grant. Its tier, actions, risks and resources stay.
@@ -129,9 +136,22 @@ impl ActionPayload {
         None
     }
 
+    /// The next constitution, if the action adds a repository together with its rules.
+    pub fn bundled_constitution(&self) -> Option<&ConstitutionV1> {
+        if let ActionPayload::SubjectChange(change) = self
+            && let SubjectPayload::AddRepository(added) = &**change
+        {
+            return added.constitution_optional.as_deref();
+        }
+        None
+    }
+
     /// The actions of other classes that this action contains. A RED, rule or exclusion that
     /// covers one of them covers the whole.
     pub fn parts(&self) -> Vec<ActionPayload> {
+        if let Some(next) = self.bundled_constitution() {
+            return vec![ActionPayload::ConstitutionAmend(Box::new(AmendPayload { constitution: next.clone() }))];
+        }
         let Some(admit) = self.admit() else {
             return Vec::new();
         };

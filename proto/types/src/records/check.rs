@@ -10,6 +10,7 @@ use minicbor::{Decode, Encode};
 use super::action::{GitRef, LandPayload};
 use super::base::Text;
 use super::block::{BlockScopeV1, BlockV1};
+use super::forge_ci::ForgeCiV1;
 use super::gate::GateReceiptV1;
 use super::old_tests::OldTestsV1;
 use super::queue::RequestedV1;
@@ -70,6 +71,9 @@ pub struct CheckTermsV1 {
     /// Whether the checkout has the content of Git LFS files in place of their pointers.
     #[n(4)]
     pub needs_lfs: bool,
+    /// The result of the forge's CI that counts in place of a command.
+    #[n(5)]
+    pub ci_optional: Option<Box<ForgeCiV1>>,
 }
 
 impl CheckTermsV1 {
@@ -100,6 +104,18 @@ pub enum BadCheck {
     /// `defining_paths`, or a list of paths in `terms`.
     #[error("it can have {CHECK_LISTED_MAX} paths, each relative and without empty, `.` or `..` parts")]
     Paths,
+    /// The name or the id in `ci_optional`.
+    #[error("its CI needs a name of up to 200 bytes and an id above 0, or a workflow's file name such as test.yml")]
+    CiName,
+    /// The id in `ci_optional`.
+    #[error("every workflow can write results with this id, so name the workflow instead")]
+    SharedCi,
+    /// A term for the sandbox, together with `ci_optional`.
+    #[error("the forge's CI runs it, so it cannot have its own command, setup or LFS content")]
+    CiCommand,
+    /// `defining_paths`, together with `ci_optional`.
+    #[error("its paths must name each workflow folder of the forge")]
+    CiPaths,
 }
 
 impl CheckV1 {
@@ -142,7 +158,7 @@ impl CheckV1 {
         } else if ![&self.defining_paths, &terms.dependency_paths, &terms.test_paths].into_iter().all(are_paths) {
             Err(BadCheck::Paths)
         } else {
-            Ok(())
+            terms.ci_optional.as_ref().map_or(Ok(()), |it| it.validate(self))
         }
     }
 }
@@ -291,6 +307,28 @@ mod tests {
             assert_eq!(check.first_defining(["src/lib.rs", path]), Some(path));
         }
         assert_eq!(check.first_defining(["a/Makefile", "Makefile.am", ".cargo2/x"]), None);
+    }
+
+    #[test]
+    fn refuses_a_check_by_ci_that_the_forge_cannot_prove() {
+        let fault = |ci, path, command| {
+            let mut check = CheckV1 { command: Text::lossy(command), ..check(&[path]) };
+            check.terms.ci_optional = Some(Box::new(ci));
+            check.validate().err()
+        };
+        let (name, folder) = (|| Text::lossy("test.yml"), ".github/workflows");
+        for (ci, path, expected) in [
+            (ForgeCiV1::GithubWorkflow(name()), folder, None),
+            (ForgeCiV1::GithubWorkflow(name()), ".github/workflows/test.yml", Some(BadCheck::CiPaths)),
+            (ForgeCiV1::GiteaStatus(name(), 7), folder, Some(BadCheck::CiPaths)),
+            (ForgeCiV1::GithubWorkflow(Text::lossy("../a.yml")), folder, Some(BadCheck::CiName)),
+            (ForgeCiV1::GithubStatus(name(), 0), folder, Some(BadCheck::CiName)),
+            (ForgeCiV1::GithubStatus(name(), 41_898_282), folder, Some(BadCheck::SharedCi)),
+            (ForgeCiV1::GithubCheckRun(name(), 15_368), folder, Some(BadCheck::SharedCi)),
+        ] {
+            assert_eq!(fault(ci, path, ForgeCiV1::COMMAND), expected);
+        }
+        assert_eq!(fault(ForgeCiV1::GithubWorkflow(name()), folder, "true"), Some(BadCheck::CiCommand));
     }
 
     #[test]

@@ -12,6 +12,7 @@ use super::block::BlockV1;
 use super::check::CheckV1;
 use super::clause::PolicyClauseV1;
 use super::evidence::EvidenceRuleV1;
+use super::forge::ForgeRulesV1;
 use super::human::{AttestationClass, HumanKeyV1};
 use super::refs::ProtectionV1;
 use super::root::RootActV1;
@@ -180,6 +181,10 @@ pub struct ConstitutionV1 {
     #[n(24)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub change_approvals: Vec<Name>,
+    /// The rules for pull requests, ascending by repository. Not encoded if empty.
+    #[n(25)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub forges: Vec<ForgeRulesV1>,
 }
 
 /// A relying party: the site for which credentials are made. No credential works for another one
@@ -196,14 +201,14 @@ pub struct RelyingPartyV1 {
 }
 
 impl ConstitutionV1 {
-    /// Whether an action changes the checks, the protected refs, the reserved resources, the served paths or the
-    /// approvals of changes. Persons decide it in every mode.
+    /// Whether an action changes the checks, the protected refs, the reserved resources, the served paths, the
+    /// approvals of changes or the rules for pull requests. Persons decide it in every mode.
     pub fn gets_other_checks_by(&self, payload: &ActionPayload) -> bool {
         matches!(payload, ActionPayload::ConstitutionAmend(it)
             if it.constitution.checks != self.checks || it.constitution.protections != self.protections
                 || it.constitution.reserved_resources != self.reserved_resources
                 || it.constitution.served_paths != self.served_paths
-                || it.constitution.change_approvals != self.change_approvals)
+                || it.constitution.change_approvals != self.change_approvals || it.constitution.forges != self.forges)
     }
 
     /// The checks that a landing on this ref must pass.

@@ -13,6 +13,7 @@ use super::action::LandPayload;
 use super::base::{Ingress, Text, words};
 use super::check::BaseV1;
 use super::declined::ContentsV1;
+use super::forge::AskerV1;
 use super::refs::PullRequestV1;
 use crate::bytes::{Bytes, Digest};
 use crate::ids::{IntentDigest, MissionId, Name, SubjectId};
@@ -70,6 +71,9 @@ pub struct LandingRequestV1 {
     /// The pull request that the landing is for.
     #[n(10)]
     pub pull_request_optional: Option<PullRequestV1>,
+    /// The forge account for which the relay signs the request.
+    #[n(11)]
+    pub asker_optional: Option<AskerV1>,
 }
 
 impl LandingRequestV1 {
@@ -87,7 +91,18 @@ impl LandingRequestV1 {
             waived_checks: Vec::new(),
             base_optional: None,
             pull_request_optional: None,
+            asker_optional: None,
         }
+    }
+
+    /// The subject that asks, if `signer` has signed the request.
+    pub fn agent<'a>(&'a self, signer: &'a SubjectId) -> &'a SubjectId {
+        self.asker_optional.as_ref().map_or(signer, |it| &it.subject_id)
+    }
+
+    /// Whether an account asks that the rules do not name. No grant counts for it.
+    pub fn is_of_unmapped_account(&self) -> bool {
+        self.asker_optional.as_ref().is_some_and(|it| !it.is_mapped)
     }
 
     /// Whether both ask for the same landing, at whatever time and by whatever channel.
@@ -118,6 +133,21 @@ pub struct RequestedV1 {
     /// Number of the pull request, for the message of a merge.
     #[n(5)]
     pub pull_request_optional: Option<u64>,
+    /// The forge account that has asked.
+    #[n(6)]
+    pub asker_optional: Option<AskerV1>,
+}
+
+/// What the relay has seen on the forge, before a request joins the line.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct OnForgeV1 {
+    /// Number of the pull request that the relay has opened for a mission.
+    #[n(0)]
+    pub opened_optional: Option<u64>,
+    /// Whether the pull request has the approvals that the repository demands.
+    #[n(1)]
+    pub is_ready: bool,
 }
 
 /// What a gate has made of a request on top of one commit.
@@ -247,6 +277,9 @@ pub enum QueueActV1 {
     /// The agent, a person or the gate ends the request, with these reasons and comments.
     #[n(5)]
     End(#[n(0)] Digest, #[n(1)] RequestEnd, #[n(2)] Option<Refusal>, #[n(3)] Vec<Text>),
+    /// The relay reports what it has seen on the forge.
+    #[n(6)]
+    Forge(#[n(0)] Digest, #[n(1)] OnForgeV1),
 }
 
 /// A change of one request.
@@ -283,6 +316,9 @@ pub enum QueueChange {
     /// Its agent has asked again, and it now expires at this state time.
     #[n(5)]
     Repeated(#[n(0)] u64),
+    /// The relay has seen this on the forge.
+    #[n(6)]
+    OnForge(#[n(0)] OnForgeV1),
 }
 
 impl QueueEventV1 {

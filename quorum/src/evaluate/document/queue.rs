@@ -1,6 +1,6 @@
 //! The forms of a landing request, and of the approval of its change.
 
-use redlatch_types::records::{ChangeApprovalV1, RequestedV1};
+use redlatch_types::records::{AskerV1, ChangeApprovalV1, ForgeRulesV1, RequestedV1};
 use serde_json::{Value, json};
 
 use super::{hex, name, optional, text, time};
@@ -13,6 +13,7 @@ pub(super) fn request(it: &RequestedV1) -> Value {
         head: hex,
         requested_at: time,
         pull_request_optional: optional(text),
+        asker_optional: optional(asker),
     })(it)
 }
 
@@ -22,4 +23,23 @@ pub(super) fn change(it: &ChangeApprovalV1) -> Value {
         ChangeApprovalV1::Approved(digest, review) => (digest, Some(text(&review.intent_digest))),
     };
     json!({ "digest": text(digest), "approved_in": review })
+}
+
+fn asker(it: &AskerV1) -> Value {
+    let flag = |it: &bool| json!(it);
+    fields!(AskerV1 {
+        account_id: text,
+        account: text,
+        subject_id: text,
+        is_mapped: flag,
+        asked_at: time,
+        order_id: text
+    })(it)
+}
+
+pub(super) fn forge_rules(it: &ForgeRulesV1) -> Value {
+    let ForgeRulesV1 { repository, accounts, others_optional, approvals } = it;
+    let accounts = Value::from_iter(accounts.iter().map(|(id, subject)| (id.to_string(), text(subject))));
+    let others = optional(text)(others_optional);
+    json!({ "repository": text(repository), "accounts": accounts, "others": others, "approvals": approvals })
 }

@@ -1,7 +1,9 @@
 //! What the state keeps about open landing requests. [`crate::queue`] has their rules.
 
 use minicbor::{Decode, Encode};
-use redlatch_types::records::{BuildResult, BuildV1, LandPayload, LandingRequestV1, RequestedV1, ReviewedV1};
+use redlatch_types::records::{
+    BuildResult, BuildV1, LandPayload, LandingRequestV1, OnForgeV1, PullRequestV1, RequestedV1, ReviewedV1,
+};
 use redlatch_types::{AutonomyEpoch, Digest, IntentDigest, PublicKey, SubjectId};
 
 /// An open landing request.
@@ -41,6 +43,9 @@ pub struct Entry {
     /// How often it has begun again after a failed push.
     #[n(10)]
     pub push_retries: u32,
+    /// What the relay has seen on the forge.
+    #[n(11)]
+    pub on_forge: OnForgeV1,
 }
 
 /// A build, and when it was made.
@@ -67,8 +72,15 @@ impl Entry {
             base: self.request.land.old.clone(),
             head: self.request.land.new.clone(),
             requested_at: self.requested_at,
-            pull_request_optional: self.request.pull_request_optional.as_ref().map(|it| it.number),
+            pull_request_optional: self.pull_request().map(|it| it.number),
+            asker_optional: self.request.asker_optional.clone(),
         }
+    }
+
+    /// The pull request that the request names, or that the relay has opened for it.
+    pub fn pull_request(&self) -> Option<PullRequestV1> {
+        let opened = |number| PullRequestV1 { number, head: self.request.land.new.clone() };
+        self.request.pull_request_optional.clone().or(self.on_forge.opened_optional.map(opened))
     }
 
     /// The landing of the last build, if that has made a commit.

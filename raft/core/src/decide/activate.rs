@@ -212,7 +212,9 @@ fn changes(
         ActionPayload::ModeActivate(_) => Vec::new(),
         ActionPayload::GrantChange(change) => grant_changes(governance, change, marker, now),
         ActionPayload::SubjectChange(change) => {
-            let mut events = subject_changes(governance, change, now);
+            // The rules come first, so that no reader knows a repository without them.
+            let mut events = Vec::from_iter(live.intent.payload.bundled_constitution().cloned().map(amended));
+            events.extend(subject_changes(governance, change, now));
             if let SubjectPayload::Admit(admit) = &**change {
                 let keys = admit.human_keys.iter().cloned().map(KeyPayload::Enrol);
                 events.extend(keys.flat_map(|it| key_changes(governance, &it, now)));

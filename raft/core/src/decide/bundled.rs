@@ -4,8 +4,8 @@
 use redlatch_types::event::Event;
 use redlatch_types::limits::{ADMISSION_TTL_MS_MAX, ENROLMENT_BYTES_MAX, REPOSITORIES_MAX, SCOPES_MAX};
 use redlatch_types::records::{
-    ActionPayload, ActorKind, AdmissionV1, AdmitPayload, ClientIdentityV1, ORGANISM_REALM, RenewalPayload,
-    RepositoryPayload, RestorationPayload, RosterNode, RosterPayload, SubjectPayload,
+    ActionPayload, ActorKind, AdmissionV1, AdmitPayload, ClientIdentityV1, ConstitutionV1, ORGANISM_REALM,
+    RenewalPayload, RepositoryPayload, RestorationPayload, RosterNode, RosterPayload, SubjectPayload,
 };
 use redlatch_types::{Digest, GrantId, PublicKey, Refusal, SubjectId};
 
@@ -110,6 +110,18 @@ pub(super) fn repository_can_be_added(governance: &Governance, added: &Repositor
         && added.gate.scopes == [name.clone()]
         && added.subjects.windows(2).all(|it| it[0] < it[1])
         && added.subjects.iter().all(can_get_it)
+        && added.constitution_optional.iter().all(|next| only_adds_first_rules(governance, added, next))
+}
+
+/// Whether `next` adds the first rules of a git repository, and changes nothing else. Persons read only these rules.
+fn only_adds_first_rules(governance: &Governance, added: &RepositoryPayload, next: &ConstitutionV1) -> bool {
+    let name = &added.repository.name;
+    let mut rest = next.clone();
+    rest.protections.retain(|it| it.repository != *name);
+    rest.checks.retain(|it| it.repository != *name);
+    rest.change_approvals.retain(|it| it != name);
+    let unchanged = ConstitutionV1 { old_runtime_approval_digest: Digest::ZERO, ..governance.constitution.successor() };
+    rest == unchanged && rest != *next && added.repository.effector_address().is_none()
 }
 
 /// The events that add a repository to the scopes of its subjects.

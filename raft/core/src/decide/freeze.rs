@@ -55,7 +55,10 @@ pub(super) fn compose(
         &governance.constitution.policy_clauses,
     )?;
     check_money(governance, &proposal.payload)?;
-    let classified = with_authority(state, governance, subject, proposal, classified)?;
+    let classified = match entry.is_some_and(|it| it.request.is_of_unmapped_account()) {
+        true => Classification { variant: AuthorityVariant::Human, ..classified },
+        false => with_authority(state, governance, subject, proposal, classified)?,
+    };
     crate::gates::check_landing(state, governance, proposal)?;
     let checked = check_landing(state, governance, subject, proposal, may_be_review)?;
     let earlier_decline = declined::check_proposal(state, proposal)?;

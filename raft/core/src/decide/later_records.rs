@@ -124,10 +124,15 @@ fn is_of_scope_level(command: &Command) -> bool {
     };
     let payload = &freeze.payload.payload;
     freeze.payload.contents_optional.is_some()
-        || matches!(payload, ActionPayload::ConstitutionAmend(it) if !it.constitution.change_approvals.is_empty())
+        || payload.bundled_constitution().is_some()
+        || matches!(payload, ActionPayload::ConstitutionAmend(it) if has_queue_rules(&it.constitution))
         || matches!(payload, ActionPayload::ConstitutionAmend(it) if it.constitution.all_checks().any(has_check_terms))
         || matches!(payload, ActionPayload::BlockChange(it)
             if matches!(&**it, BlockPayload::Ratify(it) if it.checks.iter().any(has_check_terms)))
+}
+
+fn has_queue_rules(constitution: &ConstitutionV1) -> bool {
+    !constitution.change_approvals.is_empty() || !constitution.forges.is_empty()
 }
 
 /// Whether a receipt in the command says what has become of the old tests.
@@ -265,7 +270,7 @@ pub(super) fn genesis_is_readable(genesis: &GenesisV1) -> bool {
     if genesis.feature_level < SCOPE_LEVEL && genesis.constitution.checks.iter().any(has_check_terms) {
         return false;
     }
-    if genesis.feature_level < QUEUE_LEVEL && !genesis.constitution.change_approvals.is_empty() {
+    if genesis.feature_level < QUEUE_LEVEL && has_queue_rules(&genesis.constitution) {
         return false;
     }
     let has_evidence = genesis.constitution.evidence_optional.is_some() || !genesis.roster.builds.is_empty();

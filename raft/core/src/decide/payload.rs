@@ -73,7 +73,8 @@ pub(super) fn check_payload(
     holds.then_some(()).ok_or(Refusal::KernelFloor)
 }
 
-/// Checks the keys and the grant of an admission, each in the state that the earlier parts lead to.
+/// Checks the amendment of an added repository, or the keys and the grant of an admission. Each part is checked in the
+/// state that the earlier parts lead to.
 fn check_parts(
     state: &Authority,
     proposer: &ClientIdentityV1,
@@ -81,7 +82,7 @@ fn check_parts(
     payload: &ActionPayload,
 ) -> Result<(), Refusal> {
     let SubjectPayload::Admit(admit) = change else {
-        return Ok(());
+        return payload.parts().iter().try_for_each(|it| check_payload(state, governance(state)?, proposer, it));
     };
     let mut after = state.without_actions();
     evolve(&mut after, &Event::SubjectChanged(Box::new(admit.subject.clone())));

@@ -5,8 +5,8 @@ use redlatch_types::limits::{
     CHECK_LISTED_MAX, REQUEST_REMARKS_MAX, REQUEST_TTL_MS_MAX, REQUESTS_OPEN_MAX, REQUESTS_OPEN_PER_SUBJECT_MAX,
 };
 use redlatch_types::records::{
-    ActorKind, BuildResult, BuildV1, ClientIdentityV1, LandingMethod, LandingRequestV1, QueueActV1, QueueChange,
-    QueueEventV1, RequestEnd, SovereignActionIntentV1, Text,
+    ActorKind, BuildResult, BuildV1, ClientIdentityV1, LandingMethod, LandingRequestV1, OnForgeV1, QueueActV1,
+    QueueChange, QueueEventV1, RequestEnd, SovereignActionIntentV1, Text,
 };
 use redlatch_types::{Canonical, Digest, IntentDigest, Refusal, SubjectId};
 
@@ -43,6 +43,7 @@ pub(super) fn act(state: &Authority, command: &ClientCommand<QueueActV1>) -> Dec
         QueueActV1::Request(request) => call.request(command.envelope.digest(), request),
         QueueActV1::Build(id, build) => call.build(id, build),
         QueueActV1::Advance(id) => call.advance(id),
+        QueueActV1::Forge(id, seen) => call.note_forge(id, seen),
         QueueActV1::Retry(id, intent) => call.retry(id, *intent),
         QueueActV1::End(id, cause, refusal, remarks) => call.end(id, (*cause, *refusal), remarks),
     }
@@ -73,8 +74,24 @@ impl<'a> Call<'a> {
         self.record(QueueEventV1 { request_id, change, ended_intents: Vec::new() })
     }
 
+    /// The subject that asks. A relay asks for an account of its forge, and then only for the head of a pull request.
+    fn agent_of(&self, request: &LandingRequestV1) -> Result<&'a ClientIdentityV1, Refusal> {
+        let Some(asker) = &request.asker_optional else {
+            return Ok(self.caller);
+        };
+        let is_relay = self.caller.subject_id == request.executor_subject_id
+            && self.state.is_relayed(&request.land.resource.repository);
+        ensure(is_relay && queue::has_decided_asker(self.governance, request), Refusal::Unauthorized)?;
+        let is_plain = request.pull_request_optional.as_ref().is_some_and(|it| it.head == request.land.new)
+            && request.method != LandingMethod::Exact
+            && request.mission_id_optional.is_none()
+            && request.waived_checks.is_empty();
+        ensure(is_plain, Refusal::NotSupported)?;
+        self.governance.enrolled(&asker.subject_id).ok_or(Refusal::Unauthorized)
+    }
+
     fn request(self, id: Digest, request: &LandingRequestV1) -> Decision {
-        let (state, agent, branch) = (self.state, self.caller, &request.land.resource);
+        let (state, agent, branch) = (self.state, self.agent_of(request)?, &request.land.resource);
         let is_gate =
             |it: &ClientIdentityV1| it.actor_kind == ActorKind::Gate && it.scopes.contains(&branch.repository);
         let may_propose = matches!(agent.actor_kind, ActorKind::Agent | ActorKind::Human | ActorKind::Operator);
@@ -110,6 +127,13 @@ impl<'a> Call<'a> {
         require(is_its_gate, Refusal::Unauthorized, Bug::AnySubjectCarries)?;
         let mut plan = self.state.queue_plan(|it| *it == request.land.resource).into_iter();
         plan.find(|(it, _)| it.id == *id).ok_or(Refusal::UnknownIntent)
+    }
+
+    fn note_forge(self, id: &Digest, seen: &OnForgeV1) -> Decision {
+        let (entry, step) = self.carried(id)?;
+        let keeps_number = entry.pull_request().is_none() || seen.opened_optional == entry.on_forge.opened_optional;
+        ensure(matches!(step, Step::Forge(_)) && keeps_number && *seen != entry.on_forge, Refusal::WrongState)?;
+        self.change(*id, QueueChange::OnForge(seen.clone()))
     }
 
     fn build(self, id: &Digest, build: &BuildV1) -> Decision {
@@ -149,6 +173,7 @@ impl<'a> Call<'a> {
             | Step::Checks(_)
             | Step::Behind(_)
             | Step::Reserved
+            | Step::Forge(_)
             | Step::Persons(..)
             | Step::Decision(_)
             | Step::Move(_) => Ok((Vec::new(), Accepted::Queued(*id))),
@@ -183,7 +208,9 @@ impl<'a> Call<'a> {
         let (state, caller) = (self.state, self.caller);
         let entry = state.request(id).ok_or(Refusal::UnknownIntent)?;
         let is_person = matches!(caller.actor_kind, ActorKind::Human | ActorKind::Operator);
-        let is_gate = cause == RequestEnd::Refused && caller.subject_id == entry.request.executor_subject_id;
+        // A relay passes on that a pull request has withdrawn its landing.
+        let is_gate = caller.subject_id == entry.request.executor_subject_id
+            && (cause == RequestEnd::Refused || cause == RequestEnd::Withdrawn && entry.pull_request().is_some());
         let may_end = is_gate
             || cause == RequestEnd::Withdrawn && caller.subject_id == entry.agent
             || [RequestEnd::Removed, RequestEnd::SentBack].contains(&cause) && is_person;

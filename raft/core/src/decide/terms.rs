@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use redlatch_types::limits::{CHECKS_MAX, CHECKS_PER_REPOSITORY_MAX, POLICY_CLAUSES_MAX, SCOPES_MAX};
 use redlatch_types::records::{
-    AttestationClass, BadBlock, BlockPayload, CANONICALIZATION_VERSION, CheckV1, ConstitutionV1, Mode, OrganismKind,
-    PolicyClauseV1, ProtectionV1, RosterV1, SafetyKernelV1, Tier,
+    AttestationClass, BadBlock, BlockPayload, CANONICALIZATION_VERSION, CheckV1, ConstitutionV1, ForgeRulesV1, Mode,
+    OrganismKind, PolicyClauseV1, ProtectionV1, RosterV1, SafetyKernelV1, Tier,
 };
 use redlatch_types::{Canonical, Digest, Refusal};
 
@@ -69,6 +69,9 @@ pub(super) fn constitution_holds(constitution: &ConstitutionV1, kernel: &SafetyK
         && protections_hold(&constitution.protections)
         && constitution.change_approvals.len() <= CHECKS_MAX
         && constitution.change_approvals.is_sorted_by(|a, b| a < b)
+        && constitution.forges.len() <= CHECKS_MAX
+        && constitution.forges.is_sorted_by(|a, b| a.repository < b.repository)
+        && constitution.forges.iter().all(ForgeRulesV1::is_valid)
         && constitution.check_served_paths().is_ok()
         && constitution.evidence_optional.iter().all(|it| it.validate().is_ok())
         && roster.builds.is_valid()

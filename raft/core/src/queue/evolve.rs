@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use redlatch_types::event::{Accepted, Origination};
 use redlatch_types::records::{
-    AuthorityVariant, LandingRequestV1, QueueChange, QueueEventV1, ReviewedV1, SovereignActionIntentV1,
+    AuthorityVariant, LandingRequestV1, OnForgeV1, QueueChange, QueueEventV1, ReviewedV1, SovereignActionIntentV1,
 };
 use redlatch_types::{Digest, IntentDigest, SubjectId};
 
@@ -23,6 +23,11 @@ pub(crate) fn changed(state: &mut Authority, event: &QueueEventV1, origin: Optio
         QueueChange::Built(build, is_ahead) => {
             let epoch = state.governance.as_ref()?.epoch.autonomy_epoch;
             entry_mut(state, id)?.built = Some(Built { build: build.clone(), is_ahead: *is_ahead, epoch });
+        }
+        QueueChange::OnForge(seen) => {
+            // At the end of the line it leaves the builds of the others valid.
+            let entry = Entry { on_forge: seen.clone(), ..take(state, id)? };
+            state.queue.push(entry);
         }
         QueueChange::Dropped(intent) => drop_intent(state, id, *intent)?,
         QueueChange::Ended(_) => {
@@ -66,7 +71,7 @@ pub(crate) fn committed(state: &mut Authority, intent: &IntentDigest) -> Option<
 fn entry(state: &Authority, id: Digest, origin: &Origination, request: &LandingRequestV1) -> Entry {
     Entry {
         id,
-        agent: origin.subject_id.clone(),
+        agent: request.agent(&origin.subject_id).clone(),
         key: origin.envelope.key,
         request: request.clone(),
         requested_at: state.clock.state_time,
@@ -76,6 +81,7 @@ fn entry(state: &Authority, id: Digest, origin: &Origination, request: &LandingR
         earlier_review: None,
         intents_frozen: 0,
         push_retries: 0,
+        on_forge: OnForgeV1::default(),
     }
 }
 

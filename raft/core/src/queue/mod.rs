@@ -11,7 +11,7 @@ mod proposal;
 
 use redlatch_types::event::Event;
 use redlatch_types::limits::REQUEST_PUSH_RETRIES_MAX;
-use redlatch_types::records::{QueueChange, QueueEventV1, RequestEnd, RequestEndV1};
+use redlatch_types::records::{LandingRequestV1, QueueChange, QueueEventV1, RequestEnd, RequestEndV1};
 use redlatch_types::{IntentDigest, Refusal};
 
 pub(crate) use evolve::{answered, changed, committed, intent_frozen};
@@ -21,7 +21,7 @@ pub(crate) use proposal::{approves_change, check_request, proposal};
 pub use crate::authority::queue::{Built, Entry};
 
 use crate::authority::intent_index::is_open;
-use crate::authority::{Authority, EffectStage, IntentStage, TransactionStage};
+use crate::authority::{Authority, EffectStage, Governance, IntentStage, TransactionStage};
 use crate::planted::Bug;
 use crate::scope::Act;
 
@@ -69,7 +69,7 @@ pub(crate) fn end(entry: &Entry, cause: RequestEnd, refusal: Option<Refusal>) ->
 pub(crate) fn ended(state: &Authority, entry: &Entry, end: RequestEndV1) -> QueueEventV1 {
     let spent = spent_review(state, entry);
     // A gate that refuses a committed landing must not claim it afterwards, with another service.
-    let is_refused = end.cause == RequestEnd::Refused;
+    let is_refused = matches!(end.cause, RequestEnd::Refused | RequestEnd::Withdrawn);
     QueueEventV1 {
         request_id: entry.id,
         change: QueueChange::Ended(Box::new(end)),
@@ -102,6 +102,14 @@ fn retries_push(state: &Authority, entry: &Entry) -> bool {
         && entry.intent.is_some_and(|it| state.is_current(it))
 }
 
+/// Whether the forge account behind a request, if there is one, asks as the subject that persons have decided.
+pub(crate) fn has_decided_asker(governance: &Governance, request: &LandingRequestV1) -> bool {
+    request.asker_optional.as_ref().is_none_or(|it| {
+        let rules = governance.constitution.forge_rules_of(&request.land.resource.repository);
+        rules.subject_of(it.account_id) == Some((&it.subject_id, it.is_mapped))
+    })
+}
+
 /// The next request that ends without a command.
 pub(crate) fn due(state: &Authority) -> Option<Event> {
     state.queue.iter().find_map(|entry| {
@@ -127,7 +135,8 @@ fn cause_of_end(state: &Authority, entry: &Entry) -> Option<(RequestEnd, Option<
     if let Some(stop) = acts.find_map(|it| state.stop_of(it)).filter(|_| !Bug::RequestOutlivesStop.planted()) {
         return Some((RequestEnd::Stopped, Some(stop)));
     }
-    if governance.subject_by_key(&entry.key).is_none() || governance.enrolled(&request.executor_subject_id).is_none() {
+    let are_enrolled = [&entry.agent, &request.executor_subject_id].iter().all(|it| governance.enrolled(it).is_some());
+    if !are_enrolled || governance.subject_by_key(&entry.key).is_none() || !has_decided_asker(governance, request) {
         return Some((RequestEnd::Revoked, Some(Refusal::Unauthorized)));
     }
     match claimable_until {

@@ -62,6 +62,9 @@ pub enum Step {
     /// The gate ends the request.
     #[n(11)]
     End(#[n(0)] Box<RequestEndV1>),
+    /// The relay opens the pull request of a mission, and waits for this many approvals on the forge.
+    #[n(12)]
+    Forge(#[n(0)] u32),
 }
 
 impl Authority {
@@ -157,12 +160,23 @@ impl Planner<'_> {
             }
             _ if self.governance.is_free(&request.land.resource) => self.refuse(Refusal::NotSupported),
             _ if entry.intents_frozen >= REQUEST_INTENTS_MAX => self.refuse(Refusal::LimitExceeded),
+            _ if let Some(step) = self.step_on_forge() => step,
             _ if self.lacks_runner() => self.step_in(&mut Line::default(), false),
             None if !decider(state, self.governance, entry).is_autonomous => {
                 self.step_in(&mut Line::default(), approves_change(self.governance, entry))
             }
             Some(_) | None => self.step_in(line, false),
         }
+    }
+
+    /// An entry that waits for its forge is outside the line. No pull request can create a ref.
+    fn step_on_forge(&self) -> Option<Step> {
+        let (request, repository) = (&self.entry.request, &self.entry.request.land.resource.repository);
+        if self.entry.on_forge.is_ready || request.land.old.0.is_empty() || !self.state.is_relayed(repository) {
+            return None;
+        }
+        let approvals = self.governance.constitution.forge_rules_of(repository).approvals;
+        (approvals > 0 || request.mission_id_optional.is_some()).then_some(Step::Forge(approvals))
     }
 
     fn is_exact(&self) -> bool {

@@ -23,7 +23,7 @@ pub(crate) fn check_request(entry: &Entry, land: LandPayload, definition_digest:
         land,
         base_optional: entry.request.base_optional.clone(),
         definition_digest,
-        pull_request_optional: entry.request.pull_request_optional.clone(),
+        pull_request_optional: entry.pull_request(),
     }
 }
 
@@ -58,7 +58,7 @@ pub(crate) fn proposal(state: &Authority, governance: &Governance, entry: &Entry
         ingress: request.ingress,
         base_optional: request.base_optional.clone(),
         waived_checks: request.waived_checks.clone(),
-        pull_request_optional: request.pull_request_optional.clone(),
+        pull_request_optional: entry.pull_request(),
         ..ProposalV1::new(branch.repository.clone(), payload, rollback, request.expires_at, QUEUE_EFFECT_DEADLINE_MS)
     }
 }
@@ -76,7 +76,8 @@ pub(super) fn decider(state: &Authority, governance: &Governance, entry: &Entry)
     let (request, now, rules) = (&entry.request, state.clock.state_time, &governance.constitution);
     let (payload, mode) = (ActionPayload::Land(request.land.clone()), governance.epoch.active_mode);
     let classified = classify(request.ingress, &payload, mode, governance.feature_level, &rules.policy_clauses);
-    let Some(classified) = classified.ok().filter(|_| !rules.reserves(&payload)) else {
+    let Some(classified) = classified.ok().filter(|_| !rules.reserves(&payload) && !request.is_of_unmapped_account())
+    else {
         return Decider::default();
     };
     let own = governance.grants.iter().filter(|(_, it)| it.grant.subject_id == entry.agent);

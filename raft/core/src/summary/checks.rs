@@ -19,9 +19,11 @@ pub(super) fn check(it: &CheckV1) -> Vec<Term> {
 }
 
 fn check_terms(it: &CheckTermsV1) -> Vec<Term> {
-    let CheckTermsV1 { setup_optional, dependency_paths, test_paths, old_tests_may_change, needs_lfs } = it;
+    let CheckTermsV1 { setup_optional, dependency_paths, test_paths, old_tests_may_change, needs_lfs, ci_optional } =
+        it;
     let listed = |name, paths: &Vec<_>| (!paths.is_empty()).then(|| term(name, list(paths)));
     let terms = [
+        ci_optional.as_ref().map(|it| term("  passes by", it)),
         setup_optional.as_ref().map(|it| term("  setup, with the network", it)),
         listed("  setup cached by", dependency_paths),
         listed("  tests", test_paths),

@@ -247,8 +247,9 @@ fn subject_change(change: &SubjectPayload) -> String {
             to_compare(it.gate.admission_optional.as_deref())
         ),
         SubjectPayload::AddRepository(it) => format!(
-            "add repository {} with gate {}{}",
+            "add repository {}{} with gate {}{}",
             it.repository.name,
+            if it.constitution_optional.is_some() { " and its rules" } else { "" },
             it.gate.subject_id,
             to_compare(it.gate.admission_optional.as_deref())
         ),

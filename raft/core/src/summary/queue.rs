@@ -1,6 +1,6 @@
 //! The lines about an intent's landing request, and about the approval of its change.
 
-use redlatch_types::records::{ChangeApprovalV1, SovereignActionIntentV1};
+use redlatch_types::records::{ChangeApprovalV1, ForgeRulesV1, SovereignActionIntentV1};
 
 use super::head;
 
@@ -12,6 +12,7 @@ pub(super) fn terms(intent: &SovereignActionIntentV1) -> Vec<(&'static str, Stri
     let request = intent.request_optional.iter();
     let mut terms =
         Vec::from_iter(request.map(|it| ("request", format!("{} ({} {})", it.request_id, it.method, head(&it.head)))));
+    terms.extend(intent.asker().map(|it| ("asked by", it.to_string())));
     match intent.change_optional.as_deref() {
         Some(ChangeApprovalV1::Review(change, earlier)) => {
             terms.extend([("change", change.to_string()), ("approval holds", HOLDS.to_owned())]);
@@ -24,4 +25,13 @@ pub(super) fn terms(intent: &SovereignActionIntentV1) -> Vec<(&'static str, Stri
         None => {}
     }
     terms
+}
+
+/// The rules for the pull requests of one repository.
+pub(super) fn forge_rules(it: &ForgeRulesV1) -> Vec<(&'static str, String)> {
+    let ForgeRulesV1 { repository, accounts, others_optional, approvals } = it;
+    let named = accounts.iter().map(|(id, subject)| format!("forge account {id} asks as {subject}, with its grant"));
+    let others = others_optional.iter().map(|it| format!("other writers ask as {it}, and persons decide"));
+    let rules = named.chain(others).chain([format!("approvals on the forge: {approvals}")]);
+    rules.map(|it| ("pull requests", format!("in {repository}, {it}"))).collect()
 }

@@ -95,6 +95,7 @@ fn constitution(it: &ConstitutionV1) -> Vec<Term> {
         evidence_optional,
         served_paths,
         change_approvals,
+        forges,
     } = it;
     let mut terms = vec![
         term("version", constitution_epoch),
@@ -123,6 +124,7 @@ fn constitution(it: &ConstitutionV1) -> Vec<Term> {
     terms.extend(blocks.iter().flat_map(block));
     terms.extend(served_paths.iter().flat_map(served));
     terms.extend(change_approvals.iter().map(|it| term("an approval holds on a later head in", it)));
+    terms.extend(forges.iter().flat_map(super::queue::forge_rules));
     terms.extend(rule(evidence_optional.as_deref()));
     terms
 }
@@ -400,8 +402,14 @@ fn admit(it: &AdmitPayload) -> Vec<Term> {
 }
 
 fn repository(it: &RepositoryPayload) -> Vec<Term> {
-    let RepositoryPayload { repository: RepositoryV1 { name, url }, gate, subjects } = it;
-    let terms = vec![term("repository", name), term("found at", url), term("open to", list(subjects))];
+    let RepositoryPayload { repository: RepositoryV1 { name, url }, gate, subjects, constitution_optional } = it;
+    let mut terms = vec![term("repository", name), term("found at", url), term("open to", list(subjects))];
+    // The journal refuses every other difference from the constitution in force.
+    if let Some(next) = constitution_optional {
+        terms.extend(next.protections.iter().filter(|it| it.repository == *name).flat_map(protection));
+        terms.extend(next.checks.iter().filter(|it| it.repository == *name).flat_map(check));
+        terms.extend(next.change_approvals.contains(name).then(|| term("an approval holds on a later head in", name)));
+    }
     [terms, subject(gate)].concat()
 }
 

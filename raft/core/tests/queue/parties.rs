@@ -129,6 +129,7 @@ impl World {
             Some(Step::Checks(_)) => "checks",
             Some(Step::Behind(_)) => "behind",
             Some(Step::Reserved) => "reserved",
+            Some(Step::Forge(_)) => "forge",
             Some(Step::Freeze(_)) => "freeze",
             Some(Step::Persons(..)) => "persons",
             Some(Step::Decision(it) | Step::Move(it)) => self.after_decision(it).map_or("authorize", |it| it.0),
@@ -227,7 +228,7 @@ impl World {
     /// The responsible party makes the next step of a request. Checks pass, and Alice approves.
     pub(crate) fn carry(&mut self, request: Digest) -> Result<Accepted, Refusal> {
         let command = match self.step_of(request).ok_or(Refusal::UnknownIntent)? {
-            Step::Behind(_) | Step::Reserved => return Err(Refusal::NotDue),
+            Step::Behind(_) | Step::Reserved | Step::Forge(_) => return Err(Refusal::NotDue),
             Step::Build(..) => return self.build(request, |_| {}),
             Step::Checks(_) => return self.run_check(request, |_| {}),
             Step::Persons(intent, _) => self.approval_of_alice(intent),

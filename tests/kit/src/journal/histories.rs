@@ -184,7 +184,7 @@ pub fn admission_history() -> World {
         ..new_subject("web-gate", 201)
     };
     let repository = RepositoryV1 { name: id("web"), url: Text::lossy("https://git.example/web.git") };
-    let added = RepositoryPayload { repository, gate, subjects: vec![id("agent")] };
+    let added = RepositoryPayload { repository, gate, subjects: vec![id("agent")], constitution_optional: None };
     world.make_change(ActionPayload::SubjectChange(Box::new(SubjectPayload::AddRepository(Box::new(added)))));
     world
 }

@@ -56,6 +56,9 @@ pub enum EventView {
         /// The landing request that the agent has signed.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         request: Option<String>,
+        /// The forge account that has asked, and the subject as which it asks.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        asker: Option<String>,
         /// The review in which persons have approved this change.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         review: Option<String>,

@@ -10,6 +10,7 @@
 
 #![expect(missing_docs, reason = "docs/reference/output.md describes the members")]
 
+mod audit;
 mod autonomy;
 mod backup;
 mod bench;
@@ -40,6 +41,7 @@ use std::str::FromStr;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+pub use audit::{AuditedBranch, AuditedCheck, AuditedCommit, AuditedMove, PublishedReceipts};
 pub use autonomy::{Autonomy, EvidenceRule, Marked, MetricSpec, Standing};
 pub use backup::{FalseMeasurement, ListedJournal, ListedJournals, ReplayedJournal, SavedJournal, VerifiedJournal};
 pub use bench::{
@@ -137,6 +139,7 @@ answers![
     Approved,
     Attached,
     Attested,
+    AuditedBranch,
     Autonomy,
     ComparedRows,
     Comparison,
@@ -168,6 +171,7 @@ answers![
     IssuedCertificates,
     KeyStatus,
     Landed,
+    PublishedReceipts,
     Queue,
     QueueEntry,
     Leaf,

@@ -30,4 +30,6 @@ pub struct QueueEntry {
     pub waits_for: Vec<String>,
     /// The state in words, with all reasons and comments.
     pub summary: String,
+    /// What the agent can do.
+    pub next: Option<String>,
 }

@@ -259,9 +259,17 @@ structures! {
     Installed { installed }
     InstalledParty { party, organism, fingerprint, folder, written, kept, checked }
     Invalid { valid, reason }
+    AuditedBranch { proven, origin, repository, reference, since, head, seen_at, moves, unproven, problems, limits }
+    AuditedMove {
+        kind, old, new, marker, intent, committed_at, proposer, asker, pull_request, decided_by, deciders, dissenters,
+        review, confirmations, checks, other_evidence, commits
+    }
+    AuditedCheck { name, state, runner, command, redefined, weakened }
+    AuditedCommit { commit, summary }
+    PublishedReceipts { receipts }
     Queue { entries, carriers }
     QueueEntry {
-        request, agent, repository, r#ref, method, head, commit, intent, expires_at, state, waits_for, summary
+        request, agent, repository, r#ref, method, head, commit, intent, expires_at, state, waits_for, summary, next
     }
     Landed {
         intent, transaction, marker, position, repository, r#ref, old, new, outcome, outcome_position,
@@ -440,7 +448,7 @@ variants! {
     QuorumKeyActivated { key_epoch, group_key, public_key_package }
     Frozen {
         intent, frozen_at, caller, executor, action, variant, resource, repository, r#ref, old, new, call, event_id,
-        expires_at, request, review
+        expires_at, request, asker, review
     }
     Authorized { intent, capability, label, votes, approvers, confirmations }
     Prepared { transaction, intent }

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -17,6 +18,7 @@ use tempfile::TempDir;
 
 use super::checkout::lfs::LfsFiles;
 use super::checkout::tags;
+use super::ci::{self, CiReader};
 use super::history::History;
 use super::setup::{Setup, SetupEnd, Setups};
 use super::{Attest, CommandEnd, Run, checkout, failed, findings, lacks, receipt, source};
@@ -113,6 +115,8 @@ pub(crate) struct Workspace<'a> {
     pub(crate) protection: Option<ProtectionV1>,
     /// The owner of the setup's cache, and the protected head that may fill it. Without them each run has its own setup.
     pub(crate) setup_cache: Option<(Digest, Bytes)>,
+    /// Reads the result, if the terms name the forge's CI.
+    pub(crate) ci: Option<Arc<dyn CiReader>>,
     pub(crate) folder: TempDir,
 }
 
@@ -148,6 +152,7 @@ impl<'a> Workspace<'a> {
             terms: CheckTermsV1::default(),
             protection: None,
             setup_cache: None,
+            ci: None,
             folder,
         })
     }
@@ -317,6 +322,16 @@ impl<'a> Workspace<'a> {
         cache: Cache,
     ) -> Result<(GateReceiptV1, Vec<u8>), Failure> {
         let (attest, has_obstacle) = (self.attest, obstacle.is_some());
+        let candidate = candidate_digest(&self.remote.name, &Bytes(id.bytes().to_vec()));
+        let command = Text::lossy(&attest.command);
+        if let Some(ci) = self.ci.as_deref().zip(self.terms.ci_optional.as_deref()).filter(|_| !has_obstacle) {
+            let run = ci::run(ci, &self.git, attest, id).await?;
+            let mut found = findings(&run, None);
+            if found.verdict == GateVerdict::Passed {
+                found.findings = vec![Text::lossy("the forge's CI reports success")];
+            }
+            return Ok((receipt(attest, command, candidate, found, run.environment), run.log));
+        }
         let prepared = async {
             obstacle.map_or(Ok(()), Err)?;
             super::pipes::self_checking(&attest.command, Path::new(""))?;
@@ -337,8 +352,6 @@ impl<'a> Workspace<'a> {
         }
         let note = note.filter(|_| found.verdict != GateVerdict::Passed);
         found.findings.extend(note.as_deref().map(Text::lossy));
-        let candidate = candidate_digest(&self.remote.name, &Bytes(id.bytes().to_vec()));
-        let command = Text::lossy(&attest.command);
         Ok((receipt(attest, command, candidate, found, run.environment), run.log))
     }
 

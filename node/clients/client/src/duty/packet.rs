@@ -105,6 +105,7 @@ impl Assignment {
             paths: work.clone().flat_map(|it| &it.paths).map(ToString::to_string).collect(),
             checks: work
                 .flat_map(|it| self.rules.constitution.checks_of(&it.branch))
+                .filter(|it| it.terms.ci_optional.is_none())
                 .map(|it| it.command.to_string())
                 .collect(),
             findings,

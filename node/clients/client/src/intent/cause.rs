@@ -25,7 +25,7 @@ use crate::in_force::InForce;
 use crate::reported;
 
 /// Timeout for a node to prove a leaf or to report progress. The command then continues without the answer.
-pub(super) const NODE_TIMEOUT: Duration = Duration::from_secs(3);
+pub(crate) const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The stage of an undecided intent, as nodes report it.
 pub(super) const UNDECIDED_STAGE: &str = "frozen";

@@ -67,7 +67,12 @@ impl Client {
     /// [`Failure`] if no node answers, if the journal has no such intent, or if a proof is invalid.
     pub async fn intent(&self, digest: IntentDigest) -> Result<IntentReport, Failure> {
         let client = &self.for_call().await?;
-        Ok(report(&fetch_facts(client, digest).await?))
+        let facts = fetch_facts(client, digest).await?;
+        let mut report = report(&facts);
+        if ["voided", "refused", "withdrawn", "expired", "aborted", "withheld", "failed"].contains(&&*report.state) {
+            report.next = client.replacement_hint(&facts.intent).await.or(report.next);
+        }
+        Ok(report)
     }
 }
 

@@ -1,16 +1,21 @@
 //! Says why a landing request has ended, with every reason and comment.
 
+use std::path::Path;
+
 use redlatch_link::exit::ExitCode;
 use redlatch_types::Canonical;
 use redlatch_types::Refusal;
 use redlatch_types::records::{GateReceiptV1, RequestEnd, RequestEndV1};
 
 use super::cause::Cause;
-use crate::escape;
+use crate::clone::without_login;
+use crate::escape::{self, shell_word};
 use crate::failure::{Failure, FailureCause};
 
 /// Why an intent has ended whose request is still open.
 pub(crate) const REPLACED: &str = "its landing request goes on with another intent; see redlatch queue";
+
+const ALREADY_CONTAINED: &str = "the branch has the change already";
 
 /// The end in words. Each reason or comment has a line.
 pub fn describe_end(end: &RequestEndV1) -> String {
@@ -32,9 +37,9 @@ pub fn describe_end(end: &RequestEndV1) -> String {
             format!("check {} has failed: redlatch check log {}", it.gate_id, it.verdict_and_findings.log_digest)
         }
         (RequestEnd::Stopped, _) => "a stop has ended the request".to_owned(),
-        (RequestEnd::Revoked, _) => "the agent or its gate is revoked".to_owned(),
+        (RequestEnd::Revoked, _) => "the agent, its forge account or its gate is revoked".to_owned(),
         (RequestEnd::Expired, _) => "the request has expired".to_owned(),
-        (RequestEnd::Empty, _) => "the branch has the change already".to_owned(),
+        (RequestEnd::Empty, _) => ALREADY_CONTAINED.to_owned(),
         (RequestEnd::NotMoved, _) => "the landing is committed, but the gate has not reported it as done".to_owned(),
         _ => end.refusal_optional.map_or(end.cause.to_string(), |it| it.to_string()),
     }
@@ -52,9 +57,23 @@ pub(crate) fn end_failure(end: &RequestEndV1) -> Failure {
         (RequestEnd::Conflict, _) => {
             failure.hint("fetch the branch, run git rebase on it, resolve the conflicts, and run redlatch land again")
         }
-        (RequestEnd::Empty, _) => Cause::new(Refusal::UnlandableCandidate, FailureCause::AlreadyLanded).failure(),
+        (RequestEnd::Empty, _) => already_contained(),
         (RequestEnd::Stopped, Some(stop)) => Cause::of_refusal(stop).failure(),
         (_, Some(refusal)) => Failure { refusal: Some(refusal), ..failure }.hint(refusal.hint()),
         (_, None) => failure.hint("run redlatch land again if the change is still wanted"),
     }
+}
+
+/// The failure for a change that has landed, but whose commit is not the head of the branch.
+pub(crate) fn already_contained() -> Failure {
+    let cause = Cause::new(Refusal::UnlandableCandidate, FailureCause::AlreadyLanded);
+    Cause { what: ALREADY_CONTAINED.to_owned(), ..cause }.failure()
+}
+
+/// How to resolve a conflict with a branch of the gated repository. A relative address starts at `folder`.
+pub(crate) fn conflict_hint(folder: &Path, address: &str, reference: &str) -> String {
+    let path = folder.join(address).canonicalize().ok().filter(|_| address.contains('/'));
+    let address = shell_word(&path.map_or_else(|| without_login(address), |it| it.display().to_string()));
+    let reference = shell_word(reference);
+    format!("run git pull --rebase {address} {reference}, resolve the conflicts, and run redlatch land again")
 }

@@ -245,7 +245,6 @@ impl<'a> Watch<'a> {
     pub(crate) async fn await_approval(&mut self, person: &SubjectId, until: Monotonic) -> Result<Completion, Failure> {
         while let Some((position, event)) = self.next_event(until).await? {
             if matches!(&event, Event::ApprovalRecorded(intent, by, _) if *intent == self.intent && by == person) {
-                self.client.reporter().notice("the change lands when it has all approvals: see redlatch queue");
                 return Ok(Completion::Approved(position));
             }
             self.report_step(position, &event)?;

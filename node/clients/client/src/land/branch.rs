@@ -4,13 +4,14 @@ use redlatch_gate::push::{BRANCHES, is_like_an_id};
 use redlatch_link::exit::ExitCode;
 use redlatch_proto::v1;
 use redlatch_types::Refusal;
-use redlatch_types::records::{GitRef, LandPayload, TAGS, Text};
+use redlatch_types::records::{GitRef, TAGS, Text};
 
 use super::{Plan, rebase};
 use crate::client::Client;
 use crate::failure::{Failure, FailureCause};
 use crate::git::{self, Git, ObjectId, USUAL_DEFAULTS};
 use crate::intent::cause::Cause;
+use crate::intent::request_end::already_contained;
 use crate::progress::Reporter;
 use crate::{clone, escape};
 
@@ -103,8 +104,9 @@ fn hex_or_nothing(id: &[u8]) -> String {
 ///
 /// # Errors
 /// [`Failure`] if the commit is the head of the branch.
-pub(super) fn check_moves(land: &LandPayload) -> Result<(), Failure> {
-    match land.old == land.new {
+pub(super) fn check_moves(plan: &Plan<'_>) -> Result<(), Failure> {
+    match plan.land.old == plan.land.new {
+        true if plan.rebased_from.is_some() => Err(already_contained()),
         true => Err(Cause::new(Refusal::UnlandableCandidate, FailureCause::AlreadyLanded).failure()),
         false => Ok(()),
     }

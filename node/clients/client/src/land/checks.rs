@@ -277,7 +277,10 @@ impl<'a> Collector<'a> {
     fn report(&mut self, check: &CheckV1, job: &v1::CheckJob) {
         let state = match job.runner.as_str() {
             "" => "waiting for a runner".to_owned(),
-            runner => format!("running on {}: {}", crate::escape::line(runner), check.command),
+            runner => {
+                let what = check.terms.ci_optional.as_ref().map_or(check.command.to_string(), ToString::to_string);
+                format!("running on {}: {what}", crate::escape::line(runner))
+            }
         };
         let last = self.reported.get(&check.name);
         if last.is_none_or(|(it, at)| *it != state || at.elapsed() >= REPORT_INTERVAL) {

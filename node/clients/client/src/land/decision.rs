@@ -283,7 +283,7 @@ impl<'a> Proposer<'a> {
 }
 
 /// Who decides the proposal. `None` if the journal refuses it.
-fn variant(in_force: &InForce, proposal: &ProposalV1) -> Option<AuthorityVariant> {
+pub(super) fn variant(in_force: &InForce, proposal: &ProposalV1) -> Option<AuthorityVariant> {
     let (mode, payload) = (in_force.epoch.active_mode, &proposal.payload);
     let clauses = &in_force.constitution.policy_clauses;
     let action = classify(proposal.ingress, payload, mode, FEATURE_LEVEL, clauses).ok()?;
@@ -304,7 +304,7 @@ fn lifetime_ms(variant: Option<AuthorityVariant>, wait: Option<Duration>, effect
 }
 
 /// The failure for a refused freeze, with a hint that fits a landing.
-pub(super) fn freeze_failure(refusal: Refusal, for_mission: bool, has_authority: bool) -> Failure {
+pub(crate) fn freeze_failure(refusal: Refusal, for_mission: bool, has_authority: bool) -> Failure {
     let hint = match refusal {
         Refusal::StaleHead => return Cause::new(refusal, FailureCause::BranchMoved).failure(),
         Refusal::CheckMissing => {

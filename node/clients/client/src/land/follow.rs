@@ -14,14 +14,13 @@ use redlatch_types::{Digest, IntentDigest, Refusal};
 use super::checks::{Collector, OUTAGE_WAIT};
 use super::decision::freeze_failure;
 use super::request::CARRIER_WAIT;
-use super::{Land, Plan, WAIT, gate_claim, rebase, relayed, report};
-use crate::answer::Landed;
+use super::{Attempt, Land, Plan, WAIT, gate_claim, rebase, relayed, report};
 use crate::client::{Client, Signer};
 use crate::failure::{Failure, FailureCause, refused};
 use crate::git::ObjectId;
 use crate::in_force::InForce;
 use crate::intent::cause::Cause;
-use crate::intent::request_end::end_failure;
+use crate::intent::request_end::{conflict_hint, end_failure};
 use crate::intent::watch::{CommitLeaf, CommitWait, Watch};
 use crate::progress::Progress;
 use crate::push;
@@ -76,15 +75,11 @@ impl<'a> Follower<'a> {
         }
     }
 
-    /// Waits for the end. `None` if the gate's service has stopped early, so that this command has to land by itself.
+    /// Waits for the end. `is_own` says that this command has made the request, and so may withdraw it.
     ///
     /// # Errors
     /// [`Failure`] with the cause. The request can then no longer land, unless the failure is indeterminate.
-    pub(super) async fn run(
-        mut self,
-        arguments: &Land,
-        is_own: bool,
-    ) -> Result<Option<(Landed, Option<Failure>)>, Failure> {
+    pub(super) async fn run(mut self, arguments: &Land, is_own: bool) -> Result<Attempt, Failure> {
         let (client, started) = (self.client, Monotonic::now());
         let mut answered_at = started;
         loop {
@@ -94,13 +89,13 @@ impl<'a> Follower<'a> {
                     answered_at = Monotonic::now();
                     self.observe(&listing).await;
                     if self.is_abandoned() && self.take_over(&listing, arguments).await? {
-                        return Ok(None);
+                        return Ok(Attempt::ServiceStopped);
                     }
                 }
                 // The nodes no longer answer a revoked agent, and its requests have ended.
                 Err(denied) if denied.code == ExitCode::Refused => return Err(denied),
                 listing => match client.request_end(self.id).await {
-                    Ok(Some(end)) => return self.finish(&end, arguments.is_durable).await.map(Some),
+                    Ok(Some(end)) => return self.finish(&end, arguments.is_durable).await,
                     _ if answered_at.elapsed() < self.plan.wait.unwrap_or(WAIT) => {}
                     _ => return Err(self.still_open(&listing.err().map_or("no node has it".to_owned(), |it| it.text))),
                 },
@@ -123,7 +118,7 @@ impl<'a> Follower<'a> {
         let is_carried = listing.is_carried_by(&entry.request.executor_subject_id);
         self.uncarried_since = (!is_carried).then(|| self.uncarried_since.unwrap_or_else(Monotonic::now));
         let summary = listing.describe(listed).summary;
-        if summary != self.summary && (!is_carried || matches!(step, Step::Behind(_) | Step::Reserved)) {
+        if summary != self.summary && (!is_carried || matches!(step, Step::Behind(_) | Step::Reserved | Step::Forge(1..))) {
             self.client.reporter().notice(format!("the request {summary}"));
         }
         self.summary = summary;
@@ -204,14 +199,19 @@ impl<'a> Follower<'a> {
     }
 
     fn is_out_of_time(&self, started: Monotonic, is_durable: bool) -> bool {
+        if let Some(wait) = self.plan.wait {
+            // COMMIT starts a second wait, for the gate.
+            return match self.committed_at {
+                Some(since) => since.elapsed() >= wait.max(self.client.deadline()),
+                None => started.elapsed() >= wait,
+            };
+        }
         let ballot_time = self.intent.as_ref().map_or(Duration::ZERO, |it| it.watch.ballot_time());
-        match (self.plan.wait, self.committed_at, &self.step) {
-            (Some(wait), Some(since), _) => since.elapsed() >= wait.max(self.client.deadline()),
-            (Some(wait), None, _) => started.elapsed() >= wait,
+        match (self.committed_at, &self.step) {
             _ if is_durable => false,
-            (None, Some(since), _) => since.elapsed() >= WAIT,
-            (None, None, Some((Step::Decision(_), since))) => since.elapsed() >= WAIT + ballot_time,
-            (None, None, _) => self.unserved.as_ref().is_some_and(|(_, since)| since.elapsed() >= OUTAGE_WAIT),
+            (Some(since), _) => since.elapsed() >= WAIT,
+            (None, Some((Step::Decision(_), since))) => since.elapsed() >= WAIT + ballot_time,
+            (None, _) => self.unserved.as_ref().is_some_and(|(_, since)| since.elapsed() >= OUTAGE_WAIT),
         }
     }
 
@@ -255,9 +255,10 @@ impl<'a> Follower<'a> {
         }
     }
 
-    async fn finish(&mut self, end: &RequestEndV1, is_durable: bool) -> Result<(Landed, Option<Failure>), Failure> {
-        let (not_in_time, is_decided) =
-            (self.not_in_time(), matches!(end.cause, RequestEnd::Landed | RequestEnd::NotMoved));
+    /// Turns the end of the request into the answer, or into its most exact failure.
+    async fn finish(&mut self, end: &RequestEndV1, is_durable: bool) -> Result<Attempt, Failure> {
+        let not_in_time = self.not_in_time();
+        let is_decided = matches!(end.cause, RequestEnd::Landed | RequestEnd::NotMoved);
         if let Some(intent) = end.intent_optional {
             self.read_intent(intent, if is_decided { WAIT } else { READ_TIME }).await;
         }
@@ -274,7 +275,11 @@ impl<'a> Follower<'a> {
         let failure = match (end.cause, end.refusal_optional, cause) {
             (RequestEnd::Landed, ..) => return Err(self.unread()),
             (RequestEnd::Expired, ..) if self.step.is_some() && !is_durable => return Err(not_in_time),
-            (RequestEnd::CheckFailed, ..) => self.checks.failure_in(end).await.unwrap_or_else(|| end_failure(end)),
+            (RequestEnd::CheckFailed, ..) => self.check_failure(end).await,
+            (RequestEnd::Conflict, ..) => {
+                let Plan { source, remote, land, .. } = self.plan;
+                end_failure(end).hint(conflict_hint(source, remote, land.resource.reference.as_str()))
+            }
             (RequestEnd::Refused, Some(refusal), _) if end.remarks.is_empty() => {
                 freeze_failure(refusal, self.plan.mission.is_some(), self.plan.ask || self.grant().is_some())
             }
@@ -287,12 +292,22 @@ impl<'a> Follower<'a> {
         Err(followed.iter().fold(failure, |failure, it| it.watch.objections.explain_findings(failure)))
     }
 
+    /// The failure of a check. Names the checked commit if the gate has built it.
+    async fn check_failure(&self, end: &RequestEndV1) -> Failure {
+        let mut failure = self.checks.failure_in(end).await.unwrap_or_else(|| end_failure(end));
+        if let Some(built) = self.client.failed_build(self.id, end).await.filter(|it| it.new != self.plan.land.new) {
+            let (commit, onto) = (hex::encode(built.new.0), hex::encode(built.old.0));
+            failure.text += &format!("\nthe check ran on commit {commit}, which is your change on top of {onto}");
+        }
+        failure
+    }
+
     fn grant(&self) -> Option<&AutonomyGrantV1> {
         let payload = ActionPayload::Land(self.plan.land.clone());
         self.in_force.grant(&self.signer.subject.subject_id, &payload, world::now_unix_ms())
     }
 
-    async fn landed(&self, watch: &mut Watch<'_>, leaf: &CommitLeaf) -> Result<(Landed, Option<Failure>), Failure> {
+    async fn landed(&self, watch: &mut Watch<'_>, leaf: &CommitLeaf) -> Result<Attempt, Failure> {
         let (client, plan) = (self.client, self.plan);
         if gate_claim::is_undone(client, leaf.transaction).await {
             return Err(Cause::new(Refusal::Frozen, FailureCause::Stopped).and(": it undoes this landing").failure());

@@ -6,16 +6,18 @@ use redlatch_link::exit::ExitCode;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_types::event::Accepted;
 use redlatch_types::limits::{QUEUE_LEVEL, REQUEST_TTL_MS_MAX, REQUESTS_OPEN_PER_SUBJECT_MAX};
-use redlatch_types::records::{GitRef, LandingMethod, LandingRequestV1, QueueActV1};
+use redlatch_types::records::{ActionPayload, AuthorityVariant, GitRef, LandingMethod, LandingRequestV1, QueueActV1};
 use redlatch_types::{Bytes, Digest, MissionNumber, Refusal, SubjectId};
 
-use super::decision::{COMMAND_TTL_MS, REVIEW_TIME, freeze_failure};
+use super::decision::{COMMAND_TTL_MS, REVIEW_TIME, freeze_failure, variant};
 use super::{Land, Plan, RETRY_PAUSE, Start, announce, branch, checks, rebase, resume, send_candidate};
 use crate::client::{Client, Signer};
 use crate::failure::{Failure, refused, unexpected_answer, usage};
 use crate::git::ObjectId;
 use crate::in_force::InForce;
 use crate::intent::cause::Cause;
+use crate::intent::proposal;
+use crate::intent::request_end::already_contained;
 
 /// How long a gate's service may take to call a new leader.
 pub(super) const CARRIER_WAIT: Duration = Duration::from_secs(5);
@@ -82,14 +84,17 @@ pub(super) async fn submit(
         (Start::Freeze(command, _), Some(gate)) => (*command, gate),
         _ => return Err(usage("this intent has no landing request").hint("continue it without --detach")),
     };
-    if arguments.method == Some(LandingMethod::Squash) && (plan.land.old.0.is_empty() || plan.pull_request.is_some()) {
-        return Err(usage("--squash needs an existing branch, and takes no pull request").hint("leave out --squash"));
+    if arguments.method == Some(LandingMethod::Squash) && plan.land.old.0.is_empty() {
+        return Err(usage("--squash needs an existing branch").hint("leave out --squash"));
     }
     let method = if plan.land.old.0.is_empty() { LandingMethod::Exact } else { arguments.queued_method() };
+    branch::check_moves(plan)?;
     if method != LandingMethod::Exact && !plan.land.resource.is_tag() {
         plan.land.old = fork_point(client, plan)?;
     }
-    branch::check_moves(&plan.land)?;
+    if plan.land.old == plan.land.new {
+        return Err(already_contained());
+    }
     announce(client, plan);
     send_candidate(client, signer, plan, true).await?;
     let mut request = LandingRequestV1 {
@@ -110,9 +115,13 @@ pub(super) async fn submit(
         request.expires_at = start.saturating_add(lifetime_ms).min(stamp.state_time + REQUEST_TTL_MS_MAX);
         signer.queue(stamp, &command, &QueueActV1::Request(Box::new(request.clone())))
     });
-    match submitted.await?.accepted() {
+    let submitted = submitted.await.map_err(|failure| match failure.code {
+        ExitCode::Indeterminate if arguments.rebase => failure.hint("run this command again to continue the request"),
+        _ => failure,
+    });
+    match submitted?.accepted() {
         Ok(Accepted::Queued(id)) if listing.find(id).is_some() => {
-            client.reporter().notice(format!("continuing your open request {id}"));
+            announce_repeat(client, id).await;
             Ok((id, false))
         }
         Ok(Accepted::Queued(id)) => Ok((id, true)),
@@ -123,6 +132,31 @@ pub(super) async fn submit(
              or end one with redlatch queue remove"
         ))),
         Err(refusal) => Err(freeze_failure(refusal, plan.mission.is_some(), true)),
+    }
+}
+
+/// A repeat can extend a request, but not its frozen intent.
+async fn announce_repeat(client: &Client, id: Digest) {
+    client.reporter().notice(format!("continuing your open request {id}"));
+    if let Ok(entry) = client.landing_request(id).await {
+        let intent = entry.intent.map_or("", |_| "; if its intent expires earlier, it gets a new one");
+        client.reporter().notice(format!("the request lives until {}{intent}", entry.expires_at));
+    }
+}
+
+/// This is no refusal, because only the checks show whether persons decide anyway.
+pub(super) fn warn_without_grant(client: &Client, (signer, in_force): (&Signer, &InForce), plan: &Plan<'_>) {
+    let payload = ActionPayload::Land(plan.land.clone());
+    let is_for_persons = plan.ask || !plan.waived.is_empty() || in_force.constitution.reserves(&payload);
+    if !is_for_persons
+        && let Ok(proposed) = proposal(signer, in_force, payload, plan.carrier.clone(), world::now_unix_ms())
+        && proposed.applicable_grant_id.is_none()
+        && variant(in_force, &proposed) != Some(AuthorityVariant::Human)
+    {
+        client.reporter().notice(
+            "warning: no grant reaches this landing. It will be refused, unless the change itself needs persons. To \
+             let persons decide, run this command again with --ask",
+        );
     }
 }
 

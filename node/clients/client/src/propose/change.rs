@@ -72,6 +72,8 @@ pub enum Change {
     ArchiveBlock(Option<Name>, Name),
     /// Decide which refs of a repository are protected.
     Protect(Protection),
+    /// Change the rules for the pull requests of a repository.
+    Forge(super::ForgeRules),
     /// Replace the paths of a repository that the brain serves.
     Serve(ServedPaths),
     /// Accept the present head of a ref that has moved without its gate.
@@ -181,6 +183,7 @@ impl Change {
             Change::ArchiveBlock(repository, name) => {
                 of("block archive").texts("repository", repository.as_slice()).text("name", name)
             }
+            Change::Forge(it) => it.content(),
             Change::Protect(it) => it.content(),
             Change::Serve(it) => it.content(),
             Change::Adopt(it) => {

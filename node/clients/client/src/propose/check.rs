@@ -7,8 +7,8 @@ use redlatch_types::records::{ActorKind, CheckTermsV1, CheckV1, ConstitutionV1, 
 use serde::{Deserialize, Serialize};
 
 use super::test_paths::usual_test_paths;
-use super::{defining_paths, parse};
-use crate::attest::check_passable;
+use super::{Ci, defining_paths, parse};
+use crate::attest::{check_passable, ci};
 use crate::client::request::Content;
 use crate::client::unmatched::Definition;
 use crate::failure::{Failure, usage};
@@ -56,6 +56,9 @@ pub struct Check {
     /// Whether the checkout has the content of Git LFS files.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lfs: bool,
+    /// The result of the forge's CI that counts. The command must then be `ForgeCiV1::COMMAND`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ci: Option<Ci>,
 }
 
 impl Check {
@@ -77,6 +80,7 @@ impl Check {
             no_test_paths: false,
             old_tests_may_change: terms.old_tests_may_change,
             lfs: terms.needs_lfs,
+            ci: terms.ci_optional.as_deref().map(Ci::of),
         }
     }
 
@@ -105,6 +109,7 @@ impl Check {
                 test_paths: paths(&self.test_paths)?,
                 old_tests_may_change: self.old_tests_may_change,
                 needs_lfs: self.lfs,
+                ci_optional: self.ci.as_ref().map(Ci::record).transpose().map_err(|it| about(&it))?.map(Box::new),
             },
         };
         check.validate().map_err(|fault| about(&fault))?;
@@ -115,8 +120,9 @@ impl Check {
     /// Fills each empty list of paths with its defaults at a feature level.
     #[must_use]
     pub fn with_defaults(mut self, feature_level: u64) -> Check {
-        if self.paths.is_empty() {
-            self.paths = self.usual_paths();
+        if self.paths.is_empty() || self.ci.is_some() {
+            let missing = Vec::from_iter(self.usual_paths().into_iter().filter(|it| !self.paths.contains(it)));
+            self.paths.extend(missing);
         }
         if self.dependency_paths.is_empty() {
             self.dependency_paths = super::dependency_paths::of_setup(&self.setup);
@@ -129,7 +135,7 @@ impl Check {
 
     /// The default defining paths, for the command and the setup.
     pub fn usual_paths(&self) -> Vec<String> {
-        defining_paths::of_commands(&self.command, &self.setup)
+        self.ci.as_ref().map_or_else(|| defining_paths::of_commands(&self.command, &self.setup), Ci::paths)
     }
 
     /// Says which defaults the typed paths drop, and which typed patterns and prefixes match nothing in the repository
@@ -141,7 +147,7 @@ impl Check {
 
     pub(super) fn dropped_defaults(&self) -> Option<String> {
         let dropped = defining_paths::dropped(self.usual_paths(), &self.paths);
-        (!self.paths.is_empty() && !dropped.is_empty()).then(|| {
+        (self.ci.is_none() && !self.paths.is_empty() && !dropped.is_empty()).then(|| {
             format!(
                 "check {}: the named paths replace the defaults, so name these too if persons should decide their changes: {}",
                 self.name,
@@ -179,6 +185,7 @@ impl Check {
             .unless("no_test_paths", self.no_test_paths, "false")
             .unless("old_tests_may_change", self.old_tests_may_change, "false")
             .unless("lfs", self.lfs, "false")
+            .unless("ci", serde_json::json!(self.ci), "null")
     }
 }
 
@@ -191,7 +198,7 @@ pub(super) fn amended(check: &Check, in_force: &InForce, now: u64) -> Result<Con
         ..in_force.constitution.successor()
     };
     next.checks.retain(|it| (it.repository.as_str(), it.name.as_str()) != (&check.repository, &check.name));
-    if check.command.is_empty() {
+    if check.command.is_empty() && check.ci.is_none() {
         let is_removed = next.checks != in_force.constitution.checks;
         let text = format!("{} has no check named {}", check.repository, check.name);
         return is_removed.then_some(next).ok_or_else(|| usage(&text).hint("redlatch constitution lists the checks"));
@@ -230,8 +237,14 @@ pub(super) fn check_usable(next: &ConstitutionV1, in_force: &InForce) -> Result<
         let siblings = || next.all_checks().filter(|it| it.repository == *repository);
         if in_force.feature_level < SCOPE_LEVEL && !check.terms.is_empty() {
             return Err(format!(
-                "check {name}: a setup, terms about tests and LFS content need feature level {SCOPE_LEVEL}: \
+                "check {name}: CI, a setup, terms about tests and LFS content need feature level {SCOPE_LEVEL}: \
                  run redlatch raise-level first"
+            ));
+        }
+        if check.terms.ci_optional.is_some() && next.protection_of(repository).covers(ci::BRANCHES) {
+            return Err(format!(
+                "check {name}: runners must push to {}: free it with redlatch propose protect",
+                ci::BRANCHES
             ));
         }
         let enrolled = runners(in_force, repository.as_str());

@@ -22,6 +22,7 @@ use super::refs::Protection;
 use super::served_paths::ServedPaths;
 use crate::client::Client;
 use crate::failure::Failure;
+use super::forge::{ForgeRules, check_new_rules};
 use crate::in_force::InForce;
 use crate::progress::Reporter;
 
@@ -59,6 +60,8 @@ struct Edited {
     protections: Vec<Protection>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     served_paths: Vec<ServedPaths>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    forges: Vec<ForgeRules>,
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -108,6 +111,7 @@ pub(super) fn edited(
     for added in next.change_approvals.iter().filter(|it| !current.change_approvals.contains(it)) {
         in_force.named_repository(added.as_str())?;
     }
+    check_new_rules(in_force, &next)?;
     if next.served_paths != current.served_paths {
         in_force.check_admission_level("a list of served paths")?;
     }
@@ -181,6 +185,7 @@ impl Edited {
             checks: constitution.checks.iter().map(Check::of).collect(),
             protections: constitution.protections.iter().map(Protection::of).collect(),
             change_approvals: constitution.change_approvals.iter().map(ToString::to_string).collect(),
+            forges: constitution.forges.iter().map(ForgeRules::of).collect(),
             served_paths: constitution.served_paths.iter().map(ServedPaths::of).collect(),
         }
     }
@@ -212,6 +217,8 @@ impl Edited {
         next.checks = parse::records(&self.checks, &current.checks, Check::of, Check::record)?;
         next.protections = parse::records(&self.protections, &current.protections, Protection::of, Protection::record)?;
         next.protections.sort_by(|a, b| a.repository.cmp(&b.repository));
+        next.forges.clear();
+        self.forges.iter().try_for_each(|it| it.apply(&mut next))?;
         ServedPaths::replace(&self.served_paths, &mut next)?;
         let repositories: Result<BTreeSet<Name>, _> = self.change_approvals.iter().map(|it| it.parse()).collect();
         next.change_approvals = Vec::from_iter(repositories.map_err(|it| format!("change_approvals: {it}"))?);

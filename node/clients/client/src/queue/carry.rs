@@ -4,6 +4,7 @@
 //! process has stopped, and a second service only repeats steps.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use redlatch_gate::push::{CANDIDATES, EVIDENCE};
@@ -18,6 +19,7 @@ use redlatch_types::limits::{QUEUE_LEVEL, REQUEST_REMARKS_MAX};
 use redlatch_types::records::{AuthorityVariant, BuildResult, BuildV1, LandingMethod, QueueActV1, RequestEnd, Text};
 use redlatch_types::{Bytes, Digest, IntentDigest, Name, Refusal};
 
+use super::PullRequests;
 use crate::checks::receipt_in;
 use crate::client::{Client, Signer};
 use crate::failure::{Failure, FailureCause, refused, usage};
@@ -33,31 +35,36 @@ const BUSY_PAUSE: Duration = Duration::from_millis(40);
 const IDLE_PAUSE: Duration = Duration::from_millis(250);
 /// Pause before a step is repeated, and between two signs of life.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// Longest pause between two tries at a step that asks a forge.
+const FORGE_PAUSE_MAX: Duration = Duration::from_secs(120);
 /// How often a step may fail without an outage before its request ends.
 const FAILURES_MAX: u32 = 5;
 /// The same on a forge, whose rate limits and errors look like refusals.
-const FORGE_FAILURES_MAX: u32 = 300;
+const FORGE_FAILURES_MAX: u32 = 25;
 /// How long the journal may refuse a decision for lack of a right. It keeps the other requests waiting.
 const DECISION_WAIT: Duration = Duration::from_secs(120);
 /// Pause before a request's second intent during an outage. It doubles eight times, because the sentinel counts intents.
 const OUTAGE_PAUSE: Duration = Duration::from_secs(10);
 
 /// The repository whose requests a service carries.
+#[derive(Clone)]
 pub struct GatedRepository {
     /// The gated repository itself, or a relay's bare copy of it.
     pub git: Git,
     /// For a relay: git with the login of the forge, and the URL.
     pub forge: Option<(Git, String)>,
+    /// For a relay: the pull requests of the forge.
+    pub pull_requests: Option<Arc<dyn PullRequests>>,
 }
 
 impl GatedRepository {
     /// Fetches an object that a relay's copy lacks.
-    fn fetch(&self, name: &str) -> Result<(), GitError> {
+    pub(super) fn fetch(&self, name: &str) -> Result<(), GitError> {
         if let Some((remote, url)) = &self.forge
             && self.git.run(&["cat-file", "-e", name]).is_err()
         {
             // A ref keeps the next fetch small.
-            let spec = format!("+{name}:{}", if name.starts_with(EVIDENCE) { name } else { "refs/kept/queue" });
+            let spec = format!("+{name}:{}", if name.starts_with("refs/") { name } else { "refs/kept/queue" });
             remote.run(&checked_fetch(&[
                 "-q",
                 "--no-tags",
@@ -70,26 +77,37 @@ impl GatedRepository {
         Ok(())
     }
 
-    fn commit(&self, id: &Bytes) -> Result<Option<ObjectId>, GitError> {
+    pub(super) fn commit(&self, id: &Bytes) -> Result<Option<ObjectId>, GitError> {
         let id = ObjectId::of_bytes(&id.0).map(|(it, _)| it);
         id.iter().try_for_each(|it| self.fetch(&it.to_string()))?;
         Ok(id)
     }
 
-    fn head(&self, reference: &Text) -> Result<Bytes, Failure> {
+    pub(super) fn head(&self, reference: &Text) -> Result<Bytes, Failure> {
         let (git, address) = self.forge.as_ref().map_or((&self.git, "."), |(git, url)| (git, url));
         let head = push::remote_head(git, address, reference.as_str(), self.git.format()?)?;
         Ok(Bytes(head.map(|it| it.bytes().to_vec()).unwrap_or_default()))
     }
 
     /// Stores a built commit where runners and verifiers fetch candidates.
-    fn publish(&self, commit: &ObjectId) -> Result<Vec<u8>, GitError> {
-        let reference = format!("{CANDIDATES}{commit}");
+    pub(super) fn publish(&self, commit: &ObjectId) -> Result<Vec<u8>, GitError> {
+        self.set_ref(&format!("{CANDIDATES}{commit}"), commit)
+    }
+
+    /// Moves a branch that is not protected to a candidate.
+    ///
+    /// # Errors
+    /// [`GitError`] if the repository lacks the candidate, or refuses the push.
+    pub fn set_free_branch(&self, reference: &str, commit: &Bytes) -> Result<(), GitError> {
+        self.set_ref(reference, &self.commit(commit)?.ok_or(GitError::Unreadable("an id"))?).map(drop)
+    }
+
+    fn set_ref(&self, reference: &str, commit: &ObjectId) -> Result<Vec<u8>, GitError> {
         match &self.forge {
             Some((remote, url)) => {
-                remote.run(&["push", "-q", "--end-of-options", url, &format!("{commit}:{reference}")])
+                remote.run(&["push", "-q", "--end-of-options", url, &format!("+{commit}:{reference}")])
             }
-            None => self.git.run(&["update-ref", &reference, &commit.to_string()]),
+            None => self.git.run(&["update-ref", reference, &commit.to_string()]),
         }
     }
 }
@@ -148,6 +166,7 @@ impl Carrier {
             let now = Monotonic::now();
             match step {
                 Step::Persons(..) | Step::Behind(_) | Step::Reserved | Step::Checks(_) => continue,
+                Step::Forge(_) => {}
                 _ => pause = pause.min(BUSY_PAUSE),
             }
             let first = || Tries { step: step.clone(), since: now, next: now, failures: 0, reported: String::new() };
@@ -161,7 +180,11 @@ impl Carrier {
                 Carried { client, signer, rules, gated, entry }.try_step(tries).await?;
                 pause = Duration::ZERO;
             }
-            tries.next = Monotonic::now().plus(RETRY_PAUSE);
+            // A request can wait for its forge for days, and each look costs calls.
+            let waits_for_forge =
+                gated.forge.is_some() && matches!(step, Step::Forge(_) | Step::Build(..) | Step::Freeze(_));
+            let longest = if waits_for_forge { FORGE_PAUSE_MAX } else { RETRY_PAUSE };
+            tries.next = Monotonic::now().plus((tries.since.elapsed() / 4).clamp(RETRY_PAUSE, longest));
         }
         Ok(pause)
     }
@@ -185,15 +208,25 @@ struct Carried<'a> {
 }
 
 impl Carried<'_> {
-    async fn try_step(&self, tries: &mut Tries) -> Result<(), Failure> {
-        let id = self.entry.id;
-        let act = match &tries.step {
-            Step::Build(onto, _) => self.build(onto.clone()).await.map(|it| Some(QueueActV1::Build(id, it))),
+    /// Does the work of a step. Returns what the journal must hear of it.
+    async fn work(&self, tries: &Tries) -> Result<Option<QueueActV1>, Failure> {
+        if let Some(pull_requests) = &self.gated.pull_requests
+            && let Some(act) = pull_requests.before(self.entry, &tries.step, &self.rules.constitution).await?
+        {
+            return Ok(Some(act));
+        }
+        match &tries.step {
+            Step::Forge(_) => Ok(None),
+            Step::Build(onto, _) => self.build(onto.clone()).await.map(|it| Some(QueueActV1::Build(self.entry.id, it))),
             Step::Decision(intent) => self.follow_decision(*intent, tries.since.elapsed()).await,
             Step::Move(intent) => self.push(*intent).map(|()| None),
-            _ => Ok(Some(QueueActV1::Advance(id))),
-        };
-        let failure = match act {
+            _ => Ok(Some(QueueActV1::Advance(self.entry.id))),
+        }
+    }
+
+    async fn try_step(&self, tries: &mut Tries) -> Result<(), Failure> {
+        let id = self.entry.id;
+        let failure = match self.work(tries).await {
             Ok(None) => return Ok(()),
             Ok(Some(act)) => match self.client.act_on_queue(self.signer, &act).await? {
                 // The request has another step by now.

@@ -48,7 +48,15 @@ impl History {
 
     fn request(&self, method: LandingMethod, head: &Bytes) -> RequestedV1 {
         let (base, head, requested_at) = (self.root.clone(), head.clone(), 1_800_000_000_000);
-        RequestedV1 { request_id: Digest::ZERO, method, base, head, requested_at, pull_request_optional: None }
+        RequestedV1 {
+            request_id: Digest::ZERO,
+            method,
+            base,
+            head,
+            requested_at,
+            pull_request_optional: None,
+            asker_optional: None,
+        }
     }
 
     async fn build(&self, method: LandingMethod, head: &Bytes, onto: &Bytes) -> Result<Bytes, BuildError> {
@@ -157,4 +165,15 @@ async fn a_bare_repository_merges_by_the_attributes_of_the_branch() {
     let bare = Git::of_directory(&it.folder.path().join("bare"));
     let built = Rebuild::new(&bare, &request, &onto).commit().await;
     assert_eq!(built.is_ok(), bare.has_version([2, 43]).expect("git runs"), "{built:?}");
+}
+
+#[tokio::test]
+async fn a_squash_keeps_every_author() {
+    let mut it = History::new(ObjectFormat::Sha1);
+    it.write("b", "");
+    it.git = it.git.with("GIT_AUTHOR_NAME", "second");
+    it.write("c", "");
+    let built = it.build(Squash, &it.write("d", ""), &it.root).await.expect("no conflict");
+    let authors = it.run(&["log", "-1", "--format=%an, %(trailers:separator=;)", &hex::encode(&built.0)]);
+    assert_eq!(authors, "agent, Co-authored-by: second <agent>");
 }

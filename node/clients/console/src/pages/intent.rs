@@ -148,6 +148,7 @@ fn landing(intent: &SovereignActionIntentV1, range: &Range, change: Change, mut 
             " in " strong { (plain(&range.branch.repository)) }
             @if let Some(base) = &intent.base_optional { ", new from " (branch(base.reference.as_str())) }
             @if let Some(request) = &intent.pull_request_optional { " · pull request " (request.number) }
+            @if let Some(asker) = intent.asker() { " · asked by " (asker.to_string()) }
             @if let Some(head) = &change.head { " · author " (quoted_title(head.author.split(" <").next().unwrap_or_default())) " · " (change.size) }
         },
         concerns: [checked.concerns, change.concerns].concat(),

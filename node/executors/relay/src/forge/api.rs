@@ -1,11 +1,12 @@
-//! Calls the API of a forge: tokens, deadlines, rate limits and pages.
+//! Calls the API of a forge: tokens, deadlines, rate limits, pages and conditional requests.
 
+use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, UNIX_EPOCH};
 
-use http::{Method, Response};
+use http::{Method, Response, StatusCode};
 use redlatch_gate::GateError;
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::transport::{ExternalConnector, HttpError, HttpService};
@@ -13,7 +14,7 @@ use redlatch_link::world::{self, Monotonic};
 use redlatch_link::{file, text};
 use serde_json::Value;
 
-use super::{ForgeConfig, Kind};
+use super::{ForgeConfig, Kind, Pace};
 
 /// How long the forge, or the program of a token, may take to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
@@ -31,8 +32,18 @@ const WAIT_MAX: Duration = Duration::from_secs(10);
 const LIMIT_MAX: Duration = Duration::from_secs(60 * 60);
 /// Most pages of a list.
 const PAGES_MAX: usize = 100;
+/// Most items of a page.
+const PAGE_LENGTH: usize = 50;
+/// Most answers that are cached, and most bytes of their bodies.
+const CACHED_MAX: usize = 512;
+const CACHED_BYTES_MAX: usize = 4 << 20;
+/// The share of the forge's limit that only landings may use.
+const RESERVE_PERCENT: u64 = 20;
+
+type Answer = Response<Vec<u8>>;
 
 /// Where a token comes from.
+#[derive(Clone)]
 pub(crate) enum Token {
     /// This file, which is read for each call.
     File(PathBuf),
@@ -61,6 +72,10 @@ impl ApiError {
     /// Whether the token may not see something, or it does not exist.
     pub(crate) fn is_hidden(&self) -> bool {
         matches!(self, ApiError::Refused { status: 403 | 404, .. })
+    }
+
+    fn limited() -> ApiError {
+        ApiError::Unavailable("limits the rate of calls".to_owned())
     }
 }
 
@@ -91,15 +106,33 @@ pub(crate) struct Api {
     token: Token,
     /// `None` for a server on this machine without TLS.
     connector: Option<ExternalConnector>,
+    /// What the token's program has printed, and when.
+    printed: Arc<Mutex<Option<(String, Monotonic)>>>,
+    /// `None` if the calls may use the whole rate limit.
+    pace: Option<Arc<Pace>>,
     memory: Mutex<Memory>,
 }
 
 #[derive(Default)]
 struct Memory {
-    /// What the token's program has printed, and when.
-    printed: Option<(String, Monotonic)>,
     /// The end of a rate limit.
     limited_until: Option<Monotonic>,
+    /// Answers that have an ETag, with their paths. The least recently used one is first.
+    cached: VecDeque<(String, Answer)>,
+}
+
+impl Memory {
+    fn cache(&mut self, path: &str, answer: &Answer) {
+        self.cached.retain(|(it, _)| it != path);
+        if header(answer, "etag").is_some() && answer.body().len() <= CACHED_BYTES_MAX {
+            self.cached.push_back((path.to_owned(), answer.clone()));
+        }
+        while self.cached.len() > CACHED_MAX
+            || self.cached.iter().map(|(_, it)| it.body().len()).sum::<usize>() > CACHED_BYTES_MAX
+        {
+            self.cached.pop_front();
+        }
+    }
 }
 
 impl Api {
@@ -109,7 +142,30 @@ impl Api {
             (false, true) => Some(ExternalConnector::with_system_roots(None)?),
             (false, false) => Some(ExternalConnector::new(&config.authority, None, "http/1.1")?),
         };
-        Ok(Api { config: config.clone(), token, connector, memory: Mutex::default() })
+        Ok(Api {
+            config: config.clone(),
+            token,
+            connector,
+            printed: Arc::default(),
+            pace: None,
+            memory: Mutex::default(),
+        })
+    }
+
+    /// The same API for work that no landing waits for. It obeys rate limits on its own, and leaves a reserve.
+    pub(crate) fn in_background(&self, pace: &Arc<Pace>) -> Arc<Api> {
+        Arc::new(Api {
+            config: self.config.clone(),
+            token: self.token.clone(),
+            connector: self.connector.clone(),
+            printed: Arc::clone(&self.printed),
+            pace: Some(Arc::clone(pace)),
+            memory: Mutex::default(),
+        })
+    }
+
+    fn printed(&self) -> MutexGuard<'_, Option<(String, Monotonic)>> {
+        self.printed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn memory(&self) -> MutexGuard<'_, Memory> {
@@ -122,9 +178,9 @@ impl Api {
             Token::Given(token) => token.clone().into_bytes(),
             Token::File(path) => file::read_private(path).map_err(|it| ApiError::Settings(it.to_string()))?.to_vec(),
             Token::Command(command) => {
-                let known = self.memory().printed.clone().filter(|(_, at)| at.elapsed() < TOKEN_AGE_MAX);
+                let known = self.printed().clone().filter(|(_, at)| at.elapsed() < TOKEN_AGE_MAX);
                 let printed = known.map_or_else(|| Ok((run(command)?, Monotonic::now())), Ok)?;
-                self.memory().printed.insert(printed).0.clone().into_bytes()
+                self.printed().insert(printed).0.clone().into_bytes()
             }
         };
         let text = String::from_utf8_lossy(text::without_byte_order_mark(&bytes));
@@ -145,39 +201,71 @@ impl Api {
         self.call(Method::GET, path, &Value::Null).await
     }
 
+    /// Like [`Api::get`], with `None` for what does not exist.
+    pub(crate) async fn find(&self, path: &str) -> Result<Option<Value>, ApiError> {
+        match self.get(path).await {
+            Err(ApiError::Refused { status: 404, .. }) => Ok(None),
+            found => found.map(Some),
+        }
+    }
+
     /// Reads all pages of a list. It follows no link, because the token must stay with this host.
     pub(crate) async fn list(&self, path: &str) -> Result<Vec<Value>, ApiError> {
-        let mut all = Vec::new();
+        let (mut all, separator) = (Vec::new(), if path.contains('?') { '&' } else { '?' });
         for page in 1..=PAGES_MAX {
-            let answer =
-                self.exchange(Method::GET, &format!("{path}?page={page}&per_page=50&limit=50"), &Value::Null).await?;
+            let paged = format!("{path}{separator}page={page}&per_page={PAGE_LENGTH}&limit={PAGE_LENGTH}");
+            let answer = self.exchange(Method::GET, &paged, &Value::Null).await?;
             let items = serde_json::from_slice::<Vec<Value>>(answer.body());
-            all.extend(items.map_err(|_| ApiError::Unavailable(format!("has not answered {path} with a list")))?);
-            if !header(&answer, "link").is_some_and(|it| it.contains("rel=\"next\"")) {
+            let items = items.map_err(|_| ApiError::Unavailable(format!("has not answered {path} with a list")))?;
+            // A full page keeps its ETag when the list grows behind it.
+            let may_have_grown = answer.status() == StatusCode::NOT_MODIFIED && items.len() >= PAGE_LENGTH;
+            all.extend(items);
+            if !may_have_grown && !header(&answer, "link").is_some_and(|it| it.contains("rel=\"next\"")) {
                 return Ok(all);
             }
         }
         Err(ApiError::Unavailable(format!("has more than {PAGES_MAX} pages of {path}")))
     }
 
-    async fn exchange(&self, method: Method, path: &str, body: &Value) -> Result<Response<Vec<u8>>, ApiError> {
+    /// Makes a call. A GET is conditional: the forge always answers, but need not repeat an unchanged body.
+    async fn exchange(&self, method: Method, path: &str, body: &Value) -> Result<Answer, ApiError> {
+        if method != Method::GET {
+            return self.retry(method, path, body, None).await;
+        }
+        let cached = self.memory().cached.iter().find(|(it, _)| it == path).map(|(_, it)| it.clone());
+        let mut answer = self.retry(method, path, body, cached.as_ref().and_then(|it| header(it, "etag"))).await?;
+        if let Some(mut cached) = cached.filter(|_| answer.status() == StatusCode::NOT_MODIFIED) {
+            *cached.status_mut() = answer.status();
+            cached.headers_mut().extend(answer.into_parts().0.headers);
+            answer = cached;
+        }
+        self.memory().cache(path, &answer);
+        Ok(answer)
+    }
+
+    async fn retry(&self, method: Method, path: &str, body: &Value, etag: Option<&str>) -> Result<Answer, ApiError> {
         let (mut tries, call) = (0, format!("{method} {}", path.split('?').next().unwrap_or(path)));
         loop {
             tries += 1;
-            let answer = self.send(method.clone(), path, body).await?;
+            let answer = self.send(method.clone(), path, body, etag).await?;
             let status = answer.status().as_u16();
-            let limit = rate_limit(&answer, world::now_unix_ms() / 1_000);
-            self.memory().limited_until = limit.map(|it| Monotonic::now().plus(it));
+            let now = world::now_unix_ms() / 1_000;
+            let limit = rate_limit(&answer, now);
+            let reserved = self.pace.as_ref().and_then(|_| until_reset(&answer, now, RESERVE_PERCENT));
+            self.memory().limited_until = limit.max(reserved).map(|it| Monotonic::now().plus(it));
             let error = match status {
                 200..=299 => return Ok(answer),
+                304 if etag.is_some() => return Ok(answer),
+                // The first try may have deleted it.
+                404 if method == Method::DELETE && tries > 1 => return Ok(answer),
                 301 | 308 => return Err(ApiError::Moved),
                 300..=399 => return Err(ApiError::Unavailable(format!("redirects {call}"))),
-                401 if self.memory().printed.take().is_some() && tries == 1 => continue,
+                401 if self.printed().take().is_some() && tries == 1 => continue,
                 401 if matches!(self.token, Token::Given(_)) => {
                     return Err(ApiError::Unauthorized("the administrator"));
                 }
                 401 => return Err(ApiError::Unauthorized("the relay")),
-                403 | 429 if limit.is_some() => ApiError::Unavailable("limits the rate of calls".to_owned()),
+                403 | 429 if limit.is_some() => ApiError::limited(),
                 // The forge may have created something before its error.
                 500.. if method == Method::POST => {
                     return Err(ApiError::Unavailable(format!("answers {call} with {status}")));
@@ -196,10 +284,11 @@ impl Api {
         }
     }
 
-    async fn send(&self, method: Method, path: &str, body: &Value) -> Result<Response<Vec<u8>>, ApiError> {
+    async fn send(&self, method: Method, path: &str, body: &Value, etag: Option<&str>) -> Result<Answer, ApiError> {
         let left = self.memory().limited_until.map_or(Duration::ZERO, |it| it.since(Monotonic::now()));
-        if left > WAIT_MAX {
-            return Err(ApiError::Unavailable("limits the rate of calls".to_owned()));
+        let counted = self.pace.as_ref().filter(|_| method != Method::GET && self.config.kind == Kind::Github);
+        if left > WAIT_MAX || counted.is_some_and(|it| !it.admit_write(Monotonic::now())) {
+            return Err(ApiError::limited());
         }
         world::sleep(left).await;
         let ForgeConfig { api, project, .. } = &self.config;
@@ -216,7 +305,8 @@ impl Api {
             None => HttpService::local(url),
         };
         let service = service.map_err(|it| ApiError::Settings(format!("the URL of the API: {it}")))?;
-        let headers = [("authorization", format!("Bearer {}", self.token()?))];
+        let mut headers = vec![("authorization", format!("Bearer {}", self.token()?))];
+        headers.extend(etag.map(|it| ("if-none-match", it.to_owned())));
         let body = if body.is_null() { Vec::new() } else { body.to_string().into_bytes() };
         match world::timeout(ANSWER_TIMEOUT, service.call(method, &headers, body, ANSWER_BYTES_MAX)).await {
             Ok(Err(error @ HttpError::Untrusted(_))) => {
@@ -247,24 +337,30 @@ fn run(command: &str) -> Result<String, ApiError> {
     }
 }
 
-fn header<'a>(answer: &'a Response<Vec<u8>>, name: &str) -> Option<&'a str> {
+fn header<'a>(answer: &'a Answer, name: &str) -> Option<&'a str> {
     answer.headers().get(name)?.to_str().ok()
 }
 
 /// How long an answer at the Unix time `now` asks to wait.
-fn rate_limit(answer: &Response<Vec<u8>>, now: u64) -> Option<Duration> {
+fn rate_limit(answer: &Answer, now: u64) -> Option<Duration> {
     let retry_after = header(answer, "retry-after").and_then(|it| {
         let date = || httpdate::parse_http_date(it).ok()?.duration_since(UNIX_EPOCH).ok();
         it.parse().ok().or_else(|| Some(date()?.as_secs().saturating_sub(now)))
     });
-    let reset = ["x-ratelimit", "ratelimit"].iter().find_map(|name| {
-        header(answer, &format!("{name}-remaining")).filter(|it| *it == "0")?;
-        Some(header(answer, &format!("{name}-reset"))?.parse::<u64>().ok()?.saturating_sub(now))
-    });
+    let reset = until_reset(answer, now, 0).map(|it| it.as_secs());
     // GitHub's secondary limit may have no header.
     let is_named = answer.status() == 403 && String::from_utf8_lossy(answer.body()).contains("rate limit");
     let seconds = retry_after.or(reset).or((is_named || answer.status() == 429).then_some(60))?;
     Some(Duration::from_secs(seconds).min(LIMIT_MAX))
+}
+
+/// The time until the forge resets its limit, if at most this share of the limit is left.
+fn until_reset(answer: &Answer, now: u64, percent: u64) -> Option<Duration> {
+    ["x-ratelimit", "ratelimit"].iter().find_map(|name| {
+        let number = |part: &str| header(answer, &format!("{name}-{part}"))?.parse::<u64>().ok();
+        number("remaining").filter(|it| *it <= number("limit").unwrap_or(0).saturating_mul(percent) / 100)?;
+        Some(Duration::from_secs(number("reset")?.saturating_sub(now)).min(LIMIT_MAX))
+    })
 }
 
 /// A text as one part of a URL's path.

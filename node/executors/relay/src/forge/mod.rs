@@ -1,7 +1,13 @@
 //! A repository on GitHub, GitLab or Gitea: its settings, its API, and its refs.
 
 mod api;
+pub(crate) mod ci;
 mod dialect;
+mod existing;
+mod objections;
+mod orders;
+mod pace;
+mod queue;
 pub(crate) mod rules;
 mod store;
 #[cfg(test)]
@@ -16,7 +22,11 @@ use redlatch_link::exit::{ExitCode, Failure};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use api::{Api, ApiError, Token};
-pub(crate) use dialect::CommitState;
+pub(crate) use dialect::{CommitState, PullRequest};
+pub(crate) use existing::ExistingRules;
+pub(crate) use objections::Demand;
+pub(crate) use orders::{Order, Verb};
+pub(crate) use pace::Pace;
 pub(crate) use store::Store;
 
 /// Name of the file that `gate connect` writes beside the gate's configuration.
@@ -62,6 +72,9 @@ pub struct ForgeConfig {
     /// The account of the token. An App has none.
     pub(crate) account: String,
     pub(crate) account_id: u64,
+    /// Whether GitHub has kept the time of a ruleset's last change when `gate connect` changed its bypass list.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) hides_bypass_changes: bool,
     /// The beginnings of the refs that `gate connect` has protected. Empty: all.
     pub(crate) protected: Vec<String>,
     /// The rules that `gate connect` has set, by kind and name, each with the time of its last change if the forge has one.
@@ -115,11 +128,20 @@ impl ForgeConfig {
         let first = if kind == Kind::Gitlab && !host.is_empty() { 0 } else { parts.len() - 2 };
         Ok(ForgeConfig {
             kind,
-            url: url.to_owned(),
+            url: match kind {
+                // GitLab redirects a URL without this ending, and the relay follows no redirect.
+                Kind::Gitlab => format!("{}.git", url.trim_end_matches('/').trim_end_matches(".git")),
+                Kind::Github | Kind::Gitea => url.to_owned(),
+            },
             api: api.map_or(usual, |it| it.trim_end_matches('/').to_owned()),
             project: parts[first..].join("/"),
             ..ForgeConfig::default()
         })
+    }
+
+    /// Whether the relay pushes with a deploy key. On Gitea the key belongs to its account.
+    pub(crate) fn has_deploy_key(&self) -> bool {
+        self.kind != Kind::Gitea && !self.ssh_key.as_os_str().is_empty()
     }
 
     /// The API, with the relay's own token.

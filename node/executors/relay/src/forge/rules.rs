@@ -1,10 +1,12 @@
 //! The rules with which a forge lets only the relay move protected refs, and their comparison with what it has.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use http::Method;
 use redlatch_gate::push::BRANCHES;
 use redlatch_gate::survey::Refs;
+use redlatch_link::world;
 use redlatch_types::records::{FENCES, ProtectionV1, TAGS, Text};
 use serde_json::{Value, json};
 
@@ -14,12 +16,19 @@ use super::{Api, ApiError, ForgeConfig, Kind};
 /// Most branches of which the relay asks whether Gitea marks them as protected.
 const MARKED_MAX: usize = 8;
 
-/// With a branch or tag called `refs/heads/main`, git refuses every push to `main` as ambiguous.
+/// With a branch or tag called `refs/heads/main`, git refuses every push to `main` as ambiguous. GitHub forbids
+/// such names by itself.
 const AMBIGUOUS: &str = "refs/";
 
 /// What is unknown of the protection after a new decision of persons.
 pub(crate) const OUTDATED: &str =
     "persons have chosen other protected refs than the forge has: run redlatch gate connect again";
+
+pub(crate) const OTHER_KEY: &str =
+    "another deploy key may write, and GitHub lets all deploy keys or none bypass a ruleset";
+
+/// The coarsest step of the time of a ruleset's last change.
+const CHANGE_TIME_STEP: Duration = Duration::from_secs(1);
 
 /// One rule on a forge.
 #[derive(Clone, Debug)]
@@ -34,12 +43,12 @@ pub(crate) struct Rule {
 /// What must change on a forge.
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
-    /// Each rule that is missing or too weak, with the id of the one that it replaces.
-    pub(crate) set: Vec<(Rule, Option<String>)>,
+    /// Each rule that is missing or too weak, with the one that it replaces, or null.
+    pub(crate) set: Vec<(Rule, Value)>,
     /// Broader rules that let others move protected refs. People must narrow them.
     pub(crate) obstacles: Vec<String>,
-    /// The paths of rules that were set for refs which are no longer protected.
-    pub(crate) stale: Vec<String>,
+    /// The rules that were set for refs which are no longer protected, with their titles.
+    pub(crate) stale: Vec<(String, Value)>,
     /// The wanted rules that hold, each with the time of its last change.
     pub(crate) holding: BTreeMap<String, String>,
     /// Why the rules for tags could not be read.
@@ -84,18 +93,9 @@ impl Rule {
         }
     }
 
-    /// Creates the rule, or replaces the one with this id. `relay` names who may push.
-    pub(crate) async fn set(&self, api: &Api, relay: &ForgeConfig, id: Option<&str>) -> Result<(), ApiError> {
-        let (method, path) = match (id, api.config.kind) {
-            (None, _) => (Method::POST, self.list.to_owned()),
-            (Some(id), Kind::Github) => (Method::PUT, format!("{}/{id}", self.list)),
-            (Some(id), Kind::Gitea) => (Method::PATCH, format!("{}/{id}", self.list)),
-            (Some(id), Kind::Gitlab) => {
-                api.call(Method::DELETE, &format!("{}/{id}", self.list), &Value::Null).await?;
-                (Method::POST, self.list.to_owned())
-            }
-        };
-        let made = api.call(method, &path, &self.body).await?;
+    /// Creates the rule, in place of `found` unless that is null. `relay` names who may push.
+    pub(crate) async fn set(&self, api: &Api, relay: &ForgeConfig, found: &Value) -> Result<(), ApiError> {
+        let made = replace(api, self.list, found, &self.body).await?;
         // GitLab silently drops what its tier or version lacks.
         match api.config.kind != Kind::Gitlab || self.is_met_by(&made, relay) {
             true => Ok(()),
@@ -105,6 +105,123 @@ impl Rule {
             ))),
         }
     }
+}
+
+/// The member that has the name of a rule in this list.
+fn key_of(list: &str) -> &'static str {
+    match list {
+        "branch_protections" => "rule_name",
+        "tag_protections" => "name_pattern",
+        _ => "name",
+    }
+}
+
+/// Replaces a rule of a list by `body`. Null stands for no rule.
+async fn replace(api: &Api, list: &str, found: &Value, body: &Value) -> Result<Value, ApiError> {
+    let path = match list {
+        "rulesets" | "tag_protections" => format!("{list}/{}", found["id"]),
+        _ => format!("{list}/{}", encoded(found[key_of(list)].as_str().unwrap_or_default())),
+    };
+    match api.config.kind {
+        _ if found.is_null() => api.call(Method::POST, list, body).await,
+        _ if body.is_null() => api.call(Method::DELETE, &path, body).await,
+        Kind::Github => api.call(Method::PUT, &path, body).await,
+        Kind::Gitea => api.call(Method::PATCH, &path, body).await,
+        Kind::Gitlab => {
+            api.call(Method::DELETE, &path, &Value::Null).await?;
+            api.call(Method::POST, list, body).await
+        }
+    }
+}
+
+/// Makes the rule with this title what the forge has shown `before`. Null removes it.
+pub(crate) async fn restore(api: &Api, title: &str, before: &Value) -> Result<(), ApiError> {
+    let (list, name) = title.split_once(' ').unwrap_or_default();
+    let found = read(api, list).await?.into_iter().find(|it| it[key_of(list)] == name && it["inherited"] != true);
+    let (found, body) = (found.unwrap_or_default(), request_for(api.config.kind, before));
+    if request_for(api.config.kind, &found) != body {
+        replace(api, list, &found, &body).await?;
+    }
+    Ok(())
+}
+
+/// The request that creates a rule as the forge shows it.
+fn request_for(kind: Kind, shown: &Value) -> Value {
+    let only = |from: &Value, names: &str| {
+        Value::from_iter(names.split(' ').filter(|it| !from[it].is_null()).map(|it| (it, from[it].clone())))
+    };
+    match kind {
+        _ if shown.is_null() => Value::Null,
+        Kind::Gitea => shown.clone(),
+        Kind::Github => only(shown, "name target enforcement bypass_actors conditions rules"),
+        Kind::Gitlab => {
+            let mut body = only(shown, "name allow_force_push code_owner_approval_required");
+            for right in ["push", "merge", "create", "unprotect"] {
+                let (role, mut others) = (format!("{right}_access_level"), Vec::new());
+                for level in shown[format!("{role}s")].as_array().into_iter().flatten() {
+                    let id = ["deploy_key_id", "user_id", "group_id"].into_iter().find(|it| !level[it].is_null());
+                    match id {
+                        // The free tier knows only this form.
+                        None if body[&role].is_null() => body[&role] = level["access_level"].clone(),
+                        id => others.push(only(level, id.unwrap_or("access_level"))),
+                    }
+                }
+                if !others.is_empty() {
+                    body[format!("allowed_to_{right}")] = others.into();
+                } else if shown[format!("{role}s")] == json!([]) && right != "unprotect" {
+                    // GitLab's default would admit maintainers.
+                    body[&role] = 0.into();
+                }
+            }
+            body
+        }
+    }
+}
+
+pub(super) fn is_own_ruleset(ruleset: &Value) -> bool {
+    let name = ruleset["name"].as_str().unwrap_or_default();
+    ruleset["source_type"] == "Repository"
+        && ["redlatch branch: ", "redlatch tag: "].iter().any(|it| name.starts_with(it))
+}
+
+/// The rules of a list. On GitHub these are only the rulesets of redlatch.
+async fn read(api: &Api, list: &str) -> Result<Vec<Value>, ApiError> {
+    let mut found = api.list(list).await?;
+    if api.config.kind == Kind::Github {
+        found.retain(is_own_ruleset);
+        for ruleset in &mut found {
+            *ruleset = api.get(&format!("{list}/{}", ruleset["id"])).await?;
+            // Earlier releases have set these patterns too.
+            if let Some(Value::Array(patterns)) = ruleset.pointer_mut("/conditions/ref_name/include") {
+                patterns.retain(|it| !it.as_str().is_some_and(is_ambiguous));
+            }
+        }
+    }
+    Ok(found)
+}
+
+fn is_ambiguous(name: &str) -> bool {
+    [BRANCHES, TAGS].iter().any(|kind| name.starts_with(&format!("{kind}{AMBIGUOUS}")))
+}
+
+/// Whether GitHub keeps the time of a ruleset's last change when only its bypass list changes. The relay sees only that
+/// time. The test empties one list for a moment, which admits no one.
+pub(crate) async fn hides_bypass_changes(admin: &Api) -> Result<bool, ApiError> {
+    let Some(before) = read(admin, "rulesets").await?.into_iter().rfind(|it| it["bypass_actors"] != json!([])) else {
+        return Ok(true);
+    };
+    let mut body = request_for(Kind::Github, &before);
+    let actors = std::mem::replace(&mut body["bypass_actors"], json!([]));
+    if changed_at(&replace(admin, "rulesets", &before, &body).await?) == changed_at(&before) {
+        world::sleep(CHANGE_TIME_STEP).await;
+    }
+    body["bypass_actors"] = actors;
+    Ok(changed_at(&replace(admin, "rulesets", &before, &body).await?) == changed_at(&before))
+}
+
+/// Whether another one of these deploy keys can bypass the rulesets.
+pub(crate) fn has_other_writer(config: &ForgeConfig, keys: &[Value]) -> bool {
+    config.kind == Kind::Github && keys.iter().any(|it| it["id"] != config.deploy_key_id && it["read_only"] != true)
 }
 
 /// The time of a rule's last change, in Unix milliseconds. GitHub shows it in the time zone of the caller.
@@ -141,6 +258,22 @@ fn prefixes(protection: &ProtectionV1, kind: &str) -> Vec<String> {
     found
 }
 
+/// The beginnings of the full names of the refs that the relay moves.
+pub(super) fn moved_prefixes(protection: &ProtectionV1) -> Vec<String> {
+    let all = [BRANCHES, TAGS].into_iter().filter(|_| protection.ref_prefixes.is_empty());
+    protection.ref_prefixes.iter().map(Text::as_str).chain(all).chain([FENCES]).map(str::to_owned).collect()
+}
+
+/// The relay in a bypass list.
+pub(super) fn github_actor(config: &ForgeConfig) -> Value {
+    let (kind, id) = match config.app_id {
+        0 if config.has_deploy_key() => ("DeployKey", None),
+        0 => ("User", Some(config.account_id)),
+        app => ("Integration", Some(app)),
+    };
+    json!({ "actor_id": id, "actor_type": kind, "bypass_mode": "always" })
+}
+
 fn gitlab_pusher(config: &ForgeConfig) -> Value {
     match config.deploy_key_id {
         0 => json!({ "user_id": config.account_id }),
@@ -152,7 +285,8 @@ fn gitlab_pusher(config: &ForgeConfig) -> Value {
 fn wanted(config: &ForgeConfig, protection: &ProtectionV1) -> Vec<Rule> {
     let (branches, tags) = (prefixes(protection, BRANCHES), prefixes(protection, TAGS));
     let (account, pusher) = ([&config.account], [gitlab_pusher(config)]);
-    let each = |prefixes: &[String], list, key, glob, body: Value| {
+    let each = |prefixes: &[String], list, glob, body: Value| {
+        let key = key_of(list);
         let rule = |prefix: &String| {
             let mut body = body.clone();
             body[key] = json!(format!("{prefix}{glob}"));
@@ -166,19 +300,19 @@ fn wanted(config: &ForgeConfig, protection: &ProtectionV1) -> Vec<Rule> {
     };
     match config.kind {
         Kind::Gitea => [
-            each(&branches, "branch_protections", "rule_name", "**", json!({
+            each(&branches, "branch_protections", "**", json!({
                 "enable_push": true, "enable_push_whitelist": true, "push_whitelist_usernames": account,
                 "push_whitelist_teams": [], "push_whitelist_deploy_keys": false, "enable_force_push": false,
                 "enable_merge_whitelist": true, "merge_whitelist_usernames": account, "merge_whitelist_teams": [],
                 "block_admin_merge_override": true, "unprotected_file_patterns": "",
             })),
-            each(&tags, "tag_protections", "name_pattern", "**", json!({ "whitelist_usernames": account, "whitelist_teams": [] })),
+            each(&tags, "tag_protections", "**", json!({ "whitelist_usernames": account, "whitelist_teams": [] })),
         ],
         Kind::Gitlab => [
-            each(&branches, "protected_branches", "name", "*", json!({
+            each(&branches, "protected_branches", "*", json!({
                 "push_access_level": 0, "merge_access_level": 0, "allow_force_push": false, "allowed_to_push": pusher,
             })),
-            each(&tags, "protected_tags", "name", "*", json!({ "create_access_level": 0, "allowed_to_create": pusher })),
+            each(&tags, "protected_tags", "*", json!({ "create_access_level": 0, "allowed_to_create": pusher })),
         ],
         Kind::Github => [
             rulesets(config, ("branch", BRANCHES), &branches, [&["creation", "update"], &["deletion", "non_fast_forward"]]),
@@ -195,12 +329,8 @@ fn rulesets(
     prefixes: &[String],
     [of_relay, of_no_one]: [&[&str]; 2],
 ) -> Vec<Rule> {
-    let include: Vec<String> =
-        prefixes.iter().flat_map(|it| [format!("{kind}{it}*"), format!("{kind}{it}*/**/*")]).collect();
-    let relay = match config.app_id {
-        0 => json!([{ "actor_id": null, "actor_type": "DeployKey", "bypass_mode": "always" }]),
-        id => json!([{ "actor_id": id, "actor_type": "Integration", "bypass_mode": "always" }]),
-    };
+    let include = prefixes.iter().flat_map(|it| [format!("{kind}{it}*"), format!("{kind}{it}*/**/*")]);
+    let (include, relay) = (Vec::from_iter(include.filter(|it| !is_ambiguous(it))), json!([github_actor(config)]));
     let ruleset = |(who, rules, bypass): (&str, &[&str], Value)| Rule {
         list: "rulesets",
         key: "name",
@@ -219,7 +349,7 @@ pub(crate) async fn changes(api: &Api, config: &ForgeConfig, protection: &Protec
     let all = wanted(config, &ProtectionV1 { ref_prefixes: Vec::new(), ..protection.clone() });
     for (list, key) in BTreeMap::from_iter(all.iter().map(|it| (it.list, it.key))) {
         let own: Vec<&Rule> = rules.iter().filter(|it| it.list == list).collect();
-        let mut found = match api.list(list).await {
+        let found = match read(api, list).await {
             // On GitLab a developer can read only the rules for branches.
             Err(error) if error.is_hidden() && list == "protected_tags" => {
                 changes.unread = Some(error);
@@ -227,17 +357,9 @@ pub(crate) async fn changes(api: &Api, config: &ForgeConfig, protection: &Protec
             }
             found => found?,
         };
-        if config.kind == Kind::Github {
-            found.retain(|it| {
-                it["source_type"] == "Repository" && it["name"].as_str().is_some_and(|it| it.starts_with("redlatch "))
-            });
-            for ruleset in &mut found {
-                *ruleset = api.get(&format!("{list}/{}", ruleset["id"])).await?;
-            }
-        }
         let missing =
             own.iter().filter(|rule| found.iter().all(|it| it[key] != rule.name() || it["inherited"] == true));
-        changes.set.extend(missing.map(|it| ((*it).clone(), None)));
+        changes.set.extend(missing.map(|it| ((*it).clone(), Value::Null)));
         found.iter().for_each(|it| changes.judge(config, &own, (list, key), it));
     }
     // If the forge cannot name the relay, that shows before a rule for people's branches has changed.
@@ -250,10 +372,6 @@ impl Changes {
     fn judge(&mut self, config: &ForgeConfig, own: &[&Rule], (list, key): (&str, &str), found: &Value) {
         let name = found[key].as_str().unwrap_or_default();
         let (title, is_pattern) = (format!("{list} {name}"), config.kind != Kind::Github);
-        let id = match ["rulesets", "tag_protections"].contains(&list) {
-            true => found["id"].to_string(),
-            false => encoded(name),
-        };
         // Gitea reads a name between slashes as a regular expression.
         let fixed = name.split(['*', '?', '[', '{']).next().filter(|_| !name.starts_with('/')).unwrap_or_default();
         let prefix = |rule: &Rule| rule.name().trim_end_matches('*').to_owned();
@@ -267,10 +385,10 @@ impl Changes {
             (Some(rule), _) if !rule.is_met_by(found, config) => {
                 let mut rule = (*rule).clone();
                 rule.body[key] = json!(name);
-                self.set.push((rule, Some(id)));
+                self.set.push((rule, found.clone()));
             }
             (Some(rule), _) if rule.name() == name => drop(self.holding.insert(title, changed_at(found))),
-            (None, _) if config.rules.contains_key(&title) => self.stale.push(format!("{list}/{id}")),
+            (None, _) if config.rules.contains_key(&title) => self.stale.push((title, found.clone())),
             (None, Some(rule)) if !rule.is_met_by(found, config) => self.obstacles.push(title),
             _ => {}
         }
@@ -291,20 +409,36 @@ impl Changes {
 /// What the relay's own token shows of the protection: its weakness, and what stays unknown.
 pub(crate) async fn observe(api: &Api, decided: &ProtectionV1, refs: &Refs) -> Result<(String, String), ApiError> {
     // A new decision of persons is no weakening by the forge, and must raise no RED.
-    let set = ProtectionV1 {
-        ref_prefixes: api.config.protected.iter().map(|it| Text::lossy(it)).collect(),
-        ..decided.clone()
-    };
-    let (weakness, unknown) = observe_rules(api, &set, refs).await?;
+    let set = connected(&api.config, decided);
+    let (mut weakness, mut unknown) = observe_rules(api, &set, refs).await?;
+    let mut add_unknown = |part: &str| unknown = format!("{unknown}; {part}").trim_start_matches("; ").to_owned();
+    if api.config.hides_bypass_changes {
+        add_unknown("this GitHub does not show the relay when a bypass list changes");
+    }
+    if api.config.kind == Kind::Github && api.config.has_deploy_key() && weakness.is_empty() {
+        match api.list("keys").await {
+            Ok(keys) if has_other_writer(&api.config, &keys) => OTHER_KEY.clone_into(&mut weakness),
+            Err(error) if error.is_hidden() => {
+                add_unknown(
+                    "the relay may not read the deploy keys, and each one that writes can move a protected ref",
+                );
+            }
+            keys => drop(keys?),
+        }
+    }
     Ok((weakness, if set == *decided { unknown } else { OUTDATED.to_owned() }))
+}
+
+/// The protection that `gate connect` has set.
+pub(crate) fn connected(config: &ForgeConfig, decided: &ProtectionV1) -> ProtectionV1 {
+    ProtectionV1 { ref_prefixes: config.protected.iter().map(|it| Text::lossy(it)).collect(), ..decided.clone() }
 }
 
 async fn observe_rules(api: &Api, protection: &ProtectionV1, refs: &Refs) -> Result<(String, String), ApiError> {
     if api.get("").await?["archived"] == true {
         return Err(ApiError::Unavailable("has archived the repository".to_owned()));
     }
-    let is_ambiguous = |it: &&String| [BRANCHES, TAGS].iter().any(|kind| it.starts_with(&format!("{kind}{AMBIGUOUS}")));
-    if let Some(name) = refs.keys().find(is_ambiguous) {
+    if let Some(name) = refs.keys().find(|it| is_ambiguous(it)) {
         return Ok((format!("{name} can make git refuse the relay's pushes as ambiguous: delete it"), String::new()));
     }
     match changes(api, &api.config, protection).await {

@@ -1,5 +1,8 @@
 //! The refs of a repository on a forge. Git reads and moves them, through a bare repository in the gate's state.
 
+mod logs;
+mod trial;
+
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -16,10 +19,12 @@ use redlatch_gate::{GateError, Refused};
 use redlatch_link::exit::Failure;
 use redlatch_link::fetch_checks::checked_fetch;
 use redlatch_link::{file, world};
-use redlatch_types::records::{FENCES, PullRequestV1, RollbackOrderV1, SovereignActionIntentV1, Text};
+use redlatch_types::records::{FENCES, ForgeRulesV1, LandPayload, RollbackOrderV1, SovereignActionIntentV1, Text};
 use redlatch_types::{Bytes, Digest, OrganismId};
 
 use super::Api;
+use super::objections::{Demand, Landing};
+use super::queue::QueuedPulls;
 
 /// How long the forge may take to list refs, or to answer a push.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -28,6 +33,9 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
 /// How long a round of the relay waits for a fetch.
 const FETCH_WAIT: Duration = Duration::from_secs(3);
+
+/// What GitHub and GitLab say when they reject a push because of their own fault.
+const OUTAGES: [&str; 3] = ["(failure)", "Internal Server Error", "Internal API unreachable"];
 
 /// One update in a push: a ref, the object that it must have, and its new object. Empty means none.
 type Update<'a> = (&'a str, &'a [u8], &'a [u8]);
@@ -40,20 +48,26 @@ pub(crate) struct Store {
     organism: OrganismId,
     /// Whether candidates may contain submodule entries. `None` if the nodes have not said it.
     pub(crate) allows_submodules: Option<bool>,
+    /// The rules for pull requests. `None` if the nodes have not said them.
+    pub(crate) rules: Option<ForgeRulesV1>,
     /// Locked while a candidate is fetched.
     pub(crate) fetching: Arc<Mutex<()>>,
 }
 
 impl Store {
+    /// The name of the bare repository in the gate's state.
+    pub(crate) const FOLDER: &str = "forge";
+
     /// Creates the bare repository below `state`, unless it exists.
     pub(crate) fn open(api: Arc<Api>, state: &Path, organism: OrganismId) -> Result<Store, GateError> {
-        let folder = std::path::absolute(state.join("forge")).unwrap_or_default();
+        let folder = std::path::absolute(state.join(Store::FOLDER)).unwrap_or_default();
         file::create_private_folder(&folder).map_err(Failure::from)?;
         let store = Store {
             git: Git::in_folder(&folder).with("GIT_DIR", &folder),
             api,
             organism,
             allows_submodules: None,
+            rules: None,
             fetching: Arc::default(),
         };
         if !folder.join("HEAD").exists() {
@@ -107,7 +121,9 @@ impl Store {
     /// The same repository for the landing queue.
     pub(crate) fn for_queue(&self) -> Result<GatedRepository, GateError> {
         let forge = Some((self.remote(FETCH_TIMEOUT)?, self.api.config.url.clone()));
-        Ok(GatedRepository { git: self.git.clone(), forge })
+        let gated = GatedRepository { git: self.git.clone(), forge, pull_requests: None };
+        let pulls = QueuedPulls { api: Arc::clone(&self.api), gated: gated.clone() };
+        Ok(GatedRepository { pull_requests: Some(Arc::new(pulls)), ..gated })
     }
 
     /// The branches and tags, or all refs.
@@ -214,67 +230,40 @@ impl Store {
         Ok(())
     }
 
-    /// Moves a fence that guards no ref. Returns its new head.
-    pub(crate) fn try_fence(&self) -> Result<Vec<u8>, GateError> {
-        let (trial, from) = (Text::lossy(TRIAL), self.fence(&Text::lossy(TRIAL))?);
-        let next = self.fence_commit(&from, 0, false)?;
-        self.push_one((&fence_of(&trial), &from.head.0, &next))?;
-        Ok(next)
+    /// Runs git with an input, and returns its one line.
+    fn write(&self, arguments: &[&str], input: &str) -> Result<String, GateError> {
+        Ok(String::from_utf8_lossy(self.git.run_with_input(arguments, input.as_bytes())?.trim_ascii()).into_owned())
     }
 
-    /// Tests what the relay assumes of a forge. Returns the first assumption that does not hold.
-    pub(crate) fn broken_assumption(&self) -> Result<Option<String>, GateError> {
-        let (fence, head) = (fence_of(&Text::lossy(TRIAL)), self.try_fence()?);
-        let unrelated = self.fence_commit(&Fence::default(), 0, false)?;
-        let blob = self.git.run_with_input(&["hash-object", "-w", "--stdin"], b"redlatch trial\n")?;
-        let blob = hex::decode(blob.trim_ascii()).map_err(|_| GitError::Unreadable("hash-object"))?;
-        let [of_commit, of_blob] = ["commit", "blob"].map(|it| format!("refs/redlatch/trial/{}/{it}", random()));
-
-        let forced = self.push_all(&[(&of_commit, &[], &head), (&fence, &head, &unrelated)], None);
-        if let Err(PushFailure::Lost(reason)) = &forced {
-            return Err(GateError::Unavailable(reason.clone()));
-        }
-        let is_half_done = self.refs(true)?.contains_key(&of_commit);
-        let stored = || self.push_all(&[(&of_commit, &[], &head), (&of_blob, &[], &blob)], Some("redlatch-trial=1"));
-        let removed = || self.push_all(&[(&of_commit, &head, &[]), (&of_blob, &blob, &[])], None);
-        Ok(match (forced, is_half_done) {
-            (Ok(()), _) => Some("the forge lets the relay rewrite a protected branch".to_owned()),
-            (Err(_), true) => Some("the forge does not push atomically".to_owned()),
-            (Err(_), false) => stored()
-                .and_then(|()| removed())
-                .err()
-                .map(|it| format!("the forge does not keep candidates and evidence below refs/redlatch/: {it}")),
-        })
-    }
-
-    /// Why a pull request does not ask for this landing any more.
+    /// What the forge has against a landing.
     async fn objection_of(
         &self,
-        request: &PullRequestV1,
-        branch: &Text,
+        intent: &SovereignActionIntentV1,
+        land: &LandPayload,
         new: &ObjectId,
     ) -> Result<Option<String>, GateError> {
-        let shown = match self.api.pull_request(request.number).await {
-            Err(error) if error.is_hidden() => return Ok(Some(error.to_string())),
-            shown => shown?,
-        };
-        let fault = if !shown.is_open {
-            "is closed".to_owned()
-        } else if shown.head != hex::encode(&request.head.0) {
-            "has another head now".to_owned()
-        } else if shown.base != branch.as_str() {
-            format!("is for {}: name that with --ref", shown.base)
-        } else if !self.git.is_ancestor(&self.commit(&request.head.0)?.0, new)? {
-            "is not a part of the commit".to_owned()
-        } else {
+        let unknown = || GateError::Unavailable("the nodes have not said how many approvals are needed".to_owned());
+        let (pull_request, requested) = (intent.pull_request_optional.as_ref(), intent.request_optional.as_deref());
+        let author = intent.mission_id_optional.as_ref().map(|_| &intent.caller_subject_id);
+        let demand = &Demand::of(self.rules.as_ref().ok_or_else(unknown)?, author);
+        if let Some(objection) = self.api.objection(&Landing { land, pull_request, requested, demand }).await? {
+            return Ok(Some(objection.to_string()));
+        }
+        // The queue builds only the requested head. Any other commit could add what no reviewer has seen.
+        let head = requested.map_or(&land.new, |it| &it.head);
+        let Some(other) = pull_request.filter(|it| it.head != *head) else {
             return Ok(None);
         };
-        Ok(Some(format!("pull request {} {fault}", request.number)))
+        Ok(match self.git.is_ancestor(&self.commit(&other.head.0)?.0, new)? {
+            false => Some(format!("pull request {} is not a part of the commit", other.number)),
+            true => (demand.approvals > 0).then(|| "the approvals do not cover this merge: use --merge".to_owned()),
+        })
     }
 }
 
-/// The name under which the fence of trials is found. No ref has it.
-const TRIAL: &str = "trial";
+fn id_bytes(id: &str) -> Result<Vec<u8>, GateError> {
+    Ok(hex::decode(id).map_err(|_| GitError::Unreadable("hash-object"))?)
+}
 
 /// The fence of a ref. Its name has no slash, so that no two names conflict.
 fn fence_of(reference: &Text) -> String {
@@ -282,7 +271,7 @@ fn fence_of(reference: &Text) -> String {
 }
 
 /// Only an answer about a ref, or a refusal before anything was sent, shows that a push has ended.
-fn push_failure(messages: &str) -> PushFailure {
+pub(super) fn push_failure(messages: &str) -> PushFailure {
     let has = |part: &str| messages.contains(part);
     let of_forge = messages
         .lines()
@@ -294,6 +283,8 @@ fn push_failure(messages: &str) -> PushFailure {
         PushFailure::Stale
     } else if has("does not support --atomic") {
         PushFailure::Rejected("the forge cannot push atomically".to_owned())
+    } else if OUTAGES.into_iter().any(has) && !["declined due to", "(refusing to", "error: GH0"].into_iter().any(has) {
+        PushFailure::Lost(reason)
     } else if has("[remote rejected]") || has("[rejected]") {
         PushFailure::Rejected(format!("the forge has refused the push: {reason}"))
     } else {
@@ -364,10 +355,7 @@ impl Forge for Store {
                 ));
             }
         }
-        match &intent.pull_request_optional {
-            Some(request) => self.objection_of(request, &land.resource.reference, &new).await,
-            None => Ok(None),
-        }
+        self.objection_of(intent, land, &new).await
     }
 
     async fn push(&self, wanted: &Move, from: &Fence, marker: u64) -> Result<(), PushFailure> {

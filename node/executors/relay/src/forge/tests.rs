@@ -1,4 +1,9 @@
-//! What follows from the URL of a repository.
+//! URLs, patterns, answers to a push, and the pace of calls.
+
+use std::time::Duration;
+
+use redlatch_gate::relay::PushFailure;
+use redlatch_link::world::Monotonic;
 
 use super::*;
 
@@ -26,4 +31,42 @@ fn refuses_a_url_with_a_login_or_without_tls() {
         let failure = ForgeConfig::of_url(url, None, None).expect_err("refused");
         assert!(!failure.text.contains("secret"), "{failure}");
     }
+}
+
+#[test]
+fn completes_a_url_that_gitlab_would_redirect() {
+    for ending in ["", "/", ".git", ".git/"] {
+        let config = ForgeConfig::of_url(&format!("https://gitlab.example/team/app{ending}"), None, None);
+        assert_eq!(config.expect("a forge").url, "https://gitlab.example/team/app.git");
+    }
+}
+
+#[test]
+fn only_two_stars_before_a_slash_cross_folders() {
+    let fitting = |pattern: &str| ["qa/1", "qa/a/1", "qa"].map(|it| existing::fits(pattern.as_bytes(), it.as_bytes()));
+    for pattern in ["qa/*", "qa/**", "q?/[0-9]"] {
+        assert_eq!(fitting(pattern), [true, false, false], "{pattern}");
+    }
+    assert_eq!(fitting("qa/**/*"), [true, true, false]);
+    assert_eq!(fitting("**/*"), [true; 3]);
+}
+
+#[test]
+fn an_outage_is_no_refusal() {
+    let outage = "!\ta:refs/heads/main\t[remote rejected] (failure)\n";
+    assert!(matches!(store::push_failure(outage), PushFailure::Lost(_)));
+    let refusal = format!("{outage}!\tb:refs/heads/b\t[remote rejected] (push declined due to rule violations)\n");
+    assert!(matches!(store::push_failure(&refusal), PushFailure::Rejected(_)));
+}
+
+#[test]
+fn fifty_repositories_stay_within_the_documented_rates() {
+    let (pace, start) = (Pace::default(), Monotonic::now());
+    pace.set_repositories(50);
+    let [github, gitlab] = [Kind::Github, Kind::Gitlab].map(|it| pace.requests_interval(it));
+    let intervals = [github, gitlab, pace.survey_interval(), pace.rules_interval()];
+    assert_eq!(intervals.map(|it| it.as_secs()), [25, 60, 50, 600]);
+    let admitted =
+        |minute: u64| (0..100).filter(|_| pace.admit_write(start.plus(Duration::from_secs(60 * minute)))).count();
+    assert_eq!([0, 1, 2, 3, 4, 5, 6, 59, 60].map(admitted), [75, 75, 75, 75, 75, 75, 30, 0, 75]);
 }

@@ -71,7 +71,7 @@ structs! {
     JoiningV1 { replaces_optional }
     RepositoryV1 { name, url }
     CheckV1 { repository, name, ref_prefixes, command, time_limit_seconds, runners, defining_paths, terms }
-    CheckTermsV1 { setup_optional, dependency_paths, test_paths, old_tests_may_change, needs_lfs }
+    CheckTermsV1 { setup_optional, dependency_paths, test_paths, old_tests_may_change, needs_lfs, ci_optional }
     BaseV1 { reference, head }
     ContentsV1 { tree, ancestors_optional, rebased_from_optional }
     DeclinerV1 { person, intent_digest }
@@ -83,9 +83,12 @@ structs! {
     CheckJobV1 { request, check, url_optional, blocks, requested_optional }
     LandingRequestV1 {
         land, method, executor_subject_id, expires_at, ingress, asks_persons, mission_id_optional, evidence,
-        waived_checks, base_optional, pull_request_optional
+        waived_checks, base_optional, pull_request_optional, asker_optional
     }
-    RequestedV1 { request_id, method, base, head, requested_at, pull_request_optional }
+    RequestedV1 { request_id, method, base, head, requested_at, pull_request_optional, asker_optional }
+    AskerV1 { account_id, account, subject_id, is_mapped, asked_at, order_id }
+    ForgeRulesV1 { repository, accounts, others_optional, approvals }
+    OnForgeV1 { opened_optional, is_ready }
     BuildV1 { onto, result }
     ReviewedV1 { intent_digest, land }
     ChangeConfirmationV1 { intent_digest }
@@ -94,7 +97,7 @@ structs! {
     CheckedV1 { definition_digest, base_commit, is_redefined, request_id, blocks, old_tests_optional }
     OldTestsV1 { paths_digest, log_digest_optional, failure_optional, change_optional }
     AdmitPayload { subject, human_keys, grant_optional }
-    RepositoryPayload { repository, gate, subjects }
+    RepositoryPayload { repository, gate, subjects, constitution_optional }
     RenewalPayload {
         grant_id, subject_id, budget, daily_budget_optional, expires_at, dataset_digest,
         rollback_digest
@@ -219,7 +222,7 @@ structs! {
         independence_spec, amendment_rules, old_runtime_approval_digest, safety_kernel_digest,
         quorum_signature_required, policy_clauses, human_approvals_required, webauthn_rp_id,
         webauthn_origins, relying_parties, mission_refs, checks, protections, reserved_resources, blocks,
-        evidence_optional, served_paths, change_approvals
+        evidence_optional, served_paths, change_approvals, forges
     }
     ServedPathsV1 { repository, paths }
     RelyingPartyV1 { rp_id, origins }
@@ -477,10 +480,11 @@ enums! {
         Voided(_, _), RepositoryAdded(_), CheckRequested(_, _), CheckReported(_, _, _),
         GateReported(_, _), HeadAdopted(_), Evidence(_, _), Queue(_, _),
     }
+    ForgeCiV1 { GiteaStatus(_, _), GithubStatus(_, _), GithubCheckRun(_, _), GithubWorkflow(_), }
     BuildResult { Commit(_, _, _), Conflict(_), Empty, }
     ChangeApprovalV1 { Review(_, _), Approved(_, _), }
-    QueueActV1 { Request(_), Build(_, _), Advance(_), Retry(_, _), End(_, _, _, _), }
-    QueueChange { Requested(_), Built(_, _), Dropped(_), Ended(_), Repeated(_), }
+    QueueActV1 { Request(_), Build(_, _), Advance(_), Retry(_, _), End(_, _, _, _), Forge(_, _), }
+    QueueChange { Requested(_), Built(_, _), Dropped(_), Ended(_), Repeated(_), OnForge(_), }
     Basis { Quorum(_), Human(_, _), Policy(_, _), }
     MissionActV1 {
         New(_), Ready(_), Claim(_), Branch(_), Enter(_), Park(_), Spend(_, _), Assign(_),

@@ -1,0 +1,101 @@
+//! The first rules of a new repository. Persons decide them together with the admission of its gate.
+
+use clap::Args;
+use redlatch_client::Failure;
+use redlatch_client::in_force::InForce;
+use redlatch_client::propose::{CHECK_SECONDS, Check, Protection};
+use redlatch_types::limits::SCOPE_LEVEL;
+use redlatch_types::records::{ActorKind, CheckV1, ConstitutionV1, ProtectionV1};
+use redlatch_types::{Digest, Name, SubjectId};
+
+use super::change::{enrolled, usage};
+
+/// Name of the first check.
+const CHECK_NAME: &str = "test";
+
+/// The rules with which a new repository begins.
+#[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
+pub struct FirstRules {
+    /// In a new repository, protect only the refs that begin so, such as main; may be repeated. Default: all branches
+    /// and tags.
+    #[arg(long, value_name = "PREFIX")]
+    pub protect: Vec<String>,
+    /// The command that every landing in a new repository must pass, such as "make test". The runners among --for run it.
+    #[arg(long, value_name = "COMMAND")]
+    pub check: Option<String>,
+    /// The command that installs the dependencies of that check, such as "npm ci". It has the network.
+    #[arg(long, value_name = "COMMAND", requires = "check")]
+    pub setup: Option<String>,
+    /// In a new repository, let an approval of a change hold when the branch moves. Default: persons approve one commit.
+    #[arg(long)]
+    pub approve_changes: bool,
+}
+
+impl FirstRules {
+    pub(super) fn is_empty(&self) -> bool {
+        *self == FirstRules::default()
+    }
+
+    /// The next constitution, with these rules for the repository `name`. `None` without rules.
+    pub(super) fn constitution(
+        &self,
+        name: &Name,
+        users: &[SubjectId],
+        rules: &InForce,
+    ) -> Result<Option<Box<ConstitutionV1>>, Failure> {
+        if self.is_empty() {
+            return Ok(None);
+        }
+        if rules.feature_level < SCOPE_LEVEL {
+            let text = format!("--protect, --check and --approve-changes need feature level {SCOPE_LEVEL}");
+            return Err(usage(text).hint("run redlatch raise-level first"));
+        }
+        let mut next = ConstitutionV1 { old_runtime_approval_digest: Digest::ZERO, ..rules.constitution.successor() };
+        next.protections.extend(self.protection(name)?);
+        next.protections.sort_by(|a, b| a.repository.cmp(&b.repository));
+        next.checks.extend(self.named_check(name, users, rules)?);
+        next.change_approvals.extend(self.approve_changes.then(|| name.clone()));
+        next.change_approvals.sort();
+        Ok(Some(Box::new(next)))
+    }
+
+    /// Refuses a repeated command whose rules are not in force, because a repeat proposes nothing.
+    pub(super) fn check_in_force(&self, name: &Name, users: &[SubjectId], rules: &InForce) -> Result<(), Failure> {
+        let current = &rules.constitution;
+        let are_in_force = self.protection(name)?.is_none_or(|it| current.protections.contains(&it))
+            && self.named_check(name, users, rules)?.is_none_or(|it| current.checks.contains(&it))
+            && (!self.approve_changes || current.change_approvals.contains(name));
+        are_in_force.then_some(()).ok_or_else(|| {
+            usage(format!("the gate is admitted already, and {name} has other rules"))
+                .hint("leave the rules out here, and change them with redlatch propose protect, check or constitution")
+        })
+    }
+
+    fn protection(&self, name: &Name) -> Result<Option<ProtectionV1>, Failure> {
+        let protection = Protection { repository: name.to_string(), refs: self.protect.clone(), submodules: false };
+        (!self.protect.is_empty()).then(|| protection.record().map_err(usage)).transpose()
+    }
+
+    fn named_check(&self, name: &Name, users: &[SubjectId], rules: &InForce) -> Result<Option<CheckV1>, Failure> {
+        let Some(command) = &self.check else {
+            return Ok(None);
+        };
+        let mut runners = Vec::from_iter(users.iter().map(ToString::to_string));
+        runners.retain(|it| enrolled(rules, it).is_some_and(|it| it.actor_kind == ActorKind::Runner));
+        runners.sort();
+        runners.dedup();
+        if runners.is_empty() {
+            return Err(usage(format!("the check of {name} has no runner")).hint("name a runner with --for"));
+        }
+        let check = Check {
+            repository: name.to_string(),
+            name: CHECK_NAME.to_owned(),
+            command: command.clone(),
+            setup: self.setup.clone().unwrap_or_default(),
+            time_limit: CHECK_SECONDS,
+            runners,
+            ..Check::default()
+        };
+        check.with_defaults(rules.feature_level).record().map(Some).map_err(usage)
+    }
+}

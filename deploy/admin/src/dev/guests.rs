@@ -1,0 +1,35 @@
+//! Lets every account that may write on the forge of `redlatch dev --relay` ask with the comment `/land`.
+
+use std::path::Path;
+
+use redlatch_client::Failure;
+use redlatch_client::propose::{Change, ForgeRules};
+use redlatch_terminal::{Common, output};
+use redlatch_types::limits::QUEUE_LEVEL;
+
+use super::{grow, run_tool};
+
+/// The subject in whose name these accounts ask.
+const GUEST: &str = "guest";
+
+/// Does nothing without a relay, during a stop, or once the subject exists.
+pub(super) async fn allow(folder: &Path, operator: &Common) -> Result<(), Failure> {
+    let client = operator.current_client("operator").await?;
+    let (rules, repository) = (client.in_force().await?, grow::repository(&client));
+    let is_undecided =
+        rules.constitution.forges.is_empty() && rules.subjects.iter().all(|it| it.subject_id.as_str() != GUEST);
+    if is_undecided
+        && rules.relayed.contains(repository)
+        && rules.grounds.is_empty()
+        && rules.feature_level >= QUEUE_LEVEL
+    {
+        run_tool(folder, &["admit", GUEST, "--new", "agent", "--repository", repository]).await?;
+        let others =
+            ForgeRules { repository: repository.to_owned(), others: Some(GUEST.to_owned()), ..ForgeRules::default() };
+        grow::apply(folder, operator, &Change::Forge(others)).await?;
+        output::note(
+            "the comment /land on a pull request asks persons for its landing; see redlatch propose forge --help",
+        );
+    }
+    Ok(())
+}

@@ -1,0 +1,84 @@
+//! `redlatch audit`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use redlatch_client::answer::{AuditedBranch, AuditedCheck, AuditedCommit, AuditedMove};
+use redlatch_client::audit::Audit;
+use redlatch_terminal::{Common, Done, output};
+use redlatch_types::Name;
+
+#[derive(Args)]
+pub(crate) struct AuditArguments {
+    /// The branch in this clone, such as main or origin/main.
+    branch: String,
+    /// The trust policy, which says whose signatures count.
+    #[arg(long, value_name = "FILE")]
+    policy: PathBuf,
+    /// Accept this commit and its ancestors. Default: the commit before the first decided move.
+    #[arg(long, value_name = "COMMIT")]
+    since: Option<String>,
+    /// The repository's name in the organism. Default: the one that the receipts name.
+    #[arg(long, value_name = "NAME")]
+    repository: Option<Name>,
+    /// The clone.
+    #[arg(long, value_name = "DIR", default_value = ".")]
+    source: PathBuf,
+}
+
+pub(crate) async fn run(arguments: AuditArguments, common: &Common) -> Done {
+    let AuditArguments { branch, policy, since, repository, source } = arguments;
+    common.print_result(Audit { source, branch, policy, since, repository }.run().await, text)
+}
+
+fn text(answer: &AuditedBranch) -> String {
+    let mut pairs = vec![
+        (
+            "branch",
+            format!("{} of {}", answer.reference, answer.repository.as_deref().unwrap_or("an unknown repository")),
+        ),
+        ("origin", answer.origin.clone()),
+        ("since", answer.since.clone().unwrap_or_else(|| "its creation".to_owned())),
+        ("head", answer.head.clone()),
+    ];
+    pairs.extend(answer.seen_at.clone().map(|it| ("seen at", it)));
+    let commit = |it: &AuditedCommit| format!("{} {}", it.commit, it.summary).trim_end().to_owned();
+    for it in &answer.moves {
+        match it.kind.as_str() {
+            "adoption" => pairs.extend(it.commits.iter().map(|it| ("adopted", commit(it)))),
+            "rollback" => pairs.push(("undone", it.old.clone())),
+            "rollback_ordered" => pairs.push(("NOT UNDONE", format!("{}, although a stop has ordered it", it.old))),
+            _ => {}
+        }
+    }
+    pairs.extend(answer.unproven.iter().map(|it| ("NO PROOF", commit(it))));
+    pairs.extend(answer.problems.iter().map(|it| ("PROBLEM", it.clone())));
+    pairs.push(("proven", if answer.proven { "yes, each move was decided" } else { "NO" }.to_owned()));
+    pairs.extend(answer.limits.iter().map(|it| ("cannot prove", it.clone())));
+    let rows = Vec::from_iter(answer.moves.iter().map(row));
+    output::table(&["MARKER", "MOVE", "TO", "ASKED BY", "DECIDED BY", "CHECKS"], &rows) + "\n" + &output::lines(&pairs)
+}
+
+fn row(it: &AuditedMove) -> Vec<String> {
+    let short = |id: &str| id.chars().take(12).collect::<String>();
+    let asked = it.asker.clone().or(it.proposer.clone()).unwrap_or_default();
+    let asked = asked + &it.pull_request.map(|it| format!(" in #{it}")).unwrap_or_default();
+    let mut decided = format!("{}: {}", it.decided_by, it.deciders.join(" "));
+    if !it.dissenters.is_empty() {
+        decided += &format!(", against {}", it.dissenters.join(" "));
+    }
+    if let Some(review) = &it.review {
+        decided += &format!(", in review {} ({} verifiers confirm)", short(review), it.confirmations);
+    }
+    let other = it.other_evidence.iter().map(|it| format!("evidence {} without a receipt", short(it)));
+    let checks = Vec::from_iter(it.checks.iter().map(check).chain(other)).join(", ");
+    let cells = [it.marker.to_string(), it.kind.clone(), short(&it.new), asked, decided, checks];
+    cells.map(|it| if it.is_empty() { "-".to_owned() } else { it }).into()
+}
+
+fn check(it: &AuditedCheck) -> String {
+    let runner = it.runner.as_ref().map(|it| format!(" on {it}")).unwrap_or_default();
+    let (redefined, weakened) =
+        (if it.redefined { " (redefined)" } else { "" }, if it.weakened { " (weakened)" } else { "" });
+    format!("{} {}{runner}{redefined}{weakened}", it.name, it.state)
+}

@@ -1,0 +1,141 @@
+//! Lets the forge's CI test a commit in place of the sandbox.
+//!
+//! ```text
+//!   push a free branch ─▶ read the newest result until it is final ─▶ remove the branch
+//! ```
+
+use std::process::ExitStatus;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::world::{self, Monotonic};
+use redlatch_types::records::ForgeCiV1;
+use redlatch_types::{Canonical, Digest};
+
+use super::{Attest, CommandEnd, Run};
+use crate::client::random;
+use crate::escape;
+use crate::failure::Failure;
+use crate::git::{Git, GitError, ObjectId};
+
+/// How the branches begin that start the CI. No CI starts for a ref below `refs/redlatch/`.
+pub(crate) const BRANCHES: &str = "refs/heads/redlatch-ci/";
+/// The pause between two reads grows with the wait, within these bounds.
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(500);
+const POLL_INTERVAL_MAX: Duration = Duration::from_secs(20);
+/// How long the removal of a branch may take.
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Reads the results of the CI of one repository.
+pub trait CiReader: std::fmt::Debug + Send + Sync {
+    /// The newest result that `source` has for exactly this commit. A workflow must have run for a push to `branch`.
+    fn newest<'a>(
+        &'a self,
+        source: &'a ForgeCiV1,
+        commit: &'a str,
+        branch: &'a str,
+    ) -> BoxFuture<'a, Result<Option<CiResult>, Failure>>;
+}
+
+/// A status, a check run, or a run of a workflow.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CiResult {
+    /// Its id on the forge.
+    pub id: u64,
+    /// The forge's word for its end. `None` while it runs.
+    pub conclusion: Option<String>,
+    /// The page of the run.
+    pub url: String,
+}
+
+impl CiResult {
+    /// A skipped or neutral run has tested nothing, although GitHub's own rules accept it.
+    fn has_passed(&self) -> bool {
+        self.conclusion.as_deref() == Some("success")
+    }
+}
+
+/// A branch on the forge. Dropping it removes the branch, so a stop removes it too.
+struct Branch<'a> {
+    git: Git,
+    remote: &'a str,
+    reference: &'a str,
+}
+
+impl Branch<'_> {
+    fn push(&self, commit: &str) -> Result<(), GitError> {
+        let options = ["push", "--no-follow-tags", "--no-verify", "--no-signed", "--recurse-submodules=no"];
+        let update = format!("{commit}:{}", self.reference);
+        self.git.run(&[&options[..], &["--end-of-options", self.remote, &update]].concat()).map(drop)
+    }
+}
+
+impl Drop for Branch<'_> {
+    fn drop(&mut self) {
+        self.git = self.git.clone().within(REMOVAL_TIMEOUT);
+        // A branch that stays changes no later result, because each run has its own name.
+        let _ = self.push("");
+    }
+}
+
+/// Starts the CI for a commit, and waits for its result until the time limit.
+///
+/// # Errors
+/// [`Failure`] if the forge refuses the push or the token, or does not answer. That says nothing about the commit.
+pub(super) async fn run(
+    (reader, source): (&dyn CiReader, &ForgeCiV1),
+    git: &Git,
+    attest: &Attest,
+    commit: &ObjectId,
+) -> Result<Run, Failure> {
+    let (started_at, commit) = (world::now_unix_ms(), commit.to_string());
+    // An agent that knew the name could prepare the caches of that branch.
+    let reference = format!("{BRANCHES}{}", hex::encode(&random().0[..12]));
+    let read = || reader.newest(source, &commit, reference.trim_start_matches("refs/heads/"));
+    let mut result = read().await?;
+    if !result.as_ref().is_some_and(CiResult::has_passed) {
+        let branch = Branch { git: git.for_remote(), remote: &attest.repo, reference: &reference };
+        branch.push(&commit)?;
+        result = wait(read, result, Duration::from_secs(attest.time_limit)).await?;
+    }
+    let (end, state) = match &result {
+        Some(it) if it.has_passed() => (CommandEnd::Exit(ExitStatus::default()), "success".to_owned()),
+        Some(CiResult { conclusion: Some(word), .. }) => {
+            let word = escape::line(&format!("{word:.40}"));
+            (CommandEnd::Stopped(format!("the forge's CI reports {word}")), word)
+        }
+        Some(_) => (CommandEnd::TimeLimit(attest.time_limit), "still running".to_owned()),
+        None => (CommandEnd::TimeLimit(attest.time_limit), format!("no result; a push to {BRANCHES}* must start it")),
+    };
+    let url = result.map(|it| escape::line(&format!("{:.500}", it.url))).unwrap_or_default();
+    Ok(Run {
+        end,
+        started_at,
+        ended_at: world::now_unix_ms().max(started_at),
+        environment: Digest::of(&source.to_canonical()),
+        log: format!("commit {commit}\n{source}: {state}\n{url}\n").into_bytes(),
+    })
+}
+
+/// Reads until a result other than `earlier` is final, so that a failure before the push does not end a new try. At the
+/// time limit it returns the last answer.
+async fn wait<F: Future<Output = Result<Option<CiResult>, Failure>>>(
+    read: impl Fn() -> F,
+    mut earlier: Option<CiResult>,
+    limit: Duration,
+) -> Result<Option<CiResult>, Failure> {
+    let begun = Monotonic::now();
+    loop {
+        let pause = (begun.elapsed() / 10).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX);
+        world::sleep(pause.min(limit.saturating_sub(begun.elapsed()))).await;
+        match read().await {
+            answer if begun.elapsed() >= limit => return answer,
+            Ok(result) if result == earlier => {}
+            Ok(result @ Some(CiResult { conclusion: Some(_), .. })) => return Ok(result),
+            Ok(result) => earlier = result,
+            Err(failure) if failure.code == ExitCode::Unavailable => {}
+            Err(failure) => return Err(failure),
+        }
+    }
+}

@@ -1,0 +1,159 @@
+//! Proves offline that each move of a branch was decided.
+//!
+//! ```text
+//!   journal ──publish──▶ refs/redlatch/receipts ──files, trust policy──▶ leaves ──moves──▶ compare ◀── commit graph
+//! ```
+//!
+//! On a forge every agent can write the ref. So only the trust policy makes a receipt count, for the gate and for the
+//! auditor.
+
+mod compare;
+mod files;
+mod moves;
+mod publish;
+#[cfg(test)]
+mod tests;
+
+use std::path::PathBuf;
+
+use redlatch_link::exit::ExitCode;
+use redlatch_types::Name;
+use redlatch_types::policy::Policy;
+use redlatch_types::records::{GitRef, Text};
+use redlatch_types::time::rfc3339;
+
+use crate::answer::AuditedBranch;
+use crate::config::read_policy;
+use crate::failure::{Failure, Unsuccessful, usage};
+use crate::git::{Git, GitError, full_ref};
+use crate::receipt::Rejection;
+use compare::Graph;
+use moves::Leaves;
+pub use publish::Publisher;
+
+/// The ref in which a gate publishes the receipts of its repository.
+pub const RECEIPTS: &str = "refs/redlatch/receipts";
+
+const LIMITS: [&str; 2] = [
+    "a later stop, which may have ordered a rollback: redlatch status shows stops",
+    "that this clone is up to date: an older branch with its older receipts passes too",
+];
+
+/// What to audit.
+#[derive(Clone, Debug)]
+pub struct Audit {
+    /// The clone.
+    pub source: PathBuf,
+    /// A branch of the clone, such as `main` or `origin/main`, or a full ref.
+    pub branch: String,
+    /// The trust policy.
+    pub policy: PathBuf,
+    /// The commit that the auditor accepts with its ancestors. Default: the one before the first decided move.
+    pub since: Option<String>,
+    /// The repository's name in the journal. Default: the only one that the receipts name.
+    pub repository: Option<Name>,
+}
+
+impl Audit {
+    /// Compares the branch with the receipts in the clone. Asks no node and no remote.
+    ///
+    /// # Errors
+    /// [`Unsuccessful`] with the answer if anything lacks its proof, and without one if the clone cannot be audited.
+    pub async fn run(&self) -> Result<AuditedBranch, Unsuccessful<AuditedBranch>> {
+        let answer = self.answer().await?;
+        let failure = (!answer.proven).then(|| {
+            let (commits, problems) = (answer.unproven.len(), answer.problems.len());
+            let text =
+                format!("{} is not proven (commits without proof: {commits}, problems: {problems})", answer.reference);
+            Failure::new(ExitCode::Error, text)
+                .hint(format!("if the clone may be behind, update the branch and {}", fetch_hint()))
+        });
+        Unsuccessful::unless(failure, answer)
+    }
+
+    async fn answer(&self) -> Result<AuditedBranch, Failure> {
+        let policy = read_policy(&self.policy)?;
+        // A graft would hide the real parents of a commit.
+        let git = Git::in_folder(&self.source).with("GIT_GRAFT_FILE", "/dev/null");
+        if git.is_shallow() {
+            return Err(usage("a shallow clone hides commits, so it cannot be audited").hint("git fetch --unshallow"));
+        }
+        let (reference, head) = self.find_branch(&git)?;
+        let graph = Graph::parse(&String::from_utf8_lossy(&git.run(&[&Graph::LIST[..], &[&head, "--"]].concat())?));
+        let since = self.since.as_ref().map(|name| {
+            let found = commit_of(&git, name)?.filter(|it| graph.has(it));
+            found.ok_or_else(|| {
+                usage(&format!("{name} is not a commit of {}", self.branch))
+                    .hint("if the branch had this commit, it was moved back: audit it since an earlier commit")
+            })
+        });
+        let mut answer = AuditedBranch {
+            origin: policy.origin().to_string(),
+            reference,
+            since: since.transpose()?,
+            head,
+            limits: LIMITS.map(str::to_owned).into(),
+            ..AuditedBranch::default()
+        };
+        let leaves = read_leaves(&git, &policy, &mut answer).await?;
+        let mut repositories = self.repository.clone().map_or_else(|| leaves.repositories(), |it| [it].into());
+        if repositories.len() > 1 {
+            return Err(usage("the receipts name several repositories").hint("name this one with --repository"));
+        }
+        let branch =
+            repositories.pop_first().map(|repository| GitRef { repository, reference: Text::lossy(&answer.reference) });
+        answer.repository = branch.as_ref().map(|it| it.repository.to_string());
+        compare::compare(&graph, &branch.map(|it| leaves.moves(&it)).unwrap_or_default(), &mut answer);
+        Ok(answer)
+    }
+
+    /// The ref's name in the gated repository, and its commit in the clone. A tag cannot take the place of a branch.
+    fn find_branch(&self, git: &Git) -> Result<(String, String), Failure> {
+        let typed = &self.branch;
+        let names = [format!("refs/remotes/{typed}"), full_ref(typed), format!("refs/remotes/origin/{typed}")];
+        git.format()?;
+        for name in names {
+            if let Ok(id) = git.line(&["show-ref", "--verify", "--hash", &name]) {
+                let tracked = name.strip_prefix("refs/remotes/").and_then(|it| it.split_once('/'));
+                let reference = tracked.map_or(name.clone(), |(_, branch)| format!("refs/heads/{branch}"));
+                return Ok((reference, git.named_commit(&id)?.0.to_string()));
+            }
+        }
+        Err(usage(&format!("this clone has no branch {typed}")).hint("git branch --all lists the branches"))
+    }
+}
+
+fn fetch_hint() -> String {
+    format!("fetch the receipts: git fetch origin +{RECEIPTS}:{RECEIPTS}")
+}
+
+fn commit_of(git: &Git, name: &str) -> Result<Option<String>, GitError> {
+    match git.named_commit(name) {
+        Err(GitError::NoCommit(_)) => Ok(None),
+        found => Ok(Some(found?.0.to_string())),
+    }
+}
+
+/// The leaves that the clone proves. Adds the rejected receipts to the answer.
+async fn read_leaves(git: &Git, policy: &Policy, answer: &mut AuditedBranch) -> Result<Leaves, Failure> {
+    let commit = commit_of(git, RECEIPTS)?.ok_or_else(|| usage("this clone has no receipts").hint(fetch_hint()))?;
+    let listed = files::list(git, &commit).await.map_err(|error| match git.promisor() {
+        Some(_) => usage("this partial clone lacks the files of the receipts").hint("clone again without --filter"),
+        None => error.into(),
+    })?;
+    let (mut leaves, mut time_s, mut unmet) = (Leaves::default(), None, Vec::new());
+    files::verify(git, &listed, policy, |file, verdict| match verdict {
+        Ok(leaf) => {
+            time_s = time_s.max(Some(leaf.time_s));
+            leaves.add(leaf.position, leaf.event);
+        }
+        Err(Rejection::Invalid(reason)) => answer.problems.push(format!("{}: {reason}", file.path)),
+        Err(Rejection::PolicyNotMet(reason)) => unmet.push(format!("{}: {reason}", file.path)),
+    })?;
+    answer.problems.extend(unmet.first().map(|first| {
+        let advice = "after a change of the nodes or a recovery, run redlatch trust-policy update";
+        format!("{first} (receipts that do not meet the policy: {}; {advice})", unmet.len())
+    }));
+    answer.seen_at = time_s.map(|it| rfc3339(it.saturating_mul(1_000)));
+    Ok(leaves)
+}

@@ -1,0 +1,220 @@
+//! Joins proven leaves into the moves of a branch.
+//!
+//! A landing or an adoption needs its freeze, its decision, its COMMIT and the outcome `done`. A COMMIT alone proves
+//! nothing, because a stop may have withheld it. A rollback needs its order and its outcome.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use redlatch_types::event::{Authorized, Basis, Event};
+use redlatch_types::records::{
+    ActionPayload, AgentQuorumDecisionV1, CommitMarkerV1, EffectOutcomeV1, GitRef, LandPayload, OutcomeKind,
+    QueueChange, RollbackOrderV1, RollbackPlan, SovereignActionIntentV1, VoteVerdict,
+};
+use redlatch_types::time::rfc3339;
+use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, Name, TransactionId};
+
+use super::compare::{Kind, Move};
+use crate::answer::{AuditedCheck, AuditedMove, Decimal};
+
+/// The final outcome of a transaction.
+struct Outcome {
+    position: u64,
+    is_done: bool,
+    head: Bytes,
+    /// The claim or the order that a gate has answered.
+    answered: Option<Digest>,
+}
+
+/// The proven leaves of a repository.
+#[derive(Default)]
+pub(super) struct Leaves {
+    intents: BTreeMap<IntentDigest, Box<SovereignActionIntentV1>>,
+    decisions: BTreeMap<IntentDigest, Box<Authorized>>,
+    markers: BTreeMap<u64, Box<CommitMarkerV1>>,
+    orders: BTreeMap<u64, Box<RollbackOrderV1>>,
+    outcomes: BTreeMap<TransactionId, Outcome>,
+    checks: BTreeMap<Digest, AuditedCheck>,
+    /// The agent's own evidence in each landing request.
+    requests: BTreeMap<Digest, Vec<Digest>>,
+}
+
+/// The move that a landing or an adoption asks for.
+pub(super) fn move_of(intent: &SovereignActionIntentV1) -> Option<&LandPayload> {
+    match &intent.payload {
+        ActionPayload::AdoptHead(moved) => Some(moved),
+        other => other.land(),
+    }
+}
+
+impl Leaves {
+    pub(super) fn add(&mut self, position: u64, event: Event) {
+        let mut add_outcome = |id, kind, head, answered| {
+            // A failed rollback can succeed later.
+            if kind != OutcomeKind::OutcomeUnknown && self.outcomes.get(&id).is_none_or(|it| !it.is_done) {
+                self.outcomes.insert(id, Outcome { position, is_done: kind == OutcomeKind::Done, head, answered });
+            }
+        };
+        match event {
+            Event::EffectReported(id, kind, head, signed) => {
+                let report = EffectOutcomeV1::from_canonical(&signed.body.0);
+                add_outcome(id, kind, head, Some(report.map_or(Digest::ZERO, |it| it.claim_digest)));
+            }
+            Event::EffectResolved(id, kind, head) => add_outcome(id, kind, head, None),
+            Event::Activated(id, ..) => add_outcome(id, OutcomeKind::Done, Bytes::default(), None),
+            // Only the nodes sign for a freeze. The witnessed COMMIT binds the intent by its digest.
+            Event::Frozen(_, _, intent, _) => drop(self.intents.insert(intent.digest(), intent)),
+            Event::Authorized(it) => drop(self.decisions.insert(it.capability.intent(), it)),
+            Event::Committed(marker) => drop(self.markers.insert(position, marker)),
+            Event::RollbackOrdered(order) => drop(self.orders.insert(position, order)),
+            Event::CheckReported(runner, receipt, signed) => {
+                let check = AuditedCheck {
+                    name: receipt.gate_id.to_string(),
+                    state: receipt.verdict_and_findings.verdict.to_string(),
+                    runner: Some(runner.to_string()),
+                    command: Some(receipt.command.to_string()),
+                    ..AuditedCheck::default()
+                };
+                self.checks.insert(signed.evidence_digest(), check);
+            }
+            Event::Queue(event, _) => {
+                if let QueueChange::Requested(request) = event.change {
+                    self.requests.insert(event.request_id, request.evidence);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn repositories(&self) -> BTreeSet<Name> {
+        self.intents.values().filter_map(|it| Some(move_of(it)?.resource.repository.clone())).collect()
+    }
+
+    /// The moves of a branch, in the order of their outcomes.
+    ///
+    /// Each outcome raises the branch's version, and each landing names the version before it. So a landing shows that
+    /// receipts are missing, even if the hidden moves end where they began.
+    pub(super) fn moves(&self, branch: &GitRef) -> Vec<Move> {
+        let orders = self.orders.iter().filter(|(_, it)| it.resource.git_ref() == Some(branch));
+        let mut moves: BTreeMap<u64, Move> = orders.map(|(position, it)| self.rollback(*position, it)).collect();
+        let rollbacks = Vec::from_iter(moves.iter().filter(|(_, it)| it.kind != Kind::Ordered).map(|(at, _)| *at));
+        let mut counted = 0;
+        for (position, marker) in &self.markers {
+            let found = || {
+                let intent = self.intents.get(&marker.intent_digest)?;
+                let land = move_of(intent).filter(|it| it.resource == *branch)?;
+                Some((
+                    intent,
+                    land,
+                    self.decisions.get(&marker.intent_digest)?,
+                    self.outcomes.get(&marker.transaction_id)?,
+                ))
+            };
+            let Some((intent, land, decision, outcome)) = found() else { continue };
+            if outcome.is_done {
+                let mut moved = self.decided(marker, intent, land, decision);
+                let version = counted + rollbacks.partition_point(|it| it < position) as u64;
+                let missing = intent.expected_store_version.saturating_sub(version);
+                if moved.kind != Kind::Adoption && missing > 0 {
+                    moved.problems.push(format!(
+                        "receipts are missing for {missing} of the changes before marker {}",
+                        marker.marker
+                    ));
+                    counted += missing;
+                }
+                moves.insert(outcome.position, moved);
+            }
+            counted += 1;
+        }
+        moves.into_values().collect()
+    }
+
+    fn rollback(&self, position: u64, order: &RollbackOrderV1) -> (u64, Move) {
+        // Only the nodes sign for an order. The witnessed outcome binds the order by its digest.
+        let is_done = |it: &&Outcome| it.is_done && it.answered.is_none_or(|it| it == order.digest());
+        let (position, kind, head) = match self.outcomes.get(&order.transaction_id).filter(is_done) {
+            None => (position, Kind::Ordered, &order.old),
+            Some(it) if order.plan == RollbackPlan::Revert && it.head != order.old => {
+                (it.position, Kind::Revert { restored: hex::encode(&order.old.0) }, &it.head)
+            }
+            Some(it) => (it.position, Kind::MoveBack, &order.old),
+        };
+        let view = AuditedMove {
+            old: hex::encode(&order.new.0),
+            new: hex::encode(&head.0),
+            marker: order.marker.0.into(),
+            intent: order.intent_digest.to_string(),
+            decided_by: "stop".to_owned(),
+            deciders: vec![format!("latch {}", order.latch_epoch)],
+            ..AuditedMove::default()
+        };
+        (position, Move { kind, view, problems: Vec::new() })
+    }
+
+    fn decided(
+        &self,
+        marker: &CommitMarkerV1,
+        intent: &SovereignActionIntentV1,
+        land: &LandPayload,
+        decision: &Authorized,
+    ) -> Move {
+        let (request, (decided_by, deciders, dissenters)) = (intent.request_optional.as_ref(), deciders(decision));
+        let other_evidence = Vec::from_iter(intent.evidence.iter().filter(|it| !self.checks.contains_key(it)));
+        let missing = match request.map(|it| self.requests.get(&it.request_id)) {
+            Some(None) => Some("its request"),
+            Some(Some(own)) if other_evidence.iter().any(|it| !own.contains(it)) => Some("a check"),
+            _ => None,
+        };
+        let view = AuditedMove {
+            old: hex::encode(&land.old.0),
+            new: hex::encode(&land.new.0),
+            marker: marker.marker.0.into(),
+            intent: marker.intent_digest.to_string(),
+            committed_at: Some(rfc3339(marker.committed_at)),
+            proposer: Some(intent.proposer_subject_id.to_string()),
+            asker: request.and_then(|it| it.asker_optional.as_ref()).map(ToString::to_string),
+            pull_request: intent.pull_request_optional.as_ref().map(|it| it.number.into()),
+            decided_by: decided_by.to_owned(),
+            deciders,
+            dissenters,
+            review: intent.approved_review().map(|it| it.intent_digest.to_string()),
+            confirmations: Decimal(decision.confirmations.len() as u64),
+            checks: self.checks_of(intent),
+            other_evidence: texts(other_evidence),
+            ..AuditedMove::default()
+        };
+        let base = hex::encode(&land.base_commit(intent.base_optional.as_ref()).0);
+        let kind = if intent.payload.land().is_some() { Kind::Landing { base } } else { Kind::Adoption };
+        let problem = missing.map(|it| format!("marker {} lacks the receipt of {it}", marker.marker));
+        Move { kind, view, problems: Vec::from_iter(problem) }
+    }
+
+    fn checks_of(&self, intent: &SovereignActionIntentV1) -> Vec<AuditedCheck> {
+        let reported = intent.evidence.iter().filter_map(|it| self.checks.get(it)).map(|check| AuditedCheck {
+            redefined: intent.redefined_checks.iter().any(|it| it.as_str() == check.name),
+            weakened: intent.weakened_checks.iter().any(|(it, _)| it.as_str() == check.name),
+            ..check.clone()
+        });
+        let waived = |name| AuditedCheck { name, state: "waived".to_owned(), ..AuditedCheck::default() };
+        reported.chain(texts(&intent.waived_checks).into_iter().map(waived)).collect()
+    }
+}
+
+/// The kind of authority, who has approved, and who has not.
+fn deciders(decision: &Authorized) -> (&'static str, Vec<String>, Vec<String>) {
+    match &decision.basis {
+        Basis::Human(it, _) => ("persons", texts(&it.approvers), Vec::new()),
+        Basis::Policy(it, _) => ("policy", texts(&it.matched_clauses), Vec::new()),
+        Basis::Quorum(it) => {
+            let signed = AgentQuorumDecisionV1::from_canonical(&it.decision.body.0);
+            let voters = |approves| {
+                let votes = signed.iter().flat_map(|it| &it.signed_votes_dissents);
+                texts(votes.filter(|it| (it.verdict == VoteVerdict::Approve) == approves).map(|it| &it.verifier_id))
+            };
+            ("verifiers", voters(true), voters(false))
+        }
+    }
+}
+
+fn texts(items: impl IntoIterator<Item = impl ToString>) -> Vec<String> {
+    items.into_iter().map(|it| it.to_string()).collect()
+}

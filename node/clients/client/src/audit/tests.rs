@@ -1,0 +1,61 @@
+//! Tests of the comparison, on a graph whose commits are letters.
+
+use super::compare::{Graph, Kind, Move, compare};
+use crate::answer::{AuditedBranch, AuditedMove};
+
+/// Each commit with its tree and its parents. `r` has the files of `b`, and `s` those of `a`. `m` is a merge.
+const COMMITS: [&str; 8] = ["a 1", "b 2 a", "c 3 b", "r 2 c", "s 1 r", "x 4 a", "m 5 s x", "n 6 m"];
+
+/// A move is its kind, its old and its new commit, and for a revert the restored commit.
+fn parse(word: &str) -> Move {
+    let [old, new, restored] = [1, 2, 3].map(|it| word.get(it..=it).unwrap_or_default().replace('-', ""));
+    let (kind, intent) = match &word[..1] {
+        "L" => (Kind::Landing { base: old.clone() }, new.clone()),
+        "A" => (Kind::Adoption, String::new()),
+        "B" => (Kind::MoveBack, old.clone()),
+        "R" => (Kind::Revert { restored }, old.clone()),
+        _ => (Kind::Ordered, old.clone()),
+    };
+    Move { kind, view: AuditedMove { old, new, intent, ..AuditedMove::default() }, problems: Vec::new() }
+}
+
+#[test]
+fn names_each_commit_and_each_move_without_proof() {
+    // The case, `since..head`, the moves, the commits without proof, and the number of problems.
+    for (case, range, moves, unproven, problems) in [
+        ("all is decided", "..c", "L-a Lac", "", 0),
+        ("the gate came later", "..c", "Lbc", "", 0),
+        ("since is before the gate", "a..c", "Lbc", "b", 1),
+        ("no receipts", "..b", "", "ab", 1),
+        ("a push at the head", "..c", "Lab", "c", 1),
+        ("a push between landings", "..r", "Lab Lcr", "c", 1),
+        ("since accepts the push", "c..r", "Lab Lcr", "", 0),
+        ("since is inside a landing", "b..c", "L-a Lac", "", 0),
+        ("since is inside a push", "b..r", "L-a Lcr", "c", 1),
+        ("an adoption", "..r", "Lab Abc Lcr", "", 0),
+        ("a decided merge", "..n", "Las Lsm Lmn", "", 0),
+        ("a pushed merge", "..n", "Las Lmn", "xm", 1),
+        ("a branch that was moved back", "..b", "Lab Lbc", "", 1),
+        ("a rollback", "..b", "Lab Lbc Bcb", "", 0),
+        ("a rollback of a failed landing", "..b", "Lab Bcb", "", 0),
+        ("a rollback that is not done", "..c", "Lab Lbc Oba", "", 0),
+        ("an undone commit is pushed again", "..c", "Lab Lbc Bcb", "c", 1),
+        ("an undone commit is adopted", "..c", "Lab Lbc Bcb Abc", "", 0),
+        ("two reverts", "..s", "Lab Lbc Rcrb Rbsa", "", 0),
+        ("a revert with other files", "..r", "Lac Rcra", "r", 1),
+        ("a revert above pushed commits", "..s", "Lab Rbsa", "cr", 1),
+    ] {
+        let (since, head) = range.split_once("..").expect("a range");
+        let last = COMMITS.iter().position(|it| it.starts_with(head)).expect("a commit");
+        let graph = Graph::parse(&(COMMITS[..=last].join("\t\n") + "\t"));
+        let since = Some(since.to_owned()).filter(|it| !it.is_empty());
+        let mut answer = AuditedBranch { since, head: head.to_owned(), ..AuditedBranch::default() };
+        compare(&graph, &Vec::from_iter(moves.split_whitespace().map(parse)), &mut answer);
+        let named: String = answer.unproven.iter().map(|it| it.commit.as_str()).collect();
+        assert_eq!(
+            (named.as_str(), answer.problems.len(), answer.proven),
+            (unproven, problems, problems == 0),
+            "{case}"
+        );
+    }
+}

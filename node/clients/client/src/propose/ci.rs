@@ -1,0 +1,51 @@
+//! The result of a forge's CI that counts for a check, as people write it.
+
+use redlatch_types::records::{ForgeCiV1, Text};
+use serde::{Deserialize, Serialize};
+
+/// Names one result of a forge's CI: a workflow, a status or a check run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Ci {
+    /// `github` or `gitea`.
+    pub forge: String,
+    /// `workflow`, `status` or `check_run`.
+    pub kind: String,
+    /// The name of the workflow's file, of the status, or of the check run.
+    pub name: String,
+    /// The id of the account that writes the status, or of the App that writes the check run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from: Option<u64>,
+}
+
+impl Ci {
+    pub(super) fn of(record: &ForgeCiV1) -> Ci {
+        let (forge, kind, name, from) = match record {
+            ForgeCiV1::GiteaStatus(name, id) => ("gitea", "status", name, Some(*id)),
+            ForgeCiV1::GithubStatus(name, id) => ("github", "status", name, Some(*id)),
+            ForgeCiV1::GithubCheckRun(name, id) => ("github", "check_run", name, Some(*id)),
+            ForgeCiV1::GithubWorkflow(name) => ("github", "workflow", name, None),
+        };
+        Ci { forge: forge.to_owned(), kind: kind.to_owned(), name: name.to_string(), from }
+    }
+
+    pub(super) fn record(&self) -> Result<ForgeCiV1, String> {
+        let name = Text::new(&self.name).map_err(|it| it.to_string())?;
+        let record = match (self.forge.as_str(), self.kind.as_str(), self.from) {
+            ("gitea", "status", Some(id)) => Ok(ForgeCiV1::GiteaStatus(name, id)),
+            ("github", "status", Some(id)) => Ok(ForgeCiV1::GithubStatus(name, id)),
+            ("github", "check_run", Some(id)) => Ok(ForgeCiV1::GithubCheckRun(name, id)),
+            ("github", "workflow", None) => Ok(ForgeCiV1::GithubWorkflow(name)),
+            ("gitea", ..) => Err("a status of Gitea's Actions proves no workflow: pin the account of a separate CI"),
+            ("gitlab", ..) => Err("a status on GitLab proves no pipeline's definition: give the check a command"),
+            _ => Err("name a workflow on github, or a status or check run with the id of its writer"),
+        };
+        record.map_err(str::to_owned)
+    }
+
+    /// The defining paths that every proposal gets.
+    pub(super) fn paths(&self) -> Vec<String> {
+        let folders = self.record().map(|it| it.workflow_folders()).unwrap_or_default();
+        folders.iter().chain(&[".github/actions"]).map(ToString::to_string).collect()
+    }
+}

@@ -1,0 +1,111 @@
+//! Proposes who can land pull requests by a comment, and how many approvals they need on the forge.
+
+use std::collections::BTreeMap;
+
+use redlatch_types::limits::{FORGE_ACCOUNTS_MAX, FORGE_APPROVALS_MAX, QUEUE_LEVEL};
+use redlatch_types::records::{ActorKind, ConstitutionV1, ForgeRulesV1};
+use redlatch_types::{Digest, Name, Refusal, SubjectId};
+use serde::{Deserialize, Serialize};
+
+use crate::client::request::Content;
+use crate::failure::{Failure, refused, usage};
+use crate::in_force::InForce;
+
+/// Rules for the pull requests of a repository. In a proposal, what they do not name stays as it is.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct ForgeRules {
+    /// The repository. In a proposal it may be empty if the organism has only one.
+    pub repository: String,
+    /// Accounts as `ID=SUBJECT`. `ID=` removes one.
+    pub accounts: Vec<String>,
+    /// The subject in whose name other accounts ask. If empty, they cannot ask.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub others: Option<String>,
+    /// How many approvals a pull request needs on the forge.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub approvals: Option<u32>,
+}
+
+impl ForgeRules {
+    pub(super) fn of(it: &ForgeRulesV1) -> ForgeRules {
+        ForgeRules {
+            repository: it.repository.to_string(),
+            accounts: it.accounts.iter().map(|(id, subject)| format!("{id}={subject}")).collect(),
+            others: it.others_optional.as_ref().map(SubjectId::to_string),
+            approvals: Some(it.approvals),
+        }
+    }
+
+    pub(super) fn content(&self) -> Content {
+        Content::of("propose forge")
+            .text("repository", &self.repository)
+            .texts("accounts", &self.accounts)
+            .texts("others", &self.others)
+            .texts("approvals", self.approvals)
+    }
+
+    /// Changes the repository's rules in a constitution.
+    pub(super) fn apply(&self, constitution: &mut ConstitutionV1) -> Result<(), String> {
+        let repository: Name = self.repository.parse().map_err(|fault| format!("repository: {fault}"))?;
+        let mut rules = constitution.forge_rules_of(&repository);
+        let mut accounts = BTreeMap::from_iter(rules.accounts);
+        for account in &self.accounts {
+            let parts = account.split_once('=').and_then(|(id, name)| Some((id.parse().ok()?, name)));
+            let (id, name) = parts.ok_or(format!("write {account:?} as ID=SUBJECT, with the number of the account"))?;
+            accounts.remove(&id);
+            accounts.extend(subject(name)?.map(|it| (id, it)));
+        }
+        rules.accounts = Vec::from_iter(accounts);
+        rules.others_optional = self.others.as_deref().map_or(Ok(rules.others_optional), subject)?;
+        rules.approvals = self.approvals.unwrap_or(rules.approvals);
+        if !rules.is_valid() {
+            return Err(format!("the limits are {FORGE_ACCOUNTS_MAX} accounts and {FORGE_APPROVALS_MAX} approvals"));
+        }
+        constitution.forges.retain(|it| it.repository != repository);
+        constitution.forges.push(rules);
+        constitution.forges.sort_by(|a, b| a.repository.cmp(&b.repository));
+        Ok(())
+    }
+
+    /// The next constitution, with these rules.
+    pub(super) fn amended(&self, in_force: &InForce, now: u64) -> Result<ConstitutionV1, Failure> {
+        let mut next = ConstitutionV1 {
+            old_runtime_approval_digest: Digest::ZERO,
+            effective_at: now,
+            ..in_force.constitution.successor()
+        };
+        let repository = in_force.named_repository(&self.repository)?;
+        ForgeRules { repository, ..self.clone() }.apply(&mut next).map_err(|it| usage(&it))?;
+        check_new_rules(in_force, &next).map(|()| next)
+    }
+}
+
+fn subject(name: &str) -> Result<Option<SubjectId>, String> {
+    (!name.is_empty()).then(|| name.parse().map_err(|fault| format!("subject {name:?}: {fault}"))).transpose()
+}
+
+/// Refuses new rules that would have no effect.
+pub(super) fn check_new_rules(in_force: &InForce, next: &ConstitutionV1) -> Result<(), Failure> {
+    let subjects = |it: ForgeRulesV1| Vec::from_iter(it.accounts.into_iter().map(|it| it.1).chain(it.others_optional));
+    for rules in next.forges.iter().filter(|it| !in_force.constitution.forges.contains(it)) {
+        let repository = &rules.repository;
+        if in_force.feature_level < QUEUE_LEVEL {
+            return Err(refused(Refusal::FeatureLevel));
+        } else if !in_force.relayed.contains(repository.as_str()) {
+            return Err(usage(&format!("{repository} has no relay")).hint("run redlatch gate connect first"));
+        }
+        let able = in_force.subjects.iter().filter(|it| {
+            matches!(it.actor_kind, ActorKind::Agent | ActorKind::Human | ActorKind::Operator)
+                && it.revoked_at_optional.is_none()
+                && it.scopes.contains(repository)
+        });
+        let mut known = subjects(in_force.constitution.forge_rules_of(repository));
+        known.extend(able.map(|it| it.subject_id.clone()));
+        if let Some(unknown) = subjects(rules.clone()).iter().find(|it| !known.contains(it)) {
+            return Err(usage(&format!("{unknown} is no agent or person that may act on {repository}"))
+                .hint("redlatch governance lists the subjects and their scopes, and redlatch admit adds one"));
+        }
+    }
+    Ok(())
+}

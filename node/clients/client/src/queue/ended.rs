@@ -1,0 +1,97 @@
+//! Says how a request has ended, or which intent has replaced an ended one, and what to do next.
+
+use std::path::Path;
+
+use redlatch_journal::IndexKey;
+use redlatch_journal::queue::Step;
+use redlatch_link::world;
+use redlatch_types::event::Event;
+use redlatch_types::records::{LandPayload, RequestEnd, RequestEndV1, SovereignActionIntentV1};
+use redlatch_types::{Canonical, Digest, Refusal};
+
+use super::{describe_end, described};
+use crate::answer::QueueEntry;
+use crate::checks::receipt_in;
+use crate::client::Client;
+use crate::failure::{Failure, FailureCause};
+use crate::intent::cause::NODE_TIMEOUT;
+use crate::intent::request_end::{conflict_hint, end_failure};
+use crate::land::freeze_failure;
+use crate::lookup::PAGE_LEAVES;
+
+/// How many ended requests are listed.
+const LISTED_MAX: usize = 5;
+
+impl Client {
+    /// The last few requests that have ended recently, the newest first. Leaves out what no node shows.
+    pub async fn ended_requests(&self) -> Vec<QueueEntry> {
+        let Ok(client) = self.for_call().await else { return Vec::new() };
+        let size = client.signed_status().await.map_or(0, |it| it.record().tree_size);
+        let ends = client.search_leaves(size.saturating_sub(PAGE_LEAVES)..size, |event| match event {
+            Event::Queue(it, _) => Some((it.request_id, it.end()?.clone())),
+            _ => None,
+        });
+        let mut entries = Vec::new();
+        for (id, end) in ends.await.unwrap_or_default().into_iter().rev().take(LISTED_MAX) {
+            entries.extend(client.ended_request(id, &end).await.ok());
+        }
+        entries
+    }
+
+    pub(super) async fn ended_request(&self, id: Digest, end: &RequestEndV1) -> Result<QueueEntry, Failure> {
+        let (agent, request) = self.signed_request(id).await?;
+        let built = match end.intent_optional.filter(|_| end.cause != RequestEnd::CheckFailed) {
+            Some(intent) => match Event::from_canonical(&self.leaf(&IndexKey::Frozen(intent)).await?.1) {
+                Ok(Event::Frozen(_, _, intent, _)) => intent.payload.land().cloned(),
+                _ => None,
+            },
+            None => self.failed_build(id, end).await,
+        };
+        let (branch, mut summary) = (&request.land.resource, describe_end(end));
+        let next = match (end.cause, end.refusal_optional) {
+            (RequestEnd::Landed, _) => None,
+            (RequestEnd::CheckFailed, _) => Some("repair it, commit, and run redlatch land again".to_owned()),
+            (RequestEnd::Conflict, _) => {
+                let address = self.config().address_of(branch.repository.as_str()).unwrap_or("origin");
+                Some(conflict_hint(Path::new("."), address, branch.reference.as_str()))
+            }
+            (RequestEnd::Refused, Some(refusal)) if end.remarks.is_empty() => {
+                let failure = freeze_failure(refusal, request.mission_id_optional.is_some(), request.asks_persons);
+                if failure.cause == Some(FailureCause::NoGrant) {
+                    summary = format!("{}: no grant reaches this landing", Refusal::Unauthorized.code());
+                }
+                failure.hint
+            }
+            _ => end_failure(end).hint,
+        };
+        let (commit, intent) = (built.map(|it| hex::encode(it.new.0)), end.intent_optional.map(|it| it.to_string()));
+        Ok(QueueEntry { commit, intent, next, ..described(id, &agent, &request, (end.cause.word(), summary)) })
+    }
+
+    /// The build whose failed check has ended a request. The check's receipt has only a digest of the commit.
+    pub(crate) async fn failed_build(&self, id: Digest, end: &RequestEndV1) -> Option<LandPayload> {
+        let candidate = receipt_in(&end.receipt_optional.as_ref()?.to_canonical())?.release_candidate_digest;
+        let (position, _) = self.leaf(&IndexKey::RequestEnded(id)).await.ok()?;
+        let build = self.search_back(position, |event| match event {
+            Event::CheckRequested(job, _) => {
+                Some(&job.request.land).filter(|it| it.candidate_digest() == candidate).cloned()
+            }
+            _ => None,
+        });
+        build.await
+    }
+
+    /// The next step for the reader of an intent, if its request has gone on without it.
+    pub(crate) async fn replacement_hint(&self, intent: &SovereignActionIntentV1) -> Option<String> {
+        let (id, digest) = (intent.request_optional.as_ref()?.request_id, intent.digest());
+        let listing = world::timeout(NODE_TIMEOUT, self.listing("", false)).await.ok()?.ok()?;
+        let is_replaced = match listing.find(id) {
+            Some((_, Step::Persons(new, _))) if *new != digest => {
+                return Some(format!("its landing request is open, and persons now answer intent {new}"));
+            }
+            Some((entry, step)) => *step == Step::Drop(digest) || entry.intents().all(|it| it != digest),
+            None => self.request_end(id).await.ok()??.intent_optional != Some(digest),
+        };
+        is_replaced.then(|| format!("its landing request has gone on without this intent: redlatch queue show {id}"))
+    }
+}

@@ -1,0 +1,114 @@
+//! What a relay needs of the landing queue: it asks for the accounts of its forge, and passes on the forge's objections.
+
+use futures::future::LocalBoxFuture;
+use redlatch_gate::push::{LOG_BYTES_MAX, LOGS};
+use redlatch_journal::queue::{Entry, Step};
+use redlatch_types::limits::REQUEST_TTL_MS_MAX;
+use redlatch_types::records::{
+    AskerV1, ConstitutionV1, GitRef, LandPayload, LandingMethod, LandingRequestV1, PullRequestV1, QueueActV1,
+};
+use redlatch_types::{Bytes, Canonical, Digest, EventId, Refusal};
+
+use super::{ACT_TTL_MS, GatedRepository};
+use crate::answer::QueueEntry;
+use crate::checks::{READ_TIMEOUT, log_end};
+use crate::client::Client;
+use crate::failure::{Failure, refused};
+
+/// The pull requests of a repository.
+pub trait PullRequests: Send + Sync {
+    /// Looks at the forge before a step of a request. Returns the act that replaces the step, such as the request's end.
+    fn before<'a>(
+        &'a self,
+        entry: &'a Entry,
+        step: &'a Step,
+        rules: &'a ConstitutionV1,
+    ) -> LocalBoxFuture<'a, Result<Option<QueueActV1>, Failure>>;
+}
+
+/// A landing that an account of a forge asks for.
+pub struct ForgeLanding {
+    /// The account.
+    pub asker: AskerV1,
+    /// The base branch.
+    pub branch: GitRef,
+    /// The pull request, with the head that is to land.
+    pub pull_request: PullRequestV1,
+    /// The method that the repository prefers.
+    pub method: LandingMethod,
+}
+
+impl Client {
+    /// The open requests of a repository in their order, each with its description.
+    ///
+    /// # Errors
+    /// [`Failure`] if no leader answers.
+    pub async fn queue_entries(&self, repository: &str) -> Result<Vec<(Entry, QueueEntry)>, Failure> {
+        let listing = self.for_call().await?.listing(repository, false).await?;
+        Ok(listing.entries.iter().map(|it| (it.0.clone(), listing.describe(it))).collect())
+    }
+
+    /// Submits the act by which a gate ends a request. Returns whether the request has ended, now or before.
+    ///
+    /// # Errors
+    /// [`Failure`] if no leader answers.
+    pub async fn end_as_gate(&self, act: &QueueActV1) -> Result<bool, Failure> {
+        let client = self.for_call().await?;
+        Ok(matches!(client.act_on_queue(&client.signer().await?.0, act).await?, Ok(_) | Err(Refusal::UnknownIntent)))
+    }
+
+    /// Submits the request of a forge account, as the repository's relay. The event id follows from the comment or
+    /// label, so each asks once, even after a restart and with a second relay.
+    ///
+    /// # Errors
+    /// [`Failure`] if git or the nodes fail, or if the journal refuses the request.
+    pub async fn ask_for_account(&self, gated: &GatedRepository, landing: ForgeLanding) -> Result<(), Failure> {
+        let ForgeLanding { asker, branch, pull_request, method } = landing;
+        let land = gated.change_of(branch, &pull_request.head)?;
+        let client = self.for_call().await?;
+        let (signer, _) = client.signer().await?;
+        let order = Digest::of(&(pull_request.number, asker.order_id, asker.asked_at).to_canonical());
+        let event_id = EventId(Digest::of_parts(&[land.resource.repository.as_str().as_bytes(), &order.0]));
+        let (command, None) = client.request(&signer, Some(event_id), order).await? else {
+            return Ok(());
+        };
+        let mut request = LandingRequestV1 {
+            asks_persons: true,
+            pull_request_optional: Some(pull_request),
+            asker_optional: Some(asker),
+            ..LandingRequestV1::new(land, method, signer.subject.subject_id.clone(), 0)
+        };
+        let submitted = client.submit_stamped(&signer, &command, ACT_TTL_MS, |stamp| {
+            request.expires_at = stamp.state_time + REQUEST_TTL_MS_MAX;
+            signer.queue(stamp, &command, &QueueActV1::Request(Box::new(request.clone())))
+        });
+        match submitted.await?.accepted() {
+            Ok(_) | Err(Refusal::IdempotencyConflict) => Ok(()),
+            Err(refusal) => Err(refused(refusal)),
+        }
+    }
+}
+
+impl GatedRepository {
+    /// The change from a branch to a head. Stores that head where runners and verifiers fetch candidates.
+    fn change_of(&self, branch: GitRef, head: &Bytes) -> Result<LandPayload, Failure> {
+        let unlandable = || refused(Refusal::UnlandableCandidate);
+        let (base, new) =
+            self.commit(&self.head(&branch.reference)?)?.zip(self.commit(head)?).ok_or_else(unlandable)?;
+        let fork_point = self.git.line(&["merge-base", &base.to_string(), &new.to_string()]).ok();
+        let old = fork_point.and_then(|it| hex::decode(it).ok()).ok_or_else(unlandable)?;
+        self.publish(&new)?;
+        Ok(LandPayload { resource: branch, old: Bytes(old), new: head.clone() })
+    }
+
+    /// The last lines of the log of a recent check. `None` if the repository has no log with this digest.
+    pub async fn log_end(&self, digest: &str) -> Option<String> {
+        let reference = format!("{LOGS}{digest}");
+        self.fetch(&reference).ok()?;
+        let read = self.git.run_limited(&["cat-file", "blob", &reference], LOG_BYTES_MAX + 1, READ_TIMEOUT).await;
+        if self.forge.is_some() {
+            self.git.run(&["update-ref", "-d", &reference]).ok()?;
+        }
+        read.ok().filter(|(log, _)| Digest::of(log).to_string() == digest).map(|(log, _)| log_end(&log))
+    }
+}

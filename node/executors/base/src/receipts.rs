@@ -1,0 +1,70 @@
+//! The loop in which `gate watch` and the relay publish receipts for `redlatch audit`.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use redlatch_client::Failure;
+use redlatch_client::audit::Publisher;
+use redlatch_client::queue::GatedRepository;
+use redlatch_gate::GateError;
+use redlatch_link::exit;
+use redlatch_link::world::{self, Monotonic};
+use redlatch_terminal::output::note;
+use redlatch_types::Name;
+use tokio::runtime::Handle;
+use tokio::sync::oneshot;
+
+use crate::config;
+
+/// Pause between two looks at the journal. The landings of this time share one commit.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// How often the ref is checked for damage, and the gate's files and the login of a forge are read again.
+const REPAIR_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Publishes until this future is dropped. It has a thread of its own and does not lock the gate's state, so it delays
+/// no landing and no rollback.
+pub(crate) async fn publish(
+    config: PathBuf,
+    repository: Name,
+    open: impl FnMut() -> Result<GatedRepository, GateError> + Send + 'static,
+) {
+    let (runtime, (_running, dropped)) = (Handle::current(), oneshot::channel::<()>());
+    let until_dropped = move || {
+        runtime.block_on(async {
+            tokio::select! {
+                biased;
+                _ = dropped => {}
+                () = rounds(&config, &repository, open) => {}
+            }
+        });
+    };
+    world::blocking(until_dropped).await;
+}
+
+async fn rounds(config: &Path, repository: &Name, mut open: impl FnMut() -> Result<GatedRepository, GateError>) {
+    let (mut publisher, mut last_fault, mut pause) = (Publisher::new(repository.clone()), String::new(), POLL_INTERVAL);
+    loop {
+        // At the start, the other loops of a relay create its copy of the repository.
+        world::sleep(pause).await;
+        let published = async {
+            let (gated, client) = (open().map_err(exit::Failure::from)?, config::client(config)?.for_call().await?);
+            publisher.publish(&client, &gated).await?;
+            (last_fault, pause) = (String::new(), POLL_INTERVAL);
+            let started = Monotonic::now();
+            while started.elapsed() < REPAIR_INTERVAL {
+                world::sleep(POLL_INTERVAL).await;
+                if publisher.catch_up(&client).await? {
+                    publisher.publish(&client, &gated).await?;
+                }
+            }
+            Ok::<(), Failure>(())
+        };
+        if let Err(failure) = published.await {
+            if failure.text != last_fault {
+                note(&format!("redlatch: {repository}: cannot publish receipts yet: {}", failure.text));
+            }
+            // A forge may limit the rate.
+            (last_fault, pause) = (failure.text, (pause * 2).min(REPAIR_INTERVAL));
+        }
+    }
+}

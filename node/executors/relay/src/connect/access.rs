@@ -1,0 +1,112 @@
+//! Who the relay is on a forge, and how `gate connect` gives it access.
+
+use http::Method;
+use redlatch_link::exit::Failure;
+use serde_json::{Value, json};
+
+use super::undo::{Step, UndoLog};
+use super::{read_text, usage};
+use crate::forge::{Api, ApiError, ForgeConfig, Kind, rules};
+
+/// The name of the relay's deploy key on the forge.
+const KEY_TITLE: &str = "redlatch relay";
+/// Roles on GitLab.
+const DEVELOPER: u8 = 30;
+const MAINTAINER: u8 = 40;
+
+pub(super) fn keys_path(config: &ForgeConfig) -> &'static str {
+    if config.kind == Kind::Gitlab { "deploy_keys" } else { "keys" }
+}
+
+pub(super) fn is_key(deploy_key: &Value, key: &str) -> bool {
+    deploy_key["key"].as_str().is_some_and(|it| it.split_whitespace().take(2).eq(key.split(' ')))
+}
+
+/// Finds the account of the relay's token.
+pub(super) async fn identify(config: &mut ForgeConfig, admin: &Api) -> Result<(), Failure> {
+    if config.app_id != 0 {
+        return Ok(());
+    }
+    let relay = config.open()?;
+    let own = relay.get("/user").await?;
+    let name = own["login"].as_str().or(own["username"].as_str());
+    let (name, id) = name
+        .zip(own["id"].as_u64())
+        .ok_or_else(|| usage("the API names no account for the token").hint("check --forge and --api"))?;
+    (config.account, config.account_id) = (name.to_owned(), id);
+    if admin.get("/user").await?["id"] == id {
+        return Err(usage("both tokens are of one account, so the relay could lift the protection")
+            .hint("give the relay an account of its own"));
+    }
+    if config.kind == Kind::Github && !config.has_deploy_key() && relay.get("").await?["permissions"]["admin"] == true {
+        return Err(usage("the relay's account is an administrator, so it could lift the protection")
+            .hint("give it the role Write"));
+    }
+    Ok(())
+}
+
+/// The public key that the forge must get as a deploy key. `None` if it needs none, or has it.
+pub(super) async fn missing_key(config: &mut ForgeConfig, admin: &Api) -> Result<Option<String>, Failure> {
+    if !config.has_deploy_key() {
+        return Ok(None);
+    }
+    let key = read_text(&config.ssh_key.with_added_extension("pub"))?;
+    let key = key.split_whitespace().take(2).collect::<Vec<_>>().join(" ");
+    let keys = admin.list(keys_path(config)).await?;
+    config.deploy_key_id = keys.iter().find(|it| is_key(it, &key)).and_then(|it| it["id"].as_u64()).unwrap_or(0);
+    if rules::has_other_writer(config, &keys) {
+        return Err(usage(rules::OTHER_KEY).hint("delete that key, or use an App"));
+    }
+    Ok((config.deploy_key_id == 0).then_some(key))
+}
+
+/// Adds the relay's deploy key, and returns its id.
+pub(super) async fn add_key(config: &ForgeConfig, admin: &Api, key: &str, log: &mut UndoLog) -> Result<u64, Failure> {
+    log.record(Step::Key(key.to_owned()))?;
+    let made = match config.kind {
+        Kind::Gitlab => add_key_as_relay(config, admin, key, log).await?,
+        Kind::Github | Kind::Gitea => {
+            let body = json!({ "title": KEY_TITLE, "key": key, "read_only": false });
+            admin.call(Method::POST, "keys", &body).await.map_err(|error| match error {
+                ApiError::Refused { status: 422, .. } => Failure::from(error)
+                    .hint("allow deploy keys in the organisation's settings, and use a new key for each repository"),
+                error => error.into(),
+            })?
+        }
+    };
+    Ok(made["id"].as_u64().unwrap_or(0))
+}
+
+/// On GitLab the account that adds a deploy key can push wherever the key can. So the relay's account adds it, and is a
+/// maintainer for that moment.
+async fn add_key_as_relay(config: &ForgeConfig, admin: &Api, key: &str, log: &mut UndoLog) -> Result<Value, Failure> {
+    let (member, own) = (format!("members/{}", config.account_id), config.open()?);
+    // An account that has its role through a group is no member of the project.
+    let direct = admin.find(&member).await?.map(|it| json!({ "access_level": it["access_level"] }));
+    log.record(Step::Member { path: member.clone(), before: direct.clone().unwrap_or_default() })?;
+    let joining = json!({ "user_id": config.account_id, "access_level": MAINTAINER });
+    match direct {
+        Some(_) => admin.call(Method::PUT, &member, &json!({ "access_level": MAINTAINER })).await?,
+        None => admin.call(Method::POST, "members", &joining).await?,
+    };
+    let made =
+        own.call(Method::POST, "deploy_keys", &json!({ "title": KEY_TITLE, "key": key, "can_push": true })).await?;
+    admin.call(Method::PUT, &member, &json!({ "access_level": DEVELOPER })).await?;
+    Ok(made)
+}
+
+/// On Gitea, lets the relay's account write, and mark pull requests as merged.
+pub(super) async fn add_collaborator(config: &ForgeConfig, admin: &Api, log: &mut UndoLog) -> Result<(), Failure> {
+    let path = format!("collaborators/{}", config.account);
+    let before = match admin.find(&path).await? {
+        Some(_) => json!({ "permission": admin.get(&format!("{path}/permission")).await?["permission"] }),
+        None => Value::Null,
+    };
+    log.record(Step::Member { path: path.clone(), before })?;
+    admin.call(Method::PUT, &path, &json!({ "permission": "write" })).await?;
+
+    let (repository, names) = (admin.get("").await?, ["has_pull_requests", "allow_manual_merge"]);
+    log.record(Step::Settings(Value::from_iter(names.map(|it| (it, repository[it].clone())))))?;
+    admin.call(Method::PATCH, "", &Value::from_iter(names.map(|it| (it, true)))).await?;
+    Ok(())
+}

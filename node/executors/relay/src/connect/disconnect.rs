@@ -1,0 +1,79 @@
+//! `redlatch gate disconnect`: restores what `gate connect` has changed on a forge.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use redlatch_executor::config::LoadedGate;
+use redlatch_gate::GateError;
+use redlatch_link::exit::{ExitCode, Failure};
+use redlatch_terminal::output::note;
+
+use super::undo::{self, Step, UndoLog};
+use super::{administrator, confirm, remove_fences, remove_file, usage};
+use crate::forge;
+
+/// What `redlatch status` shows afterwards.
+const DISCONNECTED: &str = "the gate is disconnected from its forge: no ref is protected, and nothing lands";
+
+/// Options of `redlatch gate disconnect`.
+#[derive(Args, Clone)]
+pub struct Disconnect {
+    /// File with the token of an administrator of the repository. It is used now, and not kept.
+    #[arg(long, value_name = "FILE")]
+    admin_token_file: PathBuf,
+    /// Do not ask.
+    #[arg(long)]
+    yes: bool,
+}
+
+impl Disconnect {
+    /// Gives the repository back, also if the nodes do not run. A second call finishes an interrupted one.
+    pub async fn run(&self, gate: &Path) -> Result<LoadedGate, redlatch_client::Failure> {
+        let mut log = UndoLog::beside(gate)?;
+        if log.config.url.is_empty() {
+            return Err(usage("this gate is not connected to a forge").hint("name the gate with --config").into());
+        }
+        let admin = administrator(&log.config, &self.admin_token_file)?;
+        let repository = admin.get("").await.map_err(Failure::from)?;
+        if !log.is_for(&repository) {
+            return Err(usage(format!("{} is another repository now", log.config.project))
+                .hint("run redlatch gate connect with the new URL first")
+                .into());
+        }
+        super::check_administrator(&repository)?;
+        let loaded = match LoadedGate::load(gate).await {
+            Ok(loaded) => loaded,
+            // The gate may be revoked.
+            Err(_) => LoadedGate::open(gate).await?,
+        };
+        note(&format!("in {}, refs will move without a decision, and no stop will undo a landing", log.config.project));
+        log.steps.iter().rev().map(Step::line).for_each(|it| note(&it));
+        if log.repository_id.is_null() {
+            note("an earlier release has connected it: restore replaced rules and remove the relay's access by hand");
+        }
+        confirm(self.yes, "disconnect")?;
+
+        end_connection(gate, &loaded, &log).await?;
+        if let Err(error) = loaded.gate.report_unknown(DISCONNECTED).await {
+            note(&format!("the journal does not record this: {error}"));
+        }
+        let restored = undo::restore(&log.steps, &admin, || remove_fences(&loaded, &admin)).await;
+        restored.map_err(|it| Failure::from(it).hint("the relay has stopped; run this command again to finish"))?;
+        log.steps.clear();
+        log.save()?;
+        Ok(loaded)
+    }
+}
+
+/// Stops the relay for this gate, so that it takes no removed rule for an attack.
+async fn end_connection(gate: &Path, loaded: &LoadedGate, log: &UndoLog) -> Result<(), Failure> {
+    let state = loaded.state(loaded.gate.bounds().deadline).await.map_err(GateError::from)?;
+    if forge::is_connected(gate)
+        && state.stored_claims().map_err(GateError::from)?.iter().any(|it| it.lost_at.is_none())
+    {
+        return Err(Failure::new(ExitCode::Refused, "a push of the relay is not settled, so nothing was changed")
+            .hint("run the relay until redlatch gate claims lists no open claim"));
+    }
+    log.save()?;
+    remove_file(&gate.with_file_name(forge::FILE))
+}

@@ -1,0 +1,148 @@
+//! What `gate connect` has changed on a forge, and how to restore it.
+//!
+//! Each step is stored before its change, and can run twice. So neither a lost answer nor a killed process hides a change.
+
+use std::path::{Path, PathBuf};
+
+use http::Method;
+use redlatch_client::escape;
+use redlatch_link::exit::{ExitCode, Failure};
+use redlatch_link::file::{self, Access, FileError};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::access;
+use crate::forge::{Api, ApiError, ForgeConfig, rules};
+
+/// Name of the log beside the gate's configuration.
+const FILE: &str = "forge-undo.json";
+
+/// Restores one setting of a forge.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Step {
+    /// The rule with this title was `before`. Null means that it did not exist.
+    Rule { title: String, before: Value },
+    /// This public key was no deploy key.
+    Key(String),
+    /// The membership at this path was `before`. Null means that it did not exist.
+    Member { path: String, before: Value },
+    /// The repository had these settings.
+    Settings(Value),
+}
+
+impl Step {
+    /// What the step restores, for people. Two steps for one setting have the same subject.
+    fn subject(&self) -> String {
+        match self {
+            Step::Rule { title: name, .. } | Step::Member { path: name, .. } => name.clone(),
+            Step::Key(key) => format!("the deploy key {key}"),
+            Step::Settings(_) => "the settings of pull requests".to_owned(),
+        }
+    }
+
+    /// Its line in a plan.
+    pub(super) fn line(&self) -> String {
+        let is_new = matches!(
+            self,
+            Step::Key(_) | Step::Rule { before: Value::Null, .. } | Step::Member { before: Value::Null, .. }
+        );
+        format!("  {}  {}", if is_new { "remove " } else { "restore" }, escape::line(&self.subject()))
+    }
+
+    async fn run(&self, admin: &Api) -> Result<(), ApiError> {
+        let (method, path, body) = match self {
+            Step::Rule { title, before } => return rules::restore(admin, title, before).await,
+            Step::Settings(before) => return admin.call(Method::PATCH, "", before).await.map(drop),
+            Step::Key(key) => {
+                let list = access::keys_path(&admin.config);
+                let Some(own) = admin.list(list).await?.into_iter().find(|it| access::is_key(it, key)) else {
+                    return Ok(());
+                };
+                (Method::DELETE, format!("{list}/{}", own["id"]), &Value::Null)
+            }
+            Step::Member { path, .. } if admin.find(path).await?.is_none() => return Ok(()),
+            Step::Member { path, before: Value::Null } => (Method::DELETE, path.clone(), &Value::Null),
+            Step::Member { path, before } => (Method::PUT, path.clone(), before),
+        };
+        admin.call(method, &path, body).await.map(drop)
+    }
+}
+
+/// Runs steps, the last one first. `remove_fences` runs when no rule forbids that, and the relay still has its access.
+///
+/// # Errors
+/// The first [`ApiError`], after all rules were tried.
+pub(super) async fn restore(steps: &[Step], admin: &Api, remove_fences: impl FnOnce()) -> Result<(), ApiError> {
+    let (rules, others): (Vec<_>, Vec<_>) = steps.iter().rev().partition(|it| matches!(it, Step::Rule { .. }));
+    let mut result = Ok(());
+    for step in rules {
+        result = result.and(step.run(admin).await);
+    }
+    result?;
+    remove_fences();
+    for step in others {
+        step.run(admin).await?;
+    }
+    Ok(())
+}
+
+/// The steps that give a repository back. It holds no secret.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub(super) struct UndoLog {
+    pub(super) config: ForgeConfig,
+    /// The forge's id of the repository, which a rename keeps. Null if an earlier release has connected it.
+    pub(super) repository_id: Value,
+    /// For each setting, its state before the first change.
+    pub(super) steps: Vec<Step>,
+    /// The steps that undo the running command.
+    #[serde(skip)]
+    pub(super) recent: Vec<Step>,
+    #[serde(skip)]
+    file: PathBuf,
+}
+
+impl UndoLog {
+    /// The log of a gate. It also removes each rule of `forge.toml` for which no step is stored.
+    pub(super) fn beside(gate: &Path) -> Result<UndoLog, Failure> {
+        let (file, mut log) = (gate.with_file_name(FILE), UndoLog::default());
+        if file.exists() {
+            log =
+                serde_json::from_slice(&std::fs::read(&file).map_err(FileError::io("read", &file))?).map_err(|it| {
+                    Failure::new(ExitCode::Error, format!("{} is damaged: {it}", file.display()))
+                        .hint("delete it; you must then restore replaced rules by hand")
+                })?;
+        }
+        if let Some(config) = ForgeConfig::beside(gate)? {
+            config.rules.keys().for_each(|it| log.keep(Step::Rule { title: it.clone(), before: Value::Null }));
+            log.config = config;
+        }
+        Ok(UndoLog { file, ..log })
+    }
+
+    /// Whether the log can be about the repository that the forge shows.
+    pub(super) fn is_for(&self, repository: &Value) -> bool {
+        self.repository_id.is_null() || self.repository_id == repository["id"]
+    }
+
+    fn keep(&mut self, step: Step) {
+        if self.steps.iter().all(|it| it.subject() != step.subject()) {
+            self.steps.push(step);
+        }
+    }
+
+    /// Stores the step for a change that follows.
+    pub(super) fn record(&mut self, step: Step) -> Result<(), Failure> {
+        self.recent.push(step.clone());
+        self.keep(step);
+        self.save()
+    }
+
+    /// Writes the log. A log without steps has no file.
+    pub(super) fn save(&self) -> Result<(), Failure> {
+        match self.steps.is_empty() {
+            true => super::remove_file(&self.file),
+            false => Ok(file::replace_file(&self.file, format!("{:#}\n", json!(self)).as_bytes(), Access::Public)?),
+        }
+    }
+}

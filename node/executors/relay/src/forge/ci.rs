@@ -1,0 +1,143 @@
+//! Reads the results of a forge's CI for a runner. Agents write results too, so each one must prove its writer and its
+//! commit. The filters of a query only shorten the answer.
+
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use redlatch_client::attest::{CiReader, CiResult};
+use redlatch_link::exit::{ExitCode, Failure};
+use redlatch_types::records::ForgeCiV1;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::api::encoded;
+use super::{Api, ApiError, ForgeConfig, Kind};
+
+/// Where a runner reads the CI of one repository. Only these settings say which host gets the token.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default)]
+pub struct CiConfig {
+    /// The URL that git clones.
+    url: String,
+    /// Needed unless the host's name tells it.
+    forge: Option<Kind>,
+    /// The URL of the API, unless it is the usual one.
+    api: Option<String>,
+    /// The private file with the runner's own token.
+    pub token_file: PathBuf,
+    /// The authority that issued the forge's certificate. Empty: those of the system.
+    authority: PathBuf,
+}
+
+impl CiConfig {
+    /// Checks the settings and the token's file. It does not call the forge.
+    pub fn open(&self) -> Result<Arc<dyn CiReader>, Failure> {
+        let api = ForgeConfig {
+            token_file: self.token_file.clone(),
+            authority: self.authority.clone(),
+            ..ForgeConfig::of_url(&self.url, self.forge, self.api.as_deref())?
+        }
+        .open()?;
+        api.token()?;
+        Ok(Arc::new(Reader(api)))
+    }
+}
+
+struct Reader(Arc<Api>);
+
+impl fmt::Debug for Reader {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0.config.api)
+    }
+}
+
+impl Reader {
+    async fn read(&self, source: &ForgeCiV1, commit: &str, branch: &str) -> Result<Option<CiResult>, ApiError> {
+        match (source, self.0.config.kind) {
+            (ForgeCiV1::GiteaStatus(name, id), Kind::Gitea) | (ForgeCiV1::GithubStatus(name, id), Kind::Github) => {
+                self.status(name.as_str(), *id, commit).await
+            }
+            (ForgeCiV1::GithubCheckRun(name, app), Kind::Github) => {
+                let path = format!("commits/{commit}/check-runs?app_id={app}&check_name={}", encoded(name.as_str()));
+                // On an Enterprise Server, the App of all workflows has an id that the journal does not know.
+                let counts = |it: &Value| {
+                    it["name"] == name.as_str() && it["app"]["id"] == *app && it["app"]["slug"] != "github-actions"
+                };
+                self.run(&path, "check_runs", commit, counts).await
+            }
+            (ForgeCiV1::GithubWorkflow(file), Kind::Github) => {
+                let path = format!("actions/runs?head_sha={commit}&event=push&branch={}", encoded(branch));
+                let file = format!(".github/workflows/{file}");
+                // A run for a pull request names the same head, but tests a merge with the workflows of that merge.
+                let counts = |it: &Value| it["path"] == file && it["event"] == "push" && it["head_branch"] == branch;
+                self.run(&path, "workflow_runs", commit, counts).await
+            }
+            _ => Err(ApiError::Settings(format!("the check needs the {source}, but `ci` names another forge"))),
+        }
+    }
+
+    async fn status(&self, name: &str, account: u64, commit: &str) -> Result<Option<CiResult>, ApiError> {
+        let statuses = self.0.list(&format!("commits/{commit}/statuses")).await?;
+        let state = if self.0.config.kind == Kind::Gitea { "status" } else { "state" };
+        // A branch can have the commit's id as its name. Only the URL says which commit the forge has looked up.
+        let counts = |it: &&Value| {
+            it["context"] == name
+                && it["creator"]["id"] == account
+                && it["creator"]["login"] != "github-actions[bot]"
+                && text(&it["url"]).ends_with(&format!("/statuses/{commit}"))
+        };
+        Ok(newest(statuses.iter().filter(counts)).map(|(id, it)| CiResult {
+            id,
+            conclusion: (it[state] != "pending").then(|| text(&it[state])),
+            url: text(&it["target_url"]),
+        }))
+    }
+
+    /// The newest run that counts. GitHub shows a repeated run with the state of its last attempt.
+    async fn run(
+        &self,
+        path: &str,
+        member: &str,
+        commit: &str,
+        counts: impl Fn(&Value) -> bool,
+    ) -> Result<Option<CiResult>, ApiError> {
+        let answer = self.0.get(&format!("{path}&per_page=100")).await?;
+        let runs = answer[member].as_array().filter(|it| answer["total_count"] == it.len());
+        let runs = runs.ok_or_else(|| ApiError::Unavailable(format!("has not listed all runs of {commit}")))?;
+        Ok(newest(runs.iter().filter(|it| it["head_sha"] == commit && counts(it))).map(|(id, it)| CiResult {
+            id,
+            conclusion: (it["status"] == "completed").then(|| text(&it["conclusion"])),
+            url: text(&it["html_url"]),
+        }))
+    }
+}
+
+fn newest<'a>(items: impl Iterator<Item = &'a Value>) -> Option<(u64, &'a Value)> {
+    items.filter_map(|it| Some((it["id"].as_u64()?, it))).max_by_key(|(id, _)| *id)
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().unwrap_or_default().to_owned()
+}
+
+impl CiReader for Reader {
+    fn newest<'a>(
+        &'a self,
+        source: &'a ForgeCiV1,
+        commit: &'a str,
+        branch: &'a str,
+    ) -> BoxFuture<'a, Result<Option<CiResult>, redlatch_client::Failure>> {
+        Box::pin(async move {
+            self.read(source, commit, branch).await.map_err(|error| {
+                let (code, error) = match error {
+                    ApiError::Unavailable(_) => (ExitCode::Unavailable, error),
+                    ApiError::Unauthorized(_) => (ExitCode::Refused, ApiError::Unauthorized("the runner")),
+                    _ => (ExitCode::Refused, error),
+                };
+                redlatch_client::Failure::new(code, format!("cannot read the forge's CI: {error}"))
+            })
+        })
+    }
+}

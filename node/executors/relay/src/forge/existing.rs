@@ -1,0 +1,262 @@
+//! What the rules that a repository already has mean for the relay.
+//!
+//! On GitHub all rulesets and the classic protection add up, and a bypass covers one ruleset. On GitLab and Gitea most
+//! rules judge a merge in the forge, and so never see the relay's push.
+
+use redlatch_client::escape;
+use redlatch_gate::push::BRANCHES;
+use redlatch_gate::survey::Refs;
+use redlatch_types::records::{ProtectionV1, TAGS};
+use serde_json::Value;
+
+use super::api::encoded;
+use super::{Api, ApiError, ForgeConfig, Kind, rules};
+
+/// GitHub's rules that refuse no push of the relay.
+const HARMLESS: [&str; 3] = ["deletion", "non_fast_forward", "copilot_code_review"];
+
+/// What a rule does once the relay lands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Effect {
+    Refuses,
+    /// It depends on the commit, or the token cannot see enough.
+    MayRefuse,
+    StopsCounting,
+}
+
+/// The rules that matter, each with its effect.
+#[derive(Debug, Default)]
+pub(crate) struct ExistingRules(Vec<(Effect, String)>);
+
+/// What is looked at.
+struct Context<'a> {
+    api: &'a Api,
+    relay: &'a ForgeConfig,
+    repository: Value,
+    /// The beginnings of the full names of the refs that the relay moves.
+    prefixes: Vec<String>,
+    refs: &'a Refs,
+}
+
+impl ExistingRules {
+    /// Reads all rules that the token of `api` may see.
+    pub(crate) async fn read(
+        api: &Api,
+        relay: &ForgeConfig,
+        protection: &ProtectionV1,
+        refs: &Refs,
+    ) -> Result<ExistingRules, ApiError> {
+        let prefixes = rules::moved_prefixes(protection);
+        let context = Context { api, relay, repository: api.get("").await?, prefixes, refs };
+        let mut found = ExistingRules::default();
+        match relay.kind {
+            Kind::Github => {
+                found.read_rulesets(&context).await?;
+                found.read_classic(&context).await?;
+            }
+            Kind::Gitlab => found.read_gitlab(&context).await?,
+            Kind::Gitea => found.read_gitea(&context).await?,
+        }
+        Ok(found)
+    }
+
+    /// Names the rules that would refuse the relay, if there are any.
+    pub(crate) fn refusal(&self) -> Option<String> {
+        let names: Vec<&str> = self.0.iter().filter(|it| it.0 == Effect::Refuses).map(|it| it.1.as_str()).collect();
+        (!names.is_empty()).then(|| format!("these rules of the forge would refuse the relay: {}", names.join("; ")))
+    }
+
+    /// One line for each other rule.
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
+        self.0.iter().filter_map(|(effect, name)| match effect {
+            Effect::Refuses => None,
+            Effect::MayRefuse => Some(format!("may refuse a landing: {name}")),
+            Effect::StopsCounting => Some(format!("stops counting: {name}")),
+        })
+    }
+
+    fn add(&mut self, effect: Effect, title: &str, parts: &[&str]) {
+        if !parts.is_empty() {
+            self.0.push((effect, escape::line(&format!("{title} ({})", parts.join(", ")))));
+        }
+    }
+
+    /// Adds those of the `members` that are set in a rule. Blanks separate them.
+    fn add_set(&mut self, effect: Effect, title: &str, rule: &Value, members: &str) {
+        self.add(effect, title, &Vec::from_iter(members.split(' ').filter(|it| is_set(&rule[it]))));
+    }
+
+    async fn read_rulesets(&mut self, context: &Context<'_>) -> Result<(), ApiError> {
+        let all = context.api.list("rulesets").await?;
+        for listed in all.iter().filter(|it| it["enforcement"] == "active" && !rules::is_own_ruleset(it)) {
+            let path = format!("rulesets/{}", listed["id"]);
+            let ruleset = context.api.get(&path).await?;
+            let target = ruleset["target"].as_str().unwrap_or("branch");
+            let refusing = match target {
+                "push" => Effect::MayRefuse,
+                "branch" if context.is_covered_by(&ruleset, BRANCHES) => Effect::Refuses,
+                "tag" if context.is_covered_by(&ruleset, TAGS) => Effect::Refuses,
+                _ => continue,
+            };
+            let effect = match context.may_bypass(&path, &ruleset).await? {
+                Some(true) => Effect::StopsCounting,
+                Some(false) => refusing,
+                None => Effect::MayRefuse,
+            };
+            let kinds = items(&ruleset["rules"]).map(|it| text(&it["type"]));
+            let kinds = kinds.filter(|it| !HARMLESS.contains(it) && (target, *it) != ("tag", "update"));
+            let title = format!("ruleset {} of {}", text(&ruleset["name"]), text(&ruleset["source"]));
+            self.add(effect, &title, &Vec::from_iter(kinds));
+        }
+        Ok(())
+    }
+
+    async fn read_classic(&mut self, context: &Context<'_>) -> Result<(), ApiError> {
+        let has_relay = |allowed: &Value| match context.relay.app_id {
+            0 if context.relay.has_deploy_key() => false,
+            0 => items(&allowed["users"]).any(|it| it["id"] == context.relay.account_id),
+            app => items(&allowed["apps"]).any(|it| it["id"] == app),
+        };
+        for branch in context.api.list("branches?protected=true").await? {
+            let name = text(&branch["name"]);
+            if branch["protection"]["enabled"] == false || !context.is_moved(&format!("{BRANCHES}{name}")) {
+                continue;
+            }
+            let title = format!("branch protection of {name}");
+            let rule = unless_hidden(context.api.get(&format!("branches/{}/protection", encoded(name))).await)?;
+            if rule.is_null() {
+                self.add(Effect::MayRefuse, &title, &["this token cannot read it"]);
+            }
+            let reviews = "required_pull_request_reviews";
+            let is_exempt = has_relay(&rule[reviews]["bypass_pull_request_allowances"]);
+            self.add_set(if is_exempt { Effect::StopsCounting } else { Effect::Refuses }, &title, &rule, reviews);
+            let strict = "required_status_checks required_signatures required_linear_history lock_branch";
+            self.add_set(Effect::Refuses, &title, &rule, strict);
+            self.add_set(Effect::StopsCounting, &title, &rule, "required_conversation_resolution");
+            if !has_relay(&rule["restrictions"]) {
+                self.add_set(Effect::Refuses, &title, &rule, "restrictions");
+            }
+        }
+        Ok(())
+    }
+
+    async fn read_gitlab(&mut self, context: &Context<'_>) -> Result<(), ApiError> {
+        // The free tier has neither push rules nor approval rules.
+        let rule = unless_hidden(context.api.get("push_rule").await)?;
+        let strict = "reject_unsigned_commits reject_non_dco_commits commit_committer_check \
+            commit_committer_name_check member_check";
+        let patterns = "commit_message_regex commit_message_negative_regex author_email_regex branch_name_regex \
+            file_name_regex max_file_size prevent_secrets";
+        self.add_set(Effect::Refuses, "push rule", &rule, strict);
+        self.add_set(Effect::MayRefuse, "push rule", &rule, patterns);
+        let checks = "only_allow_merge_if_pipeline_succeeds only_allow_merge_if_all_discussions_are_resolved \
+            only_allow_merge_if_all_status_checks_passed merge_trains_enabled";
+        self.add_set(Effect::StopsCounting, "merge checks", &context.repository, checks);
+        for rule in unless_hidden(context.api.list("approval_rules").await)? {
+            let title = format!("approval rule {}", text(&rule["name"]));
+            self.add_set(Effect::StopsCounting, &title, &rule, "approvals_required");
+        }
+        for (title, rule) in context.branch_rules("protected_branches", "name").await? {
+            self.add_set(Effect::StopsCounting, &title, &rule, "code_owner_approval_required");
+        }
+        Ok(())
+    }
+
+    async fn read_gitea(&mut self, context: &Context<'_>) -> Result<(), ApiError> {
+        let of_merges = "required_approvals enable_status_check block_on_official_review_requests \
+            block_on_outdated_branch";
+        for (title, rule) in context.branch_rules("branch_protections", "rule_name").await? {
+            self.add_set(Effect::Refuses, &title, &rule, "require_signed_commits");
+            self.add_set(Effect::MayRefuse, &title, &rule, "protected_file_patterns");
+            self.add_set(Effect::StopsCounting, &title, &rule, of_merges);
+        }
+        Ok(())
+    }
+}
+
+impl Context<'_> {
+    fn is_moved(&self, name: &str) -> bool {
+        self.prefixes.iter().any(|it| name.starts_with(it))
+    }
+
+    /// Whether a ruleset applies to a ref below `kind` that the relay moves. Examples stand for future refs.
+    fn is_covered_by(&self, ruleset: &Value, kind: &str) -> bool {
+        let conditions = &ruleset["conditions"]["ref_name"];
+        let [included, excluded] = ["include", "exclude"].map(|list| {
+            Vec::from_iter(items(&conditions[list]).map(|it| match text(it) {
+                "~ALL" => format!("{kind}**/*"),
+                "~DEFAULT_BRANCH" => format!("{BRANCHES}{}", text(&self.repository["default_branch"])),
+                pattern => pattern.to_owned(),
+            }))
+        });
+        let examples = self.prefixes.iter().map(|it| if it.ends_with('/') { format!("{it}0") } else { it.clone() });
+        let examples = examples.chain(included.iter().map(|it| it.replace('*', "0")));
+        let has = |patterns: &[String], name: &str| patterns.iter().any(|it| fits(it.as_bytes(), name.as_bytes()));
+        let mut names =
+            examples.chain(self.refs.keys().cloned()).filter(|it| it.starts_with(kind) && self.is_moved(it));
+        names.any(|it| conditions.is_null() || has(&included, &it) && !has(&excluded, &it))
+    }
+
+    /// Whether the relay may bypass a ruleset. `None` if neither token can tell.
+    async fn may_bypass(&self, path: &str, ruleset: &Value) -> Result<Option<bool>, ApiError> {
+        let (relay, is_full) = (rules::github_actor(self.relay), |mode: &Value| mode == "always" || mode == "exempt");
+        let is_relay = |it: &&Value| it["actor_type"] == relay["actor_type"] && it["actor_id"] == relay["actor_id"];
+        let listed = ruleset.get("bypass_actors");
+        let listed = listed.map(|all| items(all).filter(is_relay).any(|it| is_full(&it["bypass_mode"])));
+        if listed == Some(true) || self.relay.has_deploy_key() {
+            return Ok(listed);
+        }
+        // An organisation hides its list, and a team or a role can contain the relay.
+        let own = self.relay.open().map_err(|it| ApiError::Settings(it.text))?;
+        Ok(unless_hidden(own.get(path).await)?.get("current_user_can_bypass").map(is_full).or(listed))
+    }
+
+    /// The rules of GitLab or Gitea that can apply to a branch that the relay moves, with their titles.
+    async fn branch_rules(&self, list: &str, key: &str) -> Result<Vec<(String, Value)>, ApiError> {
+        let mut found = unless_hidden(self.api.list(list).await)?;
+        found.retain(|rule| {
+            let name = format!("{BRANCHES}{}", text(&rule[key]));
+            let fixed = name.split_once(['*', '?', '[', '{']).map(|(it, _)| it);
+            self.is_moved(&name) || fixed.is_some_and(|fixed| self.prefixes.iter().any(|it| it.starts_with(fixed)))
+        });
+        Ok(found.into_iter().map(|it| (format!("{list} {}", text(&it[key])), it)).collect())
+    }
+}
+
+/// Whether a name fits a pattern of GitHub. A set of characters counts as any character.
+pub(super) fn fits(pattern: &[u8], name: &[u8]) -> bool {
+    let slash = name.iter().position(|it| *it == b'/');
+    match (pattern, name) {
+        ([b'*', b'*', b'/', rest @ ..], _) => {
+            fits(rest, name) || slash.is_some_and(|at| fits(pattern, &name[at + 1..]))
+        }
+        ([b'*', rest @ ..], _) => (0..=slash.unwrap_or(name.len())).any(|at| fits(rest, &name[at..])),
+        ([b'[', set @ ..], [_, tail @ ..]) => set.splitn(2, |it| *it == b']').nth(1).is_some_and(|it| fits(it, tail)),
+        ([wanted, rest @ ..], [first, tail @ ..]) => (wanted == first || *wanted == b'?') && fits(rest, tail),
+        _ => pattern.is_empty() && name.is_empty(),
+    }
+}
+
+/// Whether a setting is switched on.
+fn is_set(setting: &Value) -> bool {
+    match setting {
+        Value::Object(members) => members.get("enabled").or(members.get("contexts")).is_none_or(is_set),
+        Value::Array(all) => !all.is_empty(),
+        Value::String(text) => !text.is_empty(),
+        Value::Number(number) => number.as_u64() != Some(0),
+        Value::Bool(is_on) => *is_on,
+        Value::Null => false,
+    }
+}
+
+fn unless_hidden<T: Default>(answer: Result<T, ApiError>) -> Result<T, ApiError> {
+    answer.or_else(|it| if it.is_hidden() { Ok(T::default()) } else { Err(it) })
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}

@@ -1,0 +1,187 @@
+//! Why a pull request must not land. The relay asks when the pull request changes, before the freeze, and before its
+//! claim.
+
+use std::collections::BTreeMap;
+
+use redlatch_types::records::{ForgeRulesV1, LandPayload, PullRequestV1, QueueActV1, RequestEnd, RequestedV1, Text};
+use redlatch_types::{Digest, SubjectId};
+use serde_json::Value;
+
+use super::dialect::{Account, PullRequest};
+use super::orders::Verb;
+use super::{Api, ApiError, Kind};
+
+/// A landing, as far as the forge can object to it.
+pub(crate) struct Landing<'a> {
+    pub(crate) land: &'a LandPayload,
+    pub(crate) pull_request: Option<&'a PullRequestV1>,
+    /// Its request, if the queue has it.
+    pub(crate) requested: Option<&'a RequestedV1>,
+    pub(crate) demand: &'a Demand,
+}
+
+/// The approvals that a landing needs on the forge.
+#[derive(Default)]
+pub(crate) struct Demand {
+    pub(crate) approvals: u32,
+    /// The accounts of the change's author.
+    excluded: Vec<u64>,
+}
+
+impl Demand {
+    /// `author` is the agent of a mission, whose pull request the relay has opened.
+    pub(crate) fn of(rules: &ForgeRulesV1, author: Option<&SubjectId>) -> Demand {
+        let own = rules.accounts.iter().filter(|(_, subject)| Some(subject) == author);
+        Demand { approvals: rules.approvals, excluded: own.map(|(id, _)| *id).collect() }
+    }
+}
+
+/// What the forge has against a landing.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Objection {
+    #[error("{0}")]
+    Unreadable(ApiError),
+    #[error("the repository demands approvals on its forge: open a pull request, and land that")]
+    NoPullRequest,
+    #[error("the pull request is closed")]
+    Closed,
+    #[error("the pull request is a draft: mark it as ready first")]
+    Draft,
+    #[error("the pull request has another head now")]
+    NewHead,
+    #[error("the pull request is for {0}: ask again for that branch, with --ref or a comment")]
+    OtherBase(String),
+    #[error("{0} has requested changes: that review must be replaced by an approval, or dismissed")]
+    ChangesRequested(String),
+    #[error("{0} has cancelled the landing")]
+    Cancelled(String),
+    #[error("the head of the pull request has {0} of {1} approvals on the forge")]
+    TooFewApprovals(u32, u32),
+}
+
+impl Objection {
+    /// The act that ends a request for this reason.
+    pub(crate) fn end_of(&self, request: Digest) -> QueueActV1 {
+        let is_withdrawn = matches!(self, Objection::NewHead | Objection::Cancelled(_));
+        let cause = if is_withdrawn { RequestEnd::Withdrawn } else { RequestEnd::Refused };
+        QueueActV1::End(request, cause, None, vec![Text::lossy(&self.to_string())])
+    }
+
+    fn of_state(shown: &PullRequest, wanted: &PullRequestV1, branch: &Text) -> Option<Objection> {
+        let all = [
+            (!shown.is_open, Objection::Closed),
+            (shown.head != hex::encode(&wanted.head.0), Objection::NewHead),
+            (shown.base != branch.as_str(), Objection::OtherBase(shown.base.clone())),
+            (shown.is_draft, Objection::Draft),
+            (shown.is_blocked, Objection::ChangesRequested("a reviewer".to_owned())),
+        ];
+        all.into_iter().find(|it| it.0).map(|it| it.1)
+    }
+}
+
+/// The last word of one reviewer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Verdict {
+    Approves,
+    RequestsChanges,
+}
+
+/// Reads reviews, the oldest first. A request for changes outlives a push and a comment. An approval is for one head.
+fn verdicts(reviews: &[Value], head: &str) -> BTreeMap<Account, Verdict> {
+    let mut verdicts = BTreeMap::new();
+    for (review, account) in reviews.iter().filter_map(|it| Some((it, Account::of(it)?))) {
+        match review["state"].as_str().unwrap_or_default() {
+            _ if review["dismissed"] == true => None,
+            "APPROVED" if review["commit_id"] == head => verdicts.insert(account, Verdict::Approves),
+            "APPROVED" | "DISMISSED" => verdicts.remove(&account),
+            "CHANGES_REQUESTED" | "REQUEST_CHANGES" | "requested_changes" => {
+                verdicts.insert(account, Verdict::RequestsChanges)
+            }
+            _ => None,
+        };
+    }
+    verdicts
+}
+
+impl Api {
+    /// The first objection to a landing. Too few approvals come last, because a request can wait for them.
+    pub(crate) async fn objection(&self, landing: &Landing<'_>) -> Result<Option<Objection>, ApiError> {
+        let Some(wanted) = landing.pull_request else {
+            return Ok(
+                (landing.demand.approvals > 0 && !landing.land.old.0.is_empty()).then_some(Objection::NoPullRequest)
+            );
+        };
+        match self.objection_in(wanted, landing).await {
+            Err(error) if error.is_hidden() => Ok(Some(Objection::Unreadable(error))),
+            found => found,
+        }
+    }
+
+    async fn objection_in(&self, wanted: &PullRequestV1, landing: &Landing<'_>) -> Result<Option<Objection>, ApiError> {
+        let shown = self.pull_request(wanted.number).await?;
+        if let Some(objection) = Objection::of_state(&shown, wanted, &landing.land.resource.reference) {
+            return Ok(Some(objection));
+        }
+        if let Some(request) = landing.requested {
+            // Forges count in seconds.
+            let signed_at = request.requested_at / 1_000 * 1_000;
+            let asked = request.asker_optional.as_ref().map_or((signed_at, 0), |it| (it.asked_at, it.order_id));
+            let mut orders = self.orders(wanted.number).await?;
+            orders.retain(|it| it.verb == Verb::Cancel && (it.at, it.id) > asked);
+            if let Some(order) = self.last_of_a_writer(&orders).await? {
+                return Ok(Some(Objection::Cancelled(order.account.name.clone())));
+            }
+        }
+        let (mut approvals, demand) = (0, landing.demand);
+        for (account, verdict) in self.verdicts(&shown).await? {
+            match verdict {
+                Verdict::Approves if approvals >= demand.approvals || Some(&account) == shown.author.as_ref() => {}
+                Verdict::Approves if demand.excluded.contains(&account.id) => {}
+                _ if !self.may_write(&account).await? => {}
+                Verdict::Approves => approvals += 1,
+                Verdict::RequestsChanges => return Ok(Some(Objection::ChangesRequested(account.name))),
+            }
+        }
+        Ok((approvals < demand.approvals).then_some(Objection::TooFewApprovals(approvals, demand.approvals)))
+    }
+
+    async fn verdicts(&self, shown: &PullRequest) -> Result<BTreeMap<Account, Verdict>, ApiError> {
+        let path = |list| format!("{}/{}/{list}", self.pulls(), shown.number);
+        Ok(match self.config.kind {
+            Kind::Github => verdicts(&self.list(&path("reviews")).await?, &shown.head),
+            Kind::Gitea => verdicts(&self.list_without_links(&path("reviews")).await?, &shown.head),
+            // GitLab does not say for which head an approval is.
+            Kind::Gitlab => {
+                let approvals = self.get(&path("approvals")).await?;
+                let approvers = approvals["approved_by"].as_array().into_iter().flatten().filter_map(Account::of);
+                let objections = verdicts(&self.list(&path("reviewers")).await?, &shown.head);
+                approvers.map(|it| (it, Verdict::Approves)).chain(objections).collect()
+            }
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_request_for_changes_outlives_a_push_and_an_approval_does_not() {
+        let review = |text: &str| {
+            let (state, commit) = text.split_once('@').unwrap();
+            json!({ "user": { "id": 2, "login": "ann" }, "state": state, "commit_id": commit })
+        };
+        for (reviews, verdict) in [
+            ("CHANGES_REQUESTED@old COMMENTED@new PENDING@new", Some(Verdict::RequestsChanges)),
+            ("APPROVED@new REQUEST_CHANGES@new REQUEST_REVIEW@", Some(Verdict::RequestsChanges)),
+            ("CHANGES_REQUESTED@old APPROVED@new", Some(Verdict::Approves)),
+            ("APPROVED@old", None),
+            ("APPROVED@new DISMISSED@new", None),
+        ] {
+            let found = verdicts(&Vec::from_iter(reviews.split(' ').map(review)), "new");
+            assert_eq!(found.into_values().next(), verdict, "{reviews}");
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! Keeps all repositories of one relay within the rate limits. docs/operate/forges.md#rate-limits has the arithmetic.
+
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use redlatch_link::world::Monotonic;
+
+use super::Kind;
+
+const MINUTE: Duration = Duration::from_secs(60);
+const HOUR: Duration = Duration::from_secs(60 * 60);
+/// Most writing calls in each period. GitHub allows 80 and 500.
+const WRITES_MAX: [(Duration, usize); 2] = [(MINUTE, 75), (HOUR, 480)];
+
+/// What the repositories of one relay share.
+#[derive(Default)]
+pub(crate) struct Pace {
+    repositories: AtomicU32,
+    /// The times of the last hour's writing calls to GitHub.
+    writes: Mutex<VecDeque<Monotonic>>,
+}
+
+impl Pace {
+    pub(crate) fn set_repositories(&self, count: usize) {
+        self.repositories.store(count.try_into().unwrap_or(u32::MAX), Ordering::Relaxed);
+    }
+
+    fn for_each_repository(&self, millis: u64) -> Duration {
+        Duration::from_millis(millis) * self.repositories.load(Ordering::Relaxed)
+    }
+
+    /// Pause between two looks at the pull requests. GitLab also counts a call whose answer is unchanged.
+    pub(crate) fn requests_interval(&self, kind: Kind) -> Duration {
+        self.for_each_repository(if kind == Kind::Gitlab { 1_200 } else { 500 }).max(Duration::from_secs(2))
+    }
+
+    /// How often the refs are compared with the journal. The sentinel expects a report every minute.
+    pub(crate) fn survey_interval(&self) -> Duration {
+        self.for_each_repository(1_000).clamp(Duration::from_secs(10), MINUTE)
+    }
+
+    /// How often the rules of the forge are read.
+    pub(crate) fn rules_interval(&self) -> Duration {
+        self.for_each_repository(12_000).max(MINUTE)
+    }
+
+    /// Counts a writing call. Returns false if the call must wait.
+    pub(super) fn admit_write(&self, now: Monotonic) -> bool {
+        let mut writes = self.writes.lock().unwrap_or_else(PoisonError::into_inner);
+        writes.retain(|it| now.since(*it) < HOUR);
+        let within = |period| writes.iter().filter(|it| now.since(**it) < period).count();
+        let is_admitted = WRITES_MAX.iter().all(|(period, most)| within(*period) < *most);
+        writes.extend(is_admitted.then_some(now));
+        is_admitted
+    }
+}

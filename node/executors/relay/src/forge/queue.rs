@@ -1,0 +1,111 @@
+//! The forge's part in the steps of a landing request: its objections, its approvals, and the pull request of a mission.
+
+use std::sync::Arc;
+
+use futures::future::LocalBoxFuture;
+use redlatch_client::queue::{Entry, GatedRepository, PullRequests, Step};
+use redlatch_client::{ExitCode, Failure};
+use redlatch_terminal::output::note;
+use redlatch_types::MissionId;
+use redlatch_types::records::{ConstitutionV1, GitRef, OnForgeV1, QueueActV1, Text};
+
+use super::dialect::PullRequest;
+use super::objections::{Demand, Landing, Objection};
+use super::{Api, ApiError};
+
+/// How the branch of a mission's pull request begins.
+const MISSION_BRANCHES: &str = "redlatch-mission/";
+
+/// The pull requests of one repository, for the landing queue.
+pub(super) struct QueuedPulls {
+    pub(super) api: Arc<Api>,
+    pub(super) gated: GatedRepository,
+}
+
+impl Api {
+    /// The first objection to an entry of the queue.
+    pub(crate) async fn objection_to(&self, entry: &Entry, demand: &Demand) -> Result<Option<Objection>, ApiError> {
+        let (land, pull_request, requested) = (&entry.request.land, entry.pull_request(), entry.requested());
+        self.objection(&Landing { land, pull_request: pull_request.as_ref(), requested: Some(&requested), demand })
+            .await
+    }
+}
+
+impl PullRequests for QueuedPulls {
+    fn before<'a>(
+        &'a self,
+        entry: &'a Entry,
+        step: &'a Step,
+        rules: &'a ConstitutionV1,
+    ) -> LocalBoxFuture<'a, Result<Option<QueueActV1>, Failure>> {
+        Box::pin(async move {
+            let author = entry.request.mission_id_optional.as_ref().map(|_| &entry.agent);
+            let demand = &Demand::of(&rules.forge_rules_of(&entry.request.land.resource.repository), author);
+            match step {
+                Step::Forge(_) => self.admit(entry, rules, demand).await,
+                Step::Build(..) if entry.built.is_some() => Ok(None),
+                Step::Build(..) | Step::Freeze(_) => {
+                    Ok(self.api.objection_to(entry, demand).await?.map(|it| it.end_of(entry.id)))
+                }
+                _ => Ok(None),
+            }
+        })
+    }
+}
+
+impl QueuedPulls {
+    /// Lets an entry join the line. `None` while it waits.
+    async fn admit(
+        &self,
+        entry: &Entry,
+        rules: &ConstitutionV1,
+        demand: &Demand,
+    ) -> Result<Option<QueueActV1>, Failure> {
+        let report = |opened_optional, is_ready| QueueActV1::Forge(entry.id, OnForgeV1 { opened_optional, is_ready });
+        if let Some(mission) = entry.request.mission_id_optional.as_ref().filter(|_| entry.pull_request().is_none())
+            && let Some(opened) = self.open(entry, mission, rules).await?
+        {
+            // The forge needs a moment to notice a push.
+            let has_head = opened.head == hex::encode(&entry.request.land.new.0);
+            return Ok(has_head.then(|| report(Some(opened.number), false)));
+        }
+        Ok(match self.api.objection_to(entry, demand).await? {
+            None => Some(report(entry.on_forge.opened_optional, true)),
+            Some(Objection::TooFewApprovals(..)) => None,
+            Some(objection) => Some(objection.end_of(entry.id)),
+        })
+    }
+
+    /// Puts a mission's commit into its pull request. All attempts share one, so that a review of the first still holds.
+    /// `None` if the repository allows no such pull request.
+    async fn open(
+        &self,
+        entry: &Entry,
+        mission: &MissionId,
+        rules: &ConstitutionV1,
+    ) -> Result<Option<PullRequest>, Failure> {
+        let (land, base) = (&entry.request.land, entry.request.land.resource.reference.as_str());
+        let name = format!("{MISSION_BRANCHES}{mission}");
+        let branch = GitRef { reference: Text::lossy(&format!("refs/heads/{name}")), ..land.resource.clone() };
+        if rules.protects(&branch) {
+            return Ok(None);
+        }
+        let opened = async {
+            self.gated.set_free_branch(branch.reference.as_str(), &land.new)?;
+            Ok::<_, Failure>(match self.api.pull_request_from(&name, base).await? {
+                Some(open) => open,
+                None => {
+                    self.api.open_pull_request(&name, base, &format!("Mission {mission}, by {}", entry.agent)).await?
+                }
+            })
+        };
+        match opened.await {
+            // Another relay may have been faster.
+            Err(it) if it.code != ExitCode::Unavailable && self.api.pull_request_from(&name, base).await?.is_none() => {
+                note(&format!("redlatch: mission {mission} gets no pull request: {}", it.text));
+                Ok(None)
+            }
+            opened => opened.map(Some),
+        }
+    }
+}

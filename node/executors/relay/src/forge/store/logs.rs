@@ -1,0 +1,68 @@
+//! Moves the logs of checks on a forge into archives, as `gate watch` does with hooks.
+
+use redlatch_executor::logs::{self, Blobs};
+use redlatch_gate::GateError;
+use redlatch_gate::push::{LOG_BYTES_MAX, LOGS};
+use redlatch_gate::survey::Refs;
+use redlatch_link::fetch_checks::checked_fetch;
+use redlatch_types::Digest;
+
+use super::{ANSWER_TIMEOUT, Store, Update};
+
+/// Most archives in one push, and most new logs for each.
+const BATCH_MAX: usize = 16;
+
+impl Store {
+    /// Archives some of the logs among `refs`. One atomic push replaces the archives and deletes the refs of their logs.
+    pub(crate) fn archive_logs(&self, refs: &Refs) -> Result<(), GateError> {
+        let due = logs::due(refs).into_iter().take(BATCH_MAX);
+        let due = Vec::from_iter(due.map(|(name, all)| (name, Blobs::from_iter(all.into_iter().take(BATCH_MAX)))));
+        let old = |name: &str| refs.get(name).map(hex::encode);
+        self.fetch_missing(due.iter().flat_map(|(name, blobs)| blobs.values().cloned().chain(old(name))).collect())?;
+        let mut moves = Vec::new();
+        for (name, mut blobs) in due {
+            moves.extend(blobs.keys().map(|it| (format!("{LOGS}{it}"), Vec::new())));
+            // Any writer can create these refs. A wrong content must not replace the true log.
+            for (digest, blob) in blobs.clone() {
+                if !self.is_log(&digest, &blob)? {
+                    blobs.remove(&digest);
+                }
+            }
+            let entries = match old(&name) {
+                Some(old) if self.git.line(&["cat-file", "-t", &old])? == "commit" => {
+                    self.git.line(&["ls-tree", &old])?
+                }
+                _ => String::new(),
+            };
+            let new = logs::write_archive(&entries, &blobs, |arguments, input| self.write(arguments, input))?;
+            moves.push((name, super::id_bytes(&new)?));
+        }
+        let updates: Vec<Update<'_>> = moves
+            .iter()
+            .filter(|(name, new)| refs.contains_key(name) || !new.is_empty())
+            .map(|(name, new)| (name.as_str(), refs.get(name).map_or(&[][..], Vec::as_slice), &new[..]))
+            .collect();
+        match updates.is_empty() {
+            true => Ok(()),
+            false => self.push_all(&updates, None).map_err(|it| GateError::Unavailable(it.to_string())),
+        }
+    }
+
+    fn fetch_missing(&self, mut ids: Vec<String>) -> Result<(), GateError> {
+        ids.retain(|it| self.git.run(&["cat-file", "-e", it]).is_err());
+        if !ids.is_empty() {
+            let mut options =
+                vec!["-q", "--no-tags", "--no-write-fetch-head", "--end-of-options", &self.api.config.url];
+            options.extend(ids.iter().map(String::as_str));
+            self.remote(ANSWER_TIMEOUT)?.run(&checked_fetch(&options))?;
+        }
+        Ok(())
+    }
+
+    fn is_log(&self, digest: &str, id: &str) -> Result<bool, GateError> {
+        let shown = self.write(&["cat-file", "--batch-check=%(objecttype) %(objectsize)"], id)?;
+        let size = shown.strip_prefix("blob ").and_then(|it| it.parse::<u64>().ok());
+        Ok(size.is_some_and(|it| it <= LOG_BYTES_MAX)
+            && Digest::of(&self.git.run(&["cat-file", "blob", id])?).to_string() == digest)
+    }
+}

@@ -1,0 +1,84 @@
+//! Tests what the relay assumes of a forge, with refs that guard nothing.
+
+use redlatch_client::client::random;
+use redlatch_gate::GateError;
+use redlatch_gate::relay::{Fence, Forge, PushFailure};
+use redlatch_types::records::Text;
+
+use super::{Store, fence_of, id_bytes};
+use crate::forge::Kind;
+
+/// The name under which the fence of trials is found. No ref has it.
+const TRIAL: &str = "trial";
+/// Where the other refs of a trial are.
+const TRIAL_REFS: &str = "refs/redlatch/trial/";
+/// A workflow that no event starts.
+const WORKFLOW: &str = "on: workflow_call\njobs: { trial: { runs-on: ubuntu-latest, steps: [{ run: 'true' }] } }\n";
+
+/// Why the forge has refused a push. `None` if it has taken it.
+fn refusal(pushed: Result<(), PushFailure>) -> Result<Option<PushFailure>, GateError> {
+    match pushed {
+        Err(PushFailure::Lost(reason)) => Err(GateError::Unavailable(reason)),
+        pushed => Ok(pushed.err()),
+    }
+}
+
+impl Store {
+    /// Moves a fence that guards no ref. Returns its new head.
+    pub(crate) fn try_fence(&self) -> Result<Vec<u8>, GateError> {
+        let (trial, from) = (Text::lossy(TRIAL), self.fence(&Text::lossy(TRIAL))?);
+        let next = self.fence_commit(&from, 0, false)?;
+        self.push_one((&fence_of(&trial), &from.head.0, &next))?;
+        Ok(next)
+    }
+
+    /// Deletes all refs whose names begin with `prefix`.
+    pub(crate) fn remove_below(&self, prefix: &str) -> Result<(), GateError> {
+        let refs = self.refs(true)?;
+        self.remove(&Vec::from_iter(refs.keys().filter(|it| it.starts_with(prefix)).cloned()), &refs)
+    }
+
+    /// Why the forge does not keep commits and blobs below `refs/redlatch/`. This test needs no rule.
+    pub(crate) fn broken_storage(&self) -> Result<Option<String>, GateError> {
+        let commit = self.fence_commit(&Fence::default(), 0, false)?;
+        let blob = id_bytes(&self.write(&["hash-object", "-w", "--stdin"], "redlatch trial\n")?)?;
+        let folder = format!("{TRIAL_REFS}{}/", random());
+        let [of_commit, of_blob] = ["commit", "blob"].map(|it| format!("{folder}{it}"));
+        let stored = self.push_all(&[(&of_commit, &[], &commit), (&of_blob, &[], &blob)], Some("redlatch-trial=1"));
+        let removed = self.remove_below(&folder);
+        let fault = stored.err().map(|it| it.to_string()).or(removed.err().map(|it| it.to_string()));
+        Ok(fault.map(|it| format!("the forge does not keep candidates and evidence below refs/redlatch/: {it}")))
+    }
+
+    /// The first assumption about protected branches that does not hold.
+    pub(crate) fn broken_protection(&self) -> Result<Option<String>, GateError> {
+        let (fence, head) = (fence_of(&Text::lossy(TRIAL)), self.try_fence()?);
+        let (unrelated, free) = (self.fence_commit(&Fence::default(), 0, false)?, format!("{TRIAL_REFS}{}", random()));
+        let forced = self.push_all(&[(&free, &[], &head), (&fence, &head, &unrelated)], None);
+        let is_free_moved = self.refs(true)?.contains_key(&free);
+        if is_free_moved {
+            self.remove_below(&free)?;
+        }
+        Ok(match refusal(forced)? {
+            None => Some("the forge lets the relay rewrite a protected branch".to_owned()),
+            Some(_) if is_free_moved => Some("the forge does not push atomically".to_owned()),
+            Some(_) if self.api.config.kind == Kind::Github => self.refused_workflow(&fence, &head)?,
+            Some(_) => None,
+        })
+    }
+
+    /// Adds a workflow to the fence, and removes it. Its text is new, because GitHub accepts a file that a branch has.
+    fn refused_workflow(&self, fence: &str, head: &[u8]) -> Result<Option<String>, GateError> {
+        let mut id = self.write(&["hash-object", "-w", "--stdin"], &format!("# {}\n{WORKFLOW}", random()))?;
+        for (kind, name) in
+            [("100644 blob", "redlatch-trial.yml"), ("040000 tree", "workflows"), ("040000 tree", ".github")]
+        {
+            id = self.write(&["mktree"], &format!("{kind} {id}\t{name}\n"))?;
+        }
+        let commit = self.new_commit(&id, head, "Test the permission Workflows")?;
+        match refusal(self.push_all(&[(fence, head, &commit)], None))? {
+            Some(it) => Ok(Some(format!("the relay needs the permission Workflows to land or undo a workflow: {it}"))),
+            None => self.try_fence().map(|_| None),
+        }
+    }
+}

@@ -1,0 +1,213 @@
+//! What the journal says about the attempts to land each pull request.
+
+use std::collections::BTreeMap;
+
+use redlatch_client::answer::IntentReport;
+use redlatch_client::queue::Entry;
+use redlatch_client::{Client, Failure};
+use redlatch_link::world::Monotonic;
+use redlatch_terminal::output::note;
+use redlatch_types::event::Event;
+use redlatch_types::records::{
+    AskerV1, EffectOutcomeV1, LandPayload, LandingMethod, OutcomeKind, PullRequestV1, QueueChange, QueueEventV1,
+    RequestEndV1, RequestedV1,
+};
+use redlatch_types::{Canonical, Digest, IntentDigest, Name, TransactionId};
+
+/// Most pull requests that are followed.
+const FOLLOWED_MAX: usize = 256;
+/// Most attempts without a COMMIT that are remembered for one pull request.
+const ATTEMPTS_MAX: usize = 16;
+
+/// The landing request behind an attempt.
+pub(super) struct Queued {
+    pub(super) id: Digest,
+    pub(super) method: LandingMethod,
+    pub(super) asker: Option<AskerV1>,
+}
+
+impl From<RequestedV1> for Queued {
+    fn from(it: RequestedV1) -> Queued {
+        Queued { id: it.request_id, method: it.method, asker: it.asker_optional }
+    }
+}
+
+/// One attempt to land a pull request.
+pub(super) struct Attempt {
+    pub(super) land: LandPayload,
+    pub(super) request: PullRequestV1,
+    pub(super) queued: Option<Queued>,
+    pub(super) end: Option<RequestEndV1>,
+    /// Why the relay has given it up after its COMMIT.
+    pub(super) reason: Option<String>,
+    intent: Option<IntentDigest>,
+    /// Its transaction, from the COMMIT on.
+    transaction: Option<TransactionId>,
+    /// Whether the relay can no longer claim it.
+    is_void: bool,
+    is_done: bool,
+}
+
+impl Attempt {
+    fn new(land: LandPayload, request: PullRequestV1, queued: Option<Queued>) -> Attempt {
+        Attempt {
+            land,
+            request,
+            queued,
+            end: None,
+            reason: None,
+            intent: None,
+            transaction: None,
+            is_void: false,
+            is_done: false,
+        }
+    }
+
+    /// Whether it is committed, and neither given up nor void.
+    fn is_landing(&self) -> bool {
+        self.transaction.is_some() && self.reason.is_none() && !self.is_void
+    }
+
+    pub(super) fn is_of(&self, request: Digest) -> bool {
+        self.queued.as_ref().is_some_and(|it| it.id == request)
+    }
+}
+
+/// The attempts for one pull request.
+pub(super) struct Followed {
+    /// The committed attempts and those for its last head, the latest last. Never empty.
+    attempts: Vec<Attempt>,
+    /// When the journal has last changed one.
+    pub(super) changed_at: Monotonic,
+    /// Whether only another leaf can still change the page.
+    pub(super) is_over: bool,
+}
+
+impl Followed {
+    /// The attempt that the page shows, and what has become of its intent.
+    pub(super) async fn current(&mut self, client: &Client) -> Result<(&Attempt, Option<IntentReport>), Failure> {
+        loop {
+            // An agent that retries after a timeout is refused, while its first attempt lands.
+            let landing = self.attempts.iter().rposition(Attempt::is_landing);
+            let index = landing.unwrap_or(self.attempts.len() - 1);
+            let Some(intent) = self.attempts[index].intent else {
+                return Ok((&self.attempts[index], None));
+            };
+            let report = client.intent(intent).await?;
+            let is_void = ["withheld", "voided", "lapsed", "withdrawn", "undone"].contains(&report.state.as_str());
+            self.attempts[index].is_void = is_void;
+            if landing.is_none() || !is_void {
+                return Ok((&self.attempts[index], Some(report)));
+            }
+        }
+    }
+}
+
+/// The attempts in one repository, by the number of their pull request.
+#[derive(Default)]
+pub(super) struct Attempts(BTreeMap<u64, Followed>);
+
+impl Attempts {
+    pub(super) fn followed(&mut self, number: u64) -> Option<&mut Followed> {
+        self.0.get_mut(&number)
+    }
+
+    pub(super) fn unfinished(&self) -> Vec<u64> {
+        self.0.iter().filter(|(_, it)| !it.is_over).map(|(number, _)| *number).collect()
+    }
+
+    /// Follows an open request, even if its leaves are older than those that the relay has read.
+    pub(super) fn adopt(&mut self, entry: &Entry) {
+        let is_followed = |number| self.0.get(&number).is_some_and(|it| !it.is_over);
+        if let Some(request) = entry.pull_request().filter(|it| !is_followed(it.number)) {
+            let land = entry.landing().unwrap_or_else(|| entry.request.land.clone());
+            self.add(Attempt {
+                intent: entry.intents().next(),
+                ..Attempt::new(land, request, Some(entry.requested().into()))
+            });
+        }
+    }
+
+    /// Applies a leaf. `None` if it is about no pull request of this repository.
+    pub(super) fn take(&mut self, event: Event, repository: &Name) -> Option<()> {
+        let new = match event {
+            Event::CheckRequested(job, _) => Attempt::new(
+                job.request.land,
+                job.request.pull_request_optional?,
+                job.requested_optional.map(Queued::from),
+            ),
+            Event::Frozen(digest, _, it, _) => {
+                let (land, queued) = (it.payload.land()?.clone(), it.request_optional.map(|it| Queued::from(*it)));
+                Attempt { intent: Some(digest), ..Attempt::new(land, it.pull_request_optional?, queued) }
+            }
+            Event::Queue(event, _) => self.take_from_queue(*event)?,
+            other => return self.take_step(other),
+        };
+        (new.land.resource.repository == *repository).then(|| self.add(new))
+    }
+
+    /// Returns the attempt of a new request.
+    fn take_from_queue(&mut self, QueueEventV1 { request_id: id, change, .. }: QueueEventV1) -> Option<Attempt> {
+        match change {
+            QueueChange::Requested(it) => {
+                let queued = Queued { id, method: it.method, asker: it.asker_optional };
+                return Some(Attempt::new(it.land, it.pull_request_optional?, Some(queued)));
+            }
+            QueueChange::Dropped(_) => {
+                let attempt = self.change(|it| it.is_of(id))?;
+                (attempt.intent, attempt.transaction) = (None, None);
+            }
+            QueueChange::Ended(end) => self.change(|it| it.is_of(id))?.end = Some(*end),
+            QueueChange::Built(..) | QueueChange::Repeated(_) | QueueChange::OnForge(_) => {}
+        }
+        None
+    }
+
+    fn take_step(&mut self, event: Event) -> Option<()> {
+        match event {
+            Event::Committed(marker) => {
+                self.change(|it| it.intent == Some(marker.intent_digest))?.transaction = Some(marker.transaction_id);
+            }
+            Event::EffectReported(id, OutcomeKind::Failed, _, report) => {
+                let reason = EffectOutcomeV1::from_canonical(&report.body.0).map(|it| it.detail.to_string());
+                self.change(|it| it.transaction == Some(id))?.reason = reason.ok();
+            }
+            Event::EffectReported(id, OutcomeKind::Done, ..) => {
+                self.change(|it| it.transaction == Some(id))?.is_done = true
+            }
+            Event::RollbackOrdered(order) => _ = self.change(|it| it.intent == Some(order.intent_digest))?,
+            _ => return None,
+        }
+        Some(())
+    }
+
+    fn add(&mut self, new: Attempt) {
+        let number = new.request.number;
+        let mut attempts = self.0.remove(&number).map(|it| it.attempts).unwrap_or_default();
+        let is_full = attempts.len() >= ATTEMPTS_MAX;
+        attempts.retain(|it| it.is_landing() && !it.is_done || it.request == new.request && !is_full);
+        attempts.retain(|it| new.queued.as_ref().is_none_or(|queued| !it.is_of(queued.id)));
+        attempts.push(new);
+        self.0.insert(number, Followed { attempts, changed_at: Monotonic::now(), is_over: false });
+        self.forget_oldest();
+    }
+
+    /// Keeps the number of pull requests within its limit. One that is over goes first.
+    fn forget_oldest(&mut self) {
+        let oldest = self.0.iter().min_by_key(|(_, it)| (!it.is_over, it.changed_at)).map(|(number, _)| *number);
+        if let Some(oldest) = oldest.filter(|_| self.0.len() > FOLLOWED_MAX)
+            && self.0.remove(&oldest).is_some_and(|it| !it.is_over)
+        {
+            note(&format!(
+                "redlatch: pull request {oldest} gets no more updates, because {FOLLOWED_MAX} newer ones are open"
+            ));
+        }
+    }
+
+    /// Finds an attempt, and marks its page for an update.
+    fn change(&mut self, is_meant: impl Fn(&Attempt) -> bool) -> Option<&mut Attempt> {
+        let followed = self.0.values_mut().find(|it| it.attempts.iter().any(&is_meant))?;
+        (followed.is_over, followed.changed_at) = (false, Monotonic::now());
+        followed.attempts.iter_mut().rfind(|it| is_meant(it))
+    }
+}

@@ -1,0 +1,220 @@
+//! The texts of the relay's comment and status.
+//!
+//! Users' text stays in a code block, where no forge reads links, mentions or commands.
+
+use std::collections::BTreeMap;
+
+use redlatch_client::answer::{CheckTry, EventView, IntentReport, QueueEntry};
+use redlatch_client::escape;
+use redlatch_client::queue::describe_end;
+use redlatch_link::text::cut_list;
+use redlatch_types::records::{ConstitutionV1, ForgeRulesV1, RequestEnd};
+use redlatch_types::time::rfc3339;
+
+use super::attempts::Attempt;
+use crate::forge::CommitState::{self, Failure, Pending, Success};
+use crate::forge::{Order, PullRequest};
+
+/// Most lines of a comment, and most characters of a line.
+const LINES_MAX: usize = 100;
+const LINE_CHARS_MAX: usize = 400;
+
+/// The statuses of a head for which no landing was asked.
+pub(super) const INVITATIONS: [&str; 3] = [
+    "A draft does not land. Mark it as ready.",
+    "Comment /land to land it.",
+    "Land it with redlatch land --pr. The comment /land needs feature level 10, and redlatch propose forge.",
+];
+const STOPPED: &str = "Not landed: a stop came first. Ask again after its reset.";
+const CHECK_FAILED: &str = "A check has failed. Push a repair, and ask again.";
+const NOT_LANDED: &str = "Not landed. Remove the cause, and ask again.";
+
+pub(super) fn invitation(pull: &PullRequest, rules: &ForgeRulesV1) -> &'static str {
+    let [of_draft, by_comment, by_command] = INVITATIONS;
+    match rules.others_optional.is_some() || !rules.accounts.is_empty() {
+        _ if pull.is_draft => of_draft,
+        true => by_comment,
+        false => by_command,
+    }
+}
+
+/// Why an order has made no landing request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Denial {
+    MayNotWrite,
+    NoSubject,
+    /// The order may not mean this head.
+    UnsureHead(String),
+    /// A stop may have come since the order.
+    Outdated,
+    Stopped,
+    Refused(String),
+}
+
+impl Denial {
+    pub(super) fn comment(&self, Order { account, at, .. }: &Order) -> String {
+        let (headline, line) = match self {
+            Denial::MayNotWrite => ("Only an account that may write can ask for a landing.", None),
+            Denial::NoSubject => (
+                "Persons have not decided as which subject this account asks. An operator proposes that:",
+                Some(format!("redlatch propose forge --account {}=SUBJECT", account.id)),
+            ),
+            Denial::UnsureHead(head) => (
+                "It is not certain that you mean the present head. Look at it, and then comment:",
+                Some(format!("/land {head}")),
+            ),
+            Denial::Outdated => ("A stop or a change of the rules has come since you asked. Ask again.", None),
+            Denial::Stopped => (STOPPED, None),
+            Denial::Refused(reason) => (NOT_LANDED, Some(reason.clone())),
+        };
+        let asked = format!("asked by {} at {}", account.name, rfc3339(*at));
+        let blocks = Vec::from_iter(line.into_iter().chain([asked]).map(|it| block(&[it])));
+        format!("**redlatch:** {headline}\n\n{}", blocks.join("\n"))
+    }
+}
+
+/// All that is known about an attempt.
+pub(super) struct Story<'a> {
+    pub(super) attempt: &'a Attempt,
+    pub(super) report: Option<IntentReport>,
+    /// Its place in the queue of its branch, from 1 on.
+    pub(super) place: Option<(usize, &'a QueueEntry)>,
+    pub(super) tries: Vec<CheckTry>,
+    pub(super) rules: &'a ConstitutionV1,
+}
+
+impl Story<'_> {
+    pub(super) fn intent_state(&self) -> &str {
+        self.report.as_ref().map_or("", |it| &it.state)
+    }
+
+    pub(super) fn has_landed(&self) -> bool {
+        ["done", "being_undone", "undone", "not_undone"].contains(&self.intent_state())
+    }
+
+    /// The status of the pull request, and what to do.
+    pub(super) fn status(&self) -> (CommitState, &'static str) {
+        match self.intent_state() {
+            "done" => (Success, "Landed."),
+            "being_undone" => (Pending, "A stop undoes this landing."),
+            "undone" => (Failure, "A stop has undone this landing."),
+            "not_undone" => (Failure, "A stop could not undo this landing. The branch is frozen."),
+            "outcome_unknown" => (Failure, "The branch has moved elsewhere. Persons must look."),
+            _ if self.attempt.queued.is_some() => self.status_in_queue(),
+            "" if self.failed_try().is_some() => (Failure, CHECK_FAILED),
+            "" => (Pending, "The checks are running."),
+            "undecided" => (Pending, "The decision is open."),
+            "authorized" | "prepared" | "committed" | "claimed" => (Pending, "Decided. The relay lands it."),
+            "withheld" => (Failure, STOPPED),
+            _ => (Failure, NOT_LANDED),
+        }
+    }
+
+    fn status_in_queue(&self) -> (CommitState, &'static str) {
+        match (self.attempt.end.as_ref().map(|it| it.cause), self.place.map(|(_, it)| it.state.as_str())) {
+            (None, Some("persons")) => (Pending, "Persons must decide, in the console."),
+            (None, Some("forge")) => (Pending, "It lands when it has enough approving reviews."),
+            (None | Some(RequestEnd::Landed), _) => {
+                (Pending, "It is in the queue. To withdraw it, comment /land cancel.")
+            }
+            (Some(RequestEnd::CheckFailed), _) => (Failure, CHECK_FAILED),
+            (Some(RequestEnd::Conflict), _) => (Failure, "It conflicts with its base. Resolve that, and ask again."),
+            (Some(RequestEnd::Stopped), _) => (Failure, STOPPED),
+            (Some(RequestEnd::Withdrawn), _) => (Failure, "The landing is withdrawn. Ask again when it is ready."),
+            (Some(_), _) => (Failure, NOT_LANDED),
+        }
+    }
+
+    fn failed_try(&self) -> Option<&CheckTry> {
+        let last: BTreeMap<_, _> = self.tries.iter().map(|it| (&it.check, it)).collect();
+        last.into_values().find(|it| ["failed", "nothing_checked"].contains(&it.state.as_str()))
+    }
+
+    /// The digest of the log of the check that has ended the attempt.
+    pub(super) fn failed_log(&self) -> Option<&str> {
+        self.failed_try().filter(|_| self.status().1 == CHECK_FAILED)?.log_digest.as_deref()
+    }
+
+    /// The attempt's page in the console: at the origin that persons have added last.
+    pub(super) fn link(&self) -> Option<String> {
+        let later = self.rules.relying_parties.iter().flat_map(|it| &it.origins);
+        let origin = self.rules.webauthn_origins.iter().chain(later).next_back()?;
+        Some(self.report.as_ref().map_or(format!("{origin}/queue"), |it| format!("{origin}/intents/{}", it.intent)))
+    }
+
+    /// The comment, with the end of a failed log.
+    pub(super) fn comment(&self, log: &str) -> String {
+        let Attempt { land, queued, end, reason, .. } = self.attempt;
+        let commit = hex::encode(&land.new.0);
+        let mut lines = vec![format!("commit   {commit} for {}", land.resource.reference)];
+        lines.extend(queued.iter().flat_map(|it| &it.asker).map(|it| format!("asked by {it}")));
+        lines.extend(
+            self.place
+                .filter(|_| !self.has_landed())
+                .map(|(place, it)| format!("queue    place {place}, {}", it.summary)),
+        );
+        let cause = reason.clone().or(end.as_ref().filter(|it| it.cause != RequestEnd::Landed).map(describe_end));
+        lines.extend(cause.iter().flat_map(|it| it.lines()).map(|it| format!("cause    {}", it.trim())));
+        for it in &self.tries {
+            lines.push(format!("check    {}, try {}: {} {}", it.check, it.number, it.state, it.findings.join("; ")));
+            let digest = it.log_digest.iter().filter(|_| it.state != "passed" && cause.is_none());
+            lines.extend(digest.map(|it| format!("         redlatch check log {it}")));
+        }
+        lines.extend(log.lines().filter(|it| !it.is_empty()).map(str::to_owned));
+        lines.extend(self.report.iter().flat_map(decision));
+        // Outside a block, every forge makes a link of a commit's id.
+        let landed = if self.has_landed() { format!(" Commit: {commit}") } else { String::new() };
+        let link = self.link().map(|it| format!("\n\n[Open in the console]({it})")).unwrap_or_default();
+        format!("**redlatch:** {}{landed}\n\n{}{link}", self.status().1, block(&lines))
+    }
+}
+
+fn decision(report: &IntentReport) -> Vec<String> {
+    let mut lines = vec![format!("intent   {}: {}", report.intent, report.summary)];
+    lines.extend(report.leaves.iter().filter_map(|it| match &it.leaf.event_view {
+        EventView::Committed { marker, .. } => Some(format!("receipt  redlatch receipt get --marker {marker}")),
+        _ => None,
+    }));
+    lines.extend(report.missing.iter().map(|it| format!("missing  {it}")));
+    lines.extend(report.decision.approvers.iter().map(|it| format!("approver {it}")));
+    for vote in &report.decision.votes {
+        lines.push(format!("vote     {} {}", vote.verifier, vote.verdict.as_deref().unwrap_or(&vote.state)));
+        let findings = vote
+            .findings
+            .iter()
+            .flat_map(|it| it.sentences.iter().map(|text| format!("         {}: {text}", it.evaluator)));
+        // Verifiers mostly find the same.
+        let findings: Vec<String> = findings.filter(|it| !lines.contains(it)).collect();
+        lines.extend(findings);
+    }
+    lines
+}
+
+fn block(lines: &[String]) -> String {
+    let line = |it: &String| {
+        let line = escape::line(it.trim_end()).replace('`', "'");
+        match line.char_indices().nth(LINE_CHARS_MAX) {
+            Some((end, _)) => format!("{}…", &line[..end]),
+            None => line,
+        }
+    };
+    let lines = cut_list(lines.iter().map(line), LINES_MAX);
+    format!("```text\n{}\n```", lines.join("\n"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_text_leaves_its_block() {
+        let text = block(&["check    a\n```\n/merge @all <img src=x>".to_owned()]);
+        assert_eq!((text.lines().count(), text.matches('`').count()), (3, 6), "{text}");
+    }
+
+    #[test]
+    fn a_long_comment_says_what_it_leaves_out() {
+        let text = block(&vec!["x".repeat(LINE_CHARS_MAX + 1); LINES_MAX + 1]);
+        assert!(text.ends_with("x…\nand 2 more\n```"), "{text}");
+    }
+}

@@ -1,0 +1,95 @@
+//! What persons have decided about the pull requests of a repository, and the account that asks for a landing there.
+
+use std::fmt;
+
+use minicbor::{Decode, Encode};
+
+use super::base::Text;
+use super::governance::ConstitutionV1;
+use super::intent::SovereignActionIntentV1;
+use crate::ids::{Name, SubjectId};
+use crate::limits::{FORGE_ACCOUNTS_MAX, FORGE_APPROVALS_MAX};
+
+/// The rules for the pull requests of one repository. They are a part of the constitution.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct ForgeRulesV1 {
+    /// The repository.
+    #[n(0)]
+    pub repository: Name,
+    /// Ids of accounts on the forge, ascending, each with the subject as which it asks.
+    #[n(1)]
+    pub accounts: Vec<(u64, SubjectId)>,
+    /// The subject in whose name any other account that may write asks. Persons decide these landings.
+    #[n(2)]
+    pub others_optional: Option<SubjectId>,
+    /// How many approvals a pull request needs on the forge, besides the decision.
+    #[n(3)]
+    pub approvals: u32,
+}
+
+impl ForgeRulesV1 {
+    /// Whether the rules are within their limits, and name each account once.
+    pub fn is_valid(&self) -> bool {
+        self.accounts.len() <= FORGE_ACCOUNTS_MAX
+            && self.accounts.is_sorted_by(|a, b| a.0 < b.0)
+            && self.approvals <= FORGE_APPROVALS_MAX
+    }
+
+    /// The subject as which an account asks, and whether the rules name that account.
+    pub fn subject_of(&self, account_id: u64) -> Option<(&SubjectId, bool)> {
+        let named = self.accounts.iter().find(|it| it.0 == account_id).map(|it| (&it.1, true));
+        named.or(self.others_optional.as_ref().map(|it| (it, false)))
+    }
+}
+
+impl ConstitutionV1 {
+    /// The rules for the pull requests of a repository. Unless persons have decided otherwise, no account can ask.
+    pub fn forge_rules_of(&self, repository: &Name) -> ForgeRulesV1 {
+        let decided = self.forges.iter().find(|it| it.repository == *repository);
+        decided.cloned().unwrap_or(ForgeRulesV1 {
+            repository: repository.clone(),
+            accounts: Vec::new(),
+            others_optional: None,
+            approvals: 0,
+        })
+    }
+}
+
+/// The account that has asked for a landing by a comment or a label, as the relay has read it on the forge.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct AskerV1 {
+    /// The id of the account. Unlike its name, it never passes to another owner.
+    #[n(0)]
+    pub account_id: u64,
+    /// Its name, for people.
+    #[n(1)]
+    pub account: Text,
+    /// The subject as which it asks.
+    #[n(2)]
+    pub subject_id: SubjectId,
+    /// Whether the rules name the account. Otherwise persons decide.
+    #[n(3)]
+    pub is_mapped: bool,
+    /// The forge's time of the comment or label.
+    #[n(4)]
+    pub asked_at: u64,
+    /// The forge's id of the comment or of the label's event.
+    #[n(5)]
+    pub order_id: u64,
+}
+
+impl SovereignActionIntentV1 {
+    /// The forge account that has asked for this landing.
+    pub fn asker(&self) -> Option<&AskerV1> {
+        self.request_optional.as_ref()?.asker_optional.as_ref()
+    }
+}
+
+impl fmt::Display for AskerV1 {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let how = if self.is_mapped { "mapped to" } else { "not mapped, in the name of" };
+        write!(f, "forge account {} ({}), {how} {}", self.account_id, self.account, self.subject_id)
+    }
+}

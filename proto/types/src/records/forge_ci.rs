@@ -1,0 +1,81 @@
+//! A named check that the forge's CI runs. A runner reads its result and signs it.
+
+use std::fmt;
+
+use minicbor::{Decode, Encode};
+
+use super::base::Text;
+use super::check::{BadCheck, CheckV1};
+
+/// The account and the App that all workflows of github.com share.
+const ACTIONS_ACCOUNT: u64 = 41_898_282;
+const ACTIONS_APP: u64 = 15_368;
+
+/// The result on a forge that counts for a check. It has only the cases in which the forge proves who wrote the result.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+pub enum ForgeCiV1 {
+    /// The commit status with this name, from the account with this id.
+    #[n(0)]
+    GiteaStatus(#[n(0)] Text, #[n(1)] u64),
+    /// The same on GitHub.
+    #[n(1)]
+    GithubStatus(#[n(0)] Text, #[n(1)] u64),
+    /// The check run with this name, from the App with this id.
+    #[n(2)]
+    GithubCheckRun(#[n(0)] Text, #[n(1)] u64),
+    /// The workflow with this file name in `.github/workflows`.
+    #[n(3)]
+    GithubWorkflow(#[n(0)] Text),
+}
+
+impl fmt::Display for ForgeCiV1 {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            ForgeCiV1::GiteaStatus(name, id) => write!(f, "status {name} from account {id} on Gitea"),
+            ForgeCiV1::GithubStatus(name, id) => write!(f, "status {name} from account {id} on GitHub"),
+            ForgeCiV1::GithubCheckRun(name, id) => write!(f, "check run {name} from App {id} on GitHub"),
+            ForgeCiV1::GithubWorkflow(file) => write!(f, "workflow {file} on GitHub"),
+        }
+    }
+}
+
+impl ForgeCiV1 {
+    /// The command of every such check. It fails, so a program that knows only commands cannot pass the check.
+    pub const COMMAND: &str = "false # the CI of the forge runs this check";
+
+    /// The folders with the workflows that a push starts. They must be defining paths.
+    pub fn workflow_folders(&self) -> &'static [&'static str] {
+        match self {
+            ForgeCiV1::GiteaStatus(..) => &[".forgejo/workflows", ".gitea/workflows", ".github/workflows"],
+            ForgeCiV1::GithubStatus(..) | ForgeCiV1::GithubCheckRun(..) | ForgeCiV1::GithubWorkflow(_) => {
+                &[".github/workflows"]
+            }
+        }
+    }
+
+    pub(super) fn validate(&self, check: &CheckV1) -> Result<(), BadCheck> {
+        let is_named = match self {
+            ForgeCiV1::GithubStatus(_, ACTIONS_ACCOUNT) | ForgeCiV1::GithubCheckRun(_, ACTIONS_APP) => {
+                return Err(BadCheck::SharedCi);
+            }
+            ForgeCiV1::GiteaStatus(name, id)
+            | ForgeCiV1::GithubStatus(name, id)
+            | ForgeCiV1::GithubCheckRun(name, id) => (1..=200).contains(&name.as_str().len()) && *id != 0,
+            ForgeCiV1::GithubWorkflow(file) => {
+                let file = file.as_str();
+                file.len() <= 200 && !file.contains('/') && matches!(file.rsplit_once('.'), Some((_, "yml" | "yaml")))
+            }
+        };
+        let is_defining = |folder: &&str| check.defining_paths.iter().any(|it| it.as_str() == *folder);
+        let has_setup = check.terms.setup_optional.is_some() || !check.terms.dependency_paths.is_empty();
+        if !is_named {
+            Err(BadCheck::CiName)
+        } else if check.command.as_str() != Self::COMMAND || has_setup || check.terms.needs_lfs {
+            Err(BadCheck::CiCommand)
+        } else if !self.workflow_folders().iter().all(is_defining) {
+            Err(BadCheck::CiPaths)
+        } else {
+            Ok(())
+        }
+    }
+}
