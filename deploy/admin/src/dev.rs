@@ -317,8 +317,8 @@ impl DevArguments {
             add_effector(folder, actions).await?;
         }
         if self.project.relay {
- guests::allow(folder, operator).await?;
-}
+            guests::allow(folder, operator).await?;
+        }
         if self.brain {
             brain::add(folder, operator).await?;
         }

@@ -1,8 +1,8 @@
 //! The landing queue: lists requests, and ends them. [`Carrier`] is the gate's part, and [`crate::land`] the agent's.
 
 mod carry;
-mod forge;
 mod ended;
+mod forge;
 #[cfg(test)]
 mod tests;
 

@@ -220,8 +220,11 @@ impl<'a> Call<'a> {
         let has_intent = entry.intents().next().is_some_and(|it| state.intents.contains_key(&it));
         ensure(cause != RequestEnd::SentBack || has_intent, Refusal::TooEarly)?;
         // After COMMIT only the gate can say that it will not move the ref.
-        let effect = entry.intent.and_then(|it| state.effect_of(it));
-        ensure(effect.is_none_or(|(it, _)| is_gate && *it == EffectStage::Unclaimed), Refusal::WrongState)?;
+        let can_end = match entry.intent.and_then(|it| state.effect_of(it)) {
+            None | Some((EffectStage::Failed(_) | EffectStage::Withheld(_), _)) => true,
+            Some((effect, _)) => is_gate && *effect == EffectStage::Unclaimed,
+        };
+        ensure(can_end, Refusal::WrongState)?;
         let mut end = queue::end(entry, cause, refusal);
         let author = if is_person { caller.person() } else { &caller.subject_id };
         end.remarks.extend(remarks.iter().map(|it| (author.clone(), it.clone())));

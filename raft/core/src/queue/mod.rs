@@ -69,7 +69,8 @@ pub(crate) fn end(entry: &Entry, cause: RequestEnd, refusal: Option<Refusal>) ->
 pub(crate) fn ended(state: &Authority, entry: &Entry, end: RequestEndV1) -> QueueEventV1 {
     let spent = spent_review(state, entry);
     // A gate that refuses a committed landing must not claim it afterwards, with another service.
-    let is_refused = matches!(end.cause, RequestEnd::Refused | RequestEnd::Withdrawn);
+    let is_refused = matches!(end.cause, RequestEnd::Refused | RequestEnd::Withdrawn)
+        && matches!(entry.intent.and_then(|it| state.effect_of(it)), None | Some((EffectStage::Unclaimed, _)));
     QueueEventV1 {
         request_id: entry.id,
         change: QueueChange::Ended(Box::new(end)),

@@ -231,3 +231,12 @@ fn a_push_that_dies_is_not_repeated_in_a_later_epoch() {
     fail_push(&mut world);
     assert_eq!(world.phase(request), "not_moved");
 }
+
+#[test]
+fn an_agent_withdraws_a_request_after_its_push_has_died() {
+    let (mut world, request) = request_in("outcome");
+    fail_push(&mut world);
+    world.end_request(UNGRANTED, request, RequestEnd::Withdrawn).unwrap();
+    assert_eq!(world.phase(request), "withdrawn");
+    assert_replays(&world);
+}

@@ -52,7 +52,8 @@ fn only_the_relay_asks_for_an_account_and_only_as_persons_have_decided() {
     ] {
         assert_eq!(world.ask_with(signer, 2, for_account(account, subject, is_mapped)), Err(Refusal::Unauthorized));
     }
-    let extras: [fn(&mut LandingRequestV1); 2] = [|it| it.land.new = object(9), |it| it.waived_checks = vec![id("test")]];
+    let extras: [fn(&mut LandingRequestV1); 2] =
+        [|it| it.land.new = object(9), |it| it.waived_checks = vec![id("test")]];
     for extra in extras {
         let asked = world.ask_with("gate", 2, |it| {
             for_account(MAPPED, "agent", true)(it);

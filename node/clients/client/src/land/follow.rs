@@ -118,7 +118,9 @@ impl<'a> Follower<'a> {
         let is_carried = listing.is_carried_by(&entry.request.executor_subject_id);
         self.uncarried_since = (!is_carried).then(|| self.uncarried_since.unwrap_or_else(Monotonic::now));
         let summary = listing.describe(listed).summary;
-        if summary != self.summary && (!is_carried || matches!(step, Step::Behind(_) | Step::Reserved | Step::Forge(1..))) {
+        if summary != self.summary
+            && (!is_carried || matches!(step, Step::Behind(_) | Step::Reserved | Step::Forge(1..)))
+        {
             self.client.reporter().notice(format!("the request {summary}"));
         }
         self.summary = summary;

@@ -17,12 +17,12 @@ use redlatch_types::{Digest, Name, PublicKey};
 use serde::{Deserialize, Serialize};
 
 use super::check::Check;
+use super::forge::{ForgeRules, check_new_rules};
 use super::parse;
 use super::refs::Protection;
 use super::served_paths::ServedPaths;
 use crate::client::Client;
 use crate::failure::Failure;
-use super::forge::{ForgeRules, check_new_rules};
 use crate::in_force::InForce;
 use crate::progress::Reporter;
 

@@ -196,7 +196,15 @@ fn history_of_request(landings: u8) -> Vec<Event> {
         let Event::Frozen(_, _, intent, _) = event else { continue };
         let land = intent.payload.land().cloned().expect("a landing");
         let (request_id, base, head) = (Digest::ZERO, land.old.clone(), land.new.clone());
-        let requested = RequestedV1 { request_id, method, base, head, requested_at: 0, pull_request_optional: None, asker_optional: None };
+        let requested = RequestedV1 {
+            request_id,
+            method,
+            base,
+            head,
+            requested_at: 0,
+            pull_request_optional: None,
+            asker_optional: None,
+        };
         intent.request_optional = Some(Box::new(requested));
         request = Some(Box::new(LandingRequestV1::new(land, method, "gate".parse().expect("a name"), 0)));
     }
